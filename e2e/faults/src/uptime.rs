@@ -8,7 +8,6 @@
 use std::{
     convert::Infallible,
     ffi::OsString,
-    net::Ipv4Addr,
     sync::mpsc::{self, Sender},
     thread,
     time::Duration,
@@ -143,9 +142,8 @@ pub fn command_line(flags: &[&str]) -> Vec<OsString> {
 /// # Panics
 /// If there is none.
 pub fn free_port() -> u16 {
-    let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0));
-    let address = listener.and_then(|listener| listener.local_addr());
-    address.expect("there are ports").port()
+    let [port] = cluster::free_ports().expect("there are ports");
+    port
 }
 
 /// Checks that the server at this port shows a certificate of `id` that is valid now.

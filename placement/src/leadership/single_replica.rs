@@ -83,7 +83,7 @@ mod tests {
 
     #[tokio::test]
     async fn leads_and_closes_connections() {
-        let port = free_port().await;
+        let port = faults::uptime::free_port();
         let address = format!("127.0.0.1:{port}");
         let (election, stopping) = (election_handle(), CancellationToken::new());
         let (mut role, lease) = (election.role.subscribe(), election.lease.clone());
@@ -117,14 +117,5 @@ mod tests {
                 .contains("listening for peers on 127.0.0.1:"),
             "{error}"
         );
-    }
-
-    async fn free_port() -> u16 {
-        TcpListener::bind("127.0.0.1:0")
-            .await
-            .unwrap()
-            .local_addr()
-            .unwrap()
-            .port()
     }
 }

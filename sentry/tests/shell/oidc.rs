@@ -3,6 +3,7 @@
 use std::{path::Path, sync::Arc, time::Duration};
 
 use axum::{Router, body::Body, response::Response};
+use faults::uptime::free_port;
 use http::{Method, Request};
 use http_body_util::BodyExt as _;
 use process::Health;
@@ -111,11 +112,6 @@ async fn until(port: u16, known: &[u8]) {
     tokio::time::timeout(Duration::from_secs(10), seen)
         .await
         .unwrap();
-}
-
-fn free_port() -> u16 {
-    let socket = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    socket.local_addr().unwrap().port()
 }
 
 async fn server(folder: &TempDir, port: u16) -> Server {
