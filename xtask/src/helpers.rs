@@ -1,6 +1,7 @@
 //! Cargo's helpers, installed into the ignored cache so that a fresh machine needs none.
 
 use std::{
+    env,
     path::{Path, PathBuf},
     process::Command,
 };
@@ -16,7 +17,7 @@ const HELPERS: [(&str, &str); 2] = [("cargo-nextest", "0.9.151"), ("cargo-deny",
 /// themselves, nobody needs here.
 pub(crate) fn ensure(workspace: &Path) -> Result<()> {
     for (name, version) in HELPERS {
-        if installed(&path(workspace, name), version) {
+        if on_path(name).is_some() || installed(&path(workspace, name), version) {
             continue;
         }
         Progress.step(&format!("install {name} {version}"), || {
@@ -38,7 +39,15 @@ pub(crate) fn ensure(workspace: &Path) -> Result<()> {
 
 /// Where a helper is.
 pub(crate) fn path(workspace: &Path, name: &str) -> PathBuf {
-    workspace.join(".cache/cargo/bin").join(name)
+    on_path(name).unwrap_or_else(|| workspace.join(".cache/cargo/bin").join(name))
+}
+
+/// Who has one installed need not wait for another.
+fn on_path(name: &str) -> Option<PathBuf> {
+    let folders = env::var_os("PATH")?;
+    env::split_paths(&folders)
+        .map(|it| it.join(name))
+        .find(|it| it.is_file())
 }
 
 /// nextest with a profile of `.config/nextest.toml`.
@@ -48,6 +57,10 @@ pub(crate) fn nextest(workspace: &Path, profile: &str) -> Command {
         .current_dir(workspace)
         .args(["nextest", "run", "--workspace", "--locked"]);
     nextest.args(["--cargo-profile", "release", "--profile", profile]);
+    // Who has a cache of compilations keeps it.
+    if env::var_os("RUSTC_WRAPPER").is_none() {
+        nextest.env("RUSTC_WRAPPER", workspace.join("xtask/rustc-for-tests"));
+    }
     nextest
 }
 

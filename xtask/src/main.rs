@@ -14,6 +14,7 @@ mod images;
 mod packages;
 mod quick;
 mod release;
+mod slowest;
 mod soak;
 mod test;
 

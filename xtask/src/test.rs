@@ -3,7 +3,7 @@
 use std::{
     path::Path,
     process::Command,
-    time::{Duration, Instant},
+    time::{Duration, Instant, SystemTime},
 };
 
 use anyhow::{Context, Result, bail};
@@ -12,7 +12,7 @@ use cluster::{Cluster, Group, Progress, Tools, browser};
 
 use crate::{
     build::{self, Profile},
-    demo, generate, graph, helpers, quick,
+    demo, generate, graph, helpers, quick, slowest,
 };
 
 /// Which checks.
@@ -60,6 +60,7 @@ pub(crate) fn run(workspace: &Path, wanted: &Test) -> Result<()> {
         return summary(&run_all(workspace, &QUICK_CHECKS));
     }
     helpers::ensure(workspace)?;
+    let begun = SystemTime::now();
     let mut results = run_all(workspace, &CHECKS);
     if !wanted.no_cluster {
         results.extend(run_all(workspace, &CLUSTER_CHECKS));
@@ -72,6 +73,7 @@ pub(crate) fn run(workspace: &Path, wanted: &Test) -> Result<()> {
             }));
         }
     }
+    slowest::print(workspace, begun);
     summary(&results)
 }
 

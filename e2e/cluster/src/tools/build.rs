@@ -100,7 +100,7 @@ pub(super) const ORIGINALS: [Build; 1] = [Build {
 pub(super) const SUITE: [Build; 2] = [
     Build {
         module: "dapr",
-        flags: &["-c", "-tags=integration"],
+        flags: &["-c", QUICK, "-tags=integration"],
         programs: &[("dapr-integration", "github.com/dapr/dapr/tests/integration")],
         ..MODULE
     },
@@ -132,7 +132,7 @@ pub(super) const SUITE: [Build; 2] = [
 
 pub(super) const CLI: [Build; 1] = [Build {
     module: "cli",
-    flags: &["-ldflags=-s -w -X main.version=1.16.5"],
+    flags: &[QUICK, "-ldflags=-s -w -X main.version=1.16.5"],
     programs: &[("dapr", "github.com/dapr/cli")],
     ..MODULE
 }];
