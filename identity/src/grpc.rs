@@ -12,8 +12,8 @@ const PING_EVERY: Duration = Duration::from_mins(1);
 const PING_TIMEOUT: Duration = Duration::from_secs(20);
 /// What a client may send ahead on one call, and on all of a connection. Requests are small; what
 /// is sent ahead is memory.
-const AHEAD: u32 = 16 * 1024;
-const AHEAD_ON_CONNECTION: u32 = 64 * 1024;
+const STREAM_WINDOW: u32 = 16 * 1024;
+const CONNECTION_WINDOW: u32 = 64 * 1024;
 /// Calls of one connection, with those that wait for the limit.
 const CALLS_OF_CONNECTION: u32 = 1000;
 
@@ -22,8 +22,8 @@ pub fn grpc(limit: CallLimit) -> Server<Stack<CallLimit, Identity>> {
     Server::builder()
         .http2_keepalive_interval(Some(PING_EVERY))
         .http2_keepalive_timeout(Some(PING_TIMEOUT))
-        .initial_stream_window_size(AHEAD)
-        .initial_connection_window_size(AHEAD_ON_CONNECTION)
+        .initial_stream_window_size(STREAM_WINDOW)
+        .initial_connection_window_size(CONNECTION_WINDOW)
         .max_concurrent_streams(CALLS_OF_CONNECTION)
         .layer(limit)
 }

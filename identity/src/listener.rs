@@ -19,7 +19,7 @@ use crate::{
 
 /// Connections of a port that wait for their clients. One takes 7 KiB before its handshake and 35
 /// KiB after it, so a flood costs 70 MiB at most.
-const MOST_WAITING: usize = 2048;
+const MAX_WAITING: usize = 2048;
 
 /// Accepts connections; however many say nothing, the next one shakes hands at once.
 #[derive(Debug)]
@@ -46,7 +46,7 @@ impl Listener {
         tls: Option<Arc<ServerConfig>>,
     ) -> io::Result<Self> {
         Ok(Self {
-            port: inbound::Listener::bind(addresses, MOST_WAITING)?,
+            port: inbound::Listener::bind(addresses, MAX_WAITING)?,
             tls,
             handshakes: JoinSet::new(),
         })
@@ -82,7 +82,7 @@ impl Listener {
                 socket = self.port.next() => match &self.tls {
                     None => return Connection::plain(socket),
                     Some(tls) => {
-                        self.handshakes.spawn(shake_hands(tls.clone().into(), socket));
+                        self.handshakes.spawn(handshake(tls.clone().into(), socket));
                     }
                 },
                 Some(done) = self.handshakes.join_next() => {
@@ -104,7 +104,7 @@ impl Listener {
 }
 
 /// The socket itself ends a handshake that takes too long.
-async fn shake_hands(tls: TlsAcceptor, socket: Socket) -> Option<Connection> {
+async fn handshake(tls: TlsAcceptor, socket: Socket) -> Option<Connection> {
     let address = socket.client().address();
     match tls.accept(socket).await {
         Ok(stream) => Some(Connection::tls(stream)),

@@ -123,7 +123,7 @@ impl Listener {
                     // Clients lock themselves before the port, so it must be free by then.
                     let evicted = self.port.lock().evict();
                     if let Some(client) = evicted {
-                        client.give_way();
+                        client.evict();
                     }
                     sleep(PAUSE).await;
                 }

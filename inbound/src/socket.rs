@@ -128,7 +128,7 @@ impl Client {
         state.number = Some(number);
         drop(state);
         if let Some(client) = excess {
-            client.give_way();
+            client.evict();
         }
     }
 
@@ -138,7 +138,7 @@ impl Client {
         }
     }
 
-    pub(crate) fn give_way(&self) {
+    pub(crate) fn evict(&self) {
         let mut state = self.0.state.lock();
         // It may have begun one since it was chosen.
         if state.calls > 0 {

@@ -102,7 +102,7 @@ pub async fn start_with(
         .await
         .is_err()
     {
-        tracing::warn!("namespaces can't be listed; going on without the defaults they have");
+        tracing::warn!("cannot list namespaces; ignoring their defaults");
     }
     identity.ready().await;
     provided.ready();

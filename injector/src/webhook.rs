@@ -34,7 +34,7 @@ const LARGEST_TREE: usize = 3 * LARGEST_BODY;
 /// Names of Kubernetes have at most so many bytes.
 const LONGEST_LOGGED: usize = 253;
 /// Warnings of one pod in the log; its user sees more of them.
-const MOST_LOGGED: usize = 20;
+const MAX_LOGGED: usize = 20;
 
 /// All that the webhook needs to answer.
 pub struct Webhook {
@@ -257,7 +257,7 @@ fn cut(text: &str) -> &str {
 
 /// Most pods come from a controller, whose user never sees the warnings of a response.
 fn log_warnings(app_id: &str, warnings: &[Warning]) {
-    for warning in warnings.iter().take(MOST_LOGGED) {
+    for warning in warnings.iter().take(MAX_LOGGED) {
         tracing::warn!(app_id, "{warning}");
     }
 }

@@ -54,32 +54,24 @@ impl Canaries {
         address: IpAddr,
         resource: &Resource,
     ) -> bool {
-        let (may_take, failure) = self.plan(app, address, resource).await;
-        if let Some(note) = failure {
-            tracing::warn!("{resource:?} is not sent to all sidecars: {note}");
-            let (about, reason) = (resource.object_ref(), "SidecarNotReady");
-            Box::pin(self.events.warn(&about, "Rollout", reason, &note)).await;
-        }
-        may_take
-    }
-
-    async fn plan(
-        &self,
-        app: &Workload,
-        address: IpAddr,
-        resource: &Resource,
-    ) -> (bool, Option<String>) {
         let namespace = self.namespace(&app.namespace);
         let mut namespace = namespace.lock().await;
         if namespace.has_loaded(&app.app_id, resource) {
-            return (true, None);
+            return true;
         }
         if namespace.is_outdated(resource, now()) {
             // Boxed, so that the thousands of streams that never come here are small.
             Box::pin(self.read(&app.namespace, &mut namespace)).await;
         }
         let failure = namespace.failure(&app.app_id, resource);
-        (namespace.may_take(&app.app_id, address, resource), failure)
+        let may_take = namespace.may_take(&app.app_id, address, resource);
+        drop(namespace);
+        if let Some(note) = failure {
+            tracing::warn!("{resource:?} is not sent to all sidecars: {note}");
+            let (about, reason) = (resource.object_ref(), "SidecarNotReady");
+            Box::pin(self.events.warn(&about, "Rollout", reason, &note)).await;
+        }
+        may_take
     }
 
     /// A namespace. Others are forgotten before the map would grow.

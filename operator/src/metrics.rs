@@ -32,25 +32,16 @@ pub(crate) struct Services {
 impl Metrics {
     /// Counters under their names in the registry.
     pub(crate) fn register(registry: &mut Registry) -> Self {
-        let metrics = Self::default();
-        let mut register =
-            |name, help, it: &Services| registry.register(name, help, it.counter.clone());
-        register(
-            "dapr_operator_service_created",
-            "Services created",
-            &metrics.created,
-        );
-        register(
-            "dapr_operator_service_updated",
-            "Services updated",
-            &metrics.updated,
-        );
-        register(
-            "dapr_operator_service_deleted",
-            "Services deleted",
-            &metrics.deleted,
-        );
-        metrics
+        let mut register = |name: &str, help: &str| {
+            let services = Services::default();
+            registry.register(name, help, services.counter.clone());
+            services
+        };
+        Self {
+            created: register("dapr_operator_service_created", "Services created"),
+            updated: register("dapr_operator_service_updated", "Services updated"),
+            deleted: register("dapr_operator_service_deleted", "Services deleted"),
+        }
     }
 }
 

@@ -58,7 +58,10 @@ pub async fn start_with(
     process: Process,
     flags: Flags,
 ) -> Result<()> {
-    declare_targets(&process);
+    // All conditions exist from the beginning, so that none is overlooked before it is met.
+    for name in TARGETS {
+        process.health().target(name);
+    }
     let operator = Operator {
         process,
         flags,
@@ -70,13 +73,6 @@ pub async fn start_with(
     match stopping.run_until_cancelled(reading).await {
         Some(system) => operator.run(system?),
         None => Ok(()),
-    }
-}
-
-/// All conditions exist from the beginning, so that none is overlooked before it is met.
-fn declare_targets(process: &Process) {
-    for name in TARGETS {
-        process.health().target(name);
     }
 }
 
@@ -158,13 +154,8 @@ impl Operator {
         anchors: &TrustAnchors,
     ) -> Result<()> {
         let (watched, stopping) = (self.watched(), self.process.stopping());
-        let api = Api::new(
-            stores,
-            &self.client,
-            &self.namespace,
-            watched,
-            stopping.clone(),
-        );
+        let (client, namespace) = (&self.client, &self.namespace);
+        let api = Api::new(stores, client, namespace, watched, stopping.clone());
         let addresses = addresses(&self.flags.listen_address, self.flags.port)?;
         let ready = self.process.health().target("operator-api-server");
         let (identity, anchors) = (identity.clone(), anchors.clone());

@@ -130,10 +130,9 @@ impl Store {
         let mut state = self.state.lock();
         for change in state.index.reset(resources) {
             state.publish(&change);
-            change
-                .resource()
-                .into_iter()
-                .for_each(|it| state.notify(it));
+            if let Some(resource) = change.resource() {
+                state.notify(resource);
+            }
         }
         state.index.all().for_each(|it| state.notify(it));
         self.availability.send_replace(Availability::Listed);
@@ -198,8 +197,11 @@ impl Store {
     pub fn subscribe(&self, namespace: &str, missed: Option<Missed>) -> Subscription {
         let mut state = self.state.lock();
         let queue = Arc::<Queue>::default();
-        for old in state.deleted(namespace, missed.map(|it| it.deleted)) {
-            queue.push(Change::deletion(old));
+        // What was deleted in the namespace since then.
+        for (at, old) in &state.deleted {
+            if missed.is_some_and(|it| *at >= it.deleted) && old.namespace() == namespace {
+                queue.push(Change::deletion(Arc::clone(old)));
+            }
         }
         let since = missed.map(|it| it.written);
         let is_recent = |it: &&Arc<Resource>| since.is_some() && it.written() >= since;
@@ -223,19 +225,6 @@ impl State {
             // One that is gone needs no names.
             let _ = observer.send(ResourceName::of(resource));
         }
-    }
-
-    /// What was deleted in a namespace since a time.
-    fn deleted(
-        &self,
-        namespace: &str,
-        since: Option<Instant>,
-    ) -> impl Iterator<Item = Arc<Resource>> {
-        let deleted = self.deleted.iter();
-        let missed = deleted.filter(move |(at, it)| {
-            since.is_some_and(|since| *at >= since) && it.namespace() == namespace
-        });
-        missed.map(|(_, resource)| Arc::clone(resource))
     }
 
     fn remember_deleted(&mut self, resource: &Arc<Resource>) {
@@ -357,9 +346,8 @@ mod tests {
             written("old", "2026-01-01T00:00:59Z"),
             written("new", "2026-01-01T00:01:00Z"),
         ]);
-        let since = "2026-01-01T00:01:00Z".parse().unwrap();
         let missed = Missed {
-            written: since,
+            written: "2026-01-01T00:01:00Z".parse().unwrap(),
             deleted: Instant::now(),
         };
         let mut stream = store.subscribe("shop", Some(missed));

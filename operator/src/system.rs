@@ -73,11 +73,8 @@ mod tests {
 
     fn read(mtls: &Value) -> Result<System> {
         let configuration = json!({"metadata": {"name": "daprsystem"}, "spec": {"mtls": mtls}});
-        system(
-            "dapr-system",
-            "daprsystem",
-            serde_json::from_value(configuration).unwrap(),
-        )
+        let configuration = serde_json::from_value(configuration).unwrap();
+        system("dapr-system", "daprsystem", configuration)
     }
 
     #[test]

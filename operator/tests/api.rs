@@ -73,13 +73,8 @@ impl Fixture {
             store.reset(Vec::new());
         }
         let stopping = CancellationToken::new();
-        let api = Api::new(
-            stores.clone(),
-            &client,
-            "dapr-system",
-            None,
-            stopping.clone(),
-        );
+        let namespace = "dapr-system";
+        let api = Api::new(stores.clone(), &client, namespace, None, stopping.clone());
         Self {
             api,
             stores,
@@ -90,6 +85,11 @@ impl Fixture {
 
     fn add(&self, kind: Kind, name: &str, fields: Value) {
         self.stores.of(kind).apply(resource(kind, name, fields));
+    }
+
+    fn add_with_secret(&self, name: &str, secret: &str) {
+        let spec = json!({"spec": {"metadata": secret_reference(secret)}});
+        self.add(Kind::Component, name, spec);
     }
 
     async fn components(&self) -> Result<Vec<Value>, Status> {
@@ -365,19 +365,15 @@ async fn a_denial_is_no_longer_true_when_a_pod_comes() {
 #[tokio::test]
 async fn a_missing_secret_leaves_the_others_and_an_unreadable_one_fails_the_call() {
     let fixture = Fixture::new(json!([]));
-    let add = |name, secret| {
-        let spec = json!({"spec": {"metadata": secret_reference(secret)}});
-        fixture.add(Kind::Component, name, spec);
-    };
     for (name, secret) in [("a", "redis"), ("b", "missing"), ("c", "redis")] {
-        add(name, secret);
+        fixture.add_with_secret(name, secret);
     }
     let components = fixture.components().await.unwrap();
     assert_eq!(components.len(), 2);
     for component in &components {
         assert_eq!(component["spec"]["metadata"][0]["value"], "c3VwZXI=");
     }
-    add("unsure", "broken");
+    fixture.add_with_secret("unsure", "broken");
     let status = fixture.components().await.unwrap_err();
     assert_eq!(status.code(), Code::Unknown);
     let text = status.message();
@@ -421,19 +417,15 @@ async fn a_stream_has_changes_as_they_came() {
 async fn a_stream_continues_after_a_missing_secret_and_ends_if_one_cannot_be_read() {
     let fixture = Fixture::new(json!([]));
     let mut events = fixture.watch(Kind::Component, 1).await.unwrap();
-    let add = |name, secret| {
-        let spec = json!({"spec": {"metadata": secret_reference(secret)}});
-        fixture.add(Kind::Component, name, spec);
-    };
-    add("bad", "missing");
-    add("good", "redis");
+    fixture.add_with_secret("bad", "missing");
+    fixture.add_with_secret("good", "redis");
     let (_, component) = next(&mut events).await;
     assert_eq!(component["metadata"]["name"], "good");
     assert_eq!(component["spec"]["metadata"][0]["value"], "c3VwZXI=");
     let bad = resource(Kind::Component, "bad", json!({}));
     fixture.stores.of(Kind::Component).delete(&bad);
     assert_eq!(next(&mut events).await.0, ResourceEventType::Deleted);
-    add("unsure", "broken");
+    fixture.add_with_secret("unsure", "broken");
     let status = events.next().await.unwrap().unwrap_err();
     assert_eq!(status.code(), Code::Unavailable);
     assert!(events.next().await.is_none());

@@ -46,3 +46,9 @@ pub use server::{ServerError, serve};
 pub use session::Sessions;
 pub use start::{Placement, StartError};
 pub use state::{Trusted, routes};
+
+/// Runs the service with the command line of this process, until it is asked to end.
+pub fn run() -> std::process::ExitCode {
+    let placement = Placement::new(config::args::parse::<Flags>());
+    process::run(placement.service(), |process| placement.start(process))
+}

@@ -2,7 +2,12 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use axum::{Router, extract::State, http::StatusCode, routing::any};
+use axum::{
+    Router,
+    extract::State,
+    http::{StatusCode, Uri},
+    routing::any,
+};
 use parking_lot::RwLock;
 
 /// The named conditions of a process; healthy when there is one at least and all are met.
@@ -46,8 +51,8 @@ impl Health {
             .collect()
     }
 
-    /// `/healthz`: 200 or 503 with an empty body for any method, as Dapr's services answer. `/livez`: 200
-    /// as long as the process does anything at all.
+    /// `/healthz`: 200 or 503 with an empty body for any method, as Dapr's services answer; with `?verbose`
+    /// it names the conditions that are not met. `/livez`: 200 as long as the process does anything at all.
     pub(crate) fn router(self) -> Router {
         Router::new()
             .route("/healthz", any(healthz))
@@ -56,12 +61,12 @@ impl Health {
     }
 }
 
-async fn healthz(State(health): State<Health>) -> StatusCode {
+async fn healthz(State(health): State<Health>, uri: Uri) -> (StatusCode, String) {
     if health.is_healthy() {
-        StatusCode::OK
-    } else {
-        StatusCode::SERVICE_UNAVAILABLE
+        return (StatusCode::OK, String::new());
     }
+    let unmet = (uri.query() == Some("verbose")).then(|| health.waiting_for().join(", "));
+    (StatusCode::SERVICE_UNAVAILABLE, unmet.unwrap_or_default())
 }
 
 // === impl Target ===

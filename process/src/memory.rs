@@ -12,7 +12,7 @@ use crate::collector::resident_bytes;
 const INTERVAL: Duration = Duration::from_secs(30);
 
 /// So many bytes more than after the last time are worth it. A process at rest never gets there.
-const WORTH_IT: i64 = 1024 * 1024;
+const TRIM_THRESHOLD: i64 = 1024 * 1024;
 
 /// Bytes that may stay free at the end of a heap. That is glibc's own default, but as long as nobody sets it,
 /// it grows to twice the largest block that was ever freed, and [`give_back`] does not reach all heaps' ends.
@@ -25,7 +25,7 @@ pub(crate) async fn give_back() -> Infallible {
     loop {
         sleep(INTERVAL).await;
         let resident = resident_bytes().unwrap_or_default();
-        if resident > needed + WORTH_IT {
+        if resident > needed + TRIM_THRESHOLD {
             trim();
             needed = resident_bytes().unwrap_or_default();
         }

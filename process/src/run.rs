@@ -25,11 +25,11 @@ use crate::{
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// More workers than this cost memory that a control plane has no use for.
-const MOST_WORKERS: usize = 4;
+const MAX_WORKERS: usize = 4;
 
 /// Connections of the health port, and of the metrics port, that wait for their clients. The
 /// kubelet and Prometheus need a handful.
-const MOST_WAITING: usize = 256;
+const MAX_WAITING: usize = 256;
 /// Nobody has anything to send to these ports.
 const LARGEST_BODY: usize = 16 * 1024;
 
@@ -86,7 +86,7 @@ where
 fn runtime() -> std::io::Result<Runtime> {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     Builder::new_multi_thread()
-        .worker_threads(cores.min(MOST_WORKERS))
+        .worker_threads(cores.min(MAX_WORKERS))
         .enable_all()
         .build()
 }
@@ -289,7 +289,7 @@ async fn open(
     servers: &Tasks,
 ) -> Result<(), BoxError> {
     let addresses = config::listen::addresses(address, port)?;
-    let listener = Listener::bind(&addresses, MOST_WAITING);
+    let listener = Listener::bind(&addresses, MAX_WAITING);
     let listener =
         listener.map_err(|error| format!("{name} could not listen on {addresses:?}: {error}"))?;
     servers.spawn(name, async move {

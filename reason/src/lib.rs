@@ -175,10 +175,10 @@ reasons! {
 
     // Pods have their sidecar, and it runs.
     SidecarMissing Critical
-        "pods that ask for a sidecar run without one: they were made while the injector was away, or by an account that it does not serve",
+        "pods that ask for a sidecar run without one: they were created while the injector was unavailable, or by an account that it does not serve",
         "restart the workload; if that does not help, `kubectl describe` it: the injector's Event says why";
     SidecarCrashes Critical
-        "daprd does not start, or ends with an error again and again; the message is what it said last",
+        "daprd does not start, or keeps crashing; the message is its last error",
         "correct what the message names: most often a Component, or an address in it";
     SidecarWaitsForApp Critical
         "daprd has run for two minutes and is not ready; most often nothing listens at the port where it expects the app",
@@ -212,7 +212,7 @@ reasons! {
 
     // Sidecars can use their resources.
     SidecarStartFails Critical
-        "daprd does not start with the resource, and running sidecars may end when they get it",
+        "daprd does not start with the resource, and running sidecars may exit when they reload it",
         "correct the field that the message names";
     SidecarStartMayFail Warning
         "some releases of daprd do not start with the resource",

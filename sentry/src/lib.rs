@@ -26,3 +26,14 @@ pub mod server_cert;
 pub mod start;
 pub mod store;
 pub mod validators;
+
+/// Runs the service with the command line of this process, until it is asked to end.
+pub fn run() -> std::process::ExitCode {
+    let flags: flags::Flags = config::args::parse();
+    let service = process::Service {
+        name: "sentry",
+        flags: flags.process.clone(),
+        routes: axum::Router::new(),
+    };
+    process::run(service, |process| start::start(flags, process))
+}

@@ -93,11 +93,9 @@ impl Metrics {
 
     /// So many running sidecars are that near to the end of their last root.
     pub fn sidecars(&self, stage: ExpiryStage, count: usize) {
-        let within = Within {
-            within: stage.name(),
-        };
+        let within = stage.name();
         let count = i64::try_from(count).unwrap_or(i64::MAX);
-        self.sidecars.get_or_create(&within).set(count);
+        self.sidecars.get_or_create(&Within { within }).set(count);
     }
 }
 

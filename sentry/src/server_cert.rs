@@ -72,16 +72,17 @@ impl ServerCert {
     pub async fn run(mut self) {
         let mut ticks = interval(POLL_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut reconciled = Instant::now();
+        let (mut rotated, mut is_due) = (Instant::now(), false);
         loop {
             ticks.tick().await;
-            let rotates = reconciled.elapsed() >= RECONCILE_INTERVAL;
-            let mut is_due = self.is_due();
+            let rotates = rotated.elapsed() >= RECONCILE_INTERVAL;
+            rotated = if rotates { Instant::now() } else { rotated };
             if self.files.changed().await || rotates {
-                reconciled = Instant::now();
                 is_due |= self.reconcile(rotates).await;
             }
-            if is_due && let Err(error) = self.issue() {
+            let issued = (is_due || self.is_due()).then(|| self.issue());
+            is_due = matches!(issued, Some(Err(_)));
+            if let Some(Err(error)) = issued {
                 self.metrics.server_cert_failed();
                 let error = chain(&*error);
                 tracing::error!(error, "sentry could not renew its own certificate");

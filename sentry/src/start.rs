@@ -129,8 +129,7 @@ impl Context {
         let validity = self.settings.validity;
         let cert = ServerCert::new(authority, workload, validity, metrics, files, pods)?;
         let identity = cert.identity();
-        self.process
-            .spawn_until_stopping("own-certificate", cert.run());
+        self.spawn("own-certificate", cert.run());
         self.process.health().target("security-provider").ready();
         Ok(identity)
     }
@@ -154,10 +153,13 @@ impl Context {
         };
         let target = self.process.health().target("sentry-jwks-validator");
         let (jwks, refresher) = Jwks::open(options, self.id()?).await?;
-        self.process
-            .spawn_until_stopping("key-set", refresher.run());
+        self.spawn("key-set", refresher.run());
         target.ready();
         Ok(Some(jwks))
+    }
+
+    fn spawn(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
+        self.process.spawn_until_stopping(name, task);
     }
 
     fn id(&self) -> Result<SpiffeId> {
@@ -170,26 +172,23 @@ impl Context {
         let client = self.client.clone()?;
         let namespaces = self.flags.namespaces(&self.own.namespace);
         let pods = Arc::new(Pods::new(client.clone(), namespaces));
-        self.process
-            .spawn_until_stopping("pods", Arc::clone(&pods).run());
+        self.spawn("pods", Arc::clone(&pods).run());
         let (authority, metrics) = (Arc::clone(authority), self.metrics.clone());
         let monitor = TrustAnchorMonitor::new(client, Arc::clone(&pods), authority, metrics);
-        self.process
-            .spawn_until_stopping("trust-anchor-monitor", monitor.run());
+        self.spawn("trust-anchor-monitor", monitor.run());
         Some(pods)
     }
 
     fn kubernetes(&self, client: Client, pods: Arc<Pods>) -> Result<Kubernetes> {
         let target = self.process.health().target("api-server");
         let following = follow_api_server(client.clone(), target);
-        self.process.spawn_until_stopping("api-server", following);
+        self.spawn("api-server", following);
         let (synced, target) = (Arc::clone(&pods), "sentry-kubernetes-validator");
         let target = self.process.health().target(target);
-        self.process
-            .spawn_until_stopping("pods-synced", async move {
-                synced.synced().await;
-                target.ready();
-            });
+        self.spawn("pods-synced", async move {
+            synced.synced().await;
+            target.ready();
+        });
         Ok(Kubernetes::new(client, pods, self.own.clone(), &self.id()?))
     }
 
@@ -255,8 +254,7 @@ impl Context {
 
 async fn client(flags: &Flags) -> Result<Client> {
     process::refuse_root()?;
-    let namespace = env::var("NAMESPACE").unwrap_or_default();
-    let is_set = !namespace.is_empty();
+    let is_set = env::var("NAMESPACE").is_ok_and(|it| !it.is_empty());
     ensure!(is_set, "NAMESPACE must be set in kubernetes mode");
     let kubeconfig = flags.kubeconfig.as_deref();
     let kubeconfig = kubeconfig.filter(|path| *path != Path::new(""));

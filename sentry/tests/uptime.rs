@@ -63,14 +63,12 @@ async fn sign(port: u16, roots: TrustBundle) -> Svid {
     let address = format!("127.0.0.1:{port}");
     let channel = channel(&address, Some(tls), Duration::from_secs(3)).await;
     let key = KeyPair::generate_for(&rcgen::PKCS_ED25519).unwrap();
-    let csr = CertificateParams::default()
-        .serialize_request(&key)
-        .unwrap();
+    let csr = CertificateParams::default().serialize_request(&key);
     let request = SignCertificateRequest {
         id: "cart".to_owned(),
         namespace: "shop".to_owned(),
         token: TOKEN.to_owned(),
-        certificate_signing_request: csr.pem().unwrap().into_bytes(),
+        certificate_signing_request: csr.unwrap().pem().unwrap().into_bytes(),
         ..SignCertificateRequest::default()
     };
     let mut sentry = CaClient::new(channel.unwrap());

@@ -9,8 +9,8 @@ use kube::api::{DeleteParams, Patch, PatchParams, Preconditions};
 use process::chain;
 use process::kubernetes::is_missing;
 use shared_instances_core::{
-    ENTROPY, FIELD_MANAGER, ObjectKey, ObservedObject, Outcome, Plan, RotationInputs, Step,
-    TemplateInputs, Tokens, Wanted, objects, secret,
+    DesiredObject, ENTROPY, FIELD_MANAGER, ObjectKey, ObservedObject, Outcome, Plan,
+    RotationInputs, Step, TemplateInputs, Tokens, objects, secret,
 };
 
 use crate::reconcile::{Job, ReconcileError, Reconciler, failed};
@@ -80,7 +80,7 @@ impl Reconciler<'_> {
         job: &Job,
         inputs: &TemplateInputs,
         outcome: &mut Outcome,
-    ) -> Result<Option<Vec<Wanted>>, ReconcileError> {
+    ) -> Result<Option<Vec<DesiredObject>>, ReconcileError> {
         let anchors = self.context.anchors.current();
         let environment = &self.context.environment;
         let injection = InjectionInputs {
@@ -142,7 +142,7 @@ impl Reconciler<'_> {
         Ok(observed.is_none_or(|observed| observed.owner.as_deref() == Some(plan.uid())))
     }
 
-    async fn apply_object(&mut self, wanted: Wanted) -> Result<(), ReconcileError> {
+    async fn apply_object(&mut self, wanted: DesiredObject) -> Result<(), ReconcileError> {
         let params = PatchParams::apply(FIELD_MANAGER).force();
         let api = self.objects(&wanted.key);
         let applied = api

@@ -18,7 +18,7 @@ pub enum SvidError {
     #[error("the certificate's URI is no SPIFFE ID")]
     Id(#[from] SpiffeIdError),
     /// It may sign others, so it is no leaf.
-    #[error("the certificate may sign others, so it is no SVID of a workload")]
+    #[error("a CA certificate is not a valid workload SVID")]
     Authority,
 }
 

@@ -19,7 +19,7 @@ const TRUST_DOMAIN: &str = "cluster.local";
 const NATIVE_SIDECARS: (u32, u32) = (1, 29);
 const SLEEP_HOOKS: (u32, u32) = (1, 30);
 /// A pod that takes longer than this to end is a mistake.
-const MOST_DELAY: u32 = 3600;
+const MAX_DELAY: u32 = 3600;
 const MODES: &str = "a trilby.dev/mode: sidecar, shared-deployment or shared-daemonset";
 /// daprd's own default.
 const SOCKETS_FOLDER: &str = "/tmp/dapr-components-sockets";
@@ -141,7 +141,7 @@ fn shutdown_delay(env: Lookup<'_>) -> Result<u32, EnvironmentError> {
     let value = text(env, NAME);
     match value.parse() {
         _ if value.is_empty() => Ok(0),
-        Ok(seconds @ 0..=MOST_DELAY) => Ok(seconds),
+        Ok(seconds @ 0..=MAX_DELAY) => Ok(seconds),
         _ => Err(invalid(NAME, value, "a whole number from 0 to 3600")),
     }
 }

@@ -46,7 +46,7 @@ pub enum PreviewError {
     #[error("the manifest could not be read")]
     Yaml(#[from] config::yaml::YamlError),
     /// The kubeconfig that was named can't be used.
-    #[error("there is no way to the cluster")]
+    #[error("cannot connect to the cluster")]
     Client(#[from] process::kubernetes::ClientError),
     /// The cluster doesn't answer.
     #[error("the cluster could not be asked; --offline does without it")]

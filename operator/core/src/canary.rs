@@ -80,6 +80,7 @@ impl Namespace {
     pub fn has_loaded(&self, app_id: &str, component: &Resource) -> bool {
         let app = self.apps.get(app_id);
         let loaded = app.and_then(|app| app.loaded.get(component.name()));
+        let loaded = loaded.filter(|_| !component.kind().restarts_sidecars());
         loaded.is_some_and(|loaded| component.written() <= Some(*loaded))
     }
 
@@ -277,14 +278,9 @@ mod tests {
     }
 
     fn namespace(pods: &[Value], second: i64) -> Namespace {
-        let pods = pods
-            .iter()
-            .map(|pod| serde_json::from_value(pod.clone()).unwrap());
+        let read = |pod: &Value| SidecarStatus::read(&serde_json::from_value(pod.clone()).unwrap());
         let mut namespace = Namespace::default();
-        namespace.update(
-            pods.filter_map(|pod| SidecarStatus::read(&pod)).collect(),
-            at(second),
-        );
+        namespace.update(pods.iter().filter_map(read).collect(), at(second));
         namespace
     }
 
@@ -292,9 +288,8 @@ mod tests {
     fn takers(pods: &[Value], second: i64) -> Vec<u8> {
         let mut namespace = namespace(pods, second);
         let mapped = |number| Ipv4Addr::new(10, 0, 0, number).to_ipv6_mapped().into();
-        let mut may_take =
-            |number: &u8| namespace.may_take("app", mapped(*number), &component("c", 10));
-        (1..=3).filter(|number| may_take(number)).collect()
+        let may_take = |it: &u8| namespace.may_take("app", mapped(*it), &component("c", 10));
+        (1..=3).filter(may_take).collect()
     }
 
     /// What people are told of pod 1.
@@ -342,10 +337,8 @@ mod tests {
         pod["status"]["containerStatuses"][0]["lastState"] =
             json!({"terminated": {"exitCode": 1, "message": cause, "finishedAt": at(ended)}});
         let mut namespace = namespace(&[pod], second);
-        let (effect, component) = (
-            "for a minute, and no other of app app is",
-            component("c", 10),
-        );
+        let effect = "for a minute, and no other of app app is";
+        let component = component("c", 10);
         let told = is_told.then(|| failed(effect, cause));
         assert!(namespace.may_take("app", address(1), &component));
         assert_eq!(namespace.failure("app", &component), told);
@@ -385,6 +378,9 @@ mod tests {
         assert!(namespace.has_loaded("app", &sound));
         assert!(!namespace.has_loaded("app", &broken));
         assert!(!namespace.has_loaded("app", &component("sound", 121)));
+        let metadata = json!({"namespace": "shop", "name": "sound"});
+        let other = Resource::new(Kind::Configuration, json!({"metadata": metadata}));
+        assert!(!namespace.has_loaded("app", &other.unwrap()));
     }
 
     #[rstest]

@@ -106,10 +106,7 @@ mod tests {
             &new
         };
         let expected = expected.map(|it| (it, Arc::clone(side.as_ref().unwrap())));
-        let change = Change {
-            old: old.clone(),
-            new: new.clone(),
-        };
+        let change = Change { old, new };
         assert_eq!(change.for_app("app"), expected);
     }
 }

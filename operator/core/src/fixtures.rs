@@ -1,6 +1,5 @@
 //! Resources for tests.
 
-use json_patch::merge;
 use serde_json::{Value, json};
 
 use crate::kind::Kind;
@@ -13,9 +12,7 @@ pub(crate) fn component(name: &str) -> Resource {
 /// A component of the namespace `default` with further fields.
 pub(crate) fn component_with(name: &str, fields: &Value) -> Resource {
     let mut object = fields.clone();
-    merge(
-        &mut object,
-        &json!({"metadata": {"name": name, "namespace": "default"}}),
-    );
+    object["metadata"]["name"] = name.into();
+    object["metadata"]["namespace"] = "default".into();
     Resource::new(Kind::Component, object).unwrap()
 }

@@ -31,11 +31,8 @@ impl Index {
             self.resources.insert(key, new);
         }
         changes.extend(before.into_values().map(Change::deletion));
-        if std::mem::replace(&mut self.was_listed, true) {
-            changes
-        } else {
-            Vec::new()
-        }
+        let was_listed = std::mem::replace(&mut self.was_listed, true);
+        if was_listed { changes } else { Vec::new() }
     }
 
     /// Adds or replaces a resource.

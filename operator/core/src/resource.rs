@@ -168,24 +168,16 @@ impl Resource {
 /// Says its name and nothing of its content, which may be private.
 impl fmt::Debug for Resource {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            formatter,
-            "{} {}/{}",
-            self.kind.name(),
-            self.namespace,
-            self.name
-        )
+        let kind = self.kind.name();
+        write!(formatter, "{kind} {}/{}", self.namespace, self.name)
     }
 }
 
 /// The object with its type, which lists of the API server may leave out.
 pub fn typed(kind: Kind, mut object: Value) -> Value {
-    if let Some(fields) = object.as_object_mut() {
-        fields.insert(
-            "apiVersion".to_owned(),
-            kind.resource_type().api_version().into(),
-        );
-        fields.insert("kind".to_owned(), kind.name().into());
+    if object.is_object() {
+        object["apiVersion"] = kind.resource_type().api_version().into();
+        object["kind"] = kind.name().into();
     }
     object
 }
@@ -212,14 +204,11 @@ fn conditions(status: Option<Value>) -> Box<[Condition]> {
 
 /// A Configuration has no scopes; sidecars name the one they want.
 fn scopes(kind: Kind, object: &Value) -> Box<[Box<str>]> {
-    match (kind, object["scopes"].as_array()) {
-        (Kind::Configuration, _) | (_, None) => Box::default(),
-        (_, Some(scopes)) => scopes
-            .iter()
-            .filter_map(Value::as_str)
-            .map(Box::from)
-            .collect(),
+    if kind == Kind::Configuration {
+        return Box::default();
     }
+    let scopes = object["scopes"].as_array().into_iter().flatten();
+    scopes.filter_map(Value::as_str).map(Box::from).collect()
 }
 
 #[cfg(test)]

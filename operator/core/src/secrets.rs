@@ -45,10 +45,7 @@ impl fmt::Debug for Secret {
 /// Names of the Kubernetes Secrets that an object refers to, each once.
 pub fn referenced(kind: Kind, object: &Value) -> Box<[Box<str>]> {
     let slots = slots(kind, object);
-    let names: BTreeSet<&str> = slots
-        .iter()
-        .map(|(_, reference)| reference.secret)
-        .collect();
+    let names: BTreeSet<&str> = slots.iter().map(|(_, it)| it.secret).collect();
     names.into_iter().map(Box::from).collect()
 }
 
@@ -58,10 +55,8 @@ pub fn lacking(
     object: &Value,
     has: impl Fn(&str, &str) -> bool,
 ) -> Option<(String, String)> {
-    let references = slots(kind, object)
-        .into_iter()
-        .map(|(_, reference)| reference);
-    let named = references.map(|it| (it.secret, it.key.unwrap_or(it.secret)));
+    let slots = slots(kind, object).into_iter();
+    let named = slots.map(|(_, it)| (it.secret, it.key.unwrap_or(it.secret)));
     let first = named.filter(|(secret, key)| !has(secret, key)).min()?;
     Some((first.0.to_owned(), first.1.to_owned()))
 }
@@ -163,12 +158,7 @@ fn lists(kind: Kind, object: &Value) -> (&Value, &'static [&'static str]) {
 /// The entries of a list or map that refer to a secret, by path.
 fn entries<'a>(object: &'a Value, path: &str) -> Vec<(String, Reference<'a>)> {
     let entries: Vec<(String, &Value)> = match object.pointer(path) {
-        Some(Value::Array(list)) => {
-            let numbered = list.iter().enumerate();
-            numbered
-                .map(|(index, it)| (index.to_string(), it))
-                .collect()
-        }
+        Some(Value::Array(list)) => (0..list.len()).map(|at| at.to_string()).zip(list).collect(),
         Some(Value::Object(map)) => map.iter().map(|(key, it)| (key.clone(), it)).collect(),
         _ => Vec::new(),
     };

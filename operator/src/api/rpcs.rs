@@ -65,12 +65,9 @@ impl Api {
         caller: &Caller,
         components: &[Arc<Resource>],
     ) -> Result<(), Status> {
+        let (app, address) = (&caller.app, caller.address.ip());
         for component in components {
-            if !self
-                .canaries
-                .may_take(&caller.app, caller.address.ip(), component)
-                .await
-            {
+            if !self.canaries.may_take(app, address, component).await {
                 let text = format!("{component:?} is not for all sidecars of the app yet");
                 return Err(Status::unavailable(text));
             }

@@ -42,16 +42,15 @@ pub(crate) async fn serve(
     let serving = identity::grpc(CallLimit::new(MAX_CALLS_OF_APP, Duration::ZERO))
         .add_service(OperatorServer::new(api).max_decoding_message_size(MAX_REQUEST_BYTES))
         .serve_with_incoming_shutdown(listener.incoming(), stopping.clone().cancelled_owned());
+    let drain_timeout = async {
+        stopping.cancelled().await;
+        tokio::time::sleep(DRAIN_TIMEOUT).await;
+    };
     tokio::select! {
         served = serving => served.context("serve sidecars"),
-        () = drain_timeout(&stopping) => {
+        () = drain_timeout => {
             tracing::warn!("some calls did not end in time");
             Ok(())
         }
     }
-}
-
-async fn drain_timeout(stopping: &CancellationToken) {
-    stopping.cancelled().await;
-    tokio::time::sleep(DRAIN_TIMEOUT).await;
 }

@@ -166,15 +166,11 @@ impl Subscriber {
             .as_deref()
             .filter(|it| it.kind() == Kind::Component);
         let restarting = change.resource().filter(|_| change.restarts_sidecars());
-        match new.or(restarting) {
-            Some(resource) => {
-                self.api
-                    .canaries
-                    .may_take(&self.app, self.address, resource)
-                    .await
-            }
-            None => true,
-        }
+        let Some(resource) = new.or(restarting) else {
+            return true;
+        };
+        let canaries = &self.api.canaries;
+        canaries.may_take(&self.app, self.address, resource).await
     }
 
     async fn may_restart(&self, change: &Change, may_be_known: bool) -> bool {

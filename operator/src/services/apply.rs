@@ -52,12 +52,11 @@ async fn write(
     tracing::info!(service = %key, "applied a Service");
     let app_id = service.annotations().get(injector_core::APP_ID);
     let app_id = app_id.map_or("", String::as_str);
-    let services = if existing.is_some() {
-        &metrics.updated
+    if existing.is_some() {
+        metrics.updated.count(app_id);
     } else {
-        &metrics.created
-    };
-    services.count(app_id);
+        metrics.created.count(app_id);
+    }
     Ok(Some((service, applied.metadata.resource_version)))
 }
 
@@ -80,13 +79,10 @@ async fn delete(
     uid: String,
     app_id: &str,
 ) -> Result<(), kube::Error> {
-    let params = DeleteParams {
-        preconditions: Some(Preconditions {
-            uid: Some(uid),
-            resource_version: None,
-        }),
-        ..DeleteParams::default()
-    };
+    let params = DeleteParams::default().preconditions(Preconditions {
+        uid: Some(uid),
+        resource_version: None,
+    });
     match api.delete(&key.name, &params).await {
         Ok(_) => {
             tracing::info!(service = %key, "deleted a Service that no workload needs");

@@ -63,10 +63,8 @@ fn namespaces(client: Client, namespace: Option<&str>) -> BoxStream<'static, Obs
 fn mode(namespace: &Value) -> Option<(String, Option<String>)> {
     let metadata = &namespace["metadata"];
     let mode = metadata["annotations"][MODE].as_str();
-    Some((
-        metadata["name"].as_str()?.to_owned(),
-        mode.map(str::to_owned),
-    ))
+    let name = metadata["name"].as_str()?;
+    Some((name.to_owned(), mode.map(str::to_owned)))
 }
 
 /// A kind that the API server does not know has no workloads, until it does.

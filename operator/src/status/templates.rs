@@ -72,10 +72,8 @@ async fn control(
     namespace: Option<&str>,
     context: Arc<Context>,
 ) {
-    let (api, resource) = (
-        api(client.clone(), kind, namespace),
-        ApiResource::from(kind),
-    );
+    let api = api(client.clone(), kind, namespace);
+    let resource = ApiResource::from(kind);
     let controller = Controller::new_with(api, watcher::Config::default(), resource.clone())
         .reconcile_all_on(deletions(Arc::clone(&context.configurations)));
     let check = |workload: Arc<Workload>, context: Arc<Context>| {

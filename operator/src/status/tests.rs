@@ -58,11 +58,10 @@ async fn a_missing_secret_is_told_until_it_is_there_with_its_key() {
     let spec = json!({"type": "state.redis", "metadata": [entry]});
     put_component(&server, "c", json!({"spec": spec}));
     start(&server);
-    let secrets = [json!({}), json!({"p": "c2VjcmV0"})];
-    for (reason, data) in ["SecretNotFound", "SecretKeyNotFound"]
-        .into_iter()
-        .zip(secrets)
-    {
+    for (reason, data) in [
+        ("SecretNotFound", json!({})),
+        ("SecretKeyNotFound", json!({"p": "c2VjcmV0"})),
+    ] {
         await_reasons(&server, "c", &["NoProblem", reason, "AllFound"]).await;
         let secret = json!({"metadata": {"name": "redis"}, "data": data});
         server.put("/api/v1/namespaces/shop/secrets", secret);
@@ -130,13 +129,9 @@ async fn both_of_two_actor_state_stores_are_told() {
     put_component(&server, "a", component.clone());
     await_reasons(&server, "a", &["NoProblem", "AllFound", "AllFound"]).await;
     put_component(&server, "b", component);
+    let failing = ["SidecarStartFails", "AllFound", "AllFound"];
     for name in ["a", "b"] {
-        await_reasons(
-            &server,
-            name,
-            &["SidecarStartFails", "AllFound", "AllFound"],
-        )
-        .await;
+        await_reasons(&server, name, &failing).await;
     }
 }
 
@@ -159,12 +154,8 @@ async fn middleware_that_goes_is_missed_by_the_configuration_that_names_it() {
     await_reasons_at(&server, &path, &["NoProblem", "AllFound", "AllFound"]).await;
     assert_eq!(events(&server), [""; 0]);
     server.delete(&format!("{COMPONENTS}/tokens"));
-    await_reasons_at(
-        &server,
-        &path,
-        &["NoProblem", "AllFound", "MiddlewareNotFound"],
-    )
-    .await;
+    let missing = ["NoProblem", "AllFound", "MiddlewareNotFound"];
+    await_reasons_at(&server, &path, &missing).await;
     put_component(&server, "tokens", component);
     await_reasons_at(&server, &path, &["NoProblem", "AllFound", "AllFound"]).await;
     assert_eq!(events(&server), ["MiddlewareNotFound"]);

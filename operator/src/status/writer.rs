@@ -52,10 +52,7 @@ impl StatusWriter {
         let namespace = Some(resource.namespace());
         let api = api::<Value>(self.client.clone(), resource_type, namespace);
         let patch = Patch::Merge(json!({"status": {"conditions": plan.conditions}}));
-        let params = PatchParams {
-            field_manager: Some(FIELD_MANAGER.to_owned()),
-            ..PatchParams::default()
-        };
+        let params = PatchParams::apply(FIELD_MANAGER);
         api.patch_status(resource.name(), &params, &patch).await?;
         for worse in &plan.worse {
             let (reason, note) = (&worse.reason, &worse.message);

@@ -87,7 +87,7 @@ impl Watchdog {
                 }
                 Err(error) => {
                     let error = chain(&error);
-                    tracing::warn!(error, "cannot look after pods without a sidecar; retrying");
+                    tracing::warn!(error, "cannot reconcile pods without a sidecar; retrying");
                     backoff.next_wait()
                 }
             };

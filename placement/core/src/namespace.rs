@@ -222,7 +222,7 @@ impl Namespace {
     /// To be called when no event is at hand, after [`Namespace::tick`] as well: one LOCK then
     /// stands for all reports since the last call.
     pub fn flush(&mut self, now: Now) -> Vec<Command> {
-        if self.begins_anew(now) {
+        if self.restarts_round(now) {
             self.start(now);
         } else {
             self.advance(now);

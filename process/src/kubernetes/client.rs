@@ -33,7 +33,7 @@ pub enum ClientError {
     #[error("no way to a Kubernetes API: not in a pod, and no --kubeconfig, KUBECONFIG or home")]
     Nowhere,
     /// The kubeconfig's `tls-server-name` is none.
-    #[error("the tls-server-name of the kubeconfig is no name of a server")]
+    #[error("the tls-server-name of the kubeconfig is not a valid server name")]
     ServerName(#[source] InvalidDnsNameError),
     /// The configuration is readable but makes no client.
     #[error("the Kubernetes client could not be made")]

@@ -1,17 +1,14 @@
 //! A key set from a server.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use anyhow::{Context as _, Error, Result, bail, ensure};
 use bytes::Bytes;
 use http::header::{CACHE_CONTROL, EXPIRES, HeaderName, LOCATION};
 use http::{HeaderMap, Response, StatusCode, Uri, uri::Scheme};
-use http_body_util::{BodyExt as _, Empty, Limited};
-use hyper_rustls::{ConfigBuilderExt as _, HttpsConnector};
-use hyper_util::client::legacy::{Client, connect::HttpConnector};
-use hyper_util::rt::TokioExecutor;
-use rustls::{ClientConfig, RootCertStore, crypto::aws_lc_rs};
-use sentry_core::{key_source::KeySource, pem, validator::jwks::KeySet};
+use http_body_util::{BodyExt as _, Limited};
+use identity::{HttpsClient, https_client};
+use sentry_core::{key_source::KeySource, validator::jwks::KeySet};
 use tokio::time::timeout;
 
 /// Largest key set, in bytes; real ones have a few kilobytes.
@@ -25,7 +22,7 @@ const MAX_REDIRECTS: usize = 10;
 pub(super) struct Fetcher {
     pub(super) options: KeySource,
     address: Uri,
-    client: Client<HttpsConnector<HttpConnector>, Empty<Bytes>>,
+    client: HttpsClient,
 }
 
 /// A key set, and how long it is kept.
@@ -36,15 +33,11 @@ type Fetched = (KeySet, Duration);
 impl Fetcher {
     /// Fetches for the first time.
     pub(super) async fn open(options: KeySource) -> Result<(Self, Fetched)> {
-        let connector = hyper_rustls::HttpsConnectorBuilder::new()
-            .with_tls_config(tls(&options.ca_certificate).await?)
-            .https_or_http()
-            .enable_http1()
-            .build();
+        let ca = ca_certificate(&options.ca_certificate).await?;
         let server = Self {
             address: options.source.parse()?,
             options,
-            client: Client::builder(TokioExecutor::new()).build(connector),
+            client: https_client(ca.as_deref()).context("read the CA certificates")?,
         };
         let fetched = server.fetch().await?;
         Ok((server, fetched))
@@ -104,30 +97,11 @@ fn redirected(from: &Uri, to: &str) -> Option<Uri> {
     Uri::from_parts(parts).ok()
 }
 
-async fn tls(ca_certificate: &str) -> Result<ClientConfig> {
-    let provider = Arc::new(aws_lc_rs::default_provider());
-    let builder =
-        ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
-    let builder = if ca_certificate.is_empty() {
-        builder
-            .with_native_roots()
-            .context("read the roots of the system")?
-    } else {
-        builder.with_root_certificates(roots(ca_certificate).await?)
-    };
-    Ok(builder.with_no_client_auth())
-}
-
-async fn roots(ca_certificate: &str) -> Result<RootCertStore> {
-    let text = if ca_certificate.contains("-----BEGIN") {
-        ca_certificate.as_bytes().to_vec()
-    } else {
-        let read = tokio::fs::read(ca_certificate).await;
-        read.with_context(|| format!("read the CA certificate {ca_certificate}"))?
-    };
-    let mut roots = RootCertStore::empty();
-    for certificate in pem::certificates(&text).context("read the CA certificate")? {
-        roots.add(certificate)?;
+/// The option is the PEM itself, the path of a file, or empty.
+async fn ca_certificate(option: &str) -> Result<Option<Vec<u8>>> {
+    if option.is_empty() || option.contains("-----BEGIN") {
+        return Ok((!option.is_empty()).then(|| option.into()));
     }
-    Ok(roots)
+    let read = tokio::fs::read(option).await.map(Some);
+    read.with_context(|| format!("read the CA certificate {option}"))
 }

@@ -67,11 +67,8 @@ impl TrustAnchorMonitor {
         let stage = |sidecar: &Sidecar| sidecar.roots.within(&bundle).expiry(now);
         let sidecars = self.pods.sidecars(|sidecar| stage(sidecar).is_some());
         for one in ExpiryStage::ALL {
-            let near = sidecars
-                .iter()
-                .filter(|sidecar| stage(sidecar) == Some(one));
-            let count = near.count();
-            self.metrics.sidecars(one, count);
+            let near = sidecars.iter().filter(|it| stage(it) == Some(one));
+            self.metrics.sidecars(one, near.count());
         }
         let mut owners = BTreeSet::new();
         for sidecar in &sidecars {

@@ -99,9 +99,8 @@ impl Kubernetes {
         let reviews = Api::<TokenReview>::all(self.client.clone());
         let reviewed = reviews.create(&PostParams::default(), &review).await;
         let reviewed = reviewed.map_err(|error| anyhow!("token review failed: {error}"))?;
-        Ok(kubernetes::service_account(
-            &reviewed.status.unwrap_or_default(),
-        )?)
+        let status = reviewed.status.unwrap_or_default();
+        Ok(kubernetes::service_account(&status)?)
     }
 
     /// Read anew for each call: few apps name a Configuration with a trust domain, and a
@@ -116,9 +115,7 @@ impl Kubernetes {
             anyhow!("failed to get configuration")
         })?;
         let access = found.spec.and_then(|spec| spec.access_control);
-        let name = access.and_then(|access| access.trust_domain);
-        Ok(kubernetes::configured_trust_domain(
-            &name.unwrap_or_default(),
-        )?)
+        let name = access.and_then(|it| it.trust_domain).unwrap_or_default();
+        Ok(kubernetes::configured_trust_domain(&name)?)
     }
 }

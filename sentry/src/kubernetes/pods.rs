@@ -83,7 +83,8 @@ pub(crate) async fn dependent_pod(
         let end = roots(pod, &namespaces.own).and_then(|text| KnownRoots::from_pem(text).end());
         end.is_some_and(|end| end > now)
     };
-    find(namespaces.pods(client), INJECTED, trusts).await
+    let pods = scoped_api(client, namespaces.watched.as_deref());
+    find(pods, INJECTED, trusts).await
 }
 
 /// The first pod of the selected ones for which this holds, by namespace and name.
@@ -103,14 +104,12 @@ async fn find(
 }
 
 fn key(pod: &PodObject) -> Key {
-    let (namespace, name) = (pod.metadata.namespace.clone(), pod.metadata.name.clone());
-    (namespace.unwrap_or_default(), name.unwrap_or_default())
+    (pod.namespace().unwrap_or_default(), pod.name_any())
 }
 
 fn conditions(pod: &PodObject) -> impl Iterator<Item = &PodCondition> {
     let status = pod.status.iter();
-    let conditions = status.filter_map(|status| status.conditions.as_ref());
-    conditions.flatten()
+    status.flat_map(|status| status.conditions.iter().flatten())
 }
 
 /// Whether it serves, and goes on doing so.
@@ -174,14 +173,6 @@ fn images(pod: &PodObject) -> Vec<Image> {
     sidecars.chain(&spec.containers).map(image).collect()
 }
 
-// === impl Namespaces ===
-
-impl Namespaces {
-    fn pods(&self, client: Client) -> Api<PodObject> {
-        scoped_api(client, self.watched.as_deref())
-    }
-}
-
 // === impl Pods ===
 
 impl Pods {
@@ -198,7 +189,8 @@ impl Pods {
 
     /// Follows the pods, for ever.
     pub async fn run(self: Arc<Self>) {
-        let (api, pods) = (self.namespaces.pods(self.client.clone()), Arc::clone(&self));
+        let api = scoped_api::<PodObject>(self.client.clone(), self.namespaces.watched.as_deref());
+        let pods = Arc::clone(&self);
         let reduce = move |pod| Some(pods.reduce(&pod));
         let params = ListParams::default().labels(INJECTED);
         let mut events = pin!(watch_reduced(api, "Pod", params, reduce));

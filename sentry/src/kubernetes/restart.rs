@@ -7,7 +7,8 @@ use jiff::Timestamp;
 use k8s_openapi::api::{apps::v1::ReplicaSet, core::v1::Namespace};
 use kube::api::{ApiResource, DynamicObject, Patch, PatchParams};
 use kube::{Api, Client, Resource as _, ResourceExt as _, core::GroupVersionKind};
-use process::{chain, kubernetes::Events};
+use process::chain;
+use process::kubernetes::{Events, is_forbidden};
 use sentry_core::restart_window;
 use serde_json::json;
 
@@ -50,7 +51,7 @@ async fn is_open(client: &Client, namespace: &str, now: Timestamp) -> bool {
     let window = match namespaces.get_metadata(namespace).await {
         Ok(found) => found.annotations().get(WINDOW).cloned(),
         // The right to restart workloads is one that sentry need not have.
-        Err(kube::Error::Api(status)) if status.code == 403 => None,
+        Err(error) if is_forbidden(&error) => None,
         Err(error) => {
             let error = chain(&error);
             tracing::warn!(error, "Namespace {namespace} could not be read");

@@ -32,10 +32,7 @@ impl Store {
                 let (store, cluster) = (files::read(paths).await?, None);
                 Ok((Observed { store, cluster }, None))
             }
-            Self::Secret(secret) => {
-                let (observed, objects) = secret.read().await?;
-                Ok((observed, Some(Box::new(objects))))
-            }
+            Self::Secret(secret) => secret.read().await,
         }
     }
 

@@ -16,6 +16,7 @@ use sentry_core::reconcile::{Observed, ObservedCluster, Plan, RotationRequest};
 use sentry_core::rotation::BundleEvent;
 use serde::{Serialize, de::DeserializeOwned};
 
+use super::Objects;
 use crate::kubernetes::{Namespaces, dependent_pod};
 
 /// Name of both objects.
@@ -46,7 +47,7 @@ impl Secret {
         }
     }
 
-    pub(super) async fn read(&self) -> Result<(Observed, (SecretObject, ConfigMap))> {
+    pub(super) async fn read(&self) -> Result<(Observed, Objects)> {
         let (secret, config_map): (SecretObject, ConfigMap) =
             (self.get().await?, self.get().await?);
         let annotation = |name: &str| secret.metadata.annotations.as_ref()?.get(name).cloned();
@@ -63,7 +64,7 @@ impl Secret {
                 request,
             }),
         };
-        Ok((observed, (secret, config_map)))
+        Ok((observed, Some(Box::new((secret, config_map)))))
     }
 
     pub(super) async fn write(
@@ -72,11 +73,10 @@ impl Secret {
         (mut secret, mut config_map): (SecretObject, ConfigMap),
     ) -> Result<bool> {
         if !plan.store.is_empty() {
-            let texts = plan
-                .store
-                .iter()
-                .map(|(name, text)| (name.clone(), ByteString(text.to_vec())));
-            secret.data.get_or_insert_default().extend(texts);
+            let data = secret.data.get_or_insert_default();
+            for (name, text) in &plan.store {
+                data.insert(name.clone(), ByteString(text.to_vec()));
+            }
             if !self.put(&secret).await? {
                 return Ok(false);
             }
@@ -115,13 +115,6 @@ impl Secret {
         }
     }
 
-    fn api<K>(&self) -> Api<K>
-    where
-        K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
-    {
-        Api::namespaced(self.client.clone(), &self.namespaces.own)
-    }
-
     /// An empty one if there is none, with what the chart gives it: whoever removes the release
     /// leaves the bundle.
     async fn get<K>(&self) -> Result<K>
@@ -129,7 +122,8 @@ impl Secret {
         K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
         K: Clone + Debug + Default + DeserializeOwned,
     {
-        let found = self.api::<K>().get_opt(NAME).await;
+        let api = Api::<K>::namespaced(self.client.clone(), &self.namespaces.own);
+        let found = api.get_opt(NAME).await;
         let found = found.with_context(|| self.doing::<K>("get"))?;
         let mut object = found.unwrap_or_default();
         let metadata = object.meta_mut();
@@ -150,7 +144,8 @@ impl Secret {
         K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
         K: Clone + Debug + Serialize + DeserializeOwned,
     {
-        let (api, params) = (self.api::<K>(), PostParams::default());
+        let api = Api::<K>::namespaced(self.client.clone(), &self.namespaces.own);
+        let params = PostParams::default();
         let written = match object.meta().resource_version {
             Some(_) => api.replace(NAME, &params, object).await,
             None => api.create(&params, object).await,

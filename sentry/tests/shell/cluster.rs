@@ -1,6 +1,6 @@
 //! What sentry reads and writes: an API server in memory, or files.
 
-use std::sync::{Mutex, OnceLock};
+use std::sync::Mutex;
 
 use anyhow::Result;
 use config::GoDuration;
@@ -84,16 +84,18 @@ pub(crate) async fn open_files(folder: &TempDir, mut config: CaConfig) -> Result
 /// A Secret, a `ConfigMap`, and whatever a test puts beside them.
 pub(crate) struct Cluster {
     pub(crate) server: ApiServer,
-    client: OnceLock<Client>,
+    /// One connection for all.
+    pub(crate) client: Client,
     requests: Mutex<Vec<Request>>,
 }
 
 impl Cluster {
     /// With the objects as the chart makes them, and this bundle in the Secret, if any.
     pub(crate) fn new(parts: Option<&Parts>) -> Self {
+        let server = ApiServer::new();
         let cluster = Self {
-            server: ApiServer::new(),
-            client: OnceLock::new(),
+            client: server.client(),
+            server,
             requests: Mutex::default(),
         };
         cluster.replace(parts);
@@ -106,7 +108,10 @@ impl Cluster {
         let mut secret =
             json!({"metadata": {"name": NAME}, "data": {"other": ByteString(b"kept".into())}});
         if let Some(parts) = parts {
-            set(&mut secret, parts);
+            let texts = [&parts.anchors, &parts.issuer_chain, &*parts.issuer_key];
+            for (key, text) in KEYS.into_iter().zip(texts) {
+                secret["data"][key] = json!(ByteString(text.clone()));
+            }
         }
         self.server.put(SECRETS, secret);
     }
@@ -165,17 +170,12 @@ impl Cluster {
         }
     }
 
-    /// One connection for all.
-    pub(crate) fn client(&self) -> Client {
-        self.client.get_or_init(|| self.server.client()).clone()
-    }
-
     pub(crate) async fn open(&self) -> Result<Authority> {
         self.open_with(config()).await
     }
 
     pub(crate) async fn open_with(&self, config: CaConfig) -> Result<Authority> {
-        let store = Store::Secret(Secret::new(self.client(), namespaces()));
+        let store = Store::Secret(Secret::new(self.client.clone(), namespaces()));
         Authority::open(store, config, Metrics::default()).await
     }
 
@@ -210,14 +210,5 @@ impl Cluster {
         let events = self.events("dapr-system").into_iter();
         let reasons = events.map(|event| event["reason"].as_str().unwrap().to_owned());
         reasons.collect::<Vec<_>>().join(" ")
-    }
-}
-
-fn set(secret: &mut Value, parts: &Parts) {
-    for (key, text) in KEYS
-        .iter()
-        .zip([&parts.anchors, &parts.issuer_chain, &*parts.issuer_key])
-    {
-        secret["data"][*key] = json!(ByteString(text.clone()));
     }
 }

@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use faults::Request;
 use jiff::Timestamp;
 use sentry::kubernetes::{Pods, TrustAnchorMonitor};
 use sentry::metrics::Metrics;
@@ -54,13 +55,13 @@ fn cluster(bundle: &Parts, pod: &Value, window: Option<&str>) -> Cluster {
 }
 
 /// Polls once, with or without a root that lasts longer. `meanwhile` happens after the pods were
-/// read. Returns the patched paths with their bodies.
-async fn poll(cluster: &Cluster, rotates: bool, meanwhile: impl FnOnce()) -> Vec<(String, Value)> {
+/// read. Returns the patches.
+async fn poll(cluster: &Cluster, rotates: bool, meanwhile: impl FnOnce()) -> Vec<Request> {
     let mut config = config();
     config.rotates_by_age = rotates;
     let authority = Arc::new(cluster.open_with(config).await.unwrap());
     authority.rotate(None).await.unwrap();
-    let client = cluster.client();
+    let client = cluster.client.clone();
     let pods = Arc::new(Pods::new(client.clone(), namespaces()));
     let watched = Box::pin(Arc::clone(&pods).run());
     let monitor = TrustAnchorMonitor::new(client, Arc::clone(&pods), authority, Metrics::default());
@@ -75,9 +76,7 @@ async fn poll(cluster: &Cluster, rotates: bool, meanwhile: impl FnOnce()) -> Vec
     }
     let mut patches = cluster.writes();
     patches.retain(|request| request.method == "PATCH");
-    let patches = patches.into_iter();
-    let patches = patches.map(|request| (request.path, request.body));
-    patches.collect()
+    patches
 }
 
 /// What Events are about, and their reasons.
@@ -95,7 +94,7 @@ async fn sets_a_condition_and_writes_one_event() {
         let bundle = authority(days);
         let cluster = cluster(&bundle, &pod(&bundle, None), None);
         let patches = poll(&cluster, false, || ()).await;
-        let [(path, body)] = &patches[..] else {
+        let [Request { path, body, .. }] = &patches[..] else {
             unreachable!("{patches:?}")
         };
         assert_eq!(*path, format!("{PODS}/pod-1/status"));
@@ -143,7 +142,7 @@ async fn restarts_where_the_namespace_allows_it() {
     for _ in 0..2 {
         let patches = poll(&cluster, true, || ()).await;
         assert_eq!(patches.len(), 1, "once is enough: {patches:?}");
-        assert_eq!(patches[0].0, format!("{DEPLOYMENTS}/cart"));
+        assert_eq!(patches[0].path, format!("{DEPLOYMENTS}/cart"));
         assert_eq!(events(&cluster), ["Deployment RestartedForTrustAnchors"]);
     }
 }
@@ -154,6 +153,7 @@ async fn tells_of_pods_that_know_no_root_of_the_bundle() {
     let (bundle, other) = (authority(300), authority(300));
     let cluster = cluster(&bundle, &pod(&other, None), Some("always"));
     let patches = poll(&cluster, false, || ()).await;
-    assert_eq!(patches[0].1["status"]["conditions"][0]["reason"], "Ended");
-    assert_eq!(patches[1].0, format!("{DEPLOYMENTS}/cart"));
+    let condition = &patches[0].body["status"]["conditions"][0];
+    assert_eq!(condition["reason"], "Ended");
+    assert_eq!(patches[1].path, format!("{DEPLOYMENTS}/cart"));
 }

@@ -12,7 +12,7 @@ use rustls::ServerConfig;
 use rustls_pki_types::PrivateKeyDer;
 use sentry::{jwks::Jwks, random::SystemRandom};
 use sentry_core::{Random as _, key, key_source::KeySource, validator::SigningCaller};
-use serde_json::{Value, json};
+use serde_json::json;
 use tempfile::TempDir;
 
 const SENTRY: &str = "spiffe://localhost/ns/default/dapr-sentry";
@@ -32,8 +32,7 @@ fn issuer() -> Issuer {
     header.kid = Some("k".to_owned());
     let claims = json!({"sub": "spiffe://public/ns/default/myapp", "aud": SENTRY,
         "exp": Timestamp::now().as_second() + 60});
-    let mut jwk: Value =
-        serde_json::to_value(Jwk::from_encoding_key(&key, Algorithm::EdDSA).unwrap()).unwrap();
+    let mut jwk = json!(Jwk::from_encoding_key(&key, Algorithm::EdDSA).unwrap());
     jwk["kid"] = json!("k");
     Issuer {
         token: encode(&header, &claims, &key).unwrap(),

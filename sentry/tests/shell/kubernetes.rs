@@ -65,8 +65,7 @@ async fn ask_all(server: &ApiServer, calls: &[(&str, &str, &str, u8)]) -> Vec<Re
         trust_domain: TrustDomain::new("cluster.local").unwrap(),
     };
     let id = SpiffeId::new(SENTRY).unwrap();
-    let validator = Kubernetes::new(server.client(), Arc::clone(&pods), own, &id);
-    let validator = &validator;
+    let validator = &Kubernetes::new(server.client(), Arc::clone(&pods), own, &id);
     let answers = calls
         .iter()
         .map(async |(app_id, namespace, token, address)| {

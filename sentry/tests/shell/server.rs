@@ -23,8 +23,7 @@ pub(crate) async fn signer(folder: &TempDir, default: Option<Method>, config: Ca
         validators: Validators {
             default,
             insecure: default.is_some(),
-            kubernetes: None,
-            jwks: None,
+            ..Validators::default()
         },
         validity: Validity {
             ttl: GoDuration::from_secs(3600),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use super::kind::ObjectKind;
-use super::objects::Wanted;
+use super::objects::DesiredObject;
 use super::observed::{ObjectKey, ObservedObject};
 
 /// What was applied last of one instance. An object that still is as it was applied is not applied
@@ -26,7 +26,7 @@ pub enum Step {
     /// Make it so.
     Apply {
         /// The object.
-        wanted: Wanted,
+        wanted: DesiredObject,
         /// Whether it is known to be the instance's; else it has to be looked at first.
         known: bool,
     },
@@ -48,7 +48,7 @@ impl AppliedObjects {
     pub fn steps(
         &self,
         owner: &str,
-        wanted: Vec<Wanted>,
+        wanted: Vec<DesiredObject>,
         observed: &BTreeMap<ObjectKey, ObservedObject>,
     ) -> Vec<Step> {
         let mut steps = superfluous(owner, &wanted, observed);
@@ -68,7 +68,7 @@ impl AppliedObjects {
     }
 
     /// Remembers what was applied, and what the API server made of it.
-    pub fn insert(&mut self, wanted: Wanted, became: ObservedObject) {
+    pub fn insert(&mut self, wanted: DesiredObject, became: ObservedObject) {
         let entry = Applied {
             body: wanted.body,
             uid: became.uid,
@@ -78,7 +78,7 @@ impl AppliedObjects {
     }
 
     /// Fields that others took, or removed, are no longer among ours.
-    fn holds(&self, wanted: &Wanted, object: &ObservedObject) -> bool {
+    fn holds(&self, wanted: &DesiredObject, object: &ObservedObject) -> bool {
         self.0.get(&wanted.key).is_some_and(|applied| {
             applied.body == wanted.body
                 && applied.uid == object.uid
@@ -91,7 +91,7 @@ impl AppliedObjects {
 /// some of the present one.
 fn superfluous(
     owner: &str,
-    wanted: &[Wanted],
+    wanted: &[DesiredObject],
     observed: &BTreeMap<ObjectKey, ObservedObject>,
 ) -> Vec<Step> {
     let is_wanted = |key: &ObjectKey| wanted.iter().any(|wanted| wanted.key == *key);

@@ -39,7 +39,7 @@ pub use decision::{Action, Decision, Notice, strategy_is_ours};
 pub use exclusive::ExclusiveBindings;
 pub use handover::ServicePatch;
 pub use kind::{BoundKind, ObjectKind};
-pub use objects::{Peers, TemplateInputs, Wanted, objects, secret};
+pub use objects::{DesiredObject, Peers, TemplateInputs, objects, secret};
 pub use observed::{AppKey, Counts, ObjectKey, ObservedObject};
 pub use plan::Plan;
 pub use registry::{Apps, Registry, Settings};

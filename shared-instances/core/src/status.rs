@@ -113,7 +113,7 @@ impl Plan {
         match (&outcome.refused, self.inputs.counts) {
             (Some(error), _) => say("False", "Refused", error.clone()),
             (None, None) if !outcome.blocked.is_empty() => {
-                let message = "nothing is made as long as names are taken: see Conflict";
+                let message = "nothing is created while names conflict: see Conflict";
                 say("False", "NameTaken", message.to_owned())
             }
             (None, None) => say(

@@ -46,7 +46,8 @@ pub fn build(name: String, app_id: &str, spec: &WorkloadSpec, mtls: bool) -> Ser
 
 fn annotations(app_id: &str, spec: &WorkloadSpec) -> BTreeMap<String, String> {
     let mut annotations = BTreeMap::from([(APP_ID.to_owned(), app_id.to_owned())]);
-    if spec.has_metrics() {
+    let metrics = spec.annotation("dapr.io/enable-metrics");
+    if metrics.is_none_or(config::truthy) {
         let port = spec.port("dapr.io/metrics-port", METRICS_PORT).to_string();
         let scraping = [
             ("prometheus.io/probe", "true"),
@@ -94,11 +95,6 @@ impl WorkloadSpec {
     fn port(&self, key: &str, default: i32) -> i32 {
         let port = self.annotation(key).and_then(|value| value.parse().ok());
         port.unwrap_or(default)
-    }
-
-    fn has_metrics(&self) -> bool {
-        self.annotation("dapr.io/enable-metrics")
-            .is_none_or(config::truthy)
     }
 
     /// Pairs `key=value`, separated by commas. Entries that are no pair are passed over.

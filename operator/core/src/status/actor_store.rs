@@ -37,12 +37,9 @@ pub fn other_actor_stores<'a>(store: &Resource, components: &[&'a Resource]) -> 
         let (ours, theirs) = (store.scopes(), other.scopes());
         ours.is_empty() || theirs.is_empty() || ours.iter().any(|scope| theirs.contains(scope))
     };
-    let others = components.iter().copied();
-    let others = others
-        .filter(|other| other.name() != store.name())
-        .filter(overlaps);
+    let others = components.iter().copied().filter(overlaps);
     others
-        .filter(|other| is_actor_store(other))
+        .filter(|other| other.name() != store.name() && is_actor_store(other))
         .map(Resource::name)
         .collect()
 }

@@ -219,7 +219,7 @@ fn missing_key(
 
 fn secret_store(store: &str, namespace: &str, components: &[&Resource]) -> Condition {
     let mut named = components.iter().filter(|it| it.name() == store);
-    if named.any(|component| is_secret_store(&component.to_value())) {
+    if named.any(|component| is_secret_store(&component.to_value()["spec"])) {
         let text = format!("sidecars take its secrets from the component {store:?}");
         return condition(SECRETS, "True", "SecretStoreFound", text);
     }
@@ -230,8 +230,9 @@ fn secret_store(store: &str, namespace: &str, components: &[&Resource]) -> Condi
     condition(SECRETS, "False", Reason::SecretStoreNotFound.name(), text)
 }
 
-fn is_secret_store(component: &Value) -> bool {
-    let type_ = component["spec"]["type"].as_str();
+/// Whether the `spec` of a Component is that of a secret store.
+pub fn is_secret_store(spec: &Value) -> bool {
+    let type_ = spec["type"].as_str();
     type_.is_some_and(|it| it.starts_with("secretstores."))
 }
 

@@ -39,7 +39,7 @@ impl Namespace {
 
     /// Begins the next steps as long as no answer is missing.
     pub(super) fn advance(&mut self, now: Now) {
-        while self.members.missing() == 0 && !self.begins_anew(now) {
+        while self.members.missing() == 0 && !self.restarts_round(now) {
             let Some(round) = &mut self.round else { break };
             match round.step.next() {
                 Some(step) => {
@@ -57,7 +57,7 @@ impl Namespace {
 
     /// Whether reports that came in LOCK are worth a second LOCK: no table was sent yet, so it
     /// is cheap. The limit keeps constant reports from putting the table off for ever.
-    pub(super) fn begins_anew(&self, now: Now) -> bool {
+    pub(super) fn restarts_round(&self, now: Now) -> bool {
         let early = |round: &Round| {
             round.step == Step::Lock && now.saturating_sub(round.began) < self.settings.timeout / 2
         };

@@ -44,7 +44,10 @@ impl Leadership {
     pub fn new(process: &Process, client: Client, name: &'static str, election: bool) -> Self {
         let (leading, changes) = watch::channel(!election);
         if election {
-            process.spawn("leader", stand(client, name, leading, process.stopping()));
+            process.spawn(
+                "leader",
+                run_election(client, name, leading, process.stopping()),
+            );
         }
         Self(changes)
     }
@@ -64,7 +67,7 @@ impl Leadership {
 ///
 /// # Errors
 /// If the namespace can't be read, or the Lease was lost.
-async fn stand(
+async fn run_election(
     client: Client,
     name: &'static str,
     leading: watch::Sender<bool>,

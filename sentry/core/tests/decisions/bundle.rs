@@ -9,7 +9,6 @@ use rcgen::{
 use rstest::rstest;
 use sentry_core::{Bundle, Parts};
 use x509_parser::prelude::{FromDer as _, X509Certificate};
-use zeroize::Zeroizing;
 
 /// An authority as a user's own tools make it.
 struct Own {
@@ -48,17 +47,13 @@ impl Own {
         let issuer = Issuer::from_params(&issuer.params, &issuer.key);
         self.params.signed_by(&self.key, &issuer).unwrap().pem()
     }
-
-    fn key(&self) -> Zeroizing<Vec<u8>> {
-        Zeroizing::new(self.key.serialize_pem().into_bytes())
-    }
 }
 
-fn load(anchors: &str, chain: &str, key: Zeroizing<Vec<u8>>) -> Result<Bundle> {
+fn load(anchors: &str, chain: &str, issuer: &Own) -> Result<Bundle> {
     let parts = Parts {
         anchors: anchors.into(),
         issuer_chain: chain.into(),
-        issuer_key: key,
+        issuer_key: issuer.key.serialize_pem().into_bytes().into(),
     };
     Ok(Bundle::load(&parts, now())?)
 }
@@ -76,7 +71,7 @@ fn signs_with_every_mix_of_keys() {
     for (at, kind) in KINDS.into_iter().enumerate() {
         let root = Own::of("root", KINDS[(at + 1) % KINDS.len()]);
         let issuer = Own::of("issuer", kind);
-        let bundle = load(&root.root(), &issuer.below(&root), issuer.key()).unwrap();
+        let bundle = load(&root.root(), &issuer.below(&root), &issuer).unwrap();
         let answer = issue(&bundle, &public_key(), VALIDITY);
         let (_, leaf) = X509Certificate::from_der(&answer.chain[0]).unwrap();
         let (_, by) = X509Certificate::from_der(&answer.chain[1]).unwrap();
@@ -93,7 +88,7 @@ fn takes_a_long_chain_with_its_root_and_comments() {
     let (first, second) = (issuer.below(&middle), middle.below(&root));
     let chain = format!("# issuer\n{first}{second}{}", root.root());
     let anchors = format!("# ours\n{}\n{}", root.root(), next.root());
-    let bundle = load(&anchors, &chain, issuer.key()).unwrap();
+    let bundle = load(&anchors, &chain, &issuer).unwrap();
     assert_eq!(issue(&bundle, &public_key(), VALIDITY).chain.len(), 3);
     assert_eq!(bundle.anchors_pem().matches("BEGIN CERTIFICATE").count(), 2);
     assert!(!bundle.anchors_pem().contains('#'));
@@ -104,7 +99,7 @@ fn takes_an_issuer_that_ends_in_a_cross_certificate() {
     let [old, new, issuer] = ["old", "new", "issuer"].map(Own::new);
     let chain = format!("{}{}", issuer.below(&new), new.below(&old));
     for anchors in [old.root(), new.root()] {
-        let bundle = load(&anchors, &chain, issuer.key()).unwrap();
+        let bundle = load(&anchors, &chain, &issuer).unwrap();
         assert_eq!(issue(&bundle, &public_key(), VALIDITY).chain.len(), 3);
     }
 }
@@ -135,7 +130,7 @@ fn refuses_what_does_not_fit_together() {
         (&anchors, &turned, &issuer, order),
         (&anchors, &anchors, &root, "no trust anchor signed it"),
     ] {
-        let error = format!("{:#}", load(anchors, chain, key.key()).unwrap_err());
+        let error = format!("{:#}", load(anchors, chain, key).unwrap_err());
         assert!(error.contains(expected), "{error}");
     }
 }
@@ -161,7 +156,7 @@ fn refuses_what_peers_would_refuse() {
     ];
     let refused = |root: &Own, change| {
         let issuer = Own::new("issuer").with(change);
-        let refused = load(&root.root(), &issuer.below(root), issuer.key());
+        let refused = load(&root.root(), &issuer.below(root), &issuer);
         format!("{:#}", refused.unwrap_err())
     };
     let root = Own::new("root");
@@ -180,8 +175,8 @@ fn chooses_the_anchor_that_lasts_longest() {
     let chain = issuer.below(&root);
     let sooner = root.with(|params| params.not_after = rcgen::date_time_ymd(2026, 3, 1));
     let both = format!("{}{short}", sooner.root());
-    let alone = load(&sooner.root(), &chain, issuer.key()).unwrap();
-    let bundle = load(&both, &chain, issuer.key()).unwrap();
+    let alone = load(&sooner.root(), &chain, &issuer).unwrap();
+    let bundle = load(&both, &chain, &issuer).unwrap();
     assert_eq!(alone.path_not_after().to_string(), "2026-03-01T00:00:00Z");
     assert_eq!(bundle.path_not_after().to_string(), "4096-01-01T00:00:00Z");
 }

@@ -88,4 +88,15 @@ proptest! {
             state.write().unwrap();
         }
     }
+
+    #[test]
+    fn random_texts(bytes in vec(any::<u8>(), 0..600)) {
+        let text = pem::encode("CERTIFICATE REQUEST", &bytes);
+        prop_assert!(PublicKey::from_request(&bytes).is_err());
+        prop_assert!(PublicKey::from_request(text.as_bytes()).is_err());
+        let text = String::from_utf8_lossy(&bytes);
+        for token in [text.to_string(), format!("a.{text}.b")] {
+            let _ = kubernetes::pod_name(&token, &[], now());
+        }
+    }
 }

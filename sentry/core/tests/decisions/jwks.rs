@@ -57,19 +57,11 @@ fn myapp() -> SigningCaller<'static> {
     caller("myapp", "default")
 }
 
-fn with(name: &str, value: Value) -> Result<Grant> {
-    let mut claims = claims();
-    claims[name] = value;
-    ask(&myapp(), &token(&header(), &claims, 1), &keys(|_| ()))
-}
-
 #[test]
 fn grants_the_domain_that_the_subject_names() {
     for (wanted, granted) in [("", "public"), ("corp", "corp")] {
-        let caller = SigningCaller {
-            trust_domain: wanted,
-            ..myapp()
-        };
+        let mut caller = myapp();
+        caller.trust_domain = wanted;
         let mut claims = claims();
         claims["sub"] = json!(format!("spiffe://{granted}/ns/default/myapp"));
         let grant = ask(&caller, &token(&header(), &claims, 1), &keys(|_| ())).unwrap();
@@ -94,7 +86,10 @@ fn grants_the_domain_that_the_subject_names() {
 #[case::fraction("iat", json!(1.5), None)]
 #[case::no_time("exp", json!("soon"), Some("failed to parse token"))]
 fn judges_claims(#[case] name: &str, #[case] value: Value, #[case] refused: Option<&str>) {
-    match (with(name, value), refused) {
+    let mut claims = claims();
+    claims[name] = value;
+    let answer = ask(&myapp(), &token(&header(), &claims, 1), &keys(|_| ()));
+    match (answer, refused) {
         (Ok(_), None) => (),
         (Err(refusal), Some(text)) => {
             let message = refusal.to_string();

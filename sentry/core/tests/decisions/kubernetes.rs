@@ -4,11 +4,11 @@ use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use identity_core::TrustDomain;
 use proptest::prelude::*;
 use rstest::rstest;
+use sentry_core::validator::insecure;
 use sentry_core::validator::kubernetes::{
     ControlPlane, Pod, ServiceAccount, TrustDomainSource, authorize, configured_trust_domain,
     pod_name, service_account,
 };
-use sentry_core::validator::{SigningCaller, insecure};
 use sentry_core::{Error, Result};
 use serde_json::{Value, json};
 
@@ -71,10 +71,8 @@ fn refuses_flawed_calls(#[case] app_id: &str, #[case] namespace: &str, #[case] t
 #[case::wrong("a b", None)]
 fn believes_everything_when_insecure(#[case] wanted: &str, #[case] expected: Option<&str>) {
     let long = "a".repeat(64);
-    let caller = SigningCaller {
-        trust_domain: wanted,
-        ..caller(&long, "ns")
-    };
+    let mut caller = caller(&long, "ns");
+    caller.trust_domain = wanted;
     match (insecure(&caller), expected) {
         (Ok(grant), Some(expected)) => {
             assert_eq!(grant.trust_domain.as_str(), expected);
@@ -107,9 +105,8 @@ fn reads_the_service_account_and_the_pod_of_a_review() {
         "extra": {"authentication.kubernetes.io/pod-uid": ["uid-1"]},
     }});
     let found = service_account(&serde_json::from_value(review).unwrap()).unwrap();
-    let pod_uid = Some("uid-1".to_owned());
     assert_eq!((&found.namespace[..], &found.name[..]), ("ns", "sa"));
-    assert_eq!(found.pod_uid, pod_uid);
+    assert_eq!(found.pod_uid.as_deref(), Some("uid-1"));
 }
 
 #[rstest]

@@ -5,8 +5,8 @@ use serde_json::json;
 use super::*;
 use crate::observed::Counts;
 
-fn wanted(kind: ObjectKind, name: &str) -> Wanted {
-    Wanted {
+fn wanted(kind: ObjectKind, name: &str) -> DesiredObject {
+    DesiredObject {
         key: ObjectKey {
             kind,
             name: name.into(),
@@ -26,8 +26,8 @@ fn seen(owner: Option<&str>, fields: &Value) -> ObservedObject {
 
 fn steps(
     applied: &AppliedObjects,
-    wanted: &[Wanted],
-    seen: &[(&Wanted, ObservedObject)],
+    wanted: &[DesiredObject],
+    seen: &[(&DesiredObject, ObservedObject)],
 ) -> Vec<Step> {
     let known = seen
         .iter()

@@ -24,7 +24,7 @@ use super::tokens::{TIMES, Tokens};
 
 /// An object as it is wanted, for server-side apply.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Wanted {
+pub struct DesiredObject {
     /// Which.
     pub key: ObjectKey,
     /// All of it.
@@ -60,7 +60,7 @@ pub fn objects(
     plan: &Plan,
     template: PodTemplateSpec,
     inputs: &TemplateInputs,
-) -> Result<Vec<Wanted>, serde_json::Error> {
+) -> Result<Vec<DesiredObject>, serde_json::Error> {
     use ObjectKind as Kind;
     let mut objects = Vec::new();
     if let Some(account) = access::account(plan) {
@@ -96,7 +96,7 @@ pub fn objects(
 /// # Errors
 ///
 /// If it can't be written as JSON.
-pub fn secret(plan: &Plan, tokens: &Tokens) -> Result<Wanted, serde_json::Error> {
+pub fn secret(plan: &Plan, tokens: &Tokens) -> Result<DesiredObject, serde_json::Error> {
     let secret = Secret {
         metadata: ObjectMeta {
             annotations: Some([(TIMES.to_owned(), tokens.times())].into()),
@@ -109,10 +109,10 @@ pub fn secret(plan: &Plan, tokens: &Tokens) -> Result<Wanted, serde_json::Error>
     wanted(ObjectKind::Secret, &secret)
 }
 
-fn wanted(kind: ObjectKind, object: &impl Serialize) -> Result<Wanted, serde_json::Error> {
+fn wanted(kind: ObjectKind, object: &impl Serialize) -> Result<DesiredObject, serde_json::Error> {
     let body = serde_json::to_value(object)?;
     let name = body["metadata"]["name"].as_str().unwrap_or_default().into();
-    Ok(Wanted {
+    Ok(DesiredObject {
         key: ObjectKey { kind, name },
         body,
     })

@@ -28,20 +28,20 @@ fn peers() -> Peers {
     serde_json::from_value(peers).unwrap()
 }
 
-fn build(spec: &Value, inputs: &TemplateInputs) -> Vec<Wanted> {
+fn build(spec: &Value, inputs: &TemplateInputs) -> Vec<DesiredObject> {
     let plan = plan(spec);
     let template = template(&plan);
     objects(&plan, template, inputs).unwrap()
 }
 
-fn find<'a>(objects: &'a [Wanted], kind: ObjectKind, name: &str) -> Option<&'a Value> {
+fn find<'a>(objects: &'a [DesiredObject], kind: ObjectKind, name: &str) -> Option<&'a Value> {
     let found = objects
         .iter()
         .find(|it| it.key.kind == kind && &*it.key.name == name);
     found.map(|wanted| &wanted.body)
 }
 
-fn get(objects: &[Wanted], kind: ObjectKind) -> Value {
+fn get(objects: &[DesiredObject], kind: ObjectKind) -> Value {
     find(objects, kind, "checkout-shared").unwrap().clone()
 }
 
@@ -54,7 +54,7 @@ fn every_object_belongs_to_the_instance() {
     let plan = plan(&json!({"autoscaling": {"min": 1, "max": 2}}));
     let mut all = objects(&plan, template(&plan), &inputs()).unwrap();
     all.push(secret(&plan, &Tokens::new([[0; ENTROPY], [1; ENTROPY]], at(0))).unwrap());
-    for Wanted { key, body } in &all {
+    for DesiredObject { key, body } in &all {
         let resource = key.kind.resource_type();
         assert_eq!(body["apiVersion"], json!(resource.api_version()), "{key:?}");
         assert_eq!(body["kind"], json!(resource.kind));

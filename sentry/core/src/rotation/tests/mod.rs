@@ -191,11 +191,10 @@ struct Sidecar {
 
 impl Sidecar {
     fn new(anchors: Roots) -> Self {
-        let (chain, renew_at) = (Vec::new(), Timestamp::MIN);
         Self {
             anchors,
-            chain,
-            renew_at,
+            chain: Vec::new(),
+            renew_at: Timestamp::MIN,
         }
     }
 
