@@ -7,6 +7,7 @@ use std::{
         Arc,
         atomic::{AtomicU64, Ordering},
     },
+    time::Duration,
 };
 
 use process::now;
@@ -19,15 +20,19 @@ use tokio::{
         OwnedSemaphorePermit, Semaphore,
         mpsc::{self, UnboundedReceiver, UnboundedSender},
     },
-    time::sleep,
+    time::{Instant, sleep},
 };
 
 use crate::metrics::Metrics;
 
 /// Events of one source that are not handled yet.
-const MOST_UNHANDLED: usize = 1024;
+const MAX_UNHANDLED: usize = 1024;
 /// Messages that are handled before jobs are looked at again.
 const BATCH: usize = 256;
+/// Between two counts of all jobs; and that much longer for each job, so that counting takes about a
+/// thousandth of the time.
+const COUNT_INTERVAL: Duration = Duration::from_secs(2);
+const COUNT_INTERVAL_PER_JOB: Duration = Duration::from_micros(200);
 
 /// The way to the dispatcher. Clones are one source of events, which waits while too many of its own
 /// are not handled.
@@ -71,7 +76,7 @@ impl Events {
     /// Another source.
     #[must_use]
     pub(crate) fn source(&self) -> Self {
-        let room = Arc::new(Semaphore::new(MOST_UNHANDLED));
+        let room = Arc::new(Semaphore::new(MAX_UNHANDLED));
         Self {
             room,
             ..self.clone()
@@ -141,7 +146,7 @@ impl Dispatcher {
         let (writes, written) = mpsc::unbounded_channel();
         let events = Events {
             messages: sender,
-            room: Arc::new(Semaphore::new(MOST_UNHANDLED)),
+            room: Arc::new(Semaphore::new(MAX_UNHANDLED)),
             streams: Arc::default(),
         };
         let dispatcher = Self {
@@ -157,6 +162,7 @@ impl Dispatcher {
     /// Handles events, and hands over jobs when they are due.
     pub(crate) async fn run(mut self) -> Infallible {
         let mut batch = Vec::with_capacity(BATCH);
+        let mut next_count = Instant::now();
         loop {
             let wait = self.scheduler.wait(now());
             tokio::select! {
@@ -169,7 +175,19 @@ impl Dispatcher {
             }
             let commands = self.scheduler.fire_due(now());
             self.execute(commands);
+            if next_count <= Instant::now() {
+                next_count =
+                    Instant::now() + COUNT_INTERVAL + COUNT_INTERVAL_PER_JOB * self.count();
+            }
         }
+    }
+
+    /// Counts all jobs for the metrics, and says how many there are.
+    fn count(&self) -> u32 {
+        let summaries = self.scheduler.summaries(now());
+        let jobs = summaries.values().flat_map(|it| it.jobs.values()).sum();
+        self.metrics.stored.set(summaries);
+        jobs
     }
 
     fn handle(&mut self, message: Message) {

@@ -73,7 +73,7 @@ impl Jobs {
     /// `closing`.
     pub(crate) async fn run(mut self, closing: CancellationToken) {
         let mut others = Vec::new();
-        while let Some(quorum) = self.agreement().await {
+        while let Some(quorum) = self.wait_for_quorum().await {
             others = quorum.others();
             let mut changes = self.quorum.clone();
             tokio::select! {
@@ -93,7 +93,7 @@ impl Jobs {
         closing.cancelled().await;
     }
 
-    async fn agreement(&mut self) -> Option<Quorum> {
+    async fn wait_for_quorum(&mut self) -> Option<Quorum> {
         let quorum = self.quorum.wait_for(Option::is_some).await;
         quorum.ok()?.clone()
     }

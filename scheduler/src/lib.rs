@@ -33,3 +33,14 @@ mod writer;
 pub use etcd::launch;
 pub use flags::{EtcdFlags, Flags, Mode};
 pub use start::start;
+
+/// Runs the service with the command line of this process, until it is asked to end.
+pub fn run() -> std::process::ExitCode {
+    let flags: Flags = config::args::parse();
+    let service = process::Service {
+        name: "scheduler",
+        flags: flags.process(),
+        routes: axum::Router::new(),
+    };
+    process::run(service, async move |process| start(process, flags).await)
+}

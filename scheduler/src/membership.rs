@@ -107,7 +107,7 @@ impl Membership {
         };
         let result = tokio::select! {
             () = lease.lost(renewed) => return Err(Failure::Lease),
-            result = self.take_part(lease.id()) => result.map(|never| match never {}),
+            result = self.run_membership(lease.id()) => result.map(|never| match never {}),
             () = stopping.cancelled() => Ok(()),
         };
         self.stop_firing();
@@ -115,7 +115,7 @@ impl Membership {
         result
     }
 
-    async fn take_part(&self, lease: i64) -> Result<Infallible, Failure> {
+    async fn run_membership(&self, lease: i64) -> Result<Infallible, Failure> {
         let replica = Replica::new(&self.id, rand::random(), self.address.clone());
         if self.is_unique {
             self.end_predecessor(&replica).await?;

@@ -1,5 +1,7 @@
 //! The metrics, with the names and rules of Dapr's `pkg/scheduler/monitoring/metrics.go`.
 
+mod stored;
+
 use jiff::SignedDuration;
 use process::LabelValues;
 use prometheus_client::{
@@ -12,12 +14,15 @@ use scheduler_core::{
     streams::{GateMetric, TargetType},
 };
 
+use self::stored::{StoredJobs, type_name};
+
 /// Upper bounds of the latency, in milliseconds.
 const LATENCIES: [f64; 5] = [100.0, 500.0, 1_000.0, 5_000.0, 10_000.0];
 
 /// The figures; clones show the same. A series appears when it is counted first.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Metrics {
+    pub(crate) stored: StoredJobs,
     sidecars: Gauge,
     created: Family<ByTarget, Counter>,
     not_created: Family<ByTarget, Counter>,
@@ -73,6 +78,7 @@ impl Default for Latency {
 impl Metrics {
     /// Registers all of them.
     pub(crate) fn register(&self, registry: &mut Registry) {
+        registry.register_collector(Box::new(self.stored.clone()));
         let to = registry;
         add(
             to,
@@ -195,10 +201,6 @@ fn add<M: Metric + Clone>(registry: &mut Registry, name: &str, help: &str, metri
 }
 
 fn label(target: Option<TargetType>) -> ByTarget {
-    let r#type = match target {
-        Some(TargetType::Job) => "job",
-        Some(TargetType::ActorReminder) => "actor",
-        None => "unknown",
-    };
+    let r#type = type_name(target);
     ByTarget { r#type }
 }

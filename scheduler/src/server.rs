@@ -24,8 +24,8 @@ const PING_INTERVAL: Duration = Duration::from_secs(3);
 const PING_TIMEOUT: Duration = Duration::from_secs(5);
 /// What a client may send ahead on one call, and on a connection. Jobs of megabytes would take long with
 /// less.
-const AHEAD: u32 = 256 * 1024;
-const AHEAD_ON_CONNECTION: u32 = 1024 * 1024;
+const STREAM_WINDOW: u32 = 256 * 1024;
+const CONNECTION_WINDOW: u32 = 1024 * 1024;
 /// A client that does not read would otherwise delay the end.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -48,8 +48,8 @@ pub(crate) async fn serve(
     let server = identity::grpc(CallLimit::new(MAX_CALLS, CALL_TIMEOUT))
         .http2_keepalive_interval(Some(PING_INTERVAL))
         .http2_keepalive_timeout(Some(PING_TIMEOUT))
-        .initial_stream_window_size(AHEAD)
-        .initial_connection_window_size(AHEAD_ON_CONNECTION)
+        .initial_stream_window_size(STREAM_WINDOW)
+        .initial_connection_window_size(CONNECTION_WINDOW)
         .add_service(SchedulerServer::new(api))
         .add_optional_service(replicas)
         .serve_with_incoming_shutdown(listener.incoming(), stopping.clone().cancelled_owned());

@@ -42,7 +42,7 @@ struct Scheduler {
 /// In the order in which they end: what jobs have come to is stored before others take them over; the port
 /// and etcd are closed when sidecars have left.
 #[derive(Clone, Default)]
-struct Stops {
+struct ShutdownTokens {
     written: CancellationToken,
     left: CancellationToken,
 }
@@ -112,9 +112,9 @@ fn report_workers(flags: &Flags) {
 }
 
 /// Shares the jobs with the other replicas until the process stops, then sends sidecars to them.
-async fn take_part(
+async fn run_membership(
     membership: Membership,
-    stops: Stops,
+    stops: ShutdownTokens,
     delay: Duration,
 ) -> Result<(), Infallible> {
     membership.run(stops.written).await;
@@ -132,7 +132,7 @@ impl Scheduler {
         if !self.flags.etcd.etcd_in_process {
             report_workers(&self.flags);
         }
-        let stops = Stops::default();
+        let stops = ShutdownTokens::default();
         let listener = server::listen(&self.flags, self.security.as_ref()).await?;
         let etcd = self.start_etcd(&stops).await?;
         let (dispatcher, events, progress) = Dispatcher::new(self.metrics.clone());
@@ -154,8 +154,8 @@ impl Scheduler {
             Ok(())
         });
         let delay = self.flags.process().shutdown_delay();
-        let taking_part = take_part(membership, stops.clone(), delay);
-        self.process.spawn("membership", taking_part);
+        let membership = run_membership(membership, stops.clone(), delay);
+        self.process.spawn("membership", membership);
         let client = self.client.clone();
         if let Some(client) = client.filter(|_| self.flags.follow_namespaces) {
             let synced = self.process.health().target(NAMESPACES);
@@ -180,7 +180,7 @@ impl Scheduler {
     }
 
     /// Starts this replica's etcd, or finds the one that is there.
-    async fn start_etcd(&self, stops: &Stops) -> Result<Client> {
+    async fn start_etcd(&self, stops: &ShutdownTokens) -> Result<Client> {
         let flags = &self.flags.etcd;
         let ready = self.process.health().target(etcd_target(&self.flags));
         if !flags.etcd_embed {
@@ -217,7 +217,7 @@ impl Scheduler {
         Ok(client)
     }
 
-    fn write(&self, writer: Writer, progress: UnboundedReceiver<Write>, stops: &Stops) {
+    fn write(&self, writer: Writer, progress: UnboundedReceiver<Write>, stops: &ShutdownTokens) {
         let (stopping, written) = (self.process.stopping(), stops.written.clone());
         self.process.spawn::<Infallible>("writer", async move {
             let too_late = async {

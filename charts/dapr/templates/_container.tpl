@@ -8,7 +8,8 @@ terminationMessagePolicy: FallbackToLogsOnError
 securityContext:
   {{- include "trilby.securityContext" $own | nindent 2 }}
 livenessProbe:
-  {{- include "trilby.probe" (dict "probe" $own.livenessProbe "port" .healthz "path" "/livez") | nindent 2 }}
+  {{- /* A restart does not help a process that is slow for lack of CPU, and may cost a quorum. */}}
+  {{- include "trilby.probe" (dict "probe" (merge (dict) ($own.livenessProbe | default dict) (dict "timeoutSeconds" 10)) "port" .healthz "path" "/livez") | nindent 2 }}
 readinessProbe:
   {{- include "trilby.probe" (dict "probe" $own.readinessProbe "port" .healthz "path" "/healthz") | nindent 2 }}
 {{- with $own.resources }}

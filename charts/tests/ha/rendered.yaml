@@ -1070,6 +1070,7 @@ spec:
             failureThreshold: 5
             initialDelaySeconds: 180
             periodSeconds: 10
+            timeoutSeconds: 10
           readinessProbe:
             httpGet:
               path: /healthz
@@ -1201,6 +1202,7 @@ spec:
             failureThreshold: 5
             initialDelaySeconds: 180
             periodSeconds: 10
+            timeoutSeconds: 10
           readinessProbe:
             httpGet:
               path: /healthz
@@ -1351,6 +1353,7 @@ spec:
             failureThreshold: 5
             initialDelaySeconds: 180
             periodSeconds: 10
+            timeoutSeconds: 10
           readinessProbe:
             httpGet:
               path: /healthz
@@ -1497,6 +1500,7 @@ spec:
             failureThreshold: 5
             initialDelaySeconds: 180
             periodSeconds: 10
+            timeoutSeconds: 10
           readinessProbe:
             httpGet:
               path: /healthz
@@ -1666,6 +1670,7 @@ spec:
             failureThreshold: 5
             initialDelaySeconds: 180
             periodSeconds: 10
+            timeoutSeconds: 10
           readinessProbe:
             httpGet:
               path: /healthz

@@ -731,6 +731,7 @@ spec:
             failureThreshold: 5
             initialDelaySeconds: 180
             periodSeconds: 10
+            timeoutSeconds: 10
           readinessProbe:
             httpGet:
               path: /healthz
@@ -834,6 +835,7 @@ spec:
             failureThreshold: 5
             initialDelaySeconds: 180
             periodSeconds: 10
+            timeoutSeconds: 10
           readinessProbe:
             httpGet:
               path: /healthz
@@ -986,6 +988,7 @@ spec:
             failureThreshold: 5
             initialDelaySeconds: 180
             periodSeconds: 10
+            timeoutSeconds: 10
           readinessProbe:
             httpGet:
               path: /healthz

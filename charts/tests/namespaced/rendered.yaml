@@ -893,6 +893,7 @@ spec:
             failureThreshold: 5
             initialDelaySeconds: 180
             periodSeconds: 10
+            timeoutSeconds: 10
           readinessProbe:
             httpGet:
               path: /healthz
@@ -1016,6 +1017,7 @@ spec:
             failureThreshold: 5
             initialDelaySeconds: 180
             periodSeconds: 10
+            timeoutSeconds: 10
           readinessProbe:
             httpGet:
               path: /healthz
@@ -1156,6 +1158,7 @@ spec:
             failureThreshold: 5
             initialDelaySeconds: 180
             periodSeconds: 10
+            timeoutSeconds: 10
           readinessProbe:
             httpGet:
               path: /healthz
@@ -1291,6 +1294,7 @@ spec:
             failureThreshold: 5
             initialDelaySeconds: 180
             periodSeconds: 10
+            timeoutSeconds: 10
           readinessProbe:
             httpGet:
               path: /healthz
@@ -1461,6 +1465,7 @@ spec:
             failureThreshold: 5
             initialDelaySeconds: 180
             periodSeconds: 10
+            timeoutSeconds: 10
           readinessProbe:
             httpGet:
               path: /healthz

@@ -980,6 +980,7 @@ spec:
             failureThreshold: 5
             initialDelaySeconds: 180
             periodSeconds: 10
+            timeoutSeconds: 10
           readinessProbe:
             httpGet:
               path: /healthz
@@ -1102,6 +1103,7 @@ spec:
             failureThreshold: 5
             initialDelaySeconds: 180
             periodSeconds: 10
+            timeoutSeconds: 10
           readinessProbe:
             httpGet:
               path: /healthz
@@ -1243,6 +1245,7 @@ spec:
             failureThreshold: 5
             initialDelaySeconds: 180
             periodSeconds: 10
+            timeoutSeconds: 10
           readinessProbe:
             httpGet:
               path: /healthz
@@ -1376,6 +1379,7 @@ spec:
             failureThreshold: 5
             initialDelaySeconds: 180
             periodSeconds: 10
+            timeoutSeconds: 10
           readinessProbe:
             httpGet:
               path: /healthz
@@ -1546,6 +1550,7 @@ spec:
             failureThreshold: 5
             initialDelaySeconds: 180
             periodSeconds: 10
+            timeoutSeconds: 10
           readinessProbe:
             httpGet:
               path: /healthz

@@ -971,6 +971,7 @@ spec:
             failureThreshold: 5
             initialDelaySeconds: 180
             periodSeconds: 10
+            timeoutSeconds: 10
           readinessProbe:
             httpGet:
               path: /healthz
@@ -1114,6 +1115,7 @@ spec:
             failureThreshold: 5
             initialDelaySeconds: 180
             periodSeconds: 10
+            timeoutSeconds: 10
           readinessProbe:
             httpGet:
               path: /healthz
@@ -1254,6 +1256,7 @@ spec:
             failureThreshold: 5
             initialDelaySeconds: 180
             periodSeconds: 10
+            timeoutSeconds: 10
           readinessProbe:
             httpGet:
               path: /healthz
@@ -1388,6 +1391,7 @@ spec:
             failureThreshold: 5
             initialDelaySeconds: 180
             periodSeconds: 10
+            timeoutSeconds: 10
           readinessProbe:
             httpGet:
               path: /healthz
@@ -1557,6 +1561,7 @@ spec:
             failureThreshold: 5
             initialDelaySeconds: 180
             periodSeconds: 10
+            timeoutSeconds: 10
           readinessProbe:
             httpGet:
               path: /healthz

@@ -87,6 +87,7 @@ fn all_listed() -> BTreeSet<String> {
         "operator",
         "injector",
         "placement",
+        "scheduler",
         "proxy",
     ];
     let all = sections.into_iter().flat_map(listed);
@@ -123,11 +124,12 @@ fn rules_read_metrics_that_there_are() {
     let objects = objects(&[
         "dapr_operator.alerts.enabled=true",
         "dapr_placement.alerts.enabled=true",
+        "dapr_scheduler.alerts.enabled=true",
         "dapr_sentry.alerts.enabled=true",
         "dapr_sidecar_injector.alerts.enabled=true",
     ]);
     let rules = of_kind(&objects, "PrometheusRule");
-    assert_eq!(rules.len(), 4);
+    assert_eq!(rules.len(), 5);
     for rule in rules {
         for alert in rule["spec"]["groups"][0]["rules"].as_array().unwrap() {
             exist(Path::new("rule"), alert["expr"].as_str().unwrap());

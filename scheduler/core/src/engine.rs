@@ -19,9 +19,10 @@
 //! would deliver it again.
 
 mod entry;
+mod summary;
 
 use std::{
-    collections::{BTreeSet, HashMap},
+    collections::{BTreeMap, BTreeSet, HashMap},
     ops::Bound,
     sync::Arc,
 };
@@ -30,6 +31,7 @@ use jiff::Timestamp;
 
 pub use self::entry::{Delivery, JobError, StoredJob, Trigger, Version};
 use self::entry::{Entry, State};
+pub use self::summary::{JobState, Summary};
 use crate::{job::Outcome, membership::Partition, record::Counter};
 
 /// What must be written to the store, by one transaction. [`Engine::written`] has to follow, or
@@ -200,6 +202,11 @@ impl Engine {
             self.staged.remove(&name);
             self.enqueue(&name);
         }
+    }
+
+    /// Counts all jobs, by [`crate::name::consumer`].
+    pub fn summaries(&self, now: Timestamp) -> BTreeMap<&str, Summary> {
+        summary::summaries(self.jobs.iter().map(|(name, entry)| (&**name, entry)), now)
     }
 
     fn enqueue(&mut self, name: &Arc<str>) {

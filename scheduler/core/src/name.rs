@@ -111,6 +111,13 @@ pub fn validate_prefix(prefix: &str) -> Result<(), NameError> {
     validate(&format!("{prefix}a"))
 }
 
+/// The namespace of a composed name or a [`consumer`], and its app ID or actor type.
+pub fn namespace_and_target(name: &str) -> (&str, &str) {
+    let mut parts = name.split("||").skip(1);
+    let mut next = || parts.next().unwrap_or_default();
+    (next(), next())
+}
+
 /// Whether a consumer is an app, rather than an actor type.
 pub(crate) fn is_app(consumer: &str) -> bool {
     consumer.starts_with("app||")

@@ -1,9 +1,11 @@
 //! One replica of the scheduler: its jobs and its streams.
 
+use std::collections::BTreeMap;
+
 use jiff::{SignedDuration, Timestamp};
 
 use crate::{
-    engine::{Engine, JobError, StoredJob, Trigger, Version, Write},
+    engine::{Engine, JobError, StoredJob, Summary, Trigger, Version, Write},
     job::Outcome,
     membership::Quorum,
     streams::{GateMetric, Output, StreamId, Streams, Subscription, SubscriptionError, TargetType},
@@ -173,6 +175,11 @@ impl Scheduler {
     /// How many streams are open.
     pub fn streams(&self) -> usize {
         self.streams.count()
+    }
+
+    /// Counts all jobs of this replica, by [`crate::name::consumer`].
+    pub fn summaries(&self, now: Timestamp) -> BTreeMap<&str, Summary> {
+        self.engine.summaries(now)
     }
 
     fn is_leased(&self, now: Timestamp) -> bool {

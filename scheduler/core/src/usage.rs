@@ -48,9 +48,8 @@ impl Usage {
     }
 }
 
-/// The second part of all composed names.
 fn namespace(name: &str) -> &str {
-    name.split("||").nth(1).unwrap_or_default()
+    crate::name::namespace_and_target(name).0
 }
 
 #[cfg(test)]

@@ -50,7 +50,7 @@ use crate::{
 
 /// A replica that has been without the others for so long sends sidecars to them. When all start,
 /// or one takes over, they agree sooner.
-const AGREEMENT_TIMEOUT: Duration = Duration::from_secs(5);
+const QUORUM_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Lists of jobs that the sidecars of a namespace may have asked for and not read yet; more wait.
 const MAX_UNREAD_LISTS: usize = 4;
@@ -126,6 +126,8 @@ impl Api {
         convert(metadata).map_err(unknown)
     }
 
+    /// By a transaction of its own, though batches would be cheaper: Dapr's scheduler tells jobs apart by
+    /// their revisions (`go-etcd-cron`, `internal/engine/queue`), and may get these disks back.
     async fn store(
         &self,
         request: ScheduleJobRequest,
@@ -316,7 +318,7 @@ impl Scheduler for Api {
 /// The next list other than the one that was sent; none if the replicas don't agree in time.
 async fn next_hosts(hosts: &mut Hosts, sent: Option<&Vec<String>>) -> Option<Vec<String>> {
     loop {
-        let agreed = timeout(AGREEMENT_TIMEOUT, hosts.wait_for(Option::is_some));
+        let agreed = timeout(QUORUM_TIMEOUT, hosts.wait_for(Option::is_some));
         let agreed = agreed.await.ok()?.ok()?.clone();
         if agreed.as_ref() != sent {
             return agreed;

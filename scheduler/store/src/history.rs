@@ -8,7 +8,7 @@ use proto::etcd::{Event, KeyValue};
 use crate::error::Error;
 
 /// Of the changes that are kept. Whoever is behind by more reads all again.
-const MOST_BYTES: usize = 16 * 1024 * 1024;
+const MAX_BYTES: usize = 16 * 1024 * 1024;
 /// What a change takes beside keys and values.
 const OVERHEAD: usize = 256;
 
@@ -37,7 +37,7 @@ impl History {
     pub(crate) fn push(&mut self, change: Event) {
         self.bytes += size(&change);
         self.changes.push_back(change);
-        while self.bytes > MOST_BYTES && self.drop_oldest() {}
+        while self.bytes > MAX_BYTES && self.drop_oldest() {}
     }
 
     /// Forgets the changes up to this revision.
@@ -140,7 +140,7 @@ mod tests {
         assert_eq!(history.between(3, 9).err(), Some(4));
         assert!(matches!(history.at(2, 4), Err(Error::Compacted)));
         assert!(history.at(3, 4).is_ok());
-        history.push(change(5, MOST_BYTES));
+        history.push(change(5, MAX_BYTES));
         assert_eq!((history.bytes, history.oldest), (0, 6));
     }
 }

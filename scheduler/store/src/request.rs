@@ -5,11 +5,11 @@ use proto::etcd::{RequestOp, TxnRequest, request_op::Request};
 use crate::error::Error;
 
 /// Operations and comparisons on one level, as etcd has it by default; those of levels below count too.
-const MOST_OPERATIONS: usize = 128;
+const MAX_OPERATIONS: usize = 128;
 
 /// Refuses what needs no look at the keys.
 pub(crate) fn check(request: &TxnRequest) -> Result<(), Error> {
-    check_operations(request, MOST_OPERATIONS)
+    check_operations(request, MAX_OPERATIONS)
 }
 
 fn check_operations(request: &TxnRequest, most: usize) -> Result<(), Error> {

@@ -20,13 +20,13 @@ use crate::{
 };
 
 /// Of one address under way; more wait.
-const MOST_CALLS: usize = 10_000;
+const MAX_CALLS: usize = 10_000;
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// A job has 4 MiB at most.
-const MOST_REQUEST: usize = 8 * 1024 * 1024;
+const MAX_REQUEST: usize = 8 * 1024 * 1024;
 /// What a client may send ahead on one call, and on a connection.
-const AHEAD: u32 = 256 * 1024;
-const AHEAD_ON_CONNECTION: u32 = 1024 * 1024;
+const STREAM_WINDOW: u32 = 256 * 1024;
+const CONNECTION_WINDOW: u32 = 1024 * 1024;
 /// A client that does not read would otherwise delay the end.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 /// Between two looks at leases and at the space that is left.
@@ -49,10 +49,10 @@ pub async fn serve(
         requests: requests.clone(),
         stopping: stopping.clone(),
     };
-    let kv = KvServer::new(api.clone()).max_decoding_message_size(MOST_REQUEST);
-    let server = identity::grpc(CallLimit::new(MOST_CALLS, CALL_TIMEOUT))
-        .initial_stream_window_size(AHEAD)
-        .initial_connection_window_size(AHEAD_ON_CONNECTION)
+    let kv = KvServer::new(api.clone()).max_decoding_message_size(MAX_REQUEST);
+    let server = identity::grpc(CallLimit::new(MAX_CALLS, CALL_TIMEOUT))
+        .initial_stream_window_size(STREAM_WINDOW)
+        .initial_connection_window_size(CONNECTION_WINDOW)
         .max_concurrent_streams(None::<u32>)
         .add_service(kv)
         .add_service(WatchServer::new(api.clone()))

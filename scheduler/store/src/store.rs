@@ -1,8 +1,14 @@
 //! The store: one file, one thread that writes to it, and readers beside that.
 
 use std::{
-    collections::BTreeMap, fs::DirBuilder, mem, os::unix::fs::DirBuilderExt, path::Path, sync::Arc,
-    thread, time::Instant,
+    collections::BTreeMap,
+    fs::{self, DirBuilder, File},
+    io, mem,
+    os::unix::fs::DirBuilderExt,
+    path::Path,
+    sync::Arc,
+    thread,
+    time::Instant,
 };
 
 use parking_lot::{MappedRwLockReadGuard, Mutex, RwLock, RwLockReadGuard};
@@ -33,7 +39,7 @@ const FORMAT: i64 = 1;
 /// Pages that are kept in memory; the kernel keeps the others.
 const CACHE: usize = 8 * 1024 * 1024;
 /// Requests that wait to be written; more wait to get there.
-const MOST_WAITING: usize = 1024;
+const MAX_WAITING: usize = 1024;
 /// There is one member, who leads.
 pub(crate) const MEMBER: u64 = 1;
 
@@ -68,6 +74,26 @@ pub(crate) struct Shared {
     pub(crate) is_full: watch::Sender<bool>,
 }
 
+/// Makes the file unless it is there, under another name at first: redb can't open one whose making
+/// was interrupted.
+fn create(directory: &Path) -> io::Result<()> {
+    let (path, lock) = (directory.join(FILE), File::open(directory)?);
+    if path.exists() {
+        return Ok(());
+    }
+    lock.try_lock()?;
+    let new = path.with_extension("new");
+    if new.exists() {
+        fs::remove_file(&new)?;
+    }
+    let made = Builder::new().create_with_backend(Disk::open(&new, u64::MAX)?);
+    made.map_err(io::Error::other)?;
+    if !path.exists() {
+        fs::rename(new, path)?;
+    }
+    lock.sync_all()
+}
+
 // === impl Store ===
 
 impl Store {
@@ -80,6 +106,7 @@ impl Store {
         let path = directory.join(FILE);
         let mut builder = DirBuilder::new();
         let made = builder.recursive(true).mode(0o700).create(directory);
+        let made = made.and_then(|()| create(directory));
         let disk = made.and_then(|()| Disk::open(&path, quota));
         let disk = disk.map_err(|source| OpenError::Directory {
             path: directory.to_owned(),
@@ -120,7 +147,7 @@ impl Store {
             leases: Mutex::default(),
             revision: watch::Sender::new(revision),
         });
-        let (commands, queue) = mpsc::channel(MOST_WAITING);
+        let (commands, queue) = mpsc::channel(MAX_WAITING);
         let (fail, failed) = oneshot::channel();
         let writer = Writer::new(Arc::clone(&shared), queue);
         thread::spawn(move || {

@@ -103,6 +103,25 @@ async fn jobs_survive_the_death_of_the_process(#[case] flags: &[&str]) {
     assert_eq!(Jobs::open(&replica).await.succeed().await, "kept");
 }
 
+#[rstest]
+#[case::etcd(&[])]
+#[case::in_process(&["--etcd-in-process"])]
+#[tokio::test]
+async fn of_jobs_that_come_at_once_each_name_is_accepted_once(#[case] flags: &[&str]) {
+    let [replica] = Replica::cluster(flags);
+    let client = replica.client().await;
+    let calls = (0..300).map(async |call| {
+        let answer = client
+            .clone()
+            .schedule_job(later(&(call / 3).to_string()))
+            .await;
+        answer.map(|_| call / 3).map_err(|status| status.code())
+    });
+    let mut answers = futures::future::join_all(calls).await;
+    answers.retain(|answer| *answer != Err(Code::AlreadyExists));
+    assert_eq!(answers, (0..100).map(Ok).collect::<Vec<_>>());
+}
+
 #[tokio::test]
 async fn replicas_share_the_jobs_and_take_over() {
     let mut replicas: [Replica; 3] = Replica::cluster(&[]);

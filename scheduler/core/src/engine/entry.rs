@@ -182,6 +182,16 @@ impl Entry {
         self.revision == stored.revision && progress(self) >= progress(stored)
     }
 
+    /// The part of its composed name that says which streams take it.
+    pub(super) fn consumer<'n>(&self, name: &'n str) -> &'n str {
+        &name[..self.consumer]
+    }
+
+    /// Whether a delivery of the current tick has failed.
+    pub(super) fn has_failed(&self) -> bool {
+        self.counter.attempts > 0
+    }
+
     pub(super) fn version(&self, name: &Arc<str>) -> Version {
         Version {
             revision: self.revision,

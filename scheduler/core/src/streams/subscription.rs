@@ -55,7 +55,7 @@ pub enum SubscriptionError {
 
 impl TargetType {
     /// As what a job is delivered whose name starts with this.
-    pub(crate) fn of(consumer: &str) -> Self {
+    pub fn of(consumer: &str) -> Self {
         if name::is_app(consumer) {
             Self::Job
         } else {

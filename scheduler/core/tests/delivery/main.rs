@@ -11,7 +11,7 @@ use prost::Message;
 use prost_types::Any;
 use scheduler_core::{
     Command, Event, Outcome, Spec, StoredJob,
-    engine::Change,
+    engine::{Change, JobState},
     membership::Partition,
     record::Counter,
     streams::{SubscriptionError, TargetType},
@@ -41,6 +41,27 @@ fn a_job_without_a_stream_waits_for_one_of_its_app() {
     let host = replica.open(subscription("three", &["type"]));
     assert_eq!(replica.names(), [(host, "three".into())]);
     assert!(replica.writes.is_empty(), "nothing was counted");
+}
+
+#[test]
+fn jobs_are_counted_by_what_they_wait_for() {
+    let mut replica = Fixture::new();
+    let states = |replica: &Fixture, app: &str| {
+        let summaries = replica.scheduler.summaries(replica.now);
+        Vec::from_iter(summaries[&*format!("app||ns||{app}||")].jobs.clone())
+    };
+    replica.open(subscription("app", &[]));
+    for (name, app) in [("a", "gone"), ("b", "app"), ("c", "app")] {
+        replica.put(name, job(app));
+    }
+    let (stream, id, _) = replica.sent[0];
+    replica.acknowledge(stream, id, Outcome::Failed);
+    replica.write();
+    let recent = [(JobState::Scheduled, 1), (JobState::Retrying, 1)];
+    assert_eq!(states(&replica, "app"), recent);
+    replica.wait(120);
+    assert_eq!(states(&replica, "app"), [(JobState::Overdue, 2)]);
+    assert_eq!(states(&replica, "gone"), [(JobState::Undeliverable, 1)]);
 }
 
 #[test]

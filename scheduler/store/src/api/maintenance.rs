@@ -36,7 +36,7 @@ impl Maintenance for Api {
 
     async fn alarm(&self, _: Request<AlarmRequest>) -> Answer<AlarmResponse> {
         Err(Status::unimplemented(
-            "an alarm ends by itself when there is space; Status tells of it",
+            "alarms clear once space is free; see Status",
         ))
     }
 }

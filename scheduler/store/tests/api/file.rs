@@ -38,6 +38,15 @@ async fn keeps_all_but_what_goes_with_a_lease() {
 }
 
 #[tokio::test]
+async fn a_first_start_that_was_interrupted_is_not_in_the_way() {
+    let folder = tempfile::tempdir().unwrap();
+    let unfinished = folder.path().join("jobs.new");
+    std::fs::write(&unfinished, [0; 4096]).unwrap();
+    Store::open(folder.path(), u64::MAX).unwrap();
+    assert!(!unfinished.exists());
+}
+
+#[tokio::test]
 async fn without_space_only_new_jobs_are_refused() {
     let folder = tempfile::tempdir().unwrap();
     let store = Store::open(folder.path(), 0).unwrap();

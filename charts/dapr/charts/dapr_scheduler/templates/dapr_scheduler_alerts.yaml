@@ -11,4 +11,11 @@ spec:
           annotations:
             summary: The scheduler delivers nothing
             description: Jobs, reminders and workflows wait. See whether two of its three pods are ready, and what their logs say of etcd.
+        - alert: DaprJobsNotDelivered
+          expr: sum by (job_namespace, target) (trilby_scheduler_jobs{state=~"overdue|undeliverable"}) > 0
+          for: 10m
+          labels: {severity: warning}
+          annotations:
+            summary: {{ `"{{ $value }} jobs or reminders of {{ $labels.job_namespace }}/{{ $labels.target }} are not delivered"` }}
+            description: The app answers too slowly, or none of its sidecars is connected. If it is gone for good, delete its jobs.
 {{- end }}

@@ -1,0 +1,1 @@
+dapr_scheduler: {etcdSpaceQuota: lots}
