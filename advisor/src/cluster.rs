@@ -15,6 +15,7 @@ use kube::config::Kubeconfig;
 use kube::{Client, Error};
 use process::chain;
 use process::kubernetes::{client, context_client, list};
+use process::kubernetes::{is_forbidden, is_missing};
 use serde_json::Value;
 use tokio::time::timeout;
 use trilby_console::objects;
@@ -101,7 +102,7 @@ impl Cluster {
             match result {
                 Ok(()) => facts.complete(source),
                 // The kind does not exist, so there is none of it.
-                Err(Error::Api(status)) if status.code == 404 => facts.complete(source),
+                Err(error) if is_missing(&error) => facts.complete(source),
                 Err(error) => facts.fail(source, cause(&error)),
             }
         });
@@ -120,7 +121,7 @@ async fn version(client: &Client, wanted: &Check) -> Result<Value, String> {
     let request = Request::get("/version").body(Vec::new());
     let request = request.map_err(|error| error.to_string())?;
     match answer(wanted, client.request(request)).await {
-        Err(Error::Api(status)) if [403, 404].contains(&status.code) => Ok(Value::Null),
+        Err(error) if is_forbidden(&error) || is_missing(&error) => Ok(Value::Null),
         answer => answer.map_err(|error| cause(&error)),
     }
 }

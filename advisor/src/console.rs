@@ -8,7 +8,7 @@ use std::{env, io};
 use anyhow::{Context, anyhow};
 use axum::Router;
 use process::{BoxError, Process, Service};
-use trilby_console::{Settings, Way};
+use trilby_console::{PodAccess, Reporter, Settings};
 
 use crate::cluster;
 use crate::flags::Console;
@@ -46,17 +46,20 @@ async fn start(process: Process, wanted: Console) -> Result<(), BoxError> {
     let contexts: Vec<String> = wanted.context.into_iter().collect();
     let clusters = cluster::clusters(wanted.kubeconfig.as_deref(), &contexts).await?;
     let cluster = clusters.into_iter().next().context("no cluster")?;
+    let reporter = wanted.report_to.zip(wanted.report_credentials);
     let settings = Settings {
         name: wanted.name.unwrap_or(cluster.name),
         namespace: wanted.namespace,
-        way: if wanted.in_cluster {
-            Way::Direct
+        pod_access: if wanted.in_cluster {
+            PodAccess::Direct
         } else {
-            Way::Proxy
+            PodAccess::Proxy
         },
         address: SocketAddr::from((Ipv4Addr::LOCALHOST, wanted.port)),
         certificate: wanted.tls_certificate.zip(wanted.tls_key),
         base_path: wanted.base_path,
+        reporter: reporter.map(|(url, credentials)| Reporter { url, credentials }),
+        report_tokens: wanted.accept_reports,
     };
     let client = cluster.client.map_err(|cause| anyhow!(cause))?;
     let address = trilby_console::start(&process, client, settings).await?;

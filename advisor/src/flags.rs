@@ -63,7 +63,7 @@ pub(crate) struct Check {
     /// cluster is asked
     #[arg(short = 'f', long, value_name = "PATH")]
     pub(crate) filename: Vec<PathBuf>,
-    /// Contexts of the kubeconfig, by commas: one report for all. With -f: judge the files with what is there
+    /// Contexts of the kubeconfig, by commas: one report for all. With -f: check the files with what is there
     #[arg(long, value_delimiter = ',', value_name = "NAMES")]
     pub(crate) context: Vec<String>,
     /// Instead of $KUBECONFIG and ~/.kube/config
@@ -138,6 +138,23 @@ pub(crate) struct Console {
     /// Path of an ingress at which the pages of port 8443 are
     #[arg(long, value_name = "PATH", default_value = "/")]
     pub(crate) base_path: String,
+    /// Send a report every minute to the console of another cluster, at the https:// URL where people log in
+    #[arg(long, value_name = "URL", requires = "report_credentials", value_parser = https_url)]
+    pub(crate) report_to: Option<String>,
+    /// Folder with the file `token` for those reports, and `ca.crt` if that console has a private CA
+    #[arg(long, value_name = "PATH", requires = "report_to")]
+    pub(crate) report_credentials: Option<PathBuf>,
+    /// Folder with a file for each cluster that may report to this console, with its token
+    #[arg(long, value_name = "PATH", requires = "tls_certificate")]
+    pub(crate) accept_reports: Option<PathBuf>,
+}
+
+fn https_url(text: &str) -> Result<String, &'static str> {
+    let url = text.parse::<http::Uri>();
+    let is_https = url.is_ok_and(|it| it.scheme_str() == Some("https"));
+    is_https
+        .then(|| text.to_owned())
+        .ok_or("must be an https:// URL, since a token is sent to it")
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]

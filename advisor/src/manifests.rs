@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-use advisor_core::{Gap, Place};
+use advisor_core::{FileLocation, UnreadSource};
 use anyhow::{Context, Result, ensure};
 use process::chain;
 use serde_json::Value;
@@ -16,14 +16,14 @@ const LARGEST: u64 = 64 << 20;
 const ENDINGS: [&str; 3] = ["yaml", "yml", "json"];
 
 /// An object, and where it is written.
-pub(crate) type Declared = (Place, Value);
+pub(crate) type Declared = (FileLocation, Value);
 
 /// What files say.
 #[derive(Default)]
 pub(crate) struct Manifests {
     pub(crate) objects: Vec<Declared>,
     /// Files, or parts of them, that are no YAML.
-    pub(crate) broken: Vec<Gap>,
+    pub(crate) broken: Vec<UnreadSource>,
 }
 
 // === impl Manifests ===
@@ -50,7 +50,7 @@ impl Manifests {
 
     fn parse(&mut self, text: &str, file: &str) {
         for (line, from, document) in documents(text) {
-            let place = Place {
+            let place = FileLocation {
                 file: file.to_owned(),
                 line,
             };
@@ -66,7 +66,7 @@ impl Manifests {
 }
 
 /// What is wrong with a document, in lines of its file: `from` is its first.
-fn broken(file: &str, from: usize, document: &str) -> Gap {
+fn broken(file: &str, from: usize, document: &str) -> UnreadSource {
     let above = "\n".repeat(from - 1);
     let read = config::yaml::from_str::<Value>(&(above + document));
     let error = read.err().map_or_else(String::new, |error| chain(&error));
@@ -76,7 +76,7 @@ fn broken(file: &str, from: usize, document: &str) -> Gap {
     } else {
         ""
     };
-    Gap {
+    UnreadSource {
         source: file.to_owned(),
         cause: error + hint,
         not_checked: Vec::new(),

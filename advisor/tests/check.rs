@@ -285,7 +285,7 @@ async fn several_clusters_are_one_report() {
 
 /// What is missing in the files may be in the cluster.
 #[tokio::test(flavor = "multi_thread")]
-async fn files_are_judged_with_what_is_there() {
+async fn files_are_checked_with_what_is_there() {
     let servers = Servers::start(1).await;
     install(&servers.servers[0]);
     let subscription = servers.config().join("orders.yaml");

@@ -32,6 +32,15 @@ ingress:
   # Name of a Secret with the certificate of the host
   tlsSecret: ""
 
+# Several clusters on one page: the others send a report every minute to one console
+reports:
+  # In those that send: the https:// URL at which people log in to that console
+  url: ""
+  # And the name of a Secret with the key token, and ca.crt if that console has a private CA
+  secret: ""
+  # In the one that shows all: name of a Secret with a key for each cluster, whose value is its token. Needs login.tlsSecret
+  acceptSecret: ""
+
 resources:
   requests:
     cpu: 10m

@@ -1,4 +1,4 @@
-//! What a process is told: Go-style flags, Go durations, Kubernetes quantities, YAML, the spellings
+//! What a process is told: Go-style flags, Go durations, Kubernetes quantities, YAML, metrics, the spellings
 //! of "true", and which names Kubernetes objects can have.
 //!
 //! Nothing here reads a file, the environment or the clock; callers pass text in.
@@ -8,6 +8,7 @@ mod cluster_domain;
 pub mod duration;
 pub mod listen;
 pub mod name;
+pub mod prometheus;
 pub mod quantity;
 pub mod truthy;
 pub mod yaml;

@@ -12,7 +12,7 @@ pub fn truthy(text: &str) -> bool {
 
 /// Whether this value of `dapr.io/enabled` has the injector give a pod its sidecar: `true` in any case.
 ///
-/// Other spellings of true are none: for the injector, and for whoever judges what it would do.
+/// Other spellings of true are none: for the injector, and for whoever checks what it would do.
 pub fn enables_sidecar(text: &str) -> bool {
     text.eq_ignore_ascii_case("true")
 }

@@ -43,14 +43,14 @@ pub(crate) async fn rights(
     })
 }
 
-/// Those of the questions that are answered with yes. An empty namespace stands for all.
+/// Those of the requests that are answered with yes. An empty namespace stands for all.
 async fn allowed(
     client: &Client,
     user: &UserInfo,
-    questions: Vec<(String, Permission)>,
+    requests: Vec<(String, Permission)>,
 ) -> Result<Vec<(String, Permission)>, Error> {
     let reviews = Api::all(client.clone());
-    let answers = questions.into_iter().map(async |(namespace, permission)| {
+    let answers = requests.into_iter().map(async |(namespace, permission)| {
         let review = review(user, &namespace, permission);
         let answer = reviews.create(&PostParams::default(), &review).await?;
         let is_allowed = answer.status.is_some_and(|it| it.allowed);

@@ -33,7 +33,7 @@ pub(crate) async fn asset(Path(name): Path<String>) -> Response {
     asset.map_or_else(
         || StatusCode::NOT_FOUND.into_response(),
         |(_, kind, content)| {
-            // Long enough for a visit, and short enough for an upgrade.
+            // Long enough for a request, and short enough for an upgrade.
             let headers = [(CONTENT_TYPE, kind), (CACHE_CONTROL, "max-age=600")];
             (headers, content).into_response()
         },

@@ -1,4 +1,4 @@
-//! What is known of the cluster: followed by watches, judged when it changes.
+//! What is known of the cluster: followed by watches, checked when it changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use advisor_core::{Facts, ObjectKey, Report, Source, check};
+use console_core::{ClusterReport, ClusterReports, Rights, View};
 use futures::StreamExt;
 use jiff::Timestamp;
 use kube::api::{ApiResource, DynamicObject};
@@ -13,7 +14,7 @@ use kube::core::GroupVersionKind;
 use kube::runtime::watcher::{Config, Error, Event};
 use kube::{Api, Client};
 use parking_lot::RwLock;
-use process::kubernetes::events;
+use process::kubernetes::{events, is_missing};
 use process::{Target, chain, now};
 use serde_json::Value;
 use tokio::sync::{Notify, watch};
@@ -21,31 +22,34 @@ use tokio::time::{Instant, sleep, timeout};
 
 /// Pages change no more often.
 const PAUSE: Duration = Duration::from_secs(1);
-/// Judging takes at most one part in so many of a processor, unless that would take longer than this.
+/// Checking takes at most one part in so many of a processor, unless that would take longer than this.
 const SHARE: u32 = 10;
 const LATEST: Duration = Duration::from_secs(10);
 /// Time alone changes what is found.
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
 /// How often the API server is asked whether it is there, and how long that may take.
-const GREETING: Duration = Duration::from_secs(10);
+const PROBE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// A cluster as it is known.
 pub(crate) struct Cluster {
-    known: RwLock<Known>,
-    /// Something is to be judged.
+    known: RwLock<ClusterState>,
+    /// Something is to be checked.
     changed: Notify,
     /// Something was.
-    judged: watch::Sender<()>,
+    checked: watch::Sender<()>,
     /// All lists were read, or can't be.
     complete: Target,
 }
 
 /// Facts, and what follows from them.
-pub(crate) struct Known {
+pub(crate) struct ClusterState {
     pub(crate) facts: Facts,
     pub(crate) report: Report,
+    others: ClusterReports,
     /// What was not read yet.
     reading: BTreeSet<Source>,
+    /// Whether the report was made after all was read.
+    is_checked: bool,
     /// When the API server answered last, if it does not now.
     silent_since: Option<Timestamp>,
 }
@@ -66,36 +70,56 @@ pub fn objects(client: Client, source: Source, namespace: Option<&str>) -> Api<D
 impl Cluster {
     /// Nothing is known yet; these sources will be followed.
     pub(crate) fn new(name: &str, sources: &[Source], complete: Target) -> Self {
-        let known = Known {
+        let known = ClusterState {
             facts: Facts::new(now()),
             report: Report {
                 name: name.to_owned(),
                 ..Report::default()
             },
+            others: ClusterReports::new(),
             reading: sources.iter().copied().collect(),
+            is_checked: false,
             silent_since: None,
         };
         Self {
             known: RwLock::new(known),
             changed: Notify::new(),
-            judged: watch::Sender::new(()),
+            checked: watch::Sender::new(()),
             complete,
         }
     }
 
     /// What is known now. Nothing may wait while it is held.
-    pub(crate) fn with<T>(&self, read: impl FnOnce(&Known) -> T) -> T {
+    pub(crate) fn with<T>(&self, read: impl FnOnce(&ClusterState) -> T) -> T {
         read(&self.known.read())
     }
 
     /// Says when pages may have changed.
     pub(crate) fn changes(&self) -> watch::Receiver<()> {
-        self.judged.subscribe()
+        self.checked.subscribe()
     }
 
-    fn change(&self, change: impl FnOnce(&mut Known)) {
+    fn change(&self, change: impl FnOnce(&mut ClusterState)) {
         change(&mut self.known.write());
         self.changed.notify_one();
+    }
+
+    /// What other consoles are told; nothing unless it says how the cluster is now.
+    pub(crate) fn current_report(&self) -> Option<ClusterReport> {
+        let known = self.known.read();
+        let is_current = known.is_checked && known.caveat().is_none();
+        is_current.then(|| ClusterReport::of(&known.report))
+    }
+
+    /// Shows these other clusters from now on, each with its last report.
+    pub(crate) fn expect_reports(&self, clusters: impl Iterator<Item = String>) {
+        let others = &mut self.known.write().others;
+        let mut before = std::mem::take(others);
+        others.extend(clusters.map(|name| before.remove_entry(&name).unwrap_or((name, None))));
+    }
+
+    pub(crate) fn accept_report(&self, cluster: String, report: ClusterReport) {
+        self.change(|known| drop(known.others.insert(cluster, Some((now(), report)))));
     }
 
     /// Keeps up with a source, for ever.
@@ -121,7 +145,7 @@ impl Cluster {
                     self.change(|known| known.facts.delete(&key));
                 }
                 // The kind does not exist, so there is none of it.
-                Err(Error::InitialListFailed(kube::Error::Api(status))) if status.code == 404 => {
+                Err(Error::InitialListFailed(error)) if is_missing(&error) => {
                     self.complete(source, &BTreeSet::new());
                 }
                 Err(error) => self.fail(source, &error),
@@ -137,7 +161,7 @@ impl Cluster {
 
     fn complete(&self, source: Source, listed: &BTreeSet<ObjectKey>) {
         self.change(|known| {
-            known.facts.keep(source, listed);
+            known.facts.prune(source, listed);
             known.facts.complete(source);
             known.reading.remove(&source);
         });
@@ -157,9 +181,9 @@ impl Cluster {
     }
 
     /// Asks the API server for its version again and again: watches don't say that it is away.
-    pub(crate) async fn greet(self: Arc<Self>, client: Client) {
+    pub(crate) async fn probe(self: Arc<Self>, client: Client) {
         loop {
-            let version = timeout(GREETING, client.apiserver_version()).await;
+            let version = timeout(PROBE_INTERVAL, client.apiserver_version()).await;
             let version = version.ok().and_then(Result::ok);
             self.change(|known| match version {
                 Some(version) => {
@@ -168,7 +192,7 @@ impl Cluster {
                 }
                 None => drop(known.silent_since.get_or_insert(now())),
             });
-            sleep(GREETING).await;
+            sleep(PROBE_INTERVAL).await;
         }
     }
 
@@ -191,23 +215,24 @@ impl Cluster {
         [head.to_owned()].into_iter().chain(lines).collect()
     }
 
-    fn publish(&self, report: Report) {
+    fn publish(&self, report: Report, is_checked: bool) {
         let mut known = self.known.write();
-        known.report = report;
-        self.complete.set(known.reading.is_empty());
+        (known.report, known.is_checked) = (report, is_checked);
+        self.complete.set(is_checked);
         drop(known);
-        self.judged.send_replace(());
+        self.checked.send_replace(());
     }
 
     /// Looks for what is wrong whenever something changed, for ever.
-    pub(crate) async fn judge(self: Arc<Self>) {
+    pub(crate) async fn run_checks(self: Arc<Self>) {
         loop {
             let _ = timeout(LONGEST_PAUSE, self.changed.notified()).await;
             let begun = Instant::now();
             self.known.write().facts.set_time(now());
+            let is_read = self.with(|known| known.reading.is_empty());
             // Pages go on while this takes its time.
             let report = self.with(|known| check(&known.report.name, &known.facts, &[]));
-            self.publish(report);
+            self.publish(report, is_read);
             sleep((begun.elapsed() * SHARE).clamp(PAUSE, LATEST)).await;
         }
     }
@@ -218,14 +243,18 @@ fn read(source: Source, object: &DynamicObject) -> (ObjectKey, Value) {
     (ObjectKey::of(source.resource_type().kind, &object), object)
 }
 
-// === impl Known ===
+// === impl ClusterState ===
 
-impl Known {
+impl ClusterState {
+    pub(crate) fn view<'a>(&'a self, rights: &'a Rights) -> View<'a> {
+        View::new(&self.facts, &self.report, rights).with_clusters(&self.others)
+    }
+
     /// Why pages don't say how the cluster is now, if they don't.
     pub(crate) fn caveat(&self) -> Option<String> {
         if let Some(since) = self.silent_since {
             return Some(format!(
-                "The API server has not answered since {since:.0}. This is from before."
+                "The API server has not answered since {since:.0}. This data may be stale."
             ));
         }
         let left = self.reading.iter().map(|it| it.resource_type().plural);

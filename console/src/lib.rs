@@ -2,8 +2,8 @@
 //!
 //! ```text
 //! API server --watches--> Cluster: Facts, Report --> pages: HTML, JSON, server-sent events
-//! pods <--questions, while somebody looks at their app --+       ^
-//!                                                              doors: who asks
+//! pods <--requests, while somebody looks at their app --+       ^
+//!                                                              routes: who asks
 //! ```
 //!
 //! It writes nothing to the cluster. What its pages say is decided in `console-core`.
@@ -11,9 +11,10 @@
 mod access;
 mod assets;
 mod cluster;
-mod door;
 mod pages;
 mod pods;
+mod reports;
+mod routes;
 mod sessions;
 
 #[cfg(test)]
@@ -31,14 +32,15 @@ use kube::Client;
 use process::{BoxError, Process};
 
 pub use cluster::objects;
-pub use pods::Way;
+pub use pods::PodAccess;
+pub use reports::Reporter;
 
 use cluster::Cluster;
 use pages::Console;
 
-/// Connections of the local door that wait for their clients.
-const MOST_WAITING: usize = 256;
-/// Nobody sends more than a form with a token, in bytes.
+/// Connections on loopback that wait for their clients.
+const MAX_WAITING: usize = 256;
+/// Nobody sends more than a form with a token, or a report, in bytes.
 const LARGEST_BODY: usize = 64 << 10;
 /// Where people log in.
 const LOGIN_PORT: u16 = 8443;
@@ -51,13 +53,17 @@ pub struct Settings {
     /// The one namespace to look at, for those who may not see more.
     pub namespace: Option<String>,
     /// How pods are reached.
-    pub way: Way,
+    pub pod_access: PodAccess,
     /// Where the pages are for whoever gets there: nobody is asked for a name, so it has to be loopback.
     pub address: SocketAddr,
     /// With a certificate and its key, the pages are also at port 8443 for those who log in.
     pub certificate: Option<(PathBuf, PathBuf)>,
     /// Below which path they are there, such as `/tools/dapr`.
     pub base_path: String,
+    /// To which other console this one reports.
+    pub reporter: Option<Reporter>,
+    /// A folder with a file for each cluster that may report to this one at port 8443, with its token.
+    pub report_tokens: Option<PathBuf>,
 }
 
 /// Starts the console, and says where its pages are.
@@ -70,22 +76,29 @@ pub async fn start(
     settings: Settings,
 ) -> Result<SocketAddr, BoxError> {
     let address = settings.address;
-    let listener = Listener::bind(&[address], MOST_WAITING);
+    let listener = Listener::bind(&[address], MAX_WAITING);
     let listener = listener.map_err(|error| format!("could not listen on {address}: {error}"))?;
     let address = listener.address()?;
     let cluster = follow(process, &client, &settings);
-    let console = Console::new(cluster, client, settings.way, process.stopping());
+    let console = Console::new(cluster, client, settings.pod_access, process.stopping());
+    if let Some(reporter) = settings.reporter {
+        process.spawn_until_stopping("reporter", reporter.run(console.cluster.clone()));
+    }
+    if let Some(folder) = settings.report_tokens {
+        let tokens = console.report_tokens.clone();
+        process.spawn_until_stopping("tokens", tokens.follow(folder, console.cluster.clone()));
+    }
     if let Some((chain, key)) = settings.certificate {
         let certificate = FileCertificate::read(chain, key).await?;
         let addresses = config::listen::addresses("", LOGIN_PORT)?;
         let tls = certificate.server(&[b"http/1.1"])?;
         let listener = identity::Listener::bind(&addresses, Some(tls)).await?;
         process.spawn_until_stopping("certificate", certificate.follow());
-        let pages = door::with_login(console.clone());
-        let pages = door::below(&settings.base_path, pages);
+        let pages = routes::with_login(console.clone());
+        let pages = routes::below(&settings.base_path, pages);
         serve(process, "login", listener, pages);
     }
-    serve(process, "pages", listener, door::local(console));
+    serve(process, "pages", listener, routes::local(console));
     Ok(address)
 }
 
@@ -101,8 +114,8 @@ fn follow(process: &Process, client: &Client, settings: &Settings) -> Arc<Cluste
         let objects = objects(client.clone(), source, settings.namespace.as_deref());
         process.spawn_until_stopping("watch", cluster.clone().follow(source, objects));
     }
-    process.spawn_until_stopping("connection", cluster.clone().greet(client.clone()));
-    process.spawn_until_stopping("findings", cluster.clone().judge());
+    process.spawn_until_stopping("connection", cluster.clone().probe(client.clone()));
+    process.spawn_until_stopping("findings", cluster.clone().run_checks());
     let counted = cluster.clone();
     process.append_metrics(move || std::future::ready(counted.metrics()));
     cluster

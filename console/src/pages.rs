@@ -11,7 +11,7 @@ use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{Html, IntoResponse, Response};
 use axum::{Extension, Json};
-use console_core::{Content, Frame, Page, Query, Rights, View, document, fragment};
+use console_core::{Content, Frame, Page, Query, Rights, document, fragment};
 use futures::StreamExt;
 use kube::{Client, Error};
 use process::chain;
@@ -19,7 +19,8 @@ use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use crate::cluster::Cluster;
-use crate::pods::{Pods, Way};
+use crate::pods::{PodAccess, Pods};
+use crate::reports::Tokens;
 use crate::sessions::{Session, Sessions};
 
 /// Open pages change no more often.
@@ -32,25 +33,26 @@ const LONGEST_STREAM: Duration = Duration::from_mins(4);
 /// What answers take.
 #[derive(Clone)]
 pub(crate) struct Console {
-    cluster: Arc<Cluster>,
+    pub(crate) cluster: Arc<Cluster>,
+    pub(crate) report_tokens: Tokens,
     pods: Pods,
     client: Client,
     pub(crate) sessions: Sessions,
     stopping: CancellationToken,
 }
 
-/// Who asks, as the door knows.
+/// Who asks, as the listener knows.
 #[derive(Clone)]
-pub(crate) enum Visitor {
+pub(crate) enum Caller {
     /// Somebody on this machine, or in this pod. They may see what the console sees.
     Local,
     /// Somebody who logged in.
-    Known(Session),
+    LoggedIn(Session),
 }
 
 /// What somebody looks at.
-struct Visit {
-    visitor: Visitor,
+struct PageRequest {
+    caller: Caller,
     path: String,
     page: Page,
     query: Query,
@@ -59,7 +61,7 @@ struct Visit {
 /// The page of any address: as HTML, as JSON, or as a stream of what changes of it.
 pub(crate) async fn page(
     State(console): State<Console>,
-    Extension(visitor): Extension<Visitor>,
+    Extension(caller): Extension<Caller>,
     uri: Uri,
     RawQuery(query): RawQuery,
     headers: HeaderMap,
@@ -71,15 +73,15 @@ pub(crate) async fn page(
         uri.path().to_owned(),
         Query::parse(&query.unwrap_or_default()),
     );
-    let visit = Visit {
-        visitor,
+    let request = PageRequest {
+        caller,
         path,
         page,
         query,
     };
     let accept = headers.get(ACCEPT).and_then(|it| it.to_str().ok());
     let accepts = |kind| accept.is_some_and(|it| it.contains(kind));
-    let content = match console.content(&visit).await {
+    let content = match console.content(&request).await {
         Ok(Some(content)) => content,
         Ok(None) => return missing(),
         Err(error) => {
@@ -89,11 +91,11 @@ pub(crate) async fn page(
         }
     };
     if accepts("text/event-stream") {
-        console.stream(visit, content).into_response()
+        console.stream(request, content).into_response()
     } else if accepts("application/json") {
         Json(content.to_json()).into_response()
     } else {
-        Html(console.render(&visit, &content, document)).into_response()
+        Html(console.render(&request, &content, document)).into_response()
     }
 }
 
@@ -108,12 +110,13 @@ impl Console {
     pub(crate) fn new(
         cluster: Arc<Cluster>,
         client: Client,
-        way: Way,
+        pod_access: PodAccess,
         stopping: CancellationToken,
     ) -> Self {
         Self {
             cluster,
-            pods: Pods::new(client.clone(), way),
+            report_tokens: Tokens::default(),
+            pods: Pods::new(client.clone(), pod_access),
             sessions: Sessions::new(client.clone()),
             client,
             stopping,
@@ -122,24 +125,30 @@ impl Console {
 
     /// What a page says to whoever looks at it: the one place where rights meet facts. Nothing is left of
     /// it when a session ends.
-    async fn content(&self, visit: &Visit) -> Result<Option<Content>, Error> {
-        let rights = match &visit.visitor {
-            Visitor::Local => Arc::new(Rights::all()),
-            Visitor::Known(session) if self.sessions.get(&session.id).is_none() => return Ok(None),
-            Visitor::Known(session) => {
+    async fn content(&self, request: &PageRequest) -> Result<Option<Content>, Error> {
+        let rights = match &request.caller {
+            Caller::Local => Arc::new(Rights::all()),
+            Caller::LoggedIn(session) if self.sessions.get(&session.id).is_none() => {
+                return Ok(None);
+            }
+            Caller::LoggedIn(session) => {
                 let namespaces = self.cluster.with(|known| known.facts.namespaces());
                 session.rights(&self.client, namespaces).await?
             }
         };
-        let questions = self.cluster.with(|known| {
-            let view = View::new(&known.facts, &known.report, &rights);
-            visit.page.questions(view, &visit.query)
+        let requests = self.cluster.with(|known| {
+            let view = known.view(&rights);
+            request.page.requests(view, &request.query)
         });
-        let answers = self.pods.ask(questions).await;
+        let answers = self.pods.ask(requests).await;
         Ok(self.cluster.with(|known| {
-            let view = View::new(&known.facts, &known.report, &rights);
-            let content = visit.page.content(view, &visit.query, &answers)?;
-            Some(content.with_caveat(known.caveat()))
+            let view = known.view(&rights);
+            let content = request.page.content(view, &request.query, &answers)?;
+            Some(
+                content
+                    .with_caveat(rights.missing())
+                    .with_caveat(known.caveat()),
+            )
         }))
     }
 
@@ -149,42 +158,42 @@ impl Console {
 
     fn render(
         &self,
-        visit: &Visit,
+        request: &PageRequest,
         content: &Content,
         how: fn(Frame<'_>, &Content, &Query) -> String,
     ) -> String {
         let name = self.cluster_name();
-        let person = match &visit.visitor {
-            Visitor::Local => None,
-            Visitor::Known(session) => session.user.username.as_deref(),
+        let person = match &request.caller {
+            Caller::Local => None,
+            Caller::LoggedIn(session) => session.user.username.as_deref(),
         };
         let frame = Frame {
-            path: &visit.path,
+            path: &request.path,
             cluster: &name,
             person,
         };
-        how(frame, content, &visit.query)
+        how(frame, content, &request.query)
     }
 
     /// The page whenever it differs from what was sent last.
-    fn stream(self, visit: Visit, first: Content) -> impl IntoResponse {
+    fn stream(self, request: PageRequest, first: Content) -> impl IntoResponse {
         let stopping = self.stopping.clone();
         let changes = stream! {
             let (mut changes, mut last) = (self.cluster.changes(), String::new());
             let (end, mut content) = (Instant::now() + LONGEST_STREAM, Some(first));
             while let Some(current) = content.filter(|_| Instant::now() < end) {
-                let text = self.render(&visit, &current, fragment);
+                let text = self.render(&request, &current, fragment);
                 if text != last {
                     yield Ok::<_, Infallible>(Event::default().data(&text));
                     last = text;
                 }
-                if visit.page.asks_pods() {
+                if request.page.asks_pods() {
                     sleep(ASK_AGAIN).await;
                 } else {
                     sleep(PAUSE).await;
                     let _ = timeout_at(end, changes.changed()).await;
                 }
-                content = self.content(&visit).await.ok().flatten();
+                content = self.content(&request).await.ok().flatten();
             }
         };
         let changes = changes.take_until(stopping.cancelled_owned());

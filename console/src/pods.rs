@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use console_core::{Answer, Question, Wanted};
+use console_core::{PodEndpoint, PodRequest, PodResponse};
 use futures::{StreamExt, stream};
 use http::Request;
 use http_body_util::{BodyExt, Empty, Limited};
@@ -16,7 +16,7 @@ use tokio::time::timeout;
 
 /// Pods that are asked at once, and how long each has.
 const AT_ONCE: usize = 20;
-const ANSWER: Duration = Duration::from_secs(2);
+const ANSWER: Duration = Duration::from_secs(5);
 /// What is read of an answer, in bytes.
 const LARGEST: usize = 4 << 20;
 /// Lines of each container, and bytes if they are long.
@@ -25,7 +25,7 @@ const LARGEST_LOG: i64 = 1 << 20;
 
 /// How pods are reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Way {
+pub enum PodAccess {
     /// By their addresses, from within the cluster.
     Direct,
     /// Through the API server, with the right to `pods/proxy`.
@@ -37,55 +37,59 @@ pub enum Way {
 pub(crate) struct Pods {
     client: Client,
     http: Http<HttpConnector, Empty<axum::body::Bytes>>,
-    way: Way,
+    pod_access: PodAccess,
 }
 
 // === impl Pods ===
 
 impl Pods {
-    pub(crate) fn new(client: Client, way: Way) -> Self {
+    pub(crate) fn new(client: Client, pod_access: PodAccess) -> Self {
         let http = Http::builder(TokioExecutor::new()).build_http();
-        Self { client, http, way }
+        Self {
+            client,
+            http,
+            pod_access,
+        }
     }
 
-    /// Asks many at once; the answers have the order of the questions.
-    pub(crate) async fn ask(&self, questions: Vec<Question>) -> Vec<Answer> {
-        let answers = questions.into_iter().map(async |question| {
-            let answer = timeout(ANSWER, self.get(&question)).await;
+    /// Asks many at once; the answers have the order of the requests.
+    pub(crate) async fn ask(&self, requests: Vec<PodRequest>) -> Vec<PodResponse> {
+        let answers = requests.into_iter().map(async |request| {
+            let answer = timeout(ANSWER, self.get(&request)).await;
             let answer = answer.unwrap_or_else(|_| Err("no answer in time".into()));
             let text = answer.map_err(|error| chain(&*error));
-            Answer { question, text }
+            PodResponse { request, text }
         });
         stream::iter(answers).buffered(AT_ONCE).collect().await
     }
 
-    async fn get(&self, question: &Question) -> Result<String, BoxError> {
-        let Question {
+    async fn get(&self, request: &PodRequest) -> Result<String, BoxError> {
+        let PodRequest {
             namespace,
             pod,
             address,
-            wanted,
-        } = question;
-        match wanted {
-            Wanted::Log(container) => {
+            endpoint,
+        } = request;
+        match endpoint {
+            PodEndpoint::Log(container) => {
                 let pods = Api::<Pod>::namespaced(self.client.clone(), namespace);
-                let wanted = LogParams {
+                let params = LogParams {
                     container: Some(container.clone()),
                     tail_lines: Some(LINES),
                     limit_bytes: Some(LARGEST_LOG),
                     timestamps: true,
                     ..LogParams::default()
                 };
-                Ok(pods.logs(pod, &wanted).await?)
+                Ok(pods.logs(pod, &params).await?)
             }
-            Wanted::Http(port, path) if self.way == Way::Proxy => {
+            PodEndpoint::Http(port, path) if self.pod_access == PodAccess::Proxy => {
                 let url = format!("/api/v1/namespaces/{namespace}/pods/{pod}:{port}/proxy{path}");
                 Ok(self
                     .client
                     .request_text(Request::get(url).body(Vec::new())?)
                     .await?)
             }
-            Wanted::Http(port, path) => {
+            PodEndpoint::Http(port, path) => {
                 let host = if address.contains(':') {
                     format!("[{address}]")
                 } else {

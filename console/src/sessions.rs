@@ -22,7 +22,7 @@ use crate::access;
 
 /// Nobody stays longer, however long their token is valid.
 const LONGEST: Duration = Duration::from_hours(1);
-/// How long the API server's word on rights holds.
+/// How long the API server's word on rights holds, and on a token that comes with each request.
 const KEPT: Duration = Duration::from_mins(1);
 /// People at once.
 const MOST: usize = 1000;
@@ -83,7 +83,7 @@ impl Sessions {
     /// A new session of whoever this token is of; none if it is not valid.
     pub(crate) async fn begin(&self, token: &str) -> Result<Option<Session>, Error> {
         let id = URL_SAFE_NO_PAD.encode(rand::random::<[u8; 32]>());
-        self.review(id, token).await
+        self.review(id, token, LONGEST).await
     }
 
     /// The session of somebody who shows their token each time, as programs do, and proxies that log
@@ -92,11 +92,16 @@ impl Sessions {
         let id = URL_SAFE_NO_PAD.encode(digest(&SHA256, token.as_bytes()));
         match self.get(&id) {
             Some(session) => Ok(Some(session)),
-            None => self.review(id, token).await,
+            None => self.review(id, token, KEPT).await,
         }
     }
 
-    async fn review(&self, id: String, token: &str) -> Result<Option<Session>, Error> {
+    async fn review(
+        &self,
+        id: String,
+        token: &str,
+        longest: Duration,
+    ) -> Result<Option<Session>, Error> {
         let spec = TokenReviewSpec {
             token: Some(token.to_owned()),
             audiences: None,
@@ -111,7 +116,7 @@ impl Sessions {
         let Some(user) = status.and_then(|it| it.user) else {
             return Ok(None);
         };
-        let latest = now() + LONGEST;
+        let latest = now() + longest;
         let until = expiry(token).map_or(latest, |end| end.min(latest));
         let session = Session {
             id: id.clone(),

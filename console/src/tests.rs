@@ -1,4 +1,4 @@
-//! The shell in memory: watches of an API server, doors, and who sees what.
+//! The shell in memory: watches of an API server, routes, and who sees what.
 
 use std::sync::Arc;
 
@@ -16,12 +16,12 @@ use tokio_util::sync::CancellationToken;
 use tower::ServiceExt;
 
 use crate::cluster::{Cluster, objects};
-use crate::door;
 use crate::pages::Console;
-use crate::pods::Way;
+use crate::pods::PodAccess;
+use crate::routes;
 
 /// One of each kind.
-const PAGES: [&str; 15] = [
+const PAGES: [&str; 17] = [
     "/",
     "/apps",
     "/apps/shop/cart",
@@ -33,6 +33,8 @@ const PAGES: [&str; 15] = [
     "/control-plane",
     "/trust",
     "/actors",
+    "/jobs",
+    "/clusters",
     "/shared",
     "/findings",
     "/findings/KeptInMemory",
@@ -84,7 +86,7 @@ impl Fixture {
             let objects = objects(server.client(), source, None);
             spawn(cluster.clone().follow(source, objects));
         }
-        spawn(cluster.clone().judge());
+        spawn(cluster.clone().run_checks());
         let mut changes = cluster.changes();
         while !health.is_healthy() {
             changes.changed().await.unwrap();
@@ -92,7 +94,7 @@ impl Fixture {
         let console = Console::new(
             cluster.clone(),
             server.client(),
-            Way::Proxy,
+            PodAccess::Proxy,
             CancellationToken::new(),
         );
         Self {
@@ -146,7 +148,7 @@ async fn log_in(router: &Router, token: &str) -> Response<Body> {
 #[tokio::test(start_paused = true)]
 async fn a_change_is_on_open_pages_without_a_reload() {
     let fixture = Fixture::new().await;
-    let router = door::local(fixture.console);
+    let router = routes::local(fixture.console);
     let page = text(get(&router, "/apps", &[]).await).await;
     assert!(
         page.contains("bank-ledger") && page.contains("cart"),
@@ -184,7 +186,7 @@ async fn a_change_is_on_open_pages_without_a_reload() {
 #[tokio::test(start_paused = true)]
 async fn who_has_rights_in_one_namespace_finds_nothing_of_others() {
     let fixture = Fixture::new().await;
-    let router = door::with_login(fixture.console);
+    let router = routes::with_login(fixture.console);
     let entered = log_in(&router, "t").await;
     assert_eq!(entered.status(), StatusCode::SEE_OTHER);
     let cookie = entered.headers()[header::SET_COOKIE]
@@ -224,7 +226,7 @@ async fn who_has_rights_in_one_namespace_finds_nothing_of_others() {
 #[tokio::test(start_paused = true)]
 async fn nobody_sees_a_page_without_a_session() {
     let fixture = Fixture::new().await;
-    let router = door::with_login(fixture.console);
+    let router = routes::with_login(fixture.console);
     assert_eq!(
         log_in(&router, "wrong").await.status(),
         StatusCode::UNAUTHORIZED
@@ -272,11 +274,11 @@ async fn nobody_sees_a_page_without_a_session() {
 #[case::foreign_page(&[("sec-fetch-site", "cross-site"), ("sec-fetch-mode", "cors")], StatusCode::FORBIDDEN)]
 #[case::link(&[("sec-fetch-site", "cross-site"), ("sec-fetch-mode", "navigate")], StatusCode::OK)]
 #[tokio::test(start_paused = true)]
-async fn the_local_door_is_for_this_machine(
+async fn the_local_listener_is_for_this_machine(
     #[case] headers: &[(&str, &str)],
     #[case] status: StatusCode,
 ) {
-    let router = door::local(Fixture::new().await.console);
+    let router = routes::local(Fixture::new().await.console);
     let mut request = Request::get("/").header("host", "127.0.0.1:8080");
     for (name, value) in headers {
         request.headers_mut().unwrap().insert(
@@ -304,7 +306,7 @@ async fn the_local_door_is_for_this_machine(
 #[tokio::test(start_paused = true)]
 async fn a_token_may_come_with_each_request() {
     let fixture = Fixture::new().await;
-    let router = door::below("/tools/dapr", door::with_login(fixture.console));
+    let router = routes::below("/tools/dapr", routes::with_login(fixture.console));
     let ask = async |path, token| get(&router, path, &[("authorization", token)]).await;
     for _ in 0..2 {
         let page = text(ask("/tools/dapr/apps", "Bearer t").await).await;
@@ -313,6 +315,13 @@ async fn a_token_may_come_with_each_request() {
     let asked = fixture.server.take_requests().into_iter();
     let reviews = asked.filter(|it| it.path.ends_with("/tokenreviews"));
     assert_eq!(reviews.count(), 1);
+    tokio::time::sleep(std::time::Duration::from_secs(61)).await;
+    ask("/tools/dapr/apps", "Bearer t").await;
+    let mut asked = fixture.server.take_requests().into_iter();
+    assert!(
+        asked.any(|it| it.path.ends_with("/tokenreviews")),
+        "it may be revoked"
+    );
     for (path, token, status) in [
         ("/tools/dapr/apps", "Bearer wrong", StatusCode::UNAUTHORIZED),
         ("/apps", "Bearer t", StatusCode::NOT_FOUND),
@@ -320,4 +329,41 @@ async fn a_token_may_come_with_each_request() {
     ] {
         assert_eq!(ask(path, token).await.status(), status, "{path}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn clusters_report_by_their_tokens_and_are_marked_when_they_stop() {
+    let (fixture, folder) = (Fixture::new().await, tempfile::tempdir().unwrap());
+    for (name, token) in [("east", "the-token-of-east\n"), ("west", "short")] {
+        std::fs::write(folder.path().join(name), token).unwrap();
+    }
+    let tokens = &fixture.console.report_tokens;
+    tokens.load(folder.path(), &fixture.cluster).await.unwrap();
+    let router = routes::with_login(fixture.console.clone());
+    let report = serde_json::to_string(&fixture.cluster.current_report()).unwrap();
+    for (token, body, status) in [
+        ("the-token-of-east", &*report, StatusCode::NO_CONTENT),
+        ("the-token-of-east", "{}", StatusCode::BAD_REQUEST),
+        ("short", &report, StatusCode::UNAUTHORIZED),
+        ("t", &report, StatusCode::UNAUTHORIZED),
+    ] {
+        let request = Request::post("/reports").header("authorization", format!("Bearer {token}"));
+        let answer = router
+            .clone()
+            .oneshot(request.body(body.to_owned()).unwrap());
+        assert_eq!(answer.await.unwrap().status(), status, "{token}");
+    }
+    for token in ["Bearer t", "Bearer the-token-of-east"] {
+        let page = text(get(&router, "/clusters", &[("authorization", token)]).await).await;
+        assert!(!page.contains("east"), "{page}");
+    }
+    let local = routes::local(fixture.console);
+    let states = async || {
+        let page = get(&local, "/clusters", &[("accept", "application/json")]).await;
+        let page: Value = serde_json::from_str(&text(page).await).unwrap();
+        [1, 2].map(|row| page["clusters"][row]["state"].clone())
+    };
+    assert_eq!(states().await, ["Critical", "No report yet"]);
+    tokio::time::sleep(std::time::Duration::from_mins(4)).await;
+    assert_eq!(states().await, ["Not reporting", "No report yet"]);
 }

@@ -20,12 +20,12 @@ pub struct Finding {
     pub remedy: String,
     /// Where the object is written, if it came from a file.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub place: Option<Place>,
+    pub place: Option<FileLocation>,
 }
 
 /// A line of a file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Place {
+pub struct FileLocation {
     /// The file, as it was named.
     pub file: String,
     /// Where the object begins, from 1.

@@ -15,6 +15,6 @@ mod key;
 mod report;
 
 pub use facts::{Container, Facts, Pod, Service, Source, Workload};
-pub use finding::{Finding, Place};
+pub use finding::{FileLocation, Finding};
 pub use key::ObjectKey;
-pub use report::{Gap, Ignored, Overview, Report, check};
+pub use report::{Ignored, Overview, Report, UnreadSource, check};

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use reason::{Reason, Severity};
 use serde::Serialize;
 
-use crate::checks::{Rule, rules, trust_ends};
+use crate::checks::{Rule, roots_expire, rules};
 use crate::facts::{Coverage, OPERATOR};
 use crate::finding::Findings;
 use crate::{Facts, Finding, ObjectKey, Source};
@@ -25,7 +25,7 @@ pub struct Report {
     /// What an annotation or a flag says does not matter.
     pub ignored: Vec<Ignored>,
     /// What could not be looked at. That is never a sign that all is well.
-    pub not_read: Vec<Gap>,
+    pub not_read: Vec<UnreadSource>,
     /// What was looked for.
     pub checked: BTreeSet<Reason>,
 }
@@ -44,7 +44,7 @@ pub struct Overview {
     pub apps: usize,
     /// When the last root certificate expires.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub trust_ends: Option<Timestamp>,
+    pub roots_expire: Option<Timestamp>,
 }
 
 /// A finding that does not matter, and why.
@@ -60,7 +60,7 @@ pub struct Ignored {
 /// Something that could not be looked at.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Gap {
+pub struct UnreadSource {
     /// What: a kind as the API server calls it, or a file.
     pub source: String,
     /// Why.
@@ -108,16 +108,17 @@ fn exception(facts: &Facts, ignore: &[Reason], finding: &Finding) -> Option<Stri
     says(&ObjectKey::of_namespace(&finding.object.namespace)).or(by_flag)
 }
 
-fn gaps(facts: &Facts) -> Vec<Gap> {
+fn gaps(facts: &Facts) -> Vec<UnreadSource> {
     let gaps = facts.coverage.iter().filter_map(|(source, coverage)| {
         let Coverage::Unread(cause) = coverage else {
             return None;
         };
         let concerned = rules(facts).filter(|rule| rule.reads(*source));
-        Some(Gap {
+        let reasons: BTreeSet<_> = concerned.flat_map(|rule| rule.finds).copied().collect();
+        Some(UnreadSource {
             source: source.resource_type().plural.to_owned(),
             cause: cause.clone(),
-            not_checked: concerned.flat_map(|rule| rule.finds).copied().collect(),
+            not_checked: reasons.into_iter().collect(),
         })
     });
     gaps.collect()
@@ -126,18 +127,18 @@ fn gaps(facts: &Facts) -> Vec<Gap> {
 // === impl Rule ===
 
 impl Rule {
-    /// Whether enough is known: something of what it judges, and all that it needs.
+    /// Whether enough is known: something of what it checks, and all that it needs.
     fn is_possible(&self, facts: &Facts) -> bool {
         let is_known = |source: &Source| {
             let coverage = facts.coverage.get(source);
             matches!(coverage, Some(Coverage::Complete | Coverage::Partial))
         };
-        let judges = self.judges.is_empty() || self.judges.iter().any(is_known);
-        judges && self.needs.iter().all(|source| facts.is_complete(*source))
+        let checks = self.checks.is_empty() || self.checks.iter().any(is_known);
+        checks && self.needs.iter().all(|source| facts.is_complete(*source))
     }
 
     fn reads(&self, source: Source) -> bool {
-        self.judges.contains(&source) || self.needs.contains(&source)
+        self.checks.contains(&source) || self.needs.contains(&source)
     }
 }
 
@@ -151,7 +152,7 @@ impl Overview {
             kubernetes: version.map(|(major, minor)| format!("{major}.{minor}")),
             control_plane: operators.next().map(|it| it.tag().to_owned()),
             apps: facts.apps().len(),
-            trust_ends: trust_ends(facts),
+            roots_expire: roots_expire(facts),
         }
     }
 }

@@ -63,7 +63,7 @@ fn table(out: &mut impl Write, reports: &[Report]) -> io::Result<()> {
     for report in reports {
         let (name, overview) = (&report.name, &report.overview);
         let kubernetes = overview.kubernetes.as_deref().unwrap_or("-");
-        let end = overview.trust_ends.map(|it| it.strftime("%Y-%m-%d"));
+        let end = overview.roots_expire.map(|it| it.strftime("%Y-%m-%d"));
         let end = end.map_or_else(|| "-".to_owned(), |it| it.to_string());
         let control_plane = overview.control_plane.as_deref().unwrap_or("-");
         let apps = overview.apps;

@@ -1,3 +1,14 @@
+{{- $reports := .Values.reports | default dict }}
+{{- if and $reports.acceptSecret (not .Values.login.tlsSecret) }}
+{{- fail "reports.acceptSecret takes reports at the port where people log in: set login.tlsSecret" }}
+{{- end }}
+{{- if and (or $reports.url $reports.secret) (not (and $reports.secret (hasPrefix "https://" ($reports.url | default "")))) }}
+{{- fail "to send reports, set both reports.url (https://...) and reports.secret" }}
+{{- end }}
+{{- $secrets := dict }}
+{{- range $volume, $secret := dict "tls" .Values.login.tlsSecret "report-credentials" $reports.secret "report-tokens" $reports.acceptSecret }}
+{{- if $secret }}{{ $_ := set $secrets $volume $secret }}{{ end }}
+{{- end }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -48,6 +59,13 @@ spec:
             - --tls-key=/tls/tls.key
             - --base-path={{ .Values.ingress.path }}
             {{- end }}
+            {{- if $reports.url }}
+            - --report-to={{ $reports.url }}
+            - --report-credentials=/report-credentials
+            {{- end }}
+            {{- if $reports.acceptSecret }}
+            - --accept-reports=/report-tokens
+            {{- end }}
           ports:
             # That of the pages is open on loopback alone, for kubectl port-forward.
             - name: healthz
@@ -76,13 +94,17 @@ spec:
               type: RuntimeDefault
           resources:
             {{- toYaml .Values.resources | nindent 12 }}
-          {{- if .Values.login.tlsSecret }}
+          {{- if $secrets }}
           volumeMounts:
-            - name: tls
-              mountPath: /tls
+            {{- range $volume, $_ := $secrets }}
+            - name: {{ $volume }}
+              mountPath: /{{ $volume }}
               readOnly: true
+            {{- end }}
       volumes:
-        - name: tls
+        {{- range $volume, $secret := $secrets }}
+        - name: {{ $volume }}
           secret:
-            secretName: {{ .Values.login.tlsSecret }}
+            secretName: {{ $secret }}
+        {{- end }}
           {{- end }}

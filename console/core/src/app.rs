@@ -114,7 +114,7 @@ impl App<'_> {
     }
 
     /// When the first of its sidecars trusts nobody any more.
-    pub(crate) fn trust_ends(&self) -> Option<Timestamp> {
+    pub(crate) fn roots_expire(&self) -> Option<Timestamp> {
         let roots = self.pods.iter().filter_map(|(_, pod)| pod.roots.as_ref());
         roots.filter_map(KnownRoots::end).min()
     }

@@ -46,12 +46,12 @@ pub(crate) struct Table {
     pub(crate) rows: Vec<Vec<Cell>>,
     /// What is said if there are none.
     pub(crate) none: &'static str,
-    pub(crate) place: Option<Place>,
+    pub(crate) place: Option<Pagination>,
 }
 
 /// Which part of a long table is shown.
 #[derive(Debug, Default)]
-pub(crate) struct Place {
+pub(crate) struct Pagination {
     /// Rows before filters.
     pub(crate) all: usize,
     /// Rows that pass them.
@@ -198,7 +198,7 @@ impl Table {
     }
 }
 
-/// A caption or header as programs have it: `Trust ends` is `trustEnds`.
+/// A caption or header as programs have it: `Roots expire` is `rootsExpire`.
 pub(crate) fn key(text: &str) -> String {
     let mut words = text.split_whitespace().map(str::to_lowercase);
     let first = words.next().unwrap_or_default();

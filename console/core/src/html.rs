@@ -3,7 +3,7 @@
 use advisor_core::Finding;
 use maud::{DOCTYPE, Markup, html};
 
-use crate::content::{Cell, Choice, Content, Part, Place, Table, Tone, key};
+use crate::content::{Cell, Choice, Content, Pagination, Part, Table, Tone, key};
 use crate::page::MENU;
 use crate::{Page, Query};
 
@@ -265,7 +265,7 @@ fn line(root: &str, table: &str, row: &[Cell]) -> Markup {
 }
 
 /// Of a long table each header sorts, the other way round if it did so already.
-fn header(column: &str, place: Option<&Place>, query: &Query) -> Markup {
+fn header(column: &str, place: Option<&Pagination>, query: &Query) -> Markup {
     let Some(place) = place else {
         return html! { th scope="col" { (column) } };
     };
@@ -283,8 +283,8 @@ fn header(column: &str, place: Option<&Place>, query: &Query) -> Markup {
     html! { th scope="col" aria-sort=[order] { a href=(query.with("sort", &next)) { (column) } } }
 }
 
-fn count(place: &Place, query: &Query) -> Markup {
-    let Place {
+fn count(place: &Pagination, query: &Query) -> Markup {
+    let Pagination {
         all,
         passed,
         page,

@@ -10,22 +10,23 @@
 //! Nothing here reads a cluster or the clock.
 
 mod app;
+mod cluster_report;
 mod content;
 mod html;
 mod listing;
 mod mask;
-mod metrics;
 mod page;
 mod pages;
+mod pod_request;
 mod query;
-mod question;
 mod rights;
 mod view;
 
+pub use cluster_report::{ClusterReport, ClusterReports};
 pub use content::Content;
 pub use html::{Frame, document, fragment, login};
 pub use page::Page;
+pub use pod_request::{PodEndpoint, PodRequest, PodResponse};
 pub use query::Query;
-pub use question::{Answer, Question, Wanted};
 pub use rights::{Permission, Rights};
 pub use view::View;

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use crate::Query;
-use crate::content::{Cell, Choice, Content, Part, Place, Table, key};
+use crate::content::{Cell, Choice, Content, Pagination, Part, Table, key};
 
 /// Rows of a page.
 const ROWS: usize = 100;
@@ -43,7 +43,7 @@ pub(crate) fn listing(title: &str, mut table: Table, columns: &[&str], query: &Q
         .skip((page - 1) * ROWS)
         .take(ROWS)
         .collect();
-    table.place = Some(Place {
+    table.place = Some(Pagination {
         all,
         passed,
         page,

@@ -2,13 +2,15 @@
 
 use std::borrow::Cow;
 
+use advisor_core::{ObjectKey, Pod};
 use operator_core::kind::Kind;
 use percent_encoding::percent_decode_str;
 use reason::Reason;
 
 use crate::app::{App, Name};
 use crate::content::Part;
-use crate::{Answer, Content, Query, Question, View, app, pages};
+use crate::pod_request::{METRICS_PORT, PUBLIC_PORT};
+use crate::{Content, Permission, PodEndpoint, PodRequest, PodResponse, Query, View, app, pages};
 
 /// Pods of an app that are asked; of more, the first ones.
 const PODS: usize = 50;
@@ -32,6 +34,8 @@ pub enum Page {
     Trust,
     /// Where do actors live?
     Actors,
+    /// Are jobs, reminders and workflows delivered in time?
+    Jobs,
     /// Do shared instances work?
     Shared,
     /// What should I do?
@@ -40,6 +44,8 @@ pub enum Page {
     Finding(Reason),
     /// Who is behind?
     Upgrade,
+    /// And the other clusters?
+    Clusters,
 }
 
 /// A part of what there is to know of an app.
@@ -56,16 +62,18 @@ pub enum Tab {
 }
 
 /// The pages that each page leads to, by path.
-pub(crate) const MENU: [(&str, &str); 9] = [
+pub(crate) const MENU: [(&str, &str); 11] = [
     ("", "Overview"),
     ("apps", "Apps"),
     ("resources", "Resources"),
     ("actors", "Actors"),
+    ("jobs", "Jobs"),
     ("shared", "Shared"),
     ("findings", "Findings"),
     ("control-plane", "Control plane"),
     ("trust", "Trust"),
     ("upgrade", "Upgrade"),
+    ("clusters", "Clusters"),
 ];
 
 // === impl Page ===
@@ -94,6 +102,8 @@ impl Page {
             ["control-plane"] => Self::ControlPlane,
             ["trust"] => Self::Trust,
             ["actors"] => Self::Actors,
+            ["jobs"] => Self::Jobs,
+            ["clusters"] => Self::Clusters,
             ["shared"] => Self::Shared,
             ["findings"] => Self::Findings,
             ["findings", reason] => Self::Finding(Reason::named(reason)?),
@@ -106,18 +116,19 @@ impl Page {
     pub fn asks_pods(&self) -> bool {
         match self {
             Self::App(tab, ..) => *tab != Tab::Summary,
-            _ => *self == Self::Actors,
+            _ => matches!(self, Self::Actors | Self::Jobs),
         }
     }
 
     /// What its pods have to be asked before it can be shown.
-    pub fn questions(&self, view: View<'_>, query: &Query) -> Vec<Question> {
+    pub fn requests(&self, view: View<'_>, query: &Query) -> Vec<PodRequest> {
         match self {
-            Self::Actors => pages::questions_on_actors(view, query),
+            Self::Actors => pages::requests_on_actors(view, query),
+            Self::Jobs => PodRequest::metrics(view, view.schedulers()).collect(),
             Self::App(tab, namespace, id) if self.asks_pods() => {
                 let app = app::find(view, namespace, id).unwrap_or_default();
                 let pods = app.pods.iter().take(PODS);
-                pods.flat_map(|(key, pod)| Question::of(*tab, view, key, pod))
+                pods.flat_map(|(key, pod)| tab.requests(view, key, pod))
                     .collect()
             }
             _ => Vec::new(),
@@ -125,7 +136,12 @@ impl Page {
     }
 
     /// What it says; nothing if there is no such thing, or the reader may not know of it.
-    pub fn content(&self, view: View<'_>, query: &Query, answers: &[Answer]) -> Option<Content> {
+    pub fn content(
+        &self,
+        view: View<'_>,
+        query: &Query,
+        answers: &[PodResponse],
+    ) -> Option<Content> {
         Some(match self {
             Self::Overview => pages::overview(view),
             Self::Apps => pages::apps(view, query),
@@ -145,6 +161,8 @@ impl Page {
             Self::ControlPlane => pages::control_plane(view),
             Self::Trust => pages::trust(view),
             Self::Actors => pages::actors(view, query, answers),
+            Self::Jobs => pages::jobs(view, query, answers),
+            Self::Clusters => pages::clusters(view),
             Self::Shared => pages::shared(view, query),
             Self::Findings => pages::findings(view),
             Self::Finding(reason) => pages::finding(view, *reason),
@@ -162,7 +180,7 @@ impl Tab {
         app: &App<'_>,
         name: Name<'_>,
         query: &Query,
-        answers: &[Answer],
+        answers: &[PodResponse],
     ) -> Vec<Part> {
         match self {
             Self::Summary => pages::summary(view, app),
@@ -171,4 +189,30 @@ impl Tab {
             Self::Logs => pages::logs(view, name, query, answers),
         }
     }
+
+    /// What a page of an app asks one of its pods.
+    fn requests(self, view: View<'_>, key: &ObjectKey, pod: &Pod) -> Vec<PodRequest> {
+        let endpoint = match self {
+            Self::Summary => Vec::new(),
+            Self::Logs if !view.allows(Permission::Logs, &key.namespace) => Vec::new(),
+            Self::Logs => {
+                let containers = pod.containers.iter();
+                containers
+                    .map(|it| PodEndpoint::Log(it.name.to_string()))
+                    .collect()
+            }
+            _ if pod.sidecar().is_none() => Vec::new(),
+            Self::Runtime => vec![PodEndpoint::Http(PUBLIC_PORT, "/v1.0/metadata")],
+            Self::Calls => vec![PodEndpoint::Http(metrics_port(view, &pod.owner), "/")],
+        };
+        let ask = |endpoint| PodRequest::new(key, pod, endpoint);
+        endpoint.into_iter().map(ask).collect()
+    }
+}
+
+fn metrics_port(view: View<'_>, workload: &ObjectKey) -> u16 {
+    let settings = view.settings(workload);
+    let port = settings.iter().find(|it| it.0 == "dapr.io/metrics-port");
+    port.and_then(|it| it.1.parse().ok())
+        .unwrap_or(METRICS_PORT)
 }

@@ -9,7 +9,7 @@ pub struct Query(BTreeMap<String, String>);
 // === impl Query ===
 
 impl Query {
-    /// Reads what stands behind the question mark; parts without a value say nothing.
+    /// Reads what stands behind the request mark; parts without a value say nothing.
     pub fn parse(text: &str) -> Self {
         let pairs = form_urlencoded::parse(text.as_bytes()).into_owned();
         Self(pairs.filter(|(_, value)| !value.is_empty()).collect())

@@ -58,8 +58,28 @@ impl Rights {
     }
 
     /// Whether it is all there is.
-    pub(crate) fn is_whole(&self) -> bool {
+    pub(crate) fn is_cluster_wide(&self) -> bool {
         self.everywhere.contains(&Permission::Pods)
+    }
+
+    /// Which right is missing for pages to be complete, in the namespaces that may be seen.
+    pub fn missing(&self) -> Option<String> {
+        let named = self.namespaces.keys().map(String::as_str);
+        // No namespace is called so: it stands for all that are not named.
+        let seen: Vec<_> = named
+            .chain([""])
+            .filter(|it| self.allow(Permission::Pods, it))
+            .collect();
+        if seen.is_empty() {
+            return Some("Nothing is shown: you may not list pods in any namespace. Ask for that permission.".to_owned());
+        }
+        let lacks = |kind: &Kind| {
+            seen.iter()
+                .any(|it| !self.allow(Permission::Resources(*kind), it))
+        };
+        let kinds = Kind::ALL.into_iter().filter(lacks);
+        let kinds = Vec::from_iter(kinds.map(|it| it.resource_type().plural)).join(", ");
+        (!kinds.is_empty()).then(|| format!("Resources and findings may be missing: you lack permission to list {kinds} of dapr.io."))
     }
 
     /// Whether something is allowed in a namespace that may be seen.

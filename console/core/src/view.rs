@@ -1,11 +1,13 @@
 //! What somebody sees: the one place that decides it.
 
-use advisor_core::{Facts, Finding, Gap, Ignored, ObjectKey, Pod, Report, Service, Workload};
+use advisor_core::{
+    Facts, Finding, Ignored, ObjectKey, Pod, Report, Service, UnreadSource, Workload,
+};
 use operator_core::kind::Kind;
 use operator_core::resource::Resource;
 use sentry_core::rotation::KnownRoots;
 
-use crate::{Permission, Rights, app};
+use crate::{ClusterReport, ClusterReports, Permission, Rights, app};
 
 /// Facts and findings, without what somebody has no right to.
 #[derive(Clone, Copy, Debug)]
@@ -13,6 +15,7 @@ pub struct View<'a> {
     facts: &'a Facts,
     report: &'a Report,
     rights: &'a Rights,
+    others: Option<&'a ClusterReports>,
 }
 
 // === impl View ===
@@ -24,14 +27,35 @@ impl<'a> View<'a> {
             facts,
             report,
             rights,
+            others: None,
         }
+    }
+
+    /// With what other clusters have reported.
+    #[must_use]
+    pub fn with_clusters(mut self, others: &'a ClusterReports) -> Self {
+        self.others = Some(others);
+        self
+    }
+
+    /// This cluster and those that report to it; none unless all of this one may be seen.
+    pub(crate) fn clusters(self) -> Vec<(String, Option<(jiff::Timestamp, ClusterReport)>)> {
+        let own = Some((self.now(), ClusterReport::of(self.report)));
+        let others = self.others.cloned().unwrap_or_default();
+        let all = [(self.report.name.clone(), own)].into_iter().chain(others);
+        all.filter(|_| self.is_cluster_wide()).collect()
+    }
+
+    /// The schedulers, whoever looks: they are asked for the jobs of namespaces that may be seen.
+    pub(crate) fn schedulers(self) -> impl Iterator<Item = Service<'a>> {
+        self.facts.schedulers()
     }
 
     /// Whether an object may be seen. What is in no namespace is for those who may see all.
     fn shows(self, key: &ObjectKey) -> bool {
         let kind = Kind::ALL.into_iter().find(|it| it.name() == &*key.kind);
         match &*key.namespace {
-            "" => self.rights.is_whole(),
+            "" => self.rights.is_cluster_wide(),
             namespace => self.allows(
                 kind.map_or(Permission::Pods, Permission::Resources),
                 namespace,
@@ -44,8 +68,13 @@ impl<'a> View<'a> {
     }
 
     /// Whether all that there is may be seen.
-    pub(crate) fn is_whole(self) -> bool {
-        self.rights.is_whole()
+    pub(crate) fn is_cluster_wide(self) -> bool {
+        self.rights.is_cluster_wide()
+    }
+
+    /// Whether everything was read, and may be seen in the namespaces that are shown.
+    pub(crate) fn is_complete(self) -> bool {
+        self.rights.missing().is_none() && self.gaps().is_empty()
     }
 
     pub(crate) fn now(self) -> jiff::Timestamp {
@@ -110,13 +139,13 @@ impl<'a> View<'a> {
     }
 
     /// What could not be read. That is for everybody to know.
-    pub(crate) fn gaps(self) -> &'a [Gap] {
+    pub(crate) fn gaps(self) -> &'a [UnreadSource] {
         &self.report.not_read
     }
 
     /// An error of the API server, which may name whatever is in the cluster.
     pub(crate) fn cause(self, text: &str) -> &str {
-        if self.is_whole() {
+        if self.is_cluster_wide() {
             text
         } else {
             "the console could not read it"

@@ -11,11 +11,11 @@ use std::collections::BTreeMap;
 
 use advisor_core::{Facts, Report, check};
 use cluster::Cluster;
-use console_core::{Answer, Frame, Page, Permission, Query, Rights, View, document, fragment};
+use console_core::{Frame, Page, Permission, PodResponse, Query, Rights, View, document, fragment};
 use rstest::rstest;
 use serde_json::{Value, json};
 
-const PAGES: [&str; 15] = [
+const PAGES: [&str; 17] = [
     "/",
     "/apps",
     "/apps/shop/checkout",
@@ -27,6 +27,8 @@ const PAGES: [&str; 15] = [
     "/control-plane",
     "/trust",
     "/actors",
+    "/jobs",
+    "/clusters",
     "/shared",
     "/findings",
     "/findings/KeptInMemory",
@@ -76,16 +78,16 @@ impl Console {
     fn get(
         &self,
         address: &str,
-        answer: impl Fn(&console_core::Question) -> Result<String, String>,
+        answer: impl Fn(&console_core::PodRequest) -> Result<String, String>,
     ) -> Option<(String, Value)> {
         let (path, query) = address.split_once('?').unwrap_or((address, ""));
         let (page, query) = (Page::parse(path)?, Query::parse(query));
         let view = View::new(&self.facts, &self.report, &self.rights);
-        let questions = page.questions(view, &query).into_iter();
-        let answers: Vec<Answer> = questions
-            .map(|question| Answer {
-                text: answer(&question),
-                question,
+        let requests = page.requests(view, &query).into_iter();
+        let answers: Vec<PodResponse> = requests
+            .map(|request| PodResponse {
+                text: answer(&request),
+                request,
             })
             .collect();
         let content = page.content(view, &query, &answers)?;
@@ -103,7 +105,7 @@ impl Console {
     }
 
     fn silent(&self, address: &str) -> Option<(String, Value)> {
-        self.get(address, |question| Err(format!("{} is away", question.pod)))
+        self.get(address, |request| Err(format!("{} is away", request.pod)))
     }
 }
 
@@ -273,8 +275,8 @@ fn calls_name_only_apps_that_may_be_seen() {
 #[test]
 fn logs_of_all_containers_are_in_order_of_time() {
     let console = Console::new(&two_teams(), Rights::all());
-    let log = |question: &console_core::Question| match &question.wanted {
-        console_core::Wanted::Log(name) if name == "daprd" => {
+    let log = |request: &console_core::PodRequest| match &request.endpoint {
+        console_core::PodEndpoint::Log(name) if name == "daprd" => {
             Ok("2026-06-01T10:00:02Z second\n".to_owned())
         }
         _ => Ok("2026-06-01T10:00:01Z first\n2026-06-01T10:00:03Z third\n".to_owned()),
@@ -347,14 +349,14 @@ fn addresses_are_relative() {
 
 #[test]
 fn actors_are_named_with_the_apps_that_host_them() {
-    let answer = |question: &console_core::Question| match &question.wanted {
-        console_core::Wanted::Http(3501, _) => {
-            let id = &question.namespace;
+    let answer = |request: &console_core::PodRequest| match &request.endpoint {
+        console_core::PodEndpoint::Http(3501, _) => {
+            let id = &request.namespace;
             let types = json!([{"type": format!("{id}-type"), "count": 2}]);
             Ok(json!({"id": id, "actorRuntime": {"activeActors": types}}).to_string())
         }
         // Of each of three replicas; those that do not lead count nothing.
-        _ if question.pod == "placement-1" => {
+        _ if request.pod == "placement-1" => {
             Ok("dapr_placement_runtimes_total{host_namespace=\"bank\"} 4\n".to_owned())
         }
         _ => Ok("dapr_placement_leader_status 0\n".to_owned()),
@@ -410,7 +412,71 @@ fn shared_instances_say_what_is_in_their_way() {
         [
             ("OK", ""),
             ("Not ready", "Ready is False"),
-            ("Unknown", "nobody looks after it yet")
+            ("Unknown", "not reconciled yet")
         ]
     );
+}
+
+#[test]
+fn jobs_of_all_replicas_are_added_up_and_late_ones_come_first() {
+    let metrics = r#"
+trilby_scheduler_jobs{job_namespace="bank",target="ledger",type="job",state="scheduled"} 5
+trilby_scheduler_jobs{job_namespace="shop",target="dapr.internal.shop.cart.workflow",type="actor",state="overdue"} 1
+trilby_scheduler_jobs{job_namespace="shop",target="dapr.internal.shop.cart.activity",type="actor",state="overdue"} 1
+trilby_scheduler_next_due_timestamp{job_namespace="shop",target="dapr.internal.shop.cart.workflow",type="actor"} 60
+"#;
+    let (mut cluster, app) = (two_teams(), json!({"app": "dapr-scheduler-server"}));
+    let pod = json!({"metadata": {"labels": app}, "spec": {"containers": []}, "status": {"phase": "Running"}});
+    for name in [
+        "dapr-system/a",
+        "dapr-system/b",
+        "dapr-system/c",
+        "bank/forged",
+    ] {
+        cluster.patch(&format!("Pod {name}"), &pod);
+    }
+    cluster.patch(
+        "StatefulSet bank/forged",
+        &json!({"spec": {"selector": {"matchLabels": app}}}),
+    );
+    let jobs = |rights| {
+        let console = Console::new(&cluster, rights);
+        console.get("/jobs", |_| Ok(metrics.to_owned())).unwrap().1["jobs"].take()
+    };
+    let cart = json!({"appOrActorType": "cart", "namespace": "shop", "kind": "Workflow steps",
+        "scheduled": 0, "retrying": 0, "overdue": 6, "undeliverable": 0, "nextDue": "1970-01-01T00:01:00Z"});
+    let all = jobs(Rights::all());
+    assert_eq!((&all[0], &all[1]["scheduled"]), (&cart, &json!(15)));
+    assert_eq!(jobs(of_shop()), json!([cart]));
+}
+
+#[test]
+fn a_missing_right_is_named_and_not_taken_for_health() {
+    let mut pods_alone = Rights::default();
+    pods_alone.everywhere.insert(Permission::Pods);
+    for (rights, expected) in [
+        (Rights::default(), "may not list pods"),
+        (pods_alone, "list components"),
+    ] {
+        assert!(rights.missing().unwrap().contains(expected));
+        let (html, _) = Console::new(&Cluster::sound(), rights).silent("/").unwrap();
+        assert!(!html.contains("Nothing is wrong"), "{html}");
+    }
+    assert_eq!([of_shop().missing(), Rights::all().missing()], [None, None]);
+}
+
+#[test]
+fn a_component_that_ends_sidecars_is_critical() {
+    let mut cluster = Cluster::sound();
+    let message = "initialization error occurred for broker (pubsub.redis/v1): no such host";
+    let status = json!({"name": "daprd", "image": "i", "imageID": "i", "ready": false, "restartCount": 3,
+        "lastState": {"terminated": {"exitCode": 1, "message": message}}});
+    cluster.patch(
+        "Pod shop/checkout-5d4-x",
+        &json!({"status": {"containerStatuses": [status]}}),
+    );
+    let (_, json) = Console::new(&cluster, of_shop())
+        .silent("/resources?state=Critical")
+        .unwrap();
+    assert_eq!(json["resources"][0]["name"], "broker");
 }

@@ -19,7 +19,7 @@ use tempfile::TempDir;
 use tokio::sync::oneshot;
 use tokio::task::spawn_blocking;
 use tokio::time::Instant;
-use trilby_console::{Settings, Way, start};
+use trilby_console::{PodAccess, Settings, start};
 
 /// Starts the console, which ends with the test, and says where its pages are.
 async fn console(server: &ApiServer, certificate: Option<(PathBuf, PathBuf)>) -> SocketAddr {
@@ -31,10 +31,12 @@ async fn console(server: &ApiServer, certificate: Option<(PathBuf, PathBuf)>) ->
     let settings = Settings {
         name: "production".to_owned(),
         namespace: None,
-        way: Way::Proxy,
+        pod_access: PodAccess::Proxy,
         address: SocketAddr::from((Ipv4Addr::LOCALHOST, 0)),
         certificate,
         base_path: "/tools/dapr".to_owned(),
+        reporter: None,
+        report_tokens: None,
     };
     let (client, (told, address)) = (server.client(), oneshot::channel());
     spawn(async move {

@@ -83,7 +83,7 @@ pub(super) fn conversion(facts: &Facts, found: &mut Findings) {
 pub(super) fn unready(facts: &Facts, found: &mut Findings) {
     for service in facts.services() {
         let status = &service.workload["status"];
-        let ready = status["readyReplicas"].as_i64().unwrap_or_default();
+        let ready = service.ready_replicas();
         let is_needed = NEEDED.contains(&service.name);
         let wanted = service.replicas().max(i64::from(is_needed));
         // A file has no status: what it declares is yet to come.

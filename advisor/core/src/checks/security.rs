@@ -3,8 +3,8 @@
 use config::truthy;
 use operator_core::kind::Kind;
 use operator_core::resource::Resource;
+use operator_core::status::is_secret_store;
 use reason::Reason::{ApiOpen, CallsUnrestricted, DebugOn, NoAppToken, SecretsUnrestricted};
-use serde_json::Value;
 
 use crate::finding::Findings;
 use crate::{Facts, Workload};
@@ -49,11 +49,7 @@ pub(super) fn callers(facts: &Facts, found: &mut Findings) {
 /// The Configuration of an app says which secrets of a store it may read.
 pub(super) fn secrets(facts: &Facts, found: &mut Findings) {
     let components = facts.specs(Kind::Component);
-    let is_store = |spec: &Value| {
-        let kind = spec["type"].as_str().unwrap_or_default();
-        kind.starts_with("secretstores.")
-    };
-    for (key, _) in components.filter(|(_, spec)| is_store(spec)) {
+    for (key, _) in components.filter(|(_, spec)| is_secret_store(spec)) {
         let store = &facts.resources[key];
         let sees = |app: &Workload| store.is_visible_to(app.app_id().unwrap_or_default());
         let near = facts

@@ -30,10 +30,47 @@ pub(super) fn pods(facts: &Facts, found: &mut Findings) {
     }
     for ((owner, reason), (pods, detail)) in faulty {
         let message = format!("{pods} of {} pods{detail}", all[owner]);
-        let finding = found.add(reason, owner, message);
-        if reason == SidecarMissing {
-            finding.remedy = owner.restart();
+        if let Some(component) = failed_component(facts, owner, &detail) {
+            found
+                .add(reason, &component, format!("{owner}, {message}"))
+                .remedy = component.kubectl("edit");
         }
+        let finding = found.add(reason, owner, message);
+        if let Some(remedy) = remedy(facts, reason, owner, &detail) {
+            finding.remedy = remedy;
+        }
+    }
+}
+
+/// The Component that the last error of a sidecar names (Dapr: `pkg/runtime/errors`).
+fn failed_component(facts: &Facts, owner: &ObjectKey, error: &str) -> Option<ObjectKey> {
+    let (_, rest) = error.split_once("error occurred for ")?;
+    let key = ObjectKey::new(
+        "Component",
+        &owner.namespace,
+        rest.split([' ', ':']).next()?,
+    );
+    facts.resources.contains_key(&key).then_some(key)
+}
+
+/// Where more is known than the usual remedy of the reason says.
+fn remedy(facts: &Facts, reason: Reason, owner: &ObjectKey, detail: &str) -> Option<String> {
+    match reason {
+        SidecarMissing => Some(owner.restart()),
+        SidecarCrashes if detail.contains("failed to get configuration") => Some(
+            "create the Configuration that `dapr.io/config` names, or correct the name".to_owned(),
+        ),
+        SidecarWaitsForApp => {
+            let down = facts
+                .services()
+                .find(|it| !it.works_with(it.ready_replicas()))?;
+            Some(format!(
+                "daprd may be waiting for {}, which is down; else {}",
+                down.key,
+                reason.remedy()
+            ))
+        }
+        _ => None,
     }
 }
 

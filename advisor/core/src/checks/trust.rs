@@ -56,7 +56,7 @@ pub(super) fn anchors(facts: &Facts, found: &mut Findings) {
     for (owner, (stage, end, pods)) in worst {
         let end = end.map_or_else(
             || "know no root certificate that is still in use".to_owned(),
-            |end| format!("trust nobody after {end}"),
+            |end| format!("trust only roots that expire at {end}"),
         );
         let finding = found.add(TrustAnchorsEnd, owner, format!("{pods} pods {end}"));
         finding.severity = severity(stage);

@@ -22,7 +22,7 @@ pub use source::Source;
 pub use workload::Workload;
 
 use crate::exceptions::Exceptions;
-use crate::{ObjectKey, Place};
+use crate::{FileLocation, ObjectKey};
 
 /// How much is known of a source.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -59,7 +59,7 @@ pub struct Facts {
     /// Those of which there are few, as they are; checks also ask who wrote them.
     others: BTreeMap<ObjectKey, Value>,
     pub(crate) exceptions: BTreeMap<ObjectKey, Exceptions>,
-    pub(crate) places: BTreeMap<ObjectKey, Place>,
+    pub(crate) places: BTreeMap<ObjectKey, FileLocation>,
 }
 
 /// How facts are gathered.
@@ -78,7 +78,7 @@ impl Facts {
         self.kubernetes = major.parse().ok().zip(minor.parse().ok());
     }
 
-    /// What was found before is judged as of this time.
+    /// What was found before is checked as of this time.
     pub fn set_time(&mut self, time: Timestamp) {
         self.time = time;
     }
@@ -110,7 +110,7 @@ impl Facts {
     }
 
     /// Forgets all objects of the source but these, since there are no others.
-    pub fn keep(&mut self, source: Source, there: &BTreeSet<ObjectKey>) {
+    pub fn prune(&mut self, source: Source, there: &BTreeSet<ObjectKey>) {
         let kind = source.resource_type().kind;
         self.retain(|it| *it.kind != *kind || there.contains(it));
     }
@@ -125,7 +125,7 @@ impl Facts {
 
     /// Adds or replaces an object, as a file has it; `namespace` is for those that name none. What no
     /// check looks at is passed over.
-    pub fn declare(&mut self, mut object: Value, namespace: &str, place: Place) {
+    pub fn declare(&mut self, mut object: Value, namespace: &str, place: FileLocation) {
         let Some(source) = Source::of(&object) else {
             return;
         };
@@ -172,7 +172,7 @@ fn replace<T>(objects: &mut BTreeMap<ObjectKey, T>, key: &ObjectKey, object: Opt
 
 /// What checks and pages ask.
 impl Facts {
-    /// As of when things are judged.
+    /// As of when things are checked.
     pub fn time(&self) -> Timestamp {
         self.time
     }
@@ -258,6 +258,19 @@ impl Facts {
         let workloads = [Source::Deployments, Source::StatefulSets];
         let all = workloads.into_iter().flat_map(|it| self.objects(it));
         all.filter_map(|(key, workload)| Service::read(key, workload))
+    }
+
+    /// The schedulers that are no tenant's: anybody may give a workload their label, but only an
+    /// administrator points a webhook at a namespace.
+    pub fn schedulers(&self) -> impl Iterator<Item = Service<'_>> {
+        let is_called = move |namespace: &str| {
+            let mut webhooks = self.objects(Source::Webhooks);
+            webhooks.any(|(_, it)| {
+                it["webhooks"][0]["clientConfig"]["service"]["namespace"] == namespace
+            })
+        };
+        let services = self.services();
+        services.filter(move |it| it.name == SCHEDULER && is_called(&it.key.namespace))
     }
 
     /// The pods of a service.

@@ -56,6 +56,13 @@ impl<'a> Service<'a> {
         self.workload["spec"]["replicas"].as_i64().unwrap_or(1)
     }
 
+    /// How many of them are ready.
+    pub fn ready_replicas(self) -> i64 {
+        self.workload["status"]["readyReplicas"]
+            .as_i64()
+            .unwrap_or_default()
+    }
+
     /// Whether so many of its pods are enough for it to work: of placement and scheduler a majority.
     pub fn works_with(self, pods: i64) -> bool {
         let has_majority = [PLACEMENT, SCHEDULER].contains(&self.name);

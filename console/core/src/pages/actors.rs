@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use config::prometheus::series;
 use serde_json::Value;
 
-use super::runtime::{items, silent, text};
+use super::runtime::{items, pod_errors, text};
 use crate::content::{Cell, Choice, Content, Part, Table, Tone};
-use crate::metrics::samples;
-use crate::question::{METRICS_PORT, PUBLIC_PORT, Question, Wanted};
-use crate::{Answer, Query, View, app};
+use crate::pod_request::{PUBLIC_PORT, PodEndpoint, PodRequest};
+use crate::{PodResponse, Query, View, app};
 
 /// Apps that are asked; of more, a namespace has to be chosen.
 const APPS: usize = 100;
@@ -16,17 +16,11 @@ const PLACEMENT: &str = "dapr-placement-server";
 const NAMESPACE: &str = "namespace";
 
 /// What placement counts, and which types one pod of each app hosts: all of an app host the same.
-pub(crate) fn questions(view: View<'_>, query: &Query) -> Vec<Question> {
-    let services = view.services().filter(|it| it.name == PLACEMENT);
-    let placement = services.flat_map(|it| {
-        let port = it.flag("metrics-port").and_then(|port| port.parse().ok());
-        let wanted = Wanted::Http(port.unwrap_or(METRICS_PORT), "/");
-        let pods = view.pods_of(it).into_iter();
-        pods.map(move |(key, pod)| Question::new(key, pod, wanted.clone()))
-    });
+pub(crate) fn requests(view: View<'_>, query: &Query) -> Vec<PodRequest> {
+    let placement = PodRequest::metrics(view, view.services().filter(|it| it.name == PLACEMENT));
     let apps = asked(view, query).take(APPS).map(|(key, pod)| {
-        let wanted = Wanted::Http(PUBLIC_PORT, "/v1.0/metadata");
-        Question::new(key, pod, wanted)
+        let endpoint = PodEndpoint::Http(PUBLIC_PORT, "/v1.0/metadata");
+        PodRequest::new(key, pod, endpoint)
     });
     placement.chain(apps).collect()
 }
@@ -46,16 +40,16 @@ fn asked<'a>(
     })
 }
 
-pub(crate) fn actors(view: View<'_>, query: &Query, answers: &[Answer]) -> Content {
+pub(crate) fn actors(view: View<'_>, query: &Query, answers: &[PodResponse]) -> Content {
     let mut parts = Vec::new();
     let apps = asked(view, query).count();
     if apps > APPS {
         let text = format!("{APPS} of {apps} apps were asked. Choose a namespace to see others.");
         parts.push(Part::Note(Tone::Muted, text));
     }
-    parts.extend(silent(view, answers));
+    parts.extend(pod_errors(view, answers));
     parts.push(Part::Table(types(answers)));
-    if view.is_whole() {
+    if view.is_cluster_wide() {
         parts.push(Part::Table(placement(answers)));
     }
     let namespaces: BTreeSet<&str> = app::all(view).into_keys().map(|it| it.0).collect();
@@ -68,21 +62,24 @@ pub(crate) fn actors(view: View<'_>, query: &Query, answers: &[Answer]) -> Conte
     content
 }
 
-fn texts(answers: &[Answer], is_of_placement: bool) -> impl Iterator<Item = (&Question, &str)> {
-    let of = move |it: &&Answer| {
-        matches!(it.question.wanted, Wanted::Http(PUBLIC_PORT, _)) != is_of_placement
+fn texts(
+    answers: &[PodResponse],
+    is_of_placement: bool,
+) -> impl Iterator<Item = (&PodRequest, &str)> {
+    let of = move |it: &&PodResponse| {
+        matches!(it.request.endpoint, PodEndpoint::Http(PUBLIC_PORT, _)) != is_of_placement
     };
     let answers = answers.iter().filter(of);
-    answers.filter_map(|it| Some((&it.question, it.text.as_deref().ok()?)))
+    answers.filter_map(|it| Some((&it.request, it.text.as_deref().ok()?)))
 }
 
-fn types(answers: &[Answer]) -> Table {
+fn types(answers: &[PodResponse]) -> Table {
     let mut hosts = BTreeSet::new();
-    for (question, answer) in texts(answers, false) {
+    for (request, answer) in texts(answers, false) {
         let said: Value = serde_json::from_str(answer).unwrap_or_default();
         let types = items(&said["actorRuntime"]["activeActors"]);
         hosts.extend(types.map(|it| {
-            let parts = [text(&it["type"]), &question.namespace, text(&said["id"])];
+            let parts = [text(&it["type"]), &request.namespace, text(&said["id"])];
             parts.map(str::to_owned)
         }));
     }
@@ -103,16 +100,15 @@ fn types(answers: &[Answer]) -> Table {
 }
 
 /// What its leader counts; the others count nothing.
-fn placement(answers: &[Answer]) -> Table {
+fn placement(answers: &[PodResponse]) -> Table {
     let names = ["runtimes_total", "actor_runtimes_total", "table_size_bytes"];
     let names = names.map(|it| format!("dapr_placement_{it}"));
     let mut namespaces = BTreeMap::<&str, [i64; 3]>::new();
-    for (name, labels, value) in texts(answers, true).flat_map(|it| samples(it.1)) {
-        let at = names.iter().position(|it| it == name);
-        if let Some((at, namespace)) = at.zip(labels.get("host_namespace").copied()) {
-            #[expect(clippy::cast_possible_truncation, reason = "no sidecar counts so far")]
-            let value = value as i64;
-            namespaces.entry(namespace).or_default()[at] += value;
+    for (at, name) in names.iter().enumerate() {
+        for (labels, value) in texts(answers, true).flat_map(|it| series(it.1, name)) {
+            if let Some(namespace) = labels.get("host_namespace") {
+                namespaces.entry(namespace).or_default()[at] += value;
+            }
         }
     }
     let rows = namespaces.into_iter().map(|(namespace, counts)| {

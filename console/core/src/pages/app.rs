@@ -36,7 +36,7 @@ pub(crate) fn summary(view: View<'_>, app: &App<'_>) -> Vec<Part> {
             Cell::of(format!("{} of {}", app.ready(), app.pods.len())),
         ),
         ("Workload", Cell::of(app.workload_names())),
-        ("Trust ends", Cell::time(app.trust_ends(), view.now())),
+        ("Roots expire", Cell::time(app.roots_expire(), view.now())),
     ];
     let mut parts = vec![Part::Summary(numbers)];
     parts.extend(found(view, app.findings.iter().copied()));

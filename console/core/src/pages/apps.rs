@@ -13,7 +13,7 @@ const COLUMNS: &[&str] = &[
     "Ready pods",
     "Workload",
     "Sidecar",
-    "Trust ends",
+    "Roots expire",
 ];
 
 /// The worst first, unless the query says otherwise.
@@ -40,7 +40,7 @@ fn row(view: View<'_>, (namespace, id): app::Name<'_>, app: &App<'_>) -> Vec<Cel
         Cell::of(format!("{}/{}", app.ready(), app.pods.len())),
         Cell::of(app.workload_names()),
         Cell::of(releases.join(", ")),
-        Cell::time(app.trust_ends(), view.now()),
+        Cell::time(app.roots_expire(), view.now()),
     ]
 }
 

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::runtime::silent;
+use super::runtime::pod_errors;
 use crate::content::{Cell, Part, Table, Tone};
-use crate::metrics::{Sample, samples};
-use crate::{Answer, View, app};
+use crate::{PodResponse, View, app};
+use config::prometheus::{Sample, samples};
 
 /// Stands for apps that the reader may not see.
 const OTHERS: &str = "other apps";
@@ -13,8 +13,8 @@ const OTHERS: &str = "other apps";
 /// How often, and how often in vain.
 type Counts = (f64, f64);
 
-pub(crate) fn calls(view: View<'_>, answers: &[Answer]) -> Vec<Part> {
-    let mut parts = silent(view, answers);
+pub(crate) fn calls(view: View<'_>, answers: &[PodResponse]) -> Vec<Part> {
+    let mut parts = pod_errors(view, answers);
     let texts = answers.iter().filter_map(|it| it.text.as_ref().ok());
     let samples: Vec<Sample<'_>> = texts.flat_map(|it| samples(it)).collect();
     let apps = app::all(view);
@@ -157,11 +157,5 @@ fn table(
             Cell::number(failed as i64).tone(tone),
         ]
     });
-    Part::Table(Table {
-        caption,
-        columns,
-        rows: rows.collect(),
-        none,
-        place: None,
-    })
+    Part::Table(Table::new(caption, columns, none, rows))
 }

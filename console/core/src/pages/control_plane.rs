@@ -23,9 +23,7 @@ pub(crate) fn control_plane(view: View<'_>) -> Content {
 /// The services, and whether enough of their pods are ready.
 pub(super) fn services(view: View<'_>) -> Table {
     let rows = view.services().map(|service| {
-        let ready = service.workload["status"]["readyReplicas"]
-            .as_i64()
-            .unwrap_or_default();
+        let ready = service.ready_replicas();
         let (state, tone) = match () {
             () if ready >= service.replicas() => ("Ready", Tone::Good),
             () if service.works_with(ready) => ("Degraded", Tone::Warning),

@@ -1,10 +1,10 @@
 //! What do the pods of this app say?
 
-use super::runtime::silent;
+use super::runtime::pod_errors;
 use crate::app::Name;
 use crate::content::{Cell, Choice, Content, Part, Table, Tone};
-use crate::question::Wanted;
-use crate::{Answer, Permission, Query, View};
+use crate::pod_request::PodEndpoint;
+use crate::{Permission, PodResponse, Query, View};
 
 /// More lines than this nobody reads, and browsers get slow.
 const LINES: usize = 500;
@@ -14,17 +14,22 @@ pub(crate) fn logs(
     view: View<'_>,
     (namespace, _): Name<'_>,
     query: &Query,
-    answers: &[Answer],
+    answers: &[PodResponse],
 ) -> Vec<Part> {
     if !view.allows(Permission::Logs, namespace) {
         let text =
             format!("You may not read logs in {namespace}: that takes the right to get pods/log.");
         return vec![Part::Note(Tone::Warning, text)];
     }
+    let mut errors = answers.iter().filter_map(|it| it.text.as_ref().err());
+    if errors.any(|it| it.contains(r#"cannot get resource "pods/log""#)) {
+        let text = "The console itself may not get pods/log. In the cluster, set logs.enabled=true of the chart dapr-dashboard.";
+        return vec![Part::Note(Tone::Warning, text.to_owned())];
+    }
     let (wanted, container) = (query.get("q").to_lowercase(), query.get("container"));
     let mut lines = Vec::new();
     for answer in answers {
-        let Wanted::Log(name) = &answer.question.wanted else {
+        let PodEndpoint::Log(name) = &answer.request.endpoint else {
             continue;
         };
         let text = answer.text.as_deref().unwrap_or_default();
@@ -32,7 +37,7 @@ pub(crate) fn logs(
         let split = text.lines().filter_map(|line| line.split_once(' '));
         let found = split.filter(|(_, text)| text.to_lowercase().contains(&wanted));
         let found = found.filter(|_| container.is_empty() || container == name);
-        lines.extend(found.map(|(time, text)| (time, &*answer.question.pod, name, text)));
+        lines.extend(found.map(|(time, text)| (time, &*answer.request.pod, name, text)));
     }
     lines.sort_unstable_by(|a, b| b.cmp(a));
     let rows = lines
@@ -54,16 +59,16 @@ pub(crate) fn logs(
         "No line was found.",
         rows,
     );
-    let mut parts = silent(view, answers);
+    let mut parts = pod_errors(view, answers);
     parts.push(Part::Table(table));
     parts
 }
 
 /// Fields by which lines are found.
-pub(crate) fn with_filter(mut content: Content, answers: &[Answer]) -> Content {
-    let names = answers.iter().filter_map(|it| match &it.question.wanted {
-        Wanted::Log(name) => Some(name.clone()),
-        Wanted::Http(..) => None,
+pub(crate) fn with_filter(mut content: Content, answers: &[PodResponse]) -> Content {
+    let names = answers.iter().filter_map(|it| match &it.request.endpoint {
+        PodEndpoint::Log(name) => Some(name.clone()),
+        PodEndpoint::Http(..) => None,
     });
     let names: std::collections::BTreeSet<String> = names.collect();
     let choice = |name: &str, label: &str, options| Choice {

@@ -10,12 +10,13 @@ use crate::{View, app};
 
 pub(crate) fn overview(view: View<'_>) -> Content {
     let urgent: Vec<_> = urgent(view).collect();
-    let worst = urgent
-        .first()
-        .map_or(Tone::Good, |it| Tone::of(it.severity));
-    let state = match worst {
-        Tone::Good => "Nothing is wrong.".to_owned(),
-        _ => counted(&urgent),
+    let (worst, state) = match urgent.first() {
+        Some(worst) => (Tone::of(worst.severity), counted(&urgent)),
+        None if view.is_complete() => (Tone::Good, "Nothing is wrong.".to_owned()),
+        None => (
+            Tone::Muted,
+            "No findings in the part that is shown.".to_owned(),
+        ),
     };
     let mut parts = vec![Part::Note(worst, state)];
     parts.push(numbers(view));
@@ -55,7 +56,7 @@ fn numbers(view: View<'_>) -> Part {
             Cell::number(behind.count()).link(link("upgrade")),
         ),
         (
-            "Trust ends",
+            "Roots expire",
             Cell::time(trust, view.now()).link(link("trust")),
         ),
         ("Control plane", control_plane.link(link("control-plane"))),

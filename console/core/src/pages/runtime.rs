@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::app::Name;
 use crate::content::{Cell, Part, Table, Tone};
-use crate::{Answer, View};
+use crate::{PodResponse, View};
 
 /// Kinds that a sidecar names, and where in its metadata (Dapr: `pkg/api/http/metadata.go`).
 const LISTS: [(Kind, &str); 5] = [
@@ -21,13 +21,13 @@ const LISTS: [(Kind, &str); 5] = [
 /// What a pod said: its name, and the metadata of its sidecar.
 type Said<'a> = (&'a str, Value);
 
-pub(crate) fn runtime(view: View<'_>, app: Name<'_>, answers: &[Answer]) -> Vec<Part> {
-    let read = |it: &Answer| serde_json::from_str(it.text.as_ref().ok()?).ok();
+pub(crate) fn runtime(view: View<'_>, app: Name<'_>, answers: &[PodResponse]) -> Vec<Part> {
+    let read = |it: &PodResponse| serde_json::from_str(it.text.as_ref().ok()?).ok();
     let said = answers
         .iter()
-        .filter_map(|it| Some((&*it.question.pod, read(it)?)));
+        .filter_map(|it| Some((&*it.request.pod, read(it)?)));
     let said: Vec<Said<'_>> = said.collect();
-    let mut parts = silent(view, answers);
+    let mut parts = pod_errors(view, answers);
     if !said.is_empty() {
         let tables = [
             loaded(view, app, &said),
@@ -41,7 +41,7 @@ pub(crate) fn runtime(view: View<'_>, app: Name<'_>, answers: &[Answer]) -> Vec<
 }
 
 /// Pods that did not answer, by the reason why.
-pub(super) fn silent(view: View<'_>, answers: &[Answer]) -> Vec<Part> {
+pub(super) fn pod_errors(view: View<'_>, answers: &[PodResponse]) -> Vec<Part> {
     if answers.is_empty() {
         let text = "There is no pod to ask.".to_owned();
         return vec![Part::Note(Tone::Muted, text)];
@@ -50,7 +50,7 @@ pub(super) fn silent(view: View<'_>, answers: &[Answer]) -> Vec<Part> {
     for answer in answers {
         if let Err(cause) = &answer.text {
             let pods = causes.entry(view.cause(cause)).or_default();
-            pods.insert(&answer.question.pod);
+            pods.insert(&answer.request.pod);
         }
     }
     let notes = causes.into_iter().map(|(cause, pods)| {
@@ -99,7 +99,8 @@ fn loaded(view: View<'_>, (namespace, id): Name<'_>, said: &[Said<'_>]) -> Table
             Tone::Good
         };
         let is_known = expected.contains(&(kind, name.clone()));
-        let remark = (!is_known).then_some("not a resource of the namespace");
+        let remark = (!is_known && view.allows(crate::Permission::Resources(kind), namespace))
+            .then_some("not a resource of the namespace");
         let plural = kind.resource_type().plural;
         let link = is_known.then(|| format!("resources/{plural}/{namespace}/{name}"));
         vec![

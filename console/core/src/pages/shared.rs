@@ -59,7 +59,7 @@ fn state(status: &Value) -> (&'static str, Tone, &str) {
         .find_map(|(name, value, state, tone)| Some((state, tone, find(name, value)?)));
     let usual = match conditions().next() {
         Some(_) => ("OK", Tone::Good, ""),
-        None => ("Unknown", Tone::Muted, "nobody looks after it yet"),
+        None => ("Unknown", Tone::Muted, "not reconciled yet"),
     };
     found.unwrap_or(usual)
 }

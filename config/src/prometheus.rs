@@ -1,12 +1,12 @@
-//! Counters of sidecars, in Prometheus' text format.
+//! Metrics of other processes, in Prometheus' text format.
 
 use std::collections::BTreeMap;
 
 /// A line of it: name, labels and value.
-pub(crate) type Sample<'a> = (&'a str, BTreeMap<&'a str, &'a str>, f64);
+pub type Sample<'a> = (&'a str, BTreeMap<&'a str, &'a str>, f64);
 
-/// The samples of a text; what is none is passed over. Dapr's labels hold no quotes or commas.
-pub(crate) fn samples(text: &str) -> impl Iterator<Item = Sample<'_>> {
+/// The samples of a text; what is none is passed over. Escapes in the values of labels stay as they are.
+pub fn samples(text: &str) -> impl Iterator<Item = Sample<'_>> {
     text.lines().filter_map(|line| {
         let end = line.rfind('}').map(|at| at + 1);
         let (series, value) = line.split_at(end.or_else(|| line.find(' '))?);
@@ -17,6 +17,16 @@ pub(crate) fn samples(text: &str) -> impl Iterator<Item = Sample<'_>> {
         let value = value.split_whitespace().next()?.parse().ok()?;
         Some((name, labels.collect(), value))
     })
+}
+
+/// The labels and values of one metric that counts whole things, such as jobs or seconds.
+#[expect(clippy::cast_possible_truncation, reason = "the values are whole")]
+pub fn series<'a>(
+    text: &'a str,
+    name: &'a str,
+) -> impl Iterator<Item = (BTreeMap<&'a str, &'a str>, i64)> {
+    let named = samples(text).filter(move |sample| sample.0 == name);
+    named.map(|(_, labels, value)| (labels, value as i64))
 }
 
 #[cfg(test)]

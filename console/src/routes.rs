@@ -1,4 +1,4 @@
-//! Where people come in. Who somebody is follows from the door, never from a header.
+//! The routes of both listeners. Whether somebody has to log in follows from the listener, never from a header.
 
 use axum::body::Bytes;
 use axum::extract::{Request, State};
@@ -8,7 +8,7 @@ use axum::http::header::{
 };
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use axum::middleware::{Next, from_fn, from_fn_with_state};
-use axum::response::{Html, IntoResponse, Response};
+use axum::response::{Html, IntoResponse, Redirect, Response};
 use axum::routing::{get, post};
 use axum::{Extension, Router};
 use console_core::{Frame, login as login_page};
@@ -16,7 +16,7 @@ use process::chain;
 use tower::ServiceExt;
 
 use crate::assets::asset;
-use crate::pages::{Console, Visitor, page};
+use crate::pages::{Caller, Console, page};
 
 /// Everything comes from the console itself, and no other site shows it in a frame.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; \
@@ -33,19 +33,20 @@ const HEADERS: [(HeaderName, &str); 5] = [
 /// Name of the cookie. Browsers take one that begins so only over TLS, and from this very host.
 const SESSION: &str = "__Host-trilby";
 
-/// The door on loopback. Who gets there may see all that the console sees.
+/// For the listener on loopback. Who gets there may see all that the console sees.
 pub(crate) fn local(console: Console) -> Router {
     let pages = Router::new().fallback(get(page));
-    let pages = pages.layer(Extension(Visitor::Local)).with_state(console);
+    let pages = pages.layer(Extension(Caller::Local)).with_state(console);
     with_assets(pages).layer(from_fn(is_local))
 }
 
-/// The door for everybody who reaches the cluster's network: it asks for a token.
+/// For the listener on the cluster's network: it asks for a token.
 pub(crate) fn with_login(console: Console) -> Router {
     let pages = Router::new().fallback(get(page));
     let pages = pages.layer(from_fn_with_state(console.clone(), is_known));
     let pages = pages
-        .route("/login", post(login))
+        .route("/login", post(login).get(Redirect::to("./")))
+        .route("/reports", post(report))
         .route("/logout", post(logout));
     with_assets(pages.with_state(console))
 }
@@ -121,11 +122,11 @@ async fn is_known(State(console): State<Console>, mut request: Request, next: Ne
     let refuse = |(status, cause)| ask(&console, request.uri().path(), status, cause);
     match session {
         Ok(Some(session)) => {
-            request.extensions_mut().insert(Visitor::Known(session));
+            request.extensions_mut().insert(Caller::LoggedIn(session));
             next.run(request).await
         }
         Ok(None) => refuse((StatusCode::UNAUTHORIZED, None)),
-        Err(error) => refuse(silent(&error)),
+        Err(error) => refuse(review_failed(&error)),
     }
 }
 
@@ -136,7 +137,7 @@ fn bearer(headers: &HeaderMap) -> Option<&str> {
 }
 
 /// What is said if a token could not be reviewed.
-fn silent(error: &kube::Error) -> (StatusCode, Option<&'static str>) {
+fn review_failed(error: &kube::Error) -> (StatusCode, Option<&'static str>) {
     tracing::warn!(error = chain(error), "cannot review a token");
     let text = "The API server does not answer. Try again.";
     (StatusCode::SERVICE_UNAVAILABLE, Some(text))
@@ -175,8 +176,20 @@ async fn login(State(console): State<Console>, body: Bytes) -> Response {
             let text = "The API server does not accept this token.";
             refuse((StatusCode::UNAUTHORIZED, Some(text)))
         }
-        Err(error) => refuse(silent(&error)),
+        Err(error) => refuse(review_failed(&error)),
     }
+}
+
+/// Takes the report of another console. Its token says which cluster that is, and opens no page.
+async fn report(State(console): State<Console>, headers: HeaderMap, body: Bytes) -> StatusCode {
+    let Some(cluster) = bearer(&headers).and_then(|it| console.report_tokens.cluster(it)) else {
+        return StatusCode::UNAUTHORIZED;
+    };
+    let Ok(report) = serde_json::from_slice(&body) else {
+        return StatusCode::BAD_REQUEST;
+    };
+    console.cluster.accept_report(cluster, report);
+    StatusCode::NO_CONTENT
 }
 
 async fn logout(State(console): State<Console>, headers: HeaderMap) -> Response {
