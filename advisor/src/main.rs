@@ -34,6 +34,10 @@ fn main() -> ExitCode {
         return ExitCode::from(FAILED);
     }
     identity::install_crypto_provider();
+    let program = env::args_os().next().unwrap_or_default();
+    if let Some(run) = standalone::service_named(program.as_ref()) {
+        return run();
+    }
     let code = match Flags::parse().command {
         Command::Check(wanted) => check::run(&wanted).map(ExitCode::from),
         Command::Console(wanted) => Ok(console::run(wanted)),

@@ -7,7 +7,7 @@ use std::{
 
 use clap::Args;
 
-use crate::peers::Peers;
+use crate::peers::{Peers, address};
 
 const TEN_YEARS: &str = "87600h";
 
@@ -119,7 +119,7 @@ impl Settings<'_> {
             Some(peers) => vec![
                 flag("--id", &peers.own),
                 flag("--etcd-initial-cluster", peers.etcd()),
-                flag("--etcd-data-dir", self.data.join("etcd")),
+                flag("--etcd-data-dir", etcd_data(self.data)),
                 flag(
                     "--identity-directory-write",
                     self.data.join("etcd-certificate"),
@@ -179,13 +179,18 @@ impl Settings<'_> {
             "" | "0.0.0.0" | "::" | "localhost" => "127.0.0.1",
             address => address,
         };
-        format!("{host}:{port}")
+        address(host, port)
     }
 }
 
 /// Where a machine that is alone keeps its jobs.
 pub(crate) fn jobs(data: &Path) -> PathBuf {
     data.join("jobs")
+}
+
+/// Where one of several keeps them.
+pub(crate) fn etcd_data(data: &Path) -> PathBuf {
+    data.join("etcd")
 }
 
 /// Where sentry keeps its keys.

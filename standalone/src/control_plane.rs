@@ -35,7 +35,12 @@ impl ControlPlane {
             .recursive(true)
             .mode(PRIVATE)
             .create(&folder);
-        made.with_context(|| format!("make the folder {}", folder.display()))?;
+        made.with_context(|| {
+            format!(
+                "make the folder {}; data-dir must be writable by this user",
+                folder.display()
+            )
+        })?;
         if let Some(certificates) = settings.certificates.as_ref().filter(|it| it.needs_token) {
             tokens::prepare(settings.data, certificates.trust_domain)?;
         }

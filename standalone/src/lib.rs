@@ -12,9 +12,23 @@
 mod command_lines;
 mod control_plane;
 pub mod dev;
+mod peer_settings;
 mod peers;
+mod probe;
 pub mod server;
 pub mod status;
 mod tokens;
 
+use std::{path::Path, process::ExitCode};
+
 pub use scheduler::launch;
+
+/// The service that the program is if it has that name, such as by a link: alone, and with Dapr's flags.
+pub fn service_named(program: &Path) -> Option<fn() -> ExitCode> {
+    match program.file_name()?.to_str()? {
+        "placement" => Some(placement::run),
+        "scheduler" => Some(scheduler::run),
+        "sentry" => Some(sentry::run),
+        _ => None,
+    }
+}

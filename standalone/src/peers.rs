@@ -26,7 +26,7 @@ impl Peers {
     /// host name, unless another is given.
     ///
     /// # Errors
-    /// If it is not among them, or one machine less would bear as many failures.
+    /// If it is not among them, or one machine less would tolerate as many failures.
     pub(crate) fn parse(own: Option<&str>, entries: &[String]) -> Result<Option<Self>> {
         if entries.is_empty() {
             return Ok(None);
@@ -55,7 +55,7 @@ impl Peers {
         );
         ensure!(
             count % 2 == 1,
-            "peers: {count} machines bear no more failures than {}: use {} or {}",
+            "peers: {count} machines tolerate no more failures than {}: use {} or {}",
             count - 1,
             count - 1,
             count + 1
@@ -78,6 +78,11 @@ impl Peers {
         self.list(|_, host| host.to_owned())
     }
 
+    /// As [`Peers::parse`] reads them.
+    pub(crate) fn entries(&self) -> String {
+        self.list(|name, host| format!("{name}={host}"))
+    }
+
     /// As placement has it.
     pub(crate) fn election(&self) -> String {
         self.list(|name, host| format!("{name}={}", address(host, ELECTION)))
@@ -95,7 +100,7 @@ impl Peers {
 }
 
 /// An IPv6 address stands in brackets.
-fn address(host: &str, port: u16) -> String {
+pub(crate) fn address(host: &str, port: u16) -> String {
     host.parse().map_or_else(
         |_| format!("{host}:{port}"),
         |host: IpAddr| SocketAddr::new(host, port).to_string(),

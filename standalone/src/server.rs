@@ -5,13 +5,12 @@ use std::{
     fs,
     future::pending,
     io,
-    os::unix::fs::{MetadataExt, chown},
     path::{Path, PathBuf},
     process::ExitCode,
 };
 
-use anyhow::{Context, Result};
-use clap::{Args, Parser};
+use anyhow::{Context, Result, anyhow, ensure};
+use clap::{Args, Parser, error::ContextKind};
 use config::GoDuration;
 use identity_core::Workload;
 use sd_notify::NotifyState;
@@ -19,20 +18,23 @@ use serde_json::{Map, Value};
 use tokio::time::sleep;
 
 use crate::{
-    command_lines::{Certificates, Ports, Settings, jobs, trust_anchors},
+    command_lines::{Certificates, Ports, Settings, etcd_data, jobs, trust_anchors},
     control_plane::ControlPlane,
+    peer_settings::PeerSettings,
     peers::Peers,
     tokens::{self, Tokens},
 };
 
+/// The one file of settings that may be missing.
+const DEFAULT_CONFIG: &str = "/etc/trilby/config.yaml";
 /// Where daprd lives unless its Configuration says otherwise.
 const APPS: &str = "public";
 
 /// What `trilby server` may be told.
 #[derive(Args, Clone, Debug)]
 pub struct Flags {
-    /// Settings, which are listed in docs/self-hosted.md; without the file all are as by default
-    #[arg(long, default_value = "/etc/trilby/config.yaml", value_name = "FILE")]
+    /// Settings, which are listed in docs/self-hosted.md; without the default file all are as by default
+    #[arg(long, default_value = DEFAULT_CONFIG, value_name = "FILE")]
     config: PathBuf,
 }
 
@@ -91,6 +93,12 @@ struct Config {
 pub fn run(flags: &Flags) -> Result<ExitCode> {
     let config = Config::read(&flags.config)?;
     let peers = config.peers()?;
+    let member = etcd_data(&config.data_dir);
+    ensure!(
+        peers.is_some() || !member.exists(),
+        "this machine had peers, and would be a second control plane without them: set `peers` again, or remove {} with its jobs",
+        member.display()
+    );
     let left = peers.as_ref().map(|_| jobs(&config.data_dir));
     let left = left.filter(|jobs| jobs.exists());
     let control_plane = ControlPlane::new(&config.settings(peers.as_ref()))?;
@@ -99,18 +107,22 @@ pub fn run(flags: &Flags) -> Result<ExitCode> {
         if let Some(jobs) = left {
             let jobs = jobs.display();
             tracing::warn!(
-                "jobs from before there were peers rest in {jobs}: without peers `dapr scheduler export` \
-                 saves them; remove that folder if there are none"
+                "jobs from before there were peers are left in {jobs}: `trilby dev --data-dir` and `dapr scheduler export` \
+                 save them; remove that folder if there are none"
             );
         }
         Box::pin(control_plane.start(process.clone())).await?;
-        process.spawn_until_stopping("watchdog", tell_systemd());
+        if let Some(peers) = &peers {
+            let settings = PeerSettings::new(&config.settings(Some(peers)), peers)?;
+            settings.publish(&process, config.ports.metrics);
+        }
+        process.spawn_until_stopping("watchdog", notify_systemd());
         Ok(())
     }))
 }
 
-/// Tells systemd, if it wants to know, that sidecars are served, and then that this process still turns.
-async fn tell_systemd() {
+/// Tells systemd, if it wants to know, that sidecars are served, and then that this process is alive.
+async fn notify_systemd() {
     // Without systemd there is nobody to tell.
     let _ = sd_notify::notify(&[NotifyState::Ready]);
     let Some(limit) = sd_notify::watchdog_enabled() else {
@@ -134,6 +146,8 @@ pub fn token(flags: &TokenFlags) -> Result<()> {
         .with_context(|| format!("read {}; trilby server makes it", anchors.display()))?;
     // Their key is older than the anchors, so this does not make another one.
     let tokens = Tokens::open(&config.data_dir, &config.trust_domain, flags.ttl)?;
+    fs::create_dir_all(&flags.folder)
+        .with_context(|| format!("create {}", flags.folder.display()))?;
     let file = std::path::absolute(flags.folder.join("token"))?;
     tokens::write(&file, tokens.issue(&workload)?.as_bytes())?;
     let peers = config.peers()?;
@@ -145,23 +159,18 @@ pub fn token(flags: &TokenFlags) -> Result<()> {
         file.display(),
         config.settings(peers.as_ref()).sidecar_flags(),
     );
-    let environment_file = file.with_file_name("environment");
-    tokens::write(&environment_file, environment.as_bytes())?;
-    // They are for whom the folder is.
-    let owner = fs::metadata(&flags.folder)?;
-    for file in [file, environment_file] {
-        chown(&file, Some(owner.uid()), Some(owner.gid()))?;
-    }
-    Ok(())
+    tokens::write(&file.with_file_name("environment"), environment.as_bytes())
 }
 
 // === impl Config ===
 
 impl Config {
-    /// Reads a file; without one everything is as by default.
+    /// Reads a file; without the default one everything is as by default.
     fn read(file: &Path) -> Result<Self> {
         let text = match fs::read_to_string(file) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
+            Err(error) if error.kind() == io::ErrorKind::NotFound && file == DEFAULT_CONFIG => {
+                String::new()
+            }
             read => read.with_context(|| format!("read {}", file.display()))?,
         };
         let config = Self::parse_file(&text).with_context(|| format!("in {}", file.display()))?;
@@ -182,7 +191,7 @@ impl Config {
             format!("--{name}={value}")
         });
         let words = std::iter::once(String::new()).chain(words);
-        Ok(config::args::parse_from(words.map(OsString::from))?)
+        config::args::parse_from(words.map(OsString::from)).map_err(|error| refusal(&error, text))
     }
 
     /// The machines of this control plane, if there are several.
@@ -201,6 +210,36 @@ impl Config {
                 needs_token: !self.insecure_any_identity,
             }),
             peers,
+        }
+    }
+}
+
+/// What is wrong with a flag, said of the line of the file that it came from.
+fn refusal(error: &clap::Error, text: &str) -> anyhow::Error {
+    let key = |kind| {
+        let flag = error.get(kind)?.to_string();
+        Some(
+            flag.trim_start_matches('-')
+                .split([' ', '=', '['])
+                .next()?
+                .to_owned(),
+        )
+    };
+    let name = key(ContextKind::InvalidArg).unwrap_or_default();
+    let line = text
+        .lines()
+        .position(|it| it.trim_start().starts_with(&format!("{name}:")));
+    let line = line
+        .map(|at| format!("line {}: ", at + 1))
+        .unwrap_or_default();
+    match (
+        std::error::Error::source(error),
+        key(ContextKind::SuggestedArg),
+    ) {
+        (Some(cause), _) => anyhow!("{line}{name}: {cause}"),
+        (None, Some(similar)) => anyhow!("{line}unknown setting {name}; did you mean {similar}?"),
+        (None, None) => {
+            anyhow!("{line}{name} is unknown or empty; docs/self-hosted.md lists the settings")
         }
     }
 }
@@ -226,10 +265,17 @@ mod tests {
         assert!(config.settings(None).certificates.unwrap().needs_token);
         let config = Config::parse_file("name: b\npeers: {a: 10.0.0.1, b: x, c: y}\n").unwrap();
         assert_eq!(config.peers().unwrap().unwrap().hosts(), "10.0.0.1,x,y");
-        let error = Config::parse_file("trust-domian: x\n").unwrap_err();
-        assert!(
-            format!("{error:#}").contains("'--trust-domain'"),
-            "{error:#}"
-        );
+    }
+
+    #[rstest::rstest]
+    #[case(
+        "# a\ntrustDomain: x",
+        "line 2: unknown setting trustDomain; did you mean trust-domain?"
+    )]
+    #[case("sentry-port: x", "line 1: sentry-port: invalid digit")]
+    #[case("xyz: 1", "line 1: xyz is unknown")]
+    fn a_wrong_setting_is_named_with_its_line(#[case] text: &str, #[case] expected: &str) {
+        let error = Config::parse_file(text).unwrap_err().to_string();
+        assert!(error.starts_with(expected), "{error}");
     }
 }

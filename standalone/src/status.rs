@@ -1,33 +1,51 @@
-//! `trilby status`: how the control plane of this machine is.
+//! `trilby status`: how the control plane of this machine is, and its peers.
 
-use std::{process::ExitCode, time::Duration};
+use std::{
+    io::{Write, stdout},
+    process::ExitCode,
+    thread::sleep,
+    time::{Duration, Instant},
+};
 
-use anyhow::{Context, Result, anyhow};
-use axum::body::Bytes;
+use anyhow::{Context, Result, bail};
 use clap::Args;
-use http_body_util::{BodyExt, Empty, Limited};
-use hyper_util::{client::legacy::Client, rt::TokioExecutor};
+use config::{GoDuration, prometheus::series};
 use jiff::Timestamp;
-use tokio::{runtime::Builder, time::timeout};
+use tokio::runtime::Builder;
 
-const TIMEOUT: Duration = Duration::from_secs(5);
-/// More than all metrics of a machine (bytes).
-const LARGEST_ANSWER: usize = 4 << 20;
+use crate::{peer_settings::PeerSettings, probe};
 
-/// Figures, as people call them and as Prometheus does.
-const FIGURES: [(&str, &str); 3] = [
-    ("sidecars", "dapr_placement_runtimes_total"),
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+const JOBS: &str = "trilby_scheduler_jobs";
+/// Figures: as people call them, as Prometheus does, and their label `state`.
+const FIGURES: [(&str, &str, Option<&str>); 6] = [
+    ("sidecars", "dapr_placement_runtimes_total", None),
+    ("  with actors", "dapr_placement_actor_runtimes_total", None),
+    ("jobs and reminders", JOBS, None),
+    ("  overdue", JOBS, Some("overdue")),
+    ("  without a sidecar", JOBS, Some("undeliverable")),
     (
-        "of these with actors",
-        "dapr_placement_actor_runtimes_total",
+        "certificates issued",
+        "dapr_sentry_cert_sign_success_total",
+        None,
     ),
-    ("certificates issued", "dapr_sentry_cert_sign_success_total"),
 ];
-const EXPIRY: &str = "dapr_sentry_issuercert_expiry_timestamp";
+/// Times, of which the earliest counts.
+const TIMES: [(&str, &str); 2] = [
+    ("next job due", "trilby_scheduler_next_due_timestamp"),
+    ("issuer expires", "dapr_sentry_issuercert_expiry_timestamp"),
+];
 
 /// What `trilby status` may be told.
 #[derive(Args, Clone, Debug)]
 pub struct Flags {
+    /// Wait up to this long until all machines are ready
+    #[arg(long, value_name = "DURATION", num_args = 0..=1, default_missing_value = "2m")]
+    wait: Option<GoDuration>,
+    /// Where the control plane listens
+    #[arg(long, default_value = "127.0.0.1")]
+    host: String,
     /// Port of /healthz
     #[arg(long, default_value_t = 58080, value_name = "PORT")]
     healthz_port: u16,
@@ -36,56 +54,108 @@ pub struct Flags {
     metrics_port: u16,
 }
 
-/// Prints it; a failure means that a part is not ready.
+/// One machine of the control plane.
+struct Machine {
+    name: String,
+    metrics: String,
+    /// Why it is not ready.
+    problem: Option<String>,
+}
+
+/// Prints it; a failure means that a machine is not ready.
 ///
 /// # Errors
 /// If nobody answers.
 pub fn run(flags: &Flags) -> Result<ExitCode> {
     let runtime = Builder::new_current_thread().enable_all().build()?;
-    let get = |port, path| runtime.block_on(async { timeout(TIMEOUT, get(port, path)).await })?;
-    let health = get(flags.healthz_port, "/healthz");
-    let (is_ready, _) = health.context("neither trilby dev nor trilby server answers")?;
-    let (_, metrics) = get(flags.metrics_port, "/metrics").context("no metrics")?;
-    println!("{}", if is_ready { "ready" } else { "not ready" });
-    print!("{}", report(&metrics));
-    Ok(if is_ready {
-        ExitCode::SUCCESS
-    } else {
-        ExitCode::FAILURE
-    })
+    let (begun, wait) = (Instant::now(), flags.wait.and_then(GoDuration::as_std));
+    let are_ready = |all: &[Machine]| all.iter().all(|it| it.problem.is_none());
+    let mut machines = runtime.block_on(flags.machines());
+    while !machines.as_deref().is_ok_and(are_ready) && Some(begun.elapsed()) < wait {
+        sleep(POLL_INTERVAL);
+        machines = runtime.block_on(flags.machines());
+    }
+    let machines = machines?;
+    // Nobody may be left to read it.
+    let _ = stdout().write_all(report(&machines).as_bytes());
+    Ok(u8::from(!are_ready(&machines)).into())
 }
 
-fn report(metrics: &str) -> String {
-    let figures = FIGURES.into_iter().filter_map(|(told, name)| {
-        let sum = sum(metrics, name)?;
-        Some(format!("{told:<22}{sum}\n"))
+// === impl Flags ===
+
+impl Flags {
+    async fn machines(&self) -> Result<Vec<Machine>> {
+        let own = probe::metrics(&self.host, self.metrics_port).await;
+        let own = own.context(
+            "neither trilby dev nor trilby server answers, or --host or --metrics-port is wrong",
+        )?;
+        let (settings, mut machines) = (PeerSettings::parse(&own), Vec::new());
+        for (name, host) in settings.peers() {
+            machines.push(self.machine(name, host, Some(&settings)).await);
+        }
+        if machines.is_empty() {
+            machines.push(self.machine("control plane", &self.host, None).await);
+        }
+        Ok(machines)
+    }
+
+    async fn machine(&self, name: &str, host: &str, expected: Option<&PeerSettings>) -> Machine {
+        let mut metrics = String::new();
+        let checked = async {
+            metrics = probe::metrics(host, self.metrics_port).await?;
+            if let Some(difference) =
+                expected.and_then(|it| it.difference(&PeerSettings::parse(&metrics)))
+            {
+                bail!(difference);
+            }
+            let unmet = probe::waiting_for(host, self.healthz_port).await?;
+            let store = "the store of jobs (is the disk full, or are most machines down?)";
+            let unmet = unmet.map(|it| it.replace("scheduler-etcd-embed", store));
+            unmet.map_or(Ok(()), |unmet| bail!("waiting for {unmet}"))
+        };
+        let problem = checked
+            .await
+            .err()
+            .map(|error| format!("not ready: {error:#}"));
+        Machine {
+            name: name.to_owned(),
+            metrics,
+            problem,
+        }
+    }
+}
+
+fn report(machines: &[Machine]) -> String {
+    let all = |name| {
+        machines
+            .iter()
+            .flat_map(move |it| series(&it.metrics, name))
+    };
+    let states = machines.iter().map(|it| {
+        (
+            &*it.name,
+            it.problem.as_deref().unwrap_or("ready").to_owned(),
+        )
     });
-    let until = sum(metrics, EXPIRY).and_then(|at| Timestamp::from_second(at).ok());
-    let until = until.map(|at| format!("{:<22}{at}\n", "issuer until"));
-    figures.chain(until).collect()
-}
-
-/// Of all series of this name; nothing if there is none.
-fn sum(metrics: &str, name: &str) -> Option<i64> {
-    let values = metrics.lines().filter_map(|line| {
-        let rest = line.strip_prefix(name)?;
-        let is_whole = rest.starts_with(['{', ' ']);
-        rest.rsplit(' ').next()?.parse().ok().filter(|_| is_whole)
+    let figures = FIGURES.into_iter().filter_map(|(label, name, state)| {
+        let wanted = all(name).filter(|it| state.is_none() || it.0.get("state").copied() == state);
+        Some((
+            label,
+            wanted
+                .map(|it| it.1)
+                .reduce(i64::saturating_add)?
+                .to_string(),
+        ))
     });
-    values.reduce(|sum: i64, value| sum.saturating_add(value))
-}
-
-/// Whether a port of this machine answers with success, and what.
-async fn get(port: u16, path: &str) -> Result<(bool, String)> {
-    let client = Client::builder(TokioExecutor::new()).build_http::<Empty<Bytes>>();
-    let address = format!("http://localhost:{port}{path}");
-    let (head, body) = client.get(address.parse()?).await?.into_parts();
-    let body = Limited::new(body, LARGEST_ANSWER).collect().await;
-    let body = body.map_err(|error| anyhow!(error))?.to_bytes();
-    Ok((
-        head.status.is_success(),
-        String::from_utf8_lossy(&body).into_owned(),
-    ))
+    let times = TIMES.into_iter().filter_map(|(label, name)| {
+        let earliest = Timestamp::from_second(all(name).map(|it| it.1).min()?);
+        Some((label, earliest.ok()?.to_string()))
+    });
+    let lines = states.chain(figures).chain(times);
+    let lines: Vec<_> = lines
+        .map(|(label, value)| format!("{label:<21} {value}\n"))
+        .collect();
+    lines.concat()
 }
 
 #[cfg(test)]
@@ -93,14 +163,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn namespaces_are_added_up_and_parts_that_are_missing_left_out() {
-        let metrics = "# TYPE dapr_placement_runtimes_total gauge\n\
-                       dapr_placement_runtimes_total{host_namespace=\"a\"} 2\n\
-                       dapr_placement_runtimes_total{host_namespace=\"b\"} 3\n\
-                       dapr_sentry_issuercert_expiry_timestamp 0\n";
-        assert_eq!(
-            report(metrics),
-            "sidecars              5\nissuer until          1970-01-01T00:00:00Z\n"
-        );
+    fn machines_are_added_up_and_parts_that_are_missing_left_out() {
+        let metrics = "# TYPE trilby_scheduler_jobs gauge\n\
+                       trilby_scheduler_jobs{state=\"scheduled\"} 2\n\
+                       trilby_scheduler_jobs{state=\"overdue\"} 3\n\
+                       dapr_sentry_issuercert_expiry_timestamp 60\n";
+        let machine = |name: &str, problem: Option<&str>| Machine {
+            name: name.to_owned(),
+            metrics: metrics.to_owned(),
+            problem: problem.map(str::to_owned),
+        };
+        let expected = [
+            "vm1                   ready",
+            "vm2                   not ready",
+            "jobs and reminders    10",
+            "  overdue             6",
+            "issuer expires        1970-01-01T00:01:00Z",
+        ];
+        let report = report(&[machine("vm1", None), machine("vm2", Some("not ready"))]);
+        assert_eq!(Vec::from_iter(report.lines()), expected);
     }
 }

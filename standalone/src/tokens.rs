@@ -1,21 +1,23 @@
 //! Tokens by which the processes of a machine prove to sentry who they are, and the key that signs them.
 
 use std::{
-    fs::{self, OpenOptions},
-    io::{ErrorKind, Write},
-    os::unix::fs::OpenOptionsExt,
-    path::{Path, PathBuf},
+    fs,
+    io::{self, ErrorKind, Write},
+    os::unix::fs::{MetadataExt, fchown},
+    path::Path,
 };
 
 use anyhow::{Context, Result};
 use config::GoDuration;
 use identity_core::{TrustDomain, Workload};
+use rustix::process::geteuid;
 use sentry::random::SystemRandom;
 use sentry_core::{
     generate,
     jwt::{self, Options, Signer},
 };
 use serde_json::json;
+use tempfile::NamedTempFile;
 use zeroize::Zeroizing;
 
 use crate::command_lines::{configuration, credentials, token_file};
@@ -39,10 +41,10 @@ pub(crate) struct Tokens {
 /// If the folder of certificates can't be written, or the trust domain is none.
 pub(crate) fn prepare(data: &Path, trust_domain: &str) -> Result<()> {
     let tokens = Tokens::open(data, trust_domain, LIFETIME)?;
-    write(&configuration(data), tokens.configuration().as_bytes())?;
+    refresh(&configuration(data), &tokens.configuration())?;
     for part in PARTS {
         let workload = Workload::new(tokens.trust_domain.clone(), NAMESPACE, part);
-        write(&token_file(data, part), tokens.issue(&workload)?.as_bytes())?;
+        refresh(&token_file(data, part), &tokens.issue(&workload)?)?;
     }
     Ok(())
 }
@@ -102,10 +104,46 @@ impl Tokens {
     }
 }
 
-/// Writes a file that others may not read.
-pub(crate) fn write(file: &PathBuf, text: &[u8]) -> Result<()> {
-    let mut options = OpenOptions::new();
-    options.write(true).create(true).truncate(true).mode(0o600);
-    let written = options.open(file).and_then(|mut open| open.write_all(text));
+/// Replaces a file by one that only the folder's owner may read. A power cut leaves the old one or the new one, and a link that
+/// the owner put there is not followed.
+pub(crate) fn write(file: &Path, text: &[u8]) -> Result<()> {
+    let folder = file.with_file_name(".");
+    let written = NamedTempFile::new_in(&folder).and_then(|mut new| {
+        if geteuid().is_root() {
+            let owner = fs::metadata(&folder)?;
+            fchown(&new, Some(owner.uid()), Some(owner.gid()))?;
+        }
+        new.write_all(text)?;
+        new.as_file().sync_all()?;
+        Ok(new.persist(file).map(drop)?)
+    });
     written.with_context(|| format!("write {}", file.display()))
+}
+
+/// A machine whose disk is full starts with the files of its last start.
+fn refresh(file: &Path, text: &str) -> Result<()> {
+    let is_full = |error: &io::Error| error.kind() == ErrorKind::StorageFull;
+    match write(file, text.as_bytes()) {
+        Err(error) if error.downcast_ref().is_some_and(is_full) && file.exists() => Ok(()),
+        written => written,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Root writes tokens to folders of apps.
+    #[test]
+    fn a_link_is_replaced_and_not_followed() {
+        let folder = tempfile::tempdir().unwrap();
+        let [token, other] = ["token", "other"].map(|it| folder.path().join(it));
+        fs::write(&other, "old").unwrap();
+        std::os::unix::fs::symlink(&other, &token).unwrap();
+        write(&token, b"new").unwrap();
+        assert_eq!(
+            [token, other].map(|it| fs::read_to_string(it).unwrap()),
+            ["new", "old"]
+        );
+    }
 }

@@ -50,6 +50,9 @@ pub(crate) struct Conformance {
     /// Dapr's own binaries instead of ours, to compare
     #[arg(long)]
     originals: bool,
+    /// The program `trilby` under the names of placement, scheduler and sentry
+    #[arg(long, conflicts_with = "originals")]
+    all_in_one: bool,
     /// How many cases at once
     #[arg(long, default_value_t = 4)]
     parallel: u8,
@@ -65,6 +68,12 @@ pub(crate) fn run(workspace: &Path, wanted: &Conformance) -> Result<()> {
         build::programs(workspace, Profile::Release, before, &[API_SERVER], Progress)?;
     }
     let stage = Stage::prepare(workspace, &tools, wanted.originals)?;
+    if wanted.all_in_one {
+        let trilby = Profile::Release.folder(workspace).join("trilby");
+        for name in ["placement", "scheduler", "sentry"] {
+            stage.copy(&trilby, &format!("served/{name}"))?;
+        }
+    }
     let log = workspace.join(".cache/conformance/log.txt");
     let report = stage.run(wanted, &log)?;
     println!("{report}");

@@ -29,7 +29,7 @@ pub struct Flags {
     /// Start sentry, too, for sidecars with certificates
     #[arg(long)]
     pub(super) mtls: bool,
-    /// An address of this machine, or 0.0.0.0 for all: whoever reaches it can steer actors and jobs
+    /// An address of this machine, or 0.0.0.0 for all: whoever reaches it controls actors and jobs without authentication
     #[arg(long, default_value = LOOPBACK, value_name = "ADDRESS")]
     pub(super) listen: String,
     #[command(flatten)]

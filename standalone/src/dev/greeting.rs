@@ -43,7 +43,7 @@ impl Greeting {
             text += &self.certificates();
         }
         if self.flags.is_reached_by_others() {
-            text += "whoever reaches these ports can steer actors and jobs\n";
+            text += "whoever reaches these ports controls actors and jobs without authentication\n";
         }
         for remedy in self.home.lacks(self.flags.mtls) {
             text += remedy;
