@@ -16,14 +16,14 @@ use tokio::{
 use tonic::Status;
 
 use crate::{
-    namespaces::{Config, Message, Namespaces},
     send_queue::SendQueue,
+    shared::{Config, Message, Shared},
     wire::Frames,
 };
 
 pub(crate) struct Task {
     name: String,
-    namespaces: Namespaces,
+    shared: Arc<Shared>,
     messages: mpsc::UnboundedReceiver<Message>,
     queues: HashMap<StreamId, Arc<SendQueue>>,
     core: Namespace,
@@ -44,13 +44,13 @@ const MAX_BATCH: usize = 256;
 impl Task {
     pub(crate) fn new(
         name: String,
-        namespaces: Namespaces,
+        shared: Arc<Shared>,
         messages: mpsc::UnboundedReceiver<Message>,
     ) -> Self {
-        let core = Namespace::new(namespaces.config().settings);
+        let core = Namespace::new(shared.config.settings);
         Self {
             name,
-            namespaces,
+            shared,
             messages,
             queues: HashMap::new(),
             core,
@@ -63,7 +63,7 @@ impl Task {
     /// Makes the first round wait for these hosts, or if they are unknown until the time given.
     pub(crate) fn with_warm_up(mut self, names: Option<BTreeSet<String>>, until: Instant) -> Self {
         let ends = until.saturating_duration_since(self.started);
-        let settings = self.namespaces.config().settings;
+        let settings = self.shared.config.settings;
         self.core = match names {
             Some(names) => Namespace::with_expected_hosts(settings, names, ends),
             None => Namespace::with_unknown_hosts(settings, ends),
@@ -81,16 +81,15 @@ impl Task {
                 .for_each(|message| self.handle_message(message));
             self.flush();
             if self.core.counts() != counts {
-                self.namespaces
-                    .config()
+                self.shared
+                    .config
                     .gauges
                     .count(&self.name, self.core.counts());
             }
             if self.core.hosts().revision() != revision {
-                self.namespaces.hosts_changed();
+                self.shared.hosts_changed();
             }
-            if self.stopped || (self.queues.is_empty() && self.namespaces.close_unused(&self.name))
-            {
+            if self.stopped || (self.queues.is_empty() && self.shared.close_unused(&self.name)) {
                 return;
             }
         }
@@ -187,7 +186,7 @@ impl Task {
             .take()
             .filter(|(version, revision, _)| (*version, *revision) == made_for);
         let (.., frames) = slot.insert(made.unwrap_or_else(|| {
-            let config = self.namespaces.config();
+            let config = &self.shared.config;
             let frames = Frames::new(order, self.core.hosts().table(), config.replication_factor);
             if order.step == Step::Update {
                 report_table_size(config, &self.name, frames.uncompressed_len());
@@ -265,7 +264,7 @@ mod tests {
     use tokio_util::sync::CancellationToken;
 
     use super::*;
-    use crate::{LeaderLease, namespaces::test_config};
+    use crate::{LeaderLease, Namespaces, shared::test_config};
 
     #[test]
     fn warns_before_a_table_is_too_big() {

@@ -11,9 +11,9 @@ use std::{
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use placement_core::{Host, Roster, Settings, StateTable, StateTables, StreamId};
+use placement_core::{Host, Roster, StateTables, StreamId};
 use tokio::{
-    sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot},
+    sync::{Semaphore, mpsc, oneshot},
     task::{JoinError, JoinSet},
     time::Instant,
 };
@@ -22,10 +22,9 @@ use tonic::Status;
 
 use crate::{
     actor_types::{ActorTypes, TypesQuota},
-    leader_lease::LeaderLease,
-    metrics::Gauges,
     namespace,
     send_queue::SendQueue,
+    shared::{Config, Expected, Message, Open, Registry, Shared},
 };
 
 /// The open namespaces. Clones share them.
@@ -33,75 +32,7 @@ use crate::{
 /// Each namespace has a task of its own, so that none delays another. It is open as long as it has
 /// a stream, and its state is dropped with the last one.
 #[derive(Clone, Debug)]
-pub struct Namespaces(Arc<Inner>);
-
-#[derive(Debug)]
-struct Inner {
-    config: Config,
-    registry: Mutex<Registry>,
-    /// Grows with every change of a namespace's hosts.
-    revision: AtomicU64,
-    types: TypesQuota,
-    tasks: mpsc::UnboundedSender<BoxFuture<'static, ()>>,
-}
-
-/// The settings of all namespaces.
-#[derive(Clone, Debug)]
-pub struct Config {
-    /// The timeouts of rounds.
-    pub settings: Settings,
-    /// The replication factor in every table (`--replicationFactor`).
-    pub replication_factor: i64,
-    /// The metrics.
-    pub gauges: Gauges,
-    /// The lease under which tables are sent.
-    pub lease: LeaderLease,
-}
-
-#[derive(Debug, Default)]
-struct Registry {
-    open: HashMap<String, Open>,
-    streams: u64,
-    expected: Option<Expected>,
-    /// Addresses of pods that are being deleted, by namespace.
-    terminating: HashMap<String, Arc<BTreeSet<IpAddr>>>,
-    stopped: bool,
-}
-
-/// The hosts of the previous leader, if known, and until when new namespaces wait for them.
-#[derive(Debug)]
-struct Expected {
-    roster: Option<Roster>,
-    until: Instant,
-}
-
-#[derive(Debug)]
-struct Open {
-    mailbox: mpsc::UnboundedSender<Message>,
-    streams: usize,
-}
-
-/// A message to the task of a namespace.
-#[derive(Debug)]
-pub(crate) enum Message {
-    Opened {
-        stream: StreamId,
-        host: Host,
-        queue: Arc<SendQueue>,
-    },
-    Received {
-        stream: StreamId,
-        host: Host,
-        _permit: OwnedSemaphorePermit,
-    },
-    Closed {
-        stream: StreamId,
-    },
-    Terminating(Arc<BTreeSet<IpAddr>>),
-    State(oneshot::Sender<StateTable>),
-    Names(oneshot::Sender<BTreeSet<String>>),
-    Stop(Status),
-}
+pub struct Namespaces(Arc<Shared>);
 
 /// Runs the tasks of namespaces; see [`Namespaces::new`].
 #[derive(Debug)]
@@ -127,14 +58,14 @@ impl Namespaces {
     /// Starts without open namespaces. Their tasks run in the supervisor.
     pub fn new(config: Config) -> (Self, Supervisor) {
         let (tasks, queue) = mpsc::unbounded_channel();
-        let inner = Inner {
+        let shared = Shared {
             config,
             registry: Mutex::default(),
             revision: AtomicU64::default(),
             types: TypesQuota::default(),
             tasks,
         };
-        (Self(Arc::new(inner)), Supervisor(queue))
+        (Self(Arc::new(shared)), Supervisor(queue))
     }
 
     pub(crate) fn config(&self) -> &Config {
@@ -187,7 +118,7 @@ impl Namespaces {
 
     fn open(&self, namespace: &str, expected: &mut Option<Expected>) -> Open {
         let (mailbox, messages) = mpsc::unbounded_channel();
-        let task = namespace::Task::new(namespace.into(), self.clone(), messages);
+        let task = namespace::Task::new(namespace.into(), Arc::clone(&self.0), messages);
         let task = match expected {
             Some(Expected { roster, until }) if Instant::now() < *until => {
                 let names = roster.as_mut().map(|roster| roster.take(namespace));
@@ -231,26 +162,6 @@ impl Namespaces {
     /// until then.
     pub(crate) fn expect_hosts(&self, roster: Option<Roster>, until: Instant) {
         self.0.registry.lock().expected = Some(Expected { roster, until });
-    }
-
-    /// Closes a namespace if it has no stream left; its task then ends. The task itself calls this,
-    /// so that it has finished before the next task of the namespace begins.
-    pub(crate) fn close_unused(&self, namespace: &str) -> bool {
-        let mut registry = self.0.registry.lock();
-        let unused = registry
-            .open
-            .get(namespace)
-            .is_none_or(|open| open.streams == 0);
-        if unused {
-            registry.open.remove(namespace);
-            self.hosts_changed();
-        }
-        unused
-    }
-
-    /// Records that the hosts of a namespace changed.
-    pub(crate) fn hosts_changed(&self) {
-        self.0.revision.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Grows with every change of the hosts.
@@ -372,18 +283,4 @@ pub(crate) fn stopped_by_signal() -> Status {
 /// The status of open streams when another replica leads, or a majority is unreachable.
 pub(crate) fn lost_leadership() -> Status {
     Status::unknown("lost leadership")
-}
-
-/// The settings in tests.
-#[cfg(test)]
-pub(crate) fn test_config(lease: LeaderLease) -> Config {
-    Config {
-        settings: Settings {
-            timeout: std::time::Duration::from_secs(8),
-            window: std::time::Duration::ZERO,
-        },
-        replication_factor: 100,
-        gauges: Gauges::default(),
-        lease,
-    }
 }

@@ -13,11 +13,12 @@ use crate::{
     leader_lease::LeaderLease,
     leadership::{Leadership, LeadershipError},
     metrics::Gauges,
-    namespaces::{Config, Namespaces, Supervisor, stopped_by_signal},
+    namespaces::{Namespaces, Supervisor, stopped_by_signal},
     rpc::Rpc,
     security::{self, SecurityError},
     server::{self, ServerError},
     session::Sessions,
+    shared::Config,
     state,
     terminating_pods::TerminatingPods,
 };

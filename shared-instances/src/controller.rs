@@ -10,10 +10,10 @@ use futures::stream::{FuturesUnordered, StreamExt};
 use kube::api::DynamicObject;
 use kube::runtime::watcher::{self, Event};
 use process::{chain, kubernetes::WorkQueue};
-use shared_instances_core::{AppKey, AppliedObjects, Apps, Notice, Registry, Source};
+use shared_instances_core::{AppKey, Apps, Registry, Source};
 
 use crate::context::Context;
-use crate::reconcile::{Job, Reconciled, reconcile};
+use crate::reconcile::{Job, Reconciled, State, reconcile};
 use crate::watch::{changes, whole};
 
 /// Apps that are reconciled at once.
@@ -28,14 +28,6 @@ struct Controller {
     registry: Registry,
     queue: WorkQueue<AppKey>,
     states: BTreeMap<AppKey, State>,
-}
-
-/// The state of an app between reconciliations.
-#[derive(Debug, Default)]
-pub(crate) struct State {
-    pub(crate) applied: AppliedObjects,
-    /// The published Events.
-    notices: Vec<Notice>,
 }
 
 /// Reconciles for ever, in one namespace if it is given.

@@ -20,7 +20,14 @@ use shared_instances_core::{
 };
 
 use crate::context::Context;
-use crate::controller::State;
+
+/// The state of an app between reconciliations.
+#[derive(Debug, Default)]
+pub(crate) struct State {
+    pub(crate) applied: AppliedObjects,
+    /// The published Events.
+    pub(crate) notices: Vec<Notice>,
+}
 
 /// What is to be done.
 pub(crate) struct Job {

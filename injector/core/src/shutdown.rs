@@ -25,17 +25,14 @@ use json_patch::jsonptr::PointerBuf;
 use serde_json::{Value, json};
 
 use crate::{
-    Candidate, SidecarConfig, Warning,
+    Candidate, Warning,
     options::{Options, SHUTDOWN_DELAY},
-    pod::{Metadata, Pod},
+    pod::Pod,
 };
 
 /// How much sooner than the app daprd is told to end, in seconds: the least that a hook can sleep.
 /// After the app it would hand messages to nobody, which some brokers drop.
 const LEAD: u32 = 1;
-/// Longest delay where no annotation says one and a long one costs more than it saves, in seconds.
-/// Clients that follow endpoints have left by then.
-pub(crate) const SHORT: u32 = 5;
 /// Grace of a pod that doesn't say, in seconds.
 const GRACE: u32 = 30;
 
@@ -149,19 +146,6 @@ impl Candidate {
         };
         delay(&self.pod, &self.options, daprd, &mut self.warnings)
     }
-}
-
-/// The delay of a pod where no annotation says one, in seconds; `None` where there can be none.
-///
-/// A pod that has to be gone before its successor is made gets a [`SHORT`] one: nobody takes its
-/// place meanwhile.
-pub(crate) fn default_delay(config: &SidecarConfig, pod: &Metadata) -> Option<u32> {
-    let longest = if pod.is_gone_before_its_successor() {
-        SHORT
-    } else {
-        u32::MAX
-    };
-    config.shutdown_delay.map(|seconds| seconds.min(longest))
 }
 
 /// The delay of `pod`, if it gets one. An annotation of its own without effect is warned of.

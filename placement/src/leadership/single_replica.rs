@@ -68,7 +68,7 @@ mod tests {
     use tokio::{io::AsyncReadExt, net::TcpStream, sync::watch};
 
     use super::*;
-    use crate::{LeaderLease, Namespaces, namespaces::test_config};
+    use crate::{LeaderLease, Namespaces, shared::test_config};
 
     fn election_handle() -> ElectionHandle {
         let lease = LeaderLease::none();

@@ -247,7 +247,7 @@ mod tests {
     use tokio_util::sync::CancellationToken;
 
     use super::*;
-    use crate::{leader_lease::LeaderLease, namespaces::test_config, send_queue::SendQueue};
+    use crate::{leader_lease::LeaderLease, send_queue::SendQueue, shared::test_config};
 
     #[tokio::test(start_paused = true)]
     async fn a_failed_write_is_repeated() {

@@ -20,7 +20,7 @@ use tonic::{
 };
 
 use super::{
-    credentials::Credentials,
+    credentials::{Authenticated, Credentials},
     request::{end, expect, get, put},
 };
 
@@ -40,8 +40,6 @@ const RETRY_INTERVALS: [Duration; 2] = [Duration::from_millis(100), Duration::fr
 const PAGE: i64 = 1000;
 /// A page may be a thousand jobs of 2 MB.
 const MAX_MESSAGE: usize = i32::MAX as usize;
-
-pub(super) type Authenticated = InterceptedService<Channel, Credentials>;
 
 /// A client of one etcd cluster. Clones share its connections.
 ///

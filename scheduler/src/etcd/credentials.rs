@@ -7,13 +7,15 @@ use proto::etcd::{AuthenticateRequest, auth_client::AuthClient};
 use tonic::{
     Code, Request, Status,
     metadata::{Ascii, MetadataValue},
-    service::Interceptor,
+    service::{Interceptor, interceptor::InterceptedService},
+    transport::Channel,
 };
-
-use super::client::Authenticated;
 
 /// What etcd says if it wants no credentials.
 const NOT_ENABLED: &str = "etcdserver: authentication is not enabled";
+
+/// A channel whose requests carry the token.
+pub(super) type Authenticated = InterceptedService<Channel, Credentials>;
 
 /// Adds the token to each request. Clones share it.
 #[derive(Clone, Debug, Default)]

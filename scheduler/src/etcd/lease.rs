@@ -10,7 +10,7 @@ use proto::etcd::{
 use tokio::time::{Instant, sleep, timeout};
 use tonic::Status;
 
-use super::{Client, client::Authenticated};
+use super::{Client, credentials::Authenticated};
 
 /// If a replica dies without a word, its jobs wait this long for another. Dapr has 20 s.
 const TTL: Duration = Duration::from_secs(10);

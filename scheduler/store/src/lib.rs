@@ -13,11 +13,13 @@
 
 mod api;
 mod error;
+mod header;
 mod history;
 mod keys;
 mod leases;
 mod request;
 mod serve;
+mod shared;
 mod space;
 mod store;
 mod transaction;

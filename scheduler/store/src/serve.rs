@@ -16,7 +16,8 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     api::Api,
     error::ServeError,
-    store::{Requests, Shared, Store},
+    shared::Shared,
+    store::{Requests, Store},
 };
 
 /// Of one address under way; more wait.

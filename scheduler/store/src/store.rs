@@ -1,9 +1,8 @@
 //! The store: one file, one thread that writes to it, and readers beside that.
 
 use std::{
-    collections::BTreeMap,
     fs::{self, DirBuilder, File},
-    io, mem,
+    io,
     os::unix::fs::DirBuilderExt,
     path::Path,
     sync::Arc,
@@ -11,12 +10,8 @@ use std::{
     time::Instant,
 };
 
-use parking_lot::{MappedRwLockReadGuard, Mutex, RwLock, RwLockReadGuard};
-use proto::etcd::{RangeRequest, RangeResponse, ResponseHeader, TxnRequest, TxnResponse};
-use redb::{
-    Builder, CompactionMode, Database, ReadableDatabase, ReadableTable, ReadableTableMetadata,
-    TableDefinition,
-};
+use proto::etcd::{TxnRequest, TxnResponse};
+use redb::{Builder, Database, ReadableTable, ReadableTableMetadata};
 use tokio::{
     sync::{mpsc, oneshot, watch},
     task::spawn_blocking,
@@ -24,13 +19,12 @@ use tokio::{
 
 use crate::{
     error::{Error, OpenError},
-    history::History,
-    keys::{self, KEYS},
-    leases::Leases,
+    keys::KEYS,
     request::{check, takes_space},
+    shared::{NUMBERS, Shared},
     space::{Disk, Space},
-    transaction::LEASED,
-    writer::{Command, Work, Writer},
+    transaction::{LEASED, Work},
+    writer::{Command, Writer},
 };
 
 const FILE: &str = "jobs.redb";
@@ -40,12 +34,6 @@ const FORMAT: i64 = 1;
 const CACHE: usize = 8 * 1024 * 1024;
 /// Requests that wait to be written; more wait to get there.
 const MAX_WAITING: usize = 1024;
-/// There is one member, who leads.
-pub(crate) const MEMBER: u64 = 1;
-
-/// By name: the format, and the revision of the last change.
-pub(crate) const NUMBERS: TableDefinition<&str, i64> = TableDefinition::new("numbers");
-
 /// Jobs in a file, for [`serve`](crate::serve). One process can have it open.
 #[derive(Debug)]
 pub struct Store {
@@ -59,19 +47,6 @@ pub struct Store {
 pub(crate) struct Requests {
     pub(crate) shared: Arc<Shared>,
     commands: mpsc::Sender<Command>,
-}
-
-/// What the writer and readers use.
-#[derive(Debug)]
-pub(crate) struct Shared {
-    /// None once it is closed.
-    database: RwLock<Option<Database>>,
-    pub(crate) space: Arc<Space>,
-    pub(crate) history: Mutex<History>,
-    pub(crate) leases: Mutex<Leases>,
-    /// Of the last change that is stored.
-    pub(crate) revision: watch::Sender<i64>,
-    pub(crate) is_full: watch::Sender<bool>,
 }
 
 /// Makes the file unless it is there, under another name at first: redb can't open one whose making
@@ -139,14 +114,7 @@ impl Store {
     }
 
     fn start(database: Database, space: Arc<Space>, revision: i64) -> Self {
-        let shared = Arc::new(Shared {
-            database: RwLock::new(Some(database)),
-            is_full: watch::Sender::new(space.is_full()),
-            space,
-            history: Mutex::new(History::after(revision)),
-            leases: Mutex::default(),
-            revision: watch::Sender::new(revision),
-        });
+        let shared = Arc::new(Shared::new(database, space, revision));
         let (commands, queue) = mpsc::channel(MAX_WAITING);
         let (fail, failed) = oneshot::channel();
         let writer = Writer::new(Arc::clone(&shared), queue);
@@ -250,84 +218,5 @@ impl Requests {
                 tracing::warn!(%error, lease, "the keys of a lease are still there");
             }
         }
-    }
-}
-
-// === impl Shared ===
-
-impl Shared {
-    /// Reads keys. Waits for the disk.
-    ///
-    /// # Errors
-    /// If the revision is unknown, or the store has ended.
-    pub(crate) fn range(&self, request: &RangeRequest) -> Result<RangeResponse, Error> {
-        let database = self.database()?;
-        let reading = database.begin_read()?;
-        let numbers = reading.open_table(NUMBERS)?;
-        let now = numbers.get("revision")?.map_or(0, |it| it.value());
-        let changed = if request.revision > 0 {
-            self.history.lock().at(request.revision, now)?
-        } else {
-            BTreeMap::new()
-        };
-        Ok(RangeResponse {
-            header: Some(header(now)),
-            ..keys::range(&reading.open_table(KEYS)?, request, changed)?
-        })
-    }
-
-    /// What keys and values take in the file, in bytes. Reads all of it.
-    ///
-    /// # Errors
-    /// If the store has ended.
-    pub(crate) fn size(&self) -> Result<u64, Error> {
-        let stats = self.database()?.begin_read()?.open_table(KEYS)?.stats()?;
-        Ok(stats.stored_bytes() + stats.metadata_bytes() + stats.fragmented_bytes())
-    }
-
-    /// Gives the disk back what deleted keys took. Nobody is answered meanwhile.
-    ///
-    /// # Errors
-    /// If the store has ended.
-    pub(crate) fn defragment(&self) -> Result<(), Error> {
-        let mut database = self.database.write();
-        let database = database.as_mut().ok_or(Error::Stopped)?;
-        database.compact(CompactionMode::Balanced)?;
-        Ok(())
-    }
-
-    /// Tells whoever wants to know whether there is space for new jobs.
-    pub(crate) fn report_space(&self) {
-        let is_full = self.space.is_full();
-        self.is_full
-            .send_if_modified(|before| mem::replace(before, is_full) != is_full);
-    }
-
-    /// What an answer begins with that reads no keys.
-    pub(crate) fn header(&self) -> ResponseHeader {
-        header(*self.revision.borrow())
-    }
-
-    /// Leaves the file in order; all that comes later is refused.
-    pub(crate) fn close(&self) {
-        self.database.write().take();
-    }
-
-    /// To read and write.
-    ///
-    /// # Errors
-    /// If it is closed.
-    pub(crate) fn database(&self) -> Result<MappedRwLockReadGuard<'_, Database>, Error> {
-        let database = RwLockReadGuard::try_map(self.database.read(), Option::as_ref);
-        database.map_err(|_| Error::Stopped)
-    }
-}
-
-/// What each answer begins with.
-pub(crate) fn header(revision: i64) -> ResponseHeader {
-    ResponseHeader {
-        member_id: MEMBER,
-        revision,
-        ..ResponseHeader::default()
     }
 }

@@ -16,15 +16,22 @@ use redb::{Table, TableDefinition, WriteTransaction};
 
 use crate::{
     error::Error,
+    header::header,
     history::History,
     keys::{self, KEYS, Record},
     leases::Leases,
-    store::header,
-    writer::Work,
 };
 
 /// Which keys may go with a lease: some have been written again without it.
 pub(crate) const LEASED: TableDefinition<(i64, &[u8]), ()> = TableDefinition::new("leased");
+
+/// What is to be written.
+#[derive(Debug)]
+pub(crate) enum Work {
+    Transact(TxnRequest),
+    /// Deletes the keys of a lease.
+    Revoke(i64),
+}
 
 /// Transactions that are stored together.
 pub(crate) struct Transactions<'t> {

@@ -3,25 +3,17 @@
 use std::sync::Arc;
 
 use prost::Message;
-use proto::etcd::{TxnRequest, TxnResponse};
+use proto::etcd::TxnResponse;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::{
     error::Error,
-    store::{NUMBERS, Shared},
-    transaction::Transactions,
+    shared::{NUMBERS, Shared},
+    transaction::{Transactions, Work},
 };
 
 /// Requests that are stored together, in bytes; the last one may be larger.
 const GROUP: usize = 4 * 1024 * 1024;
-
-/// What is to be written.
-#[derive(Debug)]
-pub(crate) enum Work {
-    Transact(TxnRequest),
-    /// Deletes the keys of a lease.
-    Revoke(i64),
-}
 
 #[derive(Debug)]
 pub(crate) struct Command {

@@ -3,7 +3,7 @@
 use jiff::{SignedDuration, Timestamp};
 
 use crate::bundle::{Bundle, Parts};
-use crate::reconcile::Names;
+use crate::reconcile::names::Names;
 use crate::rotation::{ExpiryStage, KnownRoots, State};
 use crate::{Result, generate::Profile, jwt, random::Random};
 

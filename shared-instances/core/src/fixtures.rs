@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::binding::Binding;
 use super::item::Item;
 use super::kind::BoundKind;
-use super::registry::ObjectName;
+use super::object_name::ObjectName;
 use super::{Action, AppKey, Apps, Decision, Plan, Registry, Source};
 
 // === impl Registry ===

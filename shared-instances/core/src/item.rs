@@ -12,8 +12,8 @@ use sha2::{Digest, Sha256};
 
 use super::binding::Binding;
 use super::exclusive::Component;
+use super::object_name::ObjectName;
 use super::observed::{AppKey, ObservedObject};
-use super::registry::ObjectName;
 use super::source::Source;
 
 /// An object, reduced to what decides about instances.

@@ -23,6 +23,7 @@ mod handover;
 mod instance;
 mod item;
 mod kind;
+mod object_name;
 mod objects;
 mod observed;
 mod plan;

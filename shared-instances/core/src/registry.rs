@@ -11,6 +11,7 @@ use super::binding::Binding;
 use super::exclusive::ExclusiveBindings;
 use super::item::{BoundPod, Item, read};
 use super::kind::ObjectKind;
+use super::object_name::ObjectName;
 use super::objects::{Peers, TemplateInputs};
 use super::observed::{AppKey, Counts, ObjectKey, ObservedObject};
 use super::plan::Plan;
@@ -43,14 +44,6 @@ pub struct Registry {
     unlisted: BTreeSet<Source>,
     /// Those that can't be listed, and that others can do without.
     skipped: BTreeSet<Source>,
-}
-
-/// One object of all that are watched.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct ObjectName {
-    pub(super) source: Source,
-    pub(super) namespace: Box<str>,
-    pub(super) name: Box<str>,
 }
 
 /// Apps that have to be reconciled.
@@ -324,34 +317,6 @@ impl Registry {
                 let apps = self.apps.keys().filter(|app| app.namespace == *namespace);
                 apps.cloned().collect()
             }
-        }
-    }
-}
-
-// === impl ObjectName ===
-
-impl ObjectName {
-    pub(super) fn new(source: Source, namespace: &str, name: &str) -> Self {
-        Self {
-            source,
-            namespace: namespace.into(),
-            name: name.into(),
-        }
-    }
-
-    fn of(source: Source, object: &Value) -> Option<Self> {
-        let metadata = &object["metadata"];
-        let namespace = metadata["namespace"].as_str().unwrap_or_default();
-        Some(Self::new(source, namespace, metadata["name"].as_str()?))
-    }
-
-    fn object_key(&self) -> Option<ObjectKey> {
-        match self.source {
-            Source::Objects(kind) => Some(ObjectKey {
-                kind,
-                name: self.name.clone(),
-            }),
-            _ => None,
         }
     }
 }

@@ -3,9 +3,8 @@ use rstest::rstest;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::controller::State;
 use crate::fixtures::{APPLY, anchored, app, job, not_found, with_instance};
-use crate::reconcile::{Reconciled, reconcile};
+use crate::reconcile::{Reconciled, State, reconcile};
 
 /// An object of someone else, or of the instance.
 fn object(owner: &str) -> Value {

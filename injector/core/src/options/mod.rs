@@ -10,19 +10,20 @@ mod reader;
 mod release;
 mod runtime;
 
-use self::reader::Reader;
 pub use self::release::Release;
 pub(crate) use self::{
     app::{App, PROTOCOL},
     container::{Components, Container, Mount, Probe},
     env::{Env, from_field, from_secret, plain},
-    runtime::{CONFIGURATION, Limits, Listen, Log, SHUTDOWN_DELAY, Services, Shutdown},
+    runtime::{
+        CONFIGURATION, Limits, Listen, Log, SHORT_DELAY, SHUTDOWN_DELAY, Services, Shutdown,
+    },
 };
+use self::{reader::Reader, runtime::default_delay};
 use crate::{
     Native, Setting, SidecarConfig, Source, Warning,
     defaults::SettingSources,
     shared::{MODE, Mode},
-    shutdown::default_delay,
 };
 
 /// All options of one pod, with the defaults filled in.

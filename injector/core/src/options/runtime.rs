@@ -1,12 +1,15 @@
 //! What daprd is told about itself and about the control plane.
 
 use super::{Reader, release::Release};
-use crate::{SidecarConfig, Source};
+use crate::{SidecarConfig, Source, pod::Metadata};
 
 /// Sentry and the operator read this one from the pod, too.
 pub(crate) const CONFIGURATION: &str = "dapr.io/config";
 /// Ours, not Dapr's: how long a pod's containers go on after the pod was deleted, in seconds.
 pub(crate) const SHUTDOWN_DELAY: &str = "trilby.dev/shutdown-delay-seconds";
+/// Longest delay where no annotation says one and a long one costs more than it saves, in seconds.
+/// Clients that follow endpoints have left by then.
+pub(crate) const SHORT_DELAY: u32 = 5;
 const LEVELS: [&str; 5] = ["debug", "info", "warn", "error", "fatal"];
 
 /// Addresses and ports of daprd.
@@ -153,6 +156,19 @@ impl Shutdown {
             no_init_endpoints: reader.optional_text("dapr.io/disable-init-endpoints"),
         }
     }
+}
+
+/// The delay of a pod where no annotation says one, in seconds; `None` where there can be none.
+///
+/// A pod that has to be gone before its successor is made gets a [`SHORT_DELAY`]: nobody takes its
+/// place meanwhile.
+pub(super) fn default_delay(config: &SidecarConfig, pod: &Metadata) -> Option<u32> {
+    let longest = if pod.is_gone_before_its_successor() {
+        SHORT_DELAY
+    } else {
+        u32::MAX
+    };
+    config.shutdown_delay.map(|seconds| seconds.min(longest))
 }
 
 /// The delay that an annotation says; else the cluster's.

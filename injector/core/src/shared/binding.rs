@@ -10,9 +10,9 @@ use crate::{
     app_id::APP_ID,
     defaults::SettingSources,
     operations::Operations,
-    options::{Options, PROTOCOL, from_secret, plain},
+    options::{Options, PROTOCOL, SHORT_DELAY, from_secret, plain},
     pod::Pod,
-    shutdown::{self, Daprd, Delay, SHORT},
+    shutdown::{self, Daprd, Delay},
 };
 
 /// A pod that is bound to a shared instance, which may not exist yet.
@@ -160,7 +160,9 @@ impl Binding {
 /// that follow endpoints.
 fn leaving_sooner(config: &SidecarConfig) -> SidecarConfig {
     SidecarConfig {
-        shutdown_delay: config.shutdown_delay.map(|seconds| seconds.min(SHORT)),
+        shutdown_delay: config
+            .shutdown_delay
+            .map(|seconds| seconds.min(SHORT_DELAY)),
         ..config.clone()
     }
 }

@@ -7,7 +7,7 @@ use proto::etcd::{
 use tonic::{Request, Response, Status};
 
 use super::{Answer, Api};
-use crate::store::{MEMBER, Shared};
+use crate::{header::MEMBER, shared::Shared};
 
 #[tonic::async_trait]
 impl Maintenance for Api {

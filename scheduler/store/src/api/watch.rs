@@ -11,9 +11,9 @@ use tonic::{Request, Response, Status, Streaming};
 use super::{Answer, Api};
 use crate::{
     error::Error,
+    header::header,
     history::History,
     keys::{bounds, contain},
-    store::header,
 };
 
 #[tonic::async_trait]

@@ -3,7 +3,7 @@
 //! A bundle that somebody put in place is never overwritten. A store that holds only a part of
 //! one is an error that names what is missing; only an empty store gets a new authority.
 
-mod names;
+pub(crate) mod names;
 mod tokens;
 
 use std::collections::BTreeMap;
