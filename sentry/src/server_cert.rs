@@ -72,11 +72,11 @@ impl ServerCert {
     pub async fn run(mut self) {
         let mut ticks = interval(POLL_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let (mut rotated, mut is_due) = (Instant::now(), false);
+        let (mut last_step, mut is_due) = (Instant::now(), false);
         loop {
             ticks.tick().await;
-            let rotates = rotated.elapsed() >= RECONCILE_INTERVAL;
-            rotated = if rotates { Instant::now() } else { rotated };
+            let rotates = last_step.elapsed() >= RECONCILE_INTERVAL;
+            last_step = if rotates { Instant::now() } else { last_step };
             if self.files.changed().await || rotates {
                 is_due |= self.reconcile(rotates).await;
             }

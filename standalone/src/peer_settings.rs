@@ -126,7 +126,7 @@ mod tests {
     #[test]
     fn names_the_setting_that_differs() {
         let here = settings("a=1,b=2", "x");
-        assert_eq!(Vec::from_iter(here.peers()), [("a", "1"), ("b", "2")]);
+        assert_eq!(here.peers().collect::<Vec<_>>(), [("a", "1"), ("b", "2")]);
         assert_eq!(here.difference(&settings("a=1,b=2", "x")), None);
         for (there, expected) in [
             (

@@ -181,6 +181,6 @@ mod tests {
             "issuer expires        1970-01-01T00:01:00Z",
         ];
         let report = report(&[machine("vm1", None), machine("vm2", Some("not ready"))]);
-        assert_eq!(Vec::from_iter(report.lines()), expected);
+        assert_eq!(report.lines().collect::<Vec<_>>(), expected);
     }
 }

@@ -78,7 +78,8 @@ impl Rights {
                 .any(|it| !self.allow(Permission::Resources(*kind), it))
         };
         let kinds = Kind::ALL.into_iter().filter(lacks);
-        let kinds = Vec::from_iter(kinds.map(|it| it.resource_type().plural)).join(", ");
+        let kinds = kinds.map(|it| it.resource_type().plural);
+        let kinds = kinds.collect::<Vec<_>>().join(", ");
         (!kinds.is_empty()).then(|| format!("Resources and findings may be missing: you lack permission to list {kinds} of dapr.io."))
     }
 
