@@ -16,8 +16,8 @@ use crate::{
     stage::stage,
 };
 
-/// Events per second.
-const RATE: u64 = 1000;
+/// Events per second. Two slow cores run the whole cluster too, and can't publish a thousand.
+const RATE: u64 = 200;
 const SECONDS: u64 = 40;
 const SOON: Duration = Duration::from_mins(2);
 
