@@ -2,7 +2,8 @@
 //!
 //! Dapr's binaries, its chart and its test harness write `-port=1`, `--port=1` and `--port 1`
 //! for the same thing. Clap knows the last two; [`normalise`] turns the first into the second.
-//! A flag of type `bool` may have a value, as in `--enable-metrics=false`.
+//! A flag of type `bool` may have a value, as in `--enable-metrics=false`. Of a flag that is given
+//! twice the last value counts.
 
 use std::ffi::OsString;
 
@@ -21,7 +22,7 @@ pub fn parse<T: Parser>() -> T {
 /// # Errors
 /// The usage error, or the help text, as clap gives it.
 pub fn parse_from<T: Parser>(args: impl IntoIterator<Item = OsString>) -> Result<T, clap::Error> {
-    let mut command = with_switches(T::command());
+    let mut command = with_switches(T::command()).args_override_self(true);
     let matches = command.try_get_matches_from_mut(normalise(args))?;
     T::from_arg_matches(&matches).map_err(|error| error.format(&mut command))
 }
@@ -141,5 +142,11 @@ mod tests {
     #[test]
     fn refuses_unknown_flags_with_exit_code_2() {
         assert_eq!(flags(&["-nonsense"]).unwrap_err().exit_code(), 2);
+    }
+
+    #[test]
+    fn the_last_value_of_a_flag_counts() {
+        let args = ["program", "--port=1", "-port=2"].map(OsString::from);
+        assert_eq!(parse_from::<Flags>(args).unwrap().port, 2);
     }
 }
