@@ -66,7 +66,7 @@ fn remedy(facts: &Facts, reason: Reason, owner: &ObjectKey, detail: &str) -> Opt
                 .find(|it| !it.works_with(it.ready_replicas()))?;
             Some(format!(
                 "daprd may be waiting for {}, which is down; else {}",
-                down.key,
+                down.name,
                 reason.remedy()
             ))
         }
