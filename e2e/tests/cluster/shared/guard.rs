@@ -6,7 +6,10 @@ use std::{
     process::{Command, Stdio},
 };
 
-use e2e::{Apps, CONTROL_PLANE, NAMESPACE, modes::Moded};
+use e2e::{
+    Apps, CONTROL_PLANE, NAMESPACE,
+    modes::{Moded, rolled_out},
+};
 use serde_json::{Value, json};
 
 use super::{SHARED, instances};
@@ -82,6 +85,8 @@ fn the_ports_for_apps_speak_tls_by_a_secret_that_is_named() {
         apps.kube
             .run(&[&ready[..], &["--namespace", NAMESPACE]].concat())
             .unwrap();
+        // The kubelet may overwrite the first result of a probe with an older status, for a moment.
+        rolled_out(apps, "deployment/sealed-shared").unwrap();
         let pod = instances(apps, "sealed").pop().unwrap();
         let address = pod["status"]["podIP"].as_str().unwrap();
         let plain = got(apps, &format!("http://{address}:3500/v1.0/metadata"));
