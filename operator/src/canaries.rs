@@ -66,9 +66,9 @@ impl Canaries {
         let failure = namespace.failure(&app.app_id, resource);
         let may_take = namespace.may_take(&app.app_id, address, resource);
         drop(namespace);
-        if let Some(note) = failure {
+        if let Some((reason, note)) = failure {
             tracing::warn!("{resource:?} is not sent to all sidecars: {note}");
-            let (about, reason) = (resource.object_ref(), "SidecarNotReady");
+            let about = resource.object_ref();
             Box::pin(self.events.warn(&about, "Rollout", reason, &note)).await;
         }
         may_take

@@ -239,8 +239,8 @@ reasons! {
         "a Configuration names HTTP middleware that is no Component of its namespace; daprd leaves it out and says nothing, so calls pass that it should refuse",
         "create the Component, or correct name and type of the handler";
     PubsubNotFound Critical
-        "a Subscription names a pub/sub component that its namespace does not have, so no message arrives",
-        "correct `spec.pubsubname`, or create the Component";
+        "a Subscription names a pub/sub component that its app does not have, so no message arrives",
+        "correct `spec.pubsubname`, create the Component, or add the app to its `scopes`";
     NoDeadLetter Advice
         "messages that an app can't handle are dropped, or come again for ever",
         "`spec.deadLetterTopic`";

@@ -205,7 +205,7 @@ const MAKERS: [&str; 14] = [
     "operator/core/src/status/conditions.rs",
     "operator/core/src/status/references.rs",
     "operator/core/src/template.rs",
-    "operator/src/canaries.rs",
+    "operator/core/src/canary.rs",
     "operator/src/services/mod.rs",
     "operator/src/watchdog/mod.rs",
     "sentry/core/src/rotation/event.rs",
@@ -217,7 +217,8 @@ const MAKERS: [&str; 14] = [
     "shared-instances/core/src/status.rs",
 ];
 /// What looks like a reason there, and is none.
-const OTHERS: [&str; 6] = [
+const OTHERS: [&str; 7] = [
+    "ContainersReady",
     "CronJob",
     "DaemonSet",
     "ReplicaSet",

@@ -12,9 +12,10 @@ use std::net::IpAddr;
 use injector_core::{APP_ID, DAPRD};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::{Pod, PodStatus};
+use reason::Reason::SidecarCrashes;
 
 use crate::resource::Resource;
-use crate::termination::{Failure, container_status, last_failure};
+use crate::termination::{Failure, component_names, container_status, last_failure};
 use crate::watchdog::has_sidecar;
 
 /// A sidecar that can't load a Component has ended after this: a Component may take 5 s to start unless its
@@ -114,8 +115,8 @@ impl Namespace {
     }
 
     /// What people should know of an app if a resource has kept a sidecar of it from being ready for long.
-    /// Said once.
-    pub fn failure(&mut self, app_id: &str, resource: &Resource) -> Option<String> {
+    /// Said once, with the reason of its Event.
+    pub fn failure(&mut self, app_id: &str, resource: &Resource) -> Option<(&'static str, String)> {
         let (app, written) = (self.apps.get_mut(app_id)?, resource.written()?);
         let (sidecar, since) = app.failed(resource, written)?;
         if self.read.duration_since(since) < START_TIME || app.reported == Some(written) {
@@ -126,10 +127,10 @@ impl Namespace {
         } else {
             format!("for a minute, and no other of app {app_id} is")
         };
-        let (pod, cause) = (&sidecar.pod, sidecar.cause());
+        let (pod, (reason, cause)) = (&sidecar.pod, sidecar.cause());
         let note = format!("the sidecar of pod {pod} has not been ready {effect}; {cause}");
         app.reported = Some(written);
-        Some(note)
+        Some((reason, note))
     }
 }
 
@@ -208,19 +209,18 @@ impl SidecarStatus {
     }
 
     /// Why it ended, or where to find that.
-    fn cause(&self) -> String {
-        self.failure.as_ref().map_or_else(
-            || format!("see kubectl logs {} --container daprd --previous", self.pod),
-            |failure| format!("it ended with: {}", failure.cause),
-        )
+    fn cause(&self) -> (&'static str, String) {
+        let Some(Failure { cause, .. }) = &self.failure else {
+            let hint = format!("see kubectl logs {} --container daprd", self.pod);
+            return ("SidecarNotReady", hint);
+        };
+        (SidecarCrashes.name(), format!("it ended with: {cause}"))
     }
 
-    /// Whether it ended for a Component as it was written then: it names it as in `redis (state.redis/v1)`
-    /// (Dapr: `pkg/runtime/errors`).
+    /// Whether it ended for a Component as it was written then.
     fn ended_for(&self, component: &Resource, written: Timestamp) -> bool {
-        let name = format!(" {} (", component.name());
-        let failure = self.failure.as_ref();
-        failure.is_some_and(|it| it.at >= Some(written) && it.cause.contains(&name))
+        let failure = self.failure.as_ref().filter(|it| it.at >= Some(written));
+        failure.is_some_and(|it| component_names(&it.cause).any(|name| name == component.name()))
     }
 }
 
@@ -316,7 +316,7 @@ mod tests {
         assert_eq!(takers(&pods, second), expected);
         let (mut namespace, component) = (namespace(&pods, second), component("c", 10));
         let effect = "since this was changed, so the others of app app keep what they had";
-        let told = is_told.then(|| failed(effect, "no redis"));
+        let told = is_told.then(|| ("SidecarCrashes", failed(effect, "no redis")));
         assert_eq!(namespace.failure("app", &component), told);
         assert_eq!(namespace.failure("app", &component), None);
     }
@@ -339,7 +339,7 @@ mod tests {
         let mut namespace = namespace(&[pod], second);
         let effect = "for a minute, and no other of app app is";
         let component = component("c", 10);
-        let told = is_told.then(|| failed(effect, cause));
+        let told = is_told.then(|| ("SidecarCrashes", failed(effect, cause)));
         assert!(namespace.may_take("app", address(1), &component));
         assert_eq!(namespace.failure("app", &component), told);
     }

@@ -17,6 +17,9 @@ const USUAL: [&str; 2] = ["ContainerCreating", "PodInitializing"];
 /// What a container waits for after it failed; how it failed says more.
 const BACK_OFF: &str = "CrashLoopBackOff";
 
+/// The exit code after SIGKILL, of which no log tells the cause.
+const KILLED: i32 = 137;
+
 /// How a container failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
@@ -56,8 +59,16 @@ pub fn start_failure(status: &ContainerStatus) -> Option<String> {
     Some(cut(format!("{reason}: {message}").trim_end_matches(": ")))
 }
 
+/// The words of a cause that may be Components: daprd names one as in `redis (state.redis/v1)` (Dapr:
+/// `pkg/runtime/errors`).
+pub fn component_names(cause: &str) -> impl Iterator<Item = &str> {
+    let parts = cause.rsplit(" (").skip(1);
+    parts.filter_map(|it| it.rsplit(' ').next())
+}
+
 fn cause(end: &ContainerStateTerminated) -> String {
-    let message = end.message.as_deref().unwrap_or_default();
+    let message = end.message.as_deref().filter(|_| end.exit_code != KILLED);
+    let message = message.unwrap_or_default();
     let lines = || message.lines().rev().filter(|line| !line.trim().is_empty());
     let is_error = |line: &&str| {
         ["level=fatal", "level=error"]
@@ -114,12 +125,13 @@ mod tests {
     #[case::json("{\"level\":\"fatal\",\"msg\":\"no redis\"}", "no redis")]
     #[case::other("panic: x\n\n", "panic: x")]
     #[case::word("level=error msg=bad", "level=error msg=bad")]
-    #[case::silent("", "OOMKilled (exit code 137)")]
+    #[case::killed("level=error msg=old", "OOMKilled (exit code 137)")]
     fn the_last_error_is_the_cause(#[case] message: &str, #[case] expected: &str) {
+        let code = if expected.contains("137") { 137 } else { 1 };
         let running = json!({"running": {}});
         for (state, last) in [
-            (ended(137, "OOMKilled", message), json!({})),
-            (running, ended(137, "OOMKilled", message)),
+            (ended(code, "OOMKilled", message), json!({})),
+            (running, ended(code, "OOMKilled", message)),
         ] {
             let failure = last_failure(&status(&state, &last)).unwrap();
             assert_eq!(failure.cause, expected);

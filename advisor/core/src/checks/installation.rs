@@ -96,7 +96,7 @@ pub(super) fn unready(facts: &Facts, found: &mut Findings) {
             let (works, namespace) = (service.works_with(ready), &service.key.namespace);
             finding.severity = if works { Warning } else { Critical };
             finding.remedy = format!(
-                "kubectl -n {namespace} describe pod -l app={}",
+                "kubectl -n {namespace} describe pod -l app={0}; kubectl -n {namespace} logs -l app={0}",
                 service.name
             );
         }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use injector_core::Release;
 use jiff::SignedDuration;
+use operator_core::termination::component_names;
 use reason::Reason::{
     self, JobNeverEnds, SidecarAhead, SidecarBehind, SidecarCrashes, SidecarMissing,
     SidecarUnbounded, SidecarWaitsForApp,
@@ -42,15 +43,11 @@ pub(super) fn pods(facts: &Facts, found: &mut Findings) {
     }
 }
 
-/// The Component that the last error of a sidecar names (Dapr: `pkg/runtime/errors`).
+/// The Component that the last error of a sidecar names.
 fn failed_component(facts: &Facts, owner: &ObjectKey, error: &str) -> Option<ObjectKey> {
-    let (_, rest) = error.split_once("error occurred for ")?;
-    let key = ObjectKey::new(
-        "Component",
-        &owner.namespace,
-        rest.split([' ', ':']).next()?,
-    );
-    facts.resources.contains_key(&key).then_some(key)
+    let mut keys =
+        component_names(error).map(|it| ObjectKey::new("Component", &owner.namespace, it));
+    keys.find(|key| facts.resources.contains_key(key))
 }
 
 /// Where more is known than the usual remedy of the reason says.

@@ -105,7 +105,10 @@ impl Pod {
 
     /// Why it does not run, if it does not just start.
     pub fn trouble(&self) -> Option<&str> {
-        let mut containers = self.containers.iter();
+        let mut containers = self
+            .containers
+            .iter()
+            .filter(|it| it.running_since.is_none());
         let pending = self.pending.as_deref();
         pending.or_else(|| containers.find_map(Container::trouble))
     }

@@ -11,31 +11,31 @@ use crate::resource::Resource;
 pub fn missing_components(resource: &Resource, components: &[&Resource]) -> Vec<(Reason, String)> {
     // Most resources are Components, which need not be read for this.
     let spec = || resource.to_value()["spec"].take();
-    let missing = |names: &[&str], reason: Reason, text: &str| {
-        let is_missing = |name: &&&str| components.iter().all(|it| it.name() != **name);
-        let missing = names.iter().filter(is_missing);
-        missing
-            .map(|name| (reason, format!("{text} {name:?}")))
-            .collect()
-    };
     match resource.kind() {
         Kind::Configuration => missing_middleware(&spec(), components),
-        Kind::Resiliency => {
-            let targets = spec()["targets"]["components"].take();
-            let names = targets.as_object().into_iter().flatten();
-            let names: Vec<&str> = names.map(|(name, _)| name.as_str()).collect();
-            let text = "spec.targets.components: nothing is called";
-            missing(&names, Reason::PolicyWithoutTarget, text)
-        }
-        Kind::Subscription => match spec()["pubsubname"].as_str() {
-            None | Some("") => Vec::new(),
-            Some(name) => {
-                let text = "spec.pubsubname: there is no Component";
-                missing(&[name], Reason::PubsubNotFound, text)
-            }
-        },
+        Kind::Resiliency => missing_targets(&spec(), components),
+        Kind::Subscription => Vec::from_iter(missing_pubsub(resource, &spec(), components)),
         _ => Vec::new(),
     }
+}
+
+fn missing_targets(spec: &Value, components: &[&Resource]) -> Vec<(Reason, String)> {
+    let targets = spec["targets"]["components"].as_object().into_iter();
+    let names = targets.flat_map(|it| it.keys());
+    let missing = names.filter(|name| components.iter().all(|it| it.name() != *name));
+    let texts = missing.map(|it| format!("spec.targets.components: nothing is called {it:?}"));
+    texts.map(|it| (Reason::PolicyWithoutTarget, it)).collect()
+}
+
+fn missing_pubsub(of: &Resource, spec: &Value, all: &[&Resource]) -> Option<(Reason, String)> {
+    let name = spec["pubsubname"].as_str().filter(|it| !it.is_empty())?;
+    let text = if let Some(pubsub) = all.iter().find(|it| it.name() == name) {
+        let app = of.scopes().iter().find(|app| !pubsub.is_visible_to(app))?;
+        format!("scopes: app {app} is not in the scopes of Component {name:?}")
+    } else {
+        format!("spec.pubsubname: there is no Component {name:?}")
+    };
+    Some((Reason::PubsubNotFound, text))
 }
 
 /// Sidecars pass over a handler that is no Component of its name, type and version, and say nothing (Dapr:
@@ -88,6 +88,8 @@ mod tests {
     #[case::broker(Kind::Subscription, json!({"pubsubname": "a"}), None)]
     #[case::no_broker(Kind::Subscription, json!({"pubsubname": "b"}),
         Some((PubsubNotFound, "spec.pubsubname: there is no Component \"b\"")))]
+    #[case::broker_of_others(Kind::Subscription, json!({"pubsubname": "v2"}),
+        Some((PubsubNotFound, "scopes: app a is not in the scopes of Component \"v2\"")))]
     #[case::target(Kind::Resiliency, json!({"targets": {"components": {"a": {}}, "apps": {"b": {}}}}), None)]
     #[case::no_target(Kind::Resiliency, json!({"targets": {"components": {"b": {}}}}),
         Some((PolicyWithoutTarget, "spec.targets.components: nothing is called \"b\"")))]
@@ -98,10 +100,10 @@ mod tests {
     ) {
         let middleware = |name, version| {
             let spec = json!({"type": "middleware.http.bearer", "version": version});
-            component_with(name, &json!({"spec": spec}))
+            component_with(name, &json!({"spec": spec, "scopes": [name]}))
         };
         let components = [middleware("a", "v1"), middleware("v2", "v2")];
-        let object = json!({"metadata": {"name": "r", "namespace": "default"}, "spec": spec});
+        let object = json!({"metadata": {"name": "r", "namespace": "default"}, "spec": spec, "scopes": ["a"]});
         let resource = Resource::new(kind, object).unwrap();
         let missing = missing_components(&resource, &components.each_ref());
         assert_eq!(
