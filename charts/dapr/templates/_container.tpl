@@ -8,8 +8,8 @@ terminationMessagePolicy: FallbackToLogsOnError
 securityContext:
   {{- include "trilby.securityContext" $own | nindent 2 }}
 livenessProbe:
-  {{- /* A restart does not help a process that is slow for lack of CPU, and may cost a quorum. */}}
-  {{- include "trilby.probe" (dict "probe" (merge (dict) ($own.livenessProbe | default dict) (dict "timeoutSeconds" 10)) "port" .healthz "path" "/livez") | nindent 2 }}
+  {{- /* A restart does not help a process that is slow for lack of CPU, and may cost a quorum. One that hangs does not drain, and keeps its sidecars until it is killed. */}}
+  {{- include "trilby.probe" (dict "probe" (merge (dict) ($own.livenessProbe | default dict) (dict "timeoutSeconds" 10 "terminationGracePeriodSeconds" 2)) "port" .healthz "path" "/livez") | nindent 2 }}
 readinessProbe:
   {{- include "trilby.probe" (dict "probe" $own.readinessProbe "port" .healthz "path" "/healthz") | nindent 2 }}
 {{- with $own.resources }}

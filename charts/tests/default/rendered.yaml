@@ -963,6 +963,7 @@ spec:
             failureThreshold: 5
             initialDelaySeconds: 180
             periodSeconds: 10
+            terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
           readinessProbe:
             httpGet:
@@ -1085,6 +1086,7 @@ spec:
             failureThreshold: 5
             initialDelaySeconds: 180
             periodSeconds: 10
+            terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
           readinessProbe:
             httpGet:
@@ -1226,6 +1228,7 @@ spec:
             failureThreshold: 5
             initialDelaySeconds: 180
             periodSeconds: 10
+            terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
           readinessProbe:
             httpGet:
@@ -1361,6 +1364,7 @@ spec:
             failureThreshold: 5
             initialDelaySeconds: 180
             periodSeconds: 10
+            terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
           readinessProbe:
             httpGet:
@@ -1531,6 +1535,7 @@ spec:
             failureThreshold: 5
             initialDelaySeconds: 180
             periodSeconds: 10
+            terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
           readinessProbe:
             httpGet:

@@ -1070,6 +1070,7 @@ spec:
             failureThreshold: 5
             initialDelaySeconds: 180
             periodSeconds: 10
+            terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
           readinessProbe:
             httpGet:
@@ -1202,6 +1203,7 @@ spec:
             failureThreshold: 5
             initialDelaySeconds: 180
             periodSeconds: 10
+            terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
           readinessProbe:
             httpGet:
@@ -1353,6 +1355,7 @@ spec:
             failureThreshold: 5
             initialDelaySeconds: 180
             periodSeconds: 10
+            terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
           readinessProbe:
             httpGet:
@@ -1500,6 +1503,7 @@ spec:
             failureThreshold: 5
             initialDelaySeconds: 180
             periodSeconds: 10
+            terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
           readinessProbe:
             httpGet:
@@ -1670,6 +1674,7 @@ spec:
             failureThreshold: 5
             initialDelaySeconds: 180
             periodSeconds: 10
+            terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
           readinessProbe:
             httpGet:

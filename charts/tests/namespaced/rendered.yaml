@@ -893,6 +893,7 @@ spec:
             failureThreshold: 5
             initialDelaySeconds: 180
             periodSeconds: 10
+            terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
           readinessProbe:
             httpGet:
@@ -1017,6 +1018,7 @@ spec:
             failureThreshold: 5
             initialDelaySeconds: 180
             periodSeconds: 10
+            terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
           readinessProbe:
             httpGet:
@@ -1158,6 +1160,7 @@ spec:
             failureThreshold: 5
             initialDelaySeconds: 180
             periodSeconds: 10
+            terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
           readinessProbe:
             httpGet:
@@ -1294,6 +1297,7 @@ spec:
             failureThreshold: 5
             initialDelaySeconds: 180
             periodSeconds: 10
+            terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
           readinessProbe:
             httpGet:
@@ -1465,6 +1469,7 @@ spec:
             failureThreshold: 5
             initialDelaySeconds: 180
             periodSeconds: 10
+            terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
           readinessProbe:
             httpGet:

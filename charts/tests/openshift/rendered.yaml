@@ -980,6 +980,7 @@ spec:
             failureThreshold: 5
             initialDelaySeconds: 180
             periodSeconds: 10
+            terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
           readinessProbe:
             httpGet:
@@ -1103,6 +1104,7 @@ spec:
             failureThreshold: 5
             initialDelaySeconds: 180
             periodSeconds: 10
+            terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
           readinessProbe:
             httpGet:
@@ -1245,6 +1247,7 @@ spec:
             failureThreshold: 5
             initialDelaySeconds: 180
             periodSeconds: 10
+            terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
           readinessProbe:
             httpGet:
@@ -1379,6 +1382,7 @@ spec:
             failureThreshold: 5
             initialDelaySeconds: 180
             periodSeconds: 10
+            terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
           readinessProbe:
             httpGet:
@@ -1550,6 +1554,7 @@ spec:
             failureThreshold: 5
             initialDelaySeconds: 180
             periodSeconds: 10
+            terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
           readinessProbe:
             httpGet:

@@ -1127,6 +1127,7 @@ spec:
             failureThreshold: 5
             initialDelaySeconds: 180
             periodSeconds: 10
+            terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
           readinessProbe:
             httpGet:
@@ -1249,6 +1250,7 @@ spec:
             failureThreshold: 5
             initialDelaySeconds: 180
             periodSeconds: 10
+            terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
           readinessProbe:
             httpGet:
@@ -1392,6 +1394,7 @@ spec:
             failureThreshold: 5
             initialDelaySeconds: 180
             periodSeconds: 10
+            terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
           readinessProbe:
             httpGet:
@@ -1542,6 +1545,7 @@ spec:
             failureThreshold: 5
             initialDelaySeconds: 180
             periodSeconds: 10
+            terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
           readinessProbe:
             httpGet:
@@ -1667,6 +1671,7 @@ spec:
             failureThreshold: 5
             initialDelaySeconds: 180
             periodSeconds: 10
+            terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
           readinessProbe:
             httpGet:
@@ -1837,6 +1842,7 @@ spec:
             failureThreshold: 5
             initialDelaySeconds: 180
             periodSeconds: 10
+            terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
           readinessProbe:
             httpGet:

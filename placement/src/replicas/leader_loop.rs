@@ -209,6 +209,14 @@ async fn replicate_roster<W: Future<Output = Result<(), E>>, E: Display>(
     write: impl Fn(Changes) -> W,
 ) {
     sleep(WARM_UP_TIMEOUT).await;
+    let expected = state_machine.roster().count();
+    let missing = expected.saturating_sub(namespaces.roster().await.count());
+    if missing > 0 {
+        tracing::warn!(
+            "{missing} of {expected} hosts have not reconnected: if they still wait for the previous \
+             leader, their actors may run twice (docs/ha.md)"
+        );
+    }
     let mut written = None;
     loop {
         let revision = namespaces.revision();
