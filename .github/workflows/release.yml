@@ -56,9 +56,13 @@ jobs:
           for chart in dapr-*.tgz; do helm push "$chart" "oci://$REGISTRY/charts"; done
           dashboard=$(sed -n 's/^version: //p' charts/dapr-dashboard/Chart.yaml)
           cosign sign --yes "$REGISTRY/charts/dapr:${GITHUB_REF_NAME#v}" "$REGISTRY/charts/dapr-dashboard:$dashboard"
+      - name: Make the release a Helm repository, for the dapr command
+        run: |
+          mkdir repository && mv dapr-*.tgz repository
+          helm repo index repository --url "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/releases/download/$GITHUB_REF_NAME"
       - name: List the crates
         run: |
           cargo install --locked cargo-cyclonedx@0.5.10
           cargo cyclonedx --format json --describe binaries
-      - run: gh release create "$GITHUB_REF_NAME" --verify-tag --notes "See CHANGELOG.md." dapr-*.tgz *.deb $(find . -name '*_bin.cdx.json')
+      - run: gh release create "$GITHUB_REF_NAME" --verify-tag --notes "See CHANGELOG.md." repository/* *.deb $(find . -name '*_bin.cdx.json')
         env: {GH_TOKEN: "${{ github.token }}"}

@@ -17,6 +17,9 @@ use tempfile::TempDir;
 /// The version of the original.
 pub(super) const ORIGINAL: &str = "1.18.2";
 
+/// That of the console's chart; the command would ask GitHub for one.
+pub(super) const DASHBOARD: &str = "1.0.0";
+
 /// Served until the test's process ends.
 pub(super) struct Repository {
     pub(super) url: String,
@@ -33,16 +36,15 @@ impl Repository {
         let url = format!("http://{}", listener.local_addr()?);
         let ours = install.workspace.join("charts/dapr");
         let original = DaprModule::find(install.workspace)?.chart();
-        for (chart, version) in [(ours, &*install.images.tag), (original, ORIGINAL)] {
+        let (dashboard, tag) = (ours.with_file_name("dapr-dashboard"), &*install.images.tag);
+        for (chart, version, tag) in [
+            (ours, tag, tag),
+            (dashboard, DASHBOARD, tag),
+            (original, ORIGINAL, ORIGINAL),
+        ] {
             let mut package = install.kube.helm(&["package"]);
             package.arg(chart);
-            package.args([
-                "--version",
-                version,
-                "--app-version",
-                version,
-                "--destination",
-            ]);
+            package.args(["--version", version, "--app-version", tag, "--destination"]);
             output(package.arg(folder.path()))?;
         }
         let mut index = install.kube.helm(&["repo", "index", "--url", &url]);

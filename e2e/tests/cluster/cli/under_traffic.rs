@@ -8,7 +8,11 @@ use e2e::{
     steps::{pod, roots},
 };
 
-use super::{Dapr, HEEDED, repository::ORIGINAL, secret};
+use super::{
+    Dapr, HEEDED,
+    repository::{DASHBOARD, ORIGINAL},
+    secret,
+};
 use crate::{
     late::found,
     live_switch::{
@@ -17,9 +21,6 @@ use crate::{
     },
     stage::stage,
 };
-
-/// The command installs a dashboard of its own unless it finds this role of one.
-const DASHBOARD: &str = "dapr-dashboard";
 
 /// Three times another authority by the command, then a release of Helm that has forgotten all
 /// about it; meanwhile everybody calls everybody.
@@ -175,12 +176,13 @@ fn the_command_uninstalls_and_installs() {
         assert!(dapr.say("uninstall -k").contains("successfully"));
         nothing_is_left_in_the_way(install);
         assert_eq!(roots(install.kube).unwrap(), before, "the bundle stays");
-        let role = ["create", "clusterrole", DASHBOARD, "--verb=get"];
-        let role = [&role[..], &["--resource=configmaps"]].concat();
-        install.kube.run(&role).unwrap();
-        dapr.say(&format!("init -k --wait {}", dapr.values()));
-        let words = ["delete", "clusterrole", DASHBOARD];
-        install.kube.run(&words).unwrap();
+        dapr.say(&format!(
+            "init -k --wait --dashboard-version {DASHBOARD} {}",
+            dapr.values()
+        ));
+        assert!(dapr.say("status -k").contains("dapr-dashboard"));
+        let words = ["uninstall", "dapr-dashboard", "--namespace", CONTROL_PLANE];
+        output(&mut install.kube.helm(&words)).unwrap();
         install.ready().unwrap();
         dapr.healthy("1");
         assert!(
