@@ -8,10 +8,10 @@ use std::{env, io};
 use anyhow::{Context, anyhow};
 use axum::Router;
 use process::{BoxError, Process, Service};
-use trilby_console::{PodAccess, Reporter, Settings};
+use trilby_console::{ClaimRules, Oidc, PodAccess, Reporter, Settings};
 
 use crate::cluster;
-use crate::flags::Console;
+use crate::flags::{Console, OidcFlags};
 
 /// Serves the pages until it is stopped.
 pub(crate) fn run(wanted: Console) -> ExitCode {
@@ -58,6 +58,7 @@ async fn start(process: Process, wanted: Console) -> Result<(), BoxError> {
         address: SocketAddr::from((Ipv4Addr::LOCALHOST, wanted.port)),
         certificate: wanted.tls_certificate.zip(wanted.tls_key),
         base_path: wanted.base_path,
+        oidc: oidc(wanted.oidc),
         reporter: reporter.map(|(url, credentials)| Reporter { url, credentials }),
         report_tokens: wanted.accept_reports,
     };
@@ -69,6 +70,21 @@ async fn start(process: Process, wanted: Console) -> Result<(), BoxError> {
         open(&url);
     }
     Ok(())
+}
+
+fn oidc(flags: OidcFlags) -> Option<Oidc> {
+    Some(Oidc {
+        rules: ClaimRules {
+            issuer: flags.issuer?,
+            client_id: flags.client_id?,
+            username_claim: flags.username_claim,
+            groups_claim: flags.groups_claim,
+            prefix: flags.prefix,
+        },
+        scopes: flags.scopes,
+        redirect_url: flags.redirect_url?,
+        credentials: flags.credentials?,
+    })
 }
 
 /// Opens a browser, if a person sits before a screen.

@@ -33,13 +33,17 @@ pub(crate) enum Command {
     Server(standalone::server::Flags),
     /// Write what the daprd of an app needs to get certificates of trilby server
     Token(Box<standalone::server::TokenFlags>),
+    /// Print a token with which other machines may join this one for a day
+    JoinToken(standalone::server::Flags),
+    /// Take the keys of another machine with trilby server, by its token on standard input
+    Join(standalone::server::JoinFlags),
     /// Say how trilby dev or trilby server is on this machine
     Status(standalone::status::Flags),
     /// Show the same and more as web pages on this machine
     ///
     /// Apps, resources, control plane, certificates and logs, kept up to date. It reads what your kubeconfig
     /// lets you read, and writes nothing.
-    Console(Console),
+    Console(Box<Console>),
     /// Print the completion script of a shell
     Completion {
         /// For example: source <(trilby completion bash)
@@ -147,6 +151,45 @@ pub(crate) struct Console {
     /// Folder with a file for each cluster that may report to this console, with its token
     #[arg(long, value_name = "PATH", requires = "tls_certificate")]
     pub(crate) accept_reports: Option<PathBuf>,
+    #[command(flatten, next_help_heading = "Single sign-on")]
+    pub(crate) oidc: OidcFlags,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct OidcFlags {
+    /// An OIDC provider at which people log in for port 8443
+    #[arg(long = "oidc-issuer-url", value_name = "URL", value_parser = https_url,
+          requires_all = ["tls_certificate", "client_id", "redirect_url", "credentials"])]
+    pub(crate) issuer: Option<String>,
+    /// What the console is registered as there
+    #[arg(long = "oidc-client-id", value_name = "ID", requires = "issuer")]
+    pub(crate) client_id: Option<String>,
+    /// The URL of the first page as browsers know it, followed by oidc-callback
+    #[arg(long = "oidc-redirect-url", value_name = "URL", requires = "issuer", value_parser = https_url)]
+    pub(crate) redirect_url: Option<String>,
+    /// Folder with the file `client-secret`, and `ca.crt` if the provider has a private CA
+    #[arg(long = "oidc-credentials", value_name = "PATH", requires = "issuer")]
+    pub(crate) credentials: Option<PathBuf>,
+    /// What the provider is asked for
+    #[arg(long = "oidc-scopes", default_value = "openid email")]
+    pub(crate) scopes: String,
+    /// The claim with the name of the user
+    #[arg(
+        long = "oidc-username-claim",
+        value_name = "CLAIM",
+        default_value = "email"
+    )]
+    pub(crate) username_claim: String,
+    /// The claim with their groups
+    #[arg(
+        long = "oidc-groups-claim",
+        value_name = "CLAIM",
+        default_value = "groups"
+    )]
+    pub(crate) groups_claim: String,
+    /// What stands before those names in role bindings
+    #[arg(long = "oidc-prefix", default_value = "oidc:")]
+    pub(crate) prefix: String,
 }
 
 fn https_url(text: &str) -> Result<String, &'static str> {

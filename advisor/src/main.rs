@@ -6,7 +6,7 @@
 //! files ----------------> manifests -----+
 //! ```
 //!
-//! `trilby dev`, `server`, `token` and `status` are the crate `standalone`.
+//! `trilby dev`, `server`, `token`, `join` and `status` are the crate `standalone`.
 
 mod check;
 mod cluster;
@@ -40,10 +40,14 @@ fn main() -> ExitCode {
     }
     let code = match Flags::parse().command {
         Command::Check(wanted) => check::run(&wanted).map(ExitCode::from),
-        Command::Console(wanted) => Ok(console::run(wanted)),
+        Command::Console(wanted) => Ok(console::run(*wanted)),
         Command::Dev(wanted) => standalone::dev::run(*wanted),
         Command::Server(wanted) => standalone::server::run(&wanted),
         Command::Token(wanted) => standalone::server::token(&wanted).map(|()| ExitCode::SUCCESS),
+        Command::JoinToken(wanted) => {
+            standalone::server::join_token(&wanted).map(|()| ExitCode::SUCCESS)
+        }
+        Command::Join(wanted) => standalone::server::join(&wanted).map(|()| ExitCode::SUCCESS),
         Command::Status(wanted) => standalone::status::run(&wanted),
         Command::Completion { shell } => {
             clap_complete::generate(shell, &mut Flags::command(), "trilby", &mut io::stdout());

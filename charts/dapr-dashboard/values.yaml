@@ -19,6 +19,21 @@ login:
   # Name of a Secret with tls.crt and tls.key. With it the pages are also at Service dapr-dashboard, port 443, for people who
   # log in by a token of Kubernetes; each sees what Kubernetes lets them see
   tlsSecret: ""
+  # Single sign-on there. Needs tlsSecret
+  oidc:
+    # Such as https://id.example.com/realms/staff
+    issuerUrl: ""
+    clientId: ""
+    # Name of a Secret with the key client-secret, and ca.crt if the provider has a private CA
+    secret: ""
+    # https://<ingress.host><ingress.path>/oidc-callback if empty
+    redirectUrl: ""
+    # Some providers name groups only if that scope is added
+    scopes: openid email
+    usernameClaim: email
+    groupsClaim: groups
+    # Stands before the names of users and groups in RoleBindings
+    prefix: "oidc:"
 
 # The same for browsers outside of the cluster. Needs login.tlsSecret
 ingress:

@@ -11,6 +11,9 @@
 mod access;
 mod assets;
 mod cluster;
+mod credentials;
+mod login;
+mod oidc;
 mod pages;
 mod pods;
 mod reports;
@@ -32,10 +35,13 @@ use kube::Client;
 use process::{BoxError, Process};
 
 pub use cluster::objects;
+pub use console_core::ClaimRules;
+pub use oidc::Oidc;
 pub use pods::PodAccess;
 pub use reports::Reporter;
 
 use cluster::Cluster;
+use oidc::Provider;
 use pages::Console;
 
 /// Connections on loopback that wait for their clients.
@@ -60,6 +66,8 @@ pub struct Settings {
     pub certificate: Option<(PathBuf, PathBuf)>,
     /// Below which path they are there, such as `/tools/dapr`.
     pub base_path: String,
+    /// Where people may log in there, besides by a token of Kubernetes.
+    pub oidc: Option<Oidc>,
     /// To which other console this one reports.
     pub reporter: Option<Reporter>,
     /// A folder with a file for each cluster that may report to this one at port 8443, with its token.
@@ -80,7 +88,8 @@ pub async fn start(
     let listener = listener.map_err(|error| format!("could not listen on {address}: {error}"))?;
     let address = listener.address()?;
     let cluster = follow(process, &client, &settings);
-    let console = Console::new(cluster, client, settings.pod_access, process.stopping());
+    let mut console = Console::new(cluster, client, settings.pod_access, process.stopping());
+    console.oidc = settings.oidc.map(|it| Arc::new(Provider::new(it)));
     if let Some(reporter) = settings.reporter {
         process.spawn_until_stopping("reporter", reporter.run(console.cluster.clone()));
     }

@@ -19,6 +19,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use crate::cluster::Cluster;
+use crate::oidc::Provider;
 use crate::pods::{PodAccess, Pods};
 use crate::reports::Tokens;
 use crate::sessions::{Session, Sessions};
@@ -38,6 +39,7 @@ pub(crate) struct Console {
     pods: Pods,
     client: Client,
     pub(crate) sessions: Sessions,
+    pub(crate) oidc: Option<Arc<Provider>>,
     stopping: CancellationToken,
 }
 
@@ -118,6 +120,7 @@ impl Console {
             report_tokens: Tokens::default(),
             pods: Pods::new(client.clone(), pod_access),
             sessions: Sessions::new(client.clone()),
+            oidc: None,
             client,
             stopping,
         }

@@ -5,9 +5,7 @@ use std::time::Duration;
 use console_core::{PodEndpoint, PodRequest, PodResponse};
 use futures::{StreamExt, stream};
 use http::Request;
-use http_body_util::{BodyExt, Empty, Limited};
-use hyper_util::client::legacy::{Client as Http, connect::HttpConnector};
-use hyper_util::rt::TokioExecutor;
+use identity::http_get;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::LogParams;
 use kube::{Api, Client};
@@ -36,7 +34,6 @@ pub enum PodAccess {
 #[derive(Clone)]
 pub(crate) struct Pods {
     client: Client,
-    http: Http<HttpConnector, Empty<axum::body::Bytes>>,
     pod_access: PodAccess,
 }
 
@@ -44,12 +41,7 @@ pub(crate) struct Pods {
 
 impl Pods {
     pub(crate) fn new(client: Client, pod_access: PodAccess) -> Self {
-        let http = Http::builder(TokioExecutor::new()).build_http();
-        Self {
-            client,
-            http,
-            pod_access,
-        }
+        Self { client, pod_access }
     }
 
     /// Asks many at once; the answers have the order of the requests.
@@ -95,13 +87,11 @@ impl Pods {
                 } else {
                     address.clone()
                 };
-                let request = Request::get(format!("http://{host}:{port}{path}"));
-                let answer = self.http.request(request.body(Empty::new())?).await?;
+                let answer = http_get(&format!("http://{host}:{port}{path}"), LARGEST).await?;
                 if !answer.status().is_success() {
                     return Err(format!("it answered {}", answer.status()).into());
                 }
-                let body = Limited::new(answer.into_body(), LARGEST).collect().await?;
-                Ok(String::from_utf8(body.to_bytes().into())?)
+                Ok(String::from_utf8(answer.into_body().into())?)
             }
         }
     }

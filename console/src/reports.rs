@@ -10,13 +10,13 @@ use aws_lc_rs::constant_time::verify_slices_are_equal;
 use console_core::ClusterReport;
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
 use http::{Request, StatusCode};
-use identity::https_client;
 use parking_lot::RwLock;
 use process::{BoxError, chain};
 use tokio::fs;
 use tokio::time::{sleep, timeout};
 
 use crate::cluster::Cluster;
+use crate::credentials;
 
 /// Between two reports.
 const INTERVAL: Duration = Duration::from_mins(1);
@@ -63,19 +63,13 @@ impl Reporter {
     }
 
     async fn send(&self, report: &ClusterReport) -> Result<(), BoxError> {
-        let file = self.credentials.join("token");
-        let token = fs::read_to_string(&file).await;
-        let token = token.map_err(|error| format!("read {}: {error}", file.display()))?;
-        let ca = fs::read(self.credentials.join("ca.crt")).await.ok();
+        let token = credentials::require(&self.credentials, "token").await?;
+        let client = credentials::client(&self.credentials).await?;
         let request = Request::post(format!("{}/reports", self.url.trim_end_matches('/')))
-            .header(AUTHORIZATION, format!("Bearer {}", token.trim()))
+            .header(AUTHORIZATION, format!("Bearer {token}"))
             .header(CONTENT_TYPE, "application/json")
             .body(serde_json::to_vec(report)?.into())?;
-        match https_client(ca.as_deref())?
-            .request(request)
-            .await?
-            .status()
-        {
+        match client.request(request).await?.status() {
             StatusCode::NO_CONTENT => Ok(()),
             StatusCode::UNAUTHORIZED => Err("that console does not know this token".into()),
             status => Err(format!("it answered {status}").into()),

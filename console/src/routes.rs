@@ -3,19 +3,18 @@
 use axum::body::Bytes;
 use axum::extract::{Request, State};
 use axum::http::header::{
-    AUTHORIZATION, CACHE_CONTROL, CONTENT_SECURITY_POLICY, COOKIE, HOST, HeaderName, LOCATION,
-    REFERRER_POLICY, SET_COOKIE, VARY, X_CONTENT_TYPE_OPTIONS,
+    CACHE_CONTROL, CONTENT_SECURITY_POLICY, HOST, HeaderName, LOCATION, REFERRER_POLICY, VARY,
+    X_CONTENT_TYPE_OPTIONS,
 };
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use axum::middleware::{Next, from_fn, from_fn_with_state};
-use axum::response::{Html, IntoResponse, Redirect, Response};
+use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::{get, post};
 use axum::{Extension, Router};
-use console_core::{Frame, login as login_page};
-use process::chain;
 use tower::ServiceExt;
 
 use crate::assets::asset;
+use crate::login::{bearer, is_known, login, logout, oidc_callback, oidc_login};
 use crate::pages::{Caller, Console, page};
 
 /// Everything comes from the console itself, and no other site shows it in a frame.
@@ -30,9 +29,6 @@ const HEADERS: [(HeaderName, &str); 5] = [
     (VARY, "accept"),
 ];
 
-/// Name of the cookie. Browsers take one that begins so only over TLS, and from this very host.
-const SESSION: &str = "__Host-trilby";
-
 /// For the listener on loopback. Who gets there may see all that the console sees.
 pub(crate) fn local(console: Console) -> Router {
     let pages = Router::new().fallback(get(page));
@@ -40,12 +36,14 @@ pub(crate) fn local(console: Console) -> Router {
     with_assets(pages).layer(from_fn(is_local))
 }
 
-/// For the listener on the cluster's network: it asks for a token.
+/// For the listener on the cluster's network: people have to log in.
 pub(crate) fn with_login(console: Console) -> Router {
     let pages = Router::new().fallback(get(page));
     let pages = pages.layer(from_fn_with_state(console.clone(), is_known));
     let pages = pages
         .route("/login", post(login).get(Redirect::to("./")))
+        .route("/oidc-login", get(oidc_login))
+        .route("/oidc-callback", get(oidc_callback))
         .route("/reports", post(report))
         .route("/logout", post(logout));
     with_assets(pages.with_state(console))
@@ -113,73 +111,6 @@ async fn is_local(request: Request, next: Next) -> Response {
     (StatusCode::MISDIRECTED_REQUEST, text).into_response()
 }
 
-/// Lets in who is logged in, and shows others where to do that.
-async fn is_known(State(console): State<Console>, mut request: Request, next: Next) -> Response {
-    let session = match bearer(request.headers()) {
-        Some(token) => console.sessions.of_token(token).await,
-        None => Ok(session(request.headers()).and_then(|id| console.sessions.get(id))),
-    };
-    let refuse = |(status, cause)| ask(&console, request.uri().path(), status, cause);
-    match session {
-        Ok(Some(session)) => {
-            request.extensions_mut().insert(Caller::LoggedIn(session));
-            next.run(request).await
-        }
-        Ok(None) => refuse((StatusCode::UNAUTHORIZED, None)),
-        Err(error) => refuse(review_failed(&error)),
-    }
-}
-
-/// The token of a program, or of a proxy that logs people in.
-fn bearer(headers: &HeaderMap) -> Option<&str> {
-    let header = headers.get(AUTHORIZATION)?.to_str().ok()?;
-    header.strip_prefix("Bearer ")
-}
-
-/// What is said if a token could not be reviewed.
-fn review_failed(error: &kube::Error) -> (StatusCode, Option<&'static str>) {
-    tracing::warn!(error = chain(error), "cannot review a token");
-    let text = "The API server does not answer. Try again.";
-    (StatusCode::SERVICE_UNAVAILABLE, Some(text))
-}
-
-fn session(headers: &HeaderMap) -> Option<&str> {
-    let cookies = headers
-        .get_all(COOKIE)
-        .iter()
-        .filter_map(|it| it.to_str().ok());
-    let mut cookies = cookies
-        .flat_map(|it| it.split("; "))
-        .filter_map(|it| it.split_once('='));
-    cookies.find(|(name, _)| *name == SESSION).map(|(_, id)| id)
-}
-
-fn ask(console: &Console, path: &str, status: StatusCode, refused: Option<&str>) -> Response {
-    let cluster = console.cluster_name();
-    let frame = Frame {
-        path,
-        cluster: &cluster,
-        person: None,
-    };
-    (status, Html(login_page(frame, refused))).into_response()
-}
-
-async fn login(State(console): State<Console>, body: Bytes) -> Response {
-    let mut fields = form_urlencoded::parse(&body);
-    let token = fields
-        .find(|(name, _)| name == "token")
-        .map(|it| it.1.trim().to_owned());
-    let refuse = |(status, cause)| ask(&console, "/login", status, cause);
-    match console.sessions.begin(&token.unwrap_or_default()).await {
-        Ok(Some(session)) => enter(&session.id),
-        Ok(None) => {
-            let text = "The API server does not accept this token.";
-            refuse((StatusCode::UNAUTHORIZED, Some(text)))
-        }
-        Err(error) => refuse(review_failed(&error)),
-    }
-}
-
 /// Takes the report of another console. Its token says which cluster that is, and opens no page.
 async fn report(State(console): State<Console>, headers: HeaderMap, body: Bytes) -> StatusCode {
     let Some(cluster) = bearer(&headers).and_then(|it| console.report_tokens.cluster(it)) else {
@@ -190,18 +121,4 @@ async fn report(State(console): State<Console>, headers: HeaderMap, body: Bytes)
     };
     console.cluster.accept_report(cluster, report);
     StatusCode::NO_CONTENT
-}
-
-async fn logout(State(console): State<Console>, headers: HeaderMap) -> Response {
-    if let Some(id) = session(&headers) {
-        console.sessions.end(id);
-    }
-    enter("")
-}
-
-/// To the first page, with this session.
-fn enter(id: &str) -> Response {
-    let cookie = format!("{SESSION}={id}; Path=/; HttpOnly; Secure; SameSite=Strict");
-    let headers = [(SET_COOKIE, &*cookie), (LOCATION, "./")];
-    (StatusCode::SEE_OTHER, headers).into_response()
 }

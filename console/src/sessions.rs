@@ -82,14 +82,18 @@ impl Sessions {
 
     /// A new session of whoever this token is of; none if it is not valid.
     pub(crate) async fn begin(&self, token: &str) -> Result<Option<Session>, Error> {
-        let id = URL_SAFE_NO_PAD.encode(rand::random::<[u8; 32]>());
-        self.review(id, token, LONGEST).await
+        self.review(random(), token, LONGEST).await
+    }
+
+    /// A new session of somebody whom an OIDC provider has authenticated.
+    pub(crate) fn begin_as(&self, user: UserInfo) -> Session {
+        self.insert(random(), user, now() + LONGEST)
     }
 
     /// The session of somebody who shows their token each time, as programs do, and proxies that log
     /// people in.
     pub(crate) async fn of_token(&self, token: &str) -> Result<Option<Session>, Error> {
-        let id = URL_SAFE_NO_PAD.encode(digest(&SHA256, token.as_bytes()));
+        let id = sha256(token);
         match self.get(&id) {
             Some(session) => Ok(Some(session)),
             None => self.review(id, token, KEPT).await,
@@ -118,6 +122,10 @@ impl Sessions {
         };
         let latest = now() + longest;
         let until = expiry(token).map_or(latest, |end| end.min(latest));
+        Ok(Some(self.insert(id, user, until)))
+    }
+
+    fn insert(&self, id: String, user: UserInfo, until: Timestamp) -> Session {
         let session = Session {
             id: id.clone(),
             user,
@@ -134,7 +142,7 @@ impl Sessions {
             first.and_then(|it| known.remove(&it));
         }
         known.insert(id, session.clone());
-        Ok(Some(session))
+        session
     }
 
     /// That of a cookie, if it has not ended.
@@ -150,7 +158,21 @@ impl Sessions {
 
 /// When a token ends, which the API server has found to be genuine; some don't say it.
 fn expiry(token: &str) -> Option<Timestamp> {
+    Timestamp::from_second(claims(token)?["exp"].as_i64()?).ok()
+}
+
+/// Those of a JWT, whose signature is not looked at.
+pub(crate) fn claims(token: &str) -> Option<Value> {
     let claims = URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?;
-    let claims: Value = serde_json::from_slice(&claims).ok()?;
-    Timestamp::from_second(claims["exp"].as_i64()?).ok()
+    serde_json::from_slice(&claims).ok()
+}
+
+/// 256 bits for a cookie or a URL.
+pub(crate) fn random() -> String {
+    URL_SAFE_NO_PAD.encode(rand::random::<[u8; 32]>())
+}
+
+/// In the same form.
+pub(crate) fn sha256(text: &str) -> String {
+    URL_SAFE_NO_PAD.encode(digest(&SHA256, text.as_bytes()))
 }

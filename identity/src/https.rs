@@ -1,14 +1,18 @@
-//! HTTP to servers outside of the control plane, which are known by their host names.
+//! HTTP to servers that have no SPIFFE ID.
 
 use std::{io, sync::Arc};
 
-use axum::body::Bytes;
-use http_body_util::Full;
+use axum::{
+    body::{Bytes, HttpBody},
+    http::Response,
+};
+use http_body_util::{BodyExt, Full, Limited};
 use hyper_rustls::{ConfigBuilderExt as _, HttpsConnector, HttpsConnectorBuilder};
 use hyper_util::{
     client::legacy::{Client, connect::HttpConnector},
     rt::TokioExecutor,
 };
+use process::BoxError;
 use rustls::{ClientConfig, RootCertStore, crypto::aws_lc_rs};
 use rustls_pki_types::{CertificateDer, pem::PemObject};
 
@@ -30,6 +34,28 @@ pub fn https_client(ca: Option<&[u8]>) -> io::Result<HttpsClient> {
     let connector = HttpsConnectorBuilder::new().with_tls_config(tls.with_no_client_auth());
     let connector = connector.https_or_http().enable_http1().build();
     Ok(Client::builder(TokioExecutor::new()).build(connector))
+}
+
+/// A GET by plain HTTP, with a body of at most `limit` bytes. Callers set their own deadlines.
+///
+/// # Errors
+/// If the server can't be reached, or as [`read_body`]; no status is an error.
+pub async fn http_get(url: &str, limit: usize) -> Result<Response<Bytes>, BoxError> {
+    let client = Client::builder(TokioExecutor::new()).build_http::<Full<Bytes>>();
+    read_body(client.get(url.parse()?).await?, limit).await
+}
+
+/// A response with its whole body.
+///
+/// # Errors
+/// If that breaks off, or has more than `limit` bytes.
+pub async fn read_body<B>(response: Response<B>, limit: usize) -> Result<Response<Bytes>, BoxError>
+where
+    B: HttpBody<Error: Into<BoxError>>,
+{
+    let (head, body) = response.into_parts();
+    let body = Limited::new(body, limit).collect().await?;
+    Ok(Response::from_parts(head, body.to_bytes()))
 }
 
 fn roots(pem: &[u8]) -> io::Result<RootCertStore> {

@@ -33,7 +33,7 @@ pub use connection::{Connection, Peer};
 pub use dial::{Socket, channel, dial};
 pub use file_certificate::{FileCertificate, FileCertificateError};
 pub use grpc::grpc;
-pub use https::{HttpsClient, https_client};
+pub use https::{HttpsClient, http_get, https_client, read_body};
 pub use listener::Listener;
 pub use provider::{Provider, ProviderError, Request};
 pub use svid::{Identity, KeyKind, Svid, SvidError};

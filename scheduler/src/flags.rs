@@ -77,6 +77,9 @@ pub struct EtcdFlags {
     /// Keep the jobs in this process instead, for a scheduler that is alone
     #[arg(long)]
     pub etcd_in_process: bool,
+    /// Move the jobs that were kept with --etcd-in-process and this --etcd-data-dir to etcd
+    #[arg(long)]
+    pub etcd_migrate_from: Option<PathBuf>,
     /// The replicas of etcd, as id=scheme://host:port
     #[arg(
         long,

@@ -200,7 +200,8 @@ pub(crate) fn size(name: &str, value: &[u8]) -> usize {
     name.len() + value.len()
 }
 
-fn counter_key(job: &KeyValue) -> String {
+/// Where it is stored how far a job has come.
+pub(crate) fn counter_key(job: &KeyValue) -> String {
     format!("{COUNTERS}{}", name(job, JOBS))
 }
 

@@ -22,6 +22,7 @@ mod flags;
 mod jobs;
 mod membership;
 mod metrics;
+mod migration;
 mod namespaces;
 mod peer_certificate;
 mod replicas;

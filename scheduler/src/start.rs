@@ -17,6 +17,7 @@ use crate::{
     jobs::Jobs,
     membership::Membership,
     metrics::Metrics,
+    migration::migrate,
     namespaces,
     peer_certificate::PeerCertificate,
     replicas::ReplicasApi,
@@ -135,6 +136,9 @@ impl Scheduler {
         let stops = ShutdownTokens::default();
         let listener = server::listen(&self.flags, self.security.as_ref()).await?;
         let etcd = self.start_etcd(&stops).await?;
+        if let Some(root) = self.flags.etcd.etcd_migrate_from.clone() {
+            self.spawn("migration", migrate(root, etcd.clone()));
+        }
         let (dispatcher, events, progress) = Dispatcher::new(self.metrics.clone());
         self.spawn("dispatcher", dispatcher.run());
         let writer = Writer::new(etcd.clone(), &events, self.flags.workers);

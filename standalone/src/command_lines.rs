@@ -120,6 +120,7 @@ impl Settings<'_> {
                 flag("--id", &peers.own),
                 flag("--etcd-initial-cluster", peers.etcd()),
                 flag("--etcd-data-dir", etcd_data(self.data)),
+                flag("--etcd-migrate-from", jobs(self.data)),
                 flag(
                     "--identity-directory-write",
                     self.data.join("etcd-certificate"),
@@ -184,7 +185,7 @@ impl Settings<'_> {
 }
 
 /// Where a machine that is alone keeps its jobs.
-pub(crate) fn jobs(data: &Path) -> PathBuf {
+fn jobs(data: &Path) -> PathBuf {
     data.join("jobs")
 }
 

@@ -1,6 +1,6 @@
 //! The parts as one process.
 
-use std::{ffi::OsString, fs::DirBuilder, os::unix::fs::DirBuilderExt};
+use std::ffi::OsString;
 
 use anyhow::{Context, Result};
 use placement::Placement;
@@ -8,11 +8,8 @@ use process::{Process, Service};
 
 use crate::{
     command_lines::{Settings, credentials},
-    tokens,
+    private, tokens,
 };
-
-/// Others may not read what jobs carry, nor keys.
-const PRIVATE: u32 = 0o700;
 
 /// Placement, the scheduler, and sentry where it is asked for.
 pub(crate) struct ControlPlane {
@@ -30,17 +27,7 @@ impl ControlPlane {
     /// Names the setting that is wrong.
     pub(crate) fn new(settings: &Settings<'_>) -> Result<Self> {
         // Sentry writes into a folder that is there.
-        let folder = credentials(settings.data);
-        let made = DirBuilder::new()
-            .recursive(true)
-            .mode(PRIVATE)
-            .create(&folder);
-        made.with_context(|| {
-            format!(
-                "make the folder {}; data-dir must be writable by this user",
-                folder.display()
-            )
-        })?;
+        private::create_folder(&credentials(settings.data))?;
         if let Some(certificates) = settings.certificates.as_ref().filter(|it| it.needs_token) {
             tokens::prepare(settings.data, certificates.trust_domain)?;
         }

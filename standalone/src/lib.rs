@@ -12,8 +12,10 @@
 mod command_lines;
 mod control_plane;
 pub mod dev;
+mod join;
 mod peer_settings;
 mod peers;
+mod private;
 mod probe;
 pub mod server;
 pub mod status;

@@ -79,7 +79,7 @@ impl PeerSettings {
             .filter_map(|(name, here)| Some((name, here, other.0.get(name)?)));
         let (name, here, there) = both.find(|(_, here, there)| here != there)?;
         let remedy = match &**name {
-            CA => "copy the folder certificates of the first machine to the others",
+            CA => "run `trilby join` on the newer machine",
             _ => "give all machines the same config.yaml",
         };
         Some(format!(
@@ -135,7 +135,7 @@ mod tests {
             ),
             (
                 settings("a=1,b=2", "y"),
-                "CA certificate is y there, but x here; copy",
+                "CA certificate is y there, but x here; run",
             ),
             (PeerSettings::parse(""), "has no peers"),
         ] {

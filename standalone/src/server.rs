@@ -4,7 +4,7 @@ use std::{
     ffi::OsString,
     fs,
     future::pending,
-    io,
+    io::{self, IsTerminal, Write},
     path::{Path, PathBuf},
     process::ExitCode,
 };
@@ -15,14 +15,16 @@ use config::GoDuration;
 use identity_core::Workload;
 use sd_notify::NotifyState;
 use serde_json::{Map, Value};
-use tokio::time::sleep;
+use tokio::{runtime::Builder, time::sleep};
 
 use crate::{
-    command_lines::{Certificates, Ports, Settings, etcd_data, jobs, trust_anchors},
+    command_lines::{Certificates, Ports, Settings, etcd_data, trust_anchors},
     control_plane::ControlPlane,
+    join,
     peer_settings::PeerSettings,
     peers::Peers,
-    tokens::{self, Tokens},
+    private,
+    tokens::Tokens,
 };
 
 /// The one file of settings that may be missing.
@@ -53,6 +55,15 @@ pub struct TokenFlags {
     /// For how long the app may ask for certificates
     #[arg(long, default_value = "8760h", value_name = "DURATION")]
     ttl: GoDuration,
+    #[command(flatten)]
+    server: Flags,
+}
+
+/// What `trilby join` may be told.
+#[derive(Args, Clone, Debug)]
+pub struct JoinFlags {
+    /// Name or address of the machine that printed the token
+    host: String,
     #[command(flatten)]
     server: Flags,
 }
@@ -99,18 +110,10 @@ pub fn run(flags: &Flags) -> Result<ExitCode> {
         "this machine had peers, and would be a second control plane without them: set `peers` again, or remove {} with its jobs",
         member.display()
     );
-    let left = peers.as_ref().map(|_| jobs(&config.data_dir));
-    let left = left.filter(|jobs| jobs.exists());
     let control_plane = ControlPlane::new(&config.settings(peers.as_ref()))?;
-    let service = control_plane.service();
+    let mut service = control_plane.service();
+    service.routes = service.routes.merge(join::routes(config.data_dir.clone()));
     Ok(process::run(service, async move |process| -> Result<()> {
-        if let Some(jobs) = left {
-            let jobs = jobs.display();
-            tracing::warn!(
-                "jobs from before there were peers are left in {jobs}: `trilby dev --data-dir` and `dapr scheduler export` \
-                 save them; remove that folder if there are none"
-            );
-        }
         Box::pin(control_plane.start(process.clone())).await?;
         if let Some(peers) = &peers {
             let settings = PeerSettings::new(&config.settings(Some(peers)), peers)?;
@@ -149,7 +152,7 @@ pub fn token(flags: &TokenFlags) -> Result<()> {
     fs::create_dir_all(&flags.folder)
         .with_context(|| format!("create {}", flags.folder.display()))?;
     let file = std::path::absolute(flags.folder.join("token"))?;
-    tokens::write(&file, tokens.issue(&workload)?.as_bytes())?;
+    private::write(&file, tokens.issue(&workload)?.as_bytes())?;
     let peers = config.peers()?;
     let environment = format!(
         "NAMESPACE={}\nDAPR_CONTROLPLANE_TRUST_DOMAIN={}\nDAPR_SENTRY_TOKEN_FILE='{}'\n\
@@ -159,7 +162,43 @@ pub fn token(flags: &TokenFlags) -> Result<()> {
         file.display(),
         config.settings(peers.as_ref()).sidecar_flags(),
     );
-    tokens::write(&file.with_file_name("environment"), environment.as_bytes())
+    private::write(&file.with_file_name("environment"), environment.as_bytes())
+}
+
+/// Prints a token for [`join`](fn@join).
+///
+/// # Errors
+/// If the keys of this machine can't be read.
+pub fn join_token(flags: &Flags) -> Result<()> {
+    let token = join::create_token(&Config::read(&flags.config)?.data_dir)?;
+    Ok(writeln!(io::stdout(), "{token}")?)
+}
+
+/// Takes the keys of another machine. The token comes by standard input, since every user can read a
+/// command line.
+///
+/// # Errors
+/// If the token is not one of that machine, or the keys can't be written.
+pub fn join(flags: &JoinFlags) -> Result<()> {
+    let (config, host) = (Config::read(&flags.server.config)?, &flags.host);
+    if io::stdin().is_terminal() {
+        write!(
+            io::stderr(),
+            "Token, as `trilby join-token` prints it on {host}: "
+        )?;
+    }
+    let mut token = String::new();
+    io::stdin().read_line(&mut token)?;
+    let joined = join::join(&config.data_dir, host, config.ports.healthz, token.trim());
+    Builder::new_current_thread()
+        .enable_all()
+        .build()?
+        .block_on(joined)?;
+    let next = "give it the same config.yaml, and restart trilby and each daprd";
+    Ok(writeln!(
+        io::stdout(),
+        "this machine has the keys of {host}; {next}"
+    )?)
 }
 
 // === impl Config ===

@@ -2,25 +2,25 @@
 
 use std::{
     fs,
-    io::{self, ErrorKind, Write},
-    os::unix::fs::{MetadataExt, fchown},
+    io::{self, ErrorKind},
     path::Path,
 };
 
 use anyhow::{Context, Result};
 use config::GoDuration;
 use identity_core::{TrustDomain, Workload};
-use rustix::process::geteuid;
 use sentry::random::SystemRandom;
 use sentry_core::{
     generate,
     jwt::{self, Options, Signer},
 };
 use serde_json::json;
-use tempfile::NamedTempFile;
 use zeroize::Zeroizing;
 
-use crate::command_lines::{configuration, credentials, token_file};
+use crate::{
+    command_lines::{configuration, credentials, token_file},
+    private::write,
+};
 
 /// The namespace of the control plane.
 const NAMESPACE: &str = "default";
@@ -104,46 +104,11 @@ impl Tokens {
     }
 }
 
-/// Replaces a file by one that only the folder's owner may read. A power cut leaves the old one or the new one, and a link that
-/// the owner put there is not followed.
-pub(crate) fn write(file: &Path, text: &[u8]) -> Result<()> {
-    let folder = file.with_file_name(".");
-    let written = NamedTempFile::new_in(&folder).and_then(|mut new| {
-        if geteuid().is_root() {
-            let owner = fs::metadata(&folder)?;
-            fchown(&new, Some(owner.uid()), Some(owner.gid()))?;
-        }
-        new.write_all(text)?;
-        new.as_file().sync_all()?;
-        Ok(new.persist(file).map(drop)?)
-    });
-    written.with_context(|| format!("write {}", file.display()))
-}
-
 /// A machine whose disk is full starts with the files of its last start.
 fn refresh(file: &Path, text: &str) -> Result<()> {
     let is_full = |error: &io::Error| error.kind() == ErrorKind::StorageFull;
     match write(file, text.as_bytes()) {
         Err(error) if error.downcast_ref().is_some_and(is_full) && file.exists() => Ok(()),
         written => written,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Root writes tokens to folders of apps.
-    #[test]
-    fn a_link_is_replaced_and_not_followed() {
-        let folder = tempfile::tempdir().unwrap();
-        let [token, other] = ["token", "other"].map(|it| folder.path().join(it));
-        fs::write(&other, "old").unwrap();
-        std::os::unix::fs::symlink(&other, &token).unwrap();
-        write(&token, b"new").unwrap();
-        assert_eq!(
-            [token, other].map(|it| fs::read_to_string(it).unwrap()),
-            ["new", "old"]
-        );
     }
 }

@@ -5,8 +5,12 @@
 {{- if and (or $reports.url $reports.secret) (not (and $reports.secret (hasPrefix "https://" ($reports.url | default "")))) }}
 {{- fail "to send reports, set both reports.url (https://...) and reports.secret" }}
 {{- end }}
+{{- $oidc := .Values.login.oidc | default dict }}
+{{- if and (or $oidc.issuerUrl $oidc.clientId $oidc.secret) (not (and (hasPrefix "https://" ($oidc.issuerUrl | default "")) $oidc.clientId $oidc.secret .Values.login.tlsSecret (or $oidc.redirectUrl .Values.ingress.host))) }}
+{{- fail "for single sign-on, set login.oidc.issuerUrl (https://...), .clientId and .secret, login.tlsSecret, and either ingress.host or login.oidc.redirectUrl" }}
+{{- end }}
 {{- $secrets := dict }}
-{{- range $volume, $secret := dict "tls" .Values.login.tlsSecret "report-credentials" $reports.secret "report-tokens" $reports.acceptSecret }}
+{{- range $volume, $secret := dict "tls" .Values.login.tlsSecret "oidc" $oidc.secret "report-credentials" $reports.secret "report-tokens" $reports.acceptSecret }}
 {{- if $secret }}{{ $_ := set $secrets $volume $secret }}{{ end }}
 {{- end }}
 apiVersion: apps/v1
@@ -58,6 +62,13 @@ spec:
             - --tls-certificate=/tls/tls.crt
             - --tls-key=/tls/tls.key
             - --base-path={{ .Values.ingress.path }}
+            {{- end }}
+            {{- if $oidc.issuerUrl }}
+            - --oidc-credentials=/oidc
+            - --oidc-redirect-url={{ $oidc.redirectUrl | default (printf "https://%s%s/oidc-callback" .Values.ingress.host (trimSuffix "/" .Values.ingress.path)) }}
+            {{- range $name, $value := pick $oidc "issuerUrl" "clientId" "scopes" "usernameClaim" "groupsClaim" "prefix" }}
+            - {{ printf "--oidc-%s=%v" (kebabcase $name) $value | quote }}
+            {{- end }}
             {{- end }}
             {{- if $reports.url }}
             - --report-to={{ $reports.url }}

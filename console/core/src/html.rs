@@ -47,10 +47,11 @@ pub fn fragment(frame: Frame<'_>, content: &Content, query: &Query) -> String {
     parts(&frame.root(), content, query).into_string()
 }
 
-/// The page that asks for a token, and why the last one did not do.
-pub fn login(frame: Frame<'_>, refused: Option<&str>) -> String {
+/// The page where people log in, and why their last attempt failed.
+pub fn login(frame: Frame<'_>, has_oidc: bool, refused: Option<&str>) -> String {
     let body = html! {
         @if let Some(cause) = refused { p .note .critical role="alert" { (cause) } }
+        @if has_oidc { p { a href={ (frame.root()) "oidc-login" } { "Log in with single sign-on" } } }
         form .login method="post" action={ (frame.root()) "login" } {
             label for="token" { "Token of a service account" }
             input #token name="token" type="password" autocomplete="off" required;

@@ -40,10 +40,13 @@ impl<'a> View<'a> {
 
     /// This cluster and those that report to it; none unless all of this one may be seen.
     pub(crate) fn clusters(self) -> Vec<(String, Option<(jiff::Timestamp, ClusterReport)>)> {
+        if !self.is_cluster_wide() {
+            return Vec::new();
+        }
         let own = Some((self.now(), ClusterReport::of(self.report)));
         let others = self.others.cloned().unwrap_or_default();
         let all = [(self.report.name.clone(), own)].into_iter().chain(others);
-        all.filter(|_| self.is_cluster_wide()).collect()
+        all.collect()
     }
 
     /// The schedulers, whoever looks: they are asked for the jobs of namespaces that may be seen.

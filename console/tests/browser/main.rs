@@ -19,7 +19,7 @@ use tempfile::TempDir;
 use tokio::sync::oneshot;
 use tokio::task::spawn_blocking;
 use tokio::time::Instant;
-use trilby_console::{PodAccess, Settings, start};
+use trilby_console::{ClaimRules, Oidc, PodAccess, Settings, start};
 
 /// Starts the console, which ends with the test, and says where its pages are.
 async fn console(server: &ApiServer, certificate: Option<(PathBuf, PathBuf)>) -> SocketAddr {
@@ -33,6 +33,7 @@ async fn console(server: &ApiServer, certificate: Option<(PathBuf, PathBuf)>) ->
         namespace: None,
         pod_access: PodAccess::Proxy,
         address: SocketAddr::from((Ipv4Addr::LOCALHOST, 0)),
+        oidc: certificate.as_ref().map(|(chain, _)| oidc(chain)),
         certificate,
         base_path: "/tools/dapr".to_owned(),
         reporter: None,
@@ -47,6 +48,24 @@ async fn console(server: &ApiServer, certificate: Option<(PathBuf, PathBuf)>) ->
         started.await.unwrap();
     });
     address.await.unwrap()
+}
+
+/// The provider of `provider.js`, which has this certificate too.
+fn oidc(chain: &Path) -> Oidc {
+    fs::copy(chain, chain.with_file_name("ca.crt")).unwrap();
+    fs::write(chain.with_file_name("client-secret"), "a+secret:%\n").unwrap();
+    Oidc {
+        rules: ClaimRules {
+            issuer: "https://localhost:8444".to_owned(),
+            client_id: "console".to_owned(),
+            username_claim: "sub".to_owned(),
+            groups_claim: "groups".to_owned(),
+            prefix: String::new(),
+        },
+        scopes: "openid".to_owned(),
+        redirect_url: "https://127.0.0.1:8443/tools/dapr/oidc-callback".to_owned(),
+        credentials: chain.with_file_name(""),
+    }
 }
 
 #[expect(clippy::disallowed_methods, reason = "it ends with the test")]

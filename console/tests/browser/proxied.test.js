@@ -6,6 +6,7 @@ const { tmpdir } = require("node:os");
 const { join } = require("node:path");
 const test = require("node:test");
 const { address, onEachPage, onPage, violations } = require("./browser.js");
+const { startProvider } = require("./provider.js");
 
 const { CERTIFICATE, KEY } = process.env;
 // One is taken away by the proxy, the other by the console.
@@ -80,4 +81,30 @@ test("who logs in at an ingress sees one namespace, until they log out", () =>
     assert.ok(pages >= 12, `only ${pages} pages`);
     await page.getByRole("button", { name: "Log out" }).click();
     await page.getByLabel("Token").waitFor();
+  }));
+
+test("single sign-on lets in the browser that began it, once", (test) =>
+  onPage({}, async (_, context) => {
+    const first = `https://127.0.0.1:8443${KEPT}`;
+    await startProvider(test, `${first}oidc-callback`);
+    // This one may leave the console, but the provider's fonts are not fetched.
+    const page = await context.newPage();
+    await page.route(/fonts/, (it) => it.abort());
+    await page.goto(`${first}apps/web/front`);
+    await page.getByRole("link", { name: "single sign-on" }).click();
+    await page.locator("[name=login]").fill("ann");
+    await page.locator("[name=password]").fill("any");
+    await page.getByRole("button", { name: "Sign-in" }).click();
+    const returned = page.waitForRequest(/oidc-callback\?/);
+    await page.getByRole("button", { name: "Continue" }).click();
+    const callback = (await returned).url();
+    await page.getByRole("button", { name: "Log out" }).waitFor();
+    await page.goto(`${first}apps`);
+    assert.match(await page.content(), /front/);
+    assert.doesNotMatch(await page.content(), /bank/);
+
+    await page.goto(callback);
+    assert.match(await page.getByRole("alert").innerText(), /invalid_grant/);
+    await page.goto(callback.replace("state=", "state=other"));
+    assert.match(await page.getByRole("alert").innerText(), /another browser/);
   }));

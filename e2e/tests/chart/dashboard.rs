@@ -142,3 +142,26 @@ fn an_ingress_leads_to_the_login_alone() {
     let args = args.as_array().unwrap();
     assert!(args.contains(&"--base-path=/tools/dapr".into()), "{args:?}");
 }
+
+#[test]
+fn single_sign_on_returns_to_the_ingress() {
+    let values = [
+        "ingress.path=/dapr/",
+        "login.oidc.issuerUrl=https://id.example",
+        "login.oidc.clientId=console",
+        "login.oidc.secret=oidc",
+        "login.tlsSecret=tls",
+        "ingress.host=tools.example",
+    ];
+    for given in 2..values.len() {
+        assert!(render(&values[..given]).is_err(), "{given}");
+    }
+    let deployment = named(&objects(&values), "Deployment", "dapr-dashboard").to_string();
+    for flag in [
+        "redirect-url=https://tools.example/dapr/oidc-callback",
+        "client-id=console",
+        "prefix=oidc:",
+    ] {
+        assert!(deployment.contains(&format!("\"--oidc-{flag}\"")), "{flag}");
+    }
+}

@@ -38,6 +38,11 @@ while :; do
 done
 "#;
 
+const JOIN: &str = "
+token=$(cd vm1; ../bundle/trilby join-token --config config.yaml)
+for name in vm2 vm3; do (cd $name; echo $token | ../bundle/trilby join 10.7.0.1 --config config.yaml); done
+";
+
 const STORE: &str = "\
 apiVersion: dapr.io/v1alpha1
 kind: Component
@@ -96,7 +101,7 @@ impl<'m> Three<'m> {
             _beside: beside,
         };
         three.boot(0);
-        three.copy_keys();
+        three.join();
         three.boot(1);
         three.boot(2);
         three
@@ -134,18 +139,12 @@ impl<'m> Three<'m> {
         machine.wait().unwrap();
     }
 
-    fn copy_keys(&self) {
-        let home = self.machine.home();
-        let from = home.join("vm1/data/certificates");
-        let has_keys = || Ok(from.join("ca.crt").exists().then_some(()));
-        until("the keys of the first machine", DEADLINE, has_keys).unwrap();
-        for name in &NAMES[1..] {
-            let mut copy = Command::new("cp");
-            copy.arg("--recursive")
-                .arg(&from)
-                .arg(home.join(name).join("data"));
-            output(&mut copy).unwrap();
-        }
+    fn join(&self) {
+        until("the others have joined the first machine", DEADLINE, || {
+            let mut join = Command::new("sh");
+            Ok(output(join.current_dir(self.machine.home()).args(["-ec", JOIN])).ok())
+        })
+        .unwrap();
     }
 
     /// What its processes wrote, for a person who looks for a failure.

@@ -13,6 +13,8 @@ use crate::flags::Flags;
 const MARKER: &str = "dapr-scheduler-existing-cluster";
 /// The version of what is stored.
 const LAYOUT: &str = "dapr-0.1";
+/// Beside it, the directory of `--etcd-in-process`.
+pub(crate) const STORE: &str = "store";
 
 /// The directory of this replica's data; the chart has a volume for each.
 pub(crate) fn path(flags: &Flags) -> PathBuf {

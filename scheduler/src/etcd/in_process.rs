@@ -28,7 +28,7 @@ impl InProcess {
     /// If it can't be opened, or there are jobs of an etcd instead.
     pub(crate) async fn open(flags: &Flags) -> Result<Self> {
         let etcd = data_dir::path(flags);
-        let directory = etcd.with_file_name("store");
+        let directory = etcd.with_file_name(data_dir::STORE);
         let is_free = directory
             .try_exists()
             .and_then(|is_there| Ok(is_there || data_dir::is_empty(&etcd)?));

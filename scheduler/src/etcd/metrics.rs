@@ -2,23 +2,25 @@
 
 use std::time::Duration;
 
-use anyhow::Result;
-use bytes::Bytes;
-use http::{Request, header::HOST};
-use http_body_util::{BodyExt, Empty};
-use hyper::client::conn::http1::handshake;
-use hyper_util::rt::TokioIo;
-use tokio::{net::TcpStream, time::timeout};
+use identity::http_get;
+use tokio::time::timeout;
 
 /// Prometheus waits for 10 s.
 const TIMEOUT: Duration = Duration::from_secs(3);
+/// In bytes.
+const MAX_BODY: usize = 4 << 20;
 /// Others are of a process, and this one has them too.
 const OWN: [&str; 2] = ["etcd_", "grpc_"];
 
 /// What etcd serves at this address, host:port, in Prometheus' text format; nothing if it is down.
 pub(crate) async fn metrics(address: String) -> String {
-    match timeout(TIMEOUT, fetch(&address)).await {
-        Ok(Ok(text)) => text
+    match timeout(
+        TIMEOUT,
+        http_get(&format!("http://{address}/metrics"), MAX_BODY),
+    )
+    .await
+    {
+        Ok(Ok(answer)) => String::from_utf8_lossy(answer.body())
             .lines()
             .filter(|line| is_own(line))
             .fold(String::new(), add_line),
@@ -27,25 +29,6 @@ pub(crate) async fn metrics(address: String) -> String {
             String::new()
         }
     }
-}
-
-async fn fetch(address: &str) -> Result<String> {
-    let stream = TcpStream::connect(address).await?;
-    let (mut sender, connection) = handshake(TokioIo::new(stream)).await?;
-    let request = Request::get("/metrics")
-        .header(HOST, address)
-        .body(Empty::<Bytes>::new())?;
-    // The connection ends with its sender.
-    let answer = async move {
-        sender
-            .send_request(request)
-            .await?
-            .into_body()
-            .collect()
-            .await
-    };
-    let (body, ()) = tokio::try_join!(answer, connection)?;
-    Ok(String::from_utf8_lossy(&body.to_bytes()).into_owned())
 }
 
 fn is_own(line: &str) -> bool {

@@ -1,7 +1,8 @@
 //! The etcd that this replica starts, and starts again when it ends.
 
 use std::{
-    env, io, mem,
+    convert::Infallible,
+    env, io,
     path::PathBuf,
     process::{ExitStatus, Stdio},
     slice,
@@ -18,7 +19,6 @@ use tokio::{
     time::{sleep, timeout},
 };
 use tokio_util::sync::CancellationToken;
-use tonic::Response;
 
 use super::{
     Client, ClusterError, Credentials,
@@ -38,6 +38,8 @@ const RESTART_INTERVALS: [Duration; 2] = [Duration::from_millis(500), Duration::
 /// Between two looks at whether it answers, after its start and later.
 const START_INTERVAL: Duration = Duration::from_millis(50);
 const CHECK_INTERVAL: Duration = Duration::from_secs(3);
+/// It answers without a quorum too, but not while it defragments.
+const LIVENESS_TIMEOUT: Duration = Duration::from_mins(1);
 /// Bytes, without a quota that etcd can count (`DefaultQuotaBytes`).
 const DEFAULT_QUOTA: i64 = 2 * 1024 * 1024 * 1024;
 /// How long it may take to end, before it is killed.
@@ -154,7 +156,7 @@ impl Server {
         let mut child = self.start(joins)?;
         tokio::select! {
             ended = child.wait() => return self.ended(ended?),
-            failed = self.report(ready, backoff) => return Err(failed),
+            Err(failed) = self.report(ready, backoff) => return Err(failed),
             () = stopping.cancelled() => {}
         }
         stop(child).await
@@ -191,29 +193,31 @@ impl Server {
     }
 
     /// Says whether it answers and has no alarm. Once it answers, there has been a quorum, and the next start
-    /// may come soon again. Ends if the disk can't be written.
-    async fn report(&self, ready: &Target, backoff: &mut Backoff) -> io::Error {
-        let (mut interval, mut has_answered) = (START_INTERVAL, false);
+    /// may come soon again. Ends if the disk can't be written, or it hangs.
+    async fn report(&self, ready: &Target, backoff: &mut Backoff) -> io::Result<Infallible> {
+        let mut status = self.status(ready, START_INTERVAL).await;
+        data_dir::mark_new(&self.data, false)?;
         loop {
-            let status = self.client.maintenance().status(StatusRequest {}).await;
-            if status.is_ok()
-                && !mem::replace(&mut has_answered, true)
-                && let Err(error) = data_dir::mark_new(&self.data, false)
-            {
-                return error;
+            if let Some(alarm) = status.errors.iter().find(|it| it.contains("alarm:")) {
+                tracing::error!(alarm, "etcd takes no new jobs");
+                ready.unready();
+                self.end_alarms(&status).await;
+            } else {
+                ready.ready();
+                backoff.reset();
             }
-            match status.map(Response::into_inner) {
-                Ok(status) => {
-                    interval = CHECK_INTERVAL;
-                    if let Some(alarm) = status.errors.iter().find(|it| it.contains("alarm:")) {
-                        tracing::error!(alarm, "etcd takes no new jobs");
-                        ready.unready();
-                        self.end_alarms(&status).await;
-                    } else {
-                        ready.ready();
-                        backoff.reset();
-                    }
-                }
+            sleep(CHECK_INTERVAL).await;
+            let answer = timeout(LIVENESS_TIMEOUT, self.status(ready, CHECK_INTERVAL)).await;
+            let hangs = |_| format!("it did not answer for {LIVENESS_TIMEOUT:?}, and was killed");
+            status = answer.map_err(hangs).map_err(io::Error::other)?;
+        }
+    }
+
+    /// Asks until it answers.
+    async fn status(&self, ready: &Target, interval: Duration) -> StatusResponse {
+        loop {
+            match self.client.maintenance().status(StatusRequest {}).await {
+                Ok(status) => return status.into_inner(),
                 Err(_) => ready.unready(),
             }
             sleep(interval).await;
@@ -271,6 +275,6 @@ async fn stop(mut child: Child) -> io::Result<ExitStatus> {
 fn describe(ended: io::Result<ExitStatus>) -> String {
     match ended {
         Ok(status) => format!("etcd ended with {status}"),
-        Err(error) => format!("etcd did not start: {error}"),
+        Err(error) => format!("etcd failed: {error}"),
     }
 }

@@ -10,6 +10,7 @@
 mod cli;
 mod deaths;
 mod kills;
+mod migration;
 mod replica;
 mod sidecar;
 

@@ -126,6 +126,11 @@ impl Replica {
         frozen
     }
 
+    /// Its `--etcd-data-dir`.
+    pub(crate) fn data_dir(&self) -> PathBuf {
+        self.folder.path().join("data")
+    }
+
     /// Where it serves.
     pub(crate) fn endpoint(&self) -> Endpoint {
         Endpoint::from_shared(format!("http://127.0.0.1:{}", self.port)).unwrap()

@@ -6,8 +6,7 @@ use anyhow::{Context as _, Error, Result, bail, ensure};
 use bytes::Bytes;
 use http::header::{CACHE_CONTROL, EXPIRES, HeaderName, LOCATION};
 use http::{HeaderMap, Response, StatusCode, Uri, uri::Scheme};
-use http_body_util::{BodyExt as _, Limited};
-use identity::{HttpsClient, https_client};
+use identity::{HttpsClient, https_client, read_body};
 use sentry_core::{key_source::KeySource, validator::jwks::KeySet};
 use tokio::time::timeout;
 
@@ -61,7 +60,9 @@ impl Fetcher {
         for _ in 0..=MAX_REDIRECTS {
             let response = self.client.get(address.clone()).await?;
             if response.status() == StatusCode::OK {
-                return whole(response).await;
+                return read_body(response, MAX_BODY)
+                    .await
+                    .map_err(Error::from_boxed);
             }
             let status = response.status();
             ensure!(status.is_redirection(), "status {status}");
@@ -74,13 +75,6 @@ impl Fetcher {
         }
         bail!("redirected more than {MAX_REDIRECTS} times")
     }
-}
-
-async fn whole(response: Response<hyper::body::Incoming>) -> Result<Response<Bytes>> {
-    let (head, body) = response.into_parts();
-    let body = Limited::new(body, MAX_BODY).collect().await;
-    let body = body.map_err(Error::from_boxed)?.to_bytes();
-    Ok(Response::from_parts(head, body))
 }
 
 fn text<'h>(headers: &'h HeaderMap, name: &HeaderName) -> Option<&'h str> {

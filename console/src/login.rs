@@ -1,0 +1,170 @@
+//! Login and logout: by a token of Kubernetes, or at an OIDC provider.
+
+use axum::body::Bytes;
+use axum::extract::{RawQuery, Request, State};
+use axum::http::header::{AUTHORIZATION, COOKIE, LOCATION, REFRESH, SET_COOKIE};
+use axum::http::{HeaderMap, StatusCode};
+use axum::middleware::Next;
+use axum::response::{Html, IntoResponse, Response};
+use console_core::{Frame, login as login_page};
+use process::{BoxError, chain};
+
+use crate::pages::{Caller, Console};
+use crate::sessions::{random, sha256};
+
+/// Names of cookies. Browsers take one that begins so only over TLS, and from this very host.
+const SESSION: &str = "__Host-trilby";
+const VERIFIER: &str = "__Host-trilby-verifier";
+
+/// Lets in who is logged in, and shows others where to do that.
+pub(crate) async fn is_known(
+    State(console): State<Console>,
+    mut request: Request,
+    next: Next,
+) -> Response {
+    let session = match bearer(request.headers()) {
+        Some(token) => console.sessions.of_token(token).await,
+        None => Ok(cookie(request.headers(), SESSION).and_then(|id| console.sessions.get(id))),
+    };
+    let refuse = |(status, cause)| ask(&console, request.uri().path(), status, cause);
+    match session {
+        Ok(Some(session)) => {
+            request.extensions_mut().insert(Caller::LoggedIn(session));
+            next.run(request).await
+        }
+        Ok(None) => refuse((StatusCode::UNAUTHORIZED, None)),
+        Err(error) => refuse(review_failed(&error)),
+    }
+}
+
+/// The token of a program, or of a proxy that logs people in.
+pub(crate) fn bearer(headers: &HeaderMap) -> Option<&str> {
+    let header = headers.get(AUTHORIZATION)?.to_str().ok()?;
+    header.strip_prefix("Bearer ")
+}
+
+/// What is said if a token could not be reviewed.
+fn review_failed(error: &kube::Error) -> (StatusCode, Option<&'static str>) {
+    tracing::warn!(error = chain(error), "cannot review a token");
+    let text = "The API server does not answer. Try again.";
+    (StatusCode::SERVICE_UNAVAILABLE, Some(text))
+}
+
+fn cookie<'h>(headers: &'h HeaderMap, name: &str) -> Option<&'h str> {
+    let cookies = headers
+        .get_all(COOKIE)
+        .iter()
+        .filter_map(|it| it.to_str().ok());
+    let mut cookies = cookies
+        .flat_map(|it| it.split("; "))
+        .filter_map(|it| it.split_once('='));
+    cookies.find(|it| it.0 == name).map(|it| it.1)
+}
+
+fn ask(console: &Console, path: &str, status: StatusCode, refused: Option<&str>) -> Response {
+    let cluster = console.cluster_name();
+    let frame = Frame {
+        path,
+        cluster: &cluster,
+        person: None,
+    };
+    (
+        status,
+        Html(login_page(frame, console.oidc.is_some(), refused)),
+    )
+        .into_response()
+}
+
+pub(crate) async fn login(State(console): State<Console>, body: Bytes) -> Response {
+    let refuse = |(status, cause)| ask(&console, "/login", status, cause);
+    match console.sessions.begin(&field(&body, "token")).await {
+        Ok(Some(session)) => enter(&session.id),
+        Ok(None) => {
+            let text = "The API server does not accept this token.";
+            refuse((StatusCode::UNAUTHORIZED, Some(text)))
+        }
+        Err(error) => refuse(review_failed(&error)),
+    }
+}
+
+/// Sends the browser to the provider.
+pub(crate) async fn oidc_login(State(console): State<Console>) -> Response {
+    let Some(provider) = &console.oidc else {
+        return StatusCode::NOT_FOUND.into_response();
+    };
+    let verifier = random();
+    // Lax, since the way back begins at the provider's site.
+    let cookie =
+        format!("{VERIFIER}={verifier}; Path=/; HttpOnly; Secure; SameSite=Lax; Max-Age=600");
+    match provider.authorization_url(&verifier).await {
+        Ok(url) => (
+            StatusCode::SEE_OTHER,
+            [(SET_COOKIE, cookie), (LOCATION, url)],
+        )
+            .into_response(),
+        Err(error) => oidc_failed(&console, &error),
+    }
+}
+
+/// Takes the browser back from the provider, if it is the one that went there.
+pub(crate) async fn oidc_callback(
+    State(console): State<Console>,
+    RawQuery(query): RawQuery,
+    headers: HeaderMap,
+) -> Response {
+    let query = query.unwrap_or_default();
+    let [state, code, error] = ["state", "code", "error"].map(|it| field(query.as_bytes(), it));
+    let verifier = cookie(&headers, VERIFIER).filter(|it| sha256(it) == state);
+    let Some((provider, verifier)) = console.oidc.as_ref().zip(verifier) else {
+        let text =
+            "This login has expired, or began in another browser or at another address. Try again.";
+        return ask(&console, "/login", StatusCode::UNAUTHORIZED, Some(text));
+    };
+    if code.is_empty() {
+        return oidc_failed(
+            &console,
+            &format!("the provider answered {error:.64}").into(),
+        );
+    }
+    match provider.user(&code, verifier).await {
+        Ok(user) => {
+            let cookie = session_cookie(&console.sessions.begin_as(user).id);
+            // No redirect: after one that began at another site, browsers send no strict cookie.
+            (
+                [(SET_COOKIE, &*cookie), (REFRESH, "0; url=./")],
+                "Logged in.\n",
+            )
+                .into_response()
+        }
+        Err(error) => oidc_failed(&console, &error),
+    }
+}
+
+fn oidc_failed(console: &Console, error: &BoxError) -> Response {
+    let text = format!("Single sign-on failed: {}", chain(&**error));
+    ask(console, "/login", StatusCode::UNAUTHORIZED, Some(&text))
+}
+
+pub(crate) async fn logout(State(console): State<Console>, headers: HeaderMap) -> Response {
+    if let Some(id) = cookie(&headers, SESSION) {
+        console.sessions.end(id);
+    }
+    enter("")
+}
+
+/// To the first page, with this session.
+fn enter(id: &str) -> Response {
+    let cookie = session_cookie(id);
+    let headers = [(SET_COOKIE, &*cookie), (LOCATION, "./")];
+    (StatusCode::SEE_OTHER, headers).into_response()
+}
+
+fn session_cookie(id: &str) -> String {
+    format!("{SESSION}={id}; Path=/; HttpOnly; Secure; SameSite=Strict")
+}
+
+/// Of a form or a query; empty if it is missing.
+fn field(form: &[u8], name: &str) -> String {
+    let found = form_urlencoded::parse(form).find(|it| it.0 == name);
+    found.map(|it| it.1.trim().to_owned()).unwrap_or_default()
+}

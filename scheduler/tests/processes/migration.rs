@@ -1,0 +1,61 @@
+//! From the file of a scheduler that was alone to an etcd.
+
+use std::time::Duration;
+
+use futures::future::try_join_all;
+use proto::scheduler::v1::{GetJobRequest, ListJobsRequest};
+use tokio::time::{sleep, timeout};
+
+use crate::{
+    replica::{DEADLINE, Replica},
+    sidecar::{job, later, metadata},
+};
+
+/// More than a page.
+const JOBS: usize = 1100;
+
+#[tokio::test]
+async fn all_jobs_move_to_etcd_and_replace_none() {
+    let ([mut alone], [mut replica]) = (
+        Replica::cluster(&["--etcd-in-process"]),
+        Replica::cluster(&[]),
+    );
+    let client = alone.client().await;
+    let all = (0..JOBS).map(async |it| client.clone().schedule_job(later(&it.to_string())).await);
+    try_join_all(all).await.unwrap();
+    alone.kill();
+    replica.client().await.schedule_job(job("0")).await.unwrap();
+
+    let store = alone.data_dir().join("default-scheduler-0/store");
+    assert!(store.exists());
+    replica.restart_with(&format!(
+        "--etcd-migrate-from={}",
+        alone.data_dir().display()
+    ));
+    let moved = async {
+        while store.exists() {
+            sleep(Duration::from_millis(20)).await;
+        }
+    };
+    timeout(DEADLINE, moved).await.unwrap();
+
+    replica.lists(1).await;
+    let (mut client, metadata) = (replica.client().await, Some(metadata("app")));
+    let newer = GetJobRequest {
+        name: "0".into(),
+        metadata: metadata.clone(),
+    };
+    let newer = client
+        .get_job(newer)
+        .await
+        .unwrap()
+        .into_inner()
+        .job
+        .unwrap();
+    assert_eq!(newer.due_time.as_deref(), Some("0s"));
+    let listed = client
+        .list_jobs(ListJobsRequest { metadata })
+        .await
+        .unwrap();
+    assert_eq!(listed.into_inner().jobs.len(), JOBS);
+}
