@@ -25,13 +25,7 @@ pub(crate) async fn run(client: Client, namespace: String) {
     }
     match crds::definitions(&namespace) {
         Ok(ours) => update(&api, &ours).await,
-        Err(error) => {
-            let error = chain(&error);
-            tracing::error!(
-                error,
-                "cannot make the CustomResourceDefinitions of this release"
-            );
-        }
+        Err(error) => tracing::error!(error = chain(&error), "cannot generate the CRDs"),
     }
 }
 
@@ -122,10 +116,7 @@ mod tests {
     #[tokio::test]
     async fn what_is_of_this_release_is_kept() {
         let server = ApiServer::new();
-        server.put(
-            CRDS,
-            json!(crds::definitions("elsewhere").unwrap().remove(0)),
-        );
+        server.put(CRDS, json!(crds::definitions("elsewhere").unwrap()[0]));
         assert_eq!(applied(&server).await, crds::names()[1..]);
     }
 

@@ -22,12 +22,8 @@ pub(crate) const CALL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A read that failed for a reason other than the absence of the secret.
 #[derive(Debug, thiserror::Error)]
-#[error("read Secret {namespace}/{name}")]
-pub(crate) struct SecretError {
-    namespace: String,
-    name: String,
-    source: kube::Error,
-}
+#[error("read Secret {0}")]
+pub(crate) struct SecretError(String, #[source] kube::Error);
 
 /// Reads Secrets from the API server, at most once for each in a short time.
 #[derive(Clone)]
@@ -64,11 +60,8 @@ impl Secrets {
     ) -> Result<Option<Secret>, SecretError> {
         let recent = self.recent(namespace, name);
         let read = recent.get_or_try_init(|| self.fetch(namespace, name)).await;
-        read.cloned().map_err(|source| SecretError {
-            namespace: namespace.to_owned(),
-            name: name.to_owned(),
-            source,
-        })
+        read.cloned()
+            .map_err(|source| SecretError(format!("{namespace}/{name}"), source))
     }
 
     /// Whether each secret is there, and which keys it has. Takes its time.
@@ -86,7 +79,7 @@ impl Secrets {
             let presence = match self.read(namespace, name).await {
                 Ok(Some(secret)) => Presence::Found(secret.keys().map(Box::from).collect()),
                 Ok(None) => Presence::Missing,
-                Err(error) if is_forbidden(&error.source) => Presence::Forbidden,
+                Err(SecretError(_, cause)) if is_forbidden(&cause) => Presence::Forbidden,
                 Err(error) => return Err(error),
             };
             found.insert(name.into(), presence);

@@ -474,6 +474,17 @@ async fn replicas_restart_one_after_the_other() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn no_replica_restarts_while_it_may_be_loading_a_component() {
+    let fixture = Fixture::new(json!([]));
+    let mut events = fixture.watch(Kind::Resiliency, 1).await.unwrap();
+    fixture.add(Kind::Resiliency, "r", json!({}));
+    let written = json!({"metadata": {"creationTimestamp": process::now().to_string()}});
+    fixture.add(Kind::Component, "c", written);
+    assert!(is_quiet_for(&mut events, Duration::from_secs(20)).await);
+    next(&mut events).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn what_makes_no_replica_restart_is_sent_to_all_at_once() {
     let fixture = Fixture::new(json!([]));
     fixture.add(Kind::Resiliency, "r", json!({}));

@@ -31,6 +31,9 @@ const CACHE_TIME: SignedDuration = SignedDuration::from_secs(5);
 /// The same, if a resource was written since, as far as clocks agree.
 const OUTDATED_CACHE_TIME: SignedDuration = SignedDuration::from_secs(1);
 
+/// From when a Component is written until all sidecars have loaded it: the first, then the others.
+pub const ROLLOUT_TIME: SignedDuration = LOAD_TIME.saturating_mul(2);
+
 /// The apps of a namespace by their ID, as their pods were when they were read last.
 #[derive(Debug, Default)]
 pub struct Namespace {

@@ -7,10 +7,11 @@ use std::time::Duration;
 use async_stream::try_stream;
 use futures::Stream;
 use identity_core::Workload;
+use operator_core::canary::ROLLOUT_TIME;
 use operator_core::change::{Change, EventType};
 use operator_core::kind::Kind;
 use operator_core::resource::Resource;
-use process::chain;
+use process::{chain, now};
 use proto::operator::v1::ResourceEventType;
 use tokio::time::sleep;
 use tonic::Status;
@@ -147,6 +148,12 @@ impl Subscriber {
     /// Whether a change is sent now. One that may end the replica, or makes it restart, waits for others of
     /// its app, a moment for each question.
     async fn may_send(&self, change: &Change, event: EventType, may_be_known: bool) -> bool {
+        // daprd ends if a restart cancels the start of a Component.
+        if change.restarts_sidecars()
+            && let Some(left) = self.component_rollout()
+        {
+            self.unless_stopping(sleep(left)).await;
+        }
         let may_take = self.unless_stopping(self.may_take(change)).await;
         if may_take.unwrap_or_default() && self.may_restart(change, may_be_known).await {
             return true;
@@ -178,6 +185,15 @@ impl Subscriber {
             Some(replica) => self.others_wait(replica).await && replica.may_restart(may_be_known),
             None => true,
         }
+    }
+
+    /// For how much longer sidecars of the app may be loading a changed Component.
+    fn component_rollout(&self) -> Option<Duration> {
+        let (store, app) = (self.api.stores.of(Kind::Component), &self.app);
+        let all = store.list(&app.namespace).into_iter();
+        let own = all.filter(|it| it.is_visible_to(&app.app_id));
+        let ages = own.filter_map(|it| Some(now().duration_since(it.written()?).abs()));
+        (ROLLOUT_TIME - ages.min()?).try_into().ok()
     }
 
     /// Whether the other operators leave the app alone: they have no replicas of it, or it is not their
