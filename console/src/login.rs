@@ -128,6 +128,7 @@ pub(crate) async fn oidc_callback(
     }
     match provider.user(&code, verifier).await {
         Ok(user) => {
+            tracing::info!(user = ?user.username, groups = ?user.groups, "logged in by OIDC");
             let cookie = session_cookie(&console.sessions.begin_as(user).id);
             // No redirect: after one that began at another site, browsers send no strict cookie.
             (

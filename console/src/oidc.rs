@@ -14,7 +14,7 @@ use http::Request;
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
 use identity::read_body;
 use k8s_openapi::api::authentication::v1::UserInfo;
-use process::{BoxError, now};
+use process::{BoxError, chain, now};
 use serde::Deserialize;
 use serde_json::Value;
 use tokio::sync::{OnceCell, Semaphore};
@@ -139,7 +139,9 @@ impl Provider {
         }
         let _permit = self.permits.acquire().await?;
         let client = credentials::client(&self.oidc.credentials).await?;
-        let answer = read_body(client.request(request.map(Into::into)).await?, MAX_BODY).await?;
+        let answer = client.request(request.map(Into::into)).await;
+        let answer = answer.map_err(|error| format!("{url}: {}", chain(&error)))?;
+        let answer = read_body(answer, MAX_BODY).await?;
         let (status, body) = (
             answer.status(),
             serde_json::from_slice::<Value>(answer.body()),

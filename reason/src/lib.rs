@@ -197,6 +197,9 @@ reasons! {
         "remove `dapr.io/sidecar-image`, or upgrade the control plane";
 
     // Workloads say what they mean.
+    FailedCreate Critical
+        "the API server refuses the pods of an app, as they are with their sidecar",
+        "correct what the message names, such as the sidecar's requests and limits, or a quota";
     InvalidAnnotation Warning
         "an annotation has no effect; critical if pods or their sidecars don't start for it",
         "correct the annotation of the pod template";

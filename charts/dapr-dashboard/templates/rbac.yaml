@@ -65,3 +65,23 @@ subjects:
   - kind: ServiceAccount
     name: dapr-dashboard
     namespace: {{ .Release.Namespace }}
+{{- if .Values.login.tlsSecret }}
+---
+# For RoleBindings of teams. Not aggregated to `view`, since a Component may hold a password in plain text.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: trilby-console-viewer
+rules:
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [list]
+  {{- if .Values.logs.enabled }}
+  - apiGroups: [""]
+    resources: [pods/log]
+    verbs: [get]
+  {{- end }}
+  - apiGroups: [dapr.io]
+    resources: [components, configurations, httpendpoints, mcpservers, resiliencies, subscriptions, workflowaccesspolicies]
+    verbs: [list]
+{{- end }}

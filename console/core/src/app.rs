@@ -23,6 +23,8 @@ const PLAIN: AsciiSet = NON_ALPHANUMERIC
 #[derive(Debug, Default)]
 pub(crate) struct App<'a> {
     pub(crate) workloads: BTreeSet<&'a ObjectKey>,
+    /// The names of their Configurations.
+    pub(crate) configurations: Vec<&'a str>,
     pub(crate) pods: Vec<(&'a ObjectKey, &'a Pod)>,
     /// The worst first.
     pub(crate) findings: Vec<&'a Finding>,
@@ -48,7 +50,9 @@ fn gather(view: View<'_>, wanted: impl Fn(Name<'_>) -> bool) -> BTreeMap<Name<'_
     for (key, workload) in view.workloads() {
         let name = workload.app_id().map(|id| (&*key.namespace, id));
         if let Some(name) = name.filter(|it| wanted(*it)) {
-            apps.entry(name).or_default().workloads.insert(key);
+            let app = apps.entry(name).or_default();
+            app.workloads.insert(key);
+            app.configurations.extend(workload.configuration());
             names.insert(key, name);
         }
     }

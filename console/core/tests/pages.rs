@@ -273,6 +273,14 @@ fn calls_name_only_apps_that_may_be_seen() {
 }
 
 #[test]
+fn an_operation_of_a_component_counts_once() {
+    let text = "dapr_component_state_count{component=\"a\"} 3\ndapr_component_state_latencies_count{component=\"a\"} 3\n";
+    let console = Console::new(&two_teams(), Rights::all());
+    let page = console.get("/apps/shop/checkout/calls", |_| Ok(text.to_owned()));
+    assert_eq!(page.unwrap().1["components"][0]["operations"], 3);
+}
+
+#[test]
 fn logs_of_all_containers_are_in_order_of_time() {
     let console = Console::new(&two_teams(), Rights::all());
     let log = |request: &console_core::PodRequest| match &request.endpoint {

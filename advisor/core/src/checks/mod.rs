@@ -90,6 +90,10 @@ rules! {
 
     workloads::templates finds [InvalidAnnotation, ConfigurationNotFound]
         checks [Deployments, StatefulSets, DaemonSets, Jobs, CronJobs, Pods] needs [];
+    workloads::refused_pods finds [FailedCreate] checks [Deployments] needs [];
+    workloads::middleware finds [MiddlewareNotFound]
+        checks [Deployments, StatefulSets, DaemonSets, Jobs, CronJobs, Pods]
+        needs [Resources(Configuration), Resources(Component)];
     workloads::shutdown finds [ShutdownCutShort]
         checks [Deployments, StatefulSets, DaemonSets, Jobs, CronJobs, Pods] needs [];
     workloads::service_names finds [ServiceNameTaken]

@@ -57,6 +57,12 @@ fn remedy(facts: &Facts, reason: Reason, owner: &ObjectKey, detail: &str) -> Opt
         SidecarCrashes if detail.contains("failed to get configuration") => Some(
             "create the Configuration that `dapr.io/config` names, or correct the name".to_owned(),
         ),
+        SidecarCrashes if detail.contains("ImagePull") => Some(
+            "correct `dapr.io/sidecar-image` or `dapr_sidecar_injector.image.name`, or add a pull secret".to_owned(),
+        ),
+        SidecarCrashes if detail.contains("CreateContainerConfigError") => Some(
+            "create the Secret or its key, or correct the annotation that names it".to_owned(),
+        ),
         SidecarWaitsForApp => {
             let down = facts
                 .services()

@@ -5,8 +5,12 @@ use std::collections::BTreeMap;
 use config::GoDuration;
 use injector_core::shared::{MODE, Modes};
 use operator_core::kind::Kind;
+use operator_core::resource::Resource;
 use operator_core::service::ServiceIndex;
-use reason::Reason::{self, ServiceNameTaken, ShutdownCutShort, UnknownReasonIgnored};
+use reason::Reason::{
+    self, FailedCreate, MiddlewareNotFound, ServiceNameTaken, ShutdownCutShort,
+    UnknownReasonIgnored,
+};
 use reason::Severity::Critical;
 use serde::Deserialize;
 
@@ -33,6 +37,39 @@ pub(super) fn templates(facts: &Facts, found: &mut Findings) {
             if problem.is_fatal {
                 finding.severity = Critical;
             }
+        }
+    }
+}
+
+pub(super) fn refused_pods(facts: &Facts, found: &mut Findings) {
+    for (key, workload) in facts.with_sidecar() {
+        if let Some(message) = &workload.replica_failure {
+            found.add(FailedCreate, key, &**message);
+        }
+    }
+}
+
+/// Middleware that is there, but not for this app.
+pub(super) fn middleware(facts: &Facts, found: &mut Findings) {
+    for (key, workload) in facts.with_sidecar() {
+        let find = |kind, name: Option<&str>| facts.resource(kind, &key.namespace, name?);
+        let configuration = find(Kind::Configuration, workload.configuration());
+        let Some((configuration, app)) = configuration.zip(workload.app_id()) else {
+            continue;
+        };
+        let spec = &configuration.to_value()["spec"];
+        let handlers =
+            ["httpPipeline", "appHttpPipeline"].map(|it| spec[it]["handlers"].as_array());
+        let handlers = handlers.into_iter().flatten().flatten();
+        let components = handlers.filter_map(|it| find(Kind::Component, it["name"].as_str()));
+        for name in components
+            .filter(|it| !it.is_visible_to(app))
+            .map(Resource::name)
+        {
+            let message =
+                format!("its Configuration names Component {name:?}, whose scopes leave it out");
+            found.add(MiddlewareNotFound, key, message).remedy =
+                format!("add {app} to the `scopes` of that Component");
         }
     }
 }

@@ -25,6 +25,8 @@ pub struct Workload {
     pub(super) annotations: BTreeMap<String, String>,
     /// How long its pods may take to end, in seconds.
     pub(crate) grace: u64,
+    /// Why the API server refuses its pods, if it is a Deployment.
+    pub(crate) replica_failure: Option<Box<str>>,
 }
 
 // === impl Workload ===
@@ -47,12 +49,14 @@ impl Workload {
         let grace = &object["spec"]["template"]["spec"]["terminationGracePeriodSeconds"];
         let grace = grace.as_u64().unwrap_or(GRACE);
         let service = served.and_then(|kind| service::Workload::read(kind, &object));
+        let replica_failure = replica_failure(&object);
         let template = Template::from(object);
         (!annotations.is_empty() || template != Template::default()).then_some(Self {
             template,
             service,
             annotations,
             grace,
+            replica_failure,
         })
     }
 
@@ -67,10 +71,21 @@ impl Workload {
         self.annotation(ENABLED).is_some_and(enables_sidecar)
     }
 
+    /// The name of the Configuration of its sidecars.
+    pub fn configuration(&self) -> Option<&str> {
+        self.template.configuration()
+    }
+
     /// The app that it runs, if its pods have a sidecar.
     pub fn app_id(&self) -> Option<&str> {
         self.annotation(APP_ID).filter(|_| self.has_sidecar())
     }
+}
+
+fn replica_failure(object: &Value) -> Option<Box<str>> {
+    let mut conditions = object["status"]["conditions"].as_array()?.iter();
+    let failure = conditions.find(|it| it["reason"] == "FailedCreate" && it["status"] == "True")?;
+    failure["message"].as_str().map(Box::from)
 }
 
 /// The object with its template where a Deployment has it.

@@ -116,6 +116,8 @@ fn metadata(name: &str, value: &str) -> Value {
         {"name": "daprd", "image": "i", "imageID": "i", "ready": true, "restartCount": 0,
             "state": {"running": {"startedAt": "2026-05-01T00:00:00Z"}}}]}}))]
 // Workloads
+#[case("FailedCreate", APP, json!({"status": {"conditions": [
+    {"type": "ReplicaFailure", "status": "True", "reason": "FailedCreate", "message": "exceeded quota"}]}}))]
 #[case("InvalidAnnotation", APP, annotation("app-port", "web"))]
 #[case("ConfigurationNotFound", "Configuration shop/strict", json!(null))]
 #[case("ServiceNameTaken", "Service shop/checkout-dapr", json!({"metadata": {"labels": null}}))]
@@ -157,6 +159,22 @@ fn one_fault_is_found_and_nothing_else(
     cluster.patch(at, &patch);
     let report = cluster.report();
     assert_eq!(names(&report), [expected].into(), "{:#?}", report.findings);
+}
+
+#[rstest]
+#[case("checkout", &[])]
+#[case("other", &["MiddlewareNotFound"])]
+fn middleware_has_to_be_in_scope(#[case] scope: &str, #[case] expected: &[&str]) {
+    let (mut cluster, kind) = (Cluster::sound(), "middleware.http.bearer");
+    let pipeline = json!({"handlers": [{"name": "bearer", "type": kind}]});
+    cluster.patch(
+        "Configuration shop/strict",
+        &json!({"spec": {"httpPipeline": pipeline}}),
+    );
+    let component =
+        json!({"spec": {"type": kind, "version": "v1", "metadata": []}, "scopes": [scope]});
+    cluster.patch("Component shop/bearer", &component);
+    assert_eq!(Vec::from_iter(cluster.names()), expected);
 }
 
 /// Secrets are not read here, and an app may come later.

@@ -102,7 +102,10 @@ fn peers(
 fn components(samples: &[Sample<'_>]) -> BTreeMap<String, Counts> {
     let mut components = BTreeMap::<String, Counts>::new();
     for (name, has, value) in samples {
-        let is_count = name.starts_with("dapr_component_") && name.ends_with("_count");
+        // The histograms count the same operations again.
+        let is_count = name.starts_with("dapr_component_")
+            && name.ends_with("_count")
+            && !name.ends_with("_latencies_count");
         if let Some(component) = has.get("component").filter(|_| is_count) {
             let has_failed = has.get("success") == Some(&"false")
                 || has.get("process_status").is_some_and(|it| *it != "success");

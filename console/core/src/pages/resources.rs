@@ -71,8 +71,14 @@ fn users<'a>(
     apps: &'a BTreeMap<app::Name<'a>, App<'a>>,
     resource: &'a Resource,
 ) -> impl Iterator<Item = &'a str> {
-    let near = apps.keys().filter(|it| it.0 == resource.namespace());
-    near.map(|it| it.1).filter(|id| resource.is_visible_to(id))
+    let near = apps
+        .iter()
+        .filter(|(name, _)| name.0 == resource.namespace());
+    let users = near.filter(|((_, id), app)| match resource.kind() {
+        Kind::Configuration => app.configurations.contains(&resource.name()),
+        _ => resource.is_visible_to(id),
+    });
+    users.map(|(name, _)| name.1)
 }
 
 pub(crate) fn resource(view: View<'_>, kind: Kind, namespace: &str, name: &str) -> Option<Content> {
@@ -91,7 +97,7 @@ pub(crate) fn resource(view: View<'_>, kind: Kind, namespace: &str, name: &str) 
     parts.push(Part::Table(Table::new(
         "Apps that may use it",
         &["App", "State"],
-        "No app: scopes name others, or the namespace has none.",
+        "No app of its namespace has it in scope, or names it.",
         rows,
     )));
     parts.push(Part::Table(conditions(resource)));
