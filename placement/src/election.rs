@@ -21,4 +21,6 @@ pub(crate) struct ElectionHandle {
     pub(crate) role: watch::Sender<Role>,
     pub(crate) lease: LeaderLease,
     pub(crate) namespaces: Namespaces,
+    /// Whether the process goes on when it has lost its leadership.
+    pub(crate) steps_down: bool,
 }

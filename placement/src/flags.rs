@@ -22,6 +22,9 @@ pub struct Flags {
         default_value = "dapr-placement-0=127.0.0.1:8201"
     )]
     pub initial_cluster: Vec<String>,
+    /// Go on as a follower when the leadership is lost, instead of exiting
+    #[arg(long)]
+    pub step_down: bool,
     /// Port of the gRPC server
     #[arg(long, default_value_t = 50005)]
     pub port: u16,

@@ -54,9 +54,9 @@ impl Gauges {
         );
     }
 
-    pub(crate) fn set_leader(&self) {
-        self.leader.set(1);
-        self.raft_leader.set(1);
+    pub(crate) fn set_leader(&self, leads: bool) {
+        self.leader.set(leads.into());
+        self.raft_leader.set(leads.into());
     }
 
     pub(crate) fn count(&self, namespace: &str, counts: Counts) {
@@ -101,7 +101,7 @@ mod tests {
             lines.map(ToOwned::to_owned).collect::<Vec<_>>()
         };
         assert_eq!(samples(&text(&gauges)), ["dapr_placement_leader_status 0"]);
-        gauges.set_leader();
+        gauges.set_leader(true);
         assert_eq!(samples(&text(&gauges)), ["dapr_placement_leader_status 1"]);
         assert!(text(&gauges).contains("\ndapr_placement_raft_leader_status 1\n"));
     }

@@ -11,7 +11,7 @@ use std::{
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use placement_core::{Host, Roster, StateTables, StreamId};
+use placement_core::{Counts, Host, Roster, StateTables, StreamId};
 use tokio::{
     sync::{Semaphore, mpsc, oneshot},
     task::{JoinError, JoinSet},
@@ -134,9 +134,11 @@ impl Namespaces {
         }
     }
 
-    fn leave(&self, namespace: &str, stream: StreamId) {
-        let mut registry = self.0.registry.lock();
-        if let Some(open) = registry.open.get_mut(namespace) {
+    /// A stream from before the leadership was lost is of another task.
+    fn leave(&self, member: &Membership) {
+        let (mut registry, stream) = (self.0.registry.lock(), member.stream);
+        let open = registry.open.get_mut(&member.namespace);
+        if let Some(open) = open.filter(|it| it.mailbox.same_channel(&member.mailbox)) {
             open.streams -= 1;
             let _ = open.mailbox.send(Message::Closed { stream });
         }
@@ -158,10 +160,12 @@ impl Namespaces {
         }
     }
 
-    /// Makes namespaces that open before `until` wait for these hosts, or if they are unknown,
-    /// until then.
+    /// Accepts streams as a new leader. Namespaces that open before `until` wait for these hosts, or if
+    /// they are unknown, until then.
     pub(crate) fn expect_hosts(&self, roster: Option<Roster>, until: Instant) {
-        self.0.registry.lock().expected = Some(Expected { roster, until });
+        let mut registry = self.0.registry.lock();
+        registry.stopped = false;
+        registry.expected = Some(Expected { roster, until });
     }
 
     /// Grows with every change of the hosts.
@@ -173,7 +177,12 @@ impl Namespaces {
     pub fn stop(&self, status: &Status) {
         let mut registry = self.0.registry.lock();
         registry.stopped = true;
-        for open in registry.open.values() {
+        let none = Counts {
+            runtimes: 0,
+            actor_runtimes: Some(0),
+        };
+        for (namespace, open) in registry.open.drain() {
+            self.0.config.gauges.count(&namespace, none);
             let _ = open.mailbox.send(Message::Stop(status.clone()));
         }
     }
@@ -266,7 +275,7 @@ impl Membership {
 
 impl Drop for Membership {
     fn drop(&mut self) {
-        self.namespaces.leave(&self.namespace, self.stream);
+        self.namespaces.leave(self);
     }
 }
 

@@ -167,6 +167,7 @@ impl Placement {
         let election = ElectionHandle {
             role,
             lease: self.lease,
+            steps_down: self.flags.step_down,
             namespaces,
         };
         process.spawn("leadership", leadership.run(election, stopping.clone()));
@@ -183,8 +184,7 @@ async fn end_streams(
     Ok(())
 }
 
-/// Shows the role in metrics and health. A replica that knows no leader is not ready; one that
-/// loses its leadership exits.
+/// Shows the role in metrics and health. A replica that knows no leader is not ready.
 async fn publish_role(
     mut role: watch::Receiver<Role>,
     gauges: Gauges,
@@ -192,14 +192,9 @@ async fn publish_role(
     stopping: CancellationToken,
 ) -> Result<(), Infallible> {
     loop {
-        match *role.borrow_and_update() {
-            Role::Candidate => leader_known.unready(),
-            Role::Follower => leader_known.ready(),
-            Role::Leader => {
-                gauges.set_leader();
-                leader_known.ready();
-            }
-        }
+        let current = *role.borrow_and_update();
+        gauges.set_leader(current == Role::Leader);
+        leader_known.set(current != Role::Candidate);
         if !matches!(
             stopping.run_until_cancelled(role.changed()).await,
             Some(Ok(()))

@@ -96,6 +96,8 @@ impl Settings<'_> {
             Some(peers) => vec![
                 flag("--id", &peers.own),
                 flag("--initial-cluster", peers.election()),
+                // Its exit would be that of all parts.
+                "--step-down".into(),
             ],
         });
         line.extend([

@@ -5,13 +5,19 @@
 
 use std::{
     fs,
+    net::SocketAddr,
     path::{Path, PathBuf},
     time::Duration,
 };
 
 use anyhow::{Context, Result, anyhow, ensure};
 use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
-use axum::{Router, extract, http::StatusCode, routing::get};
+use axum::{
+    Router,
+    extract::{self, ConnectInfo},
+    http::StatusCode,
+    routing::get,
+};
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use sha2::{Digest, Sha256};
 use zeroize::Zeroizing;
@@ -42,8 +48,9 @@ pub(crate) fn create_token(data: &Path) -> Result<String> {
 
 /// For the port of health.
 pub(crate) fn routes(data: PathBuf) -> Router {
-    let serve = async move |extract::Path(digest): extract::Path<String>| {
-        encrypted(&data, &digest).ok_or(StatusCode::NOT_FOUND)
+    let serve = async move |ConnectInfo::<SocketAddr>(caller), extract::Path::<String>(digest)| {
+        let keys = encrypted(&data, &digest).ok_or(StatusCode::NOT_FOUND);
+        keys.inspect(|_| tracing::info!(%caller, "a machine that joins has fetched the keys"))
     };
     Router::new().route("/join/{digest}", get(serve))
 }
@@ -83,7 +90,12 @@ fn is_current(file: &Path) -> bool {
 fn read(folder: &Path) -> Result<Keys> {
     let mut keys = Keys::default();
     for (file, content) in FILES.map(|it| folder.join(it)).iter().zip(&mut *keys) {
-        let reading = || format!("read {}, which trilby server makes", file.display());
+        let reading = || {
+            format!(
+                "read {}, which trilby server makes for itself and root",
+                file.display()
+            )
+        };
         *content = fs::read(file).with_context(reading)?;
     }
     Ok(keys)

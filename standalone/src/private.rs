@@ -27,7 +27,7 @@ pub(crate) fn create_folder(folder: &Path) -> Result<()> {
     let made = made.and_then(|new| set_owner(&new, folder));
     let folder = folder.display();
     made.with_context(|| {
-        format!("make the folder {folder}; data-dir must be writable by this user")
+        format!("make the folder {folder}; that takes the owner of data-dir, or sudo")
     })
 }
 

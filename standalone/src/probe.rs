@@ -9,7 +9,8 @@ use tokio::time::timeout;
 
 use crate::peers::address;
 
-const TIMEOUT: Duration = Duration::from_secs(3);
+/// Longer than the scheduler waits for the metrics of its etcd.
+const TIMEOUT: Duration = Duration::from_secs(6);
 /// More than all metrics of a machine (bytes).
 const LARGEST_ANSWER: usize = 4 << 20;
 

@@ -180,3 +180,29 @@ fn three_machines_do_without_any_one() {
         told(&format!(r#""job":"again-{victim}""#));
     }
 }
+
+/// Of four leaders among three machines, one has led before.
+#[test]
+fn a_leader_that_is_cut_off_steps_down_and_may_lead_again() {
+    let Some(machine) = alone(
+        "a_leader_that_is_cut_off_steps_down_and_may_lead_again",
+        &SLIM,
+    ) else {
+        return;
+    };
+    let three = Three::start(&machine);
+    let call_actors = || {
+        for index in 0..3 {
+            three.post(
+                index,
+                "/v1.0/actors/counter/one/method/increment",
+                &Value::Null,
+            );
+        }
+    };
+    call_actors();
+    for _ in 0..3 {
+        three.partition();
+        call_actors();
+    }
+}

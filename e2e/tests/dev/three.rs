@@ -139,6 +139,21 @@ impl<'m> Three<'m> {
         machine.wait().unwrap();
     }
 
+    /// Cuts all machines off from each other until placement's leader has stepped down.
+    pub(crate) fn partition(&self) {
+        let count = || {
+            let logs = NAMES.map(|it| fs::read_to_string(self.machine.home().join(it).join("log")));
+            logs.map(|it| it.unwrap().matches("stepping down").count())
+        };
+        let before = count();
+        ip("link set machines down");
+        until("the leader steps down", DEADLINE, || {
+            Ok((count() != before).then_some(()))
+        })
+        .unwrap();
+        ip("link set machines up");
+    }
+
     fn join(&self) {
         until("the others have joined the first machine", DEADLINE, || {
             let mut join = Command::new("sh");

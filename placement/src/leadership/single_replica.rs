@@ -78,6 +78,7 @@ mod tests {
             role,
             lease,
             namespaces,
+            steps_down: false,
         }
     }
 

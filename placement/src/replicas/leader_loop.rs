@@ -62,8 +62,21 @@ impl LeaderLoop {
         }
     }
 
-    /// Waits to be elected, and serves until the leadership is lost.
+    /// Serves whenever it is elected; only once, unless it steps down.
     pub(super) async fn run(&mut self) -> Result<(), ReplicasError> {
+        loop {
+            match self.serve_term().await {
+                Err(ReplicasError::Lost) if self.election.steps_down => {
+                    tracing::warn!("lost leadership; stepping down");
+                    self.set_role(Role::Candidate);
+                }
+                result => return result,
+            }
+        }
+    }
+
+    /// Waits to be elected, and serves until the leadership is lost.
+    async fn serve_term(&mut self) -> Result<(), ReplicasError> {
         self.wait_for_election().await?;
         let raft = self.raft.clone();
         let write = move |changes| {

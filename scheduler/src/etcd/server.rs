@@ -50,7 +50,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 #[non_exhaustive]
 pub(crate) enum ServerError {
     /// There is no program.
-    #[error("etcd was not found beside {own}, nor as {PATHS:?}")]
+    #[error("etcd was not found beside {own}, nor as {PATHS:?}; the package trilby-etcd has it")]
     Missing {
         /// The directory of this program.
         own: String,
