@@ -108,11 +108,12 @@ async fn too_long() {
     let _ = over.await;
 }
 
-/// One of the last ten days has to take no more than the worst of the ten before. Those before them may
-/// be unlike the others, since a service has more to do when it starts.
+/// Fails if each of the last two weeks takes more on all days than the week before on any. One step is no
+/// growth: a buffer may take it on any day. And a service has more to do when it starts.
 fn assert_steady(what: &str, usage: &[Usage], of: impl Fn(&Usage) -> usize) {
     let figures: Vec<_> = usage.iter().map(of).collect();
-    let grows = figures[20..].iter().min() > figures[10..20].iter().max();
+    let week = |ago: usize| figures.iter().rev().skip(7 * ago).take(7);
+    let grows = (0..2).all(|ago| week(ago).min() > week(ago + 1).max());
     assert!(!grows, "{what} grow from day to day: {figures:?}");
 }
 
