@@ -16,15 +16,19 @@ use tokio::time::timeout;
 use tonic::{Status, body::Body};
 use tower::{Layer, Service};
 
-use crate::Peer;
+use crate::{
+    Peer,
+    message_limit::{MessageLimit, Taken},
+};
 
 /// Bounds the calls under way of each caller, over all its connections. A caller is a SPIFFE ID, or
-/// a source address where clients show no certificate.
+/// a source address where clients show no certificate. Also bounds the large requests of each namespace.
 #[derive(Clone, Debug)]
 pub struct CallLimit {
     each: usize,
     wait: Duration,
     calls: Quota<Caller>,
+    messages: MessageLimit,
 }
 
 /// A server within a [`CallLimit`].
@@ -40,6 +44,14 @@ enum Caller {
     Source(Source),
 }
 
+/// A response that holds something, such as a share of a quota, until a server within a [`CallLimit`] has
+/// sent it.
+pub fn holding<T>(message: T, held: impl Send + Sync + 'static) -> tonic::Response<T> {
+    let mut response = tonic::Response::new(message);
+    response.extensions_mut().insert(Arc::new(held));
+    response
+}
+
 // === impl CallLimit ===
 
 impl CallLimit {
@@ -50,10 +62,11 @@ impl CallLimit {
             each,
             wait,
             calls: Quota::new(each),
+            messages: MessageLimit::new(),
         }
     }
 
-    async fn begin(self, peer: &Peer) -> Result<(Share<Caller>, Option<Call>), Status> {
+    async fn begin(&self, peer: &Peer) -> Result<(Share<Caller>, Option<Call>), Status> {
         let caller = Caller::from(peer);
         let share = timeout(self.wait, self.calls.take(caller.clone())).await;
         let share = share.map_err(|_| {
@@ -106,10 +119,12 @@ where
                 Ok(call) => call,
                 Err(status) => return Ok(status.into_http()),
             };
+            let taken = Taken::default();
+            let request = request.map(|body| limit.messages.limit(body, peer, Arc::clone(&taken)));
             let response = server.call(request).await?;
             // The call goes on until the last frame is sent, and so does what its handler gave the
             // response as an extension.
-            let held = (call, response.extensions().clone());
+            let held = (call, taken, response.extensions().clone());
             let within_call = |body: Body| {
                 Body::new(body.map_frame(move |frame| {
                     let _ = &held;
@@ -183,6 +198,33 @@ mod tests {
         assert!(refusal(&other).is_none());
         drop(under_way);
         assert!(refusal(&call(&limit, SHOP, 3).await).is_none());
+    }
+
+    #[tokio::test]
+    async fn the_apps_of_a_namespace_share_the_memory_for_large_requests() {
+        let limit = CallLimit::new(10, Duration::ZERO);
+        let server = service_fn(async |request: Request<Body>| {
+            let read = request.into_body().collect().await;
+            read.map(|_| Response::new(Body::new(Full::from("message"))))
+        });
+        let announce = async |app: &str, mib: u32| {
+            let prefix = [&[0][..], &(mib << 20).to_be_bytes()].concat();
+            let mut request = Request::new(Body::new(Full::from(prefix)));
+            let id = format!("spiffe://td/ns/{app}").parse().ok();
+            request
+                .extensions_mut()
+                .insert(Peer::new(([10, 0, 0, 1], 1).into(), id));
+            limit.layer(server).oneshot(request).await
+        };
+        let first = announce("shop/a", 64).await.unwrap();
+        assert_eq!(
+            announce("shop/b", 1).await.unwrap_err().code(),
+            Code::Unavailable
+        );
+        announce("shop/b", 0).await.unwrap();
+        announce("bank/a", 1).await.unwrap();
+        drop(first);
+        announce("shop/b", 1).await.unwrap();
     }
 
     #[tokio::test]

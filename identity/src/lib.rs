@@ -18,6 +18,7 @@ mod file_certificate;
 mod grpc;
 mod https;
 mod listener;
+mod message_limit;
 mod provider;
 mod resolver;
 mod sentry;
@@ -28,7 +29,7 @@ mod verifier;
 
 pub use anchors::TrustAnchors;
 pub use ca_bundle::{keep_ca_bundle, webhook_patch};
-pub use call_limit::{CallLimit, LimitedCalls};
+pub use call_limit::{CallLimit, LimitedCalls, holding};
 pub use connection::{Connection, Peer};
 pub use dial::{Socket, channel, dial};
 pub use file_certificate::{FileCertificate, FileCertificateError};

@@ -58,12 +58,6 @@ pub struct Webhook {
     pub metrics: Metrics,
 }
 
-/// Why a candidate was not injected.
-enum Failure {
-    Denied(Denial),
-    Json(serde_json::Error),
-}
-
 /// The webhook's paths.
 pub fn router(webhook: Webhook) -> Router {
     Router::new()
@@ -132,14 +126,13 @@ impl Webhook {
                 Ok(injection) => self.patch(review, app_id, &injection, |app_id| {
                     self.metrics.succeeded(app_id);
                 }),
-                Err(Failure::Denied(denial)) => self.deny(review, app_id, &denial),
-                Err(Failure::Json(error)) => self.unwritable(app_id, &error),
+                Err(denial) => self.deny(review, app_id, &denial),
             },
             InjectionPlan::Bind(binding) => self.bind(review, *binding),
         }
     }
 
-    async fn inject(&self, candidate: Candidate) -> Result<Injection, Failure> {
+    async fn inject(&self, candidate: Candidate) -> Result<Injection, Denial> {
         let components = self.components(&candidate).await?;
         let inputs = InjectionInputs {
             trust_anchors: self.anchors.ready().await.pem().to_owned(),
@@ -148,16 +141,16 @@ impl Webhook {
         };
         candidate
             .inject(&self.config, &inputs, &components)
-            .map_err(Failure::Json)
+            .map_err(Denial::Patch)
     }
 
-    async fn components(&self, candidate: &Candidate) -> Result<Vec<Component>, Failure> {
+    async fn components(&self, candidate: &Candidate) -> Result<Vec<Component>, Denial> {
         if !candidate.wants_components() {
             return Ok(Vec::new());
         }
         let denied = |error: CallError| {
             tracing::error!(error = process::chain(&error), "cannot list Components");
-            Failure::Denied(Denial::Components(error.to_string()))
+            Denial::Components(error.to_string())
         };
         self.kubernetes
             .components(candidate.namespace())
@@ -187,7 +180,7 @@ impl Webhook {
                     }
                 })
             }
-            Err(error) => self.unwritable(app_id, &error),
+            Err(error) => self.deny(review, app_id, &Denial::Patch(error)),
         }
     }
 

@@ -1,69 +1,10 @@
-//! Objects of the API server, of any kind, reduced to what is needed of them.
-
-use std::borrow::Cow;
+//! Objects of the API server, of any kind.
 
 use crds::ResourceType;
 use k8s_openapi::api::core::v1::ObjectReference;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
-use kube::api::{ApiResource, ObjectMeta};
-use kube::core::DynamicResourceScope;
-use kube::{Api, Client, Resource};
-use serde::{Deserialize, Deserializer};
-use serde_json::Value;
-
-/// An object with what is kept of all its fields: what cannot be understood here must not spoil a
-/// list.
-#[derive(Clone, Debug)]
-pub(crate) struct Object<T = Value> {
-    metadata: ObjectMeta,
-    pub(crate) content: T,
-}
-
-impl<'de, T: From<Value>> Deserialize<'de> for Object<T> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let object = Value::deserialize(deserializer)?;
-        let text = |field: &str| object["metadata"][field].as_str().map(str::to_owned);
-        let metadata = ObjectMeta {
-            name: text("name"),
-            namespace: text("namespace"),
-            uid: text("uid"),
-            resource_version: text("resourceVersion"),
-            generation: object["metadata"]["generation"].as_i64(),
-            ..ObjectMeta::default()
-        };
-        let content = object.into();
-        Ok(Self { metadata, content })
-    }
-}
-
-impl<T> Resource for Object<T> {
-    type DynamicType = ApiResource;
-    type Scope = DynamicResourceScope;
-
-    fn group(resource: &ApiResource) -> Cow<'_, str> {
-        resource.group.as_str().into()
-    }
-
-    fn version(resource: &ApiResource) -> Cow<'_, str> {
-        resource.version.as_str().into()
-    }
-
-    fn kind(resource: &ApiResource) -> Cow<'_, str> {
-        resource.kind.as_str().into()
-    }
-
-    fn plural(resource: &ApiResource) -> Cow<'_, str> {
-        resource.plural.as_str().into()
-    }
-
-    fn meta(&self) -> &ObjectMeta {
-        &self.metadata
-    }
-
-    fn meta_mut(&mut self) -> &mut ObjectMeta {
-        &mut self.metadata
-    }
-}
+use kube::{Api, Client};
+use process::kubernetes::Object;
 
 /// The objects of a kind, in all namespaces or in one.
 pub(crate) fn api<T>(

@@ -7,9 +7,9 @@ use futures::StreamExt;
 use kube::Client;
 use kube::api::ListParams;
 use operator_core::resource::Resource;
-use process::kubernetes::{Event, is_missing, watch_optional};
+use process::kubernetes::{Event, Object, is_missing, watch_optional};
 
-use crate::object::{Object, api};
+use crate::object::api;
 use crate::store::Store;
 
 /// Keeps a store up to date, for ever.

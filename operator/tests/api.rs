@@ -49,8 +49,8 @@ macro_rules! call {
 }
 
 impl Fixture {
-    /// An API over empty stores, in a cluster with these pods. Of Secrets there is `redis`, and `broken`
-    /// cannot be read.
+    /// An API over empty stores, in a cluster with these pods. Of Secrets there are `redis` and `large`;
+    /// `broken` cannot be read.
     fn new(pods: Value) -> Self {
         let pods = Arc::new(Mutex::new(pods));
         let known = Arc::clone(&pods);
@@ -62,6 +62,10 @@ impl Fixture {
             }
             "/api/v1/namespaces/shop/secrets/redis" => {
                 (200, json!({"metadata": {}, "data": {"key": "c3VwZXI="}}))
+            }
+            "/api/v1/namespaces/shop/secrets/large" => {
+                let data = json!({"key": "A".repeat(1 << 20)});
+                (200, json!({"metadata": {}, "data": data}))
             }
             "/api/v1/namespaces/shop/secrets/broken" => (500, json!({"code": 500})),
             path if path.contains("/secrets/") => (404, json!({"code": 404, "reason": "NotFound"})),
@@ -378,6 +382,19 @@ async fn a_missing_secret_leaves_the_others_and_an_unreadable_one_fails_the_call
     assert_eq!(status.code(), Code::Unknown);
     let text = status.message();
     assert!(text.starts_with("read Secret shop/broken: "), "{text}");
+}
+
+#[tokio::test]
+async fn references_do_not_multiply_a_secret_without_bound() {
+    let fixture = Fixture::new(json!([]));
+    let spec = json!({"metadata": vec![&secret_reference("large")[0]; 5]});
+    fixture.add(Kind::Component, "many", json!({"spec": spec}));
+    assert!(fixture.components().await.unwrap().is_empty());
+    for name in 0..33 {
+        fixture.add_with_secret(&name.to_string(), "large");
+    }
+    let code = fixture.components().await.err().map(|it| it.code());
+    assert_eq!(code, Some(Code::ResourceExhausted));
 }
 
 #[tokio::test]

@@ -69,6 +69,15 @@ async fn changes_are_told_in_order() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_deeply_nested_object_stops_no_watch() {
+    let (server, mut events) = watched().await;
+    let deep = (0..200).fold(json!({}), |it, _| json!({"f:a": it}));
+    let metadata = json!({"name": "deep", "managedFields": [{"fieldsV1": deep}]});
+    server.put(PODS, json!({"metadata": metadata}));
+    assert_eq!(next(&mut events, MINUTE).await, "apply deep");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_server_that_lists_and_then_stays_silent_is_left_within_a_minute() {
     let (server, mut events) = watched().await;
     server.network().strand();

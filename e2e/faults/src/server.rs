@@ -325,7 +325,7 @@ impl ApiServer {
             let selection = request.selection(resource);
             let lines = Watch::new(self.clone(), selection, &request.query).lines();
             let frames = lines.map(|line| Ok(Frame::data(line)));
-            return Response::new(StreamBody::new(frames).boxed_unsync());
+            return json_response(StreamBody::new(frames).boxed_unsync());
         }
         let answer = match (&*request.method, &resource.name) {
             ("GET", None) => Ok(self.list(request, resource)),
@@ -514,8 +514,15 @@ fn json_body(code: u16, value: &Value) -> Response<Body> {
 
 fn text_body(code: u16, text: String) -> Response<Body> {
     let body = Full::from(text).map_err(|never| match never {});
-    let mut response = Response::new(body.boxed_unsync());
+    let mut response = json_response(body.boxed_unsync());
     *response.status_mut() = StatusCode::from_u16(code).expect("tests know the codes");
+    response
+}
+
+fn json_response(body: Body) -> Response<Body> {
+    let mut response = Response::new(body);
+    let json = header::HeaderValue::from_static("application/json");
+    response.headers_mut().insert(header::CONTENT_TYPE, json);
     response
 }
 

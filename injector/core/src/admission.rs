@@ -89,6 +89,9 @@ pub enum Denial {
     /// The Components of the pod's namespace can't be listed.
     #[error("the components to be injected could not be listed: {0}")]
     Components(String),
+    /// The patch can't be made.
+    #[error("the pod can't be patched for Dapr: {0}")]
+    Patch(serde_json::Error),
 }
 
 /// A pod that gets its sidecar.

@@ -2,14 +2,22 @@
 
 use json_patch::{AddOperation, PatchOperation, jsonptr::PointerBuf};
 use k8s_openapi::api::core::v1::Volume;
-use serde::Serialize;
+use serde::{Serialize, ser::Error};
 use serde_json::Value;
 
 use crate::volumes::Volumes;
 
+/// The memory that additions may take: a long value may be repeated for each of many containers.
+const MAX_BYTES: usize = 4 << 20;
+/// About what a field takes beside its text.
+const FIELD_BYTES: usize = 256;
+
 /// Additions in the making.
 #[derive(Debug, Default)]
-pub(crate) struct Operations(pub(crate) Vec<PatchOperation>);
+pub(crate) struct Operations {
+    pub(crate) list: Vec<PatchOperation>,
+    bytes: usize,
+}
 
 // === impl Operations ===
 
@@ -23,14 +31,20 @@ impl Operations {
             PointerBuf::from_tokens(path.iter().copied()),
             serde_json::to_value(value)?,
         );
-        self.0
+        self.bytes += size(&value);
+        if self.bytes > MAX_BYTES {
+            return Err(Error::custom(
+                "it would become too large; shorten its dapr.io annotations, or give it fewer containers",
+            ));
+        }
+        self.list
             .push(PatchOperation::Add(AddOperation { path, value }));
         Ok(())
     }
 
     pub(crate) fn extend(&mut self, additions: impl Iterator<Item = (PointerBuf, Value)>) {
         let add = |(path, value)| PatchOperation::Add(AddOperation { path, value });
-        self.0.extend(additions.map(add));
+        self.list.extend(additions.map(add));
     }
 
     /// Adds those `wanted` that the pod lacks; the first ones of a pod make the list.
@@ -49,5 +63,14 @@ impl Operations {
         }
         new.iter()
             .try_for_each(|volume| self.add(&["spec", "volumes", "-"], volume))
+    }
+}
+
+fn size(value: &Value) -> usize {
+    match value {
+        Value::String(text) => text.len(),
+        Value::Array(items) => items.iter().map(size).sum(),
+        Value::Object(fields) => fields.values().map(|it| FIELD_BYTES + size(it)).sum(),
+        _ => 0,
     }
 }

@@ -39,7 +39,7 @@ impl Candidate {
     /// and only needed if [`wants_components`](Self::wants_components).
     ///
     /// # Errors
-    /// A part of the patch can't be written as JSON.
+    /// The patch would be too large, or a part of it can't be written as JSON.
     pub fn inject(
         mut self,
         config: &SidecarConfig,
@@ -62,7 +62,7 @@ impl Candidate {
         } else {
             (Operations::default(), components)
         };
-        operations.0.extend(before.0);
+        operations.list.extend(before.list);
         let sidecar = self.sidecar(config, inputs, mounts, sockets.as_ref(), delay);
         operations.add(&["spec", self.list(), "-"], sidecar.container())?;
         self.add_labels(&mut operations)?;
@@ -72,9 +72,9 @@ impl Candidate {
             .into_iter()
             .flat_map(|delay| delay.additions(&self.pod));
         operations.extend(late);
-        operations.0.extend(after.0);
+        operations.list.extend(after.list);
         Ok(Injection {
-            patch: Patch(operations.0),
+            patch: Patch(operations.list),
             warnings: self.warnings,
         })
     }

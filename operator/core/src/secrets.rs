@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::sync::Arc;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -12,9 +13,12 @@ use serde_json::Value;
 
 use crate::kind::Kind;
 
-/// The content of a Kubernetes Secret.
+/// What the values of an object may take: no gRPC client accepts a larger message unless it is told to.
+const MAX_MIB: usize = 4;
+
+/// The content of a Kubernetes Secret. Clones share it.
 #[derive(Clone, Default, PartialEq, Eq)]
-pub struct Secret(BTreeMap<String, Vec<u8>>);
+pub struct Secret(Arc<BTreeMap<String, Vec<u8>>>);
 
 /// Why a reference cannot be resolved. Never says what a secret holds.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
@@ -26,7 +30,7 @@ pub struct Unresolved(String);
 impl Secret {
     /// A secret with this content.
     pub fn new(data: BTreeMap<String, Vec<u8>>) -> Self {
-        Self(data)
+        Self(data.into())
     }
 
     /// Its keys.
@@ -73,18 +77,23 @@ pub fn foreign_store(kind: Kind, object: &Value) -> Option<&str> {
 ///
 /// # Errors
 ///
-/// If a secret is missing; for a Configuration also if a key is.
+/// If a secret is missing, or the values take more than 4 MiB; for a Configuration also if a key is missing.
 pub fn resolve(
     kind: Kind,
     object: &mut Value,
     secrets: &BTreeMap<Box<str>, Secret>,
 ) -> Result<(), Unresolved> {
-    let mut values = Vec::new();
+    let (mut values, mut bytes) = (Vec::new(), 0);
     for (path, reference) in slots(kind, object) {
         let secret = secrets.get(reference.secret);
         let missing = || Unresolved(format!("Secret {:?} not found", reference.secret));
         let secret = secret.ok_or_else(missing)?;
-        values.extend(value(kind, reference, secret)?.map(|value| (path, value)));
+        let value = value(kind, reference, secret)?;
+        bytes += value.as_ref().and_then(Value::as_str).map_or(0, str::len);
+        if bytes > MAX_MIB << 20 {
+            return Err(Unresolved(format!("its secrets exceed {MAX_MIB} MiB")));
+        }
+        values.extend(value.map(|value| (path, value)));
     }
     for (path, value) in values {
         if let Some(slot) = object.pointer_mut(&path) {

@@ -9,7 +9,7 @@ mod updates;
 
 use std::sync::Arc;
 
-use inbound::Quota;
+use inbound::{Quota, Share};
 use kube::Client;
 use operator_core::kind::Kind;
 use tokio_util::sync::CancellationToken;
@@ -24,7 +24,7 @@ use crate::operator_replicas::OperatorReplicas;
 use crate::secrets::Secrets;
 use crate::store::{Availability, Store, Stores};
 
-/// How many KiB of lists each namespace may leave unread.
+/// How many KiB of lists each namespace may leave unread, and how many of all else.
 const MAX_UNSENT_KIB: usize = 32 * 1024;
 
 /// The API: answers from the stores, completed with secrets. Clones share everything.
@@ -38,6 +38,8 @@ pub struct Api {
     restarts: Arc<RollingRestarts>,
     /// KiB of lists that wait to be sent, by namespace.
     unsent: Quota<Box<str>>,
+    /// KiB of secrets, single resources and events that do: their size is not known before.
+    rendered: Quota<Box<str>>,
     stopping: CancellationToken,
 }
 
@@ -61,6 +63,7 @@ impl Api {
             canaries: Arc::new(Canaries::new(client.clone())),
             restarts: Arc::default(),
             unsent: Quota::new(MAX_UNSENT_KIB),
+            rendered: Quota::new(MAX_UNSENT_KIB),
             stopping,
         }
     }
@@ -80,6 +83,19 @@ impl Api {
             None => Err(stopping()),
         }
     }
+
+    /// Counts bytes until they are sent. They are in memory already, so nobody waits with them.
+    fn count(&self, namespace: &str, bytes: usize) -> Result<Share<Box<str>>, Status> {
+        let share = self.rendered.try_take_many(namespace.into(), bytes / 1024);
+        share.ok_or_else(|| unread(namespace))
+    }
+}
+
+fn unread(namespace: &str) -> Status {
+    Status::resource_exhausted(format!(
+        "sidecars of namespace {namespace} asked for more than {} MiB that they have not read",
+        MAX_UNSENT_KIB / 1024
+    ))
 }
 
 fn stopping() -> Status {

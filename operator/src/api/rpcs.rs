@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{Stream, StreamExt};
+use identity::holding;
 use identity_core::Workload;
 use inbound::Share;
 use operator_core::kind::Kind;
@@ -18,7 +19,7 @@ use tonic::{Request, Response, Status};
 use super::caller::{Caller, authorize};
 use super::render::{RenderError, response};
 use super::updates::Update;
-use super::{Api, MAX_UNSENT_KIB};
+use super::{Api, unread};
 
 /// Sidecars read at once. Where some don't, others wait this long.
 const SEND_TIMEOUT: Duration = Duration::from_secs(30);
@@ -42,20 +43,23 @@ impl Api {
         if kind == Kind::Component {
             self.await_canaries(caller, &resources).await?;
         }
-        let share = self.share(&app.namespace, &resources).await?;
+        let mut shares = vec![self.share(&app.namespace, &resources).await?];
         let mut documents = Vec::new();
         for resource in resources {
             match response(&resource, &self.secrets).await {
-                Ok(json) => documents.push(json),
+                Ok(json) if resource.secrets().is_empty() => documents.push(json),
+                Ok(json) => {
+                    let secrets = json.len().saturating_sub(resource.json().len());
+                    shares.push(self.count(&app.namespace, secrets)?);
+                    documents.push(json);
+                }
                 Err(RenderError::Unresolved(error)) => {
                     tracing::warn!("{resource:?} is not sent to sidecars: {error}");
                 }
                 Err(error) => return Err(Status::unknown(chain(&error))),
             }
         }
-        let mut response = Response::new(message(documents));
-        response.extensions_mut().insert(Arc::new(share));
-        Ok(response)
+        Ok(holding(message(documents), shares))
     }
 
     /// Refuses a list with a Component that the sidecar may not load yet. Running sidecars list them each
@@ -84,25 +88,23 @@ impl Api {
     ) -> Result<Share<Box<str>>, Status> {
         let bytes: usize = resources.iter().map(|it| it.json().len()).sum();
         let share = self.unsent.take_many(namespace.into(), bytes / 1024);
-        timeout(SEND_TIMEOUT, share).await.map_err(|_| {
-            Status::resource_exhausted(format!(
-                "sidecars of namespace {namespace} do not read the {} MiB that they asked for",
-                MAX_UNSENT_KIB / 1024
-            ))
-        })
+        let share = timeout(SEND_TIMEOUT, share).await;
+        share.map_err(|_| unread(namespace))
     }
 
     /// One resource of the caller's namespace. One that is for other apps is not there.
-    async fn get(&self, caller: &Workload, kind: Kind, name: &str) -> Result<Vec<u8>, Status> {
+    async fn get(&self, caller: &Workload, kind: Kind, name: &str) -> Answer<Vec<u8>> {
         let store = self.available(kind).await?;
         let found = store.and_then(|store| store.get(&caller.namespace, name));
         let Some(resource) = found.filter(|it| it.is_visible_to(&caller.app_id)) else {
             return Err(not_found(kind, &caller.namespace, name));
         };
-        response(&resource, &self.secrets).await.map_err(|error| {
+        let json = response(&resource, &self.secrets).await.map_err(|error| {
             let place = format!("{}/{name}", caller.namespace);
             Status::unknown(format!("error getting {place}: {}", chain(&error)))
-        })
+        })?;
+        let share = self.count(&caller.namespace, json.len())?;
+        Ok(holding(json, share))
     }
 
     /// Refuses a Configuration that no pod of the caller refers to. daprd ends when it is denied one and
@@ -208,8 +210,8 @@ operator! {
         let caller = authorize(&request, |request| &request.namespace)?;
         let name = &request.get_ref().name;
         self.authorize_configuration(&caller.app, name).await?;
-        let configuration = self.get(&caller.app, Kind::Configuration, name).await?;
-        Ok(Response::new(v1::GetConfigurationResponse { configuration }))
+        let response = self.get(&caller.app, Kind::Configuration, name).await?;
+        Ok(response.map(|configuration| v1::GetConfigurationResponse { configuration }))
     }
 
     async fn get_resiliency(
@@ -218,8 +220,8 @@ operator! {
     ) -> Answer<v1::GetResiliencyResponse> {
         let caller = authorize(&request, |request| &request.namespace)?;
         let name = &request.get_ref().name;
-        let resiliency = self.get(&caller.app, Kind::Resiliency, name).await?;
-        Ok(Response::new(v1::GetResiliencyResponse { resiliency }))
+        let response = self.get(&caller.app, Kind::Resiliency, name).await?;
+        Ok(response.map(|resiliency| v1::GetResiliencyResponse { resiliency }))
     }
 
     /// A request that names no namespace is never for the caller's own.

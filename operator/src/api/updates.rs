@@ -89,6 +89,7 @@ fn stream(
                 continue;
             }
             if let Some(json) = json(&resource, event_type, &subscriber.api.secrets).await? {
+                let _share = subscriber.api.count(resource.namespace(), json.len())?;
                 yield (json, resource_event_type(event_type));
             }
         }

@@ -8,11 +8,11 @@ use kube::api::ListParams;
 use kube::{Client, ResourceExt};
 use operator_core::service::{Workload, WorkloadKind};
 use process::kubernetes::{
-    Event, is_forbidden, is_missing, scoped_api, watch_optional, watch_reduced,
+    Event, Object, is_forbidden, is_missing, scoped_api, watch_optional, watch_reduced,
 };
 use serde_json::Value;
 
-use crate::object::{Object, api};
+use crate::object::api;
 
 /// What was seen.
 #[derive(Debug)]

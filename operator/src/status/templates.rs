@@ -15,10 +15,10 @@ use kube::{Client, Resource};
 use operator_core::service::WorkloadKind;
 use operator_core::template::{Template, TemplateProblem};
 use process::chain;
-use process::kubernetes::Events;
+use process::kubernetes::{Events, Object};
 use tokio::sync::mpsc::unbounded_channel;
 
-use crate::object::{Object, api};
+use crate::object::api;
 use crate::secrets::{SecretError, Secrets};
 use crate::store::Store;
 

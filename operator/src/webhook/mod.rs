@@ -16,6 +16,7 @@ use crds::conversion;
 use identity::tls::Clients;
 use identity::{Identity, Listener};
 use operator_core::validation;
+use process::kubernetes::Sanitizer;
 use serde_json::Value;
 use tokio_util::sync::CancellationToken;
 
@@ -49,7 +50,7 @@ pub(crate) async fn serve(
 }
 
 fn router(components: Option<Arc<Store>>) -> Router {
-    let convert = any(async |body: Bytes| answer(&body, conversion::answer));
+    let convert = any(async |body: Bytes| answer(body, conversion::answer));
     let limit = DefaultBodyLimit::max(MAX_CONVERSION_BYTES);
     let router = Router::new().route("/convert", convert.layer(limit));
     let Some(components) = components else {
@@ -57,17 +58,18 @@ fn router(components: Option<Arc<Store>>) -> Router {
     };
     let validate = any(async move |body: Bytes| {
         let components = |namespace: &str| components.list(namespace);
-        answer(&body, |review| validation::answer(review, components))
+        answer(body, |review| validation::answer(review, components))
     });
     let limit = DefaultBodyLimit::max(MAX_VALIDATION_BYTES);
     router.route("/validate", validate.layer(limit))
 }
 
-fn answer(body: &[u8], decide: impl FnOnce(Value) -> Option<Value>) -> Response {
-    if inbound::tree_size(body) > MAX_TREE_BYTES {
+fn answer(body: Bytes, decide: impl FnOnce(Value) -> Option<Value>) -> Response {
+    let body = Sanitizer::default().sanitize(body.into());
+    if inbound::tree_size(&body) > MAX_TREE_BYTES {
         return StatusCode::PAYLOAD_TOO_LARGE.into_response();
     }
-    match serde_json::from_slice(body).ok().and_then(decide) {
+    match serde_json::from_slice(&body).ok().and_then(decide) {
         Some(answer) => Json(answer).into_response(),
         None => StatusCode::BAD_REQUEST.into_response(),
     }
@@ -97,6 +99,7 @@ mod tests {
     async fn a_review_is_answered() {
         let request = json!({
             "uid": "u",
+            "deep": (0..200).fold(json!(1), |it, _| json!([it])),
             "desiredAPIVersion": "dapr.io/v2alpha1",
             "objects": [{"apiVersion": "dapr.io/v1alpha1", "kind": "Subscription", "spec": {"route": "/a"}}],
         });

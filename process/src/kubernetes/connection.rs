@@ -2,8 +2,12 @@
 
 use std::{sync::Arc, time::Duration};
 
-use http::Uri;
-use hyper::rt::{Read, Write};
+use http::{Response, Uri, header::CONTENT_TYPE};
+use http_body_util::{BodyExt, combinators::BoxBody};
+use hyper::{
+    body::{Bytes, Incoming},
+    rt::{Read, Write},
+};
 use hyper_rustls::{
     DefaultServerNameResolver, FixedServerNameResolver, HttpsConnector, ResolveServerName,
 };
@@ -22,7 +26,7 @@ use kube::{
 use tokio::time::timeout;
 use tower::{Service, ServiceBuilder, retry::RetryLayer};
 
-use super::ClientError;
+use super::{ClientError, Sanitizer};
 use crate::BoxError;
 
 /// A connection on which nothing came for so long is asked for a sign of life.
@@ -83,6 +87,7 @@ where
     let (shortest, longest, repeats) = REPEATS;
     let policy = RetryPolicy::new(shortest, longest, repeats, true).unwrap_or_default();
     let service = ServiceBuilder::new()
+        .map_response(sanitized)
         .map_future(in_time)
         .layer(config.base_uri_layer())
         .layer(RetryLayer::new(policy))
@@ -91,6 +96,16 @@ where
         .map_err(BoxError::from)
         .service(http);
     Ok(ClientBuilder::new(service, config.default_namespace).build())
+}
+
+fn sanitized(response: Response<Incoming>) -> Response<BoxBody<Bytes, hyper::Error>> {
+    let content_type = response.headers().get(CONTENT_TYPE);
+    if !content_type.is_some_and(|it| it.as_bytes().starts_with(b"application/json")) {
+        return response.map(BoxBody::new);
+    }
+    let mut sanitizer = Sanitizer::default();
+    let mut sanitize = move |data: Bytes| Bytes::from(sanitizer.sanitize(data.into()));
+    response.map(|body| body.map_frame(move |it| it.map_data(&mut sanitize)).boxed())
 }
 
 async fn in_time<T>(answer: impl Future<Output = Result<T, BoxError>>) -> Result<T, BoxError> {

@@ -6,6 +6,8 @@ mod error;
 mod events;
 pub mod lease;
 mod list;
+mod object;
+mod sanitizer;
 #[cfg(feature = "testing")]
 pub mod testing;
 mod watch;
@@ -16,6 +18,8 @@ pub use connection::connect;
 pub use error::{is_conflict, is_forbidden, is_missing};
 pub use events::Events;
 pub use list::{list, scoped_api};
+pub use object::Object;
+pub use sanitizer::Sanitizer;
 pub(crate) use watch::watches;
 pub use watch::{Event, events, watch, watch_optional, watch_reduced};
 pub use work_queue::WorkQueue;

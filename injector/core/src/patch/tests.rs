@@ -3,8 +3,8 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::{
-    Defaults, Native,
-    testing::{Injected, config, injected, inputs, pod},
+    Defaults, InjectionPlan, Native,
+    testing::{Injected, admitted, config, injected, inputs, pod},
 };
 
 fn inject(pod: &Value) -> Injected {
@@ -382,4 +382,16 @@ fn a_default_configuration_is_written_to_the_pod(
     );
     let told = injected.args().contains("--config");
     assert_eq!(told, expected.as_str().is_some_and(|name| !name.is_empty()));
+}
+
+#[rstest]
+#[case(100, true)]
+#[case(100_000, false)]
+fn a_value_is_not_repeated_without_bound(#[case] length: usize, #[case] fits: bool) {
+    let mut pod = pod(&[("unix-domain-socket-path", &"/".repeat(length))]);
+    pod["spec"]["containers"] = vec![json!({"name": "app"}); 100].into();
+    let InjectionPlan::Inject(pod) = admitted(&pod, &["system:masters"], &config()).plan else {
+        unreachable!()
+    };
+    assert_eq!(pod.inject(&config(), &inputs(), &[]).is_ok(), fits);
 }

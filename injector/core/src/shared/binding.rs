@@ -79,7 +79,7 @@ impl Binding {
     /// It has no operations for a pod that is bound already.
     ///
     /// # Errors
-    /// A part of the patch can't be written as JSON.
+    /// The patch would be too large, or a part of it can't be written as JSON.
     pub fn bind(mut self, config: &SidecarConfig) -> Result<Injection, serde_json::Error> {
         let mut operations = Operations::default();
         let delay = self.shutdown_delay();
@@ -101,7 +101,7 @@ impl Binding {
                 .flat_map(|delay| delay.additions(&self.pod)),
         );
         Ok(Injection {
-            patch: Patch(operations.0),
+            patch: Patch(operations.list),
             warnings: self.warnings,
         })
     }

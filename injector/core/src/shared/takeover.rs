@@ -20,7 +20,7 @@ const NEITHER: &str = "none";
 /// one that has a sidecar, wants no Dapr or was changed before.
 ///
 /// # Errors
-/// A part of the patch can't be written as JSON.
+/// The patch would be too large, or a part of it can't be written as JSON.
 pub fn take_over(function: &Value) -> Result<Injection, serde_json::Error> {
     let serving = &function["spec"]["serving"];
     let annotations = &serving["annotations"];
@@ -44,7 +44,7 @@ pub fn take_over(function: &Value) -> Result<Injection, serde_json::Error> {
         write(MODE, Mode::SharedDeployment.as_str())?;
         injection.warnings.push(told());
     }
-    injection.patch.0 = operations.0;
+    injection.patch.0 = operations.list;
     Ok(injection)
 }
 
