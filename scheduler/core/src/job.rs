@@ -92,7 +92,8 @@ impl Ticks {
                 max_retries,
             }) if max_retries.is_none_or(|max| counter.attempts <= max) => {
                 let interval = interval.unwrap_or_default();
-                let interval = SignedDuration::new(interval.seconds.max(0), interval.nanos.max(0));
+                let interval = SignedDuration::from_secs(interval.seconds.max(0))
+                    .saturating_add(SignedDuration::from_nanos(interval.nanos.max(0).into()));
                 Some(due.checked_add(interval).unwrap_or(Timestamp::MAX))
             }
             _ => self.succeed(counter),
@@ -198,6 +199,18 @@ mod tests {
     #[case::never_back_in_time(retries(Some(-3), Some(1)), &[10, 10, 20, 20])]
     fn retries_and_gives_up(#[case] policy: Policy, #[case] expected: &[i64]) {
         assert_eq!(attempts(spec("@every 10s", "", "", 2), policy), expected);
+    }
+
+    #[rstest]
+    fn no_interval_overflows(
+        #[values(i64::MIN, 0, i64::MAX)] seconds: i64,
+        #[values(i32::MIN, i32::MAX)] nanos: i32,
+    ) {
+        let policy = Policy::Constant(Constant {
+            interval: Some(prost_types::Duration { seconds, nanos }),
+            max_retries: None,
+        });
+        assert!(attempts(spec("", "1s", "", 0), policy).is_sorted());
     }
 
     /// As after a restart: attempts count on, the wait between them does not.

@@ -16,6 +16,7 @@ pub use self::subscription::{Limit, Subscription, SubscriptionError, TargetType}
 use self::{
     gates::{Gates, Permit},
     route::Route,
+    subscription::MAX_LIMITS,
 };
 use crate::{engine::Trigger, job::Outcome, membership::Partition};
 
@@ -88,19 +89,23 @@ impl Streams {
         subscription: Subscription,
     ) -> Result<BTreeSet<String>, SubscriptionError> {
         let consumers = subscription.consumers()?;
+        let limits: Vec<_> = subscription.into_limits().collect();
+        let limited: BTreeSet<_> = limits
+            .iter()
+            .map(|(consumer, _)| consumer.clone())
+            .collect();
+        let known = limited.iter().filter_map(|it| self.gates.get(it));
+        if limits.len().max(known.map(Gates::len).sum()) > MAX_LIMITS {
+            return Err(SubscriptionError::Limits);
+        }
         for consumer in &consumers {
             self.routes.entry(consumer.clone()).or_default().add(stream);
         }
-        let limits: Vec<_> = subscription.into_limits().collect();
         for (consumer, limit) in &limits {
             let gates = self.gates.entry(consumer.clone());
             let gates = gates.or_insert_with(|| Gates::new(limit.actor_type.clone()));
             gates.add(limit);
         }
-        let limited: Vec<_> = limits
-            .iter()
-            .map(|(consumer, _)| consumer.clone())
-            .collect();
         let opened = Stream {
             consumers: consumers.clone(),
             limits,
@@ -186,7 +191,8 @@ impl Streams {
             self.resolve(now, handover, Outcome::Undeliverable);
         }
         let limited = closed.limits.into_iter().map(|(consumer, _)| consumer);
-        for consumer in closed.consumers.into_iter().chain(limited) {
+        let consumers: BTreeSet<_> = closed.consumers.into_iter().chain(limited).collect();
+        for consumer in consumers {
             self.send_waiting(now, &consumer);
         }
     }

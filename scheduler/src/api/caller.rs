@@ -3,7 +3,11 @@
 use identity::Peer;
 use identity_core::{SpiffeId, Workload};
 use proto::scheduler::v1::{JobMetadata, job_target_metadata::Type};
+use scheduler_core::Subscription;
 use tonic::{Extensions, Status};
+
+/// What the actor types of workflows begin with, before `<namespace>.<app ID>.`.
+const INTERNAL: &str = "dapr.internal.";
 
 /// A caller, as its certificate says.
 #[derive(Clone, Debug)]
@@ -29,7 +33,7 @@ impl Caller {
     }
 
     /// Refuses who speaks for another app. Codes and texts are those of Dapr.
-    pub(super) fn authorize(&self, namespace: &str, app_id: &str) -> Result<(), Status> {
+    fn authorize(&self, namespace: &str, app_id: &str) -> Result<(), Status> {
         if namespace.is_empty() || app_id.is_empty() {
             return Err(Status::invalid_argument(
                 "missing namespace or appID in request",
@@ -57,20 +61,38 @@ impl Caller {
         } = metadata;
         self.authorize(namespace, app_id)?;
         let target = metadata.target.as_ref().and_then(|it| it.r#type.as_ref());
-        let (Self::App(_), Some(Type::Actor(actor))) = (self, target) else {
+        let Some(Type::Actor(actor)) = target else {
             return Ok(());
         };
-        let internal = format!("dapr.internal.{namespace}.");
         let is_result = new.is_some_and(|name| name.starts_with("activity-result-"))
-            && actor.r#type.starts_with(&internal)
-            && actor.r#type.ends_with(".workflow");
-        let is_own = actor.r#type.starts_with(&format!("{internal}{app_id}."));
-        if is_own || is_result || !actor.r#type.starts_with("dapr.internal.") {
+            && actor.r#type.starts_with(&format!("{INTERNAL}{namespace}."))
+            && actor.r#type.ends_with(".workflow")
+            && !actor.r#type.contains('|');
+        if is_result {
+            Ok(())
+        } else {
+            self.authorize_actor_type(&actor.r#type)
+        }
+    }
+
+    /// The same for a stream, which may neither take nor limit the reminders of another app's workflows.
+    pub(super) fn authorize_stream(&self, stream: &Subscription) -> Result<(), Status> {
+        self.authorize(&stream.namespace, &stream.app_id)?;
+        let limited = stream.limits.iter().map(|it| &it.actor_type);
+        let mut types = stream.actor_types.iter().chain(limited);
+        types.try_for_each(|it| self.authorize_actor_type(it))
+    }
+
+    fn authorize_actor_type(&self, actor_type: &str) -> Result<(), Status> {
+        let (Self::App(own), Some(owner)) = (self, actor_type.strip_prefix(INTERNAL)) else {
+            return Ok(());
+        };
+        let (namespace, app_id) = (&own.namespace, &own.app_id);
+        if owner.starts_with(&format!("{namespace}.{app_id}.")) {
             return Ok(());
         }
         Err(Status::permission_denied(format!(
-            "actor type {} is not allowed for app ID {app_id} in namespace {namespace}",
-            actor.r#type
+            "actor type {actor_type} is not allowed for app ID {app_id} in namespace {namespace}"
         )))
     }
 }
@@ -122,6 +144,11 @@ mod tests {
     )]
     #[case("dapr.internal.other.shop.workflow", Some("activity-result-1"), false)]
     #[case("dapr.internal.default.application.workflow", None, false)]
+    #[case(
+        "dapr.internal.default.shop.activity||.workflow",
+        Some("activity-result-1"),
+        false
+    )]
     fn workflows_are_their_apps_own(
         #[case] actor_type: &str,
         #[case] new: Option<&str>,

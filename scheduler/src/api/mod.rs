@@ -10,7 +10,8 @@ use std::{sync::Arc, time::Duration};
 use async_stream::stream;
 use config::Quantity;
 use futures::{StreamExt, stream::BoxStream};
-use inbound::Quota;
+use identity::holding;
+use inbound::{Quota, Share};
 use jiff::Timestamp;
 use parking_lot::Mutex;
 use prost::Message;
@@ -28,6 +29,7 @@ use scheduler_core::{
     Usage,
     name::{self, COUNTERS, JOBS},
     record,
+    streams::TargetType,
 };
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -54,13 +56,16 @@ const QUORUM_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Lists of jobs that the sidecars of a namespace may have asked for and not read yet; more wait.
 const MAX_UNREAD_LISTS: usize = 4;
-const LIST_TIMEOUT: Duration = Duration::from_secs(30);
+/// The same for single jobs.
+const MAX_UNREAD_JOBS: usize = 16;
+const UNREAD_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The service.
 #[derive(Clone, Debug)]
 pub(crate) struct Api {
     etcd: Client,
     lists: Quota<String>,
+    jobs: Quota<String>,
     space: Space,
     hosts: Hosts,
     has_tls: bool,
@@ -94,6 +99,7 @@ impl Api {
         Self {
             etcd,
             lists: Quota::new(MAX_UNREAD_LISTS),
+            jobs: Quota::new(MAX_UNREAD_JOBS),
             space,
             hosts,
             has_tls,
@@ -186,6 +192,23 @@ pub(crate) fn delete_jobs(prefix: &str) -> Vec<RequestOp> {
     keys.map(delete_prefix).into()
 }
 
+/// Waits until a namespace may have one more response that it has not read.
+async fn share(unread: &Quota<String>, namespace: &str) -> Result<Share<String>, Status> {
+    let share = timeout(UNREAD_TIMEOUT, unread.take(namespace.to_owned())).await;
+    share.map_err(|_| {
+        Status::resource_exhausted(format!(
+            "sidecars of namespace {namespace} do not read the jobs that they asked for"
+        ))
+    })
+}
+
+/// Whether an ID stands for all that begin with it. Not an app's where apps are authenticated: `shop` would
+/// delete the jobs of `shop-admin`, as it does with Dapr's scheduler.
+fn is_prefix(request: &DeleteByMetadataRequest, has_tls: bool) -> bool {
+    let is_app = request.metadata.as_ref().and_then(target) == Some(TargetType::Job);
+    request.id_prefix_match() && !(is_app && has_tls)
+}
+
 /// How Dapr's scheduler words the refusal of a bulk delete.
 fn refusal(status: &Status) -> Status {
     let (code, text) = (status.code(), status.message());
@@ -222,11 +245,12 @@ impl Scheduler for Api {
         let GetJobRequest { metadata, name } = request.get_ref();
         let metadata = self.authorize(&request, metadata.as_ref(), None)?;
         let composed = name::compose(&metadata, name).map_err(unknown)?;
+        let share = share(&self.jobs, &metadata.namespace).await?;
         let found = self.etcd.get(format!("{JOBS}{composed}")).await?;
         let found = found.ok_or_else(|| Status::not_found(format!("job not found: {name}")))?;
         let record = record::Job::decode(found.value).map_err(unknown)?;
         let job = job(record.spec.unwrap_or_default()).map_err(unknown)?;
-        Ok(Response::new(GetJobResponse { job: Some(job) }))
+        Ok(holding(GetJobResponse { job: Some(job) }, share))
     }
 
     async fn delete_job(&self, request: Request<DeleteJobRequest>) -> Answer<DeleteJobResponse> {
@@ -245,13 +269,7 @@ impl Scheduler for Api {
         self.ready().await?;
         let metadata = self.authorize(&request, request.get_ref().metadata.as_ref(), None)?;
         let prefix = name::selection(&metadata, false).map_err(unknown)?;
-        let share = timeout(LIST_TIMEOUT, self.lists.take(metadata.namespace.clone())).await;
-        let share = share.map_err(|_| {
-            Status::resource_exhausted(format!(
-                "sidecars of namespace {} do not read the {MAX_UNREAD_LISTS} lists that they asked for",
-                metadata.namespace
-            ))
-        })?;
+        let share = share(&self.lists, &metadata.namespace).await?;
         let mut pages = std::pin::pin!(self.etcd.list(format!("{JOBS}{prefix}")));
         let mut jobs = Vec::new();
         while let Some(page) = pages.next().await.transpose()? {
@@ -261,10 +279,7 @@ impl Scheduler for Api {
                 jobs.push(named_job(composed, &found.value).map_err(unknown)?);
             }
         }
-        let mut response = Response::new(ListJobsResponse { jobs });
-        // Until the last of it is sent.
-        response.extensions_mut().insert(Arc::new(share));
-        Ok(response)
+        Ok(holding(ListJobsResponse { jobs }, share))
     }
 
     async fn delete_by_metadata(
@@ -273,7 +288,7 @@ impl Scheduler for Api {
     ) -> Answer<DeleteByMetadataResponse> {
         let metadata = self.authorize(&request, request.get_ref().metadata.as_ref(), None);
         let metadata = metadata.map_err(|status| refusal(&status))?;
-        let by_prefix = request.get_ref().id_prefix_match();
+        let by_prefix = is_prefix(request.get_ref(), self.has_tls);
         let prefix = name::selection(&metadata, by_prefix).map_err(unknown)?;
         self.delete_all(&prefix).await?;
         Ok(Response::new(DeleteByMetadataResponse {}))

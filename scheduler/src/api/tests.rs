@@ -3,10 +3,11 @@
 use bytes::{BufMut, BytesMut};
 use identity::Peer;
 use proto::scheduler::v1::{
-    DeleteByMetadataRequest, DeleteByNamePrefixRequest, DeleteJobRequest, GetJobRequest, Job,
-    JobMetadata, JobTargetMetadata, ListJobsRequest, ScheduleJobRequest, TargetJob,
-    WatchJobsRequest, WatchJobsRequestInitial, job_target_metadata::Type,
-    scheduler_server::SchedulerServer, watch_jobs_request::WatchJobRequestType,
+    ConcurrencyLimit, ConcurrencyLimitActor, DeleteByMetadataRequest, DeleteByNamePrefixRequest,
+    DeleteJobRequest, GetJobRequest, Job, JobMetadata, JobTargetMetadata, ListJobsRequest,
+    ScheduleJobRequest, TargetActorReminder, TargetJob, WatchJobsRequest, WatchJobsRequestInitial,
+    concurrency_limit::Target, job_target_metadata::Type, scheduler_server::SchedulerServer,
+    watch_jobs_request::WatchJobRequestType,
 };
 use rstest::rstest;
 use tokio::sync::watch;
@@ -156,6 +157,52 @@ async fn who_speaks_for_another_app_is_refused(
         assert_eq!(status.code(), code, "{rpc}");
         assert!(status.message().ends_with(text), "{rpc}: {status}");
     }
+}
+
+#[rstest]
+#[case::takes("dapr.internal.default.shop.workflow", "cart")]
+#[case::limits("cart", "dapr.internal.default.shop.workflow")]
+#[tokio::test]
+async fn no_stream_is_for_the_workflows_of_another_app(
+    #[case] taken: String,
+    #[case] limited: String,
+) {
+    let initial = WatchJobsRequestInitial {
+        namespace: "default".into(),
+        app_id: "app".into(),
+        actor_types: vec![taken],
+        concurrency_limits: vec![ConcurrencyLimit {
+            target: Some(Target::Actor(ConcurrencyLimitActor { r#type: limited })),
+            ..Default::default()
+        }],
+        ..Default::default()
+    };
+    let request = WatchJobsRequest {
+        watch_job_request_type: Some(WatchJobRequestType::Initial(initial)),
+    };
+    let status = call("WatchJobs", Some(OWN), &request.encode_to_vec()).await;
+    assert_eq!(status.code(), Code::PermissionDenied);
+}
+
+#[rstest]
+#[case(Type::Job(TargetJob {}), true, false)]
+#[case(Type::Job(TargetJob {}), false, true)]
+#[case(Type::Actor(TargetActorReminder::default()), true, true)]
+fn an_authenticated_app_id_is_no_prefix(
+    #[case] target: Type,
+    #[case] has_tls: bool,
+    #[case] expected: bool,
+) {
+    let request = DeleteByMetadataRequest {
+        metadata: Some(JobMetadata {
+            target: Some(JobTargetMetadata {
+                r#type: Some(target),
+            }),
+            ..Default::default()
+        }),
+        id_prefix_match: Some(true),
+    };
+    assert_eq!(is_prefix(&request, has_tls), expected);
 }
 
 #[tokio::test(start_paused = true)]

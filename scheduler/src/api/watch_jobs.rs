@@ -24,6 +24,8 @@ use crate::{
 const KIB: usize = 1024;
 /// What the streams of a namespace may say that they take, all of them together, in KiB.
 const MAX_SUBSCRIPTIONS_KIB: usize = 32 * KIB;
+/// What an actor type or a limit takes beside its name.
+const ENTRY_BYTES: usize = 128;
 
 /// What a stream needs of the process.
 #[derive(Clone, Debug)]
@@ -96,19 +98,21 @@ impl Watcher {
         let Some(WatchJobRequestType::Initial(initial)) = first else {
             return Err(unknown("initial request is required on stream connection"));
         };
-        let authorized = caller.authorize(&initial.namespace, &initial.app_id);
+        let entries = initial.actor_types.len() + initial.concurrency_limits.len();
+        let size = (initial.encoded_len() + entries * ENTRY_BYTES).div_ceil(KIB);
+        let subscription = subscription(initial);
+        let authorized = caller.authorize_stream(&subscription);
         authorized.inspect_err(|_| self.metrics.error(SidecarError::Authorisation))?;
-        let namespace = initial.namespace.clone();
-        let size = initial.encoded_len().div_ceil(KIB);
+        let namespace = subscription.namespace.clone();
         let share = self.subscriptions.try_take_many(namespace, size);
         let share = share.ok_or_else(|| {
             Status::resource_exhausted(format!(
                 "the streams of namespace {} name more than {} MiB of actor types",
-                initial.namespace,
+                subscription.namespace,
                 MAX_SUBSCRIPTIONS_KIB / KIB
             ))
         })?;
-        Ok((self.events.open(subscription(initial)), share))
+        Ok((self.events.open(subscription), share))
     }
 }
 

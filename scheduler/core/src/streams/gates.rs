@@ -83,7 +83,12 @@ impl<T> Gates<T> {
         if let Some(gate) = self.by_key.get_mut(&limit.name) {
             gate.streams -= 1;
         }
-        self.clean();
+        self.clean(&limit.name);
+    }
+
+    /// How many gates there are.
+    pub(super) fn len(&self) -> usize {
+        self.by_key.len()
     }
 
     /// Whether there is nothing left to remember.
@@ -107,7 +112,9 @@ impl<T> Gates<T> {
     /// Gives back a permit.
     pub(super) fn leave(&mut self, permit: &Permit) {
         self.count(&permit.0, -1);
-        self.clean();
+        for key in &permit.0 {
+            self.clean(key);
+        }
     }
 
     /// Lets a reminder wait; gives it back if too many do already.
@@ -175,10 +182,12 @@ impl<T> Gates<T> {
         self.by_key.get(key).is_none_or(|gate| gate.is_open(share))
     }
 
-    /// Forgets gates that nobody names and nobody has passed.
-    fn clean(&mut self) {
-        self.by_key
-            .retain(|_, gate| gate.streams > 0 || gate.in_flight > 0);
+    /// Forgets a gate that nobody names and nobody has passed.
+    fn clean(&mut self, key: &Key) {
+        let gate = self.by_key.get(key);
+        if gate.is_some_and(|gate| gate.streams == 0 && gate.in_flight == 0) {
+            self.by_key.remove(key);
+        }
     }
 
     fn name(&self, key: &Key) -> String {

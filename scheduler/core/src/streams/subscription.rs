@@ -4,6 +4,9 @@ use std::collections::BTreeSet;
 
 use crate::name;
 
+/// Of one stream, and of its actor types before it opens: a reminder that waits is compared with each.
+pub(super) const MAX_LIMITS: usize = 1_000;
+
 /// What a job can be delivered as.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum TargetType {
@@ -49,6 +52,9 @@ pub enum SubscriptionError {
     /// It takes reminders alone, and hosts no actors.
     #[error("a stream that accepts only actor reminders needs actor types")]
     Nothing,
+    /// It names too many limits, or other streams do for the same actor types.
+    #[error("these actor types have more than {MAX_LIMITS} concurrency limits")]
+    Limits,
 }
 
 // === impl TargetType ===

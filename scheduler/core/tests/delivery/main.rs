@@ -274,6 +274,17 @@ fn refuses_streams_that_make_no_sense() {
 }
 
 #[test]
+fn limits_are_bounded_for_a_stream_and_for_an_actor_type() {
+    let mut replica = Fixture::new();
+    for (names, open) in [(0..1001, 0), (0..1000, 1), (1..1001, 2), (2000..2001, 2)] {
+        let names: Vec<_> = names.map(|it| it.to_string()).collect();
+        let limits: Vec<_> = names.iter().map(|it| (Some(&**it), 1)).collect();
+        replica.open(limited(&limits));
+        assert_eq!(replica.scheduler.streams(), open);
+    }
+}
+
+#[test]
 fn a_stream_gets_only_the_kinds_that_it_accepts() {
     let mut replica = Fixture::new();
     let only = |target| scheduler_core::Subscription {
