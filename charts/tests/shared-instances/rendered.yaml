@@ -2017,6 +2017,11 @@ spec:
     - expression: authorizer.group('').resource('pods').namespace(request.namespace).check('create').allowed()
       message: a SharedInstance runs pods, so whoever creates or changes one needs the right to create pods in its namespace
       reason: Forbidden
+    - expression: >-
+        object.?spec.?service.?type.orValue('ClusterIP') == 'ClusterIP'
+        || authorizer.group('').resource('services').namespace(request.namespace).check('create').allowed()
+      message: spec.service.type exposes a Service, which needs the right to create Services in this namespace; leave it out, or ask for that right
+      reason: Forbidden
 ---
 # Source: dapr/charts/dapr_shared/templates/dapr_shared_admission.yaml
 apiVersion: admissionregistration.k8s.io/v1

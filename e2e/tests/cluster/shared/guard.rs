@@ -1,11 +1,14 @@
 //! What others get at the ports of an instance.
 
 use std::{
+    fs,
     io::Write,
     path::Path,
     process::{Command, Stdio},
+    time::Duration,
 };
 
+use cluster::until;
 use e2e::{
     Apps, CONTROL_PLANE, NAMESPACE,
     modes::{Moded, rolled_out},
@@ -49,6 +52,37 @@ fn a_pod_of_another_app_gets_nothing_and_no_key_lies_about() {
         rights(apps);
         no_key(apps);
         Moded::new("vault", SHARED).down(apps).unwrap();
+    });
+}
+
+#[test]
+fn nobody_gets_pods_or_an_exposed_service_without_the_right_to_them() {
+    stage(|_, apps| {
+        let exposed = tempfile::NamedTempFile::new().unwrap();
+        let manifest = SEALED.replace("sealed", "exposed") + "  service: {type: NodePort}";
+        fs::write(&exposed, manifest).unwrap();
+        let create = |words: String| {
+            let mut kubectl = apps.kube.kubectl(&["create", "--namespace", NAMESPACE]);
+            let said = kubectl.args(words.split(' ')).output().unwrap();
+            String::from_utf8_lossy(&[said.stdout, said.stderr].concat()).into_owned()
+        };
+        // Of this run: bindings of an earlier one may be there.
+        let user = format!("tenant-{}", std::process::id());
+        for (resource, expected) in [
+            ("sharedinstances", "needs the right to create pods"),
+            ("pods", "needs the right to create Services"),
+            ("services", "exposed created"),
+        ] {
+            let name = format!("{user}-{resource}");
+            create(format!("role {name} --verb=create --resource={resource}"));
+            create(format!("rolebinding {name} --role={name} --user={user}"));
+            let words = format!(
+                "--as={user} --dry-run=server -f={}",
+                exposed.path().display()
+            );
+            let is_said = || Ok(create(words.clone()).contains(expected).then_some(()));
+            until(expected, Duration::from_mins(1), is_said).unwrap();
+        }
     });
 }
 
