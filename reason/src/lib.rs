@@ -105,7 +105,7 @@ reasons! {
         "upgrade Kubernetes";
     SchedulerMissing Warning
         "there is no scheduler, though a state store for actors: their reminders, workflows and jobs never run",
-        "`global.scheduler.enabled=true`";
+        "set `global.scheduler.enabled=true`";
     ConversionFails Critical
         "the API server can't convert Subscriptions from one version to another, so neither people nor sidecars can read them",
         "restart the operator, which writes `spec.conversion` of the definition again; keep GitOps tools off that field";
@@ -119,7 +119,7 @@ reasons! {
         "restart the injector, which writes `caBundle` again; keep GitOps tools off that field";
     InjectionOptional Warning
         "pods start without their sidecar while no injector answers, and nothing replaces them",
-        "`dapr_sidecar_injector.webhookFailurePolicy=Fail`, or `dapr_operator.watchInterval`";
+        "set `dapr_sidecar_injector.webhookFailurePolicy=Fail`, or `dapr_operator.watchInterval`";
     NamespaceNotServed Critical
         "workloads ask for sidecars in a namespace that no injector serves, so they get none",
         "correct the label `trilby.dev/revision` of the namespace, or the injector's `namespaceSelector`; apps can't run in the control plane's namespace";
@@ -128,36 +128,36 @@ reasons! {
         "uninstall one, or give one a revision: docs/revisions.md";
     PodSecurityViolated Critical
         "a namespace enforces the restricted Pod Security Standard, and the injector's sidecars don't meet it, so Kubernetes refuses the pods",
-        "`dapr_sidecar_injector.sidecarDropALLCapabilities=true` and `sidecarRunAsNonRoot=true`";
+        "set `dapr_sidecar_injector.sidecarDropALLCapabilities=true` and `sidecarRunAsNonRoot=true`";
 
     // The control plane outlives the loss of a pod, a node or a disk.
     SingleReplica Warning
         "a service is a single pod, for more than 20 apps: when its node fails, no sidecar starts for minutes",
-        "`global.ha.enabled=true`";
+        "set `global.ha.enabled=true`";
     ReplicasTogether Warning
         "one node has so many pods of a service that the others can't go on without it",
         "make room on other nodes, then delete one of the pods; `global.ha.topologyKey` says how they are spread";
     NoDisruptionBudget Advice
         "a drain of nodes may evict all pods of a service at once",
-        "`global.ha.enabled=true` brings budgets";
+        "set `global.ha.enabled=true`, which brings budgets";
     DrainBlocked Warning
         "all pods are ready, and their PodDisruptionBudget still lets none go: their nodes can't be drained",
-        "`global.ha.disruption.maximumUnavailable`, or more replicas";
+        "set `global.ha.disruption.maximumUnavailable`, or more replicas";
     NoRequests Advice
         "a service requests neither CPU nor memory, so it is among the first to starve on a full node",
         "set its `resources`; the chart's values.yaml suggests some";
     NoPriority Advice
         "a service has no priority over apps, and may be evicted for one",
-        "`global.priorityClassName=system-cluster-critical`";
+        "set `global.priorityClassName=system-cluster-critical`";
     SchedulerInMemory Warning
         "the scheduler keeps jobs, reminders and workflows in memory: they are lost when all its pods are",
-        "`dapr_scheduler.cluster.inMemoryStorage=false`, after an export: docs/scheduler.md";
+        "set `dapr_scheduler.cluster.inMemoryStorage=false`, after an export: docs/scheduler.md";
     SchedulerDiskSmall Warning
         "no job is taken when the scheduler's disk is full; Dapr's chart asked for 1Gi before 1.17.7",
         "enlarge the claims to 16Gi, if their StorageClass lets you: `kubectl edit pvc`";
     SchedulerDiskFixed Advice
         "the StorageClass does not let the scheduler's disks grow",
-        "`allowVolumeExpansion: true`, if its driver can do it; or `dapr_scheduler.cluster.storageClassName` before the first install";
+        "set `allowVolumeExpansion: true`, if its driver can do it; or `dapr_scheduler.cluster.storageClassName` before the first install";
 
     // Certificates last.
     AuthorityEnds Warning
@@ -168,10 +168,10 @@ reasons! {
         "restart the workload, or let sentry do it: `trilby.dev/restart-window`";
     RotationOff Warning
         "nothing replaces the certificates of the control plane before they expire",
-        "`dapr_sentry.rotation.enabled=true`";
+        "set `dapr_sentry.rotation.enabled=true`";
     MutualTlsOff Warning
         "sidecars talk to each other in the clear, and believe any caller",
-        "`global.mtls.enabled=true`, then restart the workloads";
+        "set `global.mtls.enabled=true`, then restart the workloads";
 
     // Pods have their sidecar, and it runs.
     SidecarMissing Critical
@@ -185,10 +185,10 @@ reasons! {
         "set `dapr.io/app-port` to the port at which the app listens, or remove it if there is none";
     JobNeverEnds Warning
         "the app of a Job has ended, and its sidecar keeps the pod running",
-        "`dapr.io/enable-native-sidecar: \"true\"` in the pod template (Kubernetes 1.29), or have the app call /v1.0/shutdown";
+        "set `dapr.io/enable-native-sidecar: \"true\"` in the pod template (Kubernetes 1.29), or have the app call /v1.0/shutdown";
     SidecarUnbounded Advice
         "sidecars may take all memory of their nodes",
-        "`dapr.io/sidecar-memory-limit`, for all by `dapr_sidecar_injector.sidecarDefaults`";
+        "set `dapr.io/sidecar-memory-limit`, for all by `dapr_sidecar_injector.sidecarDefaults`";
     SidecarBehind Warning
         "sidecars are older than what the injector gives to new pods; advice if only the last number differs",
         "restart the workload";
@@ -246,7 +246,7 @@ reasons! {
         "correct `spec.pubsubname`, create the Component, or add the app to its `scopes`";
     NoDeadLetter Advice
         "messages that an app can't handle are dropped, or come again for ever",
-        "`spec.deadLetterTopic`";
+        "set `spec.deadLetterTopic`";
     KeptInMemory Warning
         "a component keeps its data in the memory of each sidecar: pods do not see each other's, and lose it when they restart",
         "use a real store or broker; in-memory ones are for tests";
@@ -258,7 +258,7 @@ reasons! {
         "name the apps that need it in `scopes`";
     MetricsUnbounded Warning
         "daprd counts the calls to each URL apart: where URLs have ids in them, its memory and that of Prometheus grow without end",
-        "`pathMatching` beside `increasedCardinality`, with paths such as /orders/{id}; or `increasedCardinality: false`";
+        "set `pathMatching` beside `increasedCardinality`, with paths such as /orders/{id}; or `increasedCardinality: false`";
     PolicyWithoutTarget Warning
         "a Resiliency names an app or component that is not there, so the policy has no effect",
         "correct the name below `spec.targets`";
@@ -266,19 +266,19 @@ reasons! {
     // Nobody can do more than they should.
     ApiOpen Critical
         "the sidecar's API listens on all addresses and asks for no token: every pod of the cluster may act as the app",
-        "`dapr.io/api-token-secret`, or remove `dapr.io/sidecar-listen-addresses`";
+        "set `dapr.io/api-token-secret`, or remove `dapr.io/sidecar-listen-addresses`";
     DebugOn Warning
         "a debugger or profiler of daprd is open: who reaches it can read the app's messages and secrets",
         "remove `dapr.io/enable-debug` and `dapr.io/enable-profiling`";
     NoAppToken Advice
         "whoever reaches the app's port counts as its sidecar",
-        "`dapr.io/app-token-secret`, and have the app compare the header dapr-api-token";
+        "set `dapr.io/app-token-secret`, and have the app compare the header dapr-api-token";
     CallsUnrestricted Advice
         "every app of the trust domain may call this one",
-        "`spec.accessControl` of the Configuration that `dapr.io/config` names";
+        "set `spec.accessControl` of the Configuration that `dapr.io/config` names";
     SecretsUnrestricted Advice
         "apps may read every secret of a secret store",
-        "`spec.secrets.scopes` of the Configurations that their `dapr.io/config` names";
+        "set `spec.secrets.scopes` of the Configurations that their `dapr.io/config` names";
 
     // An upgrade that is planned (`--to`).
     ReleaseSkipped Warning
@@ -289,7 +289,7 @@ reasons! {
         "restart the workloads before the upgrade";
     SchedulerWillStop Critical
         "the values turn off the scheduler that is there: jobs, reminders and workflows would stop",
-        "`global.scheduler.enabled=true`";
+        "set `global.scheduler.enabled=true`";
     DisksDiffer Critical
         "Kubernetes refuses to change the disks of a StatefulSet, so the upgrade would fail halfway",
         "docs/migrate.md, points 4 and 5";

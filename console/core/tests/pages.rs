@@ -209,7 +209,7 @@ fn what_is_wrong_comes_first_with_its_remedy() {
 #[case("?namespace=bank", 1)]
 #[case("?q=IDLE", 1)]
 #[case("?q=nothing", 0)]
-#[case("?state=Not+ready&sort=-app", 1)]
+#[case("?state=OK&sort=-app", 1)]
 #[case("?page=99", 3)]
 fn lists_are_filtered_by_the_address(#[case] query: &str, #[case] rows: usize) {
     let mut cluster = two_teams();
@@ -487,4 +487,34 @@ fn a_component_that_ends_sidecars_is_critical() {
         .silent("/resources?state=Critical")
         .unwrap();
     assert_eq!(json["resources"][0]["name"], "broker");
+}
+
+#[test]
+fn the_overview_tells_of_an_app_that_is_not_ready_before_a_finding_does() {
+    let mut cluster = Cluster::sound();
+    let (html, _) = Console::new(&cluster, Rights::all()).silent("/").unwrap();
+    assert!(html.contains("Nothing is wrong"), "{html}");
+    let mut pod = cluster.get("Pod shop/checkout-5d4-x");
+    pod["spec"]["containers"][0]["ports"] = json!([{"containerPort": 81}]);
+    pod["metadata"]["annotations"]["dapr.io/app-port"] = "80".into();
+    for (started, expected) in [
+        (
+            "2100-01-01T00:00:00Z",
+            "App shop/checkout has no ready pod.",
+        ),
+        (
+            "2000-01-01T00:00:00Z",
+            "app port 80, but the pod declares 81",
+        ),
+    ] {
+        let daprd = &mut pod["status"]["containerStatuses"][0];
+        daprd["ready"] = false.into();
+        daprd["state"] = json!({"running": {"startedAt": started}});
+        cluster.patch("Pod shop/checkout-5d4-x", &pod);
+        let (html, _) = Console::new(&cluster, Rights::all()).silent("/").unwrap();
+        assert!(
+            html.contains(expected) && !html.contains("Nothing is wrong"),
+            "{html}"
+        );
+    }
 }

@@ -91,10 +91,21 @@ fn fault(facts: &Facts, pod: &Pod) -> Option<(Reason, String)> {
     let since = daprd.running_since.filter(|_| !daprd.is_ready);
     let is_late = since.is_some_and(|since| facts.time.duration_since(since) > START_TIME);
     match &pod.app_port {
-        Some(port) if is_late => Some((SidecarWaitsForApp, format!(": app port {port}"))),
+        Some(port) if is_late => Some((SidecarWaitsForApp, app_port(pod, port))),
         _ if !daprd.has_memory_limit => Some((SidecarUnbounded, String::new())),
         _ => None,
     }
+}
+
+fn app_port(pod: &Pod, port: &str) -> String {
+    let declared: Vec<_> = pod.ports.iter().map(i32::to_string).collect();
+    if declared.is_empty() || declared.iter().any(|it| it == port) {
+        return format!(": app port {port}");
+    }
+    format!(
+        ": app port {port}, but the pod declares {}",
+        declared.join(", ")
+    )
 }
 
 fn has_ended_but_for(pod: &Pod, daprd: &Container) -> bool {

@@ -31,6 +31,8 @@ pub struct Pod {
     pub app_id: Option<Box<str>>,
     /// The port at which its sidecar expects the app.
     pub app_port: Option<Box<str>>,
+    /// The ports that its other containers declare.
+    pub(crate) ports: Box<[i32]>,
     /// Whether it should have a sidecar, and has none.
     pub lacks_sidecar: bool,
     /// Its containers, and a native sidecar.
@@ -92,6 +94,7 @@ impl Pod {
             app_port: annotation("dapr.io/app-port")
                 .filter(|port| *port != "0")
                 .map(Box::from),
+            ports: ports(spec),
             lacks_sidecar,
             containers,
             roots: roots(spec),
@@ -151,6 +154,12 @@ fn containers(pod: &core::Pod, spec: &PodSpec) -> Vec<Container> {
     let known = |name: &str| container_status(status?, name);
     let read = |container: &core::Container| Container::read(container, known(&container.name));
     all_containers(spec).map(read).collect()
+}
+
+fn ports(spec: &PodSpec) -> Box<[i32]> {
+    let apps = spec.containers.iter().filter(|it| it.name != DAPRD);
+    let ports = apps.flat_map(|it| it.ports.iter().flatten());
+    ports.map(|it| it.container_port).collect()
 }
 
 fn roots(spec: &PodSpec) -> Option<KnownRoots> {

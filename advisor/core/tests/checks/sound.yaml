@@ -185,6 +185,7 @@ status:
   phase: Running
   containerStatuses:
     - {name: daprd, image: i, imageID: i, ready: true, restartCount: 0, state: {running: {startedAt: "2026-05-01T00:00:00Z"}}}
+    - {name: checkout, image: i, imageID: i, ready: true, restartCount: 0}
 ---
 apiVersion: v1
 kind: Service

@@ -23,8 +23,11 @@ pub(crate) fn logs(
     }
     let mut errors = answers.iter().filter_map(|it| it.text.as_ref().err());
     if errors.any(|it| it.contains(r#"cannot get resource "pods/log""#)) {
-        let text = "The console itself may not get pods/log. In the cluster, set logs.enabled=true of the chart dapr-dashboard.";
-        return vec![Part::Note(Tone::Warning, text.to_owned())];
+        let text = format!(
+            "The console itself may not get pods/log. Set logs.enabled=true of the chart dapr-dashboard, or \
+             run: kubectl -n {namespace} logs --all-containers POD"
+        );
+        return vec![Part::Note(Tone::Warning, text)];
     }
     let (wanted, container) = (query.get("q").to_lowercase(), query.get("container"));
     let mut lines = Vec::new();

@@ -1,5 +1,8 @@
 //! Is anything wrong?
 
+use std::collections::BTreeMap;
+
+use advisor_core::Finding;
 use injector_core::Release;
 use reason::Reason;
 
@@ -8,27 +11,49 @@ use super::{counted, found, gaps, urgent};
 use crate::content::{Cell, Content, Part, Tone};
 use crate::{View, app};
 
+type Apps<'a> = BTreeMap<app::Name<'a>, app::App<'a>>;
+
 pub(crate) fn overview(view: View<'_>) -> Content {
     let urgent: Vec<_> = urgent(view).collect();
-    let (worst, state) = match urgent.first() {
-        Some(worst) => (Tone::of(worst.severity), counted(&urgent)),
-        None if view.is_complete() => (Tone::Good, "Nothing is wrong.".to_owned()),
-        None => (
-            Tone::Muted,
-            "No findings in the part that is shown.".to_owned(),
-        ),
-    };
-    let mut parts = vec![Part::Note(worst, state)];
-    parts.push(numbers(view));
+    let apps = app::all(view);
+    let mut parts = state(view, &urgent, &apps);
+    parts.push(numbers(view, &apps));
     parts.extend(gaps(view));
     parts.extend(found(view, urgent));
     parts.push(Part::Table(services(view)));
     Content::new("Overview", parts)
 }
 
+fn state(view: View<'_>, urgent: &[&Finding], apps: &Apps<'_>) -> Vec<Part> {
+    let found = urgent
+        .first()
+        .map(|worst| Part::Note(Tone::of(worst.severity), counted(urgent)));
+    let notes: Vec<_> = found.into_iter().chain(not_ready(apps)).collect();
+    if !notes.is_empty() {
+        notes
+    } else if view.is_complete() {
+        vec![Part::Note(Tone::Good, "Nothing is wrong.".to_owned())]
+    } else {
+        let text = "No findings in the part that is shown.";
+        vec![Part::Note(Tone::Muted, text.to_owned())]
+    }
+}
+
+/// Apps that serve no calls, and of which no finding says so: checks give pods time to start.
+fn not_ready(apps: &Apps<'_>) -> Option<Part> {
+    let mut down = apps
+        .iter()
+        .filter(|(_, it)| it.ready() == 0 && it.state().1 == Tone::Warning);
+    let ((namespace, id), _) = down.next()?;
+    let text = match down.count() {
+        0 => format!("App {namespace}/{id} has no ready pod."),
+        more => format!("App {namespace}/{id} and {more} more have no ready pod."),
+    };
+    Some(Part::Note(Tone::Warning, text))
+}
+
 /// A cluster in a line.
-fn numbers(view: View<'_>) -> Part {
-    let apps = app::all(view);
+fn numbers(view: View<'_>, apps: &Apps<'_>) -> Part {
     let failing = apps.values().filter(|it| it.state().1 == Tone::Critical);
     let behind = view
         .findings()
