@@ -22,6 +22,7 @@ use tokio::{
 use tokio_rustls::TlsConnector;
 
 use crate::{
+    load::forge,
     service::{Maker, Service},
     stage::Stage,
     usage,
@@ -29,6 +30,8 @@ use crate::{
 
 /// Silent connections that are there before honest clients come.
 const HELD: u32 = 1_100;
+/// Admission reviews of apps that there are not.
+const FORGED: u32 = 100_000;
 /// Honest clients of each measurement.
 const HONEST: u32 = 100;
 /// Who is not served by then is not waited for.
@@ -84,7 +87,18 @@ pub(crate) async fn run(workspace: &std::path::Path, flood: &Flood) -> Result<()
         }
         running.interrupt().await?;
     }
-    Ok(())
+    forged_reviews(&stage).await
+}
+
+/// Prints what they cost an injector that has just started.
+async fn forged_reviews(stage: &Stage) -> Result<()> {
+    let (launch, site) = stage.launch(Service::Injector, Maker::Ours)?;
+    let (running, _) = launch.start_healthy(site.healthz).await?;
+    let before = usage::memory(running.pid())?.resident;
+    forge(stage, &site, FORGED).await?;
+    let after = usage::memory(running.pid())?.resident;
+    println!("injector's RSS before and after {FORGED} forged reviews: {before} and {after} KiB");
+    running.interrupt().await
 }
 
 // === impl Flood ===

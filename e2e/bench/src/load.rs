@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 
+pub(crate) use self::review::forge;
 use crate::{
     figures::Figure,
     running::Running,

@@ -36,7 +36,7 @@ pub(crate) struct Site {
     pub(crate) healthz: u16,
     metrics: u16,
     /// Of the webhook, or for peers.
-    second: u16,
+    pub(crate) second: u16,
     etcd: u16,
     pub(crate) folder: PathBuf,
 }

@@ -1,5 +1,6 @@
 //! Jobs, as sidecars schedule, list and take them. What etcd uses counts as the scheduler's.
 
+mod replicas;
 mod sidecar;
 
 use std::time::Duration;
@@ -54,9 +55,10 @@ pub(super) async fn run(
         let sidecars = try_join_all(sidecars).await?;
         figures.extend(drive("jobs scheduled", pid, sidecars, time).await?);
     }
-    figures.extend(due(pid, &dialer).await?);
+    figures.extend(due(&[(pid, dialer.clone())], DUE, CONSUMERS).await?);
     figures.extend(killed(stage, maker, &dialer).await?);
     figures.extend(filled(stage, maker, &dialer).await?);
+    figures.extend(replicas::run(stage, maker, &dialer).await?);
     Ok(figures)
 }
 
@@ -73,25 +75,32 @@ async fn schedule(dialer: &Dialer, count: usize, delay: impl Fn() -> Duration) -
     try_join_all(all).await.map(drop)
 }
 
-/// Jobs that are due at the same moment: how late each comes.
-async fn due(pid: u32, dialer: &Dialer) -> Result<Vec<Figure>> {
-    let consumers = try_join_all((0..CONSUMERS).map(|_| Consumer::connect(dialer))).await?;
+/// Jobs that are due at the same moment: how late each comes. Each sidecar has a stream to each replica.
+async fn due(replicas: &[(u32, Dialer)], count: usize, sidecars: usize) -> Result<Vec<Figure>> {
+    let streams = (0..sidecars).flat_map(|_| replicas);
+    let consumers = try_join_all(streams.map(|(_, dialer)| Consumer::connect(dialer))).await?;
+    let cpu = || {
+        replicas
+            .iter()
+            .map(|it| usage::cpu(it.0))
+            .sum::<Result<Duration>>()
+    };
     let moment = Instant::now() + LEAD;
     let left = || moment.saturating_duration_since(Instant::now());
     let scheduled = async {
-        schedule(dialer, DUE, left).await?;
+        schedule(&replicas[0].1, count, left).await?;
         ensure!(
             !left().is_zero(),
-            "scheduling {DUE} jobs took longer than {LEAD:?}"
+            "scheduling {count} jobs took longer than {LEAD:?}"
         );
         sleep_until(moment).await;
-        usage::cpu(pid)
+        cpu()
     };
     let jobs = consumers
         .into_iter()
         .map(|consumer| consumer.jobs().boxed());
     let taken = select_all(jobs)
-        .take(DUE)
+        .take(count)
         .map_ok(|()| moment.elapsed())
         .try_collect::<Vec<_>>();
     let all = async { tokio::try_join!(scheduled, taken) };
@@ -99,10 +108,13 @@ async fn due(pid: u32, dialer: &Dialer) -> Result<Vec<Figure>> {
     let (before, latencies) = all.context("jobs that were due did not all come")??;
     let outcome = Outcome {
         taken: moment.elapsed(),
-        cpu: usage::cpu(pid)?.saturating_sub(before),
+        cpu: cpu()?.saturating_sub(before),
         latencies,
     };
-    outcome.figures(&format!("{DUE} jobs due at once, {CONSUMERS} sidecars"))
+    outcome.figures(&format!(
+        "{count} jobs due at once, {sidecars} sidecars, {} replicas",
+        replicas.len()
+    ))
 }
 
 /// From a start until a job is accepted, and the same after `kill -9`.

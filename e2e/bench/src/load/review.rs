@@ -48,6 +48,17 @@ pub(super) async fn run(
     Ok(figures)
 }
 
+/// Reviews as anybody on the pod network can send them, each of another app.
+pub(crate) async fn forge(stage: &Stage, site: &Site, count: u32) -> Result<()> {
+    let dialer = Dialer::new(&stage.anchors(), "dapr-injector", site.port)?;
+    let mut reviewer = Reviewer::connect(&dialer, Pods::Annotated).await?;
+    for number in 0..count {
+        reviewer.review = Pods::Annotated.review(&format!("app-{number:050}"));
+        reviewer.call().await?;
+    }
+    Ok(())
+}
+
 /// One connection.
 struct Reviewer {
     webhook: Webhook,
@@ -65,17 +76,17 @@ impl Pods {
         }
     }
 
-    fn review(self) -> Bytes {
+    fn review(self, app_id: &str) -> Bytes {
         let account = "system:serviceaccount:kube-system:replicaset-controller";
         let user = json!({"username": account, "uid": "1",
             "groups": ["system:serviceaccounts", "system:serviceaccounts:kube-system",
                        "system:authenticated"]});
-        review(&pod(&self.annotations()), "default", &user)
+        review(&pod(&self.annotations(app_id)), "default", &user)
     }
 
-    fn annotations(self) -> Value {
+    fn annotations(self, app_id: &str) -> Value {
         match self {
-            Self::Annotated => json!({"dapr.io/enabled": "true", "dapr.io/app-id": "shop",
+            Self::Annotated => json!({"dapr.io/enabled": "true", "dapr.io/app-id": app_id,
                 "dapr.io/app-port": "8080", "dapr.io/config": "tracing"}),
             Self::Plain => json!({"prometheus.io/scrape": "true"}),
         }
@@ -89,7 +100,7 @@ impl Reviewer {
         Ok(Self {
             webhook: Webhook::connect(dialer).await?,
             pods,
-            review: pods.review(),
+            review: pods.review("shop"),
         })
     }
 }
