@@ -182,16 +182,22 @@ impl Cluster {
 
     /// Asks the API server for its version again and again: watches don't say that it is away.
     pub(crate) async fn probe(self: Arc<Self>, client: Client) {
+        let mut last = None;
         loop {
             let version = timeout(PROBE_INTERVAL, client.apiserver_version()).await;
             let version = version.ok().and_then(Result::ok);
-            self.change(|known| match version {
-                Some(version) => {
+            match &version {
+                // A change renders all open pages.
+                Some(_) if version == last => {}
+                Some(version) => self.change(|known| {
                     known.facts.set_kubernetes(&version.major, &version.minor);
                     known.silent_since = None;
-                }
-                None => drop(known.silent_since.get_or_insert(now())),
-            });
+                }),
+                None => self.change(|known| {
+                    known.silent_since.get_or_insert(now());
+                }),
+            }
+            last = version;
             sleep(PROBE_INTERVAL).await;
         }
     }
