@@ -5,21 +5,36 @@ const NESTED: usize = 640;
 /// Of each entry, with its key.
 const ENTRY: usize = 64;
 
+/// Follows the strings of a JSON text, byte by byte.
+#[derive(Debug, Default)]
+pub struct JsonScanner {
+    in_string: bool,
+    is_escaped: bool,
+}
+
+impl JsonScanner {
+    /// The next byte, unless it is a part of a string.
+    pub const fn outside_strings(&mut self, byte: u8) -> Option<u8> {
+        match byte {
+            _ if self.is_escaped => self.is_escaped = false,
+            b'"' => self.in_string = !self.in_string,
+            _ if !self.in_string => return Some(byte),
+            _ => self.is_escaped = byte == b'\\',
+        }
+        None
+    }
+}
+
 /// About how many bytes a JSON text takes once it is a tree. A megabyte of `{}` takes hundreds, so
 /// it has to be refused before it is read. Malformed text has a size, too.
 pub fn tree_size(json: &[u8]) -> usize {
-    let (mut size, mut in_string, mut is_escaped) = (json.len(), false, false);
-    for byte in json {
-        match byte {
-            _ if is_escaped => is_escaped = false,
-            b'\\' => is_escaped = in_string,
-            b'"' => in_string = !in_string,
-            b'{' | b'[' if !in_string => size += NESTED,
-            b',' if !in_string => size += ENTRY,
-            _ => {}
-        }
-    }
-    size
+    let mut scanner = JsonScanner::default();
+    let sizes = json.iter().map(|it| match scanner.outside_strings(*it) {
+        Some(b'{' | b'[') => NESTED,
+        Some(b',') => ENTRY,
+        _ => 0,
+    });
+    json.len() + sizes.sum::<usize>()
 }
 
 #[cfg(test)]

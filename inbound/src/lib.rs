@@ -25,7 +25,7 @@ mod socket;
 mod source;
 mod waiting;
 
-pub use json::tree_size;
+pub use json::{JsonScanner, tree_size};
 pub use listener::{Accept, Listener};
 pub use quota::{Quota, Share};
 pub use socket::{Call, Client, Socket};

@@ -2,9 +2,12 @@
 //!
 //! One unreadable object fails the list or the watch of its kind, for all namespaces.
 
+use inbound::JsonScanner;
+
 /// `serde_json` reads 127 levels, the API server 10,000. Objects and arrays at this one become empty.
 const MAX_DEPTH: usize = 100;
 /// Ends of fields with a time after the last that `jiff` has, which is on 9999-12-30. It becomes ten days earlier.
+/// Not a list of Kubernetes' fields, for one that is missing from it would stop a watch.
 const TOO_LATE: [&[u8; 16]; 3] = [
     br#"time":"9999-12-3"#,
     br#"Time":"9999-12-3"#,
@@ -15,8 +18,7 @@ const TOO_LATE: [&[u8; 16]; 3] = [
 #[derive(Debug, Default)]
 pub struct Sanitizer {
     depth: usize,
-    in_string: bool,
-    is_escaped: bool,
+    scanner: JsonScanner,
     /// The last 16 bytes.
     last: u128,
 }
@@ -37,12 +39,9 @@ impl Sanitizer {
     /// How many objects and arrays are around the next byte.
     fn depth_of(&mut self, byte: u8) -> usize {
         let before = self.depth;
-        match byte {
-            _ if self.is_escaped => self.is_escaped = false,
-            b'\\' => self.is_escaped = true,
-            b'"' => self.in_string = !self.in_string,
-            b'{' | b'[' if !self.in_string => self.depth += 1,
-            b'}' | b']' if !self.in_string => self.depth = before.saturating_sub(1),
+        match self.scanner.outside_strings(byte) {
+            Some(b'{' | b'[') => self.depth += 1,
+            Some(b'}' | b']') => self.depth = before.saturating_sub(1),
             _ => {}
         }
         before.min(self.depth)
