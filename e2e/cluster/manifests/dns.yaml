@@ -78,7 +78,7 @@ spec:
         kubernetes.io/hostname: node-1
       containers:
         - name: coredns
-          image: docker.io/local/coredns:1.14.0
+          image: docker.io/local/coredns:1
           imagePullPolicy: Never
           args: [-conf, /etc/coredns/Corefile]
           ports:

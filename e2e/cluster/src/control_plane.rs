@@ -104,8 +104,6 @@ fn controller_arguments(paths: &Paths, pki: &Pki, first: Place) -> Result<Vec<St
         "--kube-api-burst=1000".into(),
         // A dead node's pods are replaced within a test's patience.
         "--node-monitor-grace-period=20s".into(),
-        // Its controllers keep nothing that would be lost, and some never end by themselves.
-        "--controller-shutdown-timeout=1s".into(),
     ]);
     Ok(arguments)
 }

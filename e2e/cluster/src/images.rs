@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 
 /// The container that holds a pod's namespaces.
 pub(crate) const PAUSE: &str = "docker.io/local/pause:1";
-const COREDNS: &str = "docker.io/local/coredns:1.14.0";
+const COREDNS: &str = "docker.io/local/coredns:1";
 const REDIS: &str = "docker.io/local/redis:7";
 const DAPRD: &str = "docker.io/local/daprd:1.18.2";
 

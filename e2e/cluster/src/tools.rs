@@ -1,4 +1,5 @@
 mod build;
+mod conda;
 mod go;
 mod release;
 
@@ -52,7 +53,7 @@ pub struct Tools {
 
 impl Tools {
     /// Brings what is missing or of another version: official releases where their makers' sites
-    /// answer, and builds from pinned Go modules for the rest.
+    /// answer, then conda-forge's packages, and builds from pinned Go modules for the rest.
     ///
     /// # Errors
     /// When a Debian package, Go or a module can't be had.
@@ -62,8 +63,9 @@ impl Tools {
             debian::ensure(&debian::CLUSTER, progress)?;
         }
         let builds = || groups.iter().flat_map(|group| group.builds());
-        let lacking: Vec<_> = builds().flat_map(|build| build.lacking(&paths)).collect();
-        release::take(&lacking, &paths, progress)?;
+        let lacking = || -> Vec<_> { builds().flat_map(|it| it.lacking(&paths)).collect() };
+        release::take(&lacking(), &paths, progress)?;
+        conda::take(lacking(), &paths, progress)?;
         go::ensure(builds(), &paths, progress)?;
         Ok(Self { paths })
     }

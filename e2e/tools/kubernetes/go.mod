@@ -17,7 +17,7 @@ tool (
 
 require (
 	github.com/coredns/coredns v1.14.0
-	go.etcd.io/etcd/server/v3 v3.6.8
+	go.etcd.io/etcd/server/v3 v3.6.8 // indirect
 )
 
 require (

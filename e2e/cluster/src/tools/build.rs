@@ -29,8 +29,17 @@ const MODULE: Build = Build {
 /// run, and is neither measured nor debugged, is built so.
 const QUICK: &str = "-gcflags=all=-l -dwarf=false";
 
+/// Its etcd is the scheduler's, so that only one is compiled.
+pub(super) const KUBERNETES: [Build; 2] = [
+    CLUSTER,
+    Build {
+        programs: &[("etcd", "go.etcd.io/etcd/server/v3")],
+        ..ETCD[0]
+    },
+];
+
 /// Without a version the API server reports none, and kubectl refuses to parse that.
-pub(super) const KUBERNETES: [Build; 1] = [Build {
+pub(super) const CLUSTER: Build = Build {
     module: "kubernetes",
     flags: &[
         QUICK,
@@ -46,16 +55,15 @@ pub(super) const KUBERNETES: [Build; 1] = [Build {
         ("kubelet", "k8s.io/kubernetes/cmd/kubelet"),
         ("kube-proxy", "k8s.io/kubernetes/cmd/kube-proxy"),
         ("kubectl", "k8s.io/kubernetes/cmd/kubectl"),
-        ("etcd", "./etcd"),
         ("coredns", "./coredns"),
         ("helm", "helm.sh/helm/v4/cmd/helm"),
     ],
     ..MODULE
-}];
+};
 
 pub(super) const HELM: [Build; 1] = [Build {
     programs: &[("helm", "helm.sh/helm/v4/cmd/helm")],
-    ..KUBERNETES[0]
+    ..CLUSTER
 }];
 
 /// The released binaries carry their version; sidecars report it.
@@ -222,7 +230,7 @@ mod tests {
     /// `go build` names several programs by their packages.
     #[test]
     fn programs_that_are_built_together_have_their_packages_names() {
-        let together = [&KUBERNETES[0], &ORIGINALS[0]];
+        let together = [&CLUSTER, &ORIGINALS[0]];
         for program in together.into_iter().flat_map(Build::programs) {
             let last = |path: &'static str| path.rsplit('/').next();
             assert_eq!(last(program.name), last(program.package));

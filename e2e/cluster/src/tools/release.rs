@@ -73,7 +73,7 @@ impl Release {
         if let Ok(Err(error)) = taken {
             let reason = format!("{error:#}");
             let reason = reason.lines().last().unwrap_or_default();
-            progress.note(&format!("{names}: built instead, for {reason}"));
+            progress.note(&format!("{names}: not taken, for {reason}"));
         }
     }
 
