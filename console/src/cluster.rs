@@ -1,12 +1,13 @@
 //! What is known of the cluster: followed by watches, checked when it changes.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::mem;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use advisor_core::{Facts, ObjectKey, Report, Source, check};
-use console_core::{ClusterReport, ClusterReports, Rights, View};
+use console_core::{AppIndex, ClusterReport, ClusterReports, Rights, View};
 use futures::StreamExt;
 use jiff::Timestamp;
 use kube::api::{ApiResource, DynamicObject};
@@ -45,6 +46,7 @@ pub(crate) struct Cluster {
 pub(crate) struct ClusterState {
     pub(crate) facts: Facts,
     pub(crate) report: Report,
+    apps: AppIndex,
     others: ClusterReports,
     /// What was not read yet.
     reading: BTreeSet<Source>,
@@ -76,6 +78,7 @@ impl Cluster {
                 name: name.to_owned(),
                 ..Report::default()
             },
+            apps: AppIndex::default(),
             others: ClusterReports::new(),
             reading: sources.iter().copied().collect(),
             is_checked: false,
@@ -114,7 +117,7 @@ impl Cluster {
     /// Shows these other clusters from now on, each with its last report.
     pub(crate) fn expect_reports(&self, clusters: impl Iterator<Item = String>) {
         let others = &mut self.known.write().others;
-        let mut before = std::mem::take(others);
+        let mut before = mem::take(others);
         others.extend(clusters.map(|name| before.remove_entry(&name).unwrap_or((name, None))));
     }
 
@@ -138,7 +141,7 @@ impl Cluster {
                 Ok(Event::InitApply(object)) => {
                     listed.insert(self.apply(source, &object));
                 }
-                Ok(Event::InitDone) => self.complete(source, &listed),
+                Ok(Event::InitDone) => self.complete(source, &mem::take(&mut listed)),
                 Ok(Event::Apply(object)) => drop(self.apply(source, &object)),
                 Ok(Event::Delete(object)) => {
                     let (key, _) = read(source, &object);
@@ -164,6 +167,8 @@ impl Cluster {
             known.facts.prune(source, listed);
             known.facts.complete(source);
             known.reading.remove(&source);
+            // Pages no longer say that something is to come.
+            known.apps = AppIndex::default();
         });
     }
 
@@ -224,6 +229,7 @@ impl Cluster {
     fn publish(&self, report: Report, is_checked: bool) {
         let mut known = self.known.write();
         (known.report, known.is_checked) = (report, is_checked);
+        known.apps = AppIndex::default();
         self.complete.set(is_checked);
         drop(known);
         self.checked.send_replace(());
@@ -253,7 +259,7 @@ fn read(source: Source, object: &DynamicObject) -> (ObjectKey, Value) {
 
 impl ClusterState {
     pub(crate) fn view<'a>(&'a self, rights: &'a Rights) -> View<'a> {
-        View::new(&self.facts, &self.report, rights).with_clusters(&self.others)
+        View::new(&self.facts, &self.report, &self.apps, rights).with_clusters(&self.others)
     }
 
     /// Why pages don't say how the cluster is now, if they don't.

@@ -15,6 +15,7 @@ use console_core::{Content, Frame, Page, Query, Rights, document, fragment};
 use futures::StreamExt;
 use kube::{Client, Error};
 use process::chain;
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
 
@@ -24,8 +25,6 @@ use crate::pods::{PodAccess, Pods};
 use crate::reports::Tokens;
 use crate::sessions::{Session, Sessions};
 
-/// Open pages change no more often.
-const PAUSE: Duration = Duration::from_secs(1);
 /// What pods say is asked for this often.
 const ASK_AGAIN: Duration = Duration::from_secs(3);
 /// Browsers come back at once after this, and are let in anew.
@@ -83,6 +82,8 @@ pub(crate) async fn page(
     };
     let accept = headers.get(ACCEPT).and_then(|it| it.to_str().ok());
     let accepts = |kind| accept.is_some_and(|it| it.contains(kind));
+    // Before the content is made, so that no change is missed.
+    let changes = console.cluster.changes();
     let content = match console.content(&request).await {
         Ok(Some(content)) => content,
         Ok(None) => return missing(),
@@ -93,7 +94,7 @@ pub(crate) async fn page(
         }
     };
     if accepts("text/event-stream") {
-        console.stream(request, content).into_response()
+        console.stream(request, content, changes).into_response()
     } else if accepts("application/json") {
         Json(content.to_json()).into_response()
     } else {
@@ -179,10 +180,15 @@ impl Console {
     }
 
     /// The page whenever it differs from what was sent last.
-    fn stream(self, request: PageRequest, first: Content) -> impl IntoResponse {
+    fn stream(
+        self,
+        request: PageRequest,
+        first: Content,
+        mut changes: watch::Receiver<()>,
+    ) -> impl IntoResponse {
         let stopping = self.stopping.clone();
         let changes = stream! {
-            let (mut changes, mut last) = (self.cluster.changes(), String::new());
+            let mut last = String::new();
             let (end, mut content) = (Instant::now() + LONGEST_STREAM, Some(first));
             while let Some(current) = content.filter(|_| Instant::now() < end) {
                 let text = self.render(&request, &current, fragment);
@@ -193,7 +199,6 @@ impl Console {
                 if request.page.asks_pods() {
                     sleep(ASK_AGAIN).await;
                 } else {
-                    sleep(PAUSE).await;
                     let _ = timeout_at(end, changes.changed()).await;
                 }
                 content = self.content(&request).await.ok().flatten();

@@ -1,5 +1,7 @@
 //! What was found.
 
+use std::borrow::Cow;
+
 use reason::{Reason, Severity};
 use serde::Serialize;
 
@@ -17,7 +19,7 @@ pub struct Finding {
     /// What is wrong, with the values that matter; in one line.
     pub message: String,
     /// A command, or what to change.
-    pub remedy: String,
+    pub remedy: Cow<'static, str>,
     /// Where the object is written, if it came from a file.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub place: Option<FileLocation>,
@@ -52,7 +54,7 @@ impl Findings {
             object: object.clone(),
             // What a pod said last may hold anything, also commands for terminals.
             message: message.into().replace(char::is_control, " "),
-            remedy: reason.remedy().to_owned(),
+            remedy: reason.remedy().into(),
             place: None,
         });
         let last = self.0.len() - 1;

@@ -4,17 +4,18 @@ use std::fmt;
 
 use serde::Serialize;
 use serde_json::Value;
+use smol_str::SmolStr;
 
 /// Kind, namespace and name of an object.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize)]
 pub struct ObjectKey {
     /// Its kind, such as `Deployment`.
-    pub kind: Box<str>,
+    pub kind: SmolStr,
     /// Its namespace; empty if it is in none.
     #[serde(skip_serializing_if = "str::is_empty")]
-    pub namespace: Box<str>,
+    pub namespace: SmolStr,
     /// Its name.
-    pub name: Box<str>,
+    pub name: SmolStr,
 }
 
 impl fmt::Display for ObjectKey {

@@ -75,24 +75,29 @@ pub fn check(name: &str, facts: &Facts, ignore: &[Reason]) -> Report {
     let mut found = Findings::default();
     let possible = || rules(facts).filter(|rule| rule.is_possible(facts));
     possible().for_each(|rule| (rule.run)(facts, &mut found));
-    found
-        .0
-        .sort_by_cached_key(|it| (Reverse(it.severity), it.reason, it.object.clone()));
-    let mut report = Report {
+    let (mut findings, mut ignored) = (found.0, Vec::new());
+    findings.sort_by(|one, other| order(one).cmp(&order(other)));
+    findings.retain_mut(|finding| {
+        finding.place = facts.places.get(&finding.object).cloned();
+        let Some(because) = exception(facts, ignore, finding) else {
+            return true;
+        };
+        let finding = finding.clone();
+        ignored.push(Ignored { finding, because });
+        false
+    });
+    Report {
         name: name.to_owned(),
         overview: Overview::of(facts),
+        findings,
+        ignored,
         not_read: gaps(facts),
         checked: possible().flat_map(|rule| rule.finds).copied().collect(),
-        ..Report::default()
-    };
-    for mut finding in found.0 {
-        finding.place = facts.places.get(&finding.object).cloned();
-        match exception(facts, ignore, &finding) {
-            Some(because) => report.ignored.push(Ignored { finding, because }),
-            None => report.findings.push(finding),
-        }
     }
-    report
+}
+
+fn order(finding: &Finding) -> impl Ord {
+    (Reverse(finding.severity), finding.reason, &finding.object)
 }
 
 /// Why a finding does not matter, if somebody says so.

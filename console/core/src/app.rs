@@ -1,6 +1,6 @@
 //! Apps, as pods, workloads and findings tell of them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use advisor_core::{Finding, ObjectKey, Pod};
 use injector_core::Release;
@@ -46,7 +46,7 @@ pub(crate) fn find<'a>(view: View<'a>, namespace: &str, id: &str) -> Option<App<
 
 fn gather(view: View<'_>, wanted: impl Fn(Name<'_>) -> bool) -> BTreeMap<Name<'_>, App<'_>> {
     let mut apps = BTreeMap::<_, App<'_>>::new();
-    let mut names = BTreeMap::new();
+    let mut names = HashMap::new();
     for (key, workload) in view.workloads() {
         let name = workload.app_id().map(|id| (&*key.namespace, id));
         if let Some(name) = name.filter(|it| wanted(*it)) {

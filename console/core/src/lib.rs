@@ -10,6 +10,7 @@
 //! Nothing here reads a cluster or the clock.
 
 mod app;
+mod app_index;
 mod cluster_report;
 mod content;
 mod html;
@@ -23,6 +24,7 @@ mod query;
 mod rights;
 mod view;
 
+pub use app_index::AppIndex;
 pub use cluster_report::{ClusterReport, ClusterReports};
 pub use content::Content;
 pub use html::{Frame, document, fragment, login};

@@ -183,7 +183,7 @@ impl Tab {
         answers: &[PodResponse],
     ) -> Vec<Part> {
         match self {
-            Self::Summary => pages::summary(view, app),
+            Self::Summary => pages::summary(view, name, app),
             Self::Runtime => pages::runtime(view, name, answers),
             Self::Calls => pages::calls(view, answers),
             Self::Logs => pages::logs(view, name, query, answers),

@@ -7,13 +7,15 @@ use operator_core::kind::Kind;
 use operator_core::resource::Resource;
 use sentry_core::rotation::KnownRoots;
 
-use crate::{ClusterReport, ClusterReports, Permission, Rights, app};
+use crate::app_index::AppSummary;
+use crate::{AppIndex, ClusterReport, ClusterReports, Permission, Rights, app};
 
 /// Facts and findings, without what somebody has no right to.
 #[derive(Clone, Copy, Debug)]
 pub struct View<'a> {
     facts: &'a Facts,
     report: &'a Report,
+    apps: &'a AppIndex,
     rights: &'a Rights,
     others: Option<&'a ClusterReports>,
 }
@@ -21,11 +23,17 @@ pub struct View<'a> {
 // === impl View ===
 
 impl<'a> View<'a> {
-    /// That of somebody with these rights. The report is that of the facts.
-    pub fn new(facts: &'a Facts, report: &'a Report, rights: &'a Rights) -> Self {
+    /// That of somebody with these rights. Report and index are those of the facts.
+    pub fn new(
+        facts: &'a Facts,
+        report: &'a Report,
+        apps: &'a AppIndex,
+        rights: &'a Rights,
+    ) -> Self {
         Self {
             facts,
             report,
+            apps,
             rights,
             others: None,
         }
@@ -82,6 +90,22 @@ impl<'a> View<'a> {
 
     pub(crate) fn now(self) -> jiff::Timestamp {
         self.facts.time()
+    }
+
+    /// Namespaces with their apps, as lists show them.
+    pub(crate) fn namespaces(self) -> impl Iterator<Item = (&'a str, &'a [AppSummary])> {
+        // The index is shared, so it may hold nothing that takes a further permission.
+        let rights = &Rights {
+            everywhere: [Permission::Pods].into(),
+            ..Rights::default()
+        };
+        let all = self.apps.get(View { rights, ..self }).iter();
+        let all = all.map(|(namespace, apps)| (&**namespace, &**apps));
+        all.filter(move |it| self.allows(Permission::Pods, it.0))
+    }
+
+    pub(crate) fn apps(self) -> impl Iterator<Item = &'a AppSummary> {
+        self.namespaces().flat_map(|it| it.1)
     }
 
     pub(crate) fn pods(self) -> impl Iterator<Item = (&'a ObjectKey, &'a Pod)> {

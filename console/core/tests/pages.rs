@@ -11,7 +11,9 @@ use std::collections::BTreeMap;
 
 use advisor_core::{Facts, Report, check};
 use cluster::Cluster;
-use console_core::{Frame, Page, Permission, PodResponse, Query, Rights, View, document, fragment};
+use console_core::{
+    AppIndex, Frame, Page, Permission, PodResponse, Query, Rights, View, document, fragment,
+};
 use rstest::rstest;
 use serde_json::{Value, json};
 
@@ -60,6 +62,7 @@ fn two_teams() -> Cluster {
 struct Console {
     facts: Facts,
     report: Report,
+    apps: AppIndex,
     rights: Rights,
 }
 
@@ -70,6 +73,7 @@ impl Console {
         Self {
             facts,
             report,
+            apps: AppIndex::default(),
             rights,
         }
     }
@@ -82,7 +86,7 @@ impl Console {
     ) -> Option<(String, Value)> {
         let (path, query) = address.split_once('?').unwrap_or((address, ""));
         let (page, query) = (Page::parse(path)?, Query::parse(query));
-        let view = View::new(&self.facts, &self.report, &self.rights);
+        let view = View::new(&self.facts, &self.report, &self.apps, &self.rights);
         let requests = page.requests(view, &query).into_iter();
         let answers: Vec<PodResponse> = requests
             .map(|request| PodResponse {
@@ -208,6 +212,7 @@ fn what_is_wrong_comes_first_with_its_remedy() {
 #[case("", 3)]
 #[case("?namespace=bank", 1)]
 #[case("?q=IDLE", 1)]
+#[case("?q=deployment+idle", 1)]
 #[case("?q=nothing", 0)]
 #[case("?state=OK&sort=-app", 1)]
 #[case("?page=99", 3)]
@@ -223,6 +228,36 @@ fn lists_are_filtered_by_the_address(#[case] query: &str, #[case] rows: usize) {
     assert_eq!(json["apps"].as_array().unwrap().len(), rows, "{json}");
     assert!(!html.contains("<app>"));
     assert!(console.silent("/apps/shop/idle%2F%3Capp%3E").is_some());
+}
+
+#[test]
+fn who_looked_first_does_not_decide_which_apps_others_see() {
+    let tenant = Rights {
+        namespaces: [("shop".to_owned(), Permission::all().collect())].into(),
+        ..Rights::default()
+    };
+    let mut console = Console::new(&two_teams(), Rights::default());
+    for (rights, sees_bank) in [
+        (tenant.clone(), false),
+        (Rights::all(), true),
+        (tenant, false),
+    ] {
+        console.rights = rights;
+        assert_eq!(
+            console.silent("/apps").unwrap().0.contains("bank"),
+            sees_bank
+        );
+    }
+}
+
+#[rstest]
+#[case("checkout", true)]
+#[case("another", false)]
+fn an_app_has_the_findings_of_resources_that_it_uses(#[case] scope: &str, #[case] is_shown: bool) {
+    let mut cluster = two_teams();
+    cluster.patch("Component shop/memory", &json!({"scopes": [scope]}));
+    let page = Console::new(&cluster, Rights::all()).silent("/apps/shop/checkout");
+    assert_eq!(page.unwrap().0.contains("KeptInMemory"), is_shown);
 }
 
 /// What daprd could not start it forgets.

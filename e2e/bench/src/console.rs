@@ -13,7 +13,10 @@ use hyper_util::{
     client::legacy::{Client as Http, connect::HttpConnector},
     rt::TokioExecutor,
 };
-use k8s_openapi::api::{apps::v1::Deployment, core::v1::Pod};
+use k8s_openapi::api::{
+    apps::v1::Deployment,
+    core::v1::{Pod, Service},
+};
 use kube::{
     Api, Client,
     api::{Patch, PatchParams, PostParams},
@@ -81,9 +84,11 @@ async fn fill(server: &ApiServer, client: &Client) -> Result<()> {
     server.create("account of pods", &account.to_string())?;
     let apps = Api::<Deployment>::namespaced(client.clone(), NAMESPACE);
     let pods = Api::<Pod>::namespaced(client.clone(), NAMESPACE);
+    let services = Api::<Service>::namespaced(client.clone(), NAMESPACE);
     let made = (0..APPS).map(async |number| {
         let id = format!("app-{number}");
         create(&apps, deployment(&id)).await?;
+        create(&services, service(&id)).await?;
         for pod in 0..PODS {
             let name = format!("{id}-5d4c8-{pod}");
             create(&pods, pod_of(&id, &name)).await?;
@@ -115,6 +120,16 @@ fn deployment(id: &str) -> Value {
     let containers = json!([{"name": "app", "image": "app"}]);
     json!({"metadata": {"name": id}, "spec": {"selector": {"matchLabels": labels}, "template": {
         "metadata": {"labels": labels, "annotations": annotations(id)}, "spec": {"containers": containers}}}})
+}
+
+/// As the operator makes it.
+fn service(id: &str) -> Value {
+    let owner = json!({"apiVersion": "apps/v1", "kind": "Deployment", "name": id, "uid": id, "controller": true});
+    let ports =
+        [80, 50001, 50002, 9090].map(|it| json!({"name": format!("dapr-{it}"), "port": it}));
+    json!({"metadata": {"name": format!("{id}-dapr"), "labels": {"dapr.io/enabled": "true"},
+            "annotations": {"dapr.io/app-id": id}, "ownerReferences": [owner]},
+        "spec": {"clusterIP": "None", "selector": {"app": id}, "ports": ports}})
 }
 
 fn pod_of(id: &str, name: &str) -> Value {

@@ -75,7 +75,7 @@ pub(super) fn conversion(facts: &Facts, found: &mut Findings) {
         let key = ObjectKey::new("CustomResourceDefinition", "", "subscriptions.dapr.io");
         let finding = found.add(ConversionFails, &key, cause);
         if let Some(operator) = facts.services().find(|it| it.name == OPERATOR) {
-            finding.remedy = operator.key.restart();
+            finding.remedy = operator.key.restart().into();
         }
     }
 }
@@ -98,7 +98,7 @@ pub(super) fn unready(facts: &Facts, found: &mut Findings) {
             finding.remedy = format!(
                 "kubectl -n {namespace} describe pod -l app={0}; kubectl -n {namespace} logs -l app={0}",
                 service.name
-            );
+            ).into();
         }
         restarts(facts, service, found);
     }

@@ -34,11 +34,11 @@ pub(super) fn pods(facts: &Facts, found: &mut Findings) {
         if let Some(component) = failed_component(facts, owner, &detail) {
             found
                 .add(reason, &component, format!("{owner}, {message}"))
-                .remedy = component.kubectl("edit");
+                .remedy = component.kubectl("edit").into();
         }
         let finding = found.add(reason, owner, message);
         if let Some(remedy) = remedy(facts, reason, owner, &detail) {
-            finding.remedy = remedy;
+            finding.remedy = remedy.into();
         }
     }
 }
@@ -135,7 +135,7 @@ pub(super) fn versions(facts: &Facts, found: &mut Findings) {
             finding.severity = Advice;
         }
         if reason == SidecarBehind {
-            finding.remedy = owner.restart();
+            finding.remedy = owner.restart().into();
         }
     }
 }

@@ -60,7 +60,7 @@ pub(super) fn anchors(facts: &Facts, found: &mut Findings) {
         );
         let finding = found.add(TrustAnchorsEnd, owner, format!("{pods} pods {end}"));
         finding.severity = severity(stage);
-        finding.remedy = owner.restart();
+        finding.remedy = owner.restart().into();
     }
 }
 

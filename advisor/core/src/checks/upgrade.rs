@@ -62,10 +62,12 @@ fn scheduler(target: &Target, scheduler: Service<'_>, found: &mut Findings) {
             text(wanted)
         );
         let finding = found.add(DisksDiffer, scheduler.key, message);
-        finding.remedy = there.map_or_else(
-            || "dapr_scheduler.cluster.inMemoryStorage=true".to_owned(),
-            |size| format!("dapr_scheduler.cluster.storageSize={size}"),
-        );
+        finding.remedy = there
+            .map_or_else(
+                || "dapr_scheduler.cluster.inMemoryStorage=true".to_owned(),
+                |size| format!("dapr_scheduler.cluster.storageSize={size}"),
+            )
+            .into();
     }
 }
 
@@ -76,7 +78,7 @@ fn placement(target: &Target, placement: Service<'_>, found: &mut Findings) {
         let message = "it has disks, and the new one has none";
         let delete = placement.key.kubectl("delete");
         found.add(DisksDiffer, placement.key, message).remedy =
-            format!("right before the upgrade: {delete} --cascade=orphan");
+            format!("right before the upgrade: {delete} --cascade=orphan").into();
     }
 }
 
@@ -88,7 +90,7 @@ pub(super) fn sidecars(facts: &Facts, found: &mut Findings) {
     for (owner, release) in releases(facts) {
         if release.minor() < (major, minor.saturating_sub(1)) {
             let finding = found.add(SidecarsTooOld, owner, format!("it runs daprd {release}"));
-            finding.remedy = owner.restart();
+            finding.remedy = owner.restart().into();
         }
     }
 }

@@ -56,7 +56,7 @@ pub(super) fn settings(facts: &Facts, found: &mut Findings) {
             if webhook.is_untrusted(facts) {
                 let message = "caBundle has none of the roots in ConfigMap dapr-trust-bundle";
                 let finding = found.add(WebhookUntrusted, webhook.key, message);
-                finding.remedy = injector.key.restart();
+                finding.remedy = injector.key.restart().into();
             }
             if webhook.is_optional(facts) {
                 let message = "failurePolicy is Ignore, and the operator's watchdog is off";

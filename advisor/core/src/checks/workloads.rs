@@ -1,6 +1,7 @@
 //! What the annotations of workloads ask for.
 
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
 use config::GoDuration;
 use injector_core::shared::{MODE, Modes};
@@ -12,10 +13,10 @@ use reason::Reason::{
     UnknownReasonIgnored,
 };
 use reason::Severity::Critical;
-use serde::Deserialize;
+use serde_json::Value;
 
 use crate::exceptions::IGNORE;
-use crate::facts::OPERATOR;
+use crate::facts::{AppService, OPERATOR};
 use crate::finding::Findings;
 use crate::{Facts, ObjectKey, Source};
 
@@ -51,17 +52,13 @@ pub(super) fn refused_pods(facts: &Facts, found: &mut Findings) {
 
 /// Middleware that is there, but not for this app.
 pub(super) fn middleware(facts: &Facts, found: &mut Findings) {
-    for (key, workload) in facts.with_sidecar() {
-        let find = |kind, name: Option<&str>| facts.resource(kind, &key.namespace, name?);
-        let configuration = find(Kind::Configuration, workload.configuration());
-        let Some((configuration, app)) = configuration.zip(workload.app_id()) else {
+    for (key, workload, handlers) in facts.with_configuration(handlers) {
+        let Some((handlers, app)) = handlers.zip(workload.app_id()) else {
             continue;
         };
-        let spec = &configuration.to_value()["spec"];
-        let handlers =
-            ["httpPipeline", "appHttpPipeline"].map(|it| spec[it]["handlers"].as_array());
-        let handlers = handlers.into_iter().flatten().flatten();
-        let components = handlers.filter_map(|it| find(Kind::Component, it["name"].as_str()));
+        let components = handlers
+            .iter()
+            .filter_map(|it| facts.resource(Kind::Component, &key.namespace, it));
         for name in components
             .filter(|it| !it.is_visible_to(app))
             .map(Resource::name)
@@ -69,9 +66,18 @@ pub(super) fn middleware(facts: &Facts, found: &mut Findings) {
             let message =
                 format!("its Configuration names Component {name:?}, whose scopes leave it out");
             found.add(MiddlewareNotFound, key, message).remedy =
-                format!("add {app} to the `scopes` of that Component");
+                format!("add {app} to the `scopes` of that Component").into();
         }
     }
+}
+
+/// The Components in the pipelines of a Configuration.
+fn handlers(spec: &Value) -> Rc<[String]> {
+    let pipelines = ["httpPipeline", "appHttpPipeline"].map(|it| spec[it]["handlers"].as_array());
+    let handlers = pipelines.into_iter().flatten().flatten();
+    handlers
+        .filter_map(|it| it["name"].as_str().map(str::to_owned))
+        .collect()
 }
 
 /// What daprd is asked to wait for before it ends, and how long it may then finish calls.
@@ -102,13 +108,19 @@ pub(super) fn service_names(facts: &Facts, found: &mut Findings) {
         let mode = namespace["metadata"]["annotations"][MODE].as_str();
         index.apply_namespace(&key.name, mode.map(str::to_owned));
     }
-    for (_, service) in facts.objects(Source::Services) {
-        if let Ok(service) = Deserialize::deserialize(service) {
+    for (name, keys) in workloads_by_service(facts) {
+        let service = facts.app_services.get(&name);
+        // As nearly all are. The index takes kilobytes for each.
+        if keys.len() == 1 && service.is_none_or(|it| it.is_ours) {
+            continue;
+        }
+        if let Some(service) = service.and_then(AppService::to_service) {
             index.apply_service(service);
         }
-    }
-    for workload in facts.workloads.values() {
-        if let Some(workload) = workload.service.clone() {
+        for workload in keys
+            .into_iter()
+            .filter_map(|it| facts.workloads[it].to_service_workload(it))
+        {
             index.apply_workload(workload);
         }
     }
@@ -119,6 +131,17 @@ pub(super) fn service_names(facts: &Facts, found: &mut Findings) {
             found.add(ServiceNameTaken, &key, conflict.message);
         }
     }
+}
+
+fn workloads_by_service(facts: &Facts) -> BTreeMap<ObjectKey, Vec<&ObjectKey>> {
+    let mut services = BTreeMap::<_, Vec<_>>::new();
+    for (key, workload) in &facts.workloads {
+        if let Some(service) = &workload.service {
+            let name = ObjectKey::new("Service", &key.namespace, &service.name);
+            services.entry(name).or_default().push(key);
+        }
+    }
+    services
 }
 
 pub(super) fn exceptions(facts: &Facts, found: &mut Findings) {

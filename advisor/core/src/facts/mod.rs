@@ -1,5 +1,6 @@
 //! What is known of a cluster, reduced to what checks look at.
 
+mod app_service;
 mod pod;
 mod service;
 mod source;
@@ -15,6 +16,7 @@ use sentry_core::rotation::KnownRoots;
 use serde::Deserialize;
 use serde_json::Value;
 
+pub(crate) use app_service::AppService;
 pub use pod::{Container, Pod};
 pub use service::Service;
 pub(crate) use service::{INJECTOR, NEEDED, OPERATOR, PLACEMENT, SCHEDULER, SENTRY};
@@ -52,10 +54,12 @@ pub struct Facts {
     pub(crate) kubernetes: Option<(u32, u32)>,
     pub(crate) target: Option<Target>,
     pub(crate) coverage: BTreeMap<Source, Coverage>,
-    pub(crate) pods: BTreeMap<ObjectKey, Pod>,
+    /// Boxed, for the nodes of a map that is filled in order stay half empty.
+    pub(crate) pods: BTreeMap<ObjectKey, Box<Pod>>,
     /// Those of apps.
     pub(crate) workloads: BTreeMap<ObjectKey, Workload>,
     pub(crate) resources: BTreeMap<ObjectKey, Resource>,
+    pub(crate) app_services: BTreeMap<ObjectKey, AppService>,
     /// Those of which there are few, as they are; checks also ask who wrote them.
     others: BTreeMap<ObjectKey, Value>,
     pub(crate) exceptions: BTreeMap<ObjectKey, Exceptions>,
@@ -106,21 +110,30 @@ impl Facts {
 
     /// Forgets an object that was deleted.
     pub fn delete(&mut self, key: &ObjectKey) {
-        self.retain(|it| it != key);
+        self.pods.remove(key);
+        self.workloads.remove(key);
+        self.resources.remove(key);
+        self.app_services.remove(key);
+        self.others.remove(key);
+        self.exceptions.remove(key);
     }
 
     /// Forgets all objects of the source but these, since there are no others.
     pub fn prune(&mut self, source: Source, there: &BTreeSet<ObjectKey>) {
         let kind = source.resource_type().kind;
-        self.retain(|it| *it.kind != *kind || there.contains(it));
+        let known = self.keys().chain(self.exceptions.keys());
+        let gone = known.filter(|it| it.kind == kind && !there.contains(it));
+        for key in gone.cloned().collect::<Vec<_>>() {
+            self.delete(&key);
+        }
     }
 
-    fn retain(&mut self, is_there: impl Fn(&ObjectKey) -> bool) {
-        self.pods.retain(|key, _| is_there(key));
-        self.workloads.retain(|key, _| is_there(key));
-        self.resources.retain(|key, _| is_there(key));
-        self.others.retain(|key, _| is_there(key));
-        self.exceptions.retain(|key, _| is_there(key));
+    fn keys(&self) -> impl Iterator<Item = &ObjectKey> {
+        let of_apps = self.pods.keys().chain(self.workloads.keys());
+        let of_apps = of_apps.chain(self.app_services.keys());
+        of_apps
+            .chain(self.resources.keys())
+            .chain(self.others.keys())
     }
 
     /// Adds or replaces an object, as a file has it; `namespace` is for those that name none. What no
@@ -150,8 +163,10 @@ impl Facts {
             }
             Source::Pods => {
                 let pod = serde_json::from_value(object).ok();
-                replace(&mut self.pods, key, pod.and_then(|it| Pod::read(key, &it)));
+                let pod = pod.and_then(|it| Pod::read(key, &it));
+                replace(&mut self.pods, key, pod.map(Box::new));
             }
+            Source::Services => replace(&mut self.app_services, key, AppService::read(object)),
             Source::Resources(kind) => {
                 replace(&mut self.resources, key, Resource::new(kind, object));
             }
@@ -179,19 +194,14 @@ impl Facts {
 
     /// The namespaces of all that is known.
     pub fn namespaces(&self) -> BTreeSet<String> {
-        let (pods, workloads) = (self.pods.keys(), self.workloads.keys());
-        let keys = pods
-            .chain(workloads)
-            .chain(self.resources.keys())
-            .chain(self.others.keys());
-        let names: BTreeSet<&str> = keys.map(|key| &*key.namespace).collect();
+        let names: BTreeSet<&str> = self.keys().map(|key| &*key.namespace).collect();
         let names = names.into_iter().filter(|name| !name.is_empty());
         names.map(str::to_owned).collect()
     }
 
     /// Pods that have to do with Dapr.
     pub fn pods(&self) -> impl Iterator<Item = (&ObjectKey, &Pod)> {
-        self.pods.iter()
+        self.pods.iter().map(|(key, pod)| (key, &**pod))
     }
 
     /// Workloads whose pods have to do with Dapr.
@@ -276,8 +286,9 @@ impl Facts {
     /// The pods of a service.
     pub fn pods_of(&self, service: Service<'_>) -> impl Iterator<Item = (&ObjectKey, &Pod)> {
         let (name, namespace) = (service.name, service.key.namespace.clone());
-        let pods = self.pods.iter();
-        pods.filter(move |(key, pod)| pod.service == Some(name) && key.namespace == namespace)
+        let pods = self.pods.range(ObjectKey::new("Pod", &namespace, "")..);
+        let pods = pods.take_while(move |(key, _)| key.namespace == namespace);
+        pods.filter_map(move |(key, pod)| (pod.service == Some(name)).then_some((key, &**pod)))
     }
 
     /// Namespace and app ID of pods, and of workloads that could have some.
@@ -317,20 +328,53 @@ impl Facts {
         all.map(|(key, resource)| (key, resource.to_value()["spec"].take()))
     }
 
+    /// Workloads whose pods ask for a sidecar, each with what `read` takes from the spec of its
+    /// Configuration, if it has one. That is parsed once, for thousands may share it.
+    pub(crate) fn with_configuration<T: Clone>(
+        &self,
+        read: impl Fn(&Value) -> T,
+    ) -> impl Iterator<Item = (&ObjectKey, &Workload, Option<T>)> {
+        let specs = self.specs(Kind::Configuration);
+        let specs = specs.map(|(key, spec)| ((&*key.namespace, &*key.name), read(&spec)));
+        let specs: BTreeMap<_, _> = specs.collect();
+        self.with_sidecar().map(move |(key, workload)| {
+            let name = workload.configuration().map(|it| (&*key.namespace, it));
+            (key, workload, name.and_then(|it| specs.get(&it).cloned()))
+        })
+    }
+
     /// What holds for the pods of a workload, if it is known: their own annotations, then those of
     /// their namespace, then the injector's defaults. Each with where it comes from.
     pub fn settings(&self, key: &ObjectKey) -> BTreeMap<String, (String, injector_core::Source)> {
+        let mut settings = self.defaults(&key.namespace);
+        let own = self
+            .workloads
+            .get(key)
+            .into_iter()
+            .flat_map(|it| &it.annotations);
+        for (name, value) in own.filter(|(_, value)| !value.is_empty()) {
+            settings.insert(
+                name.to_string(),
+                (value.to_string(), injector_core::Source::Pod),
+            );
+        }
+        settings
+    }
+
+    /// The same for pods of a namespace that have no annotations.
+    pub(crate) fn defaults(
+        &self,
+        namespace: &str,
+    ) -> BTreeMap<String, (String, injector_core::Source)> {
         let read = |it: &Value| BTreeMap::<String, String>::deserialize(it).unwrap_or_default();
         let mut injectors = self.services().filter(|it| it.name == INJECTOR);
         let defaults = injectors.find_map(|it| it.variable("SIDECAR_DEFAULTS"));
         let defaults = defaults.and_then(|it| serde_json::from_str(it).ok());
-        let namespace = self.others.get(&ObjectKey::of_namespace(&key.namespace));
+        let namespace = self.others.get(&ObjectKey::of_namespace(namespace));
         let namespace = namespace.map(|it| read(&it["metadata"]["annotations"]));
-        let own = self.workloads.get(key).map(|it| it.annotations.clone());
         let places = [
             (injector_core::Source::Cluster, defaults),
             (injector_core::Source::Namespace, namespace),
-            (injector_core::Source::Pod, own),
         ];
         let all = places.into_iter().flat_map(|(source, annotations)| {
             let annotations = annotations.into_iter().flatten();

@@ -7,6 +7,7 @@ use k8s_openapi::api::core::v1::{self as core, ContainerStatus, PodSpec, PodStat
 use operator_core::termination::{Failure, container_status, last_failure, start_failure};
 use operator_core::watchdog::{PodPlan, plan};
 use sentry_core::rotation::KnownRoots;
+use smol_str::SmolStr;
 
 use super::service::SERVICES;
 use crate::ObjectKey;
@@ -22,21 +23,21 @@ pub struct Pod {
     /// The service of the control plane that it is of.
     pub service: Option<&'static str>,
     /// Empty until it has one.
-    pub node: Box<str>,
+    pub node: SmolStr,
     /// Why it has none, if the scheduler of Kubernetes says so.
-    pending: Option<Box<str>>,
+    pending: Option<SmolStr>,
     /// Its IP address; empty until it has one.
-    pub address: Box<str>,
+    pub address: SmolStr,
     /// Its app, if it has one.
-    pub app_id: Option<Box<str>>,
+    pub app_id: Option<SmolStr>,
     /// The port at which its sidecar expects the app.
-    pub app_port: Option<Box<str>>,
+    pub app_port: Option<SmolStr>,
     /// The ports that its other containers declare.
     pub(crate) ports: Box<[i32]>,
     /// Whether it should have a sidecar, and has none.
     pub lacks_sidecar: bool,
     /// Its containers, and a native sidecar.
-    pub containers: Vec<Container>,
+    pub containers: Box<[Container]>,
     /// Those that its sidecar knows.
     pub roots: Option<KnownRoots>,
 }
@@ -45,9 +46,9 @@ pub struct Pod {
 #[derive(Debug)]
 pub struct Container {
     /// Its name, such as `daprd`.
-    pub name: Box<str>,
+    pub name: SmolStr,
     /// Its image, as the pod names it.
-    pub image: Box<str>,
+    pub image: SmolStr,
     /// Whether it may not take all memory of its node.
     pub has_memory_limit: bool,
     /// Whether it is ready.
@@ -61,7 +62,7 @@ pub struct Container {
     /// Why it could not be started, if that is so.
     pub start_failure: Option<String>,
     /// How it failed last, whether or not it runs again.
-    pub last_failure: Option<Failure>,
+    pub last_failure: Option<Box<Failure>>,
 }
 
 // === impl Pod ===
@@ -90,10 +91,12 @@ impl Pod {
                 .and_then(|it| it.pod_ip.as_deref())
                 .unwrap_or_default()
                 .into(),
-            app_id: label(APP_ID).or_else(|| annotation(APP_ID)).map(Box::from),
+            app_id: label(APP_ID)
+                .or_else(|| annotation(APP_ID))
+                .map(SmolStr::from),
             app_port: annotation("dapr.io/app-port")
                 .filter(|port| *port != "0")
-                .map(Box::from),
+                .map(SmolStr::from),
             ports: ports(spec),
             lacks_sidecar,
             containers,
@@ -118,10 +121,10 @@ impl Pod {
 }
 
 /// What the scheduler of Kubernetes says, such as that a disk is missing.
-fn pending(status: &PodStatus) -> Option<Box<str>> {
+fn pending(status: &PodStatus) -> Option<SmolStr> {
     let mut conditions = status.conditions.iter().flatten();
     let pending = conditions.find(|it| it.type_ == "PodScheduled" && it.status == "False")?;
-    pending.message.as_deref().map(Box::from)
+    pending.message.as_deref().map(SmolStr::from)
 }
 
 /// Of a `ReplicaSet` only the hash distinguishes the name from that of its Deployment.
@@ -149,7 +152,7 @@ fn all_containers(spec: &PodSpec) -> impl Iterator<Item = &core::Container> {
         .chain(inits.filter(|it| it.name == DAPRD))
 }
 
-fn containers(pod: &core::Pod, spec: &PodSpec) -> Vec<Container> {
+fn containers(pod: &core::Pod, spec: &PodSpec) -> Box<[Container]> {
     let status = pod.status.as_ref();
     let known = |name: &str| container_status(status?, name);
     let read = |container: &core::Container| Container::read(container, known(&container.name));
@@ -188,7 +191,7 @@ impl Container {
             running_since: running.and_then(|it| Some(it.started_at.as_ref()?.0)),
             has_ended: state.is_some_and(|it| it.terminated.is_some()),
             start_failure: status.and_then(start_failure),
-            last_failure: status.and_then(last_failure),
+            last_failure: status.and_then(last_failure).map(Box::new),
         }
     }
 

@@ -8,6 +8,7 @@ use operator_core::service::{self, WorkloadKind};
 use operator_core::template::Template;
 use serde::Deserialize;
 use serde_json::{Value, json};
+use smol_str::SmolStr;
 
 use crate::ObjectKey;
 
@@ -19,14 +20,41 @@ const GRACE: u64 = 30;
 pub struct Workload {
     /// What the operator finds wrong with its template.
     pub(crate) template: Template,
-    /// As the operator makes its Service from it.
-    pub(crate) service: Option<service::Workload>,
+    /// None unless the operator makes a Service for it.
+    pub(crate) service: Option<ServiceOwner>,
     /// Dapr's annotations of its pods, and ours.
-    pub(super) annotations: BTreeMap<String, String>,
+    pub(super) annotations: Box<[(SmolStr, SmolStr)]>,
     /// How long its pods may take to end, in seconds.
     pub(crate) grace: u64,
     /// Why the API server refuses its pods, if it is a Deployment.
     pub(crate) replica_failure: Option<Box<str>>,
+}
+
+/// What decides which of several workloads owns a Service.
+#[derive(Debug)]
+pub(crate) struct ServiceOwner {
+    /// The name of the Service.
+    pub(crate) name: SmolStr,
+    kind: WorkloadKind,
+    uid: SmolStr,
+    created: SmolStr,
+}
+
+// === impl ServiceOwner ===
+
+impl ServiceOwner {
+    fn read(key: &ObjectKey, object: &Value) -> Option<Self> {
+        let mut kinds = [WorkloadKind::Deployment, WorkloadKind::StatefulSet].into_iter();
+        let kind = kinds.find(|it| it.resource_type().kind == key.kind)?;
+        let workload = service::Workload::read(kind, object)?;
+        let created = object["metadata"]["creationTimestamp"].as_str();
+        Some(Self {
+            name: workload.service_key()?.name.into(),
+            kind,
+            uid: workload.uid().into(),
+            created: created.unwrap_or_default().into(),
+        })
+    }
 }
 
 // === impl Workload ===
@@ -41,20 +69,16 @@ impl Workload {
         let object = with_template(&key.kind, object);
         let annotations = &object["spec"]["template"]["metadata"]["annotations"];
         let mut annotations = BTreeMap::deserialize(annotations).unwrap_or_default();
-        annotations.retain(|name: &String, _: &mut String| is_setting(name));
-        let kinds = [WorkloadKind::Deployment, WorkloadKind::StatefulSet];
-        let served = kinds
-            .into_iter()
-            .find(|it| it.resource_type().kind == &*key.kind);
+        annotations.retain(|name: &SmolStr, _: &mut SmolStr| is_setting(name));
         let grace = &object["spec"]["template"]["spec"]["terminationGracePeriodSeconds"];
         let grace = grace.as_u64().unwrap_or(GRACE);
-        let service = served.and_then(|kind| service::Workload::read(kind, &object));
+        let service = ServiceOwner::read(key, &object);
         let replica_failure = replica_failure(&object);
         let template = Template::from(object);
         (!annotations.is_empty() || template != Template::default()).then_some(Self {
             template,
             service,
-            annotations,
+            annotations: annotations.into_iter().collect(),
             grace,
             replica_failure,
         })
@@ -62,8 +86,19 @@ impl Workload {
 
     /// An annotation of its pods that says something.
     pub(crate) fn annotation(&self, name: &str) -> Option<&str> {
-        let value = self.annotations.get(name).map(String::as_str);
-        value.filter(|value| !value.is_empty())
+        let (_, value) = self.annotations.iter().find(|it| it.0 == name)?;
+        (!value.is_empty()).then_some(value)
+    }
+
+    /// As the operator reads it to tell who owns a Service.
+    pub(crate) fn to_service_workload(&self, key: &ObjectKey) -> Option<service::Workload> {
+        let owner = self.service.as_ref()?;
+        let annotations: BTreeMap<_, _> = self.annotations.iter().cloned().collect();
+        let object = json!({
+            "metadata": {"namespace": key.namespace, "name": key.name, "uid": owner.uid, "creationTimestamp": owner.created},
+            "spec": {"template": {"metadata": {"annotations": annotations}}},
+        });
+        service::Workload::read(owner.kind, &object)
     }
 
     /// Whether its pods ask for a sidecar.

@@ -177,6 +177,29 @@ fn middleware_has_to_be_in_scope(#[case] scope: &str, #[case] expected: &[&str])
     assert_eq!(Vec::from_iter(cluster.names()), expected);
 }
 
+#[rstest]
+#[case("checkout", "second")]
+#[case("second", "checkout")]
+fn of_two_workloads_with_one_app_id_the_owner_keeps_the_service(
+    #[case] owner: &str,
+    #[case] other: &str,
+) {
+    let mut cluster = Cluster::sound();
+    let mut second = cluster.get(APP);
+    second["metadata"] = json!({"name": "second", "namespace": "shop", "uid": "second"});
+    cluster.patch("Deployment shop/second", &second);
+    let owner = json!({"apiVersion": "apps/v1", "kind": "Deployment", "name": owner, "uid": owner, "controller": true});
+    cluster.patch(
+        "Service shop/checkout-dapr",
+        &json!({"metadata": {"ownerReferences": [owner]}}),
+    );
+    let findings = cluster.report().findings;
+    let found = findings
+        .iter()
+        .map(|it| (it.reason.name(), &*it.object.name));
+    assert_eq!(found.collect::<Vec<_>>(), [("ServiceNameTaken", other)]);
+}
+
 /// Secrets are not read here, and an app may come later.
 #[rstest]
 #[case("SecretsResolved", "SecretNotFound")]

@@ -52,12 +52,11 @@ pub(crate) fn actors(view: View<'_>, query: &Query, answers: &[PodResponse]) -> 
     if view.is_cluster_wide() {
         parts.push(Part::Table(placement(answers)));
     }
-    let namespaces: BTreeSet<&str> = app::all(view).into_keys().map(|it| it.0).collect();
     let mut content = Content::new("Actors", parts);
     content.filter = vec![Choice {
         name: NAMESPACE.to_owned(),
         label: "Namespace".to_owned(),
-        options: Some(namespaces.into_iter().map(str::to_owned).collect()),
+        options: Some(view.namespaces().map(|it| it.0.to_owned()).collect()),
     }];
     content
 }

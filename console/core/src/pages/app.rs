@@ -1,11 +1,14 @@
 //! What about this app?
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use advisor_core::{ObjectKey, Pod};
+use advisor_core::{Finding, ObjectKey, Pod};
+use reason::Reason;
 
-use super::found;
-use crate::app::App;
+use super::{found, urgent};
+use crate::app::{App, Name};
+use crate::app_index::AppSummary;
 use crate::content::{Cell, Content, Part, Table, Tone};
 use crate::{View, app, mask};
 
@@ -27,7 +30,7 @@ pub(crate) fn with_tabs(namespace: &str, id: &str, parts: Vec<Part>) -> Content 
     content
 }
 
-pub(crate) fn summary(view: View<'_>, app: &App<'_>) -> Vec<Part> {
+pub(crate) fn summary(view: View<'_>, name: Name<'_>, app: &App<'_>) -> Vec<Part> {
     let (state, tone) = app.state();
     let numbers = vec![
         ("State", Cell::of(state).tone(tone)),
@@ -39,10 +42,25 @@ pub(crate) fn summary(view: View<'_>, app: &App<'_>) -> Vec<Part> {
         ("Roots expire", Cell::time(app.roots_expire(), view.now())),
     ];
     let mut parts = vec![Part::Summary(numbers)];
-    parts.extend(found(view, app.findings.iter().copied()));
+    parts.extend(found(view, findings(view, name, app)));
     parts.push(Part::Table(pods(view, &app.pods)));
     parts.push(Part::Table(settings(view, app)));
     parts
+}
+
+/// Its own, and those of the resources that it uses: they are the usual cause.
+fn findings<'a>(view: View<'a>, name: Name<'_>, app: &App<'a>) -> Vec<&'a Finding> {
+    let summary = AppSummary::of(view, name, app);
+    let used = view
+        .resources()
+        .filter(|(key, it)| key.namespace == name.0 && summary.uses(it));
+    let used: BTreeSet<_> = used.map(|it| it.0).collect();
+    // A crash is among its own, or is another app's.
+    let theirs =
+        urgent(view).filter(|it| it.reason != Reason::SidecarCrashes && used.contains(&it.object));
+    let mut all: Vec<_> = app.findings.iter().copied().chain(theirs).collect();
+    all.sort_by_key(|it| (Reverse(it.severity), it.reason));
+    all
 }
 
 /// Pods of an app or of a service, and how each of them is.

@@ -2,7 +2,7 @@
 
 use crate::app::App;
 use crate::content::{Cell, Content, Table, Tone};
-use crate::listing::listing;
+use crate::listing::listing_of;
 use crate::{Query, View, app};
 
 const COLUMNS: &[&str] = &[
@@ -18,18 +18,25 @@ const COLUMNS: &[&str] = &[
 
 /// The worst first, unless the query says otherwise.
 pub(crate) fn apps(view: View<'_>, query: &Query) -> Content {
-    let mut apps: Vec<_> = app::all(view).into_iter().collect();
-    apps.sort_by_key(|(_, app)| app.state().1);
+    let mut apps: Vec<_> = view.apps().collect();
+    apps.sort_by_key(|app| app.state.1);
     let table = Table::new(
         "Apps",
         COLUMNS,
         "No app has a sidecar, or asks for one by the annotation dapr.io/enabled.",
-        apps.iter().map(|(name, app)| row(view, *name, app)),
+        [],
     );
-    listing("Apps", table, &["Namespace", "State", "Sidecar"], query)
+    let rows = apps.iter().map(|app| &*app.row).collect();
+    listing_of(
+        "Apps",
+        table,
+        rows,
+        &["Namespace", "State", "Sidecar"],
+        query,
+    )
 }
 
-fn row(view: View<'_>, (namespace, id): app::Name<'_>, app: &App<'_>) -> Vec<Cell> {
+pub(crate) fn row(view: View<'_>, (namespace, id): app::Name<'_>, app: &App<'_>) -> Vec<Cell> {
     let (state, tone) = app.state();
     let releases: Vec<String> = app.releases().iter().map(ToString::to_string).collect();
     vec![

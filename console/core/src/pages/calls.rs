@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::runtime::pod_errors;
 use crate::content::{Cell, Part, Table, Tone};
-use crate::{PodResponse, View, app};
+use crate::{PodResponse, View};
 use config::prometheus::{Sample, samples};
 
 /// Stands for apps that the reader may not see.
@@ -17,8 +17,7 @@ pub(crate) fn calls(view: View<'_>, answers: &[PodResponse]) -> Vec<Part> {
     let mut parts = pod_errors(view, answers);
     let texts = answers.iter().filter_map(|it| it.text.as_ref().ok());
     let samples: Vec<Sample<'_>> = texts.flat_map(|it| samples(it)).collect();
-    let apps = app::all(view);
-    let ids: BTreeSet<&str> = apps.keys().map(|(_, id)| *id).collect();
+    let ids: BTreeSet<&str> = view.apps().map(|it| &*it.id).collect();
     if answers.iter().any(|it| it.text.is_ok()) {
         let to = peers(
             &samples,

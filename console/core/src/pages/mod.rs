@@ -18,7 +18,7 @@ mod upgrade;
 
 pub(crate) use actors::{actors, requests as requests_on_actors};
 pub(crate) use app::{summary, with_tabs};
-pub(crate) use apps::apps;
+pub(crate) use apps::{apps, row as app_row};
 pub(crate) use calls::calls;
 pub(crate) use clusters::clusters;
 pub(crate) use control_plane::control_plane;

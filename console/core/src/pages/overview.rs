@@ -1,34 +1,29 @@
 //! Is anything wrong?
 
-use std::collections::BTreeMap;
-
 use advisor_core::Finding;
 use injector_core::Release;
 use reason::Reason;
 
 use super::control_plane::services;
 use super::{counted, found, gaps, urgent};
+use crate::View;
 use crate::content::{Cell, Content, Part, Tone};
-use crate::{View, app};
-
-type Apps<'a> = BTreeMap<app::Name<'a>, app::App<'a>>;
 
 pub(crate) fn overview(view: View<'_>) -> Content {
     let urgent: Vec<_> = urgent(view).collect();
-    let apps = app::all(view);
-    let mut parts = state(view, &urgent, &apps);
-    parts.push(numbers(view, &apps));
+    let mut parts = state(view, &urgent);
+    parts.push(numbers(view));
     parts.extend(gaps(view));
     parts.extend(found(view, urgent));
     parts.push(Part::Table(services(view)));
     Content::new("Overview", parts)
 }
 
-fn state(view: View<'_>, urgent: &[&Finding], apps: &Apps<'_>) -> Vec<Part> {
+fn state(view: View<'_>, urgent: &[&Finding]) -> Vec<Part> {
     let found = urgent
         .first()
         .map(|worst| Part::Note(Tone::of(worst.severity), counted(urgent)));
-    let notes: Vec<_> = found.into_iter().chain(not_ready(apps)).collect();
+    let notes: Vec<_> = found.into_iter().chain(not_ready(view)).collect();
     if !notes.is_empty() {
         notes
     } else if view.is_complete() {
@@ -40,11 +35,14 @@ fn state(view: View<'_>, urgent: &[&Finding], apps: &Apps<'_>) -> Vec<Part> {
 }
 
 /// Apps that serve no calls, and of which no finding says so: checks give pods time to start.
-fn not_ready(apps: &Apps<'_>) -> Option<Part> {
-    let mut down = apps
-        .iter()
-        .filter(|(_, it)| it.ready() == 0 && it.state().1 == Tone::Warning);
-    let ((namespace, id), _) = down.next()?;
+fn not_ready(view: View<'_>) -> Option<Part> {
+    let mut down = view.namespaces().flat_map(|(namespace, apps)| {
+        let down = apps
+            .iter()
+            .filter(|it| it.ready_pods == 0 && it.state.1 == Tone::Warning);
+        down.map(move |it| (namespace, &it.id))
+    });
+    let (namespace, id) = down.next()?;
     let text = match down.count() {
         0 => format!("App {namespace}/{id} has no ready pod."),
         more => format!("App {namespace}/{id} and {more} more have no ready pod."),
@@ -53,28 +51,24 @@ fn not_ready(apps: &Apps<'_>) -> Option<Part> {
 }
 
 /// A cluster in a line.
-fn numbers(view: View<'_>, apps: &Apps<'_>) -> Part {
-    let failing = apps.values().filter(|it| it.state().1 == Tone::Critical);
+fn numbers(view: View<'_>) -> Part {
+    let failing = view.apps().filter(|it| it.state.1 == Tone::Critical);
     let behind = view
         .findings()
         .filter(|it| it.reason == Reason::SidecarBehind);
     let trust = view.roots().filter_map(|(_, roots)| roots.end()).max();
     let [kubernetes, control_plane] = view.versions().map(|it| Cell::of(it.unwrap_or("unknown")));
-    let sidecars = apps.values().flat_map(app::App::releases).max();
+    let sidecars = view.apps().flat_map(|it| &it.releases).max();
     let link = |path: &str| Some(path.to_owned());
     Part::Summary(vec![
-        ("Apps", Cell::number(apps.len()).link(link("apps"))),
+        ("Apps", Cell::number(view.apps().count()).link(link("apps"))),
         (
             "Failing apps",
             Cell::number(failing.count()).link(link("apps?state=Critical")),
         ),
         (
             "Newest sidecar",
-            Cell::of(
-                sidecars
-                    .as_ref()
-                    .map_or_else(|| "none".to_owned(), Release::to_string),
-            ),
+            Cell::of(sidecars.map_or_else(|| "none".to_owned(), Release::to_string)),
         ),
         (
             "Workloads behind",

@@ -7,8 +7,8 @@ use operator_core::kind::Kind;
 use operator_core::resource::Resource;
 use serde_json::Value;
 
-use super::found;
-use crate::app::App;
+use super::{found, urgent};
+use crate::app_index::AppSummary;
 use crate::content::{Cell, Content, Part, Table, Tone};
 use crate::listing::listing;
 use crate::{Query, View, app, mask};
@@ -17,7 +17,7 @@ const COLUMNS: &[&str] = &["Name", "Kind", "Namespace", "State", "Type", "Used b
 
 /// The worst first, unless the query says otherwise.
 pub(crate) fn resources(view: View<'_>, query: &Query) -> Content {
-    let apps = app::all(view);
+    let apps = view.namespaces().collect();
     let findings = worst(view);
     let mut all: Vec<_> = view
         .resources()
@@ -53,7 +53,7 @@ pub(crate) fn resources(view: View<'_>, query: &Query) -> Content {
 /// The worst finding of each object.
 fn worst(view: View<'_>) -> BTreeMap<&ObjectKey, &Finding> {
     // The worst come first, and the last of a key counts.
-    let findings: Vec<_> = view.findings().collect();
+    let findings: Vec<_> = urgent(view).collect();
     findings
         .into_iter()
         .rev()
@@ -63,32 +63,26 @@ fn worst(view: View<'_>) -> BTreeMap<&ObjectKey, &Finding> {
 
 fn tone(findings: &BTreeMap<&ObjectKey, &Finding>, key: &ObjectKey) -> Tone {
     let tone = findings.get(key).map(|it| Tone::of(it.severity));
-    tone.filter(|it| *it < Tone::Plain).unwrap_or(Tone::Good)
+    tone.unwrap_or(Tone::Good)
 }
 
 /// Apps that may read it.
 fn users<'a>(
-    apps: &'a BTreeMap<app::Name<'a>, App<'a>>,
-    resource: &'a Resource,
-) -> impl Iterator<Item = &'a str> {
-    let near = apps
-        .iter()
-        .filter(|(name, _)| name.0 == resource.namespace());
-    let users = near.filter(|((_, id), app)| match resource.kind() {
-        Kind::Configuration => app.configurations.contains(&resource.name()),
-        _ => resource.is_visible_to(id),
-    });
-    users.map(|(name, _)| name.1)
+    apps: &BTreeMap<&str, &'a [AppSummary]>,
+    resource: &Resource,
+) -> impl Iterator<Item = &'a AppSummary> {
+    let near = apps.get(resource.namespace()).copied().unwrap_or_default();
+    near.iter().filter(|it| it.uses(resource))
 }
 
 pub(crate) fn resource(view: View<'_>, kind: Kind, namespace: &str, name: &str) -> Option<Content> {
     let wanted = ObjectKey::new(kind.name(), namespace, name);
     let (key, resource) = view.resources().find(|it| *it.0 == wanted)?;
-    let apps = app::all(view);
+    let apps = view.namespaces().collect();
     let findings = view.findings().filter(|it| it.object == *key);
     let mut parts: Vec<Part> = found(view, findings).into_iter().collect();
-    let rows = users(&apps, resource).map(|id| {
-        let (state, tone) = apps[&(namespace, id)].state();
+    let rows = users(&apps, resource).map(|app| {
+        let (id, (state, tone)) = (&app.id, app.state);
         vec![
             Cell::of(id).link(app::path(namespace, id)),
             Cell::of(state).tone(tone),

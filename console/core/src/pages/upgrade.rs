@@ -8,8 +8,8 @@ use reason::Reason::{
 };
 
 use super::found;
+use crate::View;
 use crate::content::{Cell, Content, Part, Table, Tone};
-use crate::{View, app};
 
 /// What can be asked only with the values of the upgrade.
 const COMMAND: &str = "trilby check --to VERSION --values values.yaml";
@@ -34,10 +34,8 @@ pub(crate) fn upgrade(view: View<'_>) -> Content {
 
 fn versions(view: View<'_>) -> Table {
     let mut versions = BTreeMap::<Release, usize>::new();
-    for app in app::all(view).values() {
-        app.releases()
-            .into_iter()
-            .for_each(|it| *versions.entry(it).or_default() += 1);
+    for release in view.apps().flat_map(|it| &it.releases) {
+        *versions.entry(*release).or_default() += 1;
     }
     let rows = versions.into_iter().rev().map(|(release, apps)| {
         let link = format!("apps?sidecar={release}");
