@@ -18,7 +18,7 @@ use process::kubernetes::{client, context_client, list};
 use process::kubernetes::{is_forbidden, is_missing};
 use serde_json::Value;
 use tokio::time::timeout;
-use trilby_console::objects;
+use trilby_console::{PodAccess, Pods, objects};
 
 use crate::flags::Check;
 
@@ -108,11 +108,23 @@ impl Cluster {
         });
         // At once: where each takes as long as it may, that is the time for all.
         join_all(reads).await;
-        let facts = facts.into_inner();
-        match facts.unread() {
-            Some(cause) => Err(cause.to_owned()),
-            None => Ok(facts),
+        let mut facts = facts.into_inner();
+        if let Some(cause) = facts.unread() {
+            return Err(cause.to_owned());
         }
+        // Files are checked with what is there, but nothing of them runs yet.
+        if wanted.filename.is_empty() {
+            probe(client, wanted, &mut facts).await;
+        }
+        Ok(facts)
+    }
+}
+
+/// Asks pods what only they know.
+async fn probe(client: &Client, wanted: &Check, facts: &mut Facts) {
+    let (pods, now) = (Pods::new(client.clone(), PodAccess::Proxy), process::now());
+    for answer in pods.ask(facts.probes(now), wanted.timeout()).await {
+        facts.record(&answer, now);
     }
 }
 

@@ -21,6 +21,8 @@ use serde_json::Value;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::Pods;
+
 /// Pages change no more often.
 const PAUSE: Duration = Duration::from_secs(1);
 /// Checking takes at most one part in so many of a processor, unless that would take longer than this.
@@ -30,6 +32,12 @@ const LATEST: Duration = Duration::from_secs(10);
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
 /// How often the API server is asked whether it is there, and how long that may take.
 const PROBE_INTERVAL: Duration = Duration::from_secs(10);
+
+/// How often pods are asked, and how many at most: 5,000 apps take four minutes.
+const POD_INTERVAL: Duration = Duration::from_secs(5);
+const PODS_PER_INTERVAL: usize = 100;
+/// Long enough for each of them to have its time.
+const PODS_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A cluster as it is known.
 pub(crate) struct Cluster {
@@ -158,7 +166,9 @@ impl Cluster {
 
     fn apply(&self, source: Source, object: &DynamicObject) -> ObjectKey {
         let (key, object) = read(source, object);
-        self.change(|known| known.facts.apply(source, object));
+        if self.known.write().facts.apply(source, object) {
+            self.changed.notify_one();
+        }
         key
     }
 
@@ -186,7 +196,7 @@ impl Cluster {
     }
 
     /// Asks the API server for its version again and again: watches don't say that it is away.
-    pub(crate) async fn probe(self: Arc<Self>, client: Client) {
+    pub(crate) async fn probe_api_server(self: Arc<Self>, client: Client) {
         let mut last = None;
         loop {
             let version = timeout(PROBE_INTERVAL, client.apiserver_version()).await;
@@ -204,6 +214,21 @@ impl Cluster {
             }
             last = version;
             sleep(PROBE_INTERVAL).await;
+        }
+    }
+
+    /// Asks pods what checks need to know of them, for ever.
+    pub(crate) async fn probe_pods(self: Arc<Self>, pods: Pods) {
+        loop {
+            sleep(POD_INTERVAL).await;
+            let at = now();
+            let mut due = self.with(|it| it.facts.probes(at));
+            due.truncate(PODS_PER_INTERVAL);
+            for answer in pods.ask(due, PODS_TIMEOUT).await {
+                if self.known.write().facts.record(&answer, at) {
+                    self.changed.notify_one();
+                }
+            }
         }
     }
 

@@ -2,8 +2,8 @@
 //!
 //! ```text
 //! API server --watches--> Cluster: Facts, Report --> pages: HTML, JSON, server-sent events
-//! pods <--requests, while somebody looks at their app --+       ^
-//!                                                              routes: who asks
+//! pods <--requests, for checks and for open pages --+       ^
+//!                                                          routes: who asks
 //! ```
 //!
 //! It writes nothing to the cluster. What its pages say is decided in `console-core`.
@@ -37,7 +37,7 @@ use process::{BoxError, Process};
 pub use cluster::objects;
 pub use console_core::ClaimRules;
 pub use oidc::Oidc;
-pub use pods::PodAccess;
+pub use pods::{PodAccess, Pods};
 pub use reports::Reporter;
 
 use cluster::Cluster;
@@ -123,7 +123,12 @@ fn follow(process: &Process, client: &Client, settings: &Settings) -> Arc<Cluste
         let objects = objects(client.clone(), source, settings.namespace.as_deref());
         process.spawn_until_stopping("watch", cluster.clone().follow(source, objects));
     }
-    process.spawn_until_stopping("connection", cluster.clone().probe(client.clone()));
+    process.spawn_until_stopping(
+        "connection",
+        cluster.clone().probe_api_server(client.clone()),
+    );
+    let pods = Pods::new(client.clone(), settings.pod_access);
+    process.spawn_until_stopping("probes", cluster.clone().probe_pods(pods));
     process.spawn_until_stopping("findings", cluster.clone().run_checks());
     let counted = cluster.clone();
     process.append_metrics(move || std::future::ready(counted.metrics()));

@@ -27,6 +27,8 @@ use crate::sessions::{Session, Sessions};
 
 /// What pods say is asked for this often.
 const ASK_AGAIN: Duration = Duration::from_secs(3);
+/// For all pods of a page.
+const ASK_TIMEOUT: Duration = Duration::from_secs(15);
 /// Browsers come back at once after this, and are let in anew.
 const LONGEST_STREAM: Duration = Duration::from_mins(4);
 
@@ -144,7 +146,7 @@ impl Console {
             let view = known.view(&rights);
             request.page.requests(view, &request.query)
         });
-        let answers = self.pods.ask(requests).await;
+        let answers = self.pods.ask(requests, ASK_TIMEOUT).await;
         Ok(self.cluster.with(|known| {
             let view = known.view(&rights);
             let content = request.page.content(view, &request.query, &answers)?;

@@ -1,17 +1,27 @@
-//! Asks pods what only they know, while somebody looks at their app.
+//! Asks pods what only they know.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
-use console_core::{PodEndpoint, PodRequest, PodResponse};
+use advisor_core::{PodEndpoint, PodRequest, PodResponse};
+use axum::body::Bytes;
 use futures::{StreamExt, stream};
-use http::Request;
-use identity::http_get;
+use http::{Request, Response};
+use identity::{http_get, read_body};
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::LogParams;
+use kube::client::Body;
 use kube::{Api, Client};
 use process::{BoxError, chain};
-use tokio::time::timeout;
+use serde_json::Value;
+use tokio::time::{Instant, timeout_at};
 
+/// Where a sidecar tells what it loaded, without a token (Dapr: `pkg/api/http`).
+const PUBLIC_PORT: u16 = 3501;
+/// Where sidecars and services have their metrics, unless they are told otherwise.
+const METRICS_PORT: u16 = 9090;
+/// Characters of a refusal that are kept.
+const LONGEST_CAUSE: usize = 300;
 /// Pods that are asked at once, and how long each has.
 const AT_ONCE: usize = 20;
 const ANSWER: Duration = Duration::from_secs(5);
@@ -32,7 +42,7 @@ pub enum PodAccess {
 
 /// Who asks.
 #[derive(Clone)]
-pub(crate) struct Pods {
+pub struct Pods {
     client: Client,
     pod_access: PodAccess,
 }
@@ -40,14 +50,17 @@ pub(crate) struct Pods {
 // === impl Pods ===
 
 impl Pods {
-    pub(crate) fn new(client: Client, pod_access: PodAccess) -> Self {
+    /// The client is for logs, and for all else where pods are reached through the API server.
+    pub fn new(client: Client, pod_access: PodAccess) -> Self {
         Self { client, pod_access }
     }
 
-    /// Asks many at once; the answers have the order of the requests.
-    pub(crate) async fn ask(&self, requests: Vec<PodRequest>) -> Vec<PodResponse> {
+    /// Asks many at once; the answers have the order of the requests. No answer is waited for after the deadline.
+    pub async fn ask(&self, requests: Vec<PodRequest>, deadline: Duration) -> Vec<PodResponse> {
+        let deadline = Instant::now() + deadline;
         let answers = requests.into_iter().map(async |request| {
-            let answer = timeout(ANSWER, self.get(&request)).await;
+            let end = deadline.min(Instant::now() + ANSWER);
+            let answer = timeout_at(end, self.get(&request)).await;
             let answer = answer.unwrap_or_else(|_| Err("no answer in time".into()));
             let text = answer.map_err(|error| chain(&*error));
             PodResponse { request, text }
@@ -56,43 +69,53 @@ impl Pods {
     }
 
     async fn get(&self, request: &PodRequest) -> Result<String, BoxError> {
-        let PodRequest {
-            namespace,
-            pod,
-            address,
-            endpoint,
-        } = request;
-        match endpoint {
-            PodEndpoint::Log(container) => {
-                let pods = Api::<Pod>::namespaced(self.client.clone(), namespace);
-                let params = LogParams {
-                    container: Some(container.clone()),
-                    tail_lines: Some(LINES),
-                    limit_bytes: Some(LARGEST_LOG),
-                    timestamps: true,
-                    ..LogParams::default()
-                };
-                Ok(pods.logs(pod, &params).await?)
+        let (port, path) = match &request.endpoint {
+            PodEndpoint::Log(container) => return self.log(request, container).await,
+            PodEndpoint::Metadata => (PUBLIC_PORT, "/v1.0/metadata"),
+            PodEndpoint::Metrics(port) => (port.unwrap_or(METRICS_PORT), "/"),
+        };
+        let answer = match self.pod_access {
+            PodAccess::Proxy => self.get_by_proxy(request, port, path).await?,
+            PodAccess::Direct => {
+                let address = SocketAddr::new(request.address.parse()?, port);
+                http_get(&format!("http://{address}{path}"), LARGEST).await?
             }
-            PodEndpoint::Http(port, path) if self.pod_access == PodAccess::Proxy => {
-                let url = format!("/api/v1/namespaces/{namespace}/pods/{pod}:{port}/proxy{path}");
-                Ok(self
-                    .client
-                    .request_text(Request::get(url).body(Vec::new())?)
-                    .await?)
-            }
-            PodEndpoint::Http(port, path) => {
-                let host = if address.contains(':') {
-                    format!("[{address}]")
-                } else {
-                    address.clone()
-                };
-                let answer = http_get(&format!("http://{host}:{port}{path}"), LARGEST).await?;
-                if !answer.status().is_success() {
-                    return Err(format!("it answered {}", answer.status()).into());
-                }
-                Ok(String::from_utf8(answer.into_body().into())?)
-            }
+        };
+        if !answer.status().is_success() {
+            return Err(refusal(&answer).into());
         }
+        Ok(String::from_utf8(answer.into_body().into())?)
     }
+
+    async fn get_by_proxy(
+        &self,
+        PodRequest { namespace, pod, .. }: &PodRequest,
+        port: u16,
+        path: &str,
+    ) -> Result<Response<Bytes>, BoxError> {
+        let url = format!("/api/v1/namespaces/{namespace}/pods/{pod}:{port}/proxy{path}");
+        let request = Request::get(url).body(Body::empty())?;
+        read_body(self.client.send(request).await?, LARGEST).await
+    }
+
+    async fn log(&self, request: &PodRequest, container: &str) -> Result<String, BoxError> {
+        let pods = Api::<Pod>::namespaced(self.client.clone(), &request.namespace);
+        let params = LogParams {
+            container: Some(container.to_owned()),
+            tail_lines: Some(LINES),
+            limit_bytes: Some(LARGEST_LOG),
+            timestamps: true,
+            ..LogParams::default()
+        };
+        Ok(pods.logs(&request.pod, &params).await?)
+    }
+}
+
+/// The API server says why in a `Status`; a pod may have written it, too.
+fn refusal(answer: &Response<Bytes>) -> String {
+    let status: Value = serde_json::from_slice(answer.body()).unwrap_or_default();
+    status["message"].as_str().map_or_else(
+        || format!("it answered {}", answer.status()),
+        |message| message.chars().take(LONGEST_CAUSE).collect(),
+    )
 }

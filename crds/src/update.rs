@@ -20,18 +20,24 @@ pub fn plan(existing: Option<&Value>, ours: &Value) -> CrdPlan {
     let Some(existing) = existing else {
         return CrdPlan::Apply;
     };
-    let known = version(existing);
-    if known.is_some() && known >= version(ours) {
+    if !is_older(existing, release(ours).unwrap_or_default()) {
         return CrdPlan::Keep;
     }
     unknown_field(existing, ours).map_or(CrdPlan::Apply, CrdPlan::KeepUnknownField)
 }
 
-/// The release that a definition came with, `1.18.2-trilby.1` as its four numbers; none if it does
-/// not say.
-fn version(definition: &Value) -> Option<Vec<u64>> {
-    let text = definition["metadata"]["annotations"][VERSION_ANNOTATION].as_str()?;
-    let numbers = text.replacen("-trilby", "", 1);
+/// Whether a definition came with a release before this one, such as `1.18.2-trilby.1`, or does not say.
+pub fn is_older(definition: &Value, than: &str) -> bool {
+    let own = release(definition).and_then(numbers);
+    own.is_none() || own < numbers(than)
+}
+
+fn release(definition: &Value) -> Option<&str> {
+    definition["metadata"]["annotations"][VERSION_ANNOTATION].as_str()
+}
+
+fn numbers(release: &str) -> Option<Vec<u64>> {
+    let numbers = release.replacen("-trilby", "", 1);
     numbers.split('.').map(|part| part.parse().ok()).collect()
 }
 

@@ -106,6 +106,9 @@ reasons! {
     SchedulerMissing Warning
         "there is no scheduler, though a state store for actors: their reminders, workflows and jobs never run",
         "set `global.scheduler.enabled=true`";
+    DefinitionsOutdated Warning
+        "a CustomResourceDefinition is of an earlier release, so the API server drops newer fields and conditions of its objects",
+        "set `dapr_operator.crdUpdates.enabled=true`; if it is, the operator's log names the field for which it keeps the definition";
     ConversionFails Critical
         "the API server can't convert Subscriptions from one version to another, so neither people nor sidecars can read them",
         "restart the operator, which writes `spec.conversion` of the definition again; keep GitOps tools off that field";
@@ -135,7 +138,7 @@ reasons! {
         "a service is a single pod, for more than 20 apps: when its node fails, no sidecar starts for minutes",
         "set `global.ha.enabled=true`";
     ReplicasTogether Warning
-        "one node has so many pods of a service that the others can't go on without it",
+        "one node or zone has so many pods of a service that the others can't go on without it",
         "make room on other nodes, then delete one of the pods; `global.ha.topologyKey` says how they are spread";
     NoDisruptionBudget Advice
         "a drain of nodes may evict all pods of a service at once",
@@ -149,6 +152,12 @@ reasons! {
     NoPriority Advice
         "a service has no priority over apps, and may be evicted for one",
         "set `global.priorityClassName=system-cluster-critical`";
+    MemoryNearLimit Warning
+        "a service of the control plane uses more than 90 % of its memory limit, and is killed when it reaches it",
+        "raise `resources.limits.memory` of the service in the chart's values";
+    ActorTableLarge Warning
+        "the actor table of a namespace is close to the 4 MiB that sidecars accept; beyond that no actor of it can be called",
+        "move some apps with actors to another namespace, or give them fewer actor types";
     SchedulerInMemory Warning
         "the scheduler keeps jobs, reminders and workflows in memory: they are lost when all its pods are",
         "set `dapr_scheduler.cluster.inMemoryStorage=false`, after an export: docs/scheduler.md";
@@ -172,6 +181,18 @@ reasons! {
     MutualTlsOff Warning
         "sidecars talk to each other in the clear, and believe any caller",
         "set `global.mtls.enabled=true`, then restart the workloads";
+    SigningFails Warning
+        "sentry refuses many requests for certificates; a sidecar without one talks to nobody",
+        "`kubectl logs` of sentry names the callers and the causes";
+    TrustBundleRepaired Warning
+        "something keeps writing to the ConfigMap with the root certificates, and sentry keeps repairing it",
+        "`kubectl get --show-managed-fields -o yaml` names the writer; keep GitOps tools off its `data`";
+    IssuerKeyInRelease Warning
+        "the key of the CA is a value of the Helm release, so it is in each of its revisions, and an upgrade without it drops it",
+        "put the CA into the Secret `dapr-trust-bundle` yourself, and remove `dapr_sentry.tls` from the values: docs/certificates.md";
+    ClockSkewed Warning
+        "the clock of a node is off: new certificates and tokens may not be valid there, and jobs come early or late",
+        "have the node synchronize its clock by NTP";
 
     // Pods have their sidecar, and it runs.
     SidecarMissing Critical
@@ -189,6 +210,12 @@ reasons! {
     SidecarUnbounded Advice
         "sidecars may take all memory of their nodes",
         "set `dapr.io/sidecar-memory-limit`, for all by `dapr_sidecar_injector.sidecarDefaults`";
+    NoGoMemoryLimit Advice
+        "sidecars have a memory limit that Go's garbage collector does not know of, so they may be killed before it runs",
+        "add `GOMEMLIMIT` with 90 % of the limit to `dapr.io/env`, such as `GOMEMLIMIT=230MiB`";
+    SidecarUnreachable Advice
+        "a sidecar did not say what it has loaded, so NotLoaded, ActorStoreMissing and SubscribedTwice were not checked for its app",
+        "let the console, or the API server for `trilby check`, reach port 3501 of the pods";
     SidecarBehind Warning
         "sidecars are older than what the injector gives to new pods; advice if only the last number differs",
         "restart the workload";
@@ -203,6 +230,9 @@ reasons! {
     InvalidAnnotation Warning
         "an annotation has no effect; critical if pods or their sidecars don't start for it",
         "correct the annotation of the pod template";
+    AnnotationDeprecated Advice
+        "an annotation still works, and a later release of Dapr may drop it",
+        "replace it with the one that the message names";
     ConfigurationNotFound Critical
         "`dapr.io/config` names a Configuration that is not in the namespace, and daprd does not start without it",
         "create the Configuration, or correct the annotation";
@@ -223,6 +253,15 @@ reasons! {
     InvalidFieldsIgnored Warning
         "daprd starts, and does not use part of the resource",
         "correct the field that the message names";
+    NotLoaded Critical
+        "a sidecar runs without a Component that is meant for its app, so calls to it fail: it could not be started and has `ignoreErrors`, or takes a restart",
+        "the log of daprd says why; correct that, and restart the workload if it is not loaded then";
+    NeverLoaded Advice
+        "no sidecar loads the Component, so nobody knows whether it works",
+        "move it to the namespace of its app, or delete it";
+    ActorStoreMissing Critical
+        "an app hosts actors or runs workflows, and no state store in its scope is marked for them, so they fail",
+        "add `actorStateStore: \"true\"` to the `spec.metadata` of one state store, and restart the workload";
     SecretNotFound Critical
         "a Secret that a resource or an annotation refers to is missing, so sidecars do without the resource, or don't start",
         "create the Secret, or correct the reference";
@@ -244,6 +283,9 @@ reasons! {
     PubsubNotFound Critical
         "a Subscription names a pub/sub component that its app does not have, so no message arrives",
         "correct `spec.pubsubname`, create the Component, or add the app to its `scopes`";
+    SubscribedTwice Warning
+        "an app subscribes to a topic both in its code and by a Subscription, and daprd uses only one of them",
+        "remove one of the two";
     NoDeadLetter Advice
         "messages that an app can't handle are dropped, or come again for ever",
         "set `spec.deadLetterTopic`";
@@ -262,6 +304,35 @@ reasons! {
     PolicyWithoutTarget Warning
         "a Resiliency names an app or component that is not there, so the policy has no effect",
         "correct the name below `spec.targets`";
+    NoResiliency Advice
+        "calls between the apps of a namespace have no timeouts, and only the retries that are built into daprd",
+        "create a Resiliency";
+    MetricsOff Advice
+        "a service or a sidecar has no metrics, so nothing can alert on it",
+        "set `global.prometheus.enabled=true`, or remove `dapr.io/enable-metrics`";
+    TracesAll Advice
+        "every call is traced, which costs time and storage where there are many",
+        "lower `spec.tracing.samplingRate`, such as to 0.01";
+
+    // Shared instances serve their apps.
+    InstancesNotReady Critical
+        "no pod of a shared instance has been ready for two minutes, so its app has no daprd",
+        "`kubectl describe` its pods, which the message names";
+    Refused Critical
+        "no instance can be made of a SharedInstance, so its app has no daprd",
+        "correct what the message names";
+    NameTaken Critical
+        "other objects have the names that a shared instance needs, so it is not created or changed",
+        "delete or rename them, or choose another app ID";
+    AppIdTaken Warning
+        "two SharedInstances have one app ID, and only one of them is used",
+        "delete one, or change its `spec.appId`";
+    SettingsDiffer Warning
+        "workloads that share an instance have different annotations; those of the older one hold",
+        "make them equal, or give each workload an app ID of its own";
+    SidecarWithSameAppId Warning
+        "an app ID is that of sidecars and of a shared instance at once",
+        "make `trilby.dev/mode` the same on all its workloads";
 
     // Nobody can do more than they should.
     ApiOpen Critical
@@ -270,6 +341,18 @@ reasons! {
     DebugOn Warning
         "a debugger or profiler of daprd is open: who reaches it can read the app's messages and secrets",
         "remove `dapr.io/enable-debug` and `dapr.io/enable-profiling`";
+    DefaultReadsSecrets Warning
+        "every pod of a namespace that has no service account of its own may read all its Secrets, as Dapr's chart has it by default",
+        "set `dapr_rbac.secretReader.enabled=false`, and give a Role to the accounts of apps that need it";
+    PlacementStateOpen Warning
+        "placement may show hosts and actor types to any pod, at /placement/state",
+        "set `dapr_placement.metadataTokenSecret`, or `dapr_placement.metadataEnabled=false`";
+    MetadataWritable Advice
+        "any pod of the cluster may read and label the metadata of sidecars, at port 3501",
+        "create a NetworkPolicy that opens port 3501 to the console alone";
+    NoApiToken Advice
+        "any process in the pod may use the sidecar's API",
+        "set `dapr.io/api-token-secret`, and have the app send the header dapr-api-token";
     NoAppToken Advice
         "whoever reaches the app's port counts as its sidecar",
         "set `dapr.io/app-token-secret`, and have the app compare the header dapr-api-token";
@@ -290,6 +373,9 @@ reasons! {
     SchedulerWillStop Critical
         "the values turn off the scheduler that is there: jobs, reminders and workflows would stop",
         "set `global.scheduler.enabled=true`";
+    ResourceWillBeIgnored Critical
+        "the release does not know the kind of a resource, so it would have no effect any more",
+        "do without the resource first, or choose another release";
     DisksDiffer Critical
         "Kubernetes refuses to change the disks of a StatefulSet, so the upgrade would fail halfway",
         "docs/migrate.md, points 4 and 5";

@@ -16,6 +16,9 @@ pub struct Finding {
     pub severity: Severity,
     /// What it is about.
     pub object: ObjectKey,
+    /// The resource of the same namespace that causes it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub related: Option<Box<ObjectKey>>,
     /// What is wrong, with the values that matter; in one line.
     pub message: String,
     /// A command, or what to change.
@@ -38,6 +41,15 @@ pub struct FileLocation {
 #[derive(Debug, Default)]
 pub(crate) struct Findings(pub(crate) Vec<Finding>);
 
+// === impl Finding ===
+
+impl Finding {
+    /// Its object, and the related one.
+    pub fn objects(&self) -> impl Iterator<Item = &ObjectKey> {
+        [&self.object].into_iter().chain(self.related.as_deref())
+    }
+}
+
 // === impl Findings ===
 
 impl Findings {
@@ -52,6 +64,7 @@ impl Findings {
             reason,
             severity: reason.severity(),
             object: object.clone(),
+            related: None,
             // What a pod said last may hold anything, also commands for terminals.
             message: message.into().replace(char::is_control, " "),
             remedy: reason.remedy().into(),

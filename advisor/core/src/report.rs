@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use reason::{Reason, Severity};
 use serde::Serialize;
 
-use crate::checks::{Rule, roots_expire, rules};
+use crate::checks::{BY_ASKING_PODS, Rule, roots_expire, rules};
 use crate::facts::{Coverage, OPERATOR};
 use crate::finding::Findings;
 use crate::{Facts, Finding, ObjectKey, Source};
@@ -119,14 +119,20 @@ fn gaps(facts: &Facts) -> Vec<UnreadSource> {
             return None;
         };
         let concerned = rules(facts).filter(|rule| rule.reads(*source));
-        let reasons: BTreeSet<_> = concerned.flat_map(|rule| rule.finds).copied().collect();
-        Some(UnreadSource {
-            source: source.resource_type().plural.to_owned(),
-            cause: cause.clone(),
-            not_checked: reasons.into_iter().collect(),
-        })
+        Some(gap(source.resource_type().plural, cause, concerned))
     });
-    gaps.collect()
+    let pods = facts.pods_unreachable();
+    let pods = pods.map(|cause| gap("answers of pods", cause, BY_ASKING_PODS.iter()));
+    gaps.chain(pods).collect()
+}
+
+fn gap(source: &str, cause: &str, rules: impl Iterator<Item = &'static Rule>) -> UnreadSource {
+    let reasons: BTreeSet<_> = rules.flat_map(|rule| rule.finds).copied().collect();
+    UnreadSource {
+        source: source.to_owned(),
+        cause: cause.to_owned(),
+        not_checked: reasons.into_iter().collect(),
+    }
 }
 
 // === impl Rule ===

@@ -11,7 +11,7 @@ metadata:
   name: trilby-console
 rules:
   - apiGroups: [""]
-    resources: [namespaces, pods, services, persistentvolumeclaims]
+    resources: [namespaces, nodes, pods, services, persistentvolumeclaims, events]
     verbs: [get, list, watch]
   {{- if .Values.logs.enabled }}
   - apiGroups: [""]
@@ -36,6 +36,16 @@ rules:
     verbs: [get, list, watch]
   - apiGroups: [admissionregistration.k8s.io]
     resources: [mutatingwebhookconfigurations]
+    verbs: [get, list, watch]
+  - apiGroups: [apiextensions.k8s.io]
+    resources: [customresourcedefinitions]
+    verbs: [get, list, watch]
+  - apiGroups: [networking.k8s.io]
+    resources: [networkpolicies]
+    verbs: [get, list, watch]
+  - apiGroups: [rbac.authorization.k8s.io]
+    resources: [rolebindings]
+    resourceNames: [dapr-secret-reader]
     verbs: [get, list, watch]
   {{- if .Values.login.tlsSecret }}
   # Who somebody is, and what they may see.

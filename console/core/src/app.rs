@@ -107,8 +107,7 @@ impl App<'_> {
 
     /// How many of its pods are.
     pub(crate) fn ready(&self) -> usize {
-        let is_ready = |pod: &Pod| pod.containers.iter().all(|it| it.is_ready);
-        self.pods.iter().filter(|(_, pod)| is_ready(pod)).count()
+        self.pods.iter().filter(|(_, pod)| pod.is_ready()).count()
     }
 
     /// The versions of its sidecars.

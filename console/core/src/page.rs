@@ -9,7 +9,6 @@ use reason::Reason;
 
 use crate::app::{App, Name};
 use crate::content::Part;
-use crate::pod_request::{METRICS_PORT, PUBLIC_PORT};
 use crate::{Content, Permission, PodEndpoint, PodRequest, PodResponse, Query, View, app, pages};
 
 /// Pods of an app that are asked; of more, the first ones.
@@ -124,7 +123,7 @@ impl Page {
     pub fn requests(&self, view: View<'_>, query: &Query) -> Vec<PodRequest> {
         match self {
             Self::Actors => pages::requests_on_actors(view, query),
-            Self::Jobs => PodRequest::metrics(view, view.schedulers()).collect(),
+            Self::Jobs => view.metrics(view.schedulers()).collect(),
             Self::App(tab, namespace, id) if self.asks_pods() => {
                 let app = app::find(view, namespace, id).unwrap_or_default();
                 let pods = app.pods.iter().take(PODS);
@@ -202,17 +201,16 @@ impl Tab {
                     .collect()
             }
             _ if pod.sidecar().is_none() => Vec::new(),
-            Self::Runtime => vec![PodEndpoint::Http(PUBLIC_PORT, "/v1.0/metadata")],
-            Self::Calls => vec![PodEndpoint::Http(metrics_port(view, &pod.owner), "/")],
+            Self::Runtime => vec![PodEndpoint::Metadata],
+            Self::Calls => vec![PodEndpoint::Metrics(metrics_port(view, &pod.owner))],
         };
         let ask = |endpoint| PodRequest::new(key, pod, endpoint);
         endpoint.into_iter().map(ask).collect()
     }
 }
 
-fn metrics_port(view: View<'_>, workload: &ObjectKey) -> u16 {
+fn metrics_port(view: View<'_>, workload: &ObjectKey) -> Option<u16> {
     let settings = view.settings(workload);
     let port = settings.iter().find(|it| it.0 == "dapr.io/metrics-port");
     port.and_then(|it| it.1.parse().ok())
-        .unwrap_or(METRICS_PORT)
 }

@@ -1,7 +1,7 @@
 //! What somebody sees: the one place that decides it.
 
 use advisor_core::{
-    Facts, Finding, Ignored, ObjectKey, Pod, Report, Service, UnreadSource, Workload,
+    Facts, Finding, Ignored, ObjectKey, Pod, PodRequest, Report, Service, UnreadSource, Workload,
 };
 use operator_core::kind::Kind;
 use operator_core::resource::Resource;
@@ -133,6 +133,17 @@ impl<'a> View<'a> {
 
     pub(crate) fn pods_of(self, service: Service<'a>) -> Vec<(&'a ObjectKey, &'a Pod)> {
         self.facts.pods_of(service).collect()
+    }
+
+    /// Requests for the metrics of all pods of these services.
+    pub(crate) fn metrics(
+        self,
+        services: impl Iterator<Item = Service<'a>>,
+    ) -> impl Iterator<Item = PodRequest> {
+        services.flat_map(move |service| {
+            let pods = self.facts.pods_of(service);
+            pods.map(move |(key, pod)| PodRequest::metrics(service, key, pod))
+        })
     }
 
     pub(crate) fn roots(self) -> impl Iterator<Item = (&'a ObjectKey, KnownRoots)> {

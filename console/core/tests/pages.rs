@@ -393,7 +393,7 @@ fn addresses_are_relative() {
 #[test]
 fn actors_are_named_with_the_apps_that_host_them() {
     let answer = |request: &console_core::PodRequest| match &request.endpoint {
-        console_core::PodEndpoint::Http(3501, _) => {
+        console_core::PodEndpoint::Metadata => {
             let id = &request.namespace;
             let types = json!([{"type": format!("{id}-type"), "count": 2}]);
             Ok(json!({"id": id, "actorRuntime": {"activeActors": types}}).to_string())

@@ -77,7 +77,8 @@ fn faults(server: &ApiServer, roots: &str) {
         "lastState": {"terminated": {"exitCode": 1, "message": cause, "finishedAt": Timestamp::now()}}});
     put(server, pod);
     let component = |namespace: &str, name: &str, kind: &str, host: &str| {
-        let settings = json!([{"name": "host", "value": host}, {"name": "password", "value": "a-secret-in-the-open"}]);
+        let settings = json!([{"name": "host", "value": host}, {"name": "password", "value": "a-secret-in-the-open"},
+            {"name": "actorStateStore", "value": "true"}]);
         put(
             server,
             json!({"apiVersion": "dapr.io/v1alpha1", "kind": "Component", "metadata": {"name": name, "namespace": namespace},
@@ -92,7 +93,7 @@ fn faults(server: &ApiServer, roots: &str) {
     );
     component("bank", "ledger-store", "state.in-memory", "");
     component("web", "sessions", "state.redis", "redis.web:6379");
-    let conditions = json!([{"type": "Ready", "status": "False", "reason": "NoInstanceReady", "message": "no instance is ready"}]);
+    let conditions = json!([{"type": "Ready", "status": "False", "reason": "Starting", "message": "no instance is ready"}]);
     put(
         server,
         json!({"apiVersion": "trilby.dev/v1alpha1", "kind": "SharedInstance", "metadata": {"name": "search", "namespace": "web"},
@@ -173,12 +174,12 @@ pub(crate) fn answer(request: &Request, begun: Instant) -> Option<Reaction> {
 
 fn ask(request: &Request, begun: Instant) -> Option<Reaction> {
     let pod = request.path.strip_prefix("/api/v1/namespaces/")?;
-    let (_, pod) = pod.split_once("/pods/")?;
+    let (namespace, pod) = pod.split_once("/pods/")?;
     let (pod, rest) = pod.split_once('/')?;
     let id = pod.split('-').next()?;
     match rest {
         "log" => Some(Reaction::Text(log(pod, begun))),
-        "proxy/v1.0/metadata" => Some(Reaction::Answer(200, metadata(id))),
+        "proxy/v1.0/metadata" => Some(Reaction::Answer(200, metadata(namespace, id))),
         "proxy/" if pod.starts_with("placement-0") => Some(Reaction::Text(PLACEMENT.to_owned())),
         "proxy/" => Some(Reaction::Text(metrics(id))),
         _ => None,
@@ -197,13 +198,20 @@ fn log(pod: &str, begun: Instant) -> String {
     lines.collect()
 }
 
-fn metadata(id: &str) -> Value {
+/// Checks find nothing in it, so the overview is the same before and after they have asked.
+fn metadata(namespace: &str, id: &str) -> Value {
+    let component = match namespace {
+        "bank" => "ledger-store",
+        "orders" => "payments-db",
+        "shop" => "broker",
+        _ => "sessions",
+    };
     let types = match id {
-        "basket" => json!([{"type": "Basket", "count": 214}]),
+        "accounts" => json!([{"type": "Customer", "count": 214}]),
         "ledger" => json!([{"type": "Account", "count": 1290}, {"type": "Transfer", "count": 3}]),
         _ => json!([]),
     };
-    json!({"id": id, "runtimeVersion": "1.18.9", "components": [{"name": "sessions"}],
+    json!({"id": id, "runtimeVersion": "1.18.9", "components": [{"name": component}],
         "subscriptions": [{"topic": "orders", "pubsubname": "broker", "rules": [{"path": "/orders"}], "type": "DECLARATIVE"}],
         "appConnectionProperties": {"port": 8080, "protocol": "http"},
         "actorRuntime": {"activeActors": types, "placement": "placement: connected"},

@@ -145,7 +145,7 @@ fn status(id: &str) -> Value {
         json!({"name": name, "image": id, "imageID": id, "ready": true, "restartCount": 0,
             "state": {"running": {"startedAt": "2026-01-01T00:00:00Z"}}})
     };
-    json!({"phase": "Running", "podIP": "10.0.0.1", "containerStatuses": [container("app"), container("daprd")]})
+    json!({"phase": "Running", "podIP": "127.0.0.1", "containerStatuses": [container("app"), container("daprd")]})
 }
 
 /// `trilby console`, and somebody who asks it.

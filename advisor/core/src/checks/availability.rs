@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::facts::SCHEDULER;
 use crate::finding::Findings;
-use crate::{Facts, ObjectKey, Source};
+use crate::{Facts, ObjectKey, Service, Source};
 
 /// With more apps than this the control plane should not depend on one node.
 const FEW_APPS: usize = 20;
@@ -29,24 +29,34 @@ pub(super) fn replicas(facts: &Facts, found: &mut Findings) {
     }
 }
 
-/// Where all pods that are known are on one node, there may be no other.
 pub(super) fn nodes(facts: &Facts, found: &mut Findings) {
-    let nodes = facts.pods.values().map(|pod| &pod.node);
+    let mut zones = BTreeMap::new();
+    for (key, node) in facts.objects(Source::Nodes) {
+        zones.extend(node["zone"].as_str().map(|zone| (&*key.name, zone)));
+    }
+    // Where all pods that are known are on one node, there may be no other.
+    let nodes = facts.pods.values().map(|pod| &*pod.node);
     let nodes: BTreeSet<_> = nodes.filter(|node| !node.is_empty()).collect();
+    let has_zones = zones.values().collect::<BTreeSet<_>>().len() > 1;
     for service in facts.services().filter(|_| nodes.len() > 1) {
-        let mut pods = BTreeMap::<_, i64>::new();
-        for (_, pod) in facts.pods_of(service).filter(|it| !it.1.node.is_empty()) {
-            *pods.entry(&pod.node).or_default() += 1;
-        }
-        let all: i64 = pods.values().sum();
-        let most = pods.into_iter().max_by_key(|(_, here)| *here);
-        if let Some((node, here)) = most.filter(|(_, here)| *here > 1)
-            && !service.works_with(all - here)
-        {
-            let message = format!("{here} of its {all} pods are on node {node}");
+        let pods = facts.pods_of(service).map(|(_, pod)| &*pod.node);
+        let nodes = pods.filter(|it| !it.is_empty()).collect::<Vec<_>>();
+        let zones = nodes.iter().map(|it| zones.get(it).copied());
+        let zones = zones.collect::<Option<Vec<_>>>().filter(|_| has_zones);
+        let by_node = together(service, "on node", &nodes);
+        if let Some(message) = by_node.or_else(|| together(service, "in zone", &zones?)) {
             found.add(ReplicasTogether, service.key, message);
         }
     }
+}
+
+/// Of a service whose pods are in these places, the one without which it does not work.
+fn together(service: Service<'_>, kind: &str, places: &[&str]) -> Option<String> {
+    let count = |place: &str| places.iter().filter(|it| **it == place).count();
+    let place = places.iter().max_by_key(|it| count(it))?;
+    let (here, all) = (count(place), places.len());
+    let works = service.works_with(i64::try_from(all - here).ok()?);
+    (here > 1 && !works).then(|| format!("{here} of its {all} pods are {kind} {place}"))
 }
 
 pub(super) fn budgets(facts: &Facts, found: &mut Findings) {

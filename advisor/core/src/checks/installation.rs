@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use crds::update::is_older;
 use injector_core::Release;
 use operator_core::kind::Kind;
 use operator_core::status::is_actor_store;
 use reason::Reason::{
-    ControlPlaneMissing, ConversionFails, KubernetesTooOld, MovingTag, SchedulerMissing,
-    ServiceNotReady, ServiceRestarts, VersionsMixed,
+    ControlPlaneMissing, ConversionFails, DefinitionsOutdated, KubernetesTooOld, MovingTag,
+    SchedulerMissing, ServiceNotReady, ServiceRestarts, VersionsMixed,
 };
 use reason::Severity::{Critical, Warning};
 
@@ -77,6 +78,19 @@ pub(super) fn conversion(facts: &Facts, found: &mut Findings) {
         if let Some(operator) = facts.services().find(|it| it.name == OPERATOR) {
             finding.remedy = operator.key.restart().into();
         }
+    }
+}
+
+/// Dapr's own definitions don't say their release, so nothing is known beside its control plane.
+pub(super) fn definitions(facts: &Facts, found: &mut Findings) {
+    let mut operators = facts.trusted_services();
+    let Some(operator) = operators.find(|it| it.name == OPERATOR && it.is_ours()) else {
+        return;
+    };
+    let (definitions, version) = (facts.objects(Source::Definitions), operator.version());
+    for (key, _) in definitions.filter(|(_, it)| is_older(it, version)) {
+        let message = format!("it is older than the operator, which is of {version}");
+        found.add(DefinitionsOutdated, key, message);
     }
 }
 

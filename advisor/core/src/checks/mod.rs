@@ -2,8 +2,11 @@
 
 mod availability;
 mod installation;
+mod observability;
 mod resources;
+mod runtime;
 mod security;
+mod shared;
 mod sidecars;
 mod trust;
 mod upgrade;
@@ -17,8 +20,9 @@ use operator_core::kind::Kind::{
 use reason::Reason;
 
 use crate::Source::{
-    CronJobs, DaemonSets, Deployments, DiskClaims, DisruptionBudgets, Jobs, Namespaces, Pods,
-    Resources, Services, StatefulSets, StorageClasses, TrustBundles, Webhooks,
+    BundleRepairs, CronJobs, DaemonSets, Definitions, Deployments, DiskClaims, DisruptionBudgets,
+    Jobs, Namespaces, NetworkPolicies, Nodes, Pods, Resources, SecretReaders, Services,
+    SharedInstances, StatefulSets, StorageClasses, TrustBundles, Webhooks,
 };
 use crate::finding::Findings;
 use crate::{Facts, Source};
@@ -37,7 +41,7 @@ pub(crate) struct Rule {
 
 macro_rules! rules {
     ($name:ident: $($module:ident::$run:ident finds [$($reason:ident),*] checks $checks:tt needs $needs:tt;)*) => {
-        static $name: &[Rule] = &[$(Rule {
+        pub(crate) static $name: &[Rule] = &[$(Rule {
             finds: &[$(Reason::$reason),*],
             checks: &$checks,
             needs: &$needs,
@@ -56,6 +60,8 @@ rules! {
         checks [Resources(Component)] needs [Deployments, StatefulSets];
     // Files are not converted.
     installation::conversion finds [ConversionFails] checks [] needs [Deployments];
+    installation::definitions finds [DefinitionsOutdated]
+        checks [Definitions] needs [Deployments, Webhooks];
     installation::unready finds [ServiceNotReady, ServiceRestarts]
         checks [Deployments, StatefulSets] needs [Pods];
     installation::versions finds [VersionsMixed, MovingTag]
@@ -69,7 +75,7 @@ rules! {
         checks [Deployments, StatefulSets, DaemonSets, Jobs, CronJobs] needs [Namespaces, Deployments];
 
     availability::replicas finds [SingleReplica] checks [Deployments, StatefulSets] needs [];
-    availability::nodes finds [ReplicasTogether] checks [Deployments, StatefulSets] needs [Pods];
+    availability::nodes finds [ReplicasTogether] checks [Deployments, StatefulSets, Nodes] needs [Pods];
     availability::budgets finds [NoDisruptionBudget, DrainBlocked]
         checks [Deployments, StatefulSets] needs [DisruptionBudgets];
     availability::pod_specs finds [NoRequests, NoPriority, SchedulerInMemory]
@@ -82,13 +88,21 @@ rules! {
     trust::anchors finds [TrustAnchorsEnd] checks [Pods] needs [];
     trust::rotation finds [RotationOff] checks [Deployments] needs [];
     trust::mutual_tls finds [MutualTlsOff] checks [Resources(Configuration)] needs [Deployments];
+    trust::issuer_key finds [IssuerKeyInRelease] checks [TrustBundles] needs [];
+    trust::repairs finds [TrustBundleRepaired] checks [BundleRepairs] needs [TrustBundles];
+    trust::clocks finds [ClockSkewed] checks [Nodes] needs [];
 
     sidecars::pods
-        finds [SidecarMissing, SidecarCrashes, SidecarWaitsForApp, JobNeverEnds, SidecarUnbounded]
+        finds [
+            SidecarMissing, SidecarCrashes, SidecarWaitsForApp, JobNeverEnds, SidecarUnbounded,
+            NoGoMemoryLimit
+        ]
         checks [Pods] needs [];
     sidecars::versions finds [SidecarBehind, SidecarAhead] checks [Pods] needs [Deployments];
 
     workloads::templates finds [InvalidAnnotation, ConfigurationNotFound]
+        checks [Deployments, StatefulSets, DaemonSets, Jobs, CronJobs, Pods] needs [];
+    workloads::deprecated finds [AnnotationDeprecated]
         checks [Deployments, StatefulSets, DaemonSets, Jobs, CronJobs, Pods] needs [];
     workloads::refused_pods finds [FailedCreate] checks [Deployments] needs [];
     workloads::middleware finds [MiddlewareNotFound]
@@ -116,14 +130,22 @@ rules! {
     resources::dead_letters finds [NoDeadLetter] checks [Resources(Subscription)] needs [];
     resources::components finds [KeptInMemory, SecretInPlain]
         checks [Resources(Component)] needs [];
-    resources::scopes finds [NoScopes]
-        checks [Resources(Component)] needs [Pods, Deployments, StatefulSets];
-    resources::metrics finds [MetricsUnbounded] checks [Resources(Configuration)] needs [];
+    resources::scopes finds [NoScopes, NeverLoaded, NoResiliency]
+        checks [Resources(Component)] needs [Pods, Deployments, StatefulSets, Resources(Resiliency)];
     resources::targets finds [PolicyWithoutTarget]
         checks [Resources(Resiliency)]
         needs [Resources(HttpEndpoint), Namespaces, Pods, Deployments, StatefulSets];
 
-    security::settings finds [ApiOpen, DebugOn, NoAppToken]
+    observability::configurations finds [MetricsUnbounded, TracesAll]
+        checks [Resources(Configuration)] needs [];
+    observability::switches finds [MetricsOff]
+        checks [Deployments, StatefulSets, DaemonSets, Jobs, CronJobs, Pods] needs [];
+
+    shared::conditions
+        finds [InstancesNotReady, Refused, NameTaken, AppIdTaken, SettingsDiffer, SidecarWithSameAppId]
+        checks [SharedInstances] needs [];
+
+    security::settings finds [ApiOpen, DebugOn, NoApiToken, NoAppToken]
         checks [Deployments, StatefulSets, DaemonSets, Jobs, CronJobs, Pods] needs [];
     security::callers finds [CallsUnrestricted]
         checks [Deployments, StatefulSets, DaemonSets, Jobs, CronJobs, Pods]
@@ -131,6 +153,9 @@ rules! {
     security::secrets finds [SecretsUnrestricted]
         checks [Resources(Component)]
         needs [Deployments, StatefulSets, DaemonSets, Resources(Configuration)];
+    security::public_ports finds [MetadataWritable] checks [] needs [NetworkPolicies];
+    security::secret_readers finds [DefaultReadsSecrets] checks [SecretReaders] needs [];
+    security::placement_state finds [PlacementStateOpen] checks [StatefulSets] needs [];
 
     workloads::exceptions finds [UnknownReasonIgnored] checks [] needs [];
 }
@@ -141,12 +166,26 @@ rules! {
     upgrade::services finds [ReleaseSkipped, SchedulerWillStop, DisksDiffer]
         checks [Deployments, StatefulSets] needs [];
     upgrade::sidecars finds [SidecarsTooOld] checks [Pods] needs [];
+    upgrade::resources finds [ResourceWillBeIgnored]
+        checks [Resources(McpServer), Resources(WorkflowAccessPolicy), SharedInstances] needs [];
     upgrade::trust_bundles finds [NoWayBack, BundleWillBeEmptied]
         checks [TrustBundles] needs [Deployments];
+}
+
+rules! {
+    BY_ASKING_PODS:
+
+    runtime::services finds [MemoryNearLimit, ActorTableLarge, SigningFails] checks [] needs [Pods];
+    runtime::sidecars finds [NotLoaded, ActorStoreMissing, SubscribedTwice, SidecarUnreachable]
+        checks [] needs [Pods, Resources(Component)];
 }
 
 /// What there is to look for.
 pub(crate) fn rules(facts: &Facts) -> impl Iterator<Item = &'static Rule> {
     let upgrade = facts.target.iter().flat_map(|_| BEFORE_UPGRADES);
-    ALWAYS.iter().chain(upgrade)
+    let by_asking = facts.pods_unreachable().is_none().then_some(BY_ASKING_PODS);
+    ALWAYS
+        .iter()
+        .chain(upgrade)
+        .chain(by_asking.into_iter().flatten())
 }

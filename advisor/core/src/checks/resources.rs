@@ -7,13 +7,13 @@ use operator_core::kind::Kind;
 use operator_core::resource::Resource;
 use operator_core::status::{self, REFERENCES, StatusInputs, is_fault, missing_components};
 use reason::Reason::{
-    self, KeptInMemory, MetricsUnbounded, NoDeadLetter, NoScopes, PolicyWithoutTarget,
+    self, KeptInMemory, NeverLoaded, NoDeadLetter, NoResiliency, NoScopes, PolicyWithoutTarget,
     SecretInPlain,
 };
 use serde_json::Value;
 
 use crate::finding::Findings;
-use crate::{Facts, Source};
+use crate::{Facts, ObjectKey, Source};
 
 /// What only the operator finds out: Secrets are not read here, and an app may come later.
 const WRITTEN: [Reason; 4] = [
@@ -88,30 +88,28 @@ pub(super) fn components(facts: &Facts, found: &mut Findings) {
     }
 }
 
-/// In a namespace with one app there is nobody to keep out.
+/// In a namespace with one app there is nobody to keep out, and nobody to call.
 pub(super) fn scopes(facts: &Facts, found: &mut Findings) {
     let mut apps = BTreeMap::<_, usize>::new();
     for (namespace, _) in facts.apps() {
         *apps.entry(namespace).or_default() += 1;
     }
     for (key, component) in &facts.resources {
-        let apps = apps.get(&*key.namespace).copied().unwrap_or_default();
-        if component.kind() == Kind::Component && component.scopes().is_empty() && apps > 1 {
-            found.add(NoScopes, key, format!("{apps} apps load it"));
-        }
-    }
-}
-
-pub(super) fn metrics(facts: &Facts, found: &mut Findings) {
-    for (key, spec) in facts.specs(Kind::Configuration) {
-        for field in ["metric", "metrics"] {
-            let http = &spec[field]["http"];
-            let paths = http["pathMatching"].as_array();
-            if http["increasedCardinality"] == true && paths.is_none_or(Vec::is_empty) {
-                let message = format!("spec.{field}.http.increasedCardinality is true");
-                found.add(MetricsUnbounded, key, message);
+        if component.kind() == Kind::Component && component.scopes().is_empty() {
+            match apps.get(&*key.namespace) {
+                None => drop(found.add(NeverLoaded, key, "its namespace has no app")),
+                Some(1) => {}
+                Some(apps) => drop(found.add(NoScopes, key, format!("{apps} apps load it"))),
             }
         }
+    }
+    let resiliencies = facts.resources.values();
+    for resiliency in resiliencies.filter(|it| it.kind() == Kind::Resiliency) {
+        apps.remove(resiliency.namespace());
+    }
+    for (namespace, apps) in apps.into_iter().filter(|(_, apps)| *apps > 1) {
+        let message = format!("it has {apps} apps, and no Resiliency");
+        found.add(NoResiliency, &ObjectKey::of_namespace(namespace), message);
     }
 }
 

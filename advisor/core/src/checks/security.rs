@@ -1,17 +1,21 @@
 //! Who may do what with an app and its sidecar.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use config::truthy;
 use operator_core::kind::Kind;
 use operator_core::status::is_secret_store;
-use reason::Reason::{ApiOpen, CallsUnrestricted, DebugOn, NoAppToken, SecretsUnrestricted};
+use reason::Reason::{
+    ApiOpen, CallsUnrestricted, DebugOn, DefaultReadsSecrets, MetadataWritable, NoApiToken,
+    NoAppToken, PlacementStateOpen, SecretsUnrestricted,
+};
 use serde_json::Value;
 use smol_str::SmolStr;
 
+use crate::facts::PLACEMENT;
 use crate::finding::Findings;
-use crate::{Facts, Workload};
+use crate::{Facts, ObjectKey, Source, Workload};
 
 pub(super) fn settings(facts: &Facts, found: &mut Findings) {
     let mut defaults = BTreeMap::new();
@@ -24,10 +28,13 @@ pub(super) fn settings(facts: &Facts, found: &mut Findings) {
         let addresses = setting("dapr.io/sidecar-listen-addresses").into_iter();
         let mut addresses = addresses.flat_map(|it| it.split(',')).map(str::trim);
         let is_open = addresses.any(|it| ["0.0.0.0", "::", "[::]"].contains(&it));
-        if is_open && setting("dapr.io/api-token-secret").is_none() {
+        let has_token = setting("dapr.io/api-token-secret").is_some();
+        if is_open && !has_token {
             let message =
                 "dapr.io/sidecar-listen-addresses opens it, without dapr.io/api-token-secret";
             found.add(ApiOpen, key, message);
+        } else if !has_token {
+            found.add(NoApiToken, key, "it has no dapr.io/api-token-secret");
         }
         for name in ["dapr.io/enable-debug", "dapr.io/enable-profiling"] {
             if setting(name).is_some_and(truthy) {
@@ -77,4 +84,37 @@ fn limited_stores(spec: &Value) -> Rc<[SmolStr]> {
         .filter_map(|it| it["storeName"].as_str())
         .map(SmolStr::from)
         .collect()
+}
+
+/// What a policy allows is not looked at.
+pub(super) fn public_ports(facts: &Facts, found: &mut Findings) {
+    let workloads = facts.with_sidecar();
+    let mut open: BTreeSet<_> = workloads.map(|(key, _)| &key.namespace).collect();
+    for (policy, _) in facts.objects(Source::NetworkPolicies) {
+        open.remove(&policy.namespace);
+    }
+    for namespace in open {
+        let key = ObjectKey::of_namespace(namespace);
+        found.add(MetadataWritable, &key, "it has no NetworkPolicy");
+    }
+}
+
+pub(super) fn secret_readers(facts: &Facts, found: &mut Findings) {
+    for (key, binding) in facts.objects(Source::SecretReaders) {
+        let mut subjects = binding["subjects"].as_array().into_iter().flatten();
+        if subjects.any(|it| it["kind"] == "ServiceAccount" && it["name"] == "default") {
+            let message = "it lets the service account `default` get Secrets";
+            found.add(DefaultReadsSecrets, key, message);
+        }
+    }
+}
+
+pub(super) fn placement_state(facts: &Facts, found: &mut Findings) {
+    for placement in facts.services().filter(|it| it.name == PLACEMENT) {
+        let is_on = placement.switch("metadata-enabled") == Some(true);
+        if is_on && placement.flag("metadata-token-file").is_none() {
+            let message = "it runs with --metadata-enabled, and without a token";
+            found.add(PlacementStateOpen, placement.key, message);
+        }
+    }
 }

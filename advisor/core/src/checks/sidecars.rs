@@ -6,8 +6,8 @@ use injector_core::Release;
 use jiff::SignedDuration;
 use operator_core::termination::component_names;
 use reason::Reason::{
-    self, JobNeverEnds, SidecarAhead, SidecarBehind, SidecarCrashes, SidecarMissing,
-    SidecarUnbounded, SidecarWaitsForApp,
+    self, JobNeverEnds, NoGoMemoryLimit, SidecarAhead, SidecarBehind, SidecarCrashes,
+    SidecarMissing, SidecarUnbounded, SidecarWaitsForApp,
 };
 use reason::Severity::Advice;
 
@@ -31,13 +31,11 @@ pub(super) fn pods(facts: &Facts, found: &mut Findings) {
     }
     for ((owner, reason), (pods, detail)) in faulty {
         let message = format!("{pods} of {} pods{detail}", all[owner]);
-        if let Some(component) = failed_component(facts, owner, &detail) {
-            found
-                .add(reason, &component, format!("{owner}, {message}"))
-                .remedy = component.kubectl("edit").into();
-        }
         let finding = found.add(reason, owner, message);
-        if let Some(remedy) = remedy(facts, reason, owner, &detail) {
+        if let Some(component) = failed_component(facts, owner, &detail) {
+            finding.remedy = component.kubectl("edit").into();
+            finding.related = Some(component.into());
+        } else if let Some(remedy) = remedy(facts, reason, owner, &detail) {
             finding.remedy = remedy.into();
         }
     }
@@ -93,6 +91,7 @@ fn fault(facts: &Facts, pod: &Pod) -> Option<(Reason, String)> {
     match &pod.app_port {
         Some(port) if is_late => Some((SidecarWaitsForApp, app_port(pod, port))),
         _ if !daprd.has_memory_limit => Some((SidecarUnbounded, String::new())),
+        _ if !daprd.has_go_memory_limit => Some((NoGoMemoryLimit, String::new())),
         _ => None,
     }
 }

@@ -4,13 +4,20 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 use operator_core::kind::Kind;
-use reason::Reason::{AuthorityEnds, MutualTlsOff, RotationOff, TrustAnchorsEnd};
+use reason::Reason::{
+    AuthorityEnds, ClockSkewed, IssuerKeyInRelease, MutualTlsOff, RotationOff, TrustAnchorsEnd,
+    TrustBundleRepaired,
+};
 use reason::Severity::{self, Advice, Critical, Warning};
 use sentry_core::rotation::{ExpiryStage, KnownRoots};
+use serde_json::Value;
 
 use crate::facts::SENTRY;
 use crate::finding::Findings;
-use crate::{Facts, ObjectKey};
+use crate::{Facts, ObjectKey, Source};
+
+/// Minutes by which a clock may be off. Certificates allow for 15 by default, tokens for less.
+const MAX_SKEW: i64 = 2;
 
 /// When the last root of all control planes expires.
 pub(crate) fn ends(facts: &Facts) -> Option<Timestamp> {
@@ -83,6 +90,47 @@ pub(super) fn mutual_tls(facts: &Facts, found: &mut Findings) {
         if settings.is_some_and(|it| it.to_value()["spec"]["mtls"]["enabled"] == false) {
             let key = ObjectKey::new("Configuration", namespace, "daprsystem");
             found.add(MutualTlsOff, &key, "spec.mtls.enabled is false");
+        }
+    }
+}
+
+pub(super) fn issuer_key(facts: &Facts, found: &mut Findings) {
+    let bundles = facts.objects(Source::TrustBundles);
+    for (key, _) in bundles.filter(|(_, it)| is_of_helm(it)) {
+        found.add(IssuerKeyInRelease, key, "Helm wrote its certificates");
+    }
+}
+
+/// Whether Helm wrote the certificates, rather than sentry.
+pub(super) fn is_of_helm(bundle: &Value) -> bool {
+    let writers = bundle["metadata"]["managedFields"].as_array();
+    let mut writers = writers.into_iter().flatten();
+    writers.any(|writer| {
+        let name = writer["manager"].as_str().unwrap_or_default();
+        name.starts_with("helm") && writer["fieldsV1"]["f:data"]["f:ca.crt"].is_object()
+    })
+}
+
+/// The API server keeps Events for an hour by default. One repair may follow an upgrade.
+pub(super) fn repairs(facts: &Facts, found: &mut Findings) {
+    for (key, _) in facts.objects(Source::TrustBundles) {
+        let events = facts.objects(Source::BundleRepairs);
+        let events = events.filter(|(it, _)| it.namespace == key.namespace);
+        let counts = events.map(|(_, it)| it["series"]["count"].as_u64().unwrap_or(1));
+        let count = counts.fold(0, u64::saturating_add);
+        if count > 1 {
+            let message = format!("sentry has repaired it {count} times");
+            found.add(TrustBundleRepaired, key, message);
+        }
+    }
+}
+
+pub(super) fn clocks(facts: &Facts, found: &mut Findings) {
+    for (key, node) in facts.objects(Source::Nodes) {
+        if let Some(skew) = node["skew"].as_i64().filter(|it| it.abs() >= MAX_SKEW) {
+            let side = if skew > 0 { "ahead of" } else { "behind" };
+            let message = format!("it is {} minutes {side} the API server", skew.abs());
+            found.add(ClockSkewed, key, message);
         }
     }
 }

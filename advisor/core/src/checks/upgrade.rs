@@ -1,12 +1,15 @@
 //! What would go wrong with an upgrade: to a version, with values. From Dapr's chart to ours too.
 
 use injector_core::Release;
+use operator_core::kind::Kind;
 use reason::Reason::{
-    BundleWillBeEmptied, DisksDiffer, NoWayBack, ReleaseSkipped, SchedulerWillStop, SidecarsTooOld,
+    BundleWillBeEmptied, DisksDiffer, NoWayBack, ReleaseSkipped, ResourceWillBeIgnored,
+    SchedulerWillStop, SidecarsTooOld,
 };
 use serde_json::Value;
 
 use super::sidecars::releases;
+use super::trust::is_of_helm;
 use crate::facts::{OPERATOR, PLACEMENT, SCHEDULER, SENTRY, Service, Target};
 use crate::finding::Findings;
 use crate::{Facts, Source};
@@ -19,6 +22,9 @@ const ED25519: [u8; 5] = [6, 3, 0x2b, 0x65, 0x70];
 
 /// Older ones can't read a bundle with Ed25519 keys.
 const READS_ED25519: &str = "dapr:1.17.7";
+
+/// Kinds that came with Dapr 1.18.
+const SINCE_1_18: [Kind; 2] = [Kind::McpServer, Kind::WorkflowAccessPolicy];
 
 pub(super) fn services(facts: &Facts, found: &mut Findings) {
     let Some(target) = &facts.target else { return };
@@ -95,6 +101,18 @@ pub(super) fn sidecars(facts: &Facts, found: &mut Findings) {
     }
 }
 
+pub(super) fn resources(facts: &Facts, found: &mut Findings) {
+    let Some(target) = &facts.target else { return };
+    let is_older = target.release().is_some_and(|it| it.minor() < (1, 18));
+    let resources = facts.resources();
+    let newer = resources.filter(|(_, it)| is_older && SINCE_1_18.contains(&it.kind()));
+    let ours = facts.shared_instances().filter(|_| !target.is_ours());
+    for key in newer.map(|it| it.0).chain(ours.map(|it| it.0)) {
+        let message = format!("{} does not know this kind", target.version);
+        found.add(ResourceWillBeIgnored, key, message);
+    }
+}
+
 pub(super) fn trust_bundles(facts: &Facts, found: &mut Findings) {
     let Some(target) = &facts.target else { return };
     for (key, bundle) in facts.objects(Source::TrustBundles) {
@@ -123,16 +141,6 @@ fn has_ed25519(bundle: &Value) -> bool {
     parts.any(|part| part == ED25519)
 }
 
-/// Whether Helm wrote the certificates, rather than sentry.
-fn is_of_helm(bundle: &Value) -> bool {
-    let writers = bundle["metadata"]["managedFields"].as_array();
-    let mut writers = writers.into_iter().flatten();
-    writers.any(|writer| {
-        let name = writer["manager"].as_str().unwrap_or_default();
-        name.starts_with("helm") && writer["fieldsV1"]["f:data"]["f:ca.crt"].is_object()
-    })
-}
-
 // === impl Target ===
 
 impl Target {
@@ -147,15 +155,5 @@ impl Target {
 
     fn value(&self, pointer: &str) -> &Value {
         self.values.pointer(pointer).unwrap_or(&Value::Null)
-    }
-}
-
-// === impl Service ===
-
-impl Service<'_> {
-    /// Whether it is of this project: the chart labels it with its version.
-    fn is_ours(self) -> bool {
-        let version = &self.workload["metadata"]["labels"]["app.kubernetes.io/version"];
-        version.as_str().is_some_and(|it| it.contains("trilby"))
     }
 }

@@ -9,8 +9,8 @@ use operator_core::kind::Kind;
 use operator_core::resource::Resource;
 use operator_core::service::ServiceIndex;
 use reason::Reason::{
-    self, FailedCreate, MiddlewareNotFound, ServiceNameTaken, ShutdownCutShort,
-    UnknownReasonIgnored,
+    self, AnnotationDeprecated, FailedCreate, MiddlewareNotFound, ServiceNameTaken,
+    ShutdownCutShort, UnknownReasonIgnored,
 };
 use reason::Severity::Critical;
 use serde_json::Value;
@@ -37,6 +37,27 @@ pub(super) fn templates(facts: &Facts, found: &mut Findings) {
             let finding = found.add(problem.reason, key, problem.text);
             if problem.is_fatal {
                 finding.severity = Critical;
+            }
+        }
+    }
+}
+
+pub(super) fn deprecated(facts: &Facts, found: &mut Findings) {
+    const DEPRECATED: [(&str, &str); 3] = [
+        ("dapr.io/app-ssl", "dapr.io/app-protocol: https, or grpcs"),
+        (
+            "dapr.io/http-max-request-size",
+            "dapr.io/max-body-size, with a unit such as Mi",
+        ),
+        (
+            "dapr.io/http-read-buffer-size",
+            "dapr.io/read-buffer-size, with a unit such as Ki",
+        ),
+    ];
+    for (key, workload) in facts.with_sidecar() {
+        for (old, new) in DEPRECATED {
+            if workload.annotation(old).is_some() {
+                found.add(AnnotationDeprecated, key, format!("{old} is now {new}"));
             }
         }
     }

@@ -1,23 +1,28 @@
 //! What is known of a cluster, reduced to what checks look at.
 
 mod app_service;
+mod metadata;
+mod metrics;
+mod node;
 mod pod;
+mod probes;
+mod queries;
 mod service;
 mod source;
 mod workload;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use injector_core::is_setting;
+use crds::VERSION_ANNOTATION;
 use jiff::Timestamp;
-use operator_core::kind::Kind;
 use operator_core::resource::Resource;
-use sentry_core::rotation::KnownRoots;
-use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 pub(crate) use app_service::AppService;
+pub(crate) use metadata::Metadata;
+pub(crate) use metrics::Metrics;
 pub use pod::{Container, Pod};
+pub(crate) use probes::Answer;
 pub use service::Service;
 pub(crate) use service::{INJECTOR, NEEDED, OPERATOR, PLACEMENT, SCHEDULER, SENTRY};
 pub use source::Source;
@@ -62,11 +67,12 @@ pub struct Facts {
     pub(crate) app_services: BTreeMap<ObjectKey, AppService>,
     /// Those of which there are few, as they are; checks also ask who wrote them.
     others: BTreeMap<ObjectKey, Value>,
+    /// By pod.
+    probes: BTreeMap<ObjectKey, probes::Probe>,
     pub(crate) exceptions: BTreeMap<ObjectKey, Exceptions>,
     pub(crate) places: BTreeMap<ObjectKey, FileLocation>,
 }
 
-/// How facts are gathered.
 impl Facts {
     /// Nothing is known yet, as of this time.
     pub fn new(time: Timestamp) -> Self {
@@ -102,10 +108,10 @@ impl Facts {
         self.coverage.insert(source, Coverage::Unread(cause));
     }
 
-    /// Adds or replaces an object, as the API server has it.
-    pub fn apply(&mut self, source: Source, object: Value) {
+    /// Adds or replaces an object, as the API server has it. Returns whether checks may find something else now.
+    pub fn apply(&mut self, source: Source, object: Value) -> bool {
         let key = ObjectKey::of(source.resource_type().kind, &object);
-        self.insert(source, &key, object);
+        self.insert(source, &key, object)
     }
 
     /// Forgets an object that was deleted.
@@ -115,6 +121,7 @@ impl Facts {
         self.resources.remove(key);
         self.app_services.remove(key);
         self.others.remove(key);
+        self.probes.remove(key);
         self.exceptions.remove(key);
     }
 
@@ -151,12 +158,25 @@ impl Facts {
         self.insert(source, &key, object);
     }
 
-    fn insert(&mut self, source: Source, key: &ObjectKey, object: Value) {
+    fn insert(&mut self, source: Source, key: &ObjectKey, object: Value) -> bool {
         if !source.wants(&key.name) {
-            return;
+            return false;
         }
-        replace(&mut self.exceptions, key, Exceptions::read(&object));
+        let exceptions = Exceptions::read(&object);
+        let has_exceptions = exceptions.is_some() || self.exceptions.contains_key(key);
+        replace(&mut self.exceptions, key, exceptions);
         match source {
+            Source::Nodes => {
+                let node = node::reduce(&object);
+                return self.others.insert(key.clone(), node.clone()) != Some(node)
+                    || has_exceptions;
+            }
+            // That they are there is all that matters.
+            Source::NetworkPolicies => replace(&mut self.others, key, Some(Value::Null)),
+            Source::Definitions => {
+                let metadata = json!({"annotations": {VERSION_ANNOTATION: object["metadata"]["annotations"][VERSION_ANNOTATION]}});
+                replace(&mut self.others, key, Some(json!({"metadata": metadata})));
+            }
             Source::Pods if object["status"].is_null() => {
                 // Of a file: nothing runs yet.
                 replace(&mut self.workloads, key, Workload::read(key, object));
@@ -164,6 +184,9 @@ impl Facts {
             Source::Pods => {
                 let pod = serde_json::from_value(object).ok();
                 let pod = pod.and_then(|it| Pod::read(key, &it));
+                if pod.as_ref().is_none_or(|it| !it.is_ready()) {
+                    self.probes.remove(key);
+                }
                 replace(&mut self.pods, key, pod.map(Box::new));
             }
             Source::Services => replace(&mut self.app_services, key, AppService::read(object)),
@@ -175,6 +198,7 @@ impl Facts {
             }
             _ => replace(&mut self.others, key, Some(object)),
         }
+        true
     }
 }
 
@@ -182,205 +206,5 @@ fn replace<T>(objects: &mut BTreeMap<ObjectKey, T>, key: &ObjectKey, object: Opt
     match object {
         Some(object) => drop(objects.insert(key.clone(), object)),
         None => drop(objects.remove(key)),
-    }
-}
-
-/// What checks and pages ask.
-impl Facts {
-    /// As of when things are checked.
-    pub fn time(&self) -> Timestamp {
-        self.time
-    }
-
-    /// The namespaces of all that is known.
-    pub fn namespaces(&self) -> BTreeSet<String> {
-        let names: BTreeSet<&str> = self.keys().map(|key| &*key.namespace).collect();
-        let names = names.into_iter().filter(|name| !name.is_empty());
-        names.map(str::to_owned).collect()
-    }
-
-    /// Pods that have to do with Dapr.
-    pub fn pods(&self) -> impl Iterator<Item = (&ObjectKey, &Pod)> {
-        self.pods.iter().map(|(key, pod)| (key, &**pod))
-    }
-
-    /// Workloads whose pods have to do with Dapr.
-    pub fn workloads(&self) -> impl Iterator<Item = (&ObjectKey, &Workload)> {
-        self.workloads.iter()
-    }
-
-    /// What sidecars read.
-    pub fn resources(&self) -> impl Iterator<Item = (&ObjectKey, &Resource)> {
-        self.resources.iter()
-    }
-
-    /// The app that a pod or a workload runs, if it is known.
-    pub fn app_id(&self, key: &ObjectKey) -> Option<&str> {
-        let of_pod = || self.pods.get(key)?.app_id.as_deref();
-        let of_workload = || self.workloads.get(key)?.app_id();
-        of_pod().or_else(of_workload)
-    }
-
-    /// The roots of each control plane, by its trust bundle, once sentry has written them.
-    pub fn roots(&self) -> impl Iterator<Item = (&ObjectKey, KnownRoots)> {
-        let bundles = self.objects(Source::TrustBundles);
-        let roots = bundles.filter_map(|(key, bundle)| {
-            let roots = KnownRoots::from_pem(bundle["data"]["ca.crt"].as_str()?);
-            Some((key, roots))
-        });
-        roots.filter(|(_, roots)| roots.end().is_some())
-    }
-
-    /// Whether what is not there is missing.
-    pub fn is_complete(&self, source: Source) -> bool {
-        self.coverage.get(&source) == Some(&Coverage::Complete)
-    }
-
-    /// Why nothing could be read, if that is so.
-    pub fn unread(&self) -> Option<&str> {
-        let mut causes = self.coverage.values().map(|coverage| match coverage {
-            Coverage::Unread(cause) => Some(&**cause),
-            _ => None,
-        });
-        let first = causes.next()??;
-        causes.all(|it| it.is_some()).then_some(first)
-    }
-
-    /// Objects of a source of which there are few.
-    pub(crate) fn objects(&self, source: Source) -> impl Iterator<Item = (&ObjectKey, &Value)> {
-        let kind = source.resource_type().kind;
-        let range = self.others.range(ObjectKey::new(kind, "", "")..);
-        range.take_while(move |(key, _)| *key.kind == *kind)
-    }
-
-    /// The apps whose pods share a daprd, as `SharedInstance` objects.
-    pub fn shared_instances(&self) -> impl Iterator<Item = (&ObjectKey, &Value)> {
-        self.objects(Source::SharedInstances)
-    }
-
-    /// Workloads whose pods ask for a sidecar.
-    pub(crate) fn with_sidecar(&self) -> impl Iterator<Item = (&ObjectKey, &Workload)> {
-        self.workloads.iter().filter(|(_, it)| it.has_sidecar())
-    }
-
-    /// The services of all control planes.
-    pub fn services(&self) -> impl Iterator<Item = Service<'_>> {
-        let workloads = [Source::Deployments, Source::StatefulSets];
-        let all = workloads.into_iter().flat_map(|it| self.objects(it));
-        all.filter_map(|(key, workload)| Service::read(key, workload))
-    }
-
-    /// The schedulers that are no tenant's: anybody may give a workload their label, but only an
-    /// administrator points a webhook at a namespace.
-    pub fn schedulers(&self) -> impl Iterator<Item = Service<'_>> {
-        let is_called = move |namespace: &str| {
-            let mut webhooks = self.objects(Source::Webhooks);
-            webhooks.any(|(_, it)| {
-                it["webhooks"][0]["clientConfig"]["service"]["namespace"] == namespace
-            })
-        };
-        let services = self.services();
-        services.filter(move |it| it.name == SCHEDULER && is_called(&it.key.namespace))
-    }
-
-    /// The pods of a service.
-    pub fn pods_of(&self, service: Service<'_>) -> impl Iterator<Item = (&ObjectKey, &Pod)> {
-        let (name, namespace) = (service.name, service.key.namespace.clone());
-        let pods = self.pods.range(ObjectKey::new("Pod", &namespace, "")..);
-        let pods = pods.take_while(move |(key, _)| key.namespace == namespace);
-        pods.filter_map(move |(key, pod)| (pod.service == Some(name)).then_some((key, &**pod)))
-    }
-
-    /// Namespace and app ID of pods, and of workloads that could have some.
-    pub(crate) fn apps(&self) -> BTreeSet<(&str, &str)> {
-        let pods = self.pods.iter();
-        let pods = pods.filter_map(|(key, pod)| Some((key, pod.app_id.as_deref()?)));
-        let workloads = self.workloads.iter();
-        let workloads = workloads.filter_map(|(key, it)| Some((key, it.app_id()?)));
-        let all = pods.chain(workloads);
-        all.map(|(key, id)| (&*key.namespace, id)).collect()
-    }
-
-    pub(crate) fn resource(&self, kind: Kind, namespace: &str, name: &str) -> Option<&Resource> {
-        let key = ObjectKey::new(kind.name(), namespace, name);
-        self.resources.get(&key)
-    }
-
-    /// The Components of each namespace that has some.
-    pub(crate) fn components(&self) -> BTreeMap<&str, Vec<&Resource>> {
-        let mut components = BTreeMap::<_, Vec<_>>::new();
-        for resource in self
-            .resources
-            .values()
-            .filter(|it| it.kind() == Kind::Component)
-        {
-            components
-                .entry(resource.namespace())
-                .or_default()
-                .push(resource);
-        }
-        components
-    }
-
-    /// The resources of a kind with their specs.
-    pub(crate) fn specs(&self, kind: Kind) -> impl Iterator<Item = (&ObjectKey, Value)> {
-        let all = self.resources.iter().filter(move |it| it.1.kind() == kind);
-        all.map(|(key, resource)| (key, resource.to_value()["spec"].take()))
-    }
-
-    /// Workloads whose pods ask for a sidecar, each with what `read` takes from the spec of its
-    /// Configuration, if it has one. That is parsed once, for thousands may share it.
-    pub(crate) fn with_configuration<T: Clone>(
-        &self,
-        read: impl Fn(&Value) -> T,
-    ) -> impl Iterator<Item = (&ObjectKey, &Workload, Option<T>)> {
-        let specs = self.specs(Kind::Configuration);
-        let specs = specs.map(|(key, spec)| ((&*key.namespace, &*key.name), read(&spec)));
-        let specs: BTreeMap<_, _> = specs.collect();
-        self.with_sidecar().map(move |(key, workload)| {
-            let name = workload.configuration().map(|it| (&*key.namespace, it));
-            (key, workload, name.and_then(|it| specs.get(&it).cloned()))
-        })
-    }
-
-    /// What holds for the pods of a workload, if it is known: their own annotations, then those of
-    /// their namespace, then the injector's defaults. Each with where it comes from.
-    pub fn settings(&self, key: &ObjectKey) -> BTreeMap<String, (String, injector_core::Source)> {
-        let mut settings = self.defaults(&key.namespace);
-        let own = self
-            .workloads
-            .get(key)
-            .into_iter()
-            .flat_map(|it| &it.annotations);
-        for (name, value) in own.filter(|(_, value)| !value.is_empty()) {
-            settings.insert(
-                name.to_string(),
-                (value.to_string(), injector_core::Source::Pod),
-            );
-        }
-        settings
-    }
-
-    /// The same for pods of a namespace that have no annotations.
-    pub(crate) fn defaults(
-        &self,
-        namespace: &str,
-    ) -> BTreeMap<String, (String, injector_core::Source)> {
-        let read = |it: &Value| BTreeMap::<String, String>::deserialize(it).unwrap_or_default();
-        let mut injectors = self.services().filter(|it| it.name == INJECTOR);
-        let defaults = injectors.find_map(|it| it.variable("SIDECAR_DEFAULTS"));
-        let defaults = defaults.and_then(|it| serde_json::from_str(it).ok());
-        let namespace = self.others.get(&ObjectKey::of_namespace(namespace));
-        let namespace = namespace.map(|it| read(&it["metadata"]["annotations"]));
-        let places = [
-            (injector_core::Source::Cluster, defaults),
-            (injector_core::Source::Namespace, namespace),
-        ];
-        let all = places.into_iter().flat_map(|(source, annotations)| {
-            let annotations = annotations.into_iter().flatten();
-            let annotations = annotations.filter(|(name, it)| is_setting(name) && !it.is_empty());
-            annotations.map(move |(name, value)| (name, (value, source)))
-        });
-        all.collect()
     }
 }

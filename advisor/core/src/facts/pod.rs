@@ -44,6 +44,7 @@ pub struct Pod {
 
 /// A container of a pod, and how it is.
 #[derive(Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub struct Container {
     /// Its name, such as `daprd`.
     pub name: SmolStr,
@@ -51,6 +52,8 @@ pub struct Container {
     pub image: SmolStr,
     /// Whether it may not take all memory of its node.
     pub has_memory_limit: bool,
+    /// Whether Go's garbage collector is told a limit.
+    pub(crate) has_go_memory_limit: bool,
     /// Whether it is ready.
     pub is_ready: bool,
     /// How often it was started again.
@@ -107,6 +110,11 @@ impl Pod {
     /// Its daprd.
     pub fn sidecar(&self) -> Option<&Container> {
         self.containers.iter().find(|it| &*it.name == DAPRD)
+    }
+
+    /// Whether all its containers are.
+    pub fn is_ready(&self) -> bool {
+        self.containers.iter().all(|it| it.is_ready)
     }
 
     /// Why it does not run, if it does not just start.
@@ -186,6 +194,11 @@ impl Container {
             name: container.name.as_str().into(),
             image: container.image.as_deref().unwrap_or_default().into(),
             has_memory_limit: limits.is_some_and(|limits| limits.contains_key("memory")),
+            has_go_memory_limit: container
+                .env
+                .iter()
+                .flatten()
+                .any(|it| it.name == "GOMEMLIMIT"),
             is_ready: status.is_some_and(|it| it.ready),
             restarts: status.map_or(0, |it| it.restart_count),
             running_since: running.and_then(|it| Some(it.started_at.as_ref()?.0)),

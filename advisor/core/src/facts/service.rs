@@ -109,6 +109,32 @@ impl<'a> Service<'a> {
         None
     }
 
+    /// Whether a switch is on; none if it is not given.
+    pub(crate) fn switch(self, flag: &str) -> Option<bool> {
+        let args = self.container()["args"].as_array()?.iter();
+        let mut args =
+            args.filter_map(|it| it.as_str()?.trim_start_matches('-').strip_prefix(flag));
+        args.find_map(|rest| match rest {
+            "" => Some(true),
+            rest => rest.strip_prefix('=').map(config::truthy),
+        })
+    }
+
+    pub(crate) fn has_metrics(self) -> bool {
+        self.switch("enable-metrics").unwrap_or(true)
+    }
+
+    /// Whether it is of this project: the chart labels it with its version.
+    pub(crate) fn is_ours(self) -> bool {
+        self.version().contains("trilby")
+    }
+
+    /// That of its chart; empty if it does not say.
+    pub(crate) fn version(self) -> &'a str {
+        let version = &self.workload["metadata"]["labels"]["app.kubernetes.io/version"];
+        version.as_str().unwrap_or_default()
+    }
+
     /// The value of an environment variable.
     pub(crate) fn variable(self, name: &str) -> Option<&'a str> {
         let mut all = self.container()["env"].as_array().into_iter().flatten();

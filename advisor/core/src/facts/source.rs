@@ -36,6 +36,16 @@ pub enum Source {
     DiskClaims,
     /// What kinds of disks there are.
     StorageClasses,
+    /// Their zones and clocks.
+    Nodes,
+    /// Which release the definitions of Dapr's kinds are of.
+    Definitions,
+    /// Sentry's Events about a trust bundle that somebody else wrote to.
+    BundleRepairs,
+    /// By which Dapr's chart lets pods read Secrets.
+    SecretReaders,
+    /// Whether a namespace keeps other pods out.
+    NetworkPolicies,
     /// A kind of Dapr.
     Resources(Kind),
 }
@@ -52,6 +62,11 @@ impl Source {
             Self::DisruptionBudgets,
             Self::DiskClaims,
             Self::StorageClasses,
+            Self::Nodes,
+            Self::Definitions,
+            Self::BundleRepairs,
+            Self::SecretReaders,
+            Self::NetworkPolicies,
         ];
         of_cluster.into_iter().chain(Self::of_apps())
     }
@@ -103,6 +118,26 @@ impl Source {
             ),
             Self::DiskClaims => ("", "v1", "PersistentVolumeClaim", "persistentvolumeclaims"),
             Self::StorageClasses => ("storage.k8s.io", "v1", "StorageClass", "storageclasses"),
+            Self::Nodes => ("", "v1", "Node", "nodes"),
+            Self::Definitions => (
+                "apiextensions.k8s.io",
+                "v1",
+                "CustomResourceDefinition",
+                "customresourcedefinitions",
+            ),
+            Self::BundleRepairs => ("", "v1", "Event", "events"),
+            Self::SecretReaders => (
+                "rbac.authorization.k8s.io",
+                "v1",
+                "RoleBinding",
+                "rolebindings",
+            ),
+            Self::NetworkPolicies => (
+                "networking.k8s.io",
+                "v1",
+                "NetworkPolicy",
+                "networkpolicies",
+            ),
             Self::Resources(kind) => return kind.resource_type(),
         };
         ResourceType::new(group, version, kind, plural)
@@ -113,6 +148,9 @@ impl Source {
         match self {
             Self::TrustBundles => (Some("metadata.name=dapr-trust-bundle"), None),
             Self::DiskClaims => (None, Some("app=dapr-scheduler-server")),
+            Self::Definitions => (None, Some("app.kubernetes.io/part-of=dapr")),
+            Self::BundleRepairs => (Some("reason=TrustBundleRepaired"), None),
+            Self::SecretReaders => (Some("metadata.name=dapr-secret-reader"), None),
             _ => (None, None),
         }
     }
@@ -121,6 +159,7 @@ impl Source {
     pub(super) fn wants(self, name: &str) -> bool {
         match self {
             Self::TrustBundles => name == "dapr-trust-bundle",
+            Self::SecretReaders => name == "dapr-secret-reader",
             Self::Services => name.ends_with("-dapr"),
             _ => true,
         }
@@ -130,7 +169,11 @@ impl Source {
     pub const fn is_namespaced(self) -> bool {
         !matches!(
             self,
-            Self::Namespaces | Self::Webhooks | Self::StorageClasses
+            Self::Namespaces
+                | Self::Webhooks
+                | Self::StorageClasses
+                | Self::Nodes
+                | Self::Definitions
         )
     }
 

@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "a test may fail loudly")]
 
 mod cluster;
+mod probes;
 
 use std::collections::BTreeSet;
 
@@ -37,6 +38,19 @@ const APP: &str = "Deployment shop/checkout";
 const POD: &str = "Pod shop/checkout-5d4-x";
 const BROKER: &str = "Component shop/broker";
 const ORDERS: &str = "Subscription shop/orders";
+const SHARED: &str = "SharedInstance shop/cart";
+
+/// A condition that has held for months.
+fn condition(type_: &str, status: &str, reason: &str) -> Value {
+    json!({"status": {"conditions": [{"type": type_, "status": status, "reason": reason, "message": "m",
+        "lastTransitionTime": "2026-01-01T00:00:00Z"}]}})
+}
+
+/// A container of placement with these arguments.
+fn placement(args: &[&str]) -> Value {
+    json!({"spec": {"template": {"spec": {"containers": [{"name": "dapr-placement-server", "args": args,
+        "image": "placement:1.18.2-trilby.2", "resources": {"requests": {"cpu": 1}}}]}}}})
+}
 
 /// A status of daprd.
 fn daprd(fields: &Value) -> Value {
@@ -49,7 +63,8 @@ fn daprd(fields: &Value) -> Value {
 /// A container of daprd with this image.
 fn image(image: &str) -> Value {
     let limits = json!({"limits": {"memory": "1Mi"}});
-    json!({"spec": {"containers": [{"name": "daprd", "image": image, "resources": limits}]}})
+    let env = json!([{"name": "GOMEMLIMIT"}]);
+    json!({"spec": {"containers": [{"name": "daprd", "image": image, "resources": limits, "env": env}]}})
 }
 
 fn annotation(name: &str, value: &str) -> Value {
@@ -80,7 +95,10 @@ fn metadata(name: &str, value: &str) -> Value {
     "name": "dapr-sidecar-injector", "image": "injector:1.18.2-trilby.2", "resources": {"requests": {"cpu": 1}},
     "env": [{"name": "SIDECAR_DROP_ALL_CAPABILITIES", "value": "false"}]}]}}}}))]
 #[case("NamespaceNotServed", "Namespace shop", json!({"metadata": {"labels": {"trilby.dev/revision": "x"}}}))]
+#[case("DefinitionsOutdated", "CustomResourceDefinition components.dapr.io",
+    json!({"metadata": {"annotations": {"trilby.dev/version": "1.18.2-trilby.1"}}}))]
 // Availability
+#[case("ReplicasTogether", "Node b", json!({"metadata": {"labels": {"topology.kubernetes.io/zone": "east"}}}))]
 #[case("ReplicasTogether", "Pod dapr-system/placement-1", json!({"spec": {"nodeName": "a"}}))]
 #[case("NoDisruptionBudget", "PodDisruptionBudget dapr-system/dapr-placement-server", json!(null))]
 #[case("DrainBlocked", "PodDisruptionBudget dapr-system/dapr-placement-server",
@@ -98,7 +116,12 @@ fn metadata(name: &str, value: &str) -> Value {
     "image": "sentry:1.18.2-trilby.2", "args": ["--root-rotation=false"],
     "resources": {"requests": {"cpu": 1}}}]}}}}))]
 #[case("MutualTlsOff", "Configuration dapr-system/daprsystem", json!({"spec": {"mtls": {"enabled": false}}}))]
+#[case("TrustBundleRepaired", "Event dapr-system/repaired", json!({"series": {"count": 2}}))]
+#[case("ClockSkewed", "Node a", json!({"status": {"conditions": [
+    {"type": "Ready", "status": "True", "lastHeartbeatTime": "2026-05-31T23:50:00Z"}]}}))]
 // Sidecars
+#[case("NoGoMemoryLimit", POD, json!({"spec": {"containers": [
+    {"name": "daprd", "image": "daprd:1.18.9", "resources": {"limits": {"memory": "1Mi"}}}]}}))]
 #[case("SidecarMissing", POD, json!({"metadata": {"labels": null}, "spec": {"containers": [{"name": "checkout"}]}}))]
 #[case("SidecarCrashes", POD, daprd(&json!({"restartCount": 4, "state": {"waiting": {"reason": "CrashLoopBackOff"}},
     "lastState": {"terminated": {"exitCode": 1, "message": "level=fatal msg=\"no redis\""}}})))]
@@ -125,11 +148,43 @@ fn metadata(name: &str, value: &str) -> Value {
 #[case("ShutdownCutShort", APP, annotation("graceful-shutdown-seconds", "31"))]
 #[case("SecretsUnrestricted", "Component shop/vault", json!({"spec": {"type": "secretstores.hashicorp.vault",
     "version": "v1", "metadata": [{"name": "vaultAddr", "value": "https://vault"}]}}))]
-#[case("ApiOpen", APP, annotation("sidecar-listen-addresses", "0.0.0.0"))]
+#[case("ApiOpen", APP, json!({"spec": {"template": {"metadata": {"annotations": {
+    "dapr.io/sidecar-listen-addresses": "0.0.0.0", "dapr.io/api-token-secret": null}}}}}))]
 #[case("DebugOn", APP, annotation("enable-profiling", "true"))]
 #[case("NoAppToken", APP, annotation("app-token-secret", ""))]
 #[case("CallsUnrestricted", "Configuration shop/strict", json!({"spec": {"accessControl": null}}))]
+#[case("NoApiToken", APP, annotation("api-token-secret", ""))]
+#[case("AnnotationDeprecated", APP, annotation("http-max-request-size", "8"))]
+#[case("MetadataWritable", "NetworkPolicy shop/deny", json!(null))]
+#[case("DefaultReadsSecrets", "RoleBinding default/dapr-secret-reader",
+    json!({"subjects": [{"kind": "ServiceAccount", "name": "default"}]}))]
+#[case("PlacementStateOpen", PLACEMENT, placement(&["--metadata-enabled", "--port", "1"]))]
+// Observability
+#[case("MetricsOff", PLACEMENT, placement(&["--enable-metrics=false", "--metadata-enabled=false"]))]
+#[case("MetricsOff", APP, annotation("enable-metrics", "false"))]
+#[case("TracesAll", "Configuration shop/strict", json!({"spec": {"tracing": {"samplingRate": "1"}}}))]
+// Shared instances
+#[case(
+    "InstancesNotReady",
+    SHARED,
+    condition("Ready", "False", "InstancesNotReady")
+)]
+#[case("Refused", SHARED, condition("Ready", "False", "Refused"))]
+#[case("NameTaken", SHARED, condition("Conflict", "True", "NameTaken"))]
+#[case("AppIdTaken", SHARED, condition("Conflict", "True", "AppIdTaken"))]
+#[case(
+    "SettingsDiffer",
+    SHARED,
+    condition("Conflict", "True", "SettingsDiffer")
+)]
+#[case(
+    "SidecarWithSameAppId",
+    SHARED,
+    condition("Conflict", "True", "SidecarWithSameAppId")
+)]
 // Resources
+#[case("NeverLoaded", "Component empty/store", json!({"spec": {"type": "state.redis", "version": "v1",
+    "metadata": [{"name": "redisHost", "value": "r"}]}}))]
 #[case("SidecarStartFails", BROKER, json!({"spec": {"type": "pubsubs.redis"}}))]
 #[case("SidecarStartMayFail", BROKER, json!({"spec": {"type": "pubsub.rediss"}}))]
 #[case("InvalidFieldsIgnored", BROKER, json!({"spec": {"initTimeout": "soon"}}))]
@@ -208,9 +263,7 @@ fn of_two_workloads_with_one_app_id_the_owner_keeps_the_service(
 #[case("ScopesMatched", "AppNotFound")]
 fn the_word_of_the_operator_counts(#[case] type_: &str, #[case] reason: &str) {
     let mut cluster = Cluster::sound();
-    let condition = json!({"type": type_, "status": "False", "reason": reason, "message": "m",
-        "lastTransitionTime": "2026-01-01T00:00:00Z"});
-    cluster.patch(BROKER, &json!({"status": {"conditions": [condition]}}));
+    cluster.patch(BROKER, &condition(type_, "False", reason));
     assert_eq!(cluster.names(), [reason].into());
 }
 
@@ -328,6 +381,8 @@ fn many_apps_want_more_than_one_pod() {
     // One app alone is not kept from anything.
     cluster.patch(BROKER, &json!({"scopes": null}));
     assert_eq!(cluster.names(), ["NoScopes", "SingleReplica"].into());
+    cluster.patch("Resiliency shop/usual", &Value::Null);
+    assert!(cluster.names().contains("NoResiliency"));
 }
 
 #[rstest]
@@ -372,6 +427,31 @@ fn an_upgrade_is_looked_at_before(
     assert_eq!(names(&check("c", &facts, &[])), expected);
 }
 
+#[rstest]
+#[case("WorkflowAccessPolicy shop/strict", "1.17.9", true)]
+#[case("WorkflowAccessPolicy shop/strict", "1.18.2", false)]
+#[case(SHARED, "1.18.2", true)]
+#[case(SHARED, "1.18.2-trilby.1", false)]
+fn another_release_may_not_know_a_kind(#[case] at: &str, #[case] to: &str, #[case] is_told: bool) {
+    let mut cluster = Cluster::sound();
+    cluster.patch(at, &json!({"spec": {}}));
+    let mut facts = cluster.facts();
+    facts.set_target(to.to_owned(), json!({}));
+    let found = names(&check("c", &facts, &[]));
+    assert_eq!(found.contains("ResourceWillBeIgnored"), is_told);
+}
+
+#[test]
+fn instances_have_time_to_start() {
+    let (mut cluster, mut status) = (
+        Cluster::sound(),
+        condition("Ready", "False", "InstancesNotReady"),
+    );
+    status["status"]["conditions"][0]["lastTransitionTime"] = "2026-05-31T23:59:00Z".into();
+    cluster.patch(SHARED, &status);
+    assert_eq!(cluster.names(), BTreeSet::new());
+}
+
 /// A release of Dapr's chart that becomes ours.
 #[test]
 fn the_way_from_dapr_is_looked_at_before() {
@@ -381,10 +461,10 @@ fn the_way_from_dapr_is_looked_at_before() {
     cluster.patch(PLACEMENT, &json!({"spec": {"volumeClaimTemplates": [{}]}}));
     let writer = json!({"manager": "helm", "fieldsV1": {"f:data": {"f:ca.crt": {}}}});
     cluster.patch(BUNDLE, &json!({"metadata": {"managedFields": [writer]}}));
-    assert_eq!(cluster.names(), BTreeSet::new());
+    assert_eq!(cluster.names(), ["IssuerKeyInRelease"].into());
     let mut facts = cluster.facts();
     facts.set_target("1.18.2-trilby.2".to_owned(), json!({}));
-    let expected = ["BundleWillBeEmptied", "DisksDiffer"].into();
+    let expected = ["BundleWillBeEmptied", "DisksDiffer", "IssuerKeyInRelease"].into();
     assert_eq!(names(&check("c", &facts, &[])), expected);
 }
 
@@ -489,7 +569,7 @@ fn no_report_tells_a_secret() {
 /// Everything is found by a case here, so that none is a promise only.
 #[test]
 fn every_reason_has_a_case() {
-    let tests = include_str!("main.rs");
+    let tests = [include_str!("main.rs"), include_str!("probes.rs")].concat();
     for reason in Reason::ALL {
         assert!(tests.contains(reason.name()), "{reason:?}");
     }

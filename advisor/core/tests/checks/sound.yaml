@@ -34,7 +34,7 @@ spec:
       containers:
         - name: dapr-sentry
           image: ghcr.io/trilby-dev/sentry:1.18.2-trilby.2
-          resources: {requests: {memory: 16Mi}}
+          resources: {requests: {memory: 16Mi}, limits: {memory: 100Mi}}
 status: {readyReplicas: 1}
 ---
 apiVersion: apps/v1
@@ -162,6 +162,7 @@ spec:
         dapr.io/app-id: checkout
         dapr.io/app-port: "8080"
         dapr.io/config: strict
+        dapr.io/api-token-secret: token
         dapr.io/app-token-secret: token
     spec: {containers: [{name: checkout}]}
 ---
@@ -179,7 +180,7 @@ spec:
     - {name: checkout}
     - name: daprd
       image: ghcr.io/dapr/daprd:1.18.9
-      env: [{name: DAPR_TRUST_ANCHORS, value: "@ROOTS@"}]
+      env: [{name: DAPR_TRUST_ANCHORS, value: "@ROOTS@"}, {name: GOMEMLIMIT, value: 230MiB}]
       resources: {limits: {memory: 256Mi}}
 status:
   phase: Running
@@ -211,3 +212,27 @@ metadata: {name: usual, namespace: shop}
 spec:
   policies: {timeouts: {short: 5s}}
   targets: {apps: {checkout: {timeout: short}}, components: {broker: {outbound: {timeout: short}}}}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata: {name: deny, namespace: shop}
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata: {name: components.dapr.io, annotations: {trilby.dev/version: 1.18.2-trilby.2}}
+---
+apiVersion: v1
+kind: Node
+metadata:
+  name: a
+  labels: {topology.kubernetes.io/zone: east}
+  managedFields: [{manager: kubelet, subresource: status, time: "2026-05-31T23:58:01Z"}]
+status: {conditions: [{type: Ready, status: "True", lastHeartbeatTime: "2026-05-31T23:58:00Z"}]}
+---
+apiVersion: v1
+kind: Node
+metadata: {name: b, labels: {topology.kubernetes.io/zone: west}}
+---
+apiVersion: v1
+kind: Node
+metadata: {name: c, labels: {topology.kubernetes.io/zone: north}}

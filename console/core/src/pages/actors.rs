@@ -7,8 +7,7 @@ use serde_json::Value;
 
 use super::runtime::{items, pod_errors, text};
 use crate::content::{Cell, Choice, Content, Part, Table, Tone};
-use crate::pod_request::{PUBLIC_PORT, PodEndpoint, PodRequest};
-use crate::{PodResponse, Query, View, app};
+use crate::{PodEndpoint, PodRequest, PodResponse, Query, View, app};
 
 /// Apps that are asked; of more, a namespace has to be chosen.
 const APPS: usize = 100;
@@ -17,11 +16,9 @@ const NAMESPACE: &str = "namespace";
 
 /// What placement counts, and which types one pod of each app hosts: all of an app host the same.
 pub(crate) fn requests(view: View<'_>, query: &Query) -> Vec<PodRequest> {
-    let placement = PodRequest::metrics(view, view.services().filter(|it| it.name == PLACEMENT));
-    let apps = asked(view, query).take(APPS).map(|(key, pod)| {
-        let endpoint = PodEndpoint::Http(PUBLIC_PORT, "/v1.0/metadata");
-        PodRequest::new(key, pod, endpoint)
-    });
+    let placement = view.metrics(view.services().filter(|it| it.name == PLACEMENT));
+    let apps = asked(view, query).take(APPS);
+    let apps = apps.map(|(key, pod)| PodRequest::metadata(key, pod));
     placement.chain(apps).collect()
 }
 
@@ -65,9 +62,8 @@ fn texts(
     answers: &[PodResponse],
     is_of_placement: bool,
 ) -> impl Iterator<Item = (&PodRequest, &str)> {
-    let of = move |it: &&PodResponse| {
-        matches!(it.request.endpoint, PodEndpoint::Http(PUBLIC_PORT, _)) != is_of_placement
-    };
+    let of =
+        move |it: &&PodResponse| (it.request.endpoint != PodEndpoint::Metadata) == is_of_placement;
     let answers = answers.iter().filter(of);
     answers.filter_map(|it| Some((&it.request, it.text.as_deref().ok()?)))
 }

@@ -4,7 +4,6 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use advisor_core::{Finding, ObjectKey, Pod};
-use reason::Reason;
 
 use super::{found, urgent};
 use crate::app::{App, Name};
@@ -55,9 +54,7 @@ fn findings<'a>(view: View<'a>, name: Name<'_>, app: &App<'a>) -> Vec<&'a Findin
         .resources()
         .filter(|(key, it)| key.namespace == name.0 && summary.uses(it));
     let used: BTreeSet<_> = used.map(|it| it.0).collect();
-    // A crash is among its own, or is another app's.
-    let theirs =
-        urgent(view).filter(|it| it.reason != Reason::SidecarCrashes && used.contains(&it.object));
+    let theirs = urgent(view).filter(|it| used.contains(&it.object));
     let mut all: Vec<_> = app.findings.iter().copied().chain(theirs).collect();
     all.sort_by_key(|it| (Reverse(it.severity), it.reason));
     all

@@ -3,8 +3,7 @@
 use super::runtime::pod_errors;
 use crate::app::Name;
 use crate::content::{Cell, Choice, Content, Part, Table, Tone};
-use crate::pod_request::PodEndpoint;
-use crate::{Permission, PodResponse, Query, View};
+use crate::{Permission, PodEndpoint, PodResponse, Query, View};
 
 /// More lines than this nobody reads, and browsers get slow.
 const LINES: usize = 500;
@@ -71,7 +70,7 @@ pub(crate) fn logs(
 pub(crate) fn with_filter(mut content: Content, answers: &[PodResponse]) -> Content {
     let names = answers.iter().filter_map(|it| match &it.request.endpoint {
         PodEndpoint::Log(name) => Some(name.clone()),
-        PodEndpoint::Http(..) => None,
+        _ => None,
     });
     let names: std::collections::BTreeSet<String> = names.collect();
     let choice = |name: &str, label: &str, options| Choice {

@@ -57,7 +57,7 @@ fn worst(view: View<'_>) -> BTreeMap<&ObjectKey, &Finding> {
     findings
         .into_iter()
         .rev()
-        .map(|it| (&it.object, it))
+        .flat_map(|it| it.objects().map(move |key| (key, it)))
         .collect()
 }
 
@@ -79,7 +79,9 @@ pub(crate) fn resource(view: View<'_>, kind: Kind, namespace: &str, name: &str) 
     let wanted = ObjectKey::new(kind.name(), namespace, name);
     let (key, resource) = view.resources().find(|it| *it.0 == wanted)?;
     let apps = view.namespaces().collect();
-    let findings = view.findings().filter(|it| it.object == *key);
+    let findings = view
+        .findings()
+        .filter(|it| it.objects().any(|it| it == key));
     let mut parts: Vec<Part> = found(view, findings).into_iter().collect();
     let rows = users(&apps, resource).map(|app| {
         let (id, (state, tone)) = (&app.id, app.state);
