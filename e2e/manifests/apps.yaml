@@ -1,9 +1,8 @@
-# Two applications with a sidecar each, and one pod that asked for none.
+# Two applications with a sidecar each.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: front
-  namespace: trilby-demo
 spec:
   replicas: 1
   selector:
@@ -42,7 +41,6 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: back
-  namespace: trilby-demo
 spec:
   replicas: 1
   selector:
@@ -78,27 +76,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: back
-  namespace: trilby-demo
 spec:
   selector: {app: back}
   ports:
   - {name: http, port: 3000, targetPort: http, appProtocol: http}
----
-apiVersion: v1
-kind: Pod
-metadata:
-  name: plain
-  namespace: trilby-demo
-spec:
-  securityContext:
-    runAsNonRoot: true
-    runAsUser: 65532
-    seccompProfile: {type: RuntimeDefault}
-  containers:
-  - name: app
-    image: ${IMAGE}
-    imagePullPolicy: IfNotPresent
-    securityContext:
-      allowPrivilegeEscalation: false
-      readOnlyRootFilesystem: true
-      capabilities: {drop: [ALL]}

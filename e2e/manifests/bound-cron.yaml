@@ -3,7 +3,6 @@ apiVersion: batch/v1
 kind: CronJob
 metadata:
   name: nightly
-  namespace: trilby-demo
 spec:
   schedule: "0 3 1 1 *"
   jobTemplate:

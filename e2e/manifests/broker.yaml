@@ -3,7 +3,6 @@ apiVersion: v1
 kind: Pod
 metadata:
   name: ledger
-  namespace: trilby-demo
   labels: {app: ledger}
 spec:
   securityContext:
@@ -26,7 +25,6 @@ apiVersion: v1
 kind: Service
 metadata:
   name: ledger
-  namespace: trilby-demo
 spec:
   selector: {app: ledger}
   ports:
@@ -36,12 +34,11 @@ apiVersion: dapr.io/v1alpha1
 kind: Component
 metadata:
   name: broker
-  namespace: trilby-demo
 spec:
   type: pubsub.redis
   version: v1
   metadata:
-  - {name: redisHost, value: "redis.trilby-demo:6379"}
+  - {name: redisHost, value: "redis:6379"}
   - {name: redisPassword, value: ""}
   - {name: concurrency, value: "100"}
   - {name: queueDepth, value: "2000"}

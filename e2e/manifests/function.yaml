@@ -3,7 +3,6 @@ apiVersion: core.openfunction.io/v1beta2
 kind: Function
 metadata:
   name: sink
-  namespace: trilby-demo
 spec:
   image: ${IMAGE}
   serving:
@@ -20,7 +19,6 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: sink
-  namespace: trilby-demo
   labels: {openfunction.io/serving: serving-1}
   ownerReferences:
     - {apiVersion: core.openfunction.io/v1beta2, kind: Function, name: sink, uid: ${UID}, controller: true}
@@ -33,7 +31,7 @@ spec:
       annotations:
         dapr.io/app-protocol: http
         dapr.io/app-port: "3000"
-        dapr.io/app-id: sink-trilby-demo
+        dapr.io/app-id: sink-${NAMESPACE}
         dapr.io/config: demo
         dapr.io/enabled: "false"
         dapr.io/log-as-json: "true"

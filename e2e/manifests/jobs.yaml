@@ -3,7 +3,6 @@ apiVersion: batch/v1
 kind: Job
 metadata:
   name: calls
-  namespace: trilby-demo
 spec:
   backoffLimit: 0
   template:
@@ -31,7 +30,6 @@ apiVersion: batch/v1
 kind: CronJob
 metadata:
   name: tick
-  namespace: trilby-demo
 spec:
   schedule: "* * * * *"
   jobTemplate:
@@ -62,7 +60,6 @@ apiVersion: batch/v1
 kind: Job
 metadata:
   name: fails
-  namespace: trilby-demo
 spec:
   backoffLimit: 0
   template:

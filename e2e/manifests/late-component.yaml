@@ -3,7 +3,6 @@ apiVersion: dapr.io/v1alpha1
 kind: Component
 metadata:
   name: late
-  namespace: trilby-demo
 spec:
   type: state.in-memory
   version: v1

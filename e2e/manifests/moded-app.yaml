@@ -3,7 +3,6 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: ${NAME}
-  namespace: trilby-demo
 spec:
   replicas: ${REPLICAS}
   selector:
@@ -36,7 +35,7 @@ spec:
         - {name: TOPICS, value: ${NAME}}
         - {name: HOST_ACTORS, value: "${ACTORS}"}
         - {name: ACTOR_TYPE, value: ${NAME}}
-        - {name: LEDGER, value: "http://ledger.trilby-demo:3000"}
+        - {name: LEDGER, value: "http://ledger:3000"}
         readinessProbe:
           httpGet: {path: /healthz, port: 3000}
           periodSeconds: 1

@@ -3,7 +3,6 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: redis
-  namespace: trilby-demo
 spec:
   strategy: {type: Recreate}
   selector:
@@ -33,7 +32,6 @@ apiVersion: v1
 kind: Service
 metadata:
   name: redis
-  namespace: trilby-demo
 spec:
   selector: {app: redis}
   ports:

@@ -3,15 +3,13 @@ apiVersion: v1
 kind: Secret
 metadata:
   name: back-address
-  namespace: trilby-demo
 stringData:
-  url: http://back.trilby-demo.svc.cluster.local:3000
+  url: http://back:3000
 ---
 apiVersion: dapr.io/v1alpha1
 kind: Configuration
 metadata:
   name: demo
-  namespace: trilby-demo
 spec:
   features:
   - name: ActorStateTTL
@@ -21,13 +19,12 @@ apiVersion: dapr.io/v1alpha1
 kind: Component
 metadata:
   name: statestore
-  namespace: trilby-demo
 spec:
   type: state.redis
   version: v1
   metadata:
   - name: redisHost
-    value: redis.trilby-demo:6379
+    value: redis:6379
   - name: actorStateStore
     value: "true"
 ---
@@ -35,7 +32,6 @@ apiVersion: dapr.io/v1alpha1
 kind: Component
 metadata:
   name: pubsub
-  namespace: trilby-demo
   annotations:
     trilby.dev/ignore: "KeptInMemory: a demonstration needs no broker"
 spec:
@@ -48,7 +44,6 @@ apiVersion: dapr.io/v1alpha1
 kind: Component
 metadata:
   name: back-by-secret
-  namespace: trilby-demo
 spec:
   type: bindings.http
   version: v1

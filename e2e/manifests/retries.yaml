@@ -4,7 +4,6 @@ apiVersion: dapr.io/v1alpha1
 kind: Resiliency
 metadata:
   name: retries
-  namespace: trilby-demo
 spec:
   policies:
     retries:

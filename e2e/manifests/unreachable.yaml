@@ -2,7 +2,6 @@ apiVersion: dapr.io/v1alpha1
 kind: Component
 metadata:
   name: unreachable
-  namespace: trilby-demo
 spec:
   type: state.redis
   version: v1

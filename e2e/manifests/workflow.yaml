@@ -3,7 +3,6 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: travel
-  namespace: trilby-demo
 spec:
   selector:
     matchLabels: {app: travel}

@@ -3,7 +3,6 @@ apiVersion: v1
 kind: Pod
 metadata:
   name: wrong-port
-  namespace: trilby-demo
   annotations:
     dapr.io/enabled: "true"
     dapr.io/app-id: wrong-port

@@ -1,15 +1,13 @@
 //! The applications of the demo.
 
 use anyhow::{Context, Result};
+use serde_json::json;
 
 use crate::Kube;
 
-/// Where the applications live.
-pub const NAMESPACE: &str = "trilby-demo";
-
-const NAMESPACE_MANIFEST: &str = include_str!("../manifests/namespace.yaml");
 const RESOURCES: &str = include_str!("../manifests/resources.yaml");
 const APPS: &str = include_str!("../manifests/apps.yaml");
+const PLAIN: &str = include_str!("../manifests/plain.yaml");
 const REDIS: &str = include_str!("../manifests/redis.yaml");
 const WORKFLOW: &str = include_str!("../manifests/workflow.yaml");
 const WRONG_PORT: &str = include_str!("../manifests/wrong-port.yaml");
@@ -38,34 +36,52 @@ impl Apps<'_> {
     /// # Errors
     /// If something is refused, or not ready within two minutes.
     pub fn up(&self) -> Result<()> {
-        self.kube.apply(NAMESPACE_MANIFEST)?;
+        self.namespace()?;
         self.redis()?;
-        for manifests in [RESOURCES, &self.with_image(APPS)] {
-            self.kube.apply(manifests)?;
-        }
+        self.kube
+            .apply(&[RESOURCES, &self.with_image(APPS)].join("---\n"))?;
         self.ready()
     }
 
-    /// Waits until both applications are rolled out and the plain pod is ready.
+    /// Creates the namespace. daprd and the applications run at the strictest level of Pod Security.
+    ///
+    /// # Errors
+    /// If the API server refuses.
+    pub fn namespace(&self) -> Result<()> {
+        let mut labels = json!({"pod-security.kubernetes.io/enforce": "restricted"});
+        if let Some(revision) = self.kube.revision() {
+            labels["trilby.dev/revision"] = revision.into();
+        }
+        let metadata = json!({"name": self.kube.namespace(), "labels": labels});
+        let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata});
+        self.kube.apply(&namespace.to_string()).map(drop)
+    }
+
+    /// Waits until both applications are rolled out.
     ///
     /// # Errors
     /// If that takes more than two minutes; the message says how the pods are.
     pub fn ready(&self) -> Result<()> {
-        let wait = |words: &[&str]| {
-            let all = [words, &["--namespace", NAMESPACE, "--timeout=2m"]].concat();
-            self.kube.run(&all).with_context(|| self.pods())
-        };
-        wait(&["rollout", "status", "deployment/front"])?;
-        wait(&["rollout", "status", "deployment/back"])?;
-        wait(&["wait", "--for=condition=Ready", "pod/plain"])?;
-        Ok(())
+        let words = ["rollout", "status", "deployment/front", "deployment/back"];
+        let status = self.kube.run(&[&words[..], &["--timeout=2m"]].concat());
+        status.with_context(|| self.pods()).map(drop)
+    }
+
+    /// Starts pod `plain`, which asks for no sidecar, and waits until it is ready.
+    ///
+    /// # Errors
+    /// If it is not within two minutes.
+    pub fn plain(&self) -> Result<()> {
+        self.kube.apply(&self.with_image(PLAIN))?;
+        let words = ["wait", "--for=condition=Ready", "pod/plain", "--timeout=2m"];
+        self.kube.run(&words).map(drop)
     }
 
     /// Starts a Redis for state and messages, which outlive the applications' pods.
     ///
     /// # Errors
     /// If it is not ready within two minutes.
-    pub fn redis(&self) -> Result<()> {
+    fn redis(&self) -> Result<()> {
         let is_local = self.image.starts_with(LOCAL);
         let image = if is_local {
             LOCAL_REDIS
@@ -73,9 +89,8 @@ impl Apps<'_> {
             PUBLISHED_REDIS
         };
         self.kube.apply(&REDIS.replace("${REDIS}", image))?;
-        let words = ["rollout", "status", "deployment/redis"];
-        let there = ["--namespace", NAMESPACE, "--timeout=2m"];
-        self.kube.run(&[&words[..], &there].concat())?;
+        self.kube
+            .run(&["rollout", "status", "deployment/redis", "--timeout=2m"])?;
         Ok(())
     }
 
@@ -85,9 +100,8 @@ impl Apps<'_> {
     /// If it is not within two minutes.
     pub fn travel(&self) -> Result<()> {
         self.kube.apply(&self.with_image(WORKFLOW))?;
-        let words = ["rollout", "status", "deployment/travel"];
-        let there = ["--namespace", NAMESPACE, "--timeout=2m"];
-        self.kube.run(&[&words[..], &there].concat())?;
+        self.kube
+            .run(&["rollout", "status", "deployment/travel", "--timeout=2m"])?;
         Ok(())
     }
 
@@ -97,25 +111,30 @@ impl Apps<'_> {
     /// If it refuses the pod; then the message is its answer.
     pub fn wrong_port(&self) -> Result<String> {
         let said = self.kube.apply(&self.with_image(WRONG_PORT));
-        let words = ["delete", "pod", "wrong-port", "--namespace", NAMESPACE];
+        let words = ["delete", "pod", "wrong-port"];
         let rest = ["--ignore-not-found", "--wait=false"];
         self.kube.run(&[&words[..], &rest].concat())?;
         said
     }
 
-    /// Removes the applications with their namespace.
+    /// Removes the applications with their namespace, and waits until that is gone.
     ///
     /// # Errors
     /// If the API server refuses.
     pub fn down(&self) -> Result<()> {
-        self.kube
-            .run(&["delete", "namespace", NAMESPACE, "--ignore-not-found"])?;
-        Ok(())
+        self.kube.delete_namespace()?;
+        let words = [
+            "delete",
+            "namespace",
+            self.kube.namespace(),
+            "--ignore-not-found",
+        ];
+        self.kube.run(&words).map(drop)
     }
 
     /// The table of pods, for a person.
     pub fn pods(&self) -> String {
-        let words = ["get", "pods", "--namespace", NAMESPACE, "--output=wide"];
+        let words = ["get", "pods", "--output=wide"];
         self.kube
             .run(&words)
             .unwrap_or_else(|error| format!("{error:#}"))

@@ -12,16 +12,19 @@ use serde_json::json;
 use crate::Kube;
 
 /// For three replicas of the scheduler, and three of Dapr's placement.
-const NAMES: [&str; 6] = ["disk-0", "disk-1", "disk-2", "disk-3", "disk-4", "disk-5"];
+const DISKS: usize = 6;
 
-/// Makes those that are missing, and empties those whose claim is gone.
+/// Makes those that are missing, and empties those whose claim is gone. A control plane with a revision has
+/// its own, of the storage class of that name.
 ///
 /// # Errors
 /// If the API server refuses, or this machine's disk.
 pub fn provide(kube: &Kube, workspace: &Path) -> Result<()> {
     let volumes = kube.json(&["get", "persistentvolumes"])?;
     let volumes = volumes["items"].as_array().cloned().unwrap_or_default();
-    for name in NAMES {
+    let (class, mut missing) = (kube.revision(), Vec::new());
+    for number in 0..DISKS {
+        let name = &*format!("{}-{number}", class.unwrap_or("disk"));
         let volume = volumes
             .iter()
             .find(|volume| volume["metadata"]["name"] == name);
@@ -29,10 +32,15 @@ pub fn provide(kube: &Kube, workspace: &Path) -> Result<()> {
         if matches!(phase, Some("Available" | "Bound")) {
             continue;
         }
-        kube.run(&["delete", "persistentvolume", name, "--ignore-not-found"])?;
+        if volume.is_some() {
+            kube.run(&["delete", "persistentvolume", name])?;
+        }
         let folder = workspace.join(".cache/cluster/disks").join(name);
         make_empty(&folder).with_context(|| format!("empty {}", folder.display()))?;
-        kube.apply(&volume_at(name, &folder))?;
+        missing.push(volume_at(name, class, &folder));
+    }
+    if !missing.is_empty() {
+        kube.apply(&missing.join("\n"))?;
     }
     Ok(())
 }
@@ -46,13 +54,14 @@ fn make_empty(folder: &Path) -> Result<()> {
     Ok(fs::set_permissions(folder, Permissions::from_mode(0o777))?)
 }
 
-fn volume_at(name: &str, folder: &Path) -> String {
+fn volume_at(name: &str, class: Option<&str>, folder: &Path) -> String {
     let volume = json!({
         "apiVersion": "v1",
         "kind": "PersistentVolume",
         "metadata": {"name": name},
         "spec": {
             "accessModes": ["ReadWriteOnce"],
+            "storageClassName": class,
             "capacity": {"storage": "16Gi"},
             "hostPath": {"path": folder},
         },

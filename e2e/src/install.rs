@@ -7,9 +7,6 @@ use cluster::output;
 
 use crate::{Kube, disks};
 
-/// Where the control plane lives.
-pub const CONTROL_PLANE: &str = "dapr-system";
-
 /// The workloads of the control plane and the label `app` of their pods.
 pub const SERVICES: [(&str, &str); 5] = [
     ("deployment/dapr-operator", "dapr-operator"),
@@ -31,7 +28,7 @@ pub struct Images {
 }
 
 /// One release of the chart.
-#[derive(Clone, Debug)]
+#[derive(Clone, Copy, Debug)]
 pub struct Install<'a> {
     /// The cluster.
     pub kube: &'a Kube,
@@ -57,8 +54,9 @@ impl Install<'_> {
     /// # Errors
     /// As [`Install::up`].
     pub fn up_with(&self, more: &[&str]) -> Result<()> {
-        if self.kube.is_local() {
-            disks::provide(self.kube, self.workspace)?;
+        let kube = self.kube.control_plane();
+        if kube.is_local() {
+            disks::provide(&kube, self.workspace)?;
         }
         let chart = self.workspace.join("charts/dapr");
         let values = [
@@ -66,11 +64,12 @@ impl Install<'_> {
             format!("global.tag={}", self.images.tag),
             format!("dapr_sidecar_injector.image.name={}", self.images.daprd),
         ];
-        let mut helm = self.kube.helm(&["upgrade", "--install", "dapr"]);
-        helm.arg(chart)
-            .args(["--namespace", CONTROL_PLANE, "--create-namespace"]);
-        helm.args(["--wait", "--timeout=4m"]);
-        helm.args(["--set", "global.sharedInstances.enabled=true"]);
+        let mut helm = kube.helm(&["upgrade", "--install", "dapr", "--create-namespace"]);
+        helm.arg(chart).args(["--wait", "--timeout=4m", "--set"]);
+        helm.arg(kube.revision().map_or_else(
+            || "global.sharedInstances.enabled=true".to_owned(),
+            |it| format!("global.revision={it},dapr_scheduler.cluster.storageClassName={it}"),
+        ));
         helm.args(values.iter().flat_map(|value| ["--set-string", value]));
         helm.args(more.iter().flat_map(|value| ["--set", value]));
         output(&mut helm).context("install the chart")?;
@@ -82,11 +81,13 @@ impl Install<'_> {
     /// # Errors
     /// If one is not within two minutes.
     pub fn ready(&self) -> Result<()> {
-        for (workload, _) in SERVICES {
-            let words = ["rollout", "status", workload, "--namespace", CONTROL_PLANE];
-            self.kube.run(&[&words[..], &["--timeout=2m"]].concat())?;
-        }
-        Ok(())
+        let words = [
+            "rollout",
+            "status",
+            "deployments,statefulsets",
+            "--timeout=2m",
+        ];
+        self.kube.control_plane().run(&words).map(drop)
     }
 
     /// Removes the release and its namespace. The CRDs stay, as Helm leaves them.
@@ -94,14 +95,14 @@ impl Install<'_> {
     /// # Errors
     /// If Helm or the API server refuses.
     pub fn down(&self) -> Result<()> {
-        let words = ["uninstall", "dapr", "--namespace", CONTROL_PLANE];
-        output(
-            &mut self
-                .kube
-                .helm(&[&words[..], &["--ignore-not-found", "--wait"]].concat()),
-        )?;
-        let words = ["delete", "namespace", CONTROL_PLANE, "--ignore-not-found"];
-        self.kube.run(&words)?;
-        Ok(())
+        let kube = self.kube.control_plane();
+        output(&mut kube.helm(&["uninstall", "dapr", "--ignore-not-found", "--wait"]))?;
+        let words = [
+            "delete",
+            "namespace",
+            kube.namespace(),
+            "--ignore-not-found",
+        ];
+        kube.run(&words).map(drop)
     }
 }

@@ -4,19 +4,32 @@ use std::{
     io::Write,
     path::PathBuf,
     process::{Command, Stdio},
+    sync::{Arc, OnceLock},
 };
 
 use anyhow::{Context, Result, bail};
 use cluster::{Cluster, output};
 use serde_json::Value;
 
-/// The local cluster, or a context of the user's own kubeconfig.
+use crate::api_proxy::ApiProxy;
+
+/// Where the control plane lives, unless it has a revision.
+pub const CONTROL_PLANE: &str = "dapr-system";
+/// Where the applications of the demo live.
+const DEMO: &str = "trilby-demo";
+
+/// A namespace of the local cluster, or of a context of the user's own kubeconfig.
 #[derive(Clone, Debug)]
 pub struct Kube {
     kubectl: PathBuf,
     helm: PathBuf,
     kubeconfig: Option<PathBuf>,
     context: Option<String>,
+    namespace: String,
+    /// Of the control plane that serves the namespace.
+    revision: Option<String>,
+    /// Started by the first request.
+    proxy: Arc<OnceLock<ApiProxy>>,
 }
 
 // === impl Kube ===
@@ -30,6 +43,9 @@ impl Kube {
             helm: program(cluster.helm()),
             kubeconfig: Some(cluster.kubeconfig()),
             context: None,
+            namespace: DEMO.to_owned(),
+            revision: None,
+            proxy: Arc::default(),
         }
     }
 
@@ -41,7 +57,45 @@ impl Kube {
             helm,
             kubeconfig: None,
             context: Some(name.to_owned()),
+            namespace: DEMO.to_owned(),
+            revision: None,
+            proxy: Arc::default(),
         }
+    }
+
+    /// Another namespace of the same cluster.
+    #[must_use]
+    pub fn in_namespace(&self, name: &str) -> Self {
+        Self {
+            namespace: name.to_owned(),
+            ..self.clone()
+        }
+    }
+
+    /// The same namespace, served by a control plane of its own.
+    #[must_use]
+    pub fn with_revision(mut self) -> Self {
+        self.revision = Some(self.namespace.clone());
+        self
+    }
+
+    /// The namespace of the control plane that serves this one.
+    #[must_use]
+    pub fn control_plane(&self) -> Self {
+        match self.revision() {
+            Some(revision) => self.in_namespace(&format!("dapr-{revision}")),
+            None => self.in_namespace(CONTROL_PLANE),
+        }
+    }
+
+    /// Where kubectl and helm work.
+    pub fn namespace(&self) -> &str {
+        &self.namespace
+    }
+
+    /// That of its control plane, if it has one of its own.
+    pub fn revision(&self) -> Option<&str> {
+        self.revision.as_deref()
     }
 
     /// Whether it is the local cluster.
@@ -75,6 +129,9 @@ impl Kube {
 
     fn command(&self, program: &PathBuf) -> Command {
         let mut command = Command::new(program);
+        command.args(["--namespace", &self.namespace]);
+        // They take half the time to start with fewer collections of garbage.
+        command.env("GOGC", "400");
         if let Some(path) = &self.kubeconfig {
             command.env("KUBECONFIG", path);
         }
@@ -104,15 +161,17 @@ impl Kube {
     /// # Errors
     /// If kubectl fails.
     pub fn service_pods(&self, label: &str) -> Result<Vec<Value>> {
-        self.pods(crate::CONTROL_PLANE, &format!("app={label}"))
+        self.control_plane().pods(&format!("app={label}"))
     }
 
-    /// The pods that a selector matches.
+    /// The pods that a selector matches; all if it is empty.
     ///
     /// # Errors
-    /// If kubectl fails.
-    pub fn pods(&self, namespace: &str, selector: &str) -> Result<Vec<Value>> {
-        let pods = self.json(&["get", "pods", "-n", namespace, "--selector", selector])?;
+    /// If the API server does not answer.
+    pub fn pods(&self, selector: &str) -> Result<Vec<Value>> {
+        let namespace = &self.namespace;
+        let path = format!("/api/v1/namespaces/{namespace}/pods?labelSelector={selector}");
+        let pods: Value = serde_json::from_str(&self.request(&path, None)?)?;
         Ok(pods["items"].as_array().cloned().unwrap_or_default())
     }
 
@@ -150,18 +209,39 @@ impl Kube {
         self.feed(&["apply", "--filename=-"], manifests)
     }
 
+    /// Has the namespace deleted, and does not wait for that. Its pods get a second to end.
+    ///
+    /// # Errors
+    /// If the API server refuses.
+    pub fn delete_namespace(&self) -> Result<()> {
+        let at_once = ["--wait=false", "--ignore-not-found", "--grace-period=1"];
+        for what in [["namespace", &self.namespace], ["pods", "--all"]] {
+            self.run(&[&["delete"], &what[..], &at_once].concat())?;
+        }
+        Ok(())
+    }
+
     /// Calls a pod's port through the API server: GET, or POST if there is a body.
     ///
     /// # Errors
     /// If the pod does not answer with success.
     pub fn call(&self, pod: &str, path: &str, body: Option<&str>) -> Result<String> {
-        let uri = format!(
-            "/api/v1/namespaces/{}/pods/{pod}:3000/proxy/{path}",
-            crate::NAMESPACE
-        );
-        match body {
-            None => self.run(&["get", "--raw", &uri]),
-            Some(body) => self.feed(&["create", "--raw", &uri, "--filename=-"], body),
-        }
+        let namespace = &self.namespace;
+        let uri = format!("/api/v1/namespaces/{namespace}/pods/{pod}:3000/proxy/{path}");
+        self.request(&uri, body)
+    }
+
+    /// What the API server answers at a path: to a GET, or to a POST if there is a body.
+    ///
+    /// # Errors
+    /// If it does not answer with success.
+    pub fn request(&self, path: &str, body: Option<&str>) -> Result<String> {
+        let proxy = if let Some(proxy) = self.proxy.get() {
+            proxy
+        } else {
+            let started = ApiProxy::start(self.kubectl(&[]))?;
+            self.proxy.get_or_init(|| started)
+        };
+        proxy.request(path, body)
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! `cargo xtask demo` shows the [`steps`] to a person, and the cluster tests assert them.
 
+mod api_proxy;
 mod apps;
 pub mod disks;
 pub mod edits;
@@ -13,7 +14,7 @@ mod reigns;
 pub mod soak;
 pub mod steps;
 
-pub use apps::{Apps, NAMESPACE};
-pub use install::{CONTROL_PLANE, Images, Install, SERVICES};
-pub use kube::Kube;
+pub use apps::Apps;
+pub use install::{Images, Install, SERVICES};
+pub use kube::{CONTROL_PLANE, Kube};
 pub use reigns::Reigns;

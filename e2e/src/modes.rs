@@ -6,7 +6,7 @@ use anyhow::{Context, Result};
 use cluster::until;
 use serde_json::Value;
 
-use crate::{Apps, Kube, NAMESPACE, steps::pod};
+use crate::{Apps, Kube, steps::pod};
 
 const MANIFEST: &str = include_str!("../manifests/moded-app.yaml");
 const UP: Duration = Duration::from_mins(2);
@@ -72,11 +72,9 @@ impl<'a> Moded<'a> {
     /// # Errors
     /// If the API server refuses.
     pub fn down(&self, apps: &Apps<'_>) -> Result<()> {
-        let there = ["--namespace", NAMESPACE, "--ignore-not-found"];
-        for kind in ["deployment", "sharedinstance"] {
-            let words = ["delete", kind, self.name, "--wait=false"];
-            apps.kube.run(&[&words[..], &there].concat())?;
-        }
+        let words = ["delete", "deployment,sharedinstance", self.name];
+        apps.kube
+            .run(&[&words[..], &["--wait=false", "--ignore-not-found"]].concat())?;
         Ok(())
     }
 
@@ -87,8 +85,7 @@ impl<'a> Moded<'a> {
     pub fn scale(&self, apps: &Apps<'_>, replicas: u8) -> Result<()> {
         let replicas = format!("--replicas={replicas}");
         let words = ["scale", "deployment", self.name, &replicas];
-        apps.kube
-            .run(&[&words[..], &["--namespace", NAMESPACE]].concat())?;
+        apps.kube.run(&words)?;
         Ok(())
     }
 
@@ -119,13 +116,13 @@ impl<'a> Moded<'a> {
     pub fn memory(&self, apps: &Apps<'_>) -> Result<(u64, u64)> {
         let ready = || Ok(pod(apps.kube, self.name).ok());
         let ready = until("the pod is ready", UP, ready)?;
-        let node = apps.kube.json(&["get", "pod", &ready, "-n", NAMESPACE])?;
+        let node = apps.kube.json(&["get", "pod", &ready])?;
         let node = node["spec"]["nodeName"]
             .as_str()
             .context("a pod without a node")?
             .to_owned();
         let uri = format!("/api/v1/nodes/{node}/proxy/stats/summary");
-        let stats: Value = serde_json::from_str(&apps.kube.run(&["get", "--raw", &uri])?)?;
+        let stats: Value = serde_json::from_str(&apps.kube.request(&uri, None)?)?;
         let of = |selector: String| -> Result<u64> {
             let pods = pods(apps.kube, &selector)?;
             Ok(pods.iter().map(|name| resident(&stats, name)).sum())
@@ -142,33 +139,26 @@ impl<'a> Moded<'a> {
 /// # Errors
 /// If it is not within minutes; the message says how the pods are and what they were told.
 pub fn rolled_out(apps: &Apps<'_>, workload: &str) -> Result<()> {
-    let words = ["get", workload, "--namespace", NAMESPACE];
+    let words = ["get", workload];
     let there = || Ok(apps.kube.run(&words).ok());
     let waited = until(&format!("{workload} is made"), UP, there);
     waited.with_context(|| told(apps))?;
     let words = ["rollout", "status", workload, "--timeout=2m"];
-    let status = apps
-        .kube
-        .run(&[&words[..], &["--namespace", NAMESPACE]].concat());
+    let status = apps.kube.run(&words);
     status.with_context(|| told(apps))?;
     Ok(())
 }
 
 /// How the pods and instances are, and what was told about them.
 pub fn told(apps: &Apps<'_>) -> String {
-    let words = [
-        "get",
-        "pods,sharedinstances,events",
-        "--namespace",
-        NAMESPACE,
-    ];
+    let words = ["get", "pods,sharedinstances,events"];
     apps.kube
         .run(&words)
         .unwrap_or_else(|error| format!("{error:#}"))
 }
 
 fn pods(kube: &Kube, selector: &str) -> Result<Vec<String>> {
-    let pods = kube.pods(NAMESPACE, selector)?;
+    let pods = kube.pods(selector)?;
     let name = |pod: &Value| pod["metadata"]["name"].as_str().map(str::to_owned);
     Ok(pods.iter().filter_map(name).collect())
 }

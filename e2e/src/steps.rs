@@ -10,7 +10,7 @@ use anyhow::{Context, Result, bail, ensure};
 use cluster::until;
 use serde_json::Value;
 
-use crate::{Apps, Kube, NAMESPACE, apps::LATE_COMPONENT};
+use crate::{Apps, Kube, apps::LATE_COMPONENT};
 
 pub use certificates::{certificate_chain, roots};
 pub use jobs::{jobs, post, told, workflow};
@@ -47,7 +47,7 @@ pub const STEPS: [Step; 16] = [
 /// # Errors
 /// If there is none.
 pub fn pod(kube: &Kube, app: &str) -> Result<String> {
-    let pods = kube.pods(NAMESPACE, &format!("app={app}"))?;
+    let pods = kube.pods(&format!("app={app}"))?;
     let live = |pod: &&Value| {
         let ready = pod["status"]["containerStatuses"]
             .as_array()
@@ -68,9 +68,7 @@ fn call(apps: &Apps<'_>, app: &str, path: &str) -> Result<String> {
 fn sidecars(apps: &Apps<'_>) -> Result<String> {
     let (front, back) = (pod(apps.kube, "front")?, pod(apps.kube, "back")?);
     for name in [&front, &back] {
-        let pod = apps
-            .kube
-            .json(&["get", "pod", name, "--namespace", NAMESPACE])?;
+        let pod = apps.kube.json(&["get", "pod", name])?;
         let containers = pod["spec"]["containers"]
             .as_array()
             .context("no containers")?;
@@ -83,9 +81,8 @@ fn sidecars(apps: &Apps<'_>) -> Result<String> {
 }
 
 fn untouched(apps: &Apps<'_>) -> Result<String> {
-    let pod = apps
-        .kube
-        .json(&["get", "pod", "plain", "--namespace", NAMESPACE])?;
+    apps.plain()?;
+    let pod = apps.kube.json(&["get", "pod", "plain"])?;
     let containers = pod["spec"]["containers"]
         .as_array()
         .context("no containers")?;
@@ -217,13 +214,7 @@ fn hot_reload(apps: &Apps<'_>) -> Result<String> {
 }
 
 fn remove_late(apps: &Apps<'_>) -> Result<()> {
-    let words = [
-        "delete",
-        "component.dapr.io",
-        "late",
-        "--namespace",
-        NAMESPACE,
-    ];
+    let words = ["delete", "component.dapr.io", "late"];
     apps.kube
         .run(&[&words[..], &["--ignore-not-found"]].concat())?;
     Ok(())
@@ -231,9 +222,7 @@ fn remove_late(apps: &Apps<'_>) -> Result<()> {
 
 fn service(apps: &Apps<'_>) -> Result<String> {
     for app in ["front-dapr", "back-dapr"] {
-        let service = apps
-            .kube
-            .json(&["get", "service", app, "--namespace", NAMESPACE])?;
+        let service = apps.kube.json(&["get", "service", app])?;
         ensure!(
             service["spec"]["clusterIP"] == "None",
             "{app} is not headless"
@@ -243,10 +232,9 @@ fn service(apps: &Apps<'_>) -> Result<String> {
 }
 
 fn service_goes(apps: &Apps<'_>) -> Result<String> {
-    apps.kube
-        .run(&["delete", "deployment", "front", "--namespace", NAMESPACE])?;
+    apps.kube.run(&["delete", "deployment", "front"])?;
     until("Service front-dapr goes", SOON, || {
-        let words = ["get", "service", "front-dapr", "--namespace", NAMESPACE];
+        let words = ["get", "service", "front-dapr"];
         match apps.kube.run(&words) {
             Ok(_) => Ok(None),
             Err(error) if format!("{error:#}").contains("NotFound") => Ok(Some(())),

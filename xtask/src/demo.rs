@@ -5,7 +5,7 @@ use std::{path::Path, thread, time::Instant};
 use anyhow::{Result, anyhow, bail};
 use clap::Args;
 use cluster::{Cluster, Group, Progress, Tools, images};
-use e2e::{Apps, CONTROL_PLANE, Images, Install, Kube, steps::STEPS};
+use e2e::{Apps, Images, Install, Kube, steps::STEPS};
 
 use crate::build::{self, Profile};
 
@@ -169,9 +169,9 @@ impl Stage<'_> {
     }
 
     fn control_plane(&self) -> String {
-        let words = ["get", "pods", "--namespace", CONTROL_PLANE, "--output=wide"];
         self.kube
-            .run(&words)
+            .control_plane()
+            .run(&["get", "pods", "--output=wide"])
             .unwrap_or_else(|error| format!("{error:#}"))
     }
 }

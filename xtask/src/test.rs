@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant, SystemTime},
 };
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use cluster::{Cluster, Group, Progress, Tools, browser};
 
@@ -28,6 +28,9 @@ pub(crate) struct Test {
     /// Also switch control planes under traffic, which takes half an hour
     #[arg(long, conflicts_with = "no_cluster")]
     long: bool,
+    /// Only the checks whose name begins with this, such as unit, chart or cluster
+    #[arg(long, value_name = "NAME")]
+    only: Option<String>,
     /// Leave the local cluster up afterwards
     #[arg(long)]
     keep_cluster: bool,
@@ -51,27 +54,45 @@ const QUICK_CHECKS: [Check; 4] = [
     ("lints", lints),
     ("tests of what has changed", changed),
 ];
-const CLUSTER_CHECKS: [Check; 1] = [("cluster tests", |at| cluster_tests(at, "cluster"))];
-const LONG_CHECKS: [Check; 1] = [("long cluster tests", |at| cluster_tests(at, "long"))];
+const CLUSTER_CHECK: Check = ("cluster tests", |at| cluster_tests(at, "cluster"));
+const LONG_CHECK: Check = ("long cluster tests", |at| cluster_tests(at, "long"));
+
+// === impl Test ===
+
+impl Test {
+    fn checks(&self) -> Result<Vec<Check>> {
+        let mut checks = match self {
+            Self { quick: true, .. } => QUICK_CHECKS.to_vec(),
+            Self {
+                no_cluster: true, ..
+            } => CHECKS.to_vec(),
+            Self { long: true, .. } => [&CHECKS[..], &[CLUSTER_CHECK, LONG_CHECK]].concat(),
+            _ => [&CHECKS[..], &[CLUSTER_CHECK]].concat(),
+        };
+        let names: Vec<_> = checks.iter().map(|(name, _)| *name).collect();
+        checks.retain(|(name, _)| self.only.as_ref().is_none_or(|it| name.starts_with(it)));
+        ensure!(
+            !checks.is_empty(),
+            "--only names none of: {}",
+            names.join("; ")
+        );
+        Ok(checks)
+    }
+}
 
 /// Runs every check, whichever fail, and ends with a table.
 pub(crate) fn run(workspace: &Path, wanted: &Test) -> Result<()> {
-    if wanted.quick {
-        return summary(&run_all(workspace, &QUICK_CHECKS));
+    let checks = wanted.checks()?;
+    if !wanted.quick {
+        helpers::ensure(workspace)?;
     }
-    helpers::ensure(workspace)?;
     let begun = SystemTime::now();
-    let mut results = run_all(workspace, &CHECKS);
-    if !wanted.no_cluster {
-        results.extend(run_all(workspace, &CLUSTER_CHECKS));
-        if wanted.long {
-            results.extend(run_all(workspace, &LONG_CHECKS));
-        }
-        if !wanted.keep_cluster {
-            results.push(timed("end the local cluster", || {
-                Cluster::new(workspace)?.down(Progress)
-            }));
-        }
+    let mut results = run_all(workspace, &checks);
+    let has_cluster = checks.iter().any(|(name, _)| name.contains("cluster"));
+    if has_cluster && !wanted.keep_cluster {
+        results.push(timed("end the local cluster", || {
+            Cluster::new(workspace)?.down(Progress)
+        }));
     }
     slowest::print(workspace, begun);
     summary(&results)

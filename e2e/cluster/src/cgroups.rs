@@ -6,6 +6,8 @@ use std::path::{Path, PathBuf};
 const ROOT: &str = "/sys/fs/cgroup";
 /// One cgroup above all nodes, so that nothing of anyone else is ever removed.
 const ABOVE: &str = "trilby";
+/// Ten times the usual, for version 1 and 2: all pods together would count as much as any one other process.
+const CPU_WEIGHTS: [(&str, &str); 2] = [("cpu.shares", "10240"), ("cpu.weight", "1000")];
 
 /// A node's cgroup, as its kubelet names it.
 pub(crate) fn name(node: &str) -> String {
@@ -19,6 +21,12 @@ pub(crate) fn create(node: &str) -> Result<()> {
         fs::create_dir_all(&folder).with_context(|| format!("create {}", folder.display()))?;
         inherit(&hierarchy, &hierarchy.join(ABOVE))?;
         inherit(&hierarchy.join(ABOVE), &folder)?;
+        for (file, weight) in CPU_WEIGHTS {
+            let file = hierarchy.join(ABOVE).join(file);
+            if file.exists() {
+                write(&file, weight)?;
+            }
+        }
     }
     Ok(())
 }

@@ -89,6 +89,8 @@ fn command(daemon: &Daemon, log: &Path) -> Result<Command> {
             .arg(format!("--net={}", netns.display()));
     }
     command.arg(&daemon.program).args(&daemon.arguments);
+    // Processors are scarcer than memory: a third of the API server's time went to collecting garbage.
+    command.env("GOGC", "300");
     command
         .stdin(Stdio::null())
         .stdout(output.try_clone()?)

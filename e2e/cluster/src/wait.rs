@@ -2,7 +2,9 @@ use anyhow::{Result, bail};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-const INTERVAL: Duration = Duration::from_millis(100);
+/// The pause between two probes is a tenth of the wait so far, within these: many start a program.
+const SHORTEST_PAUSE: Duration = Duration::from_millis(100);
+const LONGEST_PAUSE: Duration = Duration::from_secs(2);
 
 /// Asks `probe` until it has an answer.
 ///
@@ -21,7 +23,7 @@ pub fn until<T>(
         if start.elapsed() > deadline {
             bail!("{what}: not within {} s", deadline.as_secs());
         }
-        sleep(INTERVAL);
+        sleep((start.elapsed() / 10).clamp(SHORTEST_PAUSE, LONGEST_PAUSE));
     }
 }
 

@@ -3,7 +3,6 @@ apiVersion: dapr.io/v1alpha1
 kind: Configuration
 metadata:
   name: demo
-  namespace: trilby-demo
 spec:
   features:
   - name: ActorStateTTL

@@ -2,7 +2,6 @@ apiVersion: dapr.io/v1alpha1
 kind: HTTPEndpoint
 metadata:
   name: edited
-  namespace: trilby-demo
 spec:
   baseUrl: https://example.com/v${SECONDS}
 ${SCOPES}

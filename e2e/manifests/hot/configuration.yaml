@@ -2,7 +2,6 @@ apiVersion: dapr.io/v1alpha1
 kind: Configuration
 metadata:
   name: hot
-  namespace: trilby-demo
 spec:
   features:
   - name: ${VALUE}

@@ -3,7 +3,6 @@ apiVersion: dapr.io/v1alpha1
 kind: HTTPEndpoint
 metadata:
   name: hot-endpoint
-  namespace: trilby-demo
 spec:
-  baseUrl: http://${VALUE}-dapr.trilby-demo.svc.cluster.local:3000
+  baseUrl: http://${VALUE}-dapr:3000
 scopes: [hot]

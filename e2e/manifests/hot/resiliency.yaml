@@ -2,7 +2,6 @@ apiVersion: dapr.io/v1alpha1
 kind: Resiliency
 metadata:
   name: hot-resiliency
-  namespace: trilby-demo
 spec:
   policies:
     timeouts:

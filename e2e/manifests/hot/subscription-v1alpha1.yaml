@@ -2,7 +2,6 @@ apiVersion: dapr.io/v1alpha1
 kind: Subscription
 metadata:
   name: hot-older
-  namespace: trilby-demo
 spec:
   pubsubname: pubsub
   topic: ${VALUE}

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use super::CALLED;
 use crate::{
-    Apps, CONTROL_PLANE, Install, Kube, NAMESPACE, SERVICES,
+    Apps, Install, Kube, SERVICES,
     apps::LATE_COMPONENT,
     edits::{EDITED, edit},
 };
@@ -40,8 +40,7 @@ fn edits(_: &Install<'_>, apps: &Apps<'_>, round: u32) -> Result<()> {
 
 fn rollout(_: &Install<'_>, apps: &Apps<'_>, _: u32) -> Result<()> {
     let called = format!("deployment/{CALLED}");
-    apps.kube
-        .run(&["rollout", "restart", &called, "--namespace", NAMESPACE])?;
+    apps.kube.run(&["rollout", "restart", &called])?;
     apps.ready()
 }
 
@@ -55,8 +54,7 @@ pub(super) fn scale(apps: &Apps<'_>, replicas: u8) -> Result<()> {
         format!("deployment/{CALLED}"),
         format!("--replicas={replicas}"),
     );
-    apps.kube
-        .run(&["scale", &called, &replicas, "--namespace", NAMESPACE])?;
+    apps.kube.run(&["scale", &called, &replicas])?;
     apps.ready()
 }
 
@@ -64,8 +62,7 @@ pub(super) fn scale(apps: &Apps<'_>, replicas: u8) -> Result<()> {
 fn service(install: &Install<'_>, _: &Apps<'_>, _: u32) -> Result<()> {
     for (_, label) in SERVICES {
         let pod = youngest(install.kube, label)?;
-        let words = ["delete", "pod", &pod, "--namespace", CONTROL_PLANE];
-        install.kube.run(&words)?;
+        install.kube.control_plane().run(&["delete", "pod", &pod])?;
         install.ready()?;
     }
     Ok(())
@@ -90,7 +87,6 @@ fn root(install: &Install<'_>, _: &Apps<'_>, round: u32) -> Result<()> {
         format!("trilby.dev/rotate=soak-{round}"),
     );
     let words = ["annotate", "secret", secret, &wish, "--overwrite"];
-    let there = ["--namespace", CONTROL_PLANE];
-    install.kube.run(&[&words[..], &there].concat())?;
+    install.kube.control_plane().run(&words)?;
     Ok(())
 }

@@ -68,11 +68,11 @@ impl Samples {
 
     /// Asks each pod that is there. One that goes meanwhile is left out.
     pub(super) fn take(&mut self, kube: &Kube) -> Result<()> {
-        let pods = kube.json(&["get", "pods", "--namespace", CONTROL_PLANE])?;
+        let pods = kube.control_plane().json(&["get", "pods"])?;
         let pods = pods["items"].as_array().into_iter().flatten();
         for name in pods.filter_map(|pod| pod["metadata"]["name"].as_str()) {
             let uri = format!("/api/v1/namespaces/{CONTROL_PLANE}/pods/{name}:9090/proxy/metrics");
-            if let Ok(metrics) = kube.run(&["get", "--raw", &uri]) {
+            if let Ok(metrics) = kube.request(&uri, None) {
                 self.add(name, &metrics)
                     .with_context(|| format!("read the metrics of {name}"))?;
             }

@@ -10,7 +10,7 @@ use std::{
 use anyhow::{Context, Result, ensure};
 
 use super::pod;
-use crate::{Apps, CONTROL_PLANE, Kube, NAMESPACE};
+use crate::{Apps, Kube};
 
 /// The sidecar's port for other sidecars.
 const INTERNAL: &str = ":50002";
@@ -20,14 +20,9 @@ const INTERNAL: &str = ":50002";
 /// # Errors
 /// If there is no trust bundle, or nothing in it.
 pub fn roots(kube: &Kube) -> Result<String> {
-    let words = [
-        "get",
-        "configmap",
-        "dapr-trust-bundle",
-        "--namespace",
-        CONTROL_PLANE,
-    ];
-    let bundle = kube.json(&words)?;
+    let bundle = kube
+        .control_plane()
+        .json(&["get", "configmap", "dapr-trust-bundle"])?;
     let roots = bundle["data"]["ca.crt"].as_str();
     let roots = roots.context("dapr-trust-bundle has no ca.crt")?;
     Ok(roots.to_owned())
@@ -94,7 +89,7 @@ struct Forward {
 impl Forward {
     fn open(kube: &Kube, pod: &str) -> Result<Self> {
         let target = format!("pod/{pod}");
-        let words = ["port-forward", "--namespace", NAMESPACE, &target, INTERNAL];
+        let words = ["port-forward", &target, INTERNAL];
         let mut child = kube.kubectl(&words).stdout(Stdio::piped()).spawn()?;
         let output = BufReader::new(child.stdout.take().context("kubectl has no output")?);
         let mut forward = Self {

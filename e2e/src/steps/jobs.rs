@@ -7,7 +7,7 @@ use cluster::until;
 use serde_json::{Value, json};
 
 use super::pod;
-use crate::{Apps, CONTROL_PLANE, NAMESPACE, load};
+use crate::{Apps, load};
 
 /// Until a sidecar is connected to all replicas of the scheduler, and something due has come.
 const SOON: Duration = Duration::from_mins(1);
@@ -41,13 +41,11 @@ pub fn workflow(apps: &Apps<'_>) -> Result<String> {
     let activity = |which| format!(r#""activity":"{which}","workflow":"{name}""#);
     told(apps, "travel", &activity("begin"))?;
     let first = pod(apps.kube, "travel")?;
-    for (pod, namespace) in [
-        (&*first, NAMESPACE),
-        ("dapr-scheduler-server-0", CONTROL_PLANE),
+    for (kube, pod) in [
+        (apps.kube, &*first),
+        (&apps.kube.control_plane(), "dapr-scheduler-server-0"),
     ] {
-        let words = ["delete", "pod", pod, "--namespace", namespace];
-        apps.kube
-            .run(&[&words[..], &["--grace-period=1"]].concat())?;
+        kube.run(&["delete", "pod", pod, "--grace-period=1"])?;
     }
     told(apps, "travel", &activity("end"))?;
     let second = pod(apps.kube, "travel")?;
@@ -81,7 +79,7 @@ pub fn post(apps: &Apps<'_>, app: &str, path: &str, body: &Value) -> Result<()> 
 /// If that takes more than a minute.
 pub fn told(apps: &Apps<'_>, app: &str, what: &str) -> Result<()> {
     until(&format!("{app} is told {what}"), SOON, || {
-        let pods = apps.kube.pods(NAMESPACE, &format!("app={app}"))?;
+        let pods = apps.kube.pods(&format!("app={app}"))?;
         let mut names = pods
             .iter()
             .filter_map(|pod| pod["metadata"]["name"].as_str());

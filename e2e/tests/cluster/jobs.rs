@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cluster::until;
-use e2e::{Apps, NAMESPACE, steps::pod};
+use e2e::{Apps, steps::pod};
 use serde_json::Value;
 
 use crate::stage::stage;
@@ -13,7 +13,6 @@ const MANIFEST: &str = include_str!("../../manifests/jobs.yaml");
 #[test]
 fn jobs_with_dapr_calls_complete_or_fail_by_their_own_exit_code() {
     stage(|_, apps| {
-        remove(apps);
         apps.kube
             .apply(&MANIFEST.replace("${IMAGE}", &apps.image))
             .unwrap();
@@ -26,18 +25,12 @@ fn jobs_with_dapr_calls_complete_or_fail_by_their_own_exit_code() {
         });
         let cron = cron.unwrap();
         assert_eq!(ended(apps, &cron), "Complete");
-        remove(apps);
     });
-}
-
-fn remove(apps: &Apps<'_>) {
-    let words = ["delete", "jobs,cronjobs", "--all", "--namespace", NAMESPACE];
-    apps.kube.run(&words).unwrap();
 }
 
 /// `Complete` or `Failed`.
 fn ended(apps: &Apps<'_>, job: &str) -> String {
-    let words = ["get", "job", job, "--namespace", NAMESPACE];
+    let words = ["get", "job", job];
     let outcome = || {
         let job = apps.kube.json(&words)?;
         let conditions = job["status"]["conditions"].as_array().cloned();
@@ -55,12 +48,12 @@ fn ended(apps: &Apps<'_>, job: &str) -> String {
 /// What the job's own container printed.
 fn said(apps: &Apps<'_>, job: &str) -> String {
     let job = format!("job/{job}");
-    let words = ["logs", &job, "--container=app", "--namespace", NAMESPACE];
+    let words = ["logs", &job, "--container=app"];
     apps.kube.run(&words).unwrap().trim().to_owned()
 }
 
 fn made_by_cron(apps: &Apps<'_>) -> Option<String> {
-    let words = ["get", "jobs", "--namespace", NAMESPACE];
+    let words = ["get", "jobs"];
     let jobs = apps.kube.json(&words).unwrap();
     let mut names = jobs["items"]
         .as_array()

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use e2e::{Apps, NAMESPACE, modes::rolled_out};
+use e2e::{Apps, modes::rolled_out};
 
 use crate::load::reached;
 
@@ -19,13 +19,5 @@ pub(crate) fn start(apps: &Apps<'_>, name: &str, setting: &str) {
 pub(crate) fn found(apps: &Apps<'_>, names: &[String], name: &str) {
     for from in names {
         reached(apps, from, &format!("call/{name}/hello"), FOUND);
-    }
-}
-
-/// Removes those that came after front and back.
-pub(crate) fn leave(apps: &Apps<'_>, names: &[String]) {
-    for name in names.iter().skip(2) {
-        let words = ["delete", "deployment", name, "--namespace", NAMESPACE];
-        apps.kube.run(&words).unwrap();
     }
 }

@@ -1,8 +1,9 @@
 //! The product on a real cluster. `cargo xtask test` brings the cluster up and sets the
-//! environment; the tests share one release and one set of applications.
+//! environment; each test has applications in a namespace of its own.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail loudly")]
 
+mod check;
 mod cli;
 mod jobs;
 mod late;
@@ -29,7 +30,7 @@ use e2e::{
     Apps, CONTROL_PLANE, Kube, SERVICES,
     steps::{STEPS, pod},
 };
-use stage::{stage, workspace};
+use stage::{stage, with_own_control_plane, without_apps, workspace};
 
 #[test]
 fn the_main_job_from_end_to_end() {
@@ -43,9 +44,9 @@ fn the_main_job_from_end_to_end() {
 
 #[test]
 fn a_sample_of_every_kind_is_accepted() {
-    stage(|install, _| {
+    without_apps(|install, _| {
         let samples = workspace().join("config/samples").display().to_string();
-        let words = ["apply", "--namespace", "default", "--filename", &samples];
+        let words = ["apply", "--filename", &samples];
         let said = install.kube.run(&words).unwrap();
         for kind in [
             "component.dapr.io",
@@ -59,14 +60,14 @@ fn a_sample_of_every_kind_is_accepted() {
         ] {
             assert!(said.contains(kind), "no sample of {kind}: {said}");
         }
-        let words = ["delete", "--namespace", "default", "--filename", &samples];
+        let words = ["delete", "--filename", &samples];
         install.kube.run(&words).unwrap();
     });
 }
 
 #[test]
 fn the_control_plane_runs_restricted() {
-    stage(|install, _| {
+    without_apps(|install, _| {
         let label = "pod-security.kubernetes.io/enforce=restricted";
         let words = [
             "label",
@@ -88,19 +89,13 @@ fn the_control_plane_runs_restricted() {
 /// and afterwards a new sidecar gets everything it needs.
 #[test]
 fn sidecars_outlive_each_service_of_the_control_plane() {
-    stage(|install, apps| {
+    with_own_control_plane(&[], |install, apps| {
+        load::reached(apps, "front", "call/back/hello", late::FOUND);
         for (workload, label) in SERVICES {
             let kube = install.kube;
             let selector = format!("app={label}");
-            let words = [
-                "delete",
-                "pod",
-                "--namespace",
-                CONTROL_PLANE,
-                "--wait=false",
-            ];
-            kube.run(&[&words[..], &["--selector", &selector]].concat())
-                .unwrap();
+            let words = ["delete", "pod", "--wait=false", "--selector", &selector];
+            kube.control_plane().run(&words).unwrap();
             let calls = call_for(kube, Duration::from_secs(5));
             let calls = calls
                 .with_context(|| format!("while {workload} was gone"))
@@ -132,8 +127,7 @@ fn call_for(kube: &Kube, time: Duration) -> Result<u32> {
 /// New pods need the injector, sentry, operator and placement once more.
 fn restart(apps: &Apps<'_>) -> Result<()> {
     let words = ["rollout", "restart", "deployment/front", "deployment/back"];
-    apps.kube
-        .run(&[&words[..], &["--namespace", e2e::NAMESPACE]].concat())?;
+    apps.kube.run(&words)?;
     apps.ready()?;
     let reached = |kube: &Kube| kube.call(&pod(kube, "front")?, "call/back/hello", None);
     until("front reaches the new back", Duration::from_mins(1), || {

@@ -4,10 +4,10 @@ use std::{thread, time::Duration};
 
 use anyhow::Result;
 use cluster::{Progress, until};
-use e2e::{CONTROL_PLANE, Kube, NAMESPACE};
+use e2e::Kube;
 use serde_json::{Value, json};
 
-use crate::stage::{local_cluster, stage};
+use crate::stage::{alone, alone_and_empty, local_cluster};
 
 /// How many pods are made right after an install.
 const PODS: usize = 200;
@@ -17,13 +17,13 @@ const RESTARTS: usize = 2;
 
 #[test]
 fn pods_made_right_after_an_install_have_their_sidecar() {
-    stage(|install, apps| {
-        apps.down().unwrap();
+    alone_and_empty(|install, apps| {
         install.down().unwrap();
         install.up().unwrap();
-        let namespace =
-            json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}});
-        let items = [vec![namespace], (0..PODS).map(waiting_pod).collect()].concat();
+        apps.kube
+            .run(&["create", "namespace", apps.kube.namespace()])
+            .unwrap();
+        let items: Vec<_> = (0..PODS).map(waiting_pod).collect();
         let list = json!({"apiVersion": "v1", "kind": "List", "items": items});
         // The network may know of the webhook a second after it is ready: until then pods are
         // refused, which is no harm to those of controllers.
@@ -31,7 +31,6 @@ fn pods_made_right_after_an_install_have_their_sidecar() {
         until("all pods are taken", SOON, apply).unwrap();
         let (with, without) = sidecars(apps.kube).unwrap();
         assert_eq!((with, &without[..]), (PODS, &[][..]));
-        apps.down().unwrap();
     });
 }
 
@@ -40,7 +39,7 @@ fn waiting_pod(number: usize) -> Value {
     let name = format!("waiting-{number}");
     let annotations = json!({"dapr.io/enabled": "true", "dapr.io/app-id": name});
     json!({"apiVersion": "v1", "kind": "Pod",
-        "metadata": {"name": name, "namespace": NAMESPACE, "annotations": annotations},
+        "metadata": {"name": name, "annotations": annotations},
         "spec": {"nodeSelector": {"no-such": "node"},
             "containers": [{"name": "app", "image": "none"}]}})
 }
@@ -48,7 +47,7 @@ fn waiting_pod(number: usize) -> Value {
 #[test]
 fn stops_and_starts_of_the_whole_cluster_leave_no_pod_bare() {
     let rounds = std::env::var("TRILBY_RESTARTS").map_or(RESTARTS, |text| text.parse().unwrap());
-    stage(|install, apps| {
+    alone(|install, apps| {
         for round in 1..=rounds {
             let bare = thread::scope(|scope| {
                 let watched = scope.spawn(|| recreate_and_watch(apps.kube));
@@ -74,15 +73,8 @@ fn recreate_and_watch(kube: &Kube) -> Vec<String> {
     let answers = || kube.run(&["get", "--raw=/readyz", "--request-timeout=1s"]);
     until("the API server stops", long, || Ok(answers().err())).unwrap();
     until("the API server is back", long, || Ok(answers().ok())).unwrap();
-    for namespace in [CONTROL_PLANE, NAMESPACE] {
-        let words = [
-            "delete",
-            "pods",
-            "--selector=app",
-            "--force",
-            "--namespace",
-            namespace,
-        ];
+    for kube in [&kube.control_plane(), kube] {
+        let words = ["delete", "pods", "--selector=app", "--force"];
         kube.run(&words).unwrap();
     }
     let mut seen = Vec::new();
@@ -97,7 +89,7 @@ fn recreate_and_watch(kube: &Kube) -> Vec<String> {
 
 /// How many annotated pods have a sidecar, and the names of those that don't.
 fn sidecars(kube: &Kube) -> Result<(usize, Vec<String>)> {
-    let pods = kube.json(&["get", "pods", "--namespace", NAMESPACE])?;
+    let pods = kube.json(&["get", "pods"])?;
     let pods = pods["items"].as_array().cloned().unwrap_or_default();
     let asks = |pod: &&Value| pod["metadata"]["annotations"]["dapr.io/enabled"] == "true";
     let has = |pod: &&Value| {

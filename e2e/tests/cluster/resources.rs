@@ -3,7 +3,7 @@
 use std::{thread, time::Duration};
 
 use cluster::until;
-use e2e::{Apps, NAMESPACE, steps::pod};
+use e2e::{Apps, steps::pod};
 use serde_json::Value;
 
 use crate::{late, stage::stage};
@@ -14,6 +14,7 @@ const NEWER: &str = include_str!("../../manifests/hot/subscription-v2alpha1.yaml
 /// Changes come at once, but a sidecar that starts its runtime anew for one takes seconds, and its
 /// container some more when Kubernetes starts it.
 const SOON: Duration = Duration::from_mins(1);
+const LIST_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Objects of a kind with one value that changes, and how a sidecar shows it.
 struct Case {
@@ -83,7 +84,6 @@ fn a_sidecar_follows_what_is_applied_changed_and_deleted() {
         }
         assert_eq!(sidecar.ready_since(), ready, "it was out of service");
         sidecar.follows_its_configuration();
-        sidecar.stop();
     });
 }
 
@@ -98,6 +98,7 @@ pub(crate) fn while_subscriptions_are_listed(apps: &Apps<'_>, meanwhile: impl Fn
         while !busy.is_finished() {
             list_in_both_versions(apps);
             lists += 1;
+            thread::sleep(LIST_INTERVAL);
         }
         println!("{lists} lists of Subscriptions in either version, none failed");
     });
@@ -107,8 +108,11 @@ pub(crate) fn while_subscriptions_are_listed(apps: &Apps<'_>, meanwhile: impl Fn
 
 fn list_in_both_versions(apps: &Apps<'_>) {
     for version in ["v1alpha1", "v2alpha1"] {
-        let path = format!("/apis/dapr.io/{version}/namespaces/{NAMESPACE}/subscriptions");
-        let list = apps.kube.run(&["get", "--raw", &path]).unwrap();
+        let path = format!(
+            "/apis/dapr.io/{version}/namespaces/{}/subscriptions",
+            apps.kube.namespace()
+        );
+        let list = apps.kube.request(&path, None).unwrap();
         let both = list.contains("hot-older") && list.contains("hot-newer");
         assert!(both, "{version}: {list}");
     }
@@ -141,16 +145,10 @@ impl Sidecar<'_> {
         self.enables("ActorStateTTL");
     }
 
-    fn stop(&self) {
-        let words = ["delete", "deployment", "hot", "--namespace", NAMESPACE];
-        self.apps.kube.run(&words).unwrap();
-        self.delete(CONFIGURATION);
-    }
-
     /// Since when its pod is ready.
     fn ready_since(&self) -> Option<String> {
         let pod = pod(self.apps.kube, "hot").unwrap();
-        let words = ["get", "pod", &pod, "--namespace", NAMESPACE];
+        let words = ["get", "pod", &pod];
         let pod = self.apps.kube.json(&words).unwrap();
         let conditions = pod["status"]["conditions"].as_array().unwrap();
         let ready = |one: &&Value| one["type"] == "Ready" && one["status"] == "True";

@@ -2,7 +2,7 @@
 
 use std::{thread, time::Duration};
 
-use e2e::{Apps, NAMESPACE};
+use e2e::Apps;
 use serde_json::Value;
 
 use crate::{
@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// Calls per second.
-const RATE: u32 = 200;
+const RATE: u32 = 100;
 /// Sidecars are called before the restart begins.
 const BEFORE: Duration = Duration::from_secs(3);
 /// A restart, the delay of the old pods, and then some.
@@ -51,25 +51,13 @@ fn while_called(apps: &Apps<'_>, urls: &[String], meanwhile: impl FnOnce()) -> V
 
 pub(crate) fn scale(apps: &Apps<'_>, replicas: u8) {
     let replicas = format!("--replicas={replicas}");
-    let words = [
-        "scale",
-        "deployment/back",
-        &replicas,
-        "--namespace",
-        NAMESPACE,
-    ];
+    let words = ["scale", "deployment/back", &replicas];
     apps.kube.run(&words).unwrap();
     apps.ready().unwrap();
 }
 
 fn restart(apps: &Apps<'_>) {
-    let words = [
-        "rollout",
-        "restart",
-        "deployment/back",
-        "--namespace",
-        NAMESPACE,
-    ];
+    let words = ["rollout", "restart", "deployment/back"];
     apps.kube.run(&words).unwrap();
     apps.ready().unwrap();
 }

@@ -1,15 +1,16 @@
-//! Roots follow each other, and sidecars of every age go on calling each other.
+//! Roots follow each other, and sidecars of every age and a shared instance go on calling each other.
 
 use std::{thread, time::Duration};
 
 use cluster::until;
-use e2e::{Apps, CONTROL_PLANE, Install, NAMESPACE, SERVICES};
+use e2e::{Apps, Install, SERVICES, modes::Moded};
 use serde_json::Value;
 
 use crate::{
     late,
     load::{self, DAPR},
     resources::while_subscriptions_are_listed,
+    shared::{SHARED, instances},
     stage::stage,
 };
 
@@ -22,11 +23,18 @@ const HEEDED: Duration = Duration::from_secs(90);
 #[test]
 fn sidecars_of_every_age_call_each_other_through_rotations() {
     stage(|install, apps| {
+        Moded::new("steady", SHARED).up(apps).unwrap();
+        let mut names = ["front", "back", "steady"].map(str::to_owned).to_vec();
+        for name in &names {
+            late::found(apps, &names, name);
+        }
         let before = restarts(apps);
-        let mut names = vec!["front".to_owned(), "back".to_owned()];
         for round in 1..=2 {
             while_all_call(apps, &names, || {
+                let old = instance(apps);
                 while_subscriptions_are_listed(apps, || rotate(apps));
+                let renewed = || Ok(instance(apps).filter(|it| Some(it) != old.as_ref()));
+                until("the shared instance knows the new root", HEEDED, renewed).unwrap();
             });
             names.push(join(apps, round));
         }
@@ -36,7 +44,6 @@ fn sidecars_of_every_age_call_each_other_through_rotations() {
         // The oldest sidecar finds placement.
         load::reached(apps, "front", "count/rotated", HEEDED);
         assert_eq!(restarts(apps), before);
-        late::leave(apps, &names);
     });
 }
 
@@ -59,13 +66,18 @@ fn while_all_call(apps: &Apps<'_>, names: &[String], meanwhile: impl FnOnce() + 
     });
 }
 
+/// The pod of the shared instance, while there is just one.
+fn instance(apps: &Apps<'_>) -> Option<Value> {
+    let [mut pod] = instances(apps, "steady").try_into().ok()?;
+    Some(Value::take(&mut pod["metadata"]["uid"]))
+}
+
 /// Asks for a rotation and waits until another root signs.
-pub(crate) fn rotate(apps: &Apps<'_>) {
+fn rotate(apps: &Apps<'_>) {
     let before = activated(apps);
     let wish = format!("trilby.dev/rotate={before}-{}", std::process::id());
     let words = ["annotate", "secret", BUNDLE, &wish, "--overwrite"];
-    let there = ["--namespace", CONTROL_PLANE];
-    apps.kube.run(&[&words[..], &there].concat()).unwrap();
+    apps.kube.control_plane().run(&words).unwrap();
     until("another root signs", HEEDED, || {
         Ok((activated(apps) > before).then_some(()))
     })
@@ -74,8 +86,7 @@ pub(crate) fn rotate(apps: &Apps<'_>) {
 
 /// How many Events tell that a root took over, repetitions counted.
 fn activated(apps: &Apps<'_>) -> u64 {
-    let words = ["get", "events", "--namespace", CONTROL_PLANE];
-    let events = apps.kube.json(&words).unwrap();
+    let events = apps.kube.control_plane().json(&["get", "events"]).unwrap();
     let events = events["items"].as_array().cloned().unwrap_or_default();
     let told = events
         .iter()
@@ -95,19 +106,15 @@ fn join(apps: &Apps<'_>, round: u32) -> String {
 
 /// New pods of the control plane have certificates of the present root.
 fn renew_control_plane(install: &Install<'_>) {
-    for (workload, _) in SERVICES {
-        let words = ["rollout", "restart", workload, "--namespace", CONTROL_PLANE];
-        install.kube.run(&words).unwrap();
-    }
+    let workloads = SERVICES.map(|(workload, _)| workload);
+    let words = [&["rollout", "restart"], &workloads[..]].concat();
+    install.kube.control_plane().run(&words).unwrap();
     install.ready().unwrap();
 }
 
 /// How often containers of the applications were started again.
 fn restarts(apps: &Apps<'_>) -> u64 {
-    let pods = apps
-        .kube
-        .json(&["get", "pods", "--namespace", NAMESPACE])
-        .unwrap();
+    let pods = apps.kube.json(&["get", "pods"]).unwrap();
     let of = |pod: &Value| pod["status"]["containerStatuses"].as_array().cloned();
     let pods = pods["items"].as_array().cloned().unwrap_or_default();
     let containers = pods.iter().filter_map(of).flatten();

@@ -3,17 +3,17 @@
 use std::{fs, time::Duration};
 
 use cluster::until;
-use e2e::{Apps, CONTROL_PLANE, Install, steps};
+use e2e::{Apps, Install, steps};
 use serde_json::{Value, json};
 
-use crate::stage::stage;
+use crate::stage::with_own_control_plane;
 
 const LOST: &str = "dapr-scheduler-server-1";
 
 /// What a node takes along that goes for good.
 #[test]
 fn a_replica_that_lost_its_disk_gets_the_data_from_the_others() {
-    stage(|install, apps| {
+    with_own_control_plane(&[], |install, apps| {
         let name = format!("late-{}", std::process::id());
         let path = format!("/v1.0-alpha1/jobs/{name}");
         let late = json!({"dueTime": "45s", "data": {"a": "b"}});
@@ -25,19 +25,15 @@ fn a_replica_that_lost_its_disk_gets_the_data_from_the_others() {
         .unwrap();
         // The data has to be on its disk too, or it would not go on alone with one of the others.
         let other = ["delete", "pod", "dapr-scheduler-server-2", "--wait=false"];
-        let there = ["--namespace", CONTROL_PLANE];
-        install.kube.run(&[&other[..], &there].concat()).unwrap();
+        install.kube.control_plane().run(&other).unwrap();
         told_once(apps, &name);
         install.ready().unwrap();
     });
 }
 
 fn lose_disk(install: &Install<'_>) {
-    let there = ["--namespace", CONTROL_PLANE];
-    let claim = format!("dapr-scheduler-data-dir-{LOST}");
-    let claim = install
-        .kube
-        .json(&[&["get", "pvc", &claim][..], &there].concat());
+    let kube = install.kube.control_plane();
+    let claim = kube.json(&["get", "pvc", &format!("dapr-scheduler-data-dir-{LOST}")]);
     let volume = claim.unwrap()["spec"]["volumeName"]
         .as_str()
         .unwrap()
@@ -47,12 +43,16 @@ fn lose_disk(install: &Install<'_>) {
         fs::remove_dir_all(entry.unwrap().path()).unwrap();
     }
     let pod = ["delete", "pod", LOST, "--grace-period=0", "--force"];
-    install.kube.run(&[&pod[..], &there].concat()).unwrap();
+    kube.run(&pod).unwrap();
 }
 
 fn is_ready(install: &Install<'_>, pod: &str) -> bool {
-    let words = ["get", "pod", pod, "--namespace", CONTROL_PLANE];
-    let pod = install.kube.json(&words).unwrap_or_default();
+    let words = ["get", "pod", pod];
+    let pod = install
+        .kube
+        .control_plane()
+        .json(&words)
+        .unwrap_or_default();
     pod["status"]["containerStatuses"][0]["ready"] == true
 }
 

@@ -4,7 +4,7 @@
 use std::{thread, time::Duration};
 
 use cluster::until;
-use e2e::{Apps, CONTROL_PLANE, Install, Kube, NAMESPACE, SERVICES};
+use e2e::{Apps, CONTROL_PLANE, Install, Kube, SERVICES};
 use rstest::rstest;
 use serde_json::Value;
 
@@ -12,7 +12,7 @@ use crate::{
     live_switch::traffic::during,
     packets::Dropped,
     rolling_restart::scale,
-    stage::{settled, stage},
+    stage::{alone, settled},
 };
 
 const SILENCE: Duration = Duration::from_mins(3);
@@ -27,7 +27,6 @@ apiVersion: v1
 kind: Pod
 metadata:
   generateName: tried-
-  namespace: trilby-demo
   annotations: {dapr.io/enabled: \"true\", dapr.io/app-id: tried}
 spec:
   securityContext: {runAsNonRoot: true, seccompProfile: {type: RuntimeDefault}}
@@ -39,7 +38,7 @@ spec:
 
 #[rstest]
 fn nobody_leads_twice_and_everybody_catches_up(#[values(true, false)] leader: bool) {
-    stage(|install, apps| {
+    alone(|install, apps| {
         install.up_with(&["global.ha.enabled=true"]).unwrap();
         scale(apps, 2);
         settled(apps);
@@ -60,7 +59,6 @@ fn nobody_leads_twice_and_everybody_catches_up(#[values(true, false)] leader: bo
         let now = self::holder(install.kube);
         assert_eq!(now == holder, !leader, "{holder} led, and now {now}");
         assert_one_leads_at_a_time(install);
-        log_level(apps, "dapr.io/log-level-");
         install.ready().unwrap();
     });
 }
@@ -99,7 +97,7 @@ fn log_level(apps: &Apps<'_>, annotation: &str) {
     let words = [
         "annotate",
         "namespace",
-        NAMESPACE,
+        apps.kube.namespace(),
         annotation,
         "--overwrite",
     ];

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cluster::until;
-use e2e::{Apps, NAMESPACE};
+use e2e::Apps;
 use serde_json::Value;
 
 use crate::{
@@ -29,16 +29,9 @@ fn a_component_that_can_not_be_loaded_ends_one_sidecar() {
         let outcome = load::call(apps, "front", &url, RATE, SECONDS);
         assert_eq!(outcome["failed"], 0, "{outcome}");
         assert_eq!(ready(apps), 2);
-        let words = [
-            "delete",
-            "component",
-            "unreachable",
-            "--namespace",
-            NAMESPACE,
-        ];
+        let words = ["delete", "component", "unreachable"];
         apps.kube.run(&words).unwrap();
         comes_to(apps, 3);
-        scale(apps, 1);
     });
 }
 
@@ -59,9 +52,7 @@ fn comes_to_be_reported(apps: &Apps<'_>) {
         "SidecarCrashes",
     );
     until("an Event tells of it", Duration::from_mins(2), || {
-        let events = apps
-            .kube
-            .run(&["get", "events", "--namespace", NAMESPACE, kind])?;
+        let events = apps.kube.run(&["get", "events", kind])?;
         Ok(events.contains(reason).then_some(()))
     })
     .unwrap();
@@ -69,7 +60,7 @@ fn comes_to_be_reported(apps: &Apps<'_>) {
 
 /// How many sidecars of back serve.
 fn ready(apps: &Apps<'_>) -> usize {
-    let pods = apps.kube.pods(NAMESPACE, "app=back").unwrap();
+    let pods = apps.kube.pods("app=back").unwrap();
     pods.iter().filter(|pod| has_ready_sidecar(pod)).count()
 }
 

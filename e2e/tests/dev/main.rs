@@ -13,7 +13,7 @@ use std::{net::TcpListener, process::id};
 use cluster::until;
 use machine::{DEADLINE, alone, call};
 use serde_json::{Value, json};
-use three::Three;
+use three::{Three, post_at};
 
 /// Longer than a control plane takes to come back.
 const TIMER_SECONDS: u32 = 10;
@@ -159,15 +159,15 @@ fn three_machines_do_without_any_one() {
         let later = json!({"dueTime": format!("{TIMER_SECONDS}s"), "data": "x"});
         for number in 0..6 {
             let name = format!("{victim}-{number}");
-            three.post(victim, &format!("/v1.0-alpha1/jobs/job-{name}"), &later);
+            post_at(victim, &format!("/v1.0-alpha1/jobs/job-{name}"), &later);
             let reminder = format!("/v1.0/actors/counter/{name}/reminders/reminder-{name}");
-            three.post(victim, &reminder, &later);
+            post_at(victim, &reminder, &later);
             let start = format!("/v1.0/workflows/dapr/trip/start?instanceID=trip-{name}");
-            three.post(victim, &start, &json!(TIMER_SECONDS));
+            post_at(victim, &start, &json!(TIMER_SECONDS));
             told(&json!({"workflow": format!("trip-{name}"), "activity": "begin"}).to_string());
         }
         three.kill(victim);
-        three.post(next, &format!("/v1.0-alpha1/jobs/without-{victim}"), &due());
+        post_at(next, &format!("/v1.0-alpha1/jobs/without-{victim}"), &due());
         told(&format!(r#""job":"without-{victim}""#));
         for number in 0..6 {
             let name = format!("{victim}-{number}");
@@ -176,7 +176,7 @@ fn three_machines_do_without_any_one() {
             told(&json!({"workflow": format!("trip-{name}"), "activity": "end"}).to_string());
         }
         three.boot(victim);
-        three.post(victim, &format!("/v1.0-alpha1/jobs/again-{victim}"), &due());
+        post_at(victim, &format!("/v1.0-alpha1/jobs/again-{victim}"), &due());
         told(&format!(r#""job":"again-{victim}""#));
     }
 }
@@ -193,7 +193,7 @@ fn a_leader_that_is_cut_off_steps_down_and_may_lead_again() {
     let three = Three::start(&machine);
     let call_actors = || {
         for index in 0..3 {
-            three.post(
+            post_at(
                 index,
                 "/v1.0/actors/counter/one/method/increment",
                 &Value::Null,

@@ -4,6 +4,7 @@ use std::{
     fs,
     path::Path,
     process::{Child, Command, Stdio},
+    thread,
 };
 
 use cluster::{Group, output, until};
@@ -25,6 +26,8 @@ cd "$0"
 until ip link set eth0 up 2>/dev/null; do sleep 0.1; done
 ip link set lo up
 ip addr add "$1/24" dev eth0
+# As docs/self-hosted.md says.
+for it in time=4 intvl=1 probes=3; do echo "${it#*=}" >"/proc/sys/net/ipv4/tcp_keepalive_${it%=*}"; done
 PATH=../bundle:../.dapr/bin:$PATH
 while :; do trilby server --config config.yaml; sleep 1; done &
 until trilby token --config config.yaml --app-id travel --folder . 2>/dev/null; do sleep 0.5; done
@@ -132,9 +135,10 @@ impl<'m> Three<'m> {
         self.running[index] = Some(boot);
     }
 
-    /// As if its power failed.
+    /// As if its power failed: nobody is told that its connections are closed.
     pub(crate) fn kill(&mut self, index: usize) {
         let mut machine = self.running[index].take().unwrap();
+        ip(&format!("link set vm{} down", machine.id()));
         machine.kill().unwrap();
         machine.wait().unwrap();
     }
@@ -167,20 +171,21 @@ impl<'m> Three<'m> {
         let log = self.machine.home().join(NAMES[index]).join("log");
         let log = fs::read_to_string(log).unwrap();
         let lines: Vec<&str> = log.lines().collect();
-        lines[lines.len().saturating_sub(60)..].join("\n")
+        lines[lines.len().saturating_sub(300)..].join("\n")
     }
+}
 
-    /// Has the daprd of a machine do something, as soon as it can.
-    pub(crate) fn post(&self, index: usize, path: &str, body: &Value) {
-        let done = until(path, DEADLINE, || {
-            Ok(call_at(&address(index), "POST", 3500, path, body).ok())
-        });
-        done.unwrap_or_else(|error| panic!("{error}: {}", self.log(index)));
-    }
+/// Has the daprd of a machine do something, as soon as it can.
+pub(crate) fn post_at(index: usize, path: &str, body: &Value) {
+    let done = || Ok(call_at(&address(index), "POST", 3500, path, body).ok());
+    until(path, DEADLINE, done).unwrap();
 }
 
 impl Drop for Three<'_> {
     fn drop(&mut self) {
+        if thread::panicking() {
+            (0..NAMES.len()).for_each(|it| eprintln!("{}:\n{}", NAMES[it], self.log(it)));
+        }
         for machine in self.running.iter_mut().flatten() {
             let _ = machine.kill();
         }

@@ -7,11 +7,11 @@ use std::{fs, path::PathBuf, process::Command, time::Duration};
 
 use anyhow::Result;
 use cluster::{Group, Progress, Tools, output, until};
-use e2e::{Apps, CONTROL_PLANE, Install, NAMESPACE, SERVICES};
+use e2e::{Apps, CONTROL_PLANE, Install, SERVICES};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::stage::stage;
+use crate::stage::alone;
 use repository::Repository;
 
 /// Sentry looks at the Secret at least that often.
@@ -107,7 +107,7 @@ fn secret(install: &Install<'_>, key: &str) -> String {
 
 #[test]
 fn the_command_reads_a_release() {
-    stage(|install, apps| {
+    alone(|install, apps| {
         let dapr = Dapr::new(install);
         dapr.healthy("1");
         assert!(dapr.say("mtls -k").contains("enabled"));
@@ -121,7 +121,7 @@ fn the_command_reads_a_release() {
         assert!(dapr.say("configurations -k -A").contains("demo"));
         let list = dapr.say("list -k -A");
         assert!(list.contains("front") && list.contains("back"), "{list}");
-        let logs = dapr.say(&format!("logs -k -a front -n {NAMESPACE}"));
+        let logs = dapr.say(&format!("logs -k -a front -n {}", apps.kube.namespace()));
         assert!(logs.contains("dapr.runtime"), "{logs}");
         annotates(&dapr, apps);
     });

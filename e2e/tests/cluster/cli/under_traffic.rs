@@ -4,7 +4,7 @@ use std::process::Command;
 
 use cluster::{output, until};
 use e2e::{
-    Apps, CONTROL_PLANE, Install, NAMESPACE,
+    Apps, CONTROL_PLANE, Install,
     steps::{pod, roots},
 };
 
@@ -19,14 +19,14 @@ use crate::{
         releases::{Releases, originals},
         traffic::during,
     },
-    stage::stage,
+    stage::alone,
 };
 
 /// Three times another authority by the command, then a release of Helm that has forgotten all
 /// about it; meanwhile everybody calls everybody.
 #[test]
 fn the_command_upgrades_and_renews_under_traffic() {
-    stage(|install, apps| {
+    alone(|install, apps| {
         let dapr = Dapr::new(install);
         let names = ["front".to_owned(), "back".to_owned()];
         let pods = names.clone().map(|name| pod(apps.kube, &name).unwrap());
@@ -102,7 +102,7 @@ fn ec_key(file: &std::path::Path) {
 /// the stock definitions back meanwhile.
 #[test]
 fn the_command_switches_from_the_original_and_back() {
-    stage(|install, apps| {
+    alone(|install, apps| {
         let dapr = Dapr::new(install);
         let releases = Releases::prepare(install, false);
         releases.begin_with_the_original(apps);
@@ -168,7 +168,7 @@ fn stock_definitions(install: &Install<'_>, releases: &Releases<'_>) {
 /// The applications run on while their control plane is removed and comes back.
 #[test]
 fn the_command_uninstalls_and_installs() {
-    stage(|install, apps| {
+    alone(|install, apps| {
         let dapr = Dapr::new(install);
         let names = ["front".to_owned(), "back".to_owned()];
         let before = roots(install.kube).unwrap();
@@ -202,7 +202,7 @@ fn nothing_is_left_in_the_way(install: &Install<'_>) {
         let words = ["get", kind, "--ignore-not-found"];
         assert_eq!(install.kube.run(&words).unwrap().trim(), "");
     }
-    let words = ["get", "components.dapr.io", "--namespace", NAMESPACE];
+    let words = ["get", "components.dapr.io"];
     assert!(install.kube.run(&words).unwrap().contains("statestore"));
     until("the pods are gone", HEEDED, || {
         let words = ["get", "pods", "--namespace", CONTROL_PLANE];

@@ -7,7 +7,7 @@ use std::{
 };
 
 use e2e::{
-    Apps, NAMESPACE,
+    Apps,
     edits::{EDITED, edit},
     load::Outcome,
 };
@@ -17,7 +17,7 @@ use super::releases::{Maker, Releases};
 use crate::{
     load::{self, DAPR},
     rolling_restart::scale,
-    stage::{settled, stage},
+    stage::{alone, settled},
 };
 
 /// Calls per second, and for how long.
@@ -36,7 +36,7 @@ struct Cost {
 
 #[test]
 fn edits_of_what_is_in_use_cost_no_readiness_and_fewer_calls_than_with_the_original() {
-    stage(|install, apps| {
+    alone(|install, apps| {
         let releases = Releases::prepare(install, false);
         releases.begin_with_the_original(apps);
         let original = measure(apps, "original");
@@ -51,14 +51,13 @@ fn edits_of_what_is_in_use_cost_no_readiness_and_fewer_calls_than_with_the_origi
 /// Sidecars as the present control plane makes them.
 fn restart(apps: &Apps<'_>) {
     let words = ["rollout", "restart", "deployment/front", "deployment/back"];
-    let there = ["--namespace", NAMESPACE];
-    apps.kube.run(&[&words[..], &there].concat()).unwrap();
+    apps.kube.run(&words).unwrap();
     apps.ready().unwrap();
 }
 
 fn measure(apps: &Apps<'_>, maker: &str) -> Cost {
-    let words = ["scale", "deployment/front", "--replicas=2", "--namespace"];
-    apps.kube.run(&[&words[..], &[NAMESPACE]].concat()).unwrap();
+    let words = ["scale", "deployment/front", "--replicas=2"];
+    apps.kube.run(&words).unwrap();
     scale(apps, 2);
     settled(apps);
     load::reached(apps, "front", "call/back/hello", Duration::from_mins(2));
@@ -94,7 +93,7 @@ fn edit_each(apps: &Apps<'_>) {
 fn unready(apps: &Apps<'_>, over: &AtomicBool) -> Duration {
     let (mut unready, mut last) = (Duration::ZERO, Instant::now());
     while !over.load(Ordering::Relaxed) {
-        let pods = apps.kube.json(&["get", "pods", "--namespace", NAMESPACE]);
+        let pods = apps.kube.json(&["get", "pods"]);
         let passed = last.elapsed();
         last = Instant::now();
         let pods = pods.unwrap();

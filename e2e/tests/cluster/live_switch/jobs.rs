@@ -10,7 +10,7 @@ use e2e::{
 use serde_json::{Value, json};
 
 use super::releases::{Maker, Releases};
-use crate::stage::stage;
+use crate::stage::alone;
 
 const JOB: &str = "/v1.0-alpha1/jobs/steady";
 const REMINDER: &str = "/v1.0/actors/counter/reminded/reminders/steady";
@@ -19,7 +19,7 @@ const TIMER_SECONDS: u32 = 90;
 
 #[test]
 fn jobs_and_workflows_go_on_to_ours_and_back() {
-    stage(|install, apps| {
+    alone(|install, apps| {
         let releases = Releases::prepare(install, false);
         releases.begin_with_the_original(apps);
         apps.travel().unwrap();

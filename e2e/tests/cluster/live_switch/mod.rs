@@ -5,20 +5,17 @@ mod jobs;
 pub(crate) mod releases;
 pub(crate) mod traffic;
 
-use e2e::{Apps, NAMESPACE, steps::pod};
+use e2e::{Apps, steps::pod};
 use rstest::rstest;
 use serde_json::Value;
 
-use crate::{
-    late,
-    stage::{settled, stage},
-};
+use crate::{late, stage::alone};
 use releases::{Maker, Releases};
 use traffic::during;
 
 #[rstest]
 fn to_ours_and_back_without_a_failed_call(#[values(false, true)] ha: bool) {
-    stage(|install, apps| {
+    alone(|install, apps| {
         let releases = Releases::prepare(install, ha);
         releases.begin_with_the_original(apps);
         let mut names = vec!["front".to_owned(), "back".to_owned()];
@@ -41,8 +38,6 @@ fn to_ours_and_back_without_a_failed_call(#[values(false, true)] ha: bool) {
             during(apps, &names, || ());
         }
         assert_eq!(before.of_now(apps), before);
-        late::leave(apps, &names);
-        settled(apps);
     });
 }
 
@@ -65,10 +60,7 @@ impl Sidecars {
 
     /// The same pods as they are now; one that is gone is told by its absence.
     fn of_now(&self, apps: &Apps<'_>) -> Self {
-        let pods = apps
-            .kube
-            .json(&["get", "pods", "--namespace", NAMESPACE])
-            .unwrap();
+        let pods = apps.kube.json(&["get", "pods"]).unwrap();
         let there = |name: &String| {
             let mut pods = pods["items"].as_array().into_iter().flatten();
             pods.any(|pod| pod["metadata"]["name"] == **name)
@@ -82,7 +74,7 @@ impl Sidecars {
 }
 
 fn restarts(apps: &Apps<'_>, pod: &str) -> u64 {
-    let words = ["get", "pod", pod, "--namespace", NAMESPACE];
+    let words = ["get", "pod", pod];
     let pod = apps.kube.json(&words).unwrap();
     let containers = pod["status"]["containerStatuses"].as_array().cloned();
     let count = |one: &Value| one["restartCount"].as_u64();

@@ -13,7 +13,7 @@ use self::{
     calls::Calls,
     replicas::{How, Replica},
 };
-use crate::{rolling_restart::scale, stage::stage};
+use crate::{rolling_restart::scale, stage::with_own_control_plane};
 
 /// Within what a leader is there again, however busy the machine is.
 const DEADLINE: Duration = Duration::from_mins(1);
@@ -24,7 +24,8 @@ const PAUSED: Duration = Duration::from_secs(5);
 /// So often the replicas are asked who leads.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Several replicas, which tell whether they lead.
-const VALUES: [&str; 2] = [
+const VALUES: [&str; 3] = [
+    "global.scheduler.enabled=false",
     "dapr_placement.ha=true",
     "dapr_placement.metadataEnabled=true",
 ];
@@ -33,9 +34,8 @@ const VALUES: [&str; 2] = [
 fn actors_answer_through_kills_and_pauses_of_placement() {
     let kills = std::env::var("TRILBY_KILLS").ok();
     let kills = kills.map_or(6, |kills| kills.parse().unwrap());
-    stage(|install, apps| {
+    with_own_control_plane(&VALUES, |install, apps| {
         scale(apps, 2);
-        install.up_with(&VALUES).unwrap();
         let mut watch = Watch::new(install);
         let calls = Calls::wait_for_actors(apps);
         let outcome = calls.during(|| (0..kills).for_each(|round| watch.round(round)));

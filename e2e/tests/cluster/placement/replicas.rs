@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use e2e::{CONTROL_PLANE, Kube};
+use e2e::Kube;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
@@ -16,6 +16,7 @@ use serde_json::Value;
 pub(crate) struct Replica {
     process: i32,
     pod: String,
+    uid: String,
     address: IpAddr,
 }
 
@@ -44,8 +45,10 @@ pub(crate) fn list(kube: &Kube) -> Vec<Replica> {
 impl Replica {
     fn of(pod: &Value) -> Option<Self> {
         let name = pod["metadata"]["name"].as_str()?;
+        let uid = pod["metadata"]["uid"].as_str()?;
         Some(Self {
-            process: process(name)?,
+            process: process(uid)?,
+            uid: uid.to_owned(),
             pod: name.to_owned(),
             address: pod["status"]["podIP"].as_str()?.parse().ok()?,
         })
@@ -56,7 +59,7 @@ impl Replica {
         let state = self.state().unwrap_or_default();
         let (head, body) = state.split_once("\r\n\r\n").unwrap_or_default();
         let shown = head.starts_with("HTTP/1.1 ") && body.trim() != "null";
-        shown && process(&self.pod) == Some(self.process)
+        shown && process(&self.uid) == Some(self.process)
     }
 
     fn state(&self) -> std::io::Result<String> {
@@ -87,9 +90,11 @@ impl Replica {
     /// Has the pod deleted at once, so that another takes its place without the delay of a
     /// container that ends again and again.
     pub(crate) fn replace(&self, kube: &Kube) {
-        let words = ["delete", "pod", &self.pod, "--namespace", CONTROL_PLANE];
+        let words = ["delete", "pod", &self.pod];
         let now = ["--grace-period=0", "--force", "--wait=true"];
-        kube.run(&[&words[..], &now].concat()).unwrap();
+        kube.control_plane()
+            .run(&[&words[..], &now].concat())
+            .unwrap();
     }
 }
 
@@ -106,13 +111,11 @@ impl fmt::Display for Replica {
     }
 }
 
-/// The process in a pod, which knows the pod's name.
-fn process(pod: &str) -> Option<i32> {
-    let id = format!("--id={pod}");
+/// The process in a pod, whose cgroup has the pod's UID in its name.
+fn process(uid: &str) -> Option<i32> {
     let is_it = |process: &i32| {
-        let line = fs::read(format!("/proc/{process}/cmdline")).unwrap_or_default();
-        let mut words = line.split(|byte| *byte == 0);
-        words.next() == Some(b"/placement") && words.any(|word| word == id.as_bytes())
+        let read = |file| fs::read_to_string(format!("/proc/{process}/{file}")).unwrap_or_default();
+        read("comm") == "placement\n" && read("cgroup").contains(uid)
     };
     let entries = fs::read_dir("/proc").ok()?.flatten();
     let processes = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());

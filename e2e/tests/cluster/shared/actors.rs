@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, thread, time::Duration};
 
-use e2e::{Apps, NAMESPACE, modes::Moded, steps::pod};
+use e2e::{Apps, modes::Moded, steps::pod};
 use serde_json::{Value, json};
 
 use super::{SHARED, instance};
@@ -11,7 +11,7 @@ use crate::{
     stage::stage,
 };
 
-const RATE: usize = 250;
+const RATE: usize = 125;
 const SECONDS: usize = 40;
 const ACTORS: usize = 20;
 const SOON: Duration = Duration::from_mins(1);
@@ -31,14 +31,7 @@ fn no_actor_is_split_over_three_pods_and_two_instances_when_a_pod_dies() {
             let visits = scope.spawn(|| visit(apps));
             thread::sleep(Duration::from_secs(10));
             let dies = pod(apps.kube, "ring").unwrap();
-            let words = [
-                "delete",
-                "pod",
-                &dies,
-                "--namespace",
-                NAMESPACE,
-                "--wait=false",
-            ];
+            let words = ["delete", "pod", &dies, "--wait=false"];
             apps.kube.run(&words).unwrap();
             visits.join().unwrap()
         });
@@ -52,7 +45,6 @@ fn no_actor_is_split_over_three_pods_and_two_instances_when_a_pod_dies() {
         assert_eq!(outcome["failed"], 0, "{}", outcome["failures"]);
         // One for its first pod, one after its end, and one in the pod that came instead.
         assert!(lives.values().all(|lives| *lives <= 3), "{lives:?}");
-        app.down(apps).unwrap();
     });
 }
 

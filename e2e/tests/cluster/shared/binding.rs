@@ -4,34 +4,34 @@ use std::time::Duration;
 
 use cluster::until;
 use e2e::{
-    Apps, NAMESPACE,
+    Apps,
     modes::{Moded, told},
     steps::pod,
 };
-use serde_json::Value;
+use rstest::rstest;
+use serde_json::json;
 
 use super::{broker, instances};
 use crate::stage::stage;
 
 const SOON: Duration = Duration::from_secs(30);
 
-#[test]
-fn a_bound_app_publishes_receives_invokes_and_is_invoked() {
+#[rstest]
+fn a_bound_app_publishes_receives_invokes_and_is_invoked(
+    #[values("shared-deployment", "shared-daemonset")] mode: &str,
+) {
     stage(|_, apps| {
         broker(apps);
-        for mode in ["shared-deployment", "shared-daemonset"] {
-            let app = Moded {
-                replicas: 2,
-                ..Moded::new("shop", Some(mode))
-            };
-            app.up(apps).unwrap();
-            check(apps, mode);
-            app.down(apps).unwrap();
-        }
+        let app = Moded {
+            replicas: 2,
+            ..Moded::new("shop", Some(mode))
+        };
+        app.up(apps).unwrap();
+        check(apps);
     });
 }
 
-fn check(apps: &Apps<'_>, mode: &str) {
+fn check(apps: &Apps<'_>) {
     let shop = pod(apps.kube, "shop").unwrap();
     assert_eq!(
         containers(apps, &shop),
@@ -48,22 +48,13 @@ fn check(apps: &Apps<'_>, mode: &str) {
     assert!(answer.starts_with("shop-"), "{answer}");
     let answer = apps.kube.call(&shop, "call/back/hello", None).unwrap();
     assert!(answer.starts_with("back-"), "{answer}");
-    let number = if mode == "shared-deployment" {
-        "17"
-    } else {
-        "18"
-    };
-    apps.kube.call(&shop, "publish/shop", Some(number)).unwrap();
-    let arrived = || {
-        Ok(super::ledger(apps)
-            .contains_key(&number.parse()?)
-            .then_some(()))
-    };
+    apps.kube.call(&shop, "publish/shop", Some("17")).unwrap();
+    let arrived = || Ok(super::ledger(apps).contains_key(&17).then_some(()));
     until("the event arrives", SOON, arrived).unwrap();
 }
 
 fn containers(apps: &Apps<'_>, pod: &str) -> Vec<String> {
-    let words = ["get", "pod", pod, "--namespace", NAMESPACE];
+    let words = ["get", "pod", pod];
     let pod = apps.kube.json(&words).unwrap();
     let all = pod["spec"]["containers"].as_array().into_iter().flatten();
     all.filter_map(|one| one["name"].as_str().map(str::to_owned))
@@ -74,47 +65,22 @@ fn containers(apps: &Apps<'_>, pod: &str) -> Vec<String> {
 #[test]
 fn an_app_id_by_sidecar_and_shared_at_once_is_refused() {
     stage(|_, apps| {
-        let words = [
-            "patch",
-            "deployment",
-            "front",
-            "--namespace",
-            NAMESPACE,
-            "--type=json",
-        ];
-        let two_lives = r#"[{"op": "add", "path": "/spec/template/metadata/annotations/trilby.dev~1mode", "value": "shared-deployment"}]"#;
-        let second =
-            r#"[{"op": "remove", "path": "/spec/template/metadata/annotations/trilby.dev~1mode"}]"#;
-        let copy = copied(apps, "front", "front-too");
-        apps.kube.apply(&copy).unwrap();
-        let patch = |name: &str, patch: &str| {
-            let words = [&words[..2], &[name], &words[3..], &["--patch", patch]].concat();
-            apps.kube.run(&words).unwrap();
-        };
-        patch("front-too", two_lives);
+        apps.kube.apply(&shared_copy(apps)).unwrap();
         let said = || Ok(Some(told(apps)).filter(|told| told.contains("SidecarWithSameAppId")));
         until("an Event tells of the two lives", SOON, said)
             .unwrap_or_else(|error| panic!("{error:#}\n{}", told(apps)));
         assert!(instances(apps, "front").is_empty());
-        patch("front-too", second);
-        let words = [
-            "delete",
-            "deployment",
-            "front-too",
-            "--namespace",
-            NAMESPACE,
-        ];
-        apps.kube.run(&words).unwrap();
     });
 }
 
-/// Another Deployment with the same template, without pods.
-fn copied(apps: &Apps<'_>, name: &str, copy: &str) -> String {
-    let words = ["get", "deployment", name, "--namespace", NAMESPACE];
-    let mut deployment: Value = apps.kube.json(&words).unwrap();
-    deployment["metadata"] = serde_json::json!({"name": copy, "namespace": NAMESPACE});
-    deployment["spec"]["replicas"] = 0.into();
-    deployment["spec"]["selector"]["matchLabels"]["app"] = copy.into();
-    deployment["spec"]["template"]["metadata"]["labels"]["app"] = copy.into();
+/// Another Deployment with the template of front, without pods, that asks for a shared instance.
+fn shared_copy(apps: &Apps<'_>) -> String {
+    let mut deployment = apps.kube.json(&["get", "deployment", "front"]).unwrap();
+    deployment["metadata"] = json!({"name": "front-too"});
+    let spec = &mut deployment["spec"];
+    spec["replicas"] = 0.into();
+    spec["selector"]["matchLabels"]["app"] = "front-too".into();
+    spec["template"]["metadata"]["labels"]["app"] = "front-too".into();
+    spec["template"]["metadata"]["annotations"]["trilby.dev/mode"] = "shared-deployment".into();
     deployment.to_string()
 }

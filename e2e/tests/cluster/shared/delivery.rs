@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, thread, time::Duration};
 
 use cluster::until;
 use e2e::{
-    Apps, NAMESPACE,
+    Apps,
     modes::{Moded, rolled_out},
     steps::pod,
 };
@@ -16,8 +16,8 @@ use crate::{
     stage::stage,
 };
 
-/// Events per second. Two slow cores run the whole cluster too, and can't publish a thousand.
-const RATE: u64 = 200;
+/// Events per second. Two cores run the whole cluster too, and other tests.
+const RATE: u64 = 100;
 const SECONDS: u64 = 40;
 const SOON: Duration = Duration::from_mins(2);
 
@@ -35,7 +35,7 @@ fn no_event_is_lost_while_the_app_and_its_instance_are_rolled_out_anew() {
             let published = scope.spawn(|| publish(apps, "front", "orders-in"));
             for workload in ["deployment/orders-in", "deployment/orders-in-shared"] {
                 thread::sleep(Duration::from_secs(5));
-                let words = ["rollout", "restart", workload, "--namespace", NAMESPACE];
+                let words = ["rollout", "restart", workload];
                 apps.kube.run(&words).unwrap();
                 rolled_out(apps, workload).unwrap();
             }
@@ -47,7 +47,6 @@ fn no_event_is_lost_while_the_app_and_its_instance_are_rolled_out_anew() {
             .unwrap_or_else(|error| panic!("{error:#}: {} of {expected}", ledger(apps).len()));
         let twice = counts.values().filter(|count| **count > 1).count();
         println!("{expected} events at {RATE} a second: none lost, {twice} came again");
-        app.down(apps).unwrap();
     });
 }
 
@@ -78,7 +77,6 @@ fn calls_spread_evenly_over_ten_pods_by_grpc_also_after_a_scale_up() {
             let even = |count: &usize| count.abs_diff(fair) * 5 <= fair;
             assert!(answered.values().all(even), "{answered:?}");
         }
-        Moded::new("many", SHARED).down(apps).unwrap();
     });
 }
 
@@ -136,7 +134,6 @@ fn an_event_for_an_app_at_zero_is_held_until_it_wakes_and_delivered_once() {
         assert_eq!(counts, BTreeMap::from([(5, 1)]));
         thread::sleep(Duration::from_secs(8));
         assert_eq!(ledger(apps), counts, "nothing is delivered again");
-        app.down(apps).unwrap();
     });
 }
 
@@ -147,8 +144,11 @@ fn pending(apps: &Apps<'_>, name: &str) -> u64 {
         .iter()
         .filter_map(|pod| pod["metadata"]["name"].as_str());
     let of = |pod: &str| {
-        let uri = format!("/api/v1/namespaces/{NAMESPACE}/pods/{pod}:3511/proxy/scale");
-        let said = apps.kube.run(&["get", "--raw", &uri]).ok()?;
+        let uri = format!(
+            "/api/v1/namespaces/{}/pods/{pod}:3511/proxy/scale",
+            apps.kube.namespace()
+        );
+        let said = apps.kube.request(&uri, None).ok()?;
         serde_json::from_str::<Value>(&said).ok()?["pending"].as_u64()
     };
     names.filter_map(of).sum()

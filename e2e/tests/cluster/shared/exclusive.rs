@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, thread, time::Duration};
 
 use cluster::until;
-use e2e::{Apps, NAMESPACE, modes::Moded};
+use e2e::{Apps, modes::Moded};
 use serde_json::{Value, json};
 
 use super::{SHARED, broker, instance, instances};
@@ -31,14 +31,7 @@ fn a_clock_ticks_once_for_two_instances_also_when_the_leader_is_deleted() {
         assert_eq!((twice, missed), (0, 0), "{:?}", ticks(apps));
 
         let (led, settled) = (leader(apps), ticks(apps).len());
-        let words = [
-            "delete",
-            "pod",
-            &led,
-            "--namespace",
-            NAMESPACE,
-            "--wait=false",
-        ];
+        let words = ["delete", "pod", &led, "--wait=false"];
         apps.kube.run(&words).unwrap();
         let another = || Ok(Some(leader(apps)).filter(|now| *now != led));
         until("another instance leads", SOON, another).unwrap();
@@ -46,10 +39,6 @@ fn a_clock_ticks_once_for_two_instances_also_when_the_leader_is_deleted() {
         let (twice, missed) = judged(&ticks(apps), settled);
         println!("after the leader was deleted: {twice} ticks came twice, {missed} never");
         assert!(twice <= 1 && missed == 0, "{:?}", ticks(apps));
-        Moded::new("clock", SHARED).down(apps).unwrap();
-        apps.kube
-            .run(&["delete", "component", "clock", "--namespace", NAMESPACE])
-            .unwrap();
     });
 }
 
@@ -57,7 +46,7 @@ fn a_clock_ticks_once_for_two_instances_also_when_the_leader_is_deleted() {
 fn component() -> Value {
     json!({
         "apiVersion": "dapr.io/v1alpha1", "kind": "Component",
-        "metadata": {"name": "clock", "namespace": NAMESPACE}, "scopes": ["clock"],
+        "metadata": {"name": "clock"}, "scopes": ["clock"],
         "spec": {"type": "bindings.cron", "version": "v1", "metadata": [
             {"name": "schedule", "value": "*/2 * * * * *"},
             {"name": "direction", "value": "input"},
@@ -100,7 +89,7 @@ fn judged(ticks: &BTreeMap<u64, usize>, from: usize) -> (usize, usize) {
 
 /// The pod that holds the Lease.
 fn leader(apps: &Apps<'_>) -> String {
-    let words = ["get", "lease", "clock-shared", "--namespace", NAMESPACE];
+    let words = ["get", "lease", "clock-shared"];
     let lease = apps.kube.json(&words).unwrap();
     let holder = lease["spec"]["holderIdentity"].as_str().unwrap_or_default();
     holder

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use e2e::{Apps, NAMESPACE, modes::rolled_out};
+use e2e::{Apps, modes::rolled_out};
 use serde_json::Value;
 
 use crate::{load::reached, stage::stage};
@@ -32,38 +32,28 @@ fn a_function_shares_a_daprd_of_ours_without_a_word() {
         );
         let workload = workload
             .replace("${IMAGE}", &apps.image)
+            .replace("${NAMESPACE}", apps.kube.namespace())
             .replace("${SERVICE_MODE}", service_mode.as_str().unwrap())
             .replace("${MODE}", mode.as_str().unwrap())
             .replace("${UID}", function["metadata"]["uid"].as_str().unwrap());
         apps.kube.apply(&workload).unwrap();
         rolled_out(apps, "deployment/sink").unwrap();
         reached(apps, "sink", "call/back/hello", SOON);
-        reached(apps, "back", "call/sink-trilby-demo/hello", SOON);
-        assert_eq!(bound(apps), [Value::from("Function/sink")]);
-        leave(apps, &kind);
+        let id = format!("sink-{}", apps.kube.namespace());
+        reached(apps, "back", &format!("call/{id}/hello"), SOON);
+        assert_eq!(bound(apps, &id), [Value::from("Function/sink")]);
+        apps.kube.run(&[&["delete"], &kind[..]].concat()).unwrap();
     });
 }
 
 fn stored(apps: &Apps<'_>) -> Value {
-    let words = ["get", "function", "sink", "--namespace", NAMESPACE];
+    let words = ["get", "function", "sink"];
     apps.kube.json(&words).unwrap()
 }
 
 /// What the instance says it is for: the Function, and not what is made of it.
-fn bound(apps: &Apps<'_>) -> Vec<Value> {
-    let words = ["get", "shared", "sink-trilby-demo"];
-    let words = [&words[..], &["--namespace", NAMESPACE]].concat();
-    let instance = apps.kube.json(&words).unwrap();
+fn bound(apps: &Apps<'_>, id: &str) -> Vec<Value> {
+    let instance = apps.kube.json(&["get", "shared", id]).unwrap();
     let workloads = instance["status"]["boundWorkloads"].as_array().cloned();
     workloads.unwrap_or_default()
-}
-
-fn leave(apps: &Apps<'_>, kind: &[&str]) {
-    for what in [
-        &["deployment", "sink", "--namespace", NAMESPACE][..],
-        &["shared", "sink-trilby-demo", "--namespace", NAMESPACE],
-        kind,
-    ] {
-        apps.kube.run(&[&["delete"], what].concat()).unwrap();
-    }
 }

@@ -10,27 +10,27 @@ use std::{
 
 use cluster::until;
 use e2e::{
-    Apps, CONTROL_PLANE, NAMESPACE,
+    Apps, CONTROL_PLANE,
     modes::{Moded, rolled_out},
 };
 use serde_json::{Value, json};
 
 use super::{SHARED, instances};
-use crate::stage::stage;
+use crate::stage::{stage, without_apps};
 
 /// An instance that calls no app.
 const SEALED: &str = "\
 apiVersion: trilby.dev/v1alpha1
 kind: SharedInstance
-metadata: {name: sealed, namespace: trilby-demo}
+metadata: {name: sealed}
 spec:
-  annotations: {trilby.dev/api-tls-secret: sealed-tls, dapr.io/config: demo}
+  annotations: {trilby.dev/api-tls-secret: sealed-tls}
 ";
-const ACCOUNT: &str = "system:serviceaccount:trilby-demo:vault-shared";
 
 #[test]
 fn a_pod_of_another_app_gets_nothing_and_no_key_lies_about() {
     stage(|_, apps| {
+        apps.plain().unwrap();
         Moded::new("vault", SHARED).up(apps).unwrap();
         let pod = instances(apps, "vault").pop().unwrap();
         let address = pod["status"]["podIP"].as_str().unwrap();
@@ -51,23 +51,21 @@ fn a_pod_of_another_app_gets_nothing_and_no_key_lies_about() {
         }
         rights(apps);
         no_key(apps);
-        Moded::new("vault", SHARED).down(apps).unwrap();
     });
 }
 
 #[test]
 fn nobody_gets_pods_or_an_exposed_service_without_the_right_to_them() {
-    stage(|_, apps| {
+    without_apps(|_, apps| {
         let exposed = tempfile::NamedTempFile::new().unwrap();
         let manifest = SEALED.replace("sealed", "exposed") + "  service: {type: NodePort}";
         fs::write(&exposed, manifest).unwrap();
         let create = |words: String| {
-            let mut kubectl = apps.kube.kubectl(&["create", "--namespace", NAMESPACE]);
+            let mut kubectl = apps.kube.kubectl(&["create"]);
             let said = kubectl.args(words.split(' ')).output().unwrap();
             String::from_utf8_lossy(&[said.stdout, said.stderr].concat()).into_owned()
         };
-        // Of this run: bindings of an earlier one may be there.
-        let user = format!("tenant-{}", std::process::id());
+        let user = "tenant";
         for (resource, expected) in [
             ("sharedinstances", "needs the right to create pods"),
             ("pods", "needs the right to create Services"),
@@ -88,21 +86,14 @@ fn nobody_gets_pods_or_an_exposed_service_without_the_right_to_them() {
 
 #[test]
 fn the_ports_for_apps_speak_tls_by_a_secret_that_is_named() {
-    stage(|_, apps| {
+    without_apps(|_, apps| {
         let folder = tempfile::tempdir().unwrap();
         let [certificate, key] = ["tls.crt", "tls.key"].map(|name| folder.path().join(name));
-        let name = format!("sealed-shared.{NAMESPACE}.svc.cluster.local");
+        let name = format!("sealed-shared.{}.svc.cluster.local", apps.kube.namespace());
         let signed = rcgen::generate_simple_self_signed([name.clone()]).unwrap();
         std::fs::write(&certificate, signed.cert.pem()).unwrap();
         std::fs::write(&key, signed.signing_key.serialize_pem()).unwrap();
-        let words = [
-            "create",
-            "secret",
-            "tls",
-            "sealed-tls",
-            "--namespace",
-            NAMESPACE,
-        ];
+        let words = ["create", "secret", "tls", "sealed-tls"];
         let files = [
             format!("--cert={}", certificate.display()),
             format!("--key={}", key.display()),
@@ -110,15 +101,14 @@ fn the_ports_for_apps_speak_tls_by_a_secret_that_is_named() {
         let files = files.each_ref().map(String::as_str);
         apps.kube.run(&[&words[..], &files].concat()).unwrap();
         apps.kube.apply(SEALED).unwrap();
+        apps.plain().unwrap();
         let ready = [
             "wait",
             "--for=condition=Ready",
             "shared/sealed",
             "--timeout=2m",
         ];
-        apps.kube
-            .run(&[&ready[..], &["--namespace", NAMESPACE]].concat())
-            .unwrap();
+        apps.kube.run(&ready).unwrap();
         // The kubelet may overwrite the first result of a probe with an older status, for a moment.
         rolled_out(apps, "deployment/sealed-shared").unwrap();
         let pod = instances(apps, "sealed").pop().unwrap();
@@ -127,10 +117,6 @@ fn the_ports_for_apps_speak_tls_by_a_secret_that_is_named() {
         assert!(!plain.contains("done") && !plain.contains("401"), "{plain}");
         let answer = over_tls(address, &name, &certificate);
         assert!(answer.contains("HTTP/1.1 401"), "{answer}");
-        for what in ["shared/sealed", "secret/sealed-tls"] {
-            let words = ["delete", what, "--namespace", NAMESPACE];
-            apps.kube.run(&words).unwrap();
-        }
     });
 }
 
@@ -167,44 +153,23 @@ fn got(apps: &Apps<'_>, url: &str) -> String {
 
 /// The instance reads secrets where the app's sidecar could, and nowhere else.
 fn rights(apps: &Apps<'_>) {
-    for namespace in [CONTROL_PLANE, "kube-system", "default"] {
-        for verb in ["get", "list"] {
-            let words = [
-                "auth",
-                "can-i",
-                verb,
-                "secrets",
-                "--as",
-                ACCOUNT,
-                "--namespace",
-                namespace,
-            ];
-            let answer = apps.kube.kubectl(&words).output().unwrap();
-            let answer = String::from_utf8_lossy(&answer.stdout).into_owned();
-            assert_eq!(answer.trim(), "no", "{verb} secrets in {namespace}");
-        }
+    let own = apps.kube.namespace();
+    let account = format!("--as=system:serviceaccount:{own}:vault-shared");
+    let others = [CONTROL_PLANE, "kube-system", "default"].into_iter();
+    let others = others.flat_map(|it| [(it, "get"), (it, "list")]);
+    for (namespace, verb) in others.chain([(own, "list")]) {
+        let words = ["auth", "can-i", verb, "secrets", &account];
+        let answer = apps.kube.in_namespace(namespace).kubectl(&words).output();
+        let answer = String::from_utf8(answer.unwrap().stdout).unwrap();
+        assert_eq!(answer.trim(), "no", "{verb} secrets in {namespace}");
     }
-    let words = [
-        "auth",
-        "can-i",
-        "list",
-        "secrets",
-        "--as",
-        ACCOUNT,
-        "--namespace",
-        NAMESPACE,
-    ];
-    let answer = apps.kube.kubectl(&words).output().unwrap();
-    assert_eq!(String::from_utf8_lossy(&answer.stdout).trim(), "no");
 }
 
 /// The authority's key is in one Secret, which only sentry may read.
 fn no_key(apps: &Apps<'_>) {
-    let all = apps
-        .kube
-        .json(&["get", "configmaps,secrets", "--all-namespaces"])
-        .unwrap();
-    for object in all["items"].as_array().into_iter().flatten() {
+    let all = [apps.kube, &apps.kube.control_plane()];
+    let all = all.map(|it| it.json(&["get", "configmaps,secrets"]).unwrap());
+    for object in all.iter().flat_map(|it| it["items"].as_array().unwrap()) {
         let name = object["metadata"]["name"].as_str().unwrap_or_default();
         let text = object.to_string();
         // Secrets are in Base64: "PRIVATE KEY" in its three positions.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cluster::until;
-use e2e::{Apps, NAMESPACE, modes::rolled_out};
+use e2e::{Apps, modes::rolled_out};
 use serde_json::Value;
 
 use super::instances;
@@ -20,14 +20,7 @@ fn a_cron_job_that_shuts_its_daprd_down_leaves_the_instance_for_the_next_run() {
         rolled_out(apps, "deployment/nightly-shared").unwrap();
         let before = instances(apps, "nightly");
         for run in ["nightly-1", "nightly-2"] {
-            let words = [
-                "create",
-                "job",
-                run,
-                "--from=cronjob/nightly",
-                "--namespace",
-                NAMESPACE,
-            ];
+            let words = ["create", "job", run, "--from=cronjob/nightly"];
             apps.kube.run(&words).unwrap();
             completed(apps, run);
         }
@@ -42,19 +35,11 @@ fn a_cron_job_that_shuts_its_daprd_down_leaves_the_instance_for_the_next_run() {
             pods.iter().map(of).collect()
         };
         assert_eq!(same(&instances(apps, "nightly")), same(&before));
-        let words = [
-            "delete",
-            "cronjob/nightly",
-            "sharedinstance/nightly",
-            "--namespace",
-            NAMESPACE,
-        ];
-        apps.kube.run(&words).unwrap();
     });
 }
 
 fn completed(apps: &Apps<'_>, job: &str) {
-    let words = ["get", "job", job, "--namespace", NAMESPACE];
+    let words = ["get", "job", job];
     let complete = || {
         let job = apps.kube.json(&words)?;
         Ok((job["status"]["succeeded"] == 1).then_some(()))

@@ -13,27 +13,24 @@ mod tokens;
 
 use std::collections::BTreeMap;
 
-use e2e::{Apps, NAMESPACE};
+use e2e::Apps;
 use serde_json::{Value, json};
 
 const BROKER: &str = include_str!("../../../manifests/broker.yaml");
 /// The mode that tests use where both would do.
-const SHARED: Option<&str> = Some("shared-deployment");
+pub(crate) const SHARED: Option<&str> = Some("shared-deployment");
 
-/// The broker and the ledger, as they were never used.
+/// Starts the broker and the ledger.
 fn broker(apps: &Apps<'_>) {
-    let pods = ["delete", "pod", "ledger", "--namespace", NAMESPACE];
-    let now = ["--ignore-not-found", "--grace-period=0", "--force"];
-    apps.kube.run(&[&pods[..], &now].concat()).unwrap();
     let manifest = BROKER.replace("${IMAGE}", &apps.image);
     apps.kube.apply(&manifest).unwrap();
-    apps.redis().unwrap();
-    let words = ["rollout", "restart", "deployment/redis", "--namespace"];
-    apps.kube.run(&[&words[..], &[NAMESPACE]].concat()).unwrap();
-    apps.redis().unwrap();
-    let words = ["wait", "--for=condition=Ready", "pod/ledger"];
-    let there = ["--namespace", NAMESPACE, "--timeout=1m"];
-    apps.kube.run(&[&words[..], &there].concat()).unwrap();
+    let words = [
+        "wait",
+        "--for=condition=Ready",
+        "pod/ledger",
+        "--timeout=2m",
+    ];
+    apps.kube.run(&words).unwrap();
 }
 
 /// How often each number is in the ledger.
@@ -48,13 +45,13 @@ fn ledger(apps: &Apps<'_>) -> BTreeMap<u64, usize> {
 }
 
 /// Pods of an instance, ready and not on their way out.
-fn instances(apps: &Apps<'_>, name: &str) -> Vec<Value> {
+pub(crate) fn instances(apps: &Apps<'_>, name: &str) -> Vec<Value> {
     let selector = format!("trilby.dev/instance={name}");
     live(apps, &selector)
 }
 
 fn live(apps: &Apps<'_>, selector: &str) -> Vec<Value> {
-    let mut pods = apps.kube.pods(NAMESPACE, selector).unwrap();
+    let mut pods = apps.kube.pods(selector).unwrap();
     pods.retain(|pod| {
         let conditions = pod["status"]["conditions"].as_array().into_iter().flatten();
         let ready = |one: &Value| one["type"] == "Ready" && one["status"] == "True";
@@ -67,7 +64,7 @@ fn live(apps: &Apps<'_>, selector: &str) -> Vec<Value> {
 fn instance(apps: &Apps<'_>, name: &str, spec: &Value) {
     let object = json!({
         "apiVersion": "trilby.dev/v1alpha1", "kind": "SharedInstance",
-        "metadata": {"name": name, "namespace": NAMESPACE}, "spec": spec,
+        "metadata": {"name": name}, "spec": spec,
     });
     apps.kube.apply(&object.to_string()).unwrap();
 }

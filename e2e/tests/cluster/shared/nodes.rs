@@ -10,7 +10,7 @@ use super::{instances, live};
 use crate::{
     load::DAPR,
     packets::Dropped,
-    stage::{local_cluster, stage},
+    stage::{alone, local_cluster},
 };
 
 const RATE: u64 = 20;
@@ -35,7 +35,7 @@ fn cut_off() -> Dropped {
 fn the_loss_of_a_node_is_hardly_noticed_on_the_other() {
     let nodes = local_cluster().node_names().unwrap();
     assert_eq!(nodes.len(), 2, "two nodes are needed");
-    stage(|_, apps| {
+    alone(|_, apps| {
         let app = Moded {
             replicas: 4,
             ..Moded::new("nodal", Some("shared-daemonset"))
@@ -69,7 +69,6 @@ fn the_loss_of_a_node_is_hardly_noticed_on_the_other() {
             let back = || Ok((live(apps, "app=nodal").len() == pods.len()).then_some(()));
             until("the node is back", SOON, back).unwrap();
         }
-        app.down(apps).unwrap();
     });
 }
 

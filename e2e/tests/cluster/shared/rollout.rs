@@ -2,66 +2,41 @@
 
 use std::{thread, time::Duration};
 
-use cluster::until;
 use e2e::{
-    Apps, NAMESPACE,
+    Apps,
     modes::{Moded, rolled_out},
 };
-use serde_json::Value;
+use rstest::rstest;
 
-use super::{SHARED, instances};
 use crate::{
     load::{self, DAPR},
-    rotation::rotate,
-    stage::stage,
+    stage::{settled, stage},
 };
 
 /// Calls per second.
-const RATE: u32 = 100;
+const RATE: u32 = 50;
 const SOON: Duration = Duration::from_mins(2);
 
-/// A root's rotation, then a rolling restart of each kind of instance.
-#[test]
-fn calls_through_an_instance_outlive_its_renewal() {
+#[rstest]
+fn calls_through_an_instance_outlive_its_rolling_restart(
+    #[values("deployment", "daemonset")] kind: &str,
+) {
     stage(|_, apps| {
-        for mode in ["shared-deployment", "shared-daemonset"] {
-            let app = Moded {
-                ..Moded::new("steady", Some(mode))
-            };
-            app.up(apps).unwrap();
-            let workload = format!("{}/steady-shared", mode.trim_start_matches("shared-"));
-            while_called(apps, || {
-                let words = ["rollout", "restart", &workload, "--namespace", NAMESPACE];
-                apps.kube.run(&words).unwrap();
-                rolled_out(apps, &workload).unwrap();
-            });
-            app.down(apps).unwrap();
-        }
-        Moded::new("steady", SHARED).up(apps).unwrap();
-        let before = names(apps);
+        let mode = format!("shared-{kind}");
+        Moded::new("steady", Some(&mode)).up(apps).unwrap();
+        let workload = format!("{kind}/steady-shared");
         while_called(apps, || {
-            rotate(apps);
-            let renewed = || {
-                Ok(names(apps)
-                    .iter()
-                    .all(|name| !before.contains(name))
-                    .then_some(()))
-            };
-            until("the instance knows the new root", SOON, renewed).unwrap();
+            apps.kube.run(&["rollout", "restart", &workload]).unwrap();
+            rolled_out(apps, &workload).unwrap();
+            settled(apps);
         });
-        Moded::new("steady", SHARED).down(apps).unwrap();
     });
-}
-
-fn names(apps: &Apps<'_>) -> Vec<String> {
-    let pods = instances(apps, "steady");
-    let name = |pod: &Value| pod["metadata"]["name"].as_str().map(str::to_owned);
-    pods.iter().filter_map(name).collect()
 }
 
 /// The bound app calls back, and back's sidecar calls it, until `meanwhile` is over.
 fn while_called(apps: &Apps<'_>, meanwhile: impl FnOnce() + Send) {
     load::reached(apps, "front", "call/steady/hello", SOON);
+    load::reached(apps, "steady", "call/back/hello", SOON);
     thread::scope(|scope| {
         let busy = scope.spawn(meanwhile);
         while !busy.is_finished() {

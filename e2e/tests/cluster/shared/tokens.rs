@@ -4,7 +4,7 @@ use std::{thread, time::Duration};
 
 use cluster::until;
 use e2e::{
-    Apps, CONTROL_PLANE, NAMESPACE,
+    Apps,
     modes::{Moded, rolled_out},
 };
 use serde_json::Value;
@@ -43,18 +43,11 @@ fn calls_outlive_the_rotation_of_the_token() {
                 steady(apps, "with the old token");
             }
         });
-        let words = [
-            "rollout",
-            "restart",
-            "deployment/keys",
-            "--namespace",
-            NAMESPACE,
-        ];
+        let words = ["rollout", "restart", "deployment/keys"];
         apps.kube.run(&words).unwrap();
         rolled_out(apps, "deployment/keys").unwrap();
         load::reached(apps, "keys", "call/back/hello", SPREAD);
         steady(apps, "with the new token");
-        Moded::new("keys", SHARED).down(apps).unwrap();
     });
 }
 
@@ -70,7 +63,7 @@ fn steady(apps: &Apps<'_>, when: &str) {
 
 /// The token for new pods, and since when each of the accepted ones is given.
 fn tokens(apps: &Apps<'_>) -> (Value, Vec<String>) {
-    let words = ["get", "secret", SECRET, "--namespace", NAMESPACE];
+    let words = ["get", "secret", SECRET];
     let mut secret = apps.kube.json(&words).unwrap();
     let times = secret["metadata"]["annotations"][TIMES]
         .as_str()
@@ -83,24 +76,10 @@ fn tokens(apps: &Apps<'_>) -> (Value, Vec<String>) {
 /// only every few minutes.
 fn look_again(apps: &Apps<'_>, times: &str) {
     let said = format!("{TIMES}={times}");
-    let words = [
-        "annotate",
-        "secret",
-        SECRET,
-        &said,
-        "--overwrite",
-        "--namespace",
-        NAMESPACE,
-    ];
+    let words = ["annotate", "secret", SECRET, &said, "--overwrite"];
     apps.kube.run(&words).unwrap();
     for verb in ["restart", "status"] {
-        let words = [
-            "rollout",
-            verb,
-            "deployment/dapr-shared-instances",
-            "--namespace",
-            CONTROL_PLANE,
-        ];
-        apps.kube.run(&words).unwrap();
+        let words = ["rollout", verb, "deployment/dapr-shared-instances"];
+        apps.kube.control_plane().run(&words).unwrap();
     }
 }

@@ -1,0 +1,18 @@
+# A pod that asks for no sidecar.
+apiVersion: v1
+kind: Pod
+metadata:
+  name: plain
+spec:
+  securityContext:
+    runAsNonRoot: true
+    runAsUser: 65532
+    seccompProfile: {type: RuntimeDefault}
+  containers:
+  - name: app
+    image: ${IMAGE}
+    imagePullPolicy: IfNotPresent
+    securityContext:
+      allowPrivilegeEscalation: false
+      readOnlyRootFilesystem: true
+      capabilities: {drop: [ALL]}
