@@ -6,8 +6,8 @@ use std::pin::pin;
 
 use advisor_core::{Facts, Source};
 use anyhow::{Context, Result};
-use futures::TryStreamExt;
 use futures::future::join_all;
+use futures::{StreamExt, TryStreamExt};
 use http::Request;
 use indicatif::{ProgressBar, ProgressStyle};
 use kube::api::{DynamicObject, ListParams};
@@ -123,7 +123,8 @@ impl Cluster {
 /// Asks pods what only they know.
 async fn probe(client: &Client, wanted: &Check, facts: &mut Facts) {
     let (pods, now) = (Pods::new(client.clone(), PodAccess::Proxy), process::now());
-    for answer in pods.ask(facts.probes(now), wanted.timeout()).await {
+    let mut answers = pin!(pods.ask(facts.probes(now), wanted.timeout()));
+    while let Some(answer) = answers.next().await {
         facts.record(&answer, now);
     }
 }

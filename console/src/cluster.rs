@@ -224,7 +224,8 @@ impl Cluster {
             let at = now();
             let mut due = self.with(|it| it.facts.probes(at));
             due.truncate(PODS_PER_INTERVAL);
-            for answer in pods.ask(due, PODS_TIMEOUT).await {
+            let mut answers = pin!(pods.ask(due, PODS_TIMEOUT));
+            while let Some(answer) = answers.next().await {
                 if self.known.write().facts.record(&answer, at) {
                     self.changed.notify_one();
                 }

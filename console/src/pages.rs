@@ -146,7 +146,8 @@ impl Console {
             let view = known.view(&rights);
             request.page.requests(view, &request.query)
         });
-        let answers = self.pods.ask(requests, ASK_TIMEOUT).await;
+        let answers = self.pods.ask(requests, ASK_TIMEOUT);
+        let answers: Vec<_> = answers.collect().await;
         Ok(self.cluster.with(|known| {
             let view = known.view(&rights);
             let content = request.page.content(view, &request.query, &answers)?;

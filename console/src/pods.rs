@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use advisor_core::{PodEndpoint, PodRequest, PodResponse};
 use axum::body::Bytes;
-use futures::{StreamExt, stream};
+use futures::{Stream, StreamExt, stream};
 use http::{Request, Response};
 use identity::{http_get, read_body};
+use inbound::tree_size;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::LogParams;
 use kube::client::Body;
@@ -25,11 +26,15 @@ const LONGEST_CAUSE: usize = 300;
 /// Pods that are asked at once, and how long each has.
 const AT_ONCE: usize = 20;
 const ANSWER: Duration = Duration::from_secs(5);
-/// What is read of an answer, in bytes.
+/// What is read of an answer, and of all that are asked for together, in bytes. Tenants write them.
 const LARGEST: usize = 4 << 20;
-/// Lines of each container, and bytes if they are long.
+const LARGEST_SUM: usize = 32 << 20;
+/// No page has more answers, and checks keep none.
+const KEPT_AT_ONCE: usize = 128;
+/// What a sidecar's metadata may take once it is parsed, in bytes: some thousand entries.
+const LARGEST_TREE: usize = 2 << 20;
+/// Lines of each container.
 const LINES: i64 = 200;
-const LARGEST_LOG: i64 = 1 << 20;
 
 /// How pods are reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,54 +61,62 @@ impl Pods {
     }
 
     /// Asks many at once; the answers have the order of the requests. No answer is waited for after the deadline.
-    pub async fn ask(&self, requests: Vec<PodRequest>, deadline: Duration) -> Vec<PodResponse> {
+    pub fn ask(
+        &self,
+        requests: Vec<PodRequest>,
+        deadline: Duration,
+    ) -> impl Stream<Item = PodResponse> {
         let deadline = Instant::now() + deadline;
-        let answers = requests.into_iter().map(async |request| {
+        let limit = LARGEST.min(LARGEST_SUM / requests.len().clamp(1, KEPT_AT_ONCE));
+        let answers = stream::iter(requests).map(move |request| async move {
             let end = deadline.min(Instant::now() + ANSWER);
-            let answer = timeout_at(end, self.get(&request)).await;
+            let answer = timeout_at(end, self.get(&request, limit)).await;
             let answer = answer.unwrap_or_else(|_| Err("no answer in time".into()));
             let text = answer.map_err(|error| chain(&*error));
             PodResponse { request, text }
         });
-        stream::iter(answers).buffered(AT_ONCE).collect().await
+        answers.buffered(AT_ONCE)
     }
 
-    async fn get(&self, request: &PodRequest) -> Result<String, BoxError> {
+    async fn get(&self, request: &PodRequest, limit: usize) -> Result<String, BoxError> {
         let (port, path) = match &request.endpoint {
-            PodEndpoint::Log(container) => return self.log(request, container).await,
+            PodEndpoint::Log(container) => return self.log(request, container, limit).await,
             PodEndpoint::Metadata => (PUBLIC_PORT, "/v1.0/metadata"),
             PodEndpoint::Metrics(port) => (port.unwrap_or(METRICS_PORT), "/"),
         };
         let answer = match self.pod_access {
-            PodAccess::Proxy => self.get_by_proxy(request, port, path).await?,
+            PodAccess::Proxy => {
+                let PodRequest { namespace, pod, .. } = request;
+                let url = format!("/api/v1/namespaces/{namespace}/pods/{pod}:{port}/proxy{path}");
+                let request = Request::get(url).body(Body::empty())?;
+                read_body(self.client.send(request).await?, limit).await?
+            }
             PodAccess::Direct => {
                 let address = SocketAddr::new(request.address.parse()?, port);
-                http_get(&format!("http://{address}{path}"), LARGEST).await?
+                http_get(&format!("http://{address}{path}"), limit).await?
             }
         };
+        let is_json = request.endpoint == PodEndpoint::Metadata || !answer.status().is_success();
+        if is_json && tree_size(answer.body()) > LARGEST_TREE {
+            return Err("its answer is too large".into());
+        }
         if !answer.status().is_success() {
             return Err(refusal(&answer).into());
         }
         Ok(String::from_utf8(answer.into_body().into())?)
     }
 
-    async fn get_by_proxy(
+    async fn log(
         &self,
-        PodRequest { namespace, pod, .. }: &PodRequest,
-        port: u16,
-        path: &str,
-    ) -> Result<Response<Bytes>, BoxError> {
-        let url = format!("/api/v1/namespaces/{namespace}/pods/{pod}:{port}/proxy{path}");
-        let request = Request::get(url).body(Body::empty())?;
-        read_body(self.client.send(request).await?, LARGEST).await
-    }
-
-    async fn log(&self, request: &PodRequest, container: &str) -> Result<String, BoxError> {
+        request: &PodRequest,
+        container: &str,
+        limit: usize,
+    ) -> Result<String, BoxError> {
         let pods = Api::<Pod>::namespaced(self.client.clone(), &request.namespace);
         let params = LogParams {
             container: Some(container.to_owned()),
             tail_lines: Some(LINES),
-            limit_bytes: Some(LARGEST_LOG),
+            limit_bytes: limit.try_into().ok(),
             timestamps: true,
             ..LogParams::default()
         };

@@ -1,8 +1,9 @@
 //! The shell in memory: watches of an API server, routes, and who sees what.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use advisor_core::Source;
+use advisor_core::{PodEndpoint, PodRequest, Source};
 use axum::Router;
 use axum::body::Body;
 use axum::http::{Request, Response, StatusCode, header};
@@ -17,7 +18,7 @@ use tower::ServiceExt;
 
 use crate::cluster::{Cluster, objects};
 use crate::pages::Console;
-use crate::pods::PodAccess;
+use crate::pods::{PodAccess, Pods};
 use crate::routes;
 
 /// One of each kind.
@@ -366,4 +367,26 @@ async fn clusters_report_by_their_tokens_and_are_marked_when_they_stop() {
     assert_eq!(states().await, ["Critical", "No report yet"]);
     tokio::time::sleep(std::time::Duration::from_mins(4)).await;
     assert_eq!(states().await, ["Not reporting", "No report yet"]);
+}
+
+#[rstest]
+#[case(100, true)]
+#[case(10_000, false)]
+#[tokio::test]
+async fn a_sidecar_can_not_fill_the_memory(#[case] types: usize, #[case] is_taken: bool) {
+    let server = ApiServer::new();
+    let said = json!({"actorRuntime": {"activeActors": vec![json!({}); types]}});
+    server.react(move |_| Some(Reaction::Answer(200, said.clone())));
+    let request = PodRequest {
+        namespace: "shop".to_owned(),
+        pod: "cart".to_owned(),
+        address: String::new(),
+        endpoint: PodEndpoint::Metadata,
+    };
+    let pods = Pods::new(server.client(), PodAccess::Proxy);
+    let answers: Vec<_> = pods
+        .ask(vec![request], Duration::from_mins(1))
+        .collect()
+        .await;
+    assert_eq!(answers[0].text.is_ok(), is_taken);
 }

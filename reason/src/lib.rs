@@ -349,7 +349,7 @@ reasons! {
         "set `dapr_placement.metadataTokenSecret`, or `dapr_placement.metadataEnabled=false`";
     MetadataWritable Advice
         "any pod of the cluster may read and label the metadata of sidecars, at port 3501",
-        "create a NetworkPolicy that opens port 3501 to the console alone";
+        "create a NetworkPolicy that allows what the apps need, such as port 50002 of their sidecars, and port 3501 to the console alone";
     NoApiToken Advice
         "any process in the pod may use the sidecar's API",
         "set `dapr.io/api-token-secret`, and have the app send the header dapr-api-token";

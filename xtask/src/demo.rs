@@ -106,9 +106,14 @@ fn local(workspace: &Path) -> Result<()> {
         images,
     };
     stage.show()?;
-    let program = profile.folder(workspace).join("trilby");
+    let (tools, programs) = (workspace.join(".cache/bin"), profile.folder(workspace));
+    println!("For these, first\n");
     println!("  export KUBECONFIG={}", cluster.kubeconfig().display());
-    println!("  {} console     all of it as web pages", program.display());
+    println!(
+        "  export PATH=$PATH:{}:{}",
+        tools.display(),
+        programs.display()
+    );
     Ok(())
 }
 
@@ -185,6 +190,8 @@ fn prove(apps: &Apps<'_>) -> Vec<(&'static str, Result<String>)> {
 
 const NEXT: &str = "What to try next
 
+  trilby console                                       all of it as web pages, at http://127.0.0.1:8080/
+  trilby check --all                                   what could be better
   kubectl get pods -A                                  everything that runs
   kubectl -n dapr-system logs deploy/dapr-operator     what a service says
   kubectl apply -f config/samples                      one of each of Dapr's kinds

@@ -1,6 +1,9 @@
 //! What people do not want to hear of an object, or of a namespace.
 
+use reason::Reason;
 use serde_json::Value;
+
+use crate::finding::printable;
 
 /// Annotation with reasons, and after a colon why they don't matter:
 /// `SidecarUnbounded, NoDeadLetter: the broker keeps them`.
@@ -22,8 +25,8 @@ impl Exceptions {
         let (names, because) = text.split_once(':').unwrap_or((text, ""));
         let names = names.split([',', ' ']).filter(|name| !name.is_empty());
         Some(Self {
-            names: names.map(Box::from).collect(),
-            because: because.trim().into(),
+            names: names.take(Reason::ALL.len()).map(Box::from).collect(),
+            because: printable(because.trim()).into(),
         })
     }
 

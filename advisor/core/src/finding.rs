@@ -7,6 +7,11 @@ use serde::Serialize;
 
 use crate::ObjectKey;
 
+/// Findings of one reason about one object; a tenant may write thousands of mistakes into it.
+const MOST_ALIKE: usize = 10;
+/// Characters of a text that a tenant may have written.
+const LONGEST_TEXT: usize = 1000;
+
 /// Something that is wrong, and what to do.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Finding {
@@ -58,19 +63,34 @@ impl Findings {
         &mut self,
         reason: Reason,
         object: &ObjectKey,
-        message: impl Into<String>,
+        message: impl AsRef<str>,
     ) -> &mut Finding {
+        let alike = self.0.iter().rev();
+        let alike = alike.take_while(|it| it.reason == reason && it.object == *object);
+        if alike.count() == MOST_ALIKE {
+            self.0.pop();
+        }
         self.0.push(Finding {
             reason,
             severity: reason.severity(),
             object: object.clone(),
             related: None,
-            // What a pod said last may hold anything, also commands for terminals.
-            message: message.into().replace(char::is_control, " "),
+            message: printable(message.as_ref()),
             remedy: reason.remedy().into(),
             place: None,
         });
         let last = self.0.len() - 1;
         &mut self.0[last]
     }
+}
+
+/// A tenant's text in one line, without commands for terminals or changes of direction.
+pub(crate) fn printable(text: &str) -> String {
+    let is_hidden = |it: char| {
+        it.is_control() || matches!(it, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+    };
+    let characters = text.chars().take(LONGEST_TEXT);
+    characters
+        .map(|it| if is_hidden(it) { ' ' } else { it })
+        .collect()
 }

@@ -83,7 +83,7 @@ pub(super) fn conversion(facts: &Facts, found: &mut Findings) {
 
 /// Dapr's own definitions don't say their release, so nothing is known beside its control plane.
 pub(super) fn definitions(facts: &Facts, found: &mut Findings) {
-    let mut operators = facts.trusted_services();
+    let mut operators = facts.services();
     let Some(operator) = operators.find(|it| it.name == OPERATOR && it.is_ours()) else {
         return;
     };

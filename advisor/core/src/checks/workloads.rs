@@ -87,7 +87,7 @@ pub(super) fn middleware(facts: &Facts, found: &mut Findings) {
             let message =
                 format!("its Configuration names Component {name:?}, whose scopes leave it out");
             found.add(MiddlewareNotFound, key, message).remedy =
-                format!("add {app} to the `scopes` of that Component").into();
+                format!("add {app:?} to the `scopes` of that Component").into();
         }
     }
 }

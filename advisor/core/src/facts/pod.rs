@@ -1,9 +1,11 @@
 //! Pods, reduced to what checks look at: there may be tens of thousands.
 
+use config::name::{is_label, is_subdomain};
 use injector_core::APP_ID;
 use injector_core::DAPRD;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{self as core, ContainerStatus, PodSpec, PodStatus};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use operator_core::termination::{Failure, container_status, last_failure, start_failure};
 use operator_core::watchdog::{PodPlan, plan};
 use sentry_core::rotation::KnownRoots;
@@ -138,7 +140,10 @@ fn pending(status: &PodStatus) -> Option<SmolStr> {
 /// Of a `ReplicaSet` only the hash distinguishes the name from that of its Deployment.
 fn owner(key: &ObjectKey, pod: &core::Pod) -> ObjectKey {
     let mut owners = pod.metadata.owner_references.iter().flatten();
-    let Some(owner) = owners.find(|it| it.controller == Some(true)) else {
+    // Remedies name it in commands, and the API server takes any text there.
+    let is_valid =
+        |it: &OwnerReference| is_subdomain(&it.name) && is_label(&it.kind.to_lowercase());
+    let Some(owner) = owners.find(|it| it.controller == Some(true) && is_valid(it)) else {
         return key.clone();
     };
     let labels = pod.metadata.labels.as_ref();

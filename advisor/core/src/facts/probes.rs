@@ -46,7 +46,7 @@ impl Facts {
             let loaded = loaded.get(&*key.namespace).copied();
             self.probes.get(key).is_none_or(|it| it.is_due(now, loaded))
         };
-        let services = self.trusted_services().filter(|it| it.has_metrics());
+        let services = self.services().filter(|it| it.has_metrics());
         let services = services.flat_map(|service| {
             let pods = self.pods_of(service);
             let pods = pods.filter(|(key, pod)| pod.is_ready() && is_due(key));

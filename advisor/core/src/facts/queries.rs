@@ -75,9 +75,31 @@ impl Facts {
 
     /// Objects of a source of which there are few.
     pub(crate) fn objects(&self, source: Source) -> impl Iterator<Item = (&ObjectKey, &Value)> {
+        let trusted = if source.is_of_control_plane() {
+            self.injector_namespaces()
+        } else {
+            BTreeSet::new()
+        };
+        let objects = self.of_kind(source);
+        objects.filter(move |(key, _)| trusted.is_empty() || trusted.contains(&*key.namespace))
+    }
+
+    fn of_kind(&self, source: Source) -> impl Iterator<Item = (&ObjectKey, &Value)> {
         let kind = source.resource_type().kind;
         let range = self.others.range(ObjectKey::new(kind, "", "")..);
         range.take_while(move |(key, _)| *key.kind == *kind)
+    }
+
+    /// Where control planes are: anybody may give a workload their labels, but only an administrator points
+    /// a webhook at a namespace. Without any webhook, what looks like a control plane is taken for one.
+    fn injector_namespaces(&self) -> BTreeSet<&str> {
+        let webhooks = self.of_kind(Source::Webhooks);
+        let webhooks = webhooks.flat_map(|(_, it)| it["webhooks"].as_array().into_iter().flatten());
+        let services = webhooks.map(|it| &it["clientConfig"]["service"]);
+        let injectors = services.filter(|it| it["name"] == INJECTOR);
+        injectors
+            .filter_map(|it| it["namespace"].as_str())
+            .collect()
     }
 
     /// The apps whose pods share a daprd, as `SharedInstance` objects.
@@ -97,22 +119,9 @@ impl Facts {
         all.filter_map(|(key, workload)| Service::read(key, workload))
     }
 
-    /// The schedulers that are no tenant's.
+    /// The schedulers among them.
     pub fn schedulers(&self) -> impl Iterator<Item = Service<'_>> {
-        self.trusted_services().filter(|it| it.name == SCHEDULER)
-    }
-
-    /// The services that are no tenant's: anybody may give a workload their label, but only an
-    /// administrator points a webhook at a namespace.
-    pub(crate) fn trusted_services(&self) -> impl Iterator<Item = Service<'_>> {
-        let is_called = move |namespace: &str| {
-            let mut webhooks = self.objects(Source::Webhooks);
-            webhooks.any(|(_, it)| {
-                it["webhooks"][0]["clientConfig"]["service"]["namespace"] == namespace
-            })
-        };
-        self.services()
-            .filter(move |it| is_called(&it.key.namespace))
+        self.services().filter(|it| it.name == SCHEDULER)
     }
 
     /// The pods of a service.

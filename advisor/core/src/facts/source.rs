@@ -177,6 +177,14 @@ impl Source {
         )
     }
 
+    /// Whether those of its objects that are kept as they are belong to a control plane.
+    pub(super) const fn is_of_control_plane(self) -> bool {
+        matches!(
+            self,
+            Self::Deployments | Self::StatefulSets | Self::TrustBundles | Self::DiskClaims
+        )
+    }
+
     /// Whether they make pods.
     pub(crate) const fn has_templates(self) -> bool {
         matches!(

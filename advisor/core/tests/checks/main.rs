@@ -4,6 +4,7 @@
 
 mod cluster;
 mod probes;
+mod tenants;
 
 use std::collections::BTreeSet;
 

@@ -11,6 +11,8 @@ use crate::{PodEndpoint, PodRequest, PodResponse, Query, View, app};
 
 /// Apps that are asked; of more, a namespace has to be chosen.
 const APPS: usize = 100;
+/// Actor types of an app that are shown; its own page has all.
+const TYPES: usize = 50;
 const PLACEMENT: &str = "dapr-placement-server";
 const NAMESPACE: &str = "namespace";
 
@@ -72,7 +74,7 @@ fn types(answers: &[PodResponse]) -> Table {
     let mut hosts = BTreeSet::new();
     for (request, answer) in texts(answers, false) {
         let said: Value = serde_json::from_str(answer).unwrap_or_default();
-        let types = items(&said["actorRuntime"]["activeActors"]);
+        let types = items(&said["actorRuntime"]["activeActors"]).take(TYPES);
         hosts.extend(types.map(|it| {
             let parts = [text(&it["type"]), &request.namespace, text(&said["id"])];
             parts.map(str::to_owned)
