@@ -28,6 +28,9 @@ use crate::Flags;
 /// The name of the field that makes an error event a fatal one; tracing has no such level.
 const FATAL: &str = "fatal";
 
+/// Ours that are not named like a service.
+const CRATES: [&str; 4] = ["process", "identity", "standalone", "trilby_console"];
+
 /// Longest text of a field in bytes. Some come from strangers, who must not fill the disk.
 const LONGEST_FIELD: usize = 8 * 1024;
 
@@ -87,7 +90,7 @@ fn filter(service: &str, level: &str) -> Result<Targets, LogError> {
         _ => return Err(LogError::Level(level.to_owned())),
     };
     let service = service.replace('-', "_");
-    let crates = service.split(", ").chain(["process", "identity"]);
+    let crates = service.split(", ").chain(CRATES);
     let election = if ours == LevelFilter::DEBUG {
         libraries
     } else {

@@ -25,10 +25,23 @@ pub(crate) fn create_folder(folder: &Path) -> Result<()> {
             .open(folder)
     });
     let made = made.and_then(|new| set_owner(&new, folder));
-    let folder = folder.display();
-    made.with_context(|| {
-        format!("make the folder {folder}; that takes the owner of data-dir, or sudo")
+    made.map_err(|error| {
+        let remedy = match error.kind() {
+            io::ErrorKind::ReadOnlyFilesystem => {
+                "a service of systemd needs it in ReadWritePaths (`systemctl edit trilby`)"
+                    .to_owned()
+            }
+            _ => format!("that takes sudo, or the user with ID {}", owner(folder)),
+        };
+        let context = format!("make the folder {}; {remedy}", folder.display());
+        anyhow::Error::new(error).context(context)
     })
+}
+
+/// Of the nearest folder that can be looked at.
+fn owner(folder: &Path) -> u32 {
+    let nearest = folder.ancestors().find_map(|it| fs::metadata(it).ok());
+    nearest.map_or(0, |it| it.uid())
 }
 
 /// Replaces a file. A power cut leaves the old one or the new one, and a link that the owner put there is not

@@ -11,9 +11,9 @@ mod three;
 use std::{net::TcpListener, process::id};
 
 use cluster::until;
-use machine::{DEADLINE, alone, call};
+use machine::{DEADLINE, alone, call, call_at};
 use serde_json::{Value, json};
-use three::{Three, post_at};
+use three::{Three, address, post_at};
 
 /// Longer than a control plane takes to come back.
 const TIMER_SECONDS: u32 = 10;
@@ -205,4 +205,23 @@ fn a_leader_that_is_cut_off_steps_down_and_may_lead_again() {
         three.partition();
         call_actors();
     }
+}
+
+#[test]
+fn a_mistake_in_the_peers_of_a_first_start_can_be_corrected() {
+    let test = "a_mistake_in_the_peers_of_a_first_start_can_be_corrected";
+    let Some(machine) = alone(test, &SLIM) else {
+        return;
+    };
+    let mut three = Three::start_two(&machine);
+    three.says(0, "a machine that joins has fetched the keys");
+    post_at(0, "/v1.0-alpha1/jobs/first", &due());
+    three.edit(2, "10.7.0.2", "10.7.0.9");
+    three.boot(2);
+    three.says(2, "cluster ID mismatch");
+    three.kill(2);
+    three.edit(2, "10.7.0.9", "10.7.0.2");
+    three.boot(2);
+    let is_ready = || Ok(call_at(&address(2), "GET", 58080, "/healthz", &Value::Null).ok());
+    until("the third machine is ready", DEADLINE, is_ready).unwrap();
 }

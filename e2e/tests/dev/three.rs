@@ -76,6 +76,13 @@ pub(crate) fn address(index: usize) -> String {
 impl<'m> Three<'m> {
     /// Starts the first one, gives the others its keys as docs/self-hosted.md says, and starts them.
     pub(crate) fn start(machine: &'m Machine) -> Self {
+        let mut three = Self::start_two(machine);
+        three.boot(2);
+        three
+    }
+
+    /// The same, but the last one stays down.
+    pub(crate) fn start_two(machine: &'m Machine) -> Self {
         ip("link add machines type bridge");
         ip(&format!("addr add {BESIDE}/24 dev machines"));
         ip("link set machines up");
@@ -106,8 +113,19 @@ impl<'m> Three<'m> {
         three.boot(0);
         three.join();
         three.boot(1);
-        three.boot(2);
         three
+    }
+
+    /// Replaces a text in the settings of a machine, for its next start.
+    pub(crate) fn edit(&self, index: usize, old: &str, new: &str) {
+        let file = self.machine.home().join(NAMES[index]).join("config.yaml");
+        fs::write(&file, fs::read_to_string(&file).unwrap().replace(old, new)).unwrap();
+    }
+
+    /// Waits until a process of a machine has written this.
+    pub(crate) fn says(&self, index: usize, text: &str) {
+        let has_said = || Ok(self.log(index).contains(text).then_some(()));
+        until(text, DEADLINE, has_said).unwrap();
     }
 
     /// Starts a machine that is down.

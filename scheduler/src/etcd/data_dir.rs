@@ -44,7 +44,7 @@ pub(super) fn prepare(root: &Path, data: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Puts the data of a member aside that its cluster has removed: it is of no use to etcd any more.
+/// Puts the data of a member aside that is in no cluster: it is of no use to etcd any more.
 ///
 /// # Errors
 /// If the disk can't be written.
@@ -53,19 +53,31 @@ pub(super) fn set_aside(data: &Path) -> io::Result<()> {
     if aside.try_exists()? {
         fs::remove_dir_all(&aside)?;
     }
-    fs::rename(data, aside)
+    fs::rename(data, aside)?;
+    unmark_new(data)
 }
 
-/// Remembers whether the data is of a new cluster: one that has never had a quorum.
+/// Remembers that the data is of a new cluster, one that has never had a quorum, with these members.
 ///
 /// # Errors
 /// If the disk can't be written.
-pub(super) fn mark_new(data: &Path, is_new: bool) -> io::Result<()> {
-    let mark = new_mark(data);
-    if is_new {
-        return File::create(mark).map(drop);
-    }
-    let removed = fs::remove_file(mark);
+pub(super) fn mark_new(data: &Path, members: &str) -> io::Result<()> {
+    fs::write(new_mark(data), members)
+}
+
+/// Whether the data is of a new cluster with other members. etcd derives the cluster's ID from them, so after a
+/// mistake in that list it would never talk to the others.
+pub(super) fn is_of_other_members(data: &Path, members: &str) -> bool {
+    let marked = fs::read_to_string(new_mark(data)).unwrap_or_default();
+    !marked.is_empty() && marked != members
+}
+
+/// The cluster has had a quorum.
+///
+/// # Errors
+/// If the disk can't be written.
+pub(super) fn unmark_new(data: &Path) -> io::Result<()> {
+    let removed = fs::remove_file(new_mark(data));
     removed.or_else(|error| match error.kind() {
         io::ErrorKind::NotFound => Ok(()),
         _ => Err(error),
@@ -102,12 +114,13 @@ mod tests {
         let data = root.path().join(LAYOUT);
         prepare(root.path(), &data).unwrap();
         assert!(is_new(&data).unwrap());
-        mark_new(&data, true).unwrap();
+        mark_new(&data, "a,b,x").unwrap();
+        assert!(is_of_other_members(&data, "a,b,c") && !is_of_other_members(&data, "a,b,x"));
         fs::create_dir_all(data.join("member/wal")).unwrap();
         assert!(is_new(&data).unwrap());
         for _ in 0..2 {
-            mark_new(&data, false).unwrap();
-            assert!(!is_new(&data).unwrap());
+            unmark_new(&data).unwrap();
+            assert!(!is_new(&data).unwrap() && !is_of_other_members(&data, "a,b,c"));
         }
     }
 

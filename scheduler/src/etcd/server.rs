@@ -68,6 +68,8 @@ pub(crate) enum ServerError {
 pub(crate) struct Server {
     program: PathBuf,
     arguments: Vec<String>,
+    /// As `--etcd-initial-cluster` has them.
+    members: String,
     root: PathBuf,
     data: PathBuf,
     address: String,
@@ -99,6 +101,7 @@ impl Server {
         Ok(Self {
             program: program()?,
             arguments: arguments(flags, &data, identity.as_deref())?,
+            members: flags.etcd.etcd_initial_cluster.join(","),
             root: flags.etcd.etcd_data_dir.clone(),
             data,
             client: Client::new(slice::from_ref(&address), Credentials::default(), None)?,
@@ -144,6 +147,14 @@ impl Server {
         backoff: &mut Backoff,
         stopping: &CancellationToken,
     ) -> io::Result<ExitStatus> {
+        if data_dir::is_of_other_members(&self.data, &self.members)
+            && !data_dir::is_empty(&self.data)?
+        {
+            tracing::warn!(
+                "the list of members has changed before any quorum; the data is put aside"
+            );
+            data_dir::set_aside(&self.data)?;
+        }
         data_dir::prepare(&self.root, &self.data)?;
         let is_empty = data_dir::is_empty(&self.data)?;
         let joining = self.joins_existing(is_empty);
@@ -151,7 +162,7 @@ impl Server {
             return Ok(ExitStatus::default());
         };
         if is_empty && !joins {
-            data_dir::mark_new(&self.data, true)?;
+            data_dir::mark_new(&self.data, &self.members)?;
         }
         let mut child = self.start(joins)?;
         tokio::select! {
@@ -196,7 +207,7 @@ impl Server {
     /// may come soon again. Ends if the disk can't be written, or it hangs.
     async fn report(&self, ready: &Target, backoff: &mut Backoff) -> io::Result<Infallible> {
         let mut status = self.status(ready, START_INTERVAL).await;
-        data_dir::mark_new(&self.data, false)?;
+        data_dir::unmark_new(&self.data)?;
         loop {
             if let Some(alarm) = status.errors.iter().find(|it| it.contains("alarm:")) {
                 tracing::error!(alarm, "etcd takes no new jobs");

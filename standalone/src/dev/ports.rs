@@ -2,12 +2,15 @@
 
 use std::{
     fmt, fs, io,
-    net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener},
+    net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, TcpStream},
     path::Path,
+    time::Duration,
 };
 
 use anyhow::{Result, bail};
 use listeners::{Process, Protocol, get_process_by_port};
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A port that is needed, and the flag by which another is chosen.
 #[derive(Clone, Copy, Debug)]
@@ -28,6 +31,11 @@ pub(super) fn check(ports: &[Port]) -> Result<Option<u32>> {
             Some(Holder(Some(process))) if index == 0 && is_dev(&process) => {
                 return Ok(Some(process.pid));
             }
+            Some(Holder(None)) if !has_listener(port.number) => bail!(
+                "port {0} is the local end of a connection, as of a daprd that waits for it. Stop your apps \
+                 and try again in a minute; `sysctl net.ipv4.ip_local_reserved_ports={0}` prevents it",
+                port.number
+            ),
             Some(holder) => bail!(
                 "port {} is taken by {holder}, or choose another with {}",
                 port.number,
@@ -40,15 +48,23 @@ pub(super) fn check(ports: &[Port]) -> Result<Option<u32>> {
 
 /// Who has a port on either loopback, if it is not free.
 pub(super) fn holder(port: u16) -> Option<Holder> {
-    let loopbacks: [SocketAddr; 2] = [
-        (Ipv4Addr::LOCALHOST, port).into(),
-        (Ipv6Addr::LOCALHOST, port).into(),
-    ];
-    let is_taken = loopbacks.into_iter().any(|address| {
+    let is_taken = loopbacks(port).into_iter().any(|address| {
         let bound = TcpListener::bind(address);
         bound.is_err_and(|error| error.kind() == io::ErrorKind::AddrInUse)
     });
     is_taken.then(|| Holder(get_process_by_port(port, Protocol::TCP).ok()))
+}
+
+fn has_listener(port: u16) -> bool {
+    let connects = |it: &SocketAddr| TcpStream::connect_timeout(it, CONNECT_TIMEOUT).is_ok();
+    loopbacks(port).iter().any(connects)
+}
+
+fn loopbacks(port: u16) -> [SocketAddr; 2] {
+    [
+        (Ipv4Addr::LOCALHOST, port).into(),
+        (Ipv6Addr::LOCALHOST, port).into(),
+    ]
 }
 
 fn is_dev(process: &Process) -> bool {

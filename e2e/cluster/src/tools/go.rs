@@ -88,6 +88,10 @@ impl<'a> Order<'a> {
                 count.set(done, packages);
             })
         })?;
+        if let [_, ..] = self.build.components {
+            let (name, components) = (self.name, self.build.components.join(" "));
+            progress.note(&format!("{name} has no components but these: {components}"));
+        }
         self.programs
             .iter()
             .try_for_each(|it| it.record(self.paths))
