@@ -49,6 +49,11 @@ impl<K: Clone + Eq + Hash> Quota<K> {
         Some(share)
     }
 
+    /// Whether `key` has a share, or waits for one.
+    pub fn is_used_by(&self, key: &K) -> bool {
+        self.taken.lock().contains_key(key)
+    }
+
     /// A share for `key`, once there is one; who asked first gets it first.
     pub async fn take(&self, key: K) -> Share<K> {
         self.take_many(key, 1).await

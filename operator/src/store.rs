@@ -164,6 +164,11 @@ impl Store {
         state.index.all().for_each(|it| state.notify(it));
     }
 
+    /// Sends the name of a resource to observers once more.
+    pub fn notify_of(&self, resource: &Resource) {
+        self.state.lock().notify(resource);
+    }
+
     /// Remembers that the API server does not know the kind.
     pub fn set_missing(&self) {
         self.availability.send_replace(Availability::Missing);

@@ -384,6 +384,32 @@ async fn a_missing_secret_leaves_the_others_and_an_unreadable_one_fails_the_call
     assert!(text.starts_with("read Secret shop/broken: "), "{text}");
 }
 
+/// The resource was created at midnight.
+#[rstest]
+#[case::deleted_just_now("True", "00:00:02", true)]
+#[case::deleted_a_while_ago("False", "09:00:00", true)]
+#[case::never_there("False", "00:00:02", false)]
+#[tokio::test]
+async fn running_sidecars_keep_what_has_lost_its_secret(
+    #[case] status: &str,
+    #[case] since: &str,
+    #[case] is_kept: bool,
+) {
+    let fixture = Fixture::new(json!([]));
+    let condition = json!({"type": "SecretsResolved", "status": status, "lastTransitionTime": format!("2026-01-01T{since}Z")});
+    let fields = json!({"metadata": {"creationTimestamp": "2026-01-01T00:00:00Z"},
+        "spec": {"metadata": secret_reference("missing")}, "status": {"conditions": [condition]}});
+    fixture.add(Kind::Component, "a", fields);
+    let stream = fixture.watch(Kind::Component, 1).await.unwrap();
+    assert_eq!(fixture.components().await.is_err(), is_kept);
+    drop(stream);
+    assert_eq!(
+        fixture.components().await.unwrap().len(),
+        0,
+        "one that starts does without"
+    );
+}
+
 #[tokio::test]
 async fn references_do_not_multiply_a_secret_without_bound() {
     let fixture = Fixture::new(json!([]));

@@ -7,6 +7,7 @@ mod rpcs;
 mod server;
 mod updates;
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use inbound::{Quota, Share};
@@ -40,6 +41,8 @@ pub struct Api {
     unsent: Quota<Box<str>>,
     /// KiB of secrets, single resources and events that do: their size is not known before.
     rendered: Quota<Box<str>>,
+    /// Open streams, by their connections.
+    streams: Quota<(SocketAddr, Kind)>,
     stopping: CancellationToken,
 }
 
@@ -64,6 +67,7 @@ impl Api {
             restarts: Arc::default(),
             unsent: Quota::new(MAX_UNSENT_KIB),
             rendered: Quota::new(MAX_UNSENT_KIB),
+            streams: Quota::new(usize::from(u16::MAX)),
             stopping,
         }
     }

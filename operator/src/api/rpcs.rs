@@ -10,6 +10,8 @@ use identity_core::Workload;
 use inbound::Share;
 use operator_core::kind::Kind;
 use operator_core::resource::Resource;
+use operator_core::secrets::Unresolved;
+use operator_core::status::{had_secrets, has_secrets};
 use process::chain;
 use proto::operator::v1;
 use proto::operator::v1::operator_server::Operator;
@@ -53,13 +55,29 @@ impl Api {
                     shares.push(self.count(&app.namespace, secrets)?);
                     documents.push(json);
                 }
-                Err(RenderError::Unresolved(error)) => {
-                    tracing::warn!("{resource:?} is not sent to sidecars: {error}");
-                }
+                Err(RenderError::Unresolved(error)) => self.leave_out(caller, &resource, &error)?,
                 Err(error) => return Err(Status::unknown(chain(&error))),
             }
         }
         Ok(holding(message(documents), shares))
+    }
+
+    /// Refuses a list without a resource that the sidecar may have: it would unload that. Only one that runs has a
+    /// stream; one that starts would end when it is refused.
+    fn leave_out(
+        &self,
+        caller: &Caller,
+        resource: &Resource,
+        why: &Unresolved,
+    ) -> Result<(), Status> {
+        tracing::warn!("{resource:?} is not sent to sidecars: {why}");
+        if has_secrets(resource) {
+            self.stores.of(resource.kind()).notify_of(resource);
+        }
+        if self.streams.is_used_by(&(caller.address, resource.kind())) && had_secrets(resource) {
+            return Err(Status::unavailable(format!("{resource:?}: {why}")));
+        }
+        Ok(())
     }
 
     /// Refuses a list with a Component that the sidecar may not load yet. Running sidecars list them each
@@ -130,8 +148,11 @@ impl Api {
         kind: Kind,
         event: fn(Update) -> T,
     ) -> Answer<Events<T>> {
-        let updates = self.updates(caller, kind)?;
-        let events = updates.map(move |update| update.map(event));
+        let share = self.streams.try_take_many((caller.address, kind), 1);
+        let events = self.updates(caller, kind)?.map(move |update| {
+            let _is_open = &share;
+            update.map(event)
+        });
         Ok(Response::new(events.boxed()))
     }
 }

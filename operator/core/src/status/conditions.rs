@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crds::status::Condition;
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use lint::{Effect, Problem, problems};
 use reason::Reason;
 use serde_json::Value;
@@ -22,6 +22,9 @@ const SECRETS: &str = "SecretsResolved";
 pub const REFERENCES: &str = "ReferencesResolved";
 const SCOPES: &str = "ScopesMatched";
 const OURS: [&str; 4] = [VALID, SECRETS, REFERENCES, SCOPES];
+
+/// A fault that is written so soon after a resource was created has been there from the start.
+const FIRST_STATUS_TIME: SignedDuration = SignedDuration::from_secs(15);
 
 /// Reason for as long as an app may still come.
 const AWAITED: &str = "AppAwaited";
@@ -87,6 +90,24 @@ pub fn next_check(
     // As seldom it is checked that Secrets are still there.
     let awaits_app = conditions.iter().any(|it| it.reason == AWAITED);
     (awaits_app || !resource.secrets().is_empty()).then_some(APP_TIMEOUT)
+}
+
+/// Whether the status says that all Secrets of a resource are there.
+pub fn has_secrets(resource: &Resource) -> bool {
+    let mut conditions = resource.conditions().iter();
+    conditions.any(|it| it.type_ == SECRETS && !is_fault(it))
+}
+
+/// Whether they were at some time, so that sidecars may have loaded it.
+pub fn had_secrets(resource: &Resource) -> bool {
+    let created = resource.to_value()["metadata"]["creationTimestamp"].take();
+    let created = created.as_str().and_then(|it| it.parse().ok());
+    let is_later = |it: &Condition| {
+        let since = it.last_transition_time.parse().unwrap_or(Timestamp::MAX);
+        since.duration_since(created.unwrap_or_default()) > FIRST_STATUS_TIME
+    };
+    let mut conditions = resource.conditions().iter();
+    has_secrets(resource) || conditions.any(|it| it.type_ == SECRETS && is_later(it))
 }
 
 /// How long a condition has had its status.
