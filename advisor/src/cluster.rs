@@ -84,8 +84,13 @@ impl Cluster {
         let sources: Vec<Source> = if let Some(name) = &wanted.namespace {
             // For its exceptions. Who may not read it has the more findings.
             let api = objects(client.clone(), Source::Namespaces, None);
-            if let Ok(namespace) = answer(wanted, api.get(name)).await {
-                facts.apply(Source::Namespaces, value(namespace));
+            match answer(wanted, api.get_opt(name)).await {
+                Ok(Some(namespace)) => drop(facts.apply(Source::Namespaces, value(namespace))),
+                // That of files may be yet to come.
+                Ok(None) if wanted.filename.is_empty() => {
+                    return Err(format!("there is no namespace {name}"));
+                }
+                _ => {}
             }
             Source::of_apps().collect()
         } else {

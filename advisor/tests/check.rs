@@ -221,7 +221,10 @@ async fn what_may_not_be_read_is_no_sign_of_health() {
         rest.contains("; pods of c0 could not be read: pods is forbidden: User"),
         "{text}"
     );
+    let misspelt = servers.check(&["-n", "shop"]).await;
+    assert_eq!(misspelt.status.code(), Some(2), "{}", stdout(&misspelt));
     // Who asks for one namespace is asked for nothing else.
+    servers.servers[0].put("/api/v1/namespaces", json!({"metadata": {"name": "shop"}}));
     let output = servers.check(&["-n", "shop", "-ojson"]).await;
     let report: Value = serde_json::from_slice(&output.stdout).unwrap();
     let not_read = report["reports"][0]["notRead"].as_array().unwrap();

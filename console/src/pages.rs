@@ -57,7 +57,8 @@ pub(crate) enum Caller {
 struct PageRequest {
     caller: Caller,
     path: String,
-    page: Page,
+    /// None if the path is that of no page.
+    page: Option<Page>,
     query: Query,
 }
 
@@ -69,9 +70,7 @@ pub(crate) async fn page(
     RawQuery(query): RawQuery,
     headers: HeaderMap,
 ) -> Response {
-    let Some(page) = Page::parse(uri.path()) else {
-        return missing();
-    };
+    let page = Page::parse(uri.path());
     let (path, query) = (
         uri.path().to_owned(),
         Query::parse(&query.unwrap_or_default()),
@@ -88,6 +87,10 @@ pub(crate) async fn page(
     let changes = console.cluster.changes();
     let content = match console.content(&request).await {
         Ok(Some(content)) => content,
+        Ok(None) if accepts("text/html") => {
+            let page = console.render(&request, &Content::not_found(), plain_document);
+            return (StatusCode::NOT_FOUND, Html(page)).into_response();
+        }
         Ok(None) => return missing(),
         Err(error) => {
             tracing::warn!(error = chain(&error), "cannot ask for somebody's rights");
@@ -102,6 +105,11 @@ pub(crate) async fn page(
     } else {
         Html(console.render(&request, &content, document)).into_response()
     }
+}
+
+/// A page that is not kept up to date.
+fn plain_document(frame: Frame<'_>, content: &Content, _: &Query) -> String {
+    document(frame, content, &Query::parse("live=off"))
 }
 
 fn missing() -> Response {
@@ -132,11 +140,11 @@ impl Console {
     /// What a page says to whoever looks at it: the one place where rights meet facts. Nothing is left of
     /// it when a session ends.
     async fn content(&self, request: &PageRequest) -> Result<Option<Content>, Error> {
+        let Some(page) = request.page.as_ref().filter(|_| self.is_logged_in(request)) else {
+            return Ok(None);
+        };
         let rights = match &request.caller {
             Caller::Local => Arc::new(Rights::all()),
-            Caller::LoggedIn(session) if self.sessions.get(&session.id).is_none() => {
-                return Ok(None);
-            }
             Caller::LoggedIn(session) => {
                 let namespaces = self.cluster.with(|known| known.facts.namespaces());
                 session.rights(&self.client, namespaces).await?
@@ -144,19 +152,26 @@ impl Console {
         };
         let requests = self.cluster.with(|known| {
             let view = known.view(&rights);
-            request.page.requests(view, &request.query)
+            page.requests(view, &request.query)
         });
         let answers = self.pods.ask(requests, ASK_TIMEOUT);
         let answers: Vec<_> = answers.collect().await;
         Ok(self.cluster.with(|known| {
             let view = known.view(&rights);
-            let content = request.page.content(view, &request.query, &answers)?;
+            let content = page.content(view, &request.query, &answers)?;
             Some(
                 content
                     .with_caveat(rights.missing())
                     .with_caveat(known.caveat()),
             )
         }))
+    }
+
+    fn is_logged_in(&self, request: &PageRequest) -> bool {
+        match &request.caller {
+            Caller::Local => true,
+            Caller::LoggedIn(session) => self.sessions.get(&session.id).is_some(),
+        }
     }
 
     pub(crate) fn cluster_name(&self) -> String {
@@ -199,12 +214,18 @@ impl Console {
                     yield Ok::<_, Infallible>(Event::default().data(&text));
                     last = text;
                 }
-                if request.page.asks_pods() {
+                if request.page.as_ref().is_some_and(Page::asks_pods) {
                     sleep(ASK_AGAIN).await;
                 } else {
                     let _ = timeout_at(end, changes.changed()).await;
                 }
-                content = self.content(&request).await.ok().flatten();
+                let next = self.content(&request).await.ok();
+                content = next.map(|it| it.unwrap_or_else(Content::not_found));
+                if !self.is_logged_in(&request) {
+                    let text = self.render(&request, &Content::logged_out(), fragment);
+                    yield Ok(Event::default().data(text));
+                    break;
+                }
             }
         };
         let changes = changes.take_until(stopping.cancelled_owned());

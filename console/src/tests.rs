@@ -183,6 +183,22 @@ async fn a_change_is_on_open_pages_without_a_reload() {
     ));
 }
 
+#[tokio::test(start_paused = true)]
+async fn the_open_page_of_an_app_says_when_that_is_gone() {
+    let fixture = Fixture::new().await;
+    let (router, path) = (routes::local(fixture.console), "/apps/shop/cart");
+    let stream = get(&router, path, &[("accept", "text/event-stream")]).await;
+    let mut events = stream.into_body().into_data_stream();
+    fixture
+        .server
+        .delete("/apis/apps/v1/namespaces/shop/deployments/cart");
+    let says = |text: &[u8]| String::from_utf8_lossy(text).contains("no such thing");
+    while !says(&events.next().await.unwrap().unwrap()) {}
+    let page = get(&router, path, &[("accept", "text/html")]).await;
+    assert_eq!(page.status(), StatusCode::NOT_FOUND);
+    assert!(text(page).await.contains("Overview"));
+}
+
 /// In page, JSON, count, stream and error.
 #[tokio::test(start_paused = true)]
 async fn who_has_rights_in_one_namespace_finds_nothing_of_others() {

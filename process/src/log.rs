@@ -80,7 +80,7 @@ where
 
 /// Events of the service, or of several by commas, at the asked level; those of libraries from warnings on, unless debugging.
 /// openraft warns of every message that a peer which is away does not get, several times a
-/// second; placement itself tells of it once.
+/// second; placement itself tells of it once. kube dumps each refusal of a watch, which is told in words too.
 fn filter(service: &str, level: &str) -> Result<Targets, LogError> {
     let (ours, libraries) = match level.to_ascii_lowercase().as_str() {
         "debug" => (LevelFilter::DEBUG, LevelFilter::INFO),
@@ -91,14 +91,15 @@ fn filter(service: &str, level: &str) -> Result<Targets, LogError> {
     };
     let service = service.replace('-', "_");
     let crates = service.split(", ").chain(CRATES);
-    let election = if ours == LevelFilter::DEBUG {
+    let repeated = if ours == LevelFilter::DEBUG {
         libraries
     } else {
         LevelFilter::ERROR
     };
     Ok(Targets::new()
         .with_default(libraries)
-        .with_target("openraft", election)
+        .with_target("openraft", repeated)
+        .with_target("kube_runtime::watcher", repeated)
         .with_targets(crates.map(|name| (name.to_owned(), ours))))
 }
 

@@ -263,7 +263,7 @@ reasons! {
         "an app hosts actors or runs workflows, and no state store in its scope is marked for them, so they fail",
         "add `actorStateStore: \"true\"` to the `spec.metadata` of one state store, and restart the workload";
     SecretNotFound Critical
-        "a Secret that a resource or an annotation refers to is missing, so sidecars do without the resource, or don't start",
+        "a Secret that a resource or an annotation refers to is missing, so new sidecars do without the resource, or don't start",
         "create the Secret, or correct the reference";
     SecretKeyNotFound Critical
         "the Secret is there and lacks the key, so the field is empty, or sidecars don't start",
@@ -281,11 +281,14 @@ reasons! {
         "a Configuration names HTTP middleware that is no Component of its namespace; daprd leaves it out and says nothing, so calls pass that it should refuse",
         "create the Component, or correct name and type of the handler";
     PubsubNotFound Critical
-        "a Subscription names a pub/sub component that its app does not have, so no message arrives",
+        "a subscription names a pub/sub component that its app does not have, so no message arrives",
         "correct `spec.pubsubname`, create the Component, or add the app to its `scopes`";
     SubscribedTwice Warning
-        "an app subscribes to a topic both in its code and by a Subscription, and daprd uses only one of them",
+        "an app subscribes to a topic twice, by its code or by Subscriptions, and daprd uses only one of them",
         "remove one of the two";
+    NoAppPort Critical
+        "a Subscription is for an app that daprd can't call, so no message arrives",
+        "set `dapr.io/app-port` in the pod template";
     NoDeadLetter Advice
         "messages that an app can't handle are dropped, or come again for ever",
         "set `spec.deadLetterTopic`";

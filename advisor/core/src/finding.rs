@@ -1,6 +1,7 @@
 //! What was found.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 
 use reason::{Reason, Severity};
 use serde::Serialize;
@@ -58,6 +59,12 @@ impl Finding {
 // === impl Findings ===
 
 impl Findings {
+    /// The objects of which something critical was found so far. What follows from that needs no entry of its own.
+    pub(crate) fn explained(&self) -> BTreeSet<ObjectKey> {
+        let critical = self.0.iter().filter(|it| it.severity == Severity::Critical);
+        critical.flat_map(Finding::objects).cloned().collect()
+    }
+
     /// Adds a finding with the usual severity and remedy of its reason; the caller may change them.
     pub(crate) fn add(
         &mut self,

@@ -43,6 +43,10 @@ pub(super) fn write(out: &mut impl Write, reports: &[Report], wanted: &Check) ->
     for report in reports {
         rest(out, report, wanted)?;
     }
+    if wanted.namespace.is_some() && wanted.filename.is_empty() {
+        let left = "the control plane, and apps that a Resiliency names";
+        writeln!(out, "\n{BOLD}Not checked{BOLD:#} with -n: {left}")?;
+    }
     summary(out, reports, wanted)
 }
 

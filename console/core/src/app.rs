@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use advisor_core::{Finding, ObjectKey, Pod};
 use injector_core::Release;
 use jiff::Timestamp;
+use operator_core::kind::Kind;
+use operator_core::resource::Resource;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use reason::Severity;
 use sentry_core::rotation::KnownRoots;
@@ -28,6 +30,8 @@ pub(crate) struct App<'a> {
     pub(crate) pods: Vec<(&'a ObjectKey, &'a Pod)>,
     /// The worst first.
     pub(crate) findings: Vec<&'a Finding>,
+    /// Whether something critical was found about a resource that it uses.
+    has_faulty_resource: bool,
 }
 
 /// Namespace and app ID.
@@ -65,13 +69,32 @@ fn gather(view: View<'_>, wanted: impl Fn(Name<'_>) -> bool) -> BTreeMap<Name<'_
             names.extend([(key, name), (&pod.owner, name)]);
         }
     }
+    for (key, instance) in view.shared_instances() {
+        let id = instance["spec"]["appId"].as_str().unwrap_or(&key.name);
+        names.insert(key, (&key.namespace, id));
+    }
     for finding in view.findings() {
         let name = names.get(&finding.object);
         if let Some(app) = name.and_then(|it| apps.get_mut(it)) {
             app.findings.push(finding);
         }
     }
+    let faulty = view.faulty_resources();
+    for ((namespace, id), app) in &mut apps {
+        let mut near = faulty.get(namespace).into_iter().flatten();
+        app.has_faulty_resource = near.any(|it| uses(id, &app.configurations, it));
+    }
     apps
+}
+
+/// Whether the sidecars of an app with these Configurations may read a resource of its namespace.
+pub(crate) fn uses(id: &str, configurations: &[impl AsRef<str>], resource: &Resource) -> bool {
+    match resource.kind() {
+        Kind::Configuration => configurations
+            .iter()
+            .any(|it| it.as_ref() == resource.name()),
+        _ => resource.is_visible_to(id),
+    }
 }
 
 /// Where the page of an app is.
@@ -94,6 +117,7 @@ impl App<'_> {
             _ if self.pods.is_empty() => ("No pods", Tone::Muted),
             _ if self.ready() < self.pods.len() => ("Not ready", Tone::Warning),
             Some(Severity::Warning) => ("Warning", Tone::Warning),
+            _ if self.has_faulty_resource => ("Warning", Tone::Warning),
             _ => ("OK", Tone::Good),
         }
     }

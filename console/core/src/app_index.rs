@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::OnceLock;
 
 use injector_core::Release;
-use operator_core::kind::Kind;
 use operator_core::resource::Resource;
 
 use crate::app::{self, App, Name};
@@ -59,9 +58,6 @@ impl AppSummary {
 
     /// Whether its sidecars may read a resource of its namespace.
     pub(crate) fn uses(&self, resource: &Resource) -> bool {
-        match resource.kind() {
-            Kind::Configuration => self.configurations.iter().any(|it| it == resource.name()),
-            _ => resource.is_visible_to(&self.id),
-        }
+        app::uses(&self.id, &self.configurations, resource)
     }
 }

@@ -219,6 +219,24 @@ impl Content {
         }
     }
 
+    /// In place of a page that does not exist, or no longer does.
+    pub fn not_found() -> Self {
+        let text = "There is no such thing in the cluster now, or you have no right to see it.";
+        Self::new(
+            "Not found",
+            vec![Part::Note(Tone::Warning, text.to_owned())],
+        )
+    }
+
+    /// In place of a page whose reader is no longer logged in.
+    pub fn logged_out() -> Self {
+        let text = "Your login has ended. Reload the page to log in again.";
+        Self::new(
+            "Logged out",
+            vec![Part::Note(Tone::Warning, text.to_owned())],
+        )
+    }
+
     /// With a reason, if there is one, why it does not say how the cluster is now.
     #[must_use]
     pub fn with_caveat(mut self, caveat: Option<String>) -> Self {

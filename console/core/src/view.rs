@@ -1,10 +1,13 @@
 //! What somebody sees: the one place that decides it.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use advisor_core::{
     Facts, Finding, Ignored, ObjectKey, Pod, PodRequest, Report, Service, UnreadSource, Workload,
 };
 use operator_core::kind::Kind;
 use operator_core::resource::Resource;
+use reason::Severity;
 use sentry_core::rotation::KnownRoots;
 
 use crate::app_index::AppSummary;
@@ -118,6 +121,18 @@ impl<'a> View<'a> {
 
     pub(crate) fn resources(self) -> impl Iterator<Item = (&'a ObjectKey, &'a Resource)> {
         self.facts.resources().filter(move |it| self.shows(it.0))
+    }
+
+    /// Resources with a critical finding by namespace, whoever looks: for the state of apps, which does not name them.
+    pub(crate) fn faulty_resources(self) -> BTreeMap<&'a str, Vec<&'a Resource>> {
+        let findings = self.report.findings.iter();
+        let critical = findings.take_while(|it| it.severity == Severity::Critical);
+        let critical: BTreeSet<_> = critical.map(|it| &it.object).collect();
+        let mut faulty = BTreeMap::<_, Vec<_>>::new();
+        for (key, resource) in self.facts.resources().filter(|it| critical.contains(it.0)) {
+            faulty.entry(&*key.namespace).or_default().push(resource);
+        }
+        faulty
     }
 
     pub(crate) fn shared_instances(

@@ -260,6 +260,23 @@ fn an_app_has_the_findings_of_resources_that_it_uses(#[case] scope: &str, #[case
     assert_eq!(page.unwrap().0.contains("KeptInMemory"), is_shown);
 }
 
+#[test]
+fn an_app_is_not_ok_while_a_resource_of_it_is_critical() {
+    let mut cluster = Cluster::sound();
+    let state = |cluster: &Cluster| {
+        let (_, page) = Console::new(cluster, Rights::all())
+            .silent("/apps")
+            .unwrap();
+        page["apps"][0]["state"].clone()
+    };
+    assert_eq!(state(&cluster), "OK");
+    cluster.patch(
+        "Component shop/broker",
+        &json!({"auth": {"secretStore": "vault"}}),
+    );
+    assert_eq!(state(&cluster), "Warning");
+}
+
 /// What daprd could not start it forgets.
 #[test]
 fn resources_that_a_sidecar_did_not_load_are_named() {
@@ -539,7 +556,7 @@ fn the_overview_tells_of_an_app_that_is_not_ready_before_a_finding_does() {
         ),
         (
             "2000-01-01T00:00:00Z",
-            "app port 80, but the pod declares 81",
+            "the app at port 80, but the pod declares 81",
         ),
     ] {
         let daprd = &mut pod["status"]["containerStatuses"][0];

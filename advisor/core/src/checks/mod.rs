@@ -8,6 +8,7 @@ mod runtime;
 mod security;
 mod shared;
 mod sidecars;
+mod subscriptions;
 mod trust;
 mod upgrade;
 mod webhooks;
@@ -92,16 +93,18 @@ rules! {
     trust::repairs finds [TrustBundleRepaired] checks [BundleRepairs] needs [TrustBundles];
     trust::clocks finds [ClockSkewed] checks [Nodes] needs [];
 
+    // Before what follows from it: pods that are refused, and sidecars that crash.
+    workloads::templates finds [InvalidAnnotation, ConfigurationNotFound]
+        checks [Deployments, StatefulSets, DaemonSets, Jobs, CronJobs, Pods] needs [];
+
     sidecars::pods
         finds [
             SidecarMissing, SidecarCrashes, SidecarWaitsForApp, JobNeverEnds, SidecarUnbounded,
-            NoGoMemoryLimit
+            NoGoMemoryLimit, SecretNotFound, SecretKeyNotFound
         ]
         checks [Pods] needs [];
     sidecars::versions finds [SidecarBehind, SidecarAhead] checks [Pods] needs [Deployments];
 
-    workloads::templates finds [InvalidAnnotation, ConfigurationNotFound]
-        checks [Deployments, StatefulSets, DaemonSets, Jobs, CronJobs, Pods] needs [];
     workloads::deprecated finds [AnnotationDeprecated]
         checks [Deployments, StatefulSets, DaemonSets, Jobs, CronJobs, Pods] needs [];
     workloads::refused_pods finds [FailedCreate] checks [Deployments] needs [];
@@ -127,7 +130,6 @@ rules! {
     resources::references finds [MiddlewareNotFound, PubsubNotFound, PolicyWithoutTarget]
         checks [Resources(Configuration), Resources(Resiliency), Resources(Subscription)]
         needs [Resources(Component)];
-    resources::dead_letters finds [NoDeadLetter] checks [Resources(Subscription)] needs [];
     resources::components finds [KeptInMemory, SecretInPlain]
         checks [Resources(Component)] needs [];
     resources::scopes finds [NoScopes, NeverLoaded, NoResiliency]
@@ -135,6 +137,10 @@ rules! {
     resources::targets finds [PolicyWithoutTarget]
         checks [Resources(Resiliency)]
         needs [Resources(HttpEndpoint), Namespaces, Pods, Deployments, StatefulSets];
+
+    subscriptions::dead_letters finds [NoDeadLetter] checks [Resources(Subscription)] needs [];
+    subscriptions::duplicates finds [SubscribedTwice] checks [Resources(Subscription)] needs [];
+    subscriptions::app_ports finds [NoAppPort] checks [Resources(Subscription)] needs [];
 
     observability::configurations finds [MetricsUnbounded, TracesAll]
         checks [Resources(Configuration)] needs [];
@@ -176,7 +182,8 @@ rules! {
     BY_ASKING_PODS:
 
     runtime::services finds [MemoryNearLimit, ActorTableLarge, SigningFails] checks [] needs [Pods];
-    runtime::sidecars finds [NotLoaded, ActorStoreMissing, SubscribedTwice, SidecarUnreachable]
+    runtime::sidecars
+        finds [NotLoaded, ActorStoreMissing, PubsubNotFound, SubscribedTwice, SidecarUnreachable]
         checks [] needs [Pods, Resources(Component)];
 }
 

@@ -7,8 +7,7 @@ use operator_core::kind::Kind;
 use operator_core::resource::Resource;
 use operator_core::status::{self, REFERENCES, StatusInputs, is_fault, missing_components};
 use reason::Reason::{
-    self, KeptInMemory, NeverLoaded, NoDeadLetter, NoResiliency, NoScopes, PolicyWithoutTarget,
-    SecretInPlain,
+    self, KeptInMemory, NeverLoaded, NoResiliency, NoScopes, PolicyWithoutTarget, SecretInPlain,
 };
 use serde_json::Value;
 
@@ -62,14 +61,6 @@ pub(super) fn references(facts: &Facts, found: &mut Findings) {
             .map_or(&[][..], Vec::as_slice);
         for (reason, message) in missing_components(resource, near) {
             found.add(reason, key, message);
-        }
-    }
-}
-
-pub(super) fn dead_letters(facts: &Facts, found: &mut Findings) {
-    for (key, spec) in facts.specs(Kind::Subscription) {
-        if spec["deadLetterTopic"].as_str().is_none_or(str::is_empty) {
-            found.add(NoDeadLetter, key, "it has no dead letter topic");
         }
     }
 }

@@ -3,16 +3,17 @@
 use std::collections::BTreeSet;
 
 use config::Quantity;
+use operator_core::kind::Kind;
 use operator_core::status::is_actor_store;
 use reason::Reason::{
-    ActorStoreMissing, ActorTableLarge, MemoryNearLimit, NotLoaded, SidecarUnreachable,
-    SigningFails, SubscribedTwice,
+    ActorStoreMissing, ActorTableLarge, MemoryNearLimit, NotLoaded, PubsubNotFound,
+    SidecarUnreachable, SigningFails, SubscribedTwice,
 };
-use reason::Severity::Critical;
 
+use super::subscriptions::{Topics, topics};
 use crate::facts::{Answer, Metadata, Metrics};
 use crate::finding::Findings;
-use crate::{Facts, Finding, ObjectKey, Pod, Service};
+use crate::{Facts, ObjectKey, Pod, Service};
 
 /// Sidecars accept actor tables of 4 MiB (gRPC's default); in KiB.
 const LARGE_TABLE: i64 = 3 << 10;
@@ -21,13 +22,14 @@ const FEW_REFUSALS: i64 = 10;
 
 /// Runs after all other checks: where one of them has the cause, this would be a second entry for it.
 pub(super) fn sidecars(facts: &Facts, found: &mut Findings) {
-    let critical = found.0.iter().filter(|it| it.severity == Critical);
-    let explained: BTreeSet<ObjectKey> = critical.flat_map(Finding::objects).cloned().collect();
+    let explained = found.explained();
+    let declared = topics(facts);
     for (key, pod, answer) in facts.answers_of_apps() {
         match answer {
             Answer::Sidecar(said) => {
                 not_loaded(facts, (key, pod), said, &explained, found);
-                app(facts, pod, said, found);
+                actor_store(facts, pod, said, found);
+                subscriptions(facts, &declared, pod, said, found);
             }
             Answer::Failed(cause) => {
                 let message = format!("pod {}: {cause}", key.name);
@@ -62,15 +64,44 @@ fn not_loaded(
     }
 }
 
-fn app(facts: &Facts, pod: &Pod, said: &Metadata, found: &mut Findings) {
+fn actor_store(facts: &Facts, pod: &Pod, said: &Metadata, found: &mut Findings) {
     let app = pod.app_id.as_deref().unwrap_or_default();
     let mut components = facts.components_in(&pod.owner.namespace);
     if said.has_actors && !components.any(|it| it.is_visible_to(app) && is_actor_store(it)) {
         let message = format!("app {app} has actors or workflows, and no state store for them");
         found.add(ActorStoreMissing, &pod.owner, message);
     }
-    if let Some(topic) = &said.subscribed_twice {
-        found.add(SubscribedTwice, &pod.owner, format!("topic {topic:?}"));
+}
+
+fn subscriptions(
+    facts: &Facts,
+    declared: &Topics<'_>,
+    pod: &Pod,
+    said: &Metadata,
+    found: &mut Findings,
+) {
+    let (app, namespace) = (
+        pod.app_id.as_deref().unwrap_or_default(),
+        &*pod.owner.namespace,
+    );
+    for (pubsub, topic) in &said.subscriptions {
+        let component = facts.resource(Kind::Component, namespace, pubsub);
+        if !component.is_some_and(|it| it.is_visible_to(app)) {
+            let message =
+                format!("its code subscribes to {topic:?} of {pubsub:?}, which it does not have");
+            found.add(PubsubNotFound, &pod.owner, message).remedy =
+                "correct the name in the app, create the Component, or add the app to its `scopes`"
+                    .into();
+        }
+        let others = declared.get(&(namespace, pubsub.clone(), topic.clone()));
+        let mut others = others.into_iter().flatten();
+        if let Some((key, _)) = others.find(|(_, it)| it.is_visible_to(app)) {
+            let message = format!(
+                "its code subscribes to {topic:?}, so Subscription {} has no effect",
+                key.name
+            );
+            found.add(SubscribedTwice, &pod.owner, message).related = Some((*key).clone().into());
+        }
     }
 }
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use config::truthy;
+use injector_core::shared::MODE;
 use operator_core::kind::Kind;
 use operator_core::status::is_secret_store;
 use reason::Reason::{
@@ -28,7 +29,9 @@ pub(super) fn settings(facts: &Facts, found: &mut Findings) {
         let addresses = setting("dapr.io/sidecar-listen-addresses").into_iter();
         let mut addresses = addresses.flat_map(|it| it.split(',')).map(str::trim);
         let is_open = addresses.any(|it| ["0.0.0.0", "::", "[::]"].contains(&it));
-        let has_token = setting("dapr.io/api-token-secret").is_some();
+        // A shared instance has tokens of its own.
+        let is_shared = setting(MODE).is_some_and(|it| it != "sidecar");
+        let has_token = is_shared || setting("dapr.io/api-token-secret").is_some();
         if is_open && !has_token {
             let message =
                 "dapr.io/sidecar-listen-addresses opens it, without dapr.io/api-token-secret";
@@ -41,7 +44,8 @@ pub(super) fn settings(facts: &Facts, found: &mut Findings) {
                 found.add(DebugOn, key, format!("{name} is on"));
             }
         }
-        if setting("dapr.io/app-port").is_some() && setting("dapr.io/app-token-secret").is_none() {
+        let has_token = is_shared || setting("dapr.io/app-token-secret").is_some();
+        if setting("dapr.io/app-port").is_some() && !has_token {
             found.add(NoAppToken, key, "it has no dapr.io/app-token-secret");
         }
     }

@@ -6,8 +6,8 @@ use injector_core::Release;
 use jiff::SignedDuration;
 use operator_core::termination::component_names;
 use reason::Reason::{
-    self, JobNeverEnds, NoGoMemoryLimit, SidecarAhead, SidecarBehind, SidecarCrashes,
-    SidecarMissing, SidecarUnbounded, SidecarWaitsForApp,
+    self, JobNeverEnds, NoGoMemoryLimit, SecretKeyNotFound, SecretNotFound, SidecarAhead,
+    SidecarBehind, SidecarCrashes, SidecarMissing, SidecarUnbounded, SidecarWaitsForApp,
 };
 use reason::Severity::Advice;
 
@@ -21,23 +21,38 @@ const START_TIME: SignedDuration = SignedDuration::from_mins(2);
 /// Pods of one workload with the same fault are told together.
 pub(super) fn pods(facts: &Facts, found: &mut Findings) {
     let mut all = BTreeMap::<_, usize>::new();
-    let mut faulty = BTreeMap::<_, (usize, String)>::new();
+    let mut faulty = BTreeMap::<_, (usize, String, &Pod)>::new();
     for pod in facts.pods.values().filter(|pod| pod.service.is_none()) {
         *all.entry(&pod.owner).or_default() += 1;
         if let Some((reason, detail)) = fault(facts, pod) {
             let entry = faulty.entry((&pod.owner, reason));
-            entry.or_insert((0, detail)).0 += 1;
+            entry.or_insert((0, detail, pod)).0 += 1;
         }
     }
-    for ((owner, reason), (pods, detail)) in faulty {
+    let explained = found.explained();
+    faulty.retain(|(owner, reason), _| *reason != SidecarCrashes || !explained.contains(owner));
+    for ((owner, reason), (pods, detail, first)) in faulty {
         let message = format!("{pods} of {} pods{detail}", all[owner]);
         let finding = found.add(reason, owner, message);
         if let Some(component) = failed_component(facts, owner, &detail) {
-            finding.remedy = component.kubectl("edit").into();
+            finding.remedy = component_remedy(facts, &component, first).into();
             finding.related = Some(component.into());
-        } else if let Some(remedy) = remedy(facts, reason, owner, &detail) {
+        } else if let Some(remedy) = remedy(facts, reason, first, &detail) {
             finding.remedy = remedy.into();
         }
+    }
+}
+
+/// The kubelet waits up to five minutes before it starts a container again.
+fn component_remedy(facts: &Facts, component: &ObjectKey, pod: &Pod) -> String {
+    let failed = pod.sidecar().and_then(|it| it.last_failure.as_ref()?.at);
+    if failed.is_some() && facts.resources[component].written() > failed {
+        format!(
+            "the Component has changed since; to try it at once: `{}`",
+            pod.owner.restart()
+        )
+    } else {
+        component.kubectl("edit")
     }
 }
 
@@ -49,17 +64,24 @@ fn failed_component(facts: &Facts, owner: &ObjectKey, error: &str) -> Option<Obj
 }
 
 /// Where more is known than the usual remedy of the reason says.
-fn remedy(facts: &Facts, reason: Reason, owner: &ObjectKey, detail: &str) -> Option<String> {
+fn remedy(facts: &Facts, reason: Reason, pod: &Pod, detail: &str) -> Option<String> {
+    let owner = &pod.owner;
     match reason {
+        SecretNotFound | SecretKeyNotFound => {
+            Some("create the Secret or its key, or correct the annotation that names it".to_owned())
+        }
+        SidecarCrashes if detail.contains("OOMKilled") => {
+            Some("raise `dapr.io/sidecar-memory-limit`".to_owned())
+        }
+        SidecarWaitsForApp if pod.trouble().is_some() => {
+            Some(format!("`{} --all-containers` says why", owner.kubectl("logs")))
+        }
         SidecarMissing => Some(owner.restart()),
         SidecarCrashes if detail.contains("failed to get configuration") => Some(
             "create the Configuration that `dapr.io/config` names, or correct the name".to_owned(),
         ),
         SidecarCrashes if detail.contains("ImagePull") => Some(
             "correct `dapr.io/sidecar-image` or `dapr_sidecar_injector.image.name`, or add a pull secret".to_owned(),
-        ),
-        SidecarCrashes if detail.contains("CreateContainerConfigError") => Some(
-            "create the Secret or its key, or correct the annotation that names it".to_owned(),
         ),
         SidecarWaitsForApp => {
             let down = facts
@@ -81,7 +103,10 @@ fn fault(facts: &Facts, pod: &Pod) -> Option<(Reason, String)> {
         return pod.lacks_sidecar.then(|| (SidecarMissing, String::new()));
     };
     if let Some(trouble) = daprd.trouble() {
-        return Some((SidecarCrashes, format!(": {trouble}")));
+        return Some((
+            failure_reason(trouble),
+            format!(": {}", without_repeats(trouble)),
+        ));
     }
     if &*pod.owner.kind == "Job" && has_ended_but_for(pod, daprd) {
         return Some((JobNeverEnds, String::new()));
@@ -96,13 +121,32 @@ fn fault(facts: &Facts, pod: &Pod) -> Option<(Reason, String)> {
     }
 }
 
+/// As the operator's Event on the workload has it, by the words of the kubelet.
+fn failure_reason(trouble: &str) -> Reason {
+    match trouble.strip_prefix("CreateContainerConfigError: ") {
+        Some(it) if it.starts_with("secret ") => SecretNotFound,
+        Some(it) if it.starts_with("couldn't find key") => SecretKeyNotFound,
+        _ => SidecarCrashes,
+    }
+}
+
+/// daprd wraps the error of a Component in the same words several times.
+fn without_repeats(trouble: &str) -> &str {
+    let innermost = trouble.rsplit_once("[INIT_COMPONENT_FAILURE]: ");
+    let innermost = innermost.filter(|(_, rest)| component_names(rest).next().is_some());
+    innermost.map_or(trouble, |(_, rest)| rest)
+}
+
 fn app_port(pod: &Pod, port: &str) -> String {
+    if let Some(trouble) = pod.trouble() {
+        return format!(": the app does not run: {trouble}");
+    }
     let declared: Vec<_> = pod.ports.iter().map(i32::to_string).collect();
     if declared.is_empty() || declared.iter().any(|it| it == port) {
-        return format!(": app port {port}");
+        return format!(": it expects the app at port {port}");
     }
     format!(
-        ": app port {port}, but the pod declares {}",
+        ": it expects the app at port {port}, but the pod declares {}",
         declared.join(", ")
     )
 }

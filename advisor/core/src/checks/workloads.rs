@@ -64,7 +64,9 @@ pub(super) fn deprecated(facts: &Facts, found: &mut Findings) {
 }
 
 pub(super) fn refused_pods(facts: &Facts, found: &mut Findings) {
-    for (key, workload) in facts.with_sidecar() {
+    let explained = found.explained();
+    let workloads = facts.with_sidecar();
+    for (key, workload) in workloads.filter(|(key, _)| !explained.contains(key)) {
         if let Some(message) = &workload.replica_failure {
             found.add(FailedCreate, key, &**message);
         }

@@ -1,13 +1,12 @@
 //! What a sidecar says at `/v1.0/metadata` (Dapr: `pkg/api/http/metadata.go`), reduced to what checks
 //! look at. A tenant may answer in its place, so little of the text is kept.
 
-use std::collections::BTreeSet;
-
 use serde_json::Value;
 use smol_str::SmolStr;
 
-/// Characters of a topic that are kept.
-const TOPIC: usize = 100;
+/// Subscriptions beyond these bounds are not checked; the first is in bytes.
+const LONGEST_NAME: usize = 255;
+const MOST_SUBSCRIPTIONS: usize = 50;
 
 #[derive(Debug)]
 pub(crate) struct Metadata {
@@ -15,8 +14,8 @@ pub(crate) struct Metadata {
     pub(crate) not_loaded: Box<[SmolStr]>,
     /// Whether its app hosts actors or runs workflows.
     pub(crate) has_actors: bool,
-    /// A topic to which the app subscribes in two ways.
-    pub(crate) subscribed_twice: Option<Box<str>>,
+    /// Pub/sub and topic of the app's subscriptions in code: daprd prefers them to Subscriptions.
+    pub(crate) subscriptions: Box<[(SmolStr, SmolStr)]>,
 }
 
 impl Metadata {
@@ -28,7 +27,7 @@ impl Metadata {
         said["id"].is_string().then(|| Self {
             not_loaded: not_loaded.map(SmolStr::from).collect(),
             has_actors: said["actorRuntime"]["activeActors"][0].is_object() || workers > Some(0),
-            subscribed_twice: subscribed_twice(&said["subscriptions"]),
+            subscriptions: in_code(&said["subscriptions"]),
         })
     }
 }
@@ -37,10 +36,13 @@ fn items(value: &Value) -> impl Iterator<Item = &Value> {
     value.as_array().into_iter().flatten()
 }
 
-fn subscribed_twice(subscriptions: &Value) -> Option<Box<str>> {
-    let mut seen = BTreeSet::new();
-    let topics = items(subscriptions);
-    let mut topics = topics.filter_map(|it| it["pubsubname"].as_str().zip(it["topic"].as_str()));
-    let (_, topic) = topics.find(|it| !seen.insert(*it))?;
-    Some(topic.chars().take(TOPIC).collect())
+fn in_code(subscriptions: &Value) -> Box<[(SmolStr, SmolStr)]> {
+    let name = |it: &Value| {
+        it.as_str()
+            .filter(|it| it.len() <= LONGEST_NAME)
+            .map(SmolStr::from)
+    };
+    let own = items(subscriptions).filter(|it| it["type"] != "DECLARATIVE");
+    let own = own.filter_map(|it| name(&it["pubsubname"]).zip(name(&it["topic"])));
+    own.take(MOST_SUBSCRIPTIONS).collect()
 }

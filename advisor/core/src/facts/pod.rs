@@ -27,7 +27,7 @@ pub struct Pod {
     /// Empty until it has one.
     pub node: SmolStr,
     /// Why it has none, if the scheduler of Kubernetes says so.
-    pending: Option<SmolStr>,
+    pub pending: Option<SmolStr>,
     /// Its IP address; empty until it has one.
     pub address: SmolStr,
     /// Its app, if it has one.

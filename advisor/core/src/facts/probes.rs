@@ -12,11 +12,11 @@ use crate::{Facts, ObjectKey, Pod, PodRequest, PodResponse};
 
 /// So long after a Component was written, the sidecars of an app have loaded it.
 const LOAD_TIME: SignedDuration = SignedDuration::from_secs(15);
-/// A sidecar of which nothing is wrong is asked again after this.
-const LONG_INTERVAL: SignedDuration = SignedDuration::from_mins(10);
+/// A sidecar of which nothing is wrong is asked again after so long for each app, which is ten minutes with 5,000.
+const INTERVAL_PER_APP: SignedDuration = SignedDuration::from_millis(120);
 /// A pod that did not answer is.
 const RETRY_INTERVAL: SignedDuration = SignedDuration::from_mins(2);
-/// Any other pod is.
+/// No pod is asked more often, unless a Component was written.
 const SHORT_INTERVAL: SignedDuration = SignedDuration::from_secs(20);
 
 /// The last time that a pod was asked.
@@ -41,10 +41,13 @@ impl Facts {
     /// What is to be asked now, the most overdue first: the metrics of the control plane, and what one
     /// sidecar of each app has loaded.
     pub fn probes(&self, now: Timestamp) -> Vec<PodRequest> {
-        let loaded = self.load_times(now);
+        let (loaded, mut sidecars) = (self.load_times(now), self.one_pod_per_app());
+        let usual = INTERVAL_PER_APP.saturating_mul(sidecars.len().try_into().unwrap_or(i32::MAX));
         let is_due = |key: &ObjectKey| {
             let loaded = loaded.get(&*key.namespace).copied();
-            self.probes.get(key).is_none_or(|it| it.is_due(now, loaded))
+            self.probes
+                .get(key)
+                .is_none_or(|it| it.is_due(now, usual, loaded))
         };
         let services = self.services().filter(|it| it.has_metrics());
         let services = services.flat_map(|service| {
@@ -52,7 +55,6 @@ impl Facts {
             let pods = pods.filter(|(key, pod)| pod.is_ready() && is_due(key));
             pods.map(move |(key, pod)| PodRequest::metrics(service, key, pod))
         });
-        let mut sidecars = self.one_pod_per_app();
         sidecars.retain(|(key, _)| is_due(key));
         sidecars.sort_by_cached_key(|(key, _)| self.probes.get(key).map(|it| it.at));
         let sidecars = sidecars.iter().map(|it| PodRequest::metadata(it.0, it.1));
@@ -159,10 +161,10 @@ impl Answer {
 // === impl Probe ===
 
 impl Probe {
-    fn is_due(&self, now: Timestamp, loaded: Option<Timestamp>) -> bool {
+    fn is_due(&self, now: Timestamp, usual: SignedDuration, loaded: Option<Timestamp>) -> bool {
         let interval = match &self.answer {
-            Answer::Sidecar(it) if it.not_loaded.is_empty() => LONG_INTERVAL,
-            Answer::Failed(_) => RETRY_INTERVAL,
+            Answer::Sidecar(it) if it.not_loaded.is_empty() => usual.max(SHORT_INTERVAL),
+            Answer::Failed(_) => usual.max(RETRY_INTERVAL),
             _ => SHORT_INTERVAL,
         };
         now.duration_since(self.at) >= interval || Some(self.at) < loaded

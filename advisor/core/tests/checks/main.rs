@@ -4,6 +4,8 @@
 
 mod cluster;
 mod probes;
+mod remedies;
+mod subscriptions;
 mod tenants;
 
 use std::collections::BTreeSet;
@@ -127,6 +129,8 @@ fn metadata(name: &str, value: &str) -> Value {
 #[case("SidecarCrashes", POD, daprd(&json!({"restartCount": 4, "state": {"waiting": {"reason": "CrashLoopBackOff"}},
     "lastState": {"terminated": {"exitCode": 1, "message": "level=fatal msg=\"no redis\""}}})))]
 #[case("SidecarCrashes", POD, daprd(&json!({"state": {"waiting": {"reason": "ImagePullBackOff"}}})))]
+#[case("SecretNotFound", POD, daprd(&json!({"state": {"waiting": {"reason": "CreateContainerConfigError",
+    "message": "secret \"token\" not found"}}})))]
 #[case("SidecarWaitsForApp", POD, daprd(&json!({"state": {"running": {"startedAt": "2026-05-31T23:50:00Z"}}})))]
 #[case("SidecarBehind", POD, image("daprd:1.18.2"))]
 #[case("SidecarBehind", POD, image("daprd:1.17.9"))]
@@ -570,7 +574,12 @@ fn no_report_tells_a_secret() {
 /// Everything is found by a case here, so that none is a promise only.
 #[test]
 fn every_reason_has_a_case() {
-    let tests = [include_str!("main.rs"), include_str!("probes.rs")].concat();
+    let tests = [
+        include_str!("main.rs"),
+        include_str!("probes.rs"),
+        include_str!("subscriptions.rs"),
+    ]
+    .concat();
     for reason in Reason::ALL {
         assert!(tests.contains(reason.name()), "{reason:?}");
     }

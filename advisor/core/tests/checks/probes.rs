@@ -65,8 +65,12 @@ fn refusals(count: u32) -> String {
 #[case(&["ActorStoreMissing"], metadata(&json!({"workflows": {"connectedWorkers": 1}})), "")]
 #[case(&["ActorStoreMissing"], metadata(&json!({"actorRuntime": {"activeActors": [{"type": "cart"}]}})), "")]
 #[case(&["SubscribedTwice"], metadata(&json!({"subscriptions": [
-    {"pubsubname": "broker", "topic": "orders", "type": "DECLARATIVE"},
     {"pubsubname": "broker", "topic": "orders", "type": "PROGRAMMATIC"}]})), "")]
+#[case(&["PubsubNotFound"], metadata(&json!({"subscriptions": [
+    {"pubsubname": "brokers", "topic": "orders", "type": "PROGRAMMATIC"}]})), "")]
+#[case(&[], metadata(&json!({"subscriptions": [
+    {"pubsubname": "broker", "topic": "orders", "type": "DECLARATIVE"},
+    {"pubsubname": "broker", "topic": "refunds", "type": "PROGRAMMATIC"}]})), "")]
 #[case(&["SidecarUnreachable"], Err("no answer in time".to_owned()), "")]
 #[case(&["SidecarUnreachable"], Ok("<html>".to_owned()), "")]
 #[case(&["MemoryNearLimit"], metadata(&json!({})), "process_resident_memory_bytes 99000000")]
@@ -112,7 +116,7 @@ fn one_sidecar_of_an_app_is_asked_and_seldom() {
         asked.retain(|it| it != "sentry" && !it.starts_with("placement"));
         asked.join(" ")
     };
-    assert_eq!([0, 599, 1].map(&mut sidecars), ["older", "", "older"]);
+    assert_eq!([0, 19, 1].map(&mut sidecars), ["older", "", "older"]);
 }
 
 #[test]

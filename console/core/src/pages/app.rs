@@ -73,7 +73,7 @@ pub(super) fn pods(view: View<'_>, pods: &[(&ObjectKey, &Pod)]) -> Table {
             let failure = container.last_failure.as_ref();
             let cause = container.start_failure.as_deref();
             let cause = cause.or(failure.map(|it| &*it.cause));
-            let cause = cause.or(pod.trouble().filter(|_| !container.is_ready));
+            let cause = cause.or(pod.pending.as_deref());
             vec![
                 Cell::of(&key.name),
                 Cell::of(&container.name),

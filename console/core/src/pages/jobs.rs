@@ -47,7 +47,7 @@ pub(crate) fn jobs(view: View<'_>, query: &Query, answers: &[PodResponse]) -> Co
     let rows = counts.iter().map(|(target, it)| row(view, *target, it));
     let errors = unanswered(view, answers);
     let none = if errors.is_empty() {
-        "The scheduler reports no jobs. Dapr's own scheduler never does."
+        "No jobs are reported. Only this project's scheduler reports them, not Dapr's."
     } else {
         "Unknown: the scheduler could not be asked."
     };

@@ -1,0 +1,38 @@
+//! Subscriptions by which no message arrives.
+
+use rstest::rstest;
+use serde_json::{Value, json};
+
+use crate::cluster::Cluster;
+use crate::{APP, ORDERS};
+
+#[rstest]
+#[case(json!(null), json!(null), true)]
+#[case(json!(["checkout"]), json!(null), true)]
+#[case(json!(null), json!(["checkout"]), true)]
+#[case(json!(["checkout"]), json!(["other", "checkout"]), true)]
+#[case(json!(["checkout"]), json!(["other"]), false)]
+fn an_app_needs_one_subscription_to_a_topic(
+    #[case] one: Value,
+    #[case] other: Value,
+    #[case] is_told: bool,
+) {
+    let mut cluster = Cluster::sound();
+    let spec = cluster.get(ORDERS)["spec"].take();
+    cluster.patch(ORDERS, &json!({"scopes": one}));
+    cluster.patch(
+        "Subscription shop/second",
+        &json!({"spec": spec, "scopes": other}),
+    );
+    assert_eq!(cluster.names().contains("SubscribedTwice"), is_told);
+}
+
+#[test]
+fn a_subscriber_needs_a_port() {
+    let mut cluster = Cluster::sound();
+    let metadata = json!({"annotations": {"dapr.io/app-port": null}});
+    cluster.patch(APP, &json!({"spec": {"template": {"metadata": metadata}}}));
+    assert_eq!(cluster.report().findings, []);
+    cluster.patch(ORDERS, &json!({"scopes": ["checkout"]}));
+    assert_eq!(cluster.names(), ["NoAppPort"].into());
+}
