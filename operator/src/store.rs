@@ -84,7 +84,6 @@ struct Queue {
 /// The changes of a namespace, for one stream.
 #[derive(Debug)]
 pub struct Subscription {
-    missed: Vec<Arc<Resource>>,
     queue: Arc<Queue>,
 }
 
@@ -211,14 +210,13 @@ impl Store {
         let since = missed.map(|it| it.written);
         let is_recent = |it: &&Arc<Resource>| since.is_some() && it.written() >= since;
         let recent = state.index.list(namespace).filter(is_recent);
-        let missed: Vec<_> = recent.filter(|it| it.is_recognised()).cloned().collect();
-        for new in missed.iter().cloned().map(Some) {
-            queue.push(Change { old: None, new });
+        for new in recent.filter(|it| it.is_recognised()) {
+            queue.push(Change::missed(Arc::clone(new)));
         }
         state.streams.retain(|(_, queue)| queue.strong_count() > 0);
         let stream = (namespace.into(), Arc::downgrade(&queue));
         state.streams.push(stream);
-        Subscription { missed, queue }
+        Subscription { queue }
     }
 }
 
@@ -297,12 +295,6 @@ impl Subscription {
         }
     }
 
-    /// Whether a change is no news, but may have been missed.
-    pub fn may_be_known(&self, change: &Change) -> bool {
-        let new = change.new.as_ref();
-        new.is_some_and(|new| self.missed.iter().any(|missed| Arc::ptr_eq(missed, new)))
-    }
-
     /// Takes back the last change, to be returned again later, joined with what comes meanwhile.
     pub fn put_back(&mut self, change: Change) {
         self.queue.changes.lock().put_back(change);
@@ -359,7 +351,7 @@ mod tests {
         store.apply(written("newer", "2026-01-01T00:02:00Z"));
         for (name, known) in [("new", true), ("newer", false)] {
             let change = stream.next().await;
-            assert_eq!(stream.may_be_known(&change), known);
+            assert_eq!(change.may_be_known, known);
             assert_eq!(change.new.unwrap().name(), name);
         }
     }

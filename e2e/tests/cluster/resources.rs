@@ -173,7 +173,11 @@ impl Sidecar<'_> {
     }
 
     fn comes_to(&self, what: &str, state: impl Fn(&Self) -> bool) {
-        until(what, SOON, || Ok(state(self).then_some(()))).unwrap();
+        if let Err(error) = until(what, SOON, || Ok(state(self).then_some(()))) {
+            let logs = ["logs", "deployment/hot", "--container=daprd", "--tail=200"];
+            let logs = self.apps.kube.run(&logs).unwrap_or_default();
+            panic!("{error:#}\n{logs}");
+        }
     }
 
     /// Whether a list of the sidecar's metadata contains a word.

@@ -11,6 +11,8 @@ pub struct Change {
     pub old: Option<Arc<Resource>>,
     /// What it is; none if it was deleted.
     pub new: Option<Arc<Resource>>,
+    /// Whether it is told of as new only because the sidecar may have missed it.
+    pub may_be_known: bool,
 }
 
 /// What happened to a resource, as an app sees it.
@@ -30,14 +32,40 @@ impl Change {
     /// What sidecars have to hear of a new state; none if it is the old one.
     pub(crate) fn between(old: Option<Arc<Resource>>, new: Arc<Resource>) -> Option<Self> {
         let is_same = old.as_ref().is_some_and(|old| old.is_same_as(&new));
-        let new = Some(new);
-        (!is_same).then_some(Self { old, new })
+        (!is_same).then(|| Self::new(old, Some(new)))
+    }
+
+    pub(crate) const fn new(old: Option<Arc<Resource>>, new: Option<Arc<Resource>>) -> Self {
+        Self {
+            old,
+            new,
+            may_be_known: false,
+        }
     }
 
     /// That a resource is gone.
-    pub fn deletion(old: Arc<Resource>) -> Self {
-        let (old, new) = (Some(old), None);
-        Self { old, new }
+    pub const fn deletion(old: Arc<Resource>) -> Self {
+        Self::new(Some(old), None)
+    }
+
+    /// That a resource is there, for a sidecar that may have it as it is, as it was, or not at all.
+    pub const fn missed(new: Arc<Resource>) -> Self {
+        Self {
+            old: None,
+            new: Some(new),
+            may_be_known: true,
+        }
+    }
+
+    /// This and the next change of the resource as one. What a sidecar may know does not go unsaid when it
+    /// is deleted, as a resource does that came and went.
+    pub(crate) fn followed_by(self, next: Self) -> Self {
+        let old = if self.may_be_known {
+            next.old
+        } else {
+            self.old
+        };
+        Self { old, ..next }
     }
 
     /// The resource, whichever side knows it.
@@ -106,7 +134,6 @@ mod tests {
             &new
         };
         let expected = expected.map(|it| (it, Arc::clone(side.as_ref().unwrap())));
-        let change = Change { old, new };
-        assert_eq!(change.for_app("app"), expected);
+        assert_eq!(Change::new(old, new).for_app("app"), expected);
     }
 }

@@ -27,7 +27,7 @@ impl ChangeQueue {
             return;
         };
         if let Some(waiting) = self.changes.get_mut(&name) {
-            waiting.new = change.new;
+            *waiting = waiting.clone().followed_by(change);
         } else {
             self.order.push_back(name.clone());
             self.changes.insert(name, change);
@@ -41,7 +41,7 @@ impl ChangeQueue {
             return;
         };
         if let Some(waiting) = self.changes.remove(&name) {
-            change.new = waiting.new;
+            change = change.followed_by(waiting);
             self.order.retain(|other| *other != name);
         }
         self.order.push_front(name.clone());
@@ -55,7 +55,7 @@ impl ChangeQueue {
             if change.is_replacement() {
                 let new = change.new.take();
                 self.order.push_front(name.clone());
-                self.changes.insert(name, Change { old: None, new });
+                self.changes.insert(name, Change::new(None, new));
             }
             if change.old != change.new {
                 return Some(change);
@@ -106,6 +106,19 @@ mod tests {
         queue.push(index.apply(revision("b", 3)).unwrap());
         queue.put_back(first);
         assert_eq!(pop_all(&mut queue), [("b".into(), 3), ("a".into(), 1)]);
+    }
+
+    /// As when it is deleted just after a sidecar has started with it, while that waits to be told of it.
+    #[rstest]
+    fn the_deletion_of_what_may_be_known_is_told(#[values(false, true)] is_put_back: bool) {
+        let (resource, mut queue) = (Arc::new(revision("a", 1)), ChangeQueue::default());
+        queue.push(Change::missed(Arc::clone(&resource)));
+        let waiting = is_put_back.then(|| queue.pop().unwrap());
+        queue.push(Change::deletion(Arc::clone(&resource)));
+        if let Some(waiting) = waiting {
+            queue.put_back(waiting);
+        }
+        assert_eq!(queue.pop(), Some(Change::deletion(resource)));
     }
 
     #[rstest]

@@ -83,8 +83,7 @@ fn stream(
             if !subscriber.may_read(&resource).await {
                 continue;
             }
-            let may_be_known = subscription.may_be_known(&change);
-            if !subscriber.may_send(&change, event_type, may_be_known).await {
+            if !subscriber.may_send(&change, event_type).await {
                 subscription.put_back(change);
                 continue;
             }
@@ -148,7 +147,7 @@ impl Subscriber {
 
     /// Whether a change is sent now. One that may end the replica, or makes it restart, waits for others of
     /// its app, a moment for each question.
-    async fn may_send(&self, change: &Change, event: EventType, may_be_known: bool) -> bool {
+    async fn may_send(&self, change: &Change, event: EventType) -> bool {
         // daprd ends if a restart cancels the start of a Component.
         if change.restarts_sidecars()
             && let Some(left) = self.component_rollout()
@@ -156,7 +155,7 @@ impl Subscriber {
             self.unless_stopping(sleep(left)).await;
         }
         let may_take = self.unless_stopping(self.may_take(change)).await;
-        if may_take.unwrap_or_default() && self.may_restart(change, may_be_known).await {
+        if may_take.unwrap_or_default() && self.may_restart(change).await {
             return true;
         }
         let waiting = self.unless_stopping(sleep(RESTART_POLL_INTERVAL));
@@ -181,9 +180,11 @@ impl Subscriber {
         canaries.may_take(&self.app, self.address, resource).await
     }
 
-    async fn may_restart(&self, change: &Change, may_be_known: bool) -> bool {
+    async fn may_restart(&self, change: &Change) -> bool {
         match self.replica.as_ref().filter(|_| change.restarts_sidecars()) {
-            Some(replica) => self.others_wait(replica).await && replica.may_restart(may_be_known),
+            Some(replica) => {
+                self.others_wait(replica).await && replica.may_restart(change.may_be_known)
+            }
             None => true,
         }
     }
