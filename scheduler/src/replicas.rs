@@ -31,6 +31,8 @@ pub(crate) struct ReplicasApi {
     etcd: Client,
     identity: Identity,
     data_dir: PathBuf,
+    /// As `--etcd-initial-cluster` has them.
+    members: Vec<String>,
 }
 
 /// A replica that has to ask the others if it has no data.
@@ -52,6 +54,7 @@ impl ReplicasApi {
             etcd,
             identity: security.identity.clone(),
             data_dir: data_dir::path(flags),
+            members: flags.etcd.etcd_initial_cluster.clone(),
         })
     }
 
@@ -69,7 +72,8 @@ impl Replicas for ReplicasApi {
     async fn join(&self, request: Request<JoinRequest>) -> Result<Response<JoinResponse>, Status> {
         self.authorize(&request)?;
         let is_new = data_dir::is_new(&self.data_dir)?;
-        let admitted = async || etcd::admit(&self.etcd, &request.get_ref().peer_url).await;
+        let peer_url = &request.get_ref().peer_url;
+        let admitted = async || etcd::admit(&self.etcd, &self.members, peer_url).await;
         let is_existing = !is_new && admitted().await.map_err(|status| not_now(&status))?;
         Ok(Response::new(JoinResponse { is_existing }))
     }
@@ -175,6 +179,7 @@ mod tests {
             etcd: etcd.unwrap(),
             identity: Identity::empty(),
             data_dir: PathBuf::new(),
+            members: Vec::new(),
         };
         let mut request = Request::new(JoinRequest::default());
         let app = "spiffe://cluster.local/ns/default/app".parse().unwrap();

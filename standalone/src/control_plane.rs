@@ -1,8 +1,12 @@
 //! The parts as one process.
 
-use std::ffi::OsString;
+use std::{
+    ffi::OsString,
+    io::ErrorKind,
+    net::{IpAddr, UdpSocket},
+};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use placement::Placement;
 use process::{Process, Service};
 
@@ -26,6 +30,10 @@ impl ControlPlane {
     /// # Errors
     /// Names the setting that is wrong.
     pub(crate) fn new(settings: &Settings<'_>) -> Result<Self> {
+        ensure_local("listen", settings.listen)?;
+        if let Some(peers) = settings.peers {
+            ensure_local(&format!("peers: {}", peers.own), peers.own_host())?;
+        }
         // Sentry writes into a folder that is there.
         private::create_folder(&credentials(settings.data))?;
         if let Some(certificates) = settings.certificates.as_ref().filter(|it| it.needs_token) {
@@ -63,7 +71,30 @@ impl ControlPlane {
     }
 }
 
+/// Names the setting, where the part that listens first would name itself.
+fn ensure_local(setting: &str, host: &str) -> Result<()> {
+    let bound = host.parse().map(|it: IpAddr| UdpSocket::bind((it, 0)));
+    ensure!(
+        !matches!(bound, Ok(Err(error)) if error.kind() == ErrorKind::AddrNotAvailable),
+        "{setting}: {host} is not an address of this machine; `ip address` shows them"
+    );
+    Ok(())
+}
+
 fn parse<T: clap::Parser>(name: &str, line: Vec<OsString>) -> Result<T> {
     let words = std::iter::once(name.into()).chain(line);
     config::args::parse_from(words).with_context(|| format!("the flags of {name}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_address_of_another_machine_is_refused() {
+        let is_local = |host| ensure_local("listen", host).is_ok();
+        assert!(["", "localhost", "127.0.0.1"].into_iter().all(is_local));
+        // For documentation, by RFC 5737.
+        assert!(!is_local("203.0.113.77"));
+    }
 }

@@ -1,7 +1,7 @@
 //! Machines that are one control plane together.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     net::{IpAddr, SocketAddr},
 };
 
@@ -35,6 +35,10 @@ impl Peers {
             let parts = entry.split_once('=');
             let (name, host) =
                 parts.with_context(|| format!("peers: {entry} is not like vm1: 10.0.0.1"))?;
+            ensure!(
+                !host.contains(':') || host.parse::<IpAddr>().is_ok(),
+                "peers: {host} is no address or name; the ports are always {ELECTION} and {ETCD}"
+            );
             Ok((name.to_owned(), host.to_owned()))
         };
         let hosts = entries
@@ -60,12 +64,21 @@ impl Peers {
             count - 1,
             count + 1
         );
+        ensure!(
+            hosts.values().collect::<BTreeSet<_>>().len() == count,
+            "peers: two machines have the same address"
+        );
         Ok(Some(Self { own, hosts }))
+    }
+
+    /// Address or name of this machine.
+    pub(crate) fn own_host(&self) -> &str {
+        &self.hosts[&self.own]
     }
 
     /// Where this machine answers at a port.
     pub(crate) fn own_address(&self, port: u16) -> String {
-        address(&self.hosts[&self.own], port)
+        address(self.own_host(), port)
     }
 
     /// Where all machines answer at a port.
@@ -136,5 +149,7 @@ mod tests {
         assert!(refusal("a", &["a=1", "b=2"]).ends_with("use 1 or 3"));
         assert!(refusal("x", &["a=1", "b=2", "c=3"]).contains("not among a, b, c"));
         assert!(refusal("a", &["a"]).contains("a is not like vm1: 10.0.0.1"));
+        assert!(refusal("a", &["a=10.0.0.1:8201"]).contains("the ports are always"));
+        assert!(refusal("a", &["a=1", "b=1", "c=3"]).contains("the same address"));
     }
 }

@@ -19,7 +19,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 const JOBS: &str = "trilby_scheduler_jobs";
 /// Figures: as people call them, as Prometheus does, and their label `state`.
-const FIGURES: [(&str, &str, Option<&str>); 6] = [
+const FIGURES: [(&str, &str, Option<&str>); 7] = [
     ("sidecars", "dapr_placement_runtimes_total", None),
     ("  with actors", "dapr_placement_actor_runtimes_total", None),
     ("jobs and reminders", JOBS, None),
@@ -30,12 +30,26 @@ const FIGURES: [(&str, &str, Option<&str>); 6] = [
         "dapr_sentry_cert_sign_success_total",
         None,
     ),
+    ("  refused", "dapr_sentry_cert_sign_failure_total", None),
 ];
 /// Times, of which the earliest counts.
 const TIMES: [(&str, &str); 2] = [
     ("next job due", "trilby_scheduler_next_due_timestamp"),
     ("issuer expires", "dapr_sentry_issuercert_expiry_timestamp"),
 ];
+
+/// Targets of `/healthz`, and what they mean here.
+const TARGETS: [(&str, &str); 2] = [
+    (
+        "scheduler-etcd-embed",
+        "the store of jobs (is the disk full, are most machines down, or is port 2380 closed?)",
+    ),
+    (
+        "placement-raft-leadership",
+        "a leader of placement (are most machines down, or is port 8201 closed?)",
+    ),
+];
+const ETCD_LEADER: &str = "a leader of etcd (are most machines down, or is port 2380 closed?)";
 
 /// What `trilby status` may be told.
 #[derive(Args, Clone, Debug)]
@@ -109,9 +123,7 @@ impl Flags {
                 bail!(difference);
             }
             let unmet = probe::waiting_for(host, self.healthz_port).await?;
-            let store = "the store of jobs (is the disk full, or are most machines down?)";
-            let unmet = unmet.map(|it| it.replace("scheduler-etcd-embed", store));
-            unmet.map_or(Ok(()), |unmet| bail!("waiting for {unmet}"))
+            waits_for(unmet, &metrics).map_or(Ok(()), |unmet| bail!("waiting for {unmet}"))
         };
         let problem = checked
             .await
@@ -123,6 +135,15 @@ impl Flags {
             problem,
         }
     }
+}
+
+/// What a machine lacks, by the targets of its health that are not met and by its metrics. The scheduler is
+/// healthy without a quorum, since Kubernetes would keep its replicas from finding each other.
+fn waits_for(unmet: Option<String>, metrics: &str) -> Option<String> {
+    let explain = |unmet: String| TARGETS.iter().fold(unmet, |it, (a, b)| it.replace(a, b));
+    let has_no_leader = series(metrics, "etcd_server_has_leader").any(|it| it.1 == 0);
+    let leader = || has_no_leader.then(|| ETCD_LEADER.to_owned());
+    unmet.map(explain).or_else(leader)
 }
 
 fn report(machines: &[Machine]) -> String {
@@ -161,6 +182,13 @@ fn report(machines: &[Machine]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_healthy_machine_whose_etcd_has_no_leader_is_not_ready() {
+        let waits = |metrics| waits_for(None, metrics);
+        assert_eq!(waits("etcd_server_has_leader 0").unwrap(), ETCD_LEADER);
+        assert_eq!([waits("etcd_server_has_leader 1"), waits("")], [None, None]);
+    }
 
     #[test]
     fn machines_are_added_up_and_parts_that_are_missing_left_out() {

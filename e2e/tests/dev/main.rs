@@ -213,7 +213,7 @@ fn a_mistake_in_the_peers_of_a_first_start_can_be_corrected() {
     let Some(machine) = alone(test, &SLIM) else {
         return;
     };
-    let mut three = Three::start_two(&machine);
+    let mut three = Three::start_two(&machine, &address(2));
     three.says(0, "a machine that joins has fetched the keys");
     post_at(0, "/v1.0-alpha1/jobs/first", &due());
     three.edit(2, "10.7.0.2", "10.7.0.9");
@@ -221,6 +221,26 @@ fn a_mistake_in_the_peers_of_a_first_start_can_be_corrected() {
     three.says(2, "cluster ID mismatch");
     three.kill(2);
     three.edit(2, "10.7.0.9", "10.7.0.2");
+    boot_third(&mut three);
+}
+
+#[test]
+fn a_machine_without_jobs_joins_at_another_address_than_the_others_began_with() {
+    let test = "a_machine_without_jobs_joins_at_another_address_than_the_others_began_with";
+    let Some(machine) = alone(test, &SLIM) else {
+        return;
+    };
+    let mut three = Three::start_two(&machine, "10.7.0.9");
+    post_at(0, "/v1.0-alpha1/jobs/first", &due());
+    (0..3).for_each(|it| three.edit(it, "10.7.0.9", &address(2)));
+    for index in 0..2 {
+        three.kill(index);
+        three.boot(index);
+    }
+    boot_third(&mut three);
+}
+
+fn boot_third(three: &mut Three<'_>) {
     three.boot(2);
     let is_ready = || Ok(call_at(&address(2), "GET", 58080, "/healthz", &Value::Null).ok());
     until("the third machine is ready", DEADLINE, is_ready).unwrap();

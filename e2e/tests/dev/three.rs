@@ -76,13 +76,13 @@ pub(crate) fn address(index: usize) -> String {
 impl<'m> Three<'m> {
     /// Starts the first one, gives the others its keys as docs/self-hosted.md says, and starts them.
     pub(crate) fn start(machine: &'m Machine) -> Self {
-        let mut three = Self::start_two(machine);
+        let mut three = Self::start_two(machine, &address(2));
         three.boot(2);
         three
     }
 
-    /// The same, but the last one stays down.
-    pub(crate) fn start_two(machine: &'m Machine) -> Self {
+    /// The same, but the last one stays down, and all take it to be at `third`.
+    pub(crate) fn start_two(machine: &'m Machine, third: &str) -> Self {
         ip("link add machines type bridge");
         ip(&format!("addr add {BESIDE}/24 dev machines"));
         ip("link set machines up");
@@ -97,7 +97,7 @@ impl<'m> Three<'m> {
         fs::write(home.join("resources/store.yaml"), STORE).unwrap();
         for name in NAMES {
             fs::create_dir_all(home.join(name).join("data")).unwrap();
-            let peers = "peers: {vm1: 10.7.0.1, vm2: 10.7.0.2, vm3: 10.7.0.3}";
+            let peers = format!("peers: {{vm1: 10.7.0.1, vm2: 10.7.0.2, vm3: {third}}}");
             let config = format!("name: {name}\n{peers}\ndata-dir: data\n");
             fs::write(home.join(name).join("config.yaml"), config).unwrap();
         }

@@ -19,15 +19,21 @@ enum Admission {
     New,
     /// Nothing: it was added, and has not started since.
     Added,
-    /// The others know it with data that it has no more, if by an ID at all.
+    /// The others know it with data that it has no more, or at another URL, if by an ID at all.
     Replace(Option<u64>),
 }
 
-/// Has the cluster expect a member without data at this URL. Returns whether the cluster has data.
+/// Has the cluster expect a member without data at this URL; `members` are as in
+/// `--etcd-initial-cluster`. Returns whether the cluster has data.
 ///
 /// # Errors
 /// As etcd says: if it does not run, or a change is needed and there is no quorum for it.
-pub(crate) async fn admit(etcd: &Client, peer_url: &str) -> Result<bool, Status> {
+pub(crate) async fn admit(
+    etcd: &Client,
+    members: &[String],
+    peer_url: &str,
+) -> Result<bool, Status> {
+    let name = name_at(members, peer_url);
     let mut cluster = ClusterClient::new(etcd.channel.clone());
     // A quorum may need this very member; whatever is changed needs one by itself.
     let list = MemberListRequest {
@@ -38,7 +44,7 @@ pub(crate) async fn admit(etcd: &Client, peer_url: &str) -> Result<bool, Status>
         .await?
         .into_inner()
         .members;
-    let admission = admission(&members, peer_url);
+    let admission = admission(&members, name, peer_url);
     if let Admission::Replace(id) = admission {
         if let Some(id) = id {
             cluster
@@ -63,10 +69,18 @@ fn within<T>(message: T) -> Request<T> {
     request
 }
 
-fn admission(members: &[Member], peer_url: &str) -> Admission {
+fn name_at<'m>(members: &'m [String], peer_url: &str) -> Option<&'m str> {
+    let mut members = members.iter().filter_map(|it| it.split_once('='));
+    let member = members.find(|(_, url)| url.trim_end_matches('/') == peer_url);
+    member.map(|(name, _)| name)
+}
+
+fn admission(members: &[Member], name: Option<&str>, peer_url: &str) -> Admission {
+    let is_named = |member: &&Member| Some(&*member.name) == name;
     let is_at = |member: &&Member| member.peer_ur_ls.iter().any(|url| url == peer_url);
     match members.iter().find(is_at) {
-        None => Admission::Replace(None),
+        // etcd takes no further member while one is missing, as one whose address has changed.
+        None => Admission::Replace(members.iter().find(is_named).map(|it| it.id)),
         Some(member) if !member.client_ur_ls.is_empty() => Admission::Replace(Some(member.id)),
         Some(member) if member.name.is_empty() => Admission::Added,
         Some(_) => Admission::New,
@@ -94,11 +108,25 @@ mod tests {
             peer_ur_ls: vec!["https://a:2380".to_owned()],
             client_ur_ls: client_urls.iter().map(ToString::to_string).collect(),
         };
-        assert_eq!(admission(&[member], "https://a:2380"), expected);
+        assert_eq!(admission(&[member], Some("a"), "https://a:2380"), expected);
     }
 
-    #[test]
-    fn one_that_was_removed_is_added() {
-        assert_eq!(admission(&[], "https://a:2380"), Admission::Replace(None));
+    #[rstest]
+    #[case::was_removed("b=https://b:2380", None)]
+    #[case::has_another_address("a=https://b:2380/", Some(7))]
+    #[case::is_not_expected_there("a=https://a:2380", None)]
+    fn one_at_an_unknown_url_replaces_the_member_of_its_name(
+        #[case] entry: String,
+        #[case] replaced: Option<u64>,
+    ) {
+        let member = Member {
+            id: 7,
+            name: "a".to_owned(),
+            peer_ur_ls: vec!["https://a:2380".to_owned()],
+            client_ur_ls: Vec::new(),
+        };
+        let (entries, url) = ([entry], "https://b:2380");
+        let admission = admission(&[member], name_at(&entries, url), url);
+        assert_eq!(admission, Admission::Replace(replaced));
     }
 }

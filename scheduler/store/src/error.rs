@@ -25,7 +25,7 @@ pub enum OpenError {
         known: i64,
     },
     /// The directory can't be made or written.
-    #[error("open {path}")]
+    #[error("open {path}, which the user of this process must be able to write to")]
     Directory {
         /// The directory.
         path: PathBuf,
@@ -33,7 +33,9 @@ pub enum OpenError {
         source: io::Error,
     },
     /// The file can't be read or written, or is damaged.
-    #[error("read the jobs in {path}")]
+    #[error(
+        "read the jobs in {path}; if it is damaged, put a copy in its place, or remove it with all jobs"
+    )]
     Storage {
         /// The file.
         path: PathBuf,
