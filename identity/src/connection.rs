@@ -10,10 +10,7 @@ use std::{
 
 use identity_core::{SpiffeId, svid};
 use inbound::{Call, Client, Socket};
-use tokio::{
-    io::{AsyncRead, AsyncWrite, ReadBuf},
-    time::Instant,
-};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_rustls::server::TlsStream;
 use tonic::transport::server::Connected;
 
@@ -34,7 +31,6 @@ enum Stream {
 #[derive(Clone, Debug)]
 pub struct Peer {
     address: SocketAddr,
-    connected: Instant,
     spiffe_id: Option<Arc<SpiffeId>>,
     client: Option<Client>,
 }
@@ -46,7 +42,6 @@ impl Peer {
     pub fn new(address: SocketAddr, spiffe_id: Option<SpiffeId>) -> Self {
         Self {
             address,
-            connected: Instant::now(),
             spiffe_id: spiffe_id.map(Arc::new),
             client: None,
         }
@@ -62,11 +57,6 @@ impl Peer {
     /// Its address.
     pub fn address(&self) -> SocketAddr {
         self.address
-    }
-
-    /// When its connection was ready for calls.
-    pub fn connected(&self) -> Instant {
-        self.connected
     }
 
     /// What its verified certificate says; nothing without mTLS.

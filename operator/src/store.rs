@@ -2,7 +2,6 @@
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
-use std::time::Duration;
 
 use jiff::Timestamp;
 use operator_core::change::Change;
@@ -10,13 +9,12 @@ use operator_core::change_queue::ChangeQueue;
 use operator_core::index::Index;
 use operator_core::kind::Kind;
 use operator_core::resource::Resource;
+use operator_core::rolling_restart::LONGEST_ROLLOUT;
 use parking_lot::Mutex;
+use process::now;
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::{Notify, watch};
-use tokio::time::Instant;
 
-/// What was deleted is remembered for longer than a sidecar takes from its lists to its streams.
-const DELETED_FOR: Duration = Duration::from_mins(1);
 /// How many deletions are remembered, and of up to how many bytes each.
 const MAX_DELETED: usize = 100;
 const MAX_DELETED_BYTES: usize = 64 * 1024;
@@ -46,7 +44,7 @@ struct State {
     /// By namespace.
     streams: Vec<(Box<str>, Weak<Queue>)>,
     /// Oldest first.
-    deleted: VecDeque<(Instant, Arc<Resource>)>,
+    deleted: VecDeque<(Timestamp, Arc<Resource>)>,
     observers: Vec<UnboundedSender<ResourceName>>,
 }
 
@@ -63,15 +61,6 @@ pub struct ResourceName {
     pub namespace: Box<str>,
     /// Its name.
     pub name: Box<str>,
-}
-
-/// Since when a sidecar may have missed changes.
-#[derive(Clone, Copy, Debug)]
-pub struct Missed {
-    /// What was written since. A sidecar that knows it ignores it.
-    pub written: Timestamp,
-    /// What was deleted since; the sidecar may have listed it before.
-    pub deleted: Instant,
 }
 
 /// The changes that wait for one stream.
@@ -197,21 +186,12 @@ impl Store {
         self.state.lock().index.get(namespace, name).cloned()
     }
 
-    /// All further changes in a namespace, and before them those that were missed, as if they were new.
-    pub fn subscribe(&self, namespace: &str, missed: Option<Missed>) -> Subscription {
+    /// All further changes in a namespace, and those that a sidecar may have missed since a time.
+    pub fn subscribe(&self, namespace: &str, since: Option<Timestamp>) -> Subscription {
         let mut state = self.state.lock();
         let queue = Arc::<Queue>::default();
-        // What was deleted in the namespace since then.
-        for (at, old) in &state.deleted {
-            if missed.is_some_and(|it| *at >= it.deleted) && old.namespace() == namespace {
-                queue.push(Change::deletion(Arc::clone(old)));
-            }
-        }
-        let since = missed.map(|it| it.written);
-        let is_recent = |it: &&Arc<Resource>| since.is_some() && it.written() >= since;
-        let recent = state.index.list(namespace).filter(is_recent);
-        for new in recent.filter(|it| it.is_recognised()) {
-            queue.push(Change::missed(Arc::clone(new)));
+        if let Some(since) = since {
+            state.missed(namespace, since).for_each(|it| queue.push(it));
         }
         state.streams.retain(|(_, queue)| queue.strong_count() > 0);
         let stream = (namespace.into(), Arc::downgrade(&queue));
@@ -230,14 +210,26 @@ impl State {
         }
     }
 
+    /// What was deleted and written in a namespace since then. A sidecar ignores what it knows.
+    fn missed(&self, namespace: &str, since: Timestamp) -> impl Iterator<Item = Change> {
+        let is_gone = move |it: &Resource| {
+            it.namespace() == namespace && self.index.get(namespace, it.name()).is_none()
+        };
+        let deleted = self.deleted.iter();
+        let deleted = deleted.filter(move |(at, old)| *at >= since && is_gone(old));
+        let written = self.index.list(namespace);
+        let written = written.filter(move |it| it.written() >= Some(since) && it.is_recognised());
+        let deleted = deleted.map(|(_, old)| Change::missed_deletion(Arc::clone(old)));
+        deleted.chain(written.cloned().map(Change::missed))
+    }
+
     fn remember_deleted(&mut self, resource: &Arc<Resource>) {
-        let is_over = |(at, _): &(Instant, _)| at.elapsed() > DELETED_FOR;
+        let is_over = |(at, _): &(Timestamp, _)| *at < now() - LONGEST_ROLLOUT;
         while self.deleted.len() >= MAX_DELETED || self.deleted.front().is_some_and(is_over) {
             self.deleted.pop_front();
         }
         if resource.json().len() <= MAX_DELETED_BYTES {
-            self.deleted
-                .push_back((Instant::now(), Arc::clone(resource)));
+            self.deleted.push_back((now(), Arc::clone(resource)));
         }
     }
 
@@ -245,7 +237,10 @@ impl State {
         let Some(resource) = change.resource() else {
             return;
         };
-        if let (Some(old), None) = (&change.old, &change.new) {
+        // Sidecars list the other kinds each minute.
+        if let (Some(old), None) = (&change.old, &change.new)
+            && change.restarts_sidecars()
+        {
             self.remember_deleted(old);
         }
         tracing::debug!("{resource:?} changed");
@@ -303,6 +298,8 @@ impl Subscription {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use serde_json::json;
     use tokio::sync::mpsc::unbounded_channel;
     use tokio::time::advance;
@@ -333,7 +330,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_stream_begins_with_what_was_written_since_a_time() {
+    async fn a_stream_has_what_was_written_since_a_time_after_the_news() {
         let written = |name: &str, time: &str| {
             let metadata = json!({"namespace": "shop", "name": name, "creationTimestamp": time});
             Resource::new(Kind::Resiliency, json!({"metadata": metadata})).unwrap()
@@ -343,42 +340,39 @@ mod tests {
             written("old", "2026-01-01T00:00:59Z"),
             written("new", "2026-01-01T00:01:00Z"),
         ]);
-        let missed = Missed {
-            written: "2026-01-01T00:01:00Z".parse().unwrap(),
-            deleted: Instant::now(),
-        };
-        let mut stream = store.subscribe("shop", Some(missed));
+        let mut stream = store.subscribe("shop", "2026-01-01T00:01:00Z".parse().ok());
         store.apply(written("newer", "2026-01-01T00:02:00Z"));
-        for (name, known) in [("new", true), ("newer", false)] {
+        for (name, known) in [("newer", false), ("new", true)] {
             let change = stream.next().await;
             assert_eq!(change.may_be_known, known);
             assert_eq!(change.new.unwrap().name(), name);
         }
     }
 
-    /// As by a sidecar that listed a resource just before, and would go on with it.
+    /// As for a sidecar that listed a resource just before, or whose operator ended before it told of this.
     #[tokio::test(start_paused = true)]
-    async fn a_stream_begins_with_what_was_deleted_since_its_connection() {
+    async fn a_stream_has_what_was_deleted_since_a_time_and_is_still_gone() {
         let store = Store::new(Kind::Resiliency);
         store.reset(Vec::new());
+        let named = |name| {
+            let metadata = json!({"namespace": "shop", "name": name});
+            Resource::new(Kind::Resiliency, json!({"metadata": metadata})).unwrap()
+        };
         let delete = |name| {
-            store.apply(component("shop", name));
-            store.delete(&component("shop", name));
+            store.apply(named(name));
+            store.delete(&named(name));
         };
         delete("before");
-        advance(Duration::from_secs(1)).await;
-        let missed = Missed {
-            written: Timestamp::MAX,
-            deleted: Instant::now(),
-        };
-        delete("after");
-        let mut stream = store.subscribe("shop", Some(missed));
-        store.apply(component("shop", "next"));
+        advance(Duration::from_secs(2)).await;
+        let since = now() - Duration::from_secs(1);
+        ["back", "after"].into_iter().for_each(delete);
+        store.apply(named("back"));
+        let mut stream = store.subscribe("shop", Some(since));
         assert_eq!(stream.next().await.old.unwrap().name(), "after");
-        assert_eq!(stream.next().await.new.unwrap().name(), "next");
+        assert_eq!(stream.queue.changes.lock().pop(), None);
         (0..2 * MAX_DELETED).for_each(|_| delete("many"));
         assert_eq!(store.state.lock().deleted.len(), MAX_DELETED);
-        advance(2 * DELETED_FOR).await;
+        advance(2 * LONGEST_ROLLOUT).await;
         delete("last");
         assert_eq!(store.state.lock().deleted.len(), 1);
     }

@@ -528,6 +528,23 @@ async fn no_replica_restarts_while_it_may_be_loading_a_component() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn no_replica_restarts_while_it_would_lose_a_component() {
+    let fixture = Fixture::new(json!([]));
+    let add = |secret| {
+        let condition = json!({"type": "SecretsResolved", "status": "True"});
+        let spec = json!({"metadata": secret_reference(secret)});
+        let fields = json!({"spec": spec, "status": {"conditions": [condition]}});
+        fixture.add(Kind::Component, "c", fields);
+    };
+    add("missing");
+    let mut events = fixture.watch(Kind::Resiliency, 1).await.unwrap();
+    fixture.add(Kind::Resiliency, "r", json!({}));
+    assert!(is_quiet_for(&mut events, Duration::from_mins(5)).await);
+    add("redis");
+    next(&mut events).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn what_makes_no_replica_restart_is_sent_to_all_at_once() {
     let fixture = Fixture::new(json!([]));
     fixture.add(Kind::Resiliency, "r", json!({}));

@@ -228,7 +228,7 @@ reasons! {
         "the API server refuses the pods of an app, as they are with their sidecar",
         "correct what the message names, such as the sidecar's requests and limits, or a quota";
     InvalidAnnotation Warning
-        "an annotation has no effect; critical if pods or their sidecars don't start for it",
+        "an annotation has no effect; critical if it keeps pods or their sidecars from starting",
         "correct the annotation of the pod template";
     AnnotationDeprecated Advice
         "an annotation still works, and a later release of Dapr may drop it",

@@ -11,7 +11,7 @@ pub struct Change {
     pub old: Option<Arc<Resource>>,
     /// What it is; none if it was deleted.
     pub new: Option<Arc<Resource>>,
-    /// Whether it is told of as new only because the sidecar may have missed it.
+    /// Whether it is told of only because the sidecar may have missed it.
     pub may_be_known: bool,
 }
 
@@ -44,7 +44,7 @@ impl Change {
     }
 
     /// That a resource is gone.
-    pub const fn deletion(old: Arc<Resource>) -> Self {
+    pub(crate) const fn deletion(old: Arc<Resource>) -> Self {
         Self::new(Some(old), None)
     }
 
@@ -57,14 +57,19 @@ impl Change {
         }
     }
 
+    /// That a resource is gone, for a sidecar that may still have it.
+    pub const fn missed_deletion(old: Arc<Resource>) -> Self {
+        Self {
+            old: Some(old),
+            new: None,
+            may_be_known: true,
+        }
+    }
+
     /// This and the next change of the resource as one. What a sidecar may know does not go unsaid when it
     /// is deleted, as a resource does that came and went.
     pub(crate) fn followed_by(self, next: Self) -> Self {
-        let old = if self.may_be_known {
-            next.old
-        } else {
-            self.old
-        };
+        let old = self.old.or(next.old.filter(|_| self.may_be_known));
         Self { old, ..next }
     }
 

@@ -49,8 +49,11 @@ impl ChangeQueue {
     }
 
     /// The oldest change that is still one. A replacement is two: deletion, then creation.
+    ///
+    /// What the sidecar may know comes last: each such change waits for a turn, and a restart makes all of
+    /// them needless.
     pub fn pop(&mut self) -> Option<Change> {
-        while let Some(name) = self.order.pop_front() {
+        while let Some(name) = self.pop_name() {
             let mut change = self.changes.remove(&name)?;
             if change.is_replacement() {
                 let new = change.new.take();
@@ -62,6 +65,12 @@ impl ChangeQueue {
             }
         }
         None
+    }
+
+    fn pop_name(&mut self) -> Option<Box<str>> {
+        let is_news = |name| self.changes.get(name).is_some_and(|it| !it.may_be_known);
+        let position = self.order.iter().position(is_news);
+        self.order.remove(position.unwrap_or_default())
     }
 }
 

@@ -28,6 +28,10 @@ pub const LEAVE_TIMEOUT: Duration = Duration::from_secs(3);
 /// and the start of its components.
 pub const RESTART_TIMEOUT: Duration = Duration::from_mins(1);
 
+/// What was changed this long before a sidecar connects it may have missed: the operator that it was
+/// connected to may have ended before it was notified. All replicas of an app were by then.
+pub const LONGEST_ROLLOUT: Duration = Duration::from_mins(10);
+
 /// Until callers reach one that is back: their connections are made again.
 const SETTLE_TIME: Duration = Duration::from_secs(10);
 

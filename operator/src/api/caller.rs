@@ -4,7 +4,6 @@ use std::net::SocketAddr;
 
 use identity::Peer;
 use identity_core::Workload;
-use tokio::time::Instant;
 use tonic::{Request, Status};
 
 /// An app that calls, and from where.
@@ -12,8 +11,6 @@ pub(super) struct Caller {
     pub(super) app: Workload,
     /// Each connection has its own.
     pub(super) address: SocketAddr,
-    /// All that it listed, it listed since.
-    pub(super) connected: Instant,
 }
 
 /// The caller, if the request is for its own namespace. Its trust domain may be any that the
@@ -42,6 +39,5 @@ fn identify(peer: &Peer) -> Option<Caller> {
     is_named.then(|| Caller {
         app,
         address: peer.address(),
-        connected: peer.connected(),
     })
 }

@@ -7,15 +7,11 @@ use std::time::Duration;
 
 use identity_core::Workload;
 use jiff::Timestamp;
-use operator_core::rolling_restart::{LEAVE_TIMEOUT, RESTART_TIMEOUT, Replicas};
+use operator_core::rolling_restart::{LEAVE_TIMEOUT, LONGEST_ROLLOUT, RESTART_TIMEOUT, Replicas};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::caller::Caller;
-
-/// What was written this long before a sidecar connects it may have missed: the operator that it was
-/// connected to may have ended before it was notified. All replicas of an app were by then.
-const LONGEST_ROLLOUT: Duration = Duration::from_mins(10);
 
 /// The replicas of all apps that have streams open here.
 #[derive(Debug)]
@@ -29,7 +25,7 @@ pub(super) struct Replica {
     restarts: Arc<RollingRestarts>,
     app: Workload,
     address: SocketAddr,
-    /// What was written before, it has read; to the second, as Kubernetes writes times.
+    /// What was written or deleted before, it has read; to the second, as Kubernetes writes times.
     pub(super) has_read: Timestamp,
 }
 

@@ -11,6 +11,7 @@ use operator_core::canary::ROLLOUT_TIME;
 use operator_core::change::{Change, EventType};
 use operator_core::kind::Kind;
 use operator_core::resource::Resource;
+use operator_core::status::had_secrets;
 use process::{chain, now};
 use proto::operator::v1::ResourceEventType;
 use tokio::time::sleep;
@@ -21,7 +22,7 @@ use super::render::{RenderError, event};
 use super::rolling_restarts::Replica;
 use super::{Api, stopping};
 use crate::secrets::Secrets;
-use crate::store::{Missed, Subscription};
+use crate::store::Subscription;
 
 /// Until pods that could not be listed are listed again.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -53,12 +54,9 @@ impl Api {
         }
         let restarts = kind.restarts_sidecars();
         let replica = restarts.then(|| self.restarts.open(&caller));
-        let missed = replica.as_ref().map(|replica| Missed {
-            written: replica.has_read,
-            deleted: caller.connected,
-        });
+        let since = replica.as_ref().map(|replica| replica.has_read);
         let store = self.stores.of(kind);
-        let subscription = store.subscribe(&caller.app.namespace, missed);
+        let subscription = store.subscribe(&caller.app.namespace, since);
         let subscriber = Subscriber {
             app: caller.app,
             address: caller.address.ip(),
@@ -183,17 +181,40 @@ impl Subscriber {
     async fn may_restart(&self, change: &Change) -> bool {
         match self.replica.as_ref().filter(|_| change.restarts_sidecars()) {
             Some(replica) => {
-                self.others_wait(replica).await && replica.may_restart(change.may_be_known)
+                self.unless_stopping(Box::pin(self.lacks_secret())).await == Some(false)
+                    && self.others_wait(replica).await
+                    && replica.may_restart(change.may_be_known)
             }
             None => true,
         }
     }
 
+    /// Whether a Secret is gone of a Component that sidecars of the app may have: they would restart without it.
+    async fn lacks_secret(&self) -> bool {
+        let has_any = |it: &Arc<Resource>| !it.secrets().is_empty() && had_secrets(it);
+        for component in self.components().filter(has_any) {
+            for name in component.secrets() {
+                if let Ok(None) = self.api.secrets.read(&self.app.namespace, name).await {
+                    return true;
+                }
+            }
+        }
+        false
+    }
+
+    fn components(&self) -> impl Iterator<Item = Arc<Resource>> {
+        let all = self
+            .api
+            .stores
+            .of(Kind::Component)
+            .list(&self.app.namespace);
+        all.into_iter()
+            .filter(|it| it.is_visible_to(&self.app.app_id))
+    }
+
     /// For how much longer sidecars of the app may be loading a changed Component.
     fn component_rollout(&self) -> Option<Duration> {
-        let (store, app) = (self.api.stores.of(Kind::Component), &self.app);
-        let all = store.list(&app.namespace).into_iter();
-        let own = all.filter(|it| it.is_visible_to(&app.app_id));
+        let own = self.components();
         let ages = own.filter_map(|it| Some(now().duration_since(it.written()?).abs()));
         (ROLLOUT_TIME - ages.min()?).try_into().ok()
     }

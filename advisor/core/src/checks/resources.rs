@@ -132,7 +132,7 @@ pub(super) fn targets(facts: &Facts, found: &mut Findings) {
         let exists = |name: &str| apps.contains(name) || endpoint(name).is_some();
         let names = spec["targets"]["apps"].as_object().into_iter().flatten();
         for (name, _) in names.filter(|(name, _)| !exists(name)) {
-            let message = format!("spec.targets.apps: nothing is called {name:?}");
+            let message = format!("spec.targets.apps: there is no app {name:?}");
             found.add(PolicyWithoutTarget, key, message);
         }
     }

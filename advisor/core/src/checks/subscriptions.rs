@@ -70,7 +70,10 @@ pub(super) fn app_ports(facts: &Facts, found: &mut Findings) {
         let app = (&*key.namespace, workload.app_id().unwrap_or_default());
         let has_port = || facts.settings(key).contains_key("dapr.io/app-port");
         if let Some(subscription) = subscribers.get(&app).filter(|_| !has_port()) {
-            let message = format!("Subscription {} names it", subscription.name);
+            let message = format!(
+                "Subscription {} is for this app, which has no dapr.io/app-port",
+                subscription.name
+            );
             found.add(NoAppPort, key, message).related = Some((*subscription).clone().into());
         }
     }

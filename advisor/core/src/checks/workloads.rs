@@ -171,7 +171,7 @@ pub(super) fn exceptions(facts: &Facts, found: &mut Findings) {
     for (key, exceptions) in &facts.exceptions {
         let names = exceptions.names.iter();
         for name in names.filter(|name| Reason::named(name).is_none()) {
-            let message = format!("{IGNORE}: nothing is called {name:?}");
+            let message = format!("{IGNORE}: there is no finding {name:?}");
             found.add(UnknownReasonIgnored, key, message);
         }
     }

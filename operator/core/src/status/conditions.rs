@@ -29,6 +29,9 @@ const FIRST_STATUS_TIME: SignedDuration = SignedDuration::from_secs(15);
 /// Reason for as long as an app may still come.
 const AWAITED: &str = "AppAwaited";
 
+/// Until it is checked that Secrets are still there: they are not watched.
+const SECRET_CHECK_INTERVAL: Duration = Duration::from_mins(2);
+
 /// How long the app of a scope may be missing before its absence is a fault: many apply resources
 /// first and apps afterwards.
 const APP_TIMEOUT: Duration = Duration::from_mins(10);
@@ -87,9 +90,11 @@ pub fn next_check(
         let [first, longest] = RETRY_INTERVALS;
         return Some(age.clamp(first, longest));
     }
-    // As seldom it is checked that Secrets are still there.
+    if !resource.secrets().is_empty() {
+        return Some(SECRET_CHECK_INTERVAL);
+    }
     let awaits_app = conditions.iter().any(|it| it.reason == AWAITED);
-    (awaits_app || !resource.secrets().is_empty()).then_some(APP_TIMEOUT)
+    awaits_app.then_some(APP_TIMEOUT)
 }
 
 /// Whether the status says that all Secrets of a resource are there.

@@ -23,7 +23,7 @@ fn missing_targets(spec: &Value, components: &[&Resource]) -> Vec<(Reason, Strin
     let targets = spec["targets"]["components"].as_object().into_iter();
     let names = targets.flat_map(|it| it.keys());
     let missing = names.filter(|name| components.iter().all(|it| it.name() != *name));
-    let texts = missing.map(|it| format!("spec.targets.components: nothing is called {it:?}"));
+    let texts = missing.map(|it| format!("spec.targets.components: there is no Component {it:?}"));
     texts.map(|it| (Reason::PolicyWithoutTarget, it)).collect()
 }
 
@@ -92,7 +92,7 @@ mod tests {
         Some((PubsubNotFound, "scopes: app a is not in the scopes of Component \"v2\"")))]
     #[case::target(Kind::Resiliency, json!({"targets": {"components": {"a": {}}, "apps": {"b": {}}}}), None)]
     #[case::no_target(Kind::Resiliency, json!({"targets": {"components": {"b": {}}}}),
-        Some((PolicyWithoutTarget, "spec.targets.components: nothing is called \"b\"")))]
+        Some((PolicyWithoutTarget, "spec.targets.components: there is no Component \"b\"")))]
     fn what_is_named_must_be_there(
         #[case] kind: Kind,
         #[case] spec: Value,

@@ -191,7 +191,7 @@ fn an_app_that_comes_late_is_no_fault_and_one_that_never_comes_is() {
 #[case(Presence::Missing, NOW, 2)]
 #[case(Presence::Missing, "2026-01-01T00:00:30Z", 30)]
 #[case(Presence::Missing, LATER, 60)]
-#[case(with_key("s"), NOW, 600)]
+#[case(with_key("s"), NOW, 120)]
 fn what_is_missing_is_looked_for_soon(
     #[case] presence: Presence,
     #[case] now: &str,
