@@ -76,12 +76,14 @@ fn faults(server: &ApiServer, roots: &str) {
         "state": {"waiting": {"reason": "CrashLoopBackOff"}},
         "lastState": {"terminated": {"exitCode": 1, "message": cause, "finishedAt": Timestamp::now()}}});
     put(server, pod);
+    // Before the crash, or its remedy would be another.
+    let created = Timestamp::now() - Duration::from_hours(1);
     let component = |namespace: &str, name: &str, kind: &str, host: &str| {
         let settings = json!([{"name": "host", "value": host}, {"name": "password", "value": "a-secret-in-the-open"},
             {"name": "actorStateStore", "value": "true"}]);
         put(
             server,
-            json!({"apiVersion": "dapr.io/v1alpha1", "kind": "Component", "metadata": {"name": name, "namespace": namespace},
+            json!({"apiVersion": "dapr.io/v1alpha1", "kind": "Component", "metadata": {"name": name, "namespace": namespace, "creationTimestamp": created},
             "spec": {"type": kind, "version": "v1", "metadata": settings}}),
         );
     };

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use jiff::Unit;
+use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use crate::{
@@ -136,7 +136,8 @@ impl Store {
 
 /// The object with what the API server adds.
 fn finished(key: &Key, mut object: Value, before: Option<&Value>, version: u64) -> Value {
-    let now = process::now().round(Unit::Second).unwrap_or_default();
+    // Cut, not rounded: no object is from the future.
+    let now = Timestamp::from_second(process::now().as_second()).unwrap_or_default();
     let generated = [
         ("uid", format!("00000000-0000-4000-8000-{version:012x}")),
         ("creationTimestamp", now.to_string()),
