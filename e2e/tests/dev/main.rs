@@ -221,7 +221,8 @@ fn a_mistake_in_the_peers_of_a_first_start_can_be_corrected() {
     three.says(2, "cluster ID mismatch");
     three.kill(2);
     three.edit(2, "10.7.0.9", "10.7.0.2");
-    boot_third(&mut three);
+    three.boot(2);
+    until_third_is_ready();
 }
 
 #[test]
@@ -233,15 +234,16 @@ fn a_machine_without_jobs_joins_at_another_address_than_the_others_began_with() 
     let mut three = Three::start_two(&machine, "10.7.0.9");
     post_at(0, "/v1.0-alpha1/jobs/first", &due());
     (0..3).for_each(|it| three.edit(it, "10.7.0.9", &address(2)));
+    three.boot(2);
+    three.says(2, "restart this replica with https://10.7.0.3:2380");
     for index in 0..2 {
         three.kill(index);
         three.boot(index);
     }
-    boot_third(&mut three);
+    until_third_is_ready();
 }
 
-fn boot_third(three: &mut Three<'_>) {
-    three.boot(2);
+fn until_third_is_ready() {
     let is_ready = || Ok(call_at(&address(2), "GET", 58080, "/healthz", &Value::Null).ok());
     until("the third machine is ready", DEADLINE, is_ready).unwrap();
 }

@@ -161,7 +161,8 @@ impl<'m> Three<'m> {
         machine.wait().unwrap();
     }
 
-    /// Cuts all machines off from each other until placement's leader has stepped down.
+    /// Cuts all machines off from each other until placement's leader has stepped down, and says that it
+    /// knows no leader.
     pub(crate) fn partition(&self) {
         let count = || {
             let logs = NAMES.map(|it| fs::read_to_string(self.machine.home().join(it).join("log")));
@@ -169,11 +170,25 @@ impl<'m> Three<'m> {
         };
         let before = count();
         ip("link set machines down");
-        until("the leader steps down", DEADLINE, || {
-            Ok((count() != before).then_some(()))
-        })
-        .unwrap();
+        let stepped_down = || Ok(count().iter().zip(before).position(|(a, b)| *a != b));
+        let leader = until("the leader steps down", DEADLINE, stepped_down).unwrap();
+        let knows_none = || {
+            Ok(self
+                .status(leader)
+                .contains("a leader of placement")
+                .then_some(()))
+        };
+        until("it knows no leader", DEADLINE, knows_none).unwrap();
         ip("link set machines up");
+    }
+
+    /// What `trilby status` prints on a machine.
+    fn status(&self, index: usize) -> String {
+        let id = self.running[index].as_ref().unwrap().id();
+        let mut status = Command::new("nsenter");
+        status.args(["--net", &format!("--target={id}")]);
+        status.arg(self.machine.home().join("bundle/trilby"));
+        String::from_utf8(status.arg("status").output().unwrap().stdout).unwrap()
     }
 
     fn join(&self) {

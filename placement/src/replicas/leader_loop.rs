@@ -101,7 +101,8 @@ impl LeaderLoop {
                 return Ok(());
             }
             let dapr_leads = self.survey.borrow_and_update().has_leader();
-            let has_leader = elected || dapr_leads || self.contact.within(NO_LEADER_TIMEOUT);
+            // Raft calls one that is cut off the leader until it hears of another.
+            let has_leader = dapr_leads || self.contact.within(NO_LEADER_TIMEOUT);
             self.set_role(if has_leader {
                 Role::Follower
             } else {

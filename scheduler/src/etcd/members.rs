@@ -21,13 +21,16 @@ enum Admission {
     Added,
     /// The others know it with data that it has no more, or at another URL, if by an ID at all.
     Replace(Option<u64>),
+    /// This replica must be told of it first: as a further member it would cost the quorum.
+    Unknown,
 }
 
 /// Has the cluster expect a member without data at this URL; `members` are as in
 /// `--etcd-initial-cluster`. Returns whether the cluster has data.
 ///
 /// # Errors
-/// As etcd says: if it does not run, or a change is needed and there is no quorum for it.
+/// As etcd says: if it does not run, or a change is needed and there is no quorum for it. If
+/// neither etcd nor `members` has the URL.
 pub(crate) async fn admit(
     etcd: &Client,
     members: &[String],
@@ -45,6 +48,10 @@ pub(crate) async fn admit(
         .into_inner()
         .members;
     let admission = admission(&members, name, peer_url);
+    if admission == Admission::Unknown {
+        let remedy = format!("restart this replica with {peer_url} among its members");
+        return Err(Status::not_found(remedy));
+    }
     if let Admission::Replace(id) = admission {
         if let Some(id) = id {
             cluster
@@ -79,6 +86,7 @@ fn admission(members: &[Member], name: Option<&str>, peer_url: &str) -> Admissio
     let is_named = |member: &&Member| Some(&*member.name) == name;
     let is_at = |member: &&Member| member.peer_ur_ls.iter().any(|url| url == peer_url);
     match members.iter().find(is_at) {
+        None if name.is_none() => Admission::Unknown,
         // etcd takes no further member while one is missing, as one whose address has changed.
         None => Admission::Replace(members.iter().find(is_named).map(|it| it.id)),
         Some(member) if !member.client_ur_ls.is_empty() => Admission::Replace(Some(member.id)),
@@ -112,12 +120,12 @@ mod tests {
     }
 
     #[rstest]
-    #[case::was_removed("b=https://b:2380", None)]
-    #[case::has_another_address("a=https://b:2380/", Some(7))]
-    #[case::is_not_expected_there("a=https://a:2380", None)]
+    #[case::was_removed("b=https://b:2380", Admission::Replace(None))]
+    #[case::has_another_address("a=https://b:2380/", Admission::Replace(Some(7)))]
+    #[case::is_not_expected_there("a=https://a:2380", Admission::Unknown)]
     fn one_at_an_unknown_url_replaces_the_member_of_its_name(
         #[case] entry: String,
-        #[case] replaced: Option<u64>,
+        #[case] expected: Admission,
     ) {
         let member = Member {
             id: 7,
@@ -127,6 +135,6 @@ mod tests {
         };
         let (entries, url) = ([entry], "https://b:2380");
         let admission = admission(&[member], name_at(&entries, url), url);
-        assert_eq!(admission, Admission::Replace(replaced));
+        assert_eq!(admission, expected);
     }
 }
