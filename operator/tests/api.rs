@@ -527,8 +527,9 @@ async fn no_replica_restarts_while_it_may_be_loading_a_component() {
     next(&mut events).await;
 }
 
+#[rstest]
 #[tokio::test(start_paused = true)]
-async fn no_replica_restarts_while_it_would_lose_a_component() {
+async fn no_replica_restarts_while_it_would_lose_a_component(#[values(false, true)] stops: bool) {
     let fixture = Fixture::new(json!([]));
     let add = |secret| {
         let condition = json!({"type": "SecretsResolved", "status": "True"});
@@ -537,11 +538,17 @@ async fn no_replica_restarts_while_it_would_lose_a_component() {
         fixture.add(Kind::Component, "c", fields);
     };
     add("missing");
-    let mut events = fixture.watch(Kind::Resiliency, 1).await.unwrap();
     fixture.add(Kind::Resiliency, "r", json!({}));
+    let mut events = fixture.watch(Kind::Resiliency, 1).await.unwrap();
+    let deleted = resource(Kind::Resiliency, "r", json!({}));
+    fixture.stores.of(Kind::Resiliency).delete(&deleted);
     assert!(is_quiet_for(&mut events, Duration::from_mins(5)).await);
-    add("redis");
-    next(&mut events).await;
+    if stops {
+        fixture.stopping.cancel();
+    } else {
+        add("redis");
+    }
+    assert_eq!(events.next().await.is_none(), stops);
 }
 
 #[tokio::test(start_paused = true)]

@@ -160,7 +160,8 @@ impl Subscriber {
         let is_stopping = waiting.await.is_none();
         // The next operator tells of what is new, where the sidecar can see that it is not.
         let is_repeated = change.new.as_ref().is_some_and(|new| new.is_recognised());
-        is_stopping && !(is_repeated && event != EventType::Deleted)
+        let is_last_chance = is_stopping && !(is_repeated && event != EventType::Deleted);
+        is_last_chance && !(change.restarts_sidecars() && Box::pin(self.lacks_secret()).await)
     }
 
     /// Whether none of the app's sidecars failed by the change, and one has tried it that had to. What is
