@@ -25,7 +25,7 @@ mod peer_client;
 mod peer_server;
 mod state_machine;
 
-use std::{collections::BTreeSet, convert::Infallible, sync::Arc, time::Duration};
+use std::{convert::Infallible, sync::Arc, time::Duration};
 
 use identity::Listener;
 use openraft::{Config, ConfigError, EmptyNode, Raft, SnapshotPolicy, error::Fatal};
@@ -33,7 +33,7 @@ use placement_core::Peers;
 use tokio::{
     sync::watch,
     task::JoinSet,
-    time::{Instant, sleep, timeout_at},
+    time::{Instant, timeout_at},
 };
 use tokio_util::sync::CancellationToken;
 
@@ -73,8 +73,6 @@ const QUORUM_TIMEOUT: Duration = Duration::from_millis(1800);
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(400);
 /// After the holdoff each follower waits for a random time up to this before it begins an election.
 const MIN_ELECTION_TIMEOUT: Duration = Duration::from_millis(600);
-/// Between two attempts to initialize the cluster.
-const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// This replica among its peers.
 #[derive(Debug)]
@@ -137,7 +135,7 @@ impl Replicas {
         let own = self.tls.as_ref().map(|tls| tls.own.clone());
         let server = PeerServer::new(raft.clone(), own, contact.clone(), holdoff.clone());
         tasks.spawn(server.serve(listener));
-        tasks.spawn(initialize(raft.clone(), self.members(), holdoff));
+        tasks.spawn(enable_elections(raft.clone(), holdoff));
         tasks.spawn(dapr_peers.run(election.lease.clone(), contact.clone()));
         let mut leader_loop =
             LeaderLoop::new(raft.clone(), election, state_machine, contact, survey);
@@ -162,16 +160,13 @@ impl Replicas {
         let client = self.tls.as_ref().map(|tls| tls.client.clone());
         let (own, config) = (self.peers.own().to_owned(), Arc::clone(&self.config));
         let clients = PeerClients::new(Arc::clone(&self.peers), client);
-        Ok(Raft::new(own, config, clients, Log::default(), state_machine).await?)
+        let log = Log::new(self.peers.ids().map(ToOwned::to_owned).collect());
+        Ok(Raft::new(own, config, clients, log, state_machine).await?)
     }
 
     fn dapr_peers(&self) -> DaprPeers {
         let tls = self.tls.as_ref().map(|tls| &tls.client);
         DaprPeers::new(&self.peers, self.api, tls)
-    }
-
-    fn members(&self) -> BTreeSet<String> {
-        self.peers.ids().map(ToOwned::to_owned).collect()
     }
 }
 
@@ -190,6 +185,8 @@ fn config() -> Result<Config, ConfigError> {
         election_timeout_max: milliseconds(VOTE_HOLDOFF),
         install_snapshot_timeout: milliseconds(VOTE_HOLDOFF),
         enable_pre_vote: Some(true),
+        // Until the holdoff is over.
+        enable_elect: false,
         // A replica has an empty log after a restart.
         allow_log_reversion: Some(true),
         // Entries are at most some 100 KB; a message holds 4 MiB.
@@ -212,20 +209,13 @@ fn milliseconds(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// Initializes the cluster on a replica that has not heard from a leader by the time it may vote.
-/// Every replica does so with the same members, which openraft allows.
-async fn initialize(
-    raft: RaftNode,
-    members: BTreeSet<String>,
-    mut holdoff: VoteHoldoff,
-) -> Infallible {
+/// Lets a replica stand for election once it may vote; at once, if it has not heard from a leader by then.
+async fn enable_elections(raft: RaftNode, mut holdoff: VoteHoldoff) -> Infallible {
     holdoff.ended().await;
-    while !raft.is_initialized().await.unwrap_or(false) {
-        if let Err(error) = raft.initialize(members.clone()).await {
-            tracing::debug!(%error, "the Raft cluster could not be initialized; trying again");
-            sleep(RETRY_INTERVAL).await;
-        }
-    }
+    raft.runtime_config().elect(true);
+    let with_pre_vote = true;
+    // It fails if the Raft node has stopped, which the leader loop reports.
+    let _ = raft.trigger().elect(with_pre_vote).await;
     std::future::pending().await
 }
 
@@ -254,5 +244,25 @@ impl VoteHoldoff {
     async fn ended(&mut self) {
         let all_needed = self.survey.wait_for(PeerSurvey::needs_all_votes);
         let _ = timeout_at(self.until + HEARTBEAT_INTERVAL, all_needed).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use openraft::async_runtime::WatchReceiver;
+
+    use super::*;
+
+    /// With a term of its own it would depose a leader as soon as that reaches it.
+    #[tokio::test(start_paused = true)]
+    async fn a_replica_that_reaches_nobody_begins_no_term() {
+        let entries = ["a=127.0.0.1:1", "b=127.0.0.1:2", "c=127.0.0.1:3"];
+        let replicas = Replicas::new(Peers::parse("c", entries).unwrap(), 0, None).unwrap();
+        let raft = replicas.start(StateMachine::default()).await.unwrap();
+        let holdoff = VoteHoldoff::start(replicas.dapr_peers().subscribe());
+        let deadline = Instant::now() + VOTE_HOLDOFF * 10;
+        let _ = timeout_at(deadline, enable_elections(raft.clone(), holdoff)).await;
+        assert!(raft.is_initialized().await.unwrap());
+        assert_eq!(raft.metrics().borrow_watched().current_term, 0);
     }
 }

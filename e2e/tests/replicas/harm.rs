@@ -7,7 +7,10 @@ use std::{
 
 use tokio::time::sleep;
 
-use crate::replicas::{Life, Replicas};
+use crate::{
+    FAIL_OVER,
+    replicas::{Life, Replicas},
+};
 
 /// Draws what is done; a seed decides.
 pub(crate) struct Random(u64);
@@ -62,7 +65,7 @@ impl Random {
     /// Kills, stops or freezes the leader, or more rarely a follower; returns when there is a
     /// leader.
     pub(crate) async fn harm(&mut self, replicas: &Replicas) -> Harm {
-        let leader = replicas.leader().await.expect("a leader");
+        let leader = replicas.led_within(FAIL_OVER).await;
         let others = [leader, leader, leader + 1, leader + 2];
         let victim = others[self.draw(others.len())] % 3;
         let how = [How::Killed, How::Stopped, How::Froze][self.draw(3)];

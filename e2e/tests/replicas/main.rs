@@ -136,7 +136,7 @@ async fn a_leader_lost_in_mid_round_leaves_no_actor_blocked() {
     let visits = Visits::start(daprds.ports());
     visits.answered_within(START, Instant::now()).await;
     drop(visits);
-    let leader = replicas.leader().await.expect("a leader");
+    let leader = replicas.led_within(FAIL_OVER).await;
     let blocker = Blocker::join(replicas.addresses()[leader].clone()).await;
     blocker.fall_silent();
     daprds.start_next(&replicas);
@@ -156,7 +156,7 @@ async fn a_new_leader_waits_for_the_hosts_of_the_last() {
     sidecars.settled_within(FAIL_OVER, None).await;
     // The followers are told a few times a second, once a new leader has waited for hosts itself.
     tokio::time::sleep(Duration::from_secs(4)).await;
-    let leader = replicas.leader().await.expect("a leader");
+    let leader = replicas.led_within(FAIL_OVER).await;
     let (before, gone) = (sidecars.orders(), Some(replicas.life(leader)));
     replicas.kill(leader).await;
     sidecars.settled_within(FAIL_OVER, gone).await;
@@ -171,7 +171,7 @@ async fn a_new_leader_waits_for_the_hosts_of_the_last() {
 #[tokio::test]
 async fn garbage_on_the_peer_port_is_tolerated() {
     let replicas = led().await;
-    let leader = replicas.leader().await;
+    let leader = replicas.led_within(FAIL_OVER).await;
     let garbage: [&[u8]; 4] = [
         b"GET / HTTP/1.1\r\n\r\n",
         &[0xff; 4096],
@@ -184,6 +184,7 @@ async fn garbage_on_the_peer_port_is_tolerated() {
         }
     }
     tokio::time::sleep(Duration::from_secs(3)).await;
-    assert_eq!(replicas.leader().await, leader, "the leader changed");
+    let after = replicas.led_within(FAIL_OVER).await;
+    assert_eq!(after, leader, "the leader changed");
     assert_eq!(replicas.restarts(), 0, "a replica died");
 }

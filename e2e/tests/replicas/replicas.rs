@@ -170,14 +170,14 @@ impl Replicas {
     async fn end(&self, replica: usize, signal: Signal) -> Duration {
         let gone = self.life(replica);
         self.signal(replica, signal);
-        self.led_by_another_within(FAIL_OVER, Some(gone)).await
+        self.led_by_another_within(FAIL_OVER, gone).await
     }
 
     /// Freezes a replica; returns when it goes on. Another one must lead meanwhile.
     pub(crate) async fn freeze(&self, replica: usize, time: Duration) -> Duration {
         let (frozen, since) = (self.life(replica), Instant::now());
         self.signal(replica, Signal::STOP);
-        let led = self.led_by_another_within(FAIL_OVER, Some(frozen)).await;
+        let led = self.led_by_another_within(FAIL_OVER, frozen).await;
         sleep(time.saturating_sub(since.elapsed())).await;
         self.signal(replica, Signal::CONT);
         led
@@ -189,7 +189,7 @@ impl Replicas {
     }
 
     /// The replica whose state endpoint shows a state.
-    pub(crate) async fn leader(&self) -> Option<usize> {
+    async fn leader(&self) -> Option<usize> {
         for (index, replica) in self.replicas.iter().enumerate() {
             let shown = http::get(replica.ports.health, "/placement/state");
             let shown = timeout(ANSWER_TIMEOUT, shown).await;
@@ -200,24 +200,28 @@ impl Replicas {
         None
     }
 
-    pub(crate) async fn led_within(&self, time: Duration) {
-        self.led_by_another_within(time, None).await;
+    /// Waits for a leader: one look may miss it on a busy machine.
+    pub(crate) async fn led_within(&self, time: Duration) -> usize {
+        self.leader_within(time, None).await
     }
 
     /// Waits for a leader other than the one in this life; says how long.
-    async fn led_by_another_within(&self, time: Duration, gone: Option<Life>) -> Duration {
+    async fn led_by_another_within(&self, time: Duration, gone: Life) -> Duration {
         let since = Instant::now();
+        self.leader_within(time, Some(gone)).await;
+        since.elapsed()
+    }
+
+    async fn leader_within(&self, time: Duration, gone: Option<Life>) -> usize {
         let led = async {
             loop {
-                let leader = self.leader().await.map(|leader| self.life(leader));
-                if leader.is_some() && leader != gone {
-                    return;
+                match self.leader().await {
+                    Some(leader) if Some(self.life(leader)) != gone => return leader,
+                    _ => sleep(POLL_INTERVAL).await,
                 }
-                sleep(Duration::from_millis(20)).await;
             }
         };
-        timeout(time, led).await.expect("a leader in time");
-        since.elapsed()
+        timeout(time, led).await.expect("a leader in time")
     }
 
     pub(crate) fn life(&self, replica: usize) -> Life {

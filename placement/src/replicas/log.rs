@@ -1,19 +1,26 @@
 //! The replicated log of one replica, in memory.
 
-use std::{collections::BTreeMap, fmt::Debug, io, ops::RangeBounds, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt::Debug,
+    io,
+    ops::RangeBounds,
+    sync::Arc,
+};
 
 use openraft::{
-    LogState, OptionalSend, RaftLogReader,
+    LogId, LogState, Membership, OptionalSend, RaftLogReader,
     alias::{EntryOf, LogIdOf, VoteOf},
     entry::RaftEntry,
     storage::{IOFlushed, RaftLogStorage},
+    vote::RaftLeaderId,
 };
 use parking_lot::Mutex;
 
 use super::Types;
 
 /// The log. Clones are the same log.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub(super) struct Log(Arc<Mutex<State>>);
 
 #[derive(Debug, Default)]
@@ -21,6 +28,24 @@ struct State {
     vote: Option<VoteOf<Types>>,
     entries: BTreeMap<u64, EntryOf<Types>>,
     purged: Option<LogIdOf<Types>>,
+}
+
+// === impl Log ===
+
+impl Log {
+    /// A log whose first entry names the members, the same on each replica.
+    ///
+    /// `Raft::initialize` writes that too, but then begins an election without a pre-vote: so a replica that
+    /// has restarted could depose the leader of the first term.
+    pub(super) fn new(members: BTreeSet<String>) -> Self {
+        let first = LogId::new(RaftLeaderId::new(0, String::new()), 0);
+        let membership = Membership::new_with_defaults(vec![members], []);
+        let entries = BTreeMap::from([(0, RaftEntry::new_membership(first, membership))]);
+        Self(Arc::new(Mutex::new(State {
+            entries,
+            ..State::default()
+        })))
+    }
 }
 
 impl RaftLogReader<Types> for Log {
