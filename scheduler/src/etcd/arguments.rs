@@ -113,6 +113,12 @@ fn peer_tls(identity: &Path, peers: &[(&str, Uri)]) -> [String; 5] {
     ]
 }
 
+/// The name of the member that `--etcd-initial-cluster` has at a URL.
+pub(super) fn name_at<'c>(cluster: &'c [String], url: &str) -> Option<&'c str> {
+    let mut peers = peers(cluster).ok()?.into_iter();
+    Some(peers.find(|(_, peer)| without_slash(peer) == url)?.0)
+}
+
 fn peers(cluster: &[String]) -> Result<Vec<(&str, Uri)>, ClusterError> {
     let entries = cluster.iter().map(|entry| {
         let entry = entry.trim();

@@ -7,7 +7,7 @@ use proto::etcd::{
 };
 use tonic::{Request, Status};
 
-use super::Client;
+use super::{Client, arguments::name_at};
 
 /// Of each request. Without a quorum there is no answer.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -74,12 +74,6 @@ fn within<T>(message: T) -> Request<T> {
     let mut request = Request::new(message);
     request.set_timeout(TIMEOUT);
     request
-}
-
-fn name_at<'m>(members: &'m [String], peer_url: &str) -> Option<&'m str> {
-    let mut members = members.iter().filter_map(|it| it.split_once('='));
-    let member = members.find(|(_, url)| url.trim_end_matches('/') == peer_url);
-    member.map(|(name, _)| name)
 }
 
 fn admission(members: &[Member], name: Option<&str>, peer_url: &str) -> Admission {
