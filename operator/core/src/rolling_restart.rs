@@ -22,11 +22,11 @@ pub const BATCH_DELAY: Duration = Duration::from_secs(1);
 
 /// A sidecar that restarts leaves its streams at once. One that is still there after this did not, and
 /// can be notified of the next change.
-pub const LEAVE_TIMEOUT: Duration = Duration::from_secs(3);
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The longest wait for one that was notified: as long as an app may delay the shutdown of its sidecar,
 /// and the start of its components.
-pub const RESTART_TIMEOUT: Duration = Duration::from_mins(1);
+const RESTART_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// What was changed this long before a sidecar connects it may have missed: the operator that it was
 /// connected to may have ended before it was notified. All replicas of an app were by then.
@@ -68,6 +68,8 @@ struct Replica {
     streams: usize,
     /// When it was notified of a change last, here.
     notified: Option<Duration>,
+    /// When it asked last for a change that it can't know.
+    news_asked: Option<Duration>,
     state: State,
 }
 
@@ -99,41 +101,43 @@ impl Replicas {
             address,
             streams: 1,
             notified,
+            news_asked: None,
             state: notified.map_or(State::Ready, |at| State::settling(at, now)),
         });
         notified
     }
 
-    /// Counts the end of a stream.
+    /// Counts the end of a stream. One that leaves after it was notified did not know the change.
     pub fn close(&mut self, address: SocketAddr) {
         if let Some(replica) = self.find(address) {
             replica.streams = replica.streams.saturating_sub(1);
+            if let State::Restarting { since, until } = &mut replica.state {
+                *until = *since + RESTART_TIMEOUT;
+            }
         }
         self.remove_gone();
     }
 
     /// Whether a replica may be notified now of a change that makes it restart. If so, it is taken for
-    /// notified, and expected back within `timeout`.
-    pub fn may_restart(&mut self, address: SocketAddr, now: Duration, timeout: Duration) -> bool {
+    /// notified. It has to be asked at least once in [`BATCH_DELAY`] for each change that waits.
+    ///
+    /// A change that `may_be_known` to it takes no turn from one that is new to any replica: there can be
+    /// many, and turns are few where operators share the time.
+    pub fn may_restart(&mut self, address: SocketAddr, now: Duration, may_be_known: bool) -> bool {
         self.advance(now);
         let most_away = (self.0.len() / REPLICAS_FOR_ONE).max(1);
         let is_one_more_allowed = self.0.iter().filter(|it| it.is_away()).count() < most_away;
+        let has_to_yield = may_be_known && self.0.iter().any(|it| it.has_news(now));
         let Some(replica) = self.find(address) else {
             return true;
         };
-        let may_restart = match replica.state {
-            State::Ready => {
-                replica.state = State::Waiting { since: now };
-                false
-            }
-            State::Waiting { since } => now >= since + BATCH_DELAY && is_one_more_allowed,
-            State::Restarting { since, .. } => now >= since + LEAVE_TIMEOUT,
-            State::Settling { .. } => false,
-        };
+        if !may_be_known {
+            replica.news_asked = Some(now);
+        }
+        let may_restart = !has_to_yield && replica.ask(now, is_one_more_allowed);
         if may_restart {
-            let (since, until) = (now, now + timeout);
             replica.notified = Some(now);
-            replica.state = State::Restarting { since, until };
+            replica.state = State::restarting(now, may_be_known);
         }
         may_restart
     }
@@ -189,6 +193,24 @@ impl TimeSlot {
 // === impl Replica ===
 
 impl Replica {
+    /// Whether it is its turn. The first question begins its wait.
+    fn ask(&mut self, now: Duration, is_one_more_allowed: bool) -> bool {
+        match self.state {
+            State::Ready => {
+                self.state = State::Waiting { since: now };
+                false
+            }
+            State::Waiting { since } => now >= since + BATCH_DELAY && is_one_more_allowed,
+            State::Restarting { since, .. } => now >= since + LEAVE_TIMEOUT,
+            State::Settling { .. } => false,
+        }
+    }
+
+    /// Whether a change waits for it that it can't know.
+    fn has_news(&self, now: Duration) -> bool {
+        self.news_asked.is_some_and(|at| now < at + BATCH_DELAY)
+    }
+
     /// Whether callers may miss it.
     const fn is_away(&self) -> bool {
         matches!(
@@ -201,6 +223,17 @@ impl Replica {
 // === impl State ===
 
 impl State {
+    /// One that may know the change is waited for only if it leaves.
+    fn restarting(since: Duration, may_be_known: bool) -> Self {
+        let wait = if may_be_known {
+            LEAVE_TIMEOUT
+        } else {
+            RESTART_TIMEOUT
+        };
+        let until = since + wait;
+        Self::Restarting { since, until }
+    }
+
     fn settling(notified: Duration, now: Duration) -> Self {
         let is_in_dns = now.saturating_sub(notified) <= READY_FOR;
         let wait = if is_in_dns {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use identity_core::Workload;
 use jiff::Timestamp;
-use operator_core::rolling_restart::{LEAVE_TIMEOUT, LONGEST_ROLLOUT, RESTART_TIMEOUT, Replicas};
+use operator_core::rolling_restart::{LONGEST_ROLLOUT, Replicas};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -67,12 +67,7 @@ impl Replica {
     /// Whether it may be notified now of a change that makes it restart, unless it knows it. If so, it
     /// has to be.
     pub(super) fn may_restart(&self, may_be_known: bool) -> bool {
-        let timeout = if may_be_known {
-            LEAVE_TIMEOUT
-        } else {
-            RESTART_TIMEOUT
-        };
-        self.with(|replicas, now| replicas.may_restart(self.address, now, timeout))
+        self.with(|replicas, now| replicas.may_restart(self.address, now, may_be_known))
             .unwrap_or(true)
     }
 

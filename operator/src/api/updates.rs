@@ -146,22 +146,26 @@ impl Subscriber {
     /// Whether a change is sent now. One that may end the replica, or makes it restart, waits for others of
     /// its app, a moment for each question.
     async fn may_send(&self, change: &Change, event: EventType) -> bool {
-        // daprd ends if a restart cancels the start of a Component.
-        if change.restarts_sidecars()
-            && let Some(left) = self.component_rollout()
-        {
-            self.unless_stopping(sleep(left)).await;
-        }
-        let may_take = self.unless_stopping(self.may_take(change)).await;
-        if may_take.unwrap_or_default() && self.may_restart(change).await {
+        let is_harmless = !change.restarts_sidecars() || self.keeps_components().await;
+        let may_take = async || self.unless_stopping(self.may_take(change)).await == Some(true);
+        if is_harmless && may_take().await && self.may_restart(change).await {
             return true;
         }
         let waiting = self.unless_stopping(sleep(RESTART_POLL_INTERVAL));
         let is_stopping = waiting.await.is_none();
         // The next operator tells of what is new, where the sidecar can see that it is not.
-        let is_repeated = change.new.as_ref().is_some_and(|new| new.is_recognised());
-        let is_last_chance = is_stopping && !(is_repeated && event != EventType::Deleted);
-        is_last_chance && !(change.restarts_sidecars() && Box::pin(self.lacks_secret()).await)
+        let is_recognised = change.new.as_ref().is_some_and(|new| new.is_recognised());
+        let is_last_chance = event == EventType::Deleted || !is_recognised;
+        is_harmless && is_stopping && is_last_chance
+    }
+
+    /// Whether a restart leaves the sidecar its Components. Waits while it may be loading one: daprd ends if
+    /// a restart cancels that.
+    async fn keeps_components(&self) -> bool {
+        if let Some(left) = self.component_rollout() {
+            self.unless_stopping(sleep(left)).await;
+        }
+        !Box::pin(self.lacks_secret()).await
     }
 
     /// Whether none of the app's sidecars failed by the change, and one has tried it that had to. What is
@@ -182,9 +186,7 @@ impl Subscriber {
     async fn may_restart(&self, change: &Change) -> bool {
         match self.replica.as_ref().filter(|_| change.restarts_sidecars()) {
             Some(replica) => {
-                self.unless_stopping(Box::pin(self.lacks_secret())).await == Some(false)
-                    && self.others_wait(replica).await
-                    && replica.may_restart(change.may_be_known)
+                self.others_wait(replica).await && replica.may_restart(change.may_be_known)
             }
             None => true,
         }

@@ -90,7 +90,7 @@ impl Sidecar {
             return false;
         }
         let has_news = self.known < newest && may_notify;
-        if !has_news || !to.may_restart(self.address, now, RESTART_TIMEOUT) {
+        if !has_news || !to.may_restart(self.address, now, false) {
             return false;
         }
         (self.known, self.notified) = (newest, self.notified + 1);
@@ -162,8 +162,8 @@ fn one_that_is_back_has_read_what_was_there_when_it_was_notified() {
     let mut replicas = Replicas::default();
     let address = |port: u16| SocketAddr::from((Ipv4Addr::LOCALHOST, port));
     assert_eq!(replicas.open(address(1), seconds(0)), None);
-    assert!(!replicas.may_restart(address(1), seconds(5), RESTART_TIMEOUT));
-    assert!(replicas.may_restart(address(1), seconds(6), RESTART_TIMEOUT));
+    assert!(!replicas.may_restart(address(1), seconds(5), false));
+    assert!(replicas.may_restart(address(1), seconds(6), false));
     replicas.close(address(1));
     for _ in 0..2 {
         assert_eq!(replicas.open(address(2), seconds(9)), Some(seconds(6)));
@@ -175,10 +175,40 @@ fn those_who_leave_are_forgotten() {
     let (mut replicas, address) = (Replicas::default(), (Ipv4Addr::LOCALHOST, 1).into());
     replicas.open(address, Duration::ZERO);
     replicas.open(address, Duration::ZERO);
-    assert!(!replicas.may_restart(address, Duration::ZERO, RESTART_TIMEOUT));
-    assert!(replicas.may_restart(address, BATCH_DELAY, RESTART_TIMEOUT));
+    assert!(!replicas.may_restart(address, Duration::ZERO, false));
+    assert!(replicas.may_restart(address, BATCH_DELAY, false));
     replicas.close(address);
     replicas.close(address);
     assert!(!replicas.is_empty(BATCH_DELAY));
     assert!(replicas.is_empty(BATCH_DELAY + RESTART_TIMEOUT));
+}
+
+/// Two replicas that have waited for their turn since 0 seconds.
+fn two_that_wait() -> (Replicas, [SocketAddr; 2]) {
+    let mut replicas = Replicas::default();
+    let addresses = [1, 2].map(|number| (Ipv4Addr::from(number), 1).into());
+    for address in addresses {
+        replicas.open(address, Duration::ZERO);
+        assert!(!replicas.may_restart(address, Duration::ZERO, true));
+    }
+    (replicas, addresses)
+}
+
+#[rstest]
+fn what_may_be_known_takes_no_turn_from_news(#[values(0, 1)] has_news: usize) {
+    let (mut replicas, addresses) = two_that_wait();
+    assert!(!replicas.may_restart(addresses[has_news], BATCH_DELAY / 2, false));
+    assert!(!replicas.may_restart(addresses[0], BATCH_DELAY, true));
+    assert!(replicas.may_restart(addresses[has_news], BATCH_DELAY, false));
+}
+
+#[rstest]
+fn one_that_may_know_a_change_is_waited_for_if_it_leaves(#[values(false, true)] leaves: bool) {
+    let (mut replicas, [first, second]) = two_that_wait();
+    assert!(replicas.may_restart(first, BATCH_DELAY, true));
+    if leaves {
+        replicas.close(first);
+    }
+    let later = BATCH_DELAY + LEAVE_TIMEOUT;
+    assert_eq!(replicas.may_restart(second, later, true), !leaves);
 }

@@ -105,6 +105,11 @@ pub fn has_secrets(resource: &Resource) -> bool {
 
 /// Whether they were at some time, so that sidecars may have loaded it.
 pub fn had_secrets(resource: &Resource) -> bool {
+    has_secrets(resource) || has_lost_secrets(resource)
+}
+
+/// Whether the condition changed after it was first written.
+fn has_lost_secrets(resource: &Resource) -> bool {
     let created = resource.to_value()["metadata"]["creationTimestamp"].take();
     let created = created.as_str().and_then(|it| it.parse().ok());
     let is_later = |it: &Condition| {
@@ -112,7 +117,7 @@ pub fn had_secrets(resource: &Resource) -> bool {
         since.duration_since(created.unwrap_or_default()) > FIRST_STATUS_TIME
     };
     let mut conditions = resource.conditions().iter();
-    has_secrets(resource) || conditions.any(|it| it.type_ == SECRETS && is_later(it))
+    conditions.any(|it| it.type_ == SECRETS && is_later(it))
 }
 
 /// How long a condition has had its status.
@@ -198,9 +203,15 @@ fn secrets(resource: &Resource, object: &Value, known: &BTreeMap<Box<str>, Prese
         quoted(found.map(|(name, _)| &**name))
     };
     if let Some(missing) = which(&Presence::Missing) {
+        let running = match resource.kind() {
+            Kind::Component => {
+                ", and those that have it wait with changes of Configurations, Resiliencies and HTTPEndpoints"
+            }
+            _ => "",
+        };
         let text = format!(
             "no Secret {missing} in namespace {namespace}; sidecars do not load this {kind} until it \
-             exists: create it, or correct secretKeyRef"
+             exists{running}: create it, or correct secretKeyRef"
         );
         return condition(SECRETS, "False", Reason::SecretNotFound.name(), text);
     }
