@@ -14,6 +14,10 @@ const NEWER: &str = include_str!("../../manifests/hot/subscription-v2alpha1.yaml
 /// Changes come at once, but a sidecar that starts its runtime anew for one takes seconds, and its
 /// container some more when Kubernetes starts it.
 const SOON: Duration = Duration::from_mins(1);
+/// Beside other tests daprd may need more than the usual five seconds to start its runtime anew. One that
+/// blocks its shutdown needs over twenty. `live_switch::edits` has the defaults, and the machine to itself.
+const ANNOTATIONS: &str = r#"dapr.io/config: hot
+        dapr.io/sidecar-readiness-probe-threshold: "15""#;
 const LIST_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Objects of a kind with one value that changes, and how a sidecar shows it.
@@ -82,7 +86,8 @@ fn a_sidecar_follows_what_is_applied_changed_and_deleted() {
                 listed.is_some_and(|listed| !listed.contains("hot"))
             });
         }
-        assert_eq!(sidecar.ready_since(), ready, "it was out of service");
+        let since = sidecar.ready_since();
+        assert_eq!(since, ready, "it was out of service\n{}", sidecar.log());
         sidecar.follows_its_configuration();
     });
 }
@@ -128,7 +133,7 @@ struct Sidecar<'a> {
 impl Sidecar<'_> {
     fn start(&self) {
         self.apply(CONFIGURATION, "ActorStateTTL");
-        late::start(self.apps, "hot", "dapr.io/config: hot");
+        late::start(self.apps, "hot", ANNOTATIONS);
         self.enables("ActorStateTTL");
     }
 
@@ -174,10 +179,13 @@ impl Sidecar<'_> {
 
     fn comes_to(&self, what: &str, state: impl Fn(&Self) -> bool) {
         if let Err(error) = until(what, SOON, || Ok(state(self).then_some(()))) {
-            let logs = ["logs", "deployment/hot", "--container=daprd", "--tail=200"];
-            let logs = self.apps.kube.run(&logs).unwrap_or_default();
-            panic!("{error:#}\n{logs}");
+            panic!("{error:#}\n{}", self.log());
         }
+    }
+
+    fn log(&self) -> String {
+        let words = ["logs", "deployment/hot", "--container=daprd", "--tail=400"];
+        self.apps.kube.run(&words).unwrap_or_default()
     }
 
     /// Whether a list of the sidecar's metadata contains a word.
