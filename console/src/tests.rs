@@ -322,6 +322,8 @@ async fn the_local_listener_is_for_this_machine(
 /// As programs do, and proxies that log people in.
 #[tokio::test(start_paused = true)]
 async fn a_token_may_come_with_each_request() {
+    // The time of day follows the paused clock only while that is ahead of the system's.
+    tokio::time::advance(std::time::Duration::from_hours(1)).await;
     let fixture = Fixture::new().await;
     let router = routes::below("/tools/dapr", routes::with_login(fixture.console));
     let ask = async |path, token| get(&router, path, &[("authorization", token)]).await;

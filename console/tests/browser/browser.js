@@ -16,6 +16,16 @@ test.before(async () => {
 });
 test.after(() => browser.close());
 
+/** Errors in the browser's console that are no fault of a page. */
+const HARMLESS = [
+  // The page where people log in.
+  "status of 401",
+  // A page is left while it asks for an update. What fails for another reason is told as "Failed to load resource", too.
+  "htmx:error: Failed to fetch",
+  // Chromium ends all requests when the machine gets a network interface, as for each pod of a local cluster.
+  "ERR_NETWORK_CHANGED",
+];
+
 /** Runs a part of a test on a new page; the options are those of Playwright's contexts. */
 async function onPage(options, act) {
   const context = await browser.newContext({ ignoreHTTPSErrors: true, ...options });
@@ -24,9 +34,9 @@ async function onPage(options, act) {
   const page = await context.newPage();
   const wrong = [];
   page.on("pageerror", (error) => wrong.push(`${page.url()}: ${error}`));
-  // Whatever the policy forbids is told here, too. The page where people log in comes with status 401.
+  // Whatever the policy forbids is told here, too.
   page.on("console", (said) => {
-    const isWrong = said.type() === "error" && !said.text().includes("status of 401");
+    const isWrong = said.type() === "error" && !HARMLESS.some((text) => said.text().includes(text));
     if (isWrong) wrong.push(`${page.url()}: ${said.text()}`);
   });
   page.on("request", (request) => {
