@@ -7,39 +7,47 @@ use std::{
 };
 
 use anyhow::Result;
-use cluster::{Progress, output};
+use cluster::{Progress, from_conda_forge, output};
 
-/// Names and versions.
-const HELPERS: [(&str, &str); 2] = [("cargo-nextest", "0.9.151"), ("cargo-deny", "0.20.2")];
+/// Names, and versions of crates.io and of conda-forge.
+const HELPERS: [(&str, [&str; 2]); 2] = [
+    ("cargo-nextest", ["0.9.151", "0.9.132"]),
+    ("cargo-deny", ["0.20.2", "0.19.0"]),
+];
+const ROOT: &str = ".cache/cargo";
 
-/// Installs what is missing or of another version. From nothing that takes minutes, and would take
-/// twice as many if they were optimised. Their default features, such as updates of
-/// themselves, nobody needs here.
+/// Installs what is missing or of another version: from conda-forge in seconds, or else from its source.
 pub(crate) fn ensure(workspace: &Path) -> Result<()> {
-    for (name, version) in HELPERS {
-        if on_path(name).is_some() || installed(&path(workspace, name), version) {
-            continue;
+    let root = workspace.join(ROOT);
+    let is_missing = |(name, versions): &(&str, [&str; 2])| {
+        on_path(name).is_none() && !installed(&path(workspace, name), versions)
+    };
+    if HELPERS.iter().any(is_missing) && !root.exists() {
+        let packages = HELPERS.map(|(name, [_, version])| format!("{name}={version}"));
+        if let Err(error) = from_conda_forge(&root, &packages.each_ref().map(String::as_str)) {
+            Progress.note(&format!("built instead: {error:#}"));
         }
-        Progress.step(&format!("install {name} {version}"), || {
-            let root = workspace.join(".cache/cargo");
-            let mut cargo = Command::new("cargo");
-            cargo
-                .args(["install", "--locked", "--force", "--debug"])
-                .args(["--no-default-features", "--root"])
-                .arg(&root);
-            cargo
-                .arg("--target-dir")
-                .arg(root.join("target"))
-                .arg(format!("{name}@{version}"));
-            output(&mut cargo).map(drop)
-        })?;
+    }
+    for (name, [version, _]) in HELPERS.into_iter().filter(is_missing) {
+        let step = format!("install {name} {version}");
+        Progress.step(&step, || build(&root, &format!("{name}@{version}")))?;
     }
     Ok(())
 }
 
+/// Takes minutes, and would take twice as many with optimisation. Default features, such as updates of
+/// the program itself, nobody needs here.
+fn build(root: &Path, package: &str) -> Result<()> {
+    let mut cargo = Command::new("cargo");
+    cargo.args(["install", "--locked", "--force", "--debug"]);
+    cargo.args(["--no-default-features", "--root"]).arg(root);
+    cargo.arg("--target-dir").arg(root.join("target"));
+    output(cargo.arg(package)).map(drop)
+}
+
 /// Where a helper is.
 pub(crate) fn path(workspace: &Path, name: &str) -> PathBuf {
-    on_path(name).unwrap_or_else(|| workspace.join(".cache/cargo/bin").join(name))
+    on_path(name).unwrap_or_else(|| workspace.join(ROOT).join("bin").join(name))
 }
 
 /// Who has one installed need not wait for another.
@@ -64,9 +72,9 @@ pub(crate) fn nextest(workspace: &Path, profile: &str) -> Command {
     nextest
 }
 
-fn installed(program: &Path, version: &str) -> bool {
+fn installed(program: &Path, versions: &[&str]) -> bool {
     let mut command = Command::new(program);
     // Both print their version alone, or behind their name and subcommand's.
     let said = output(command.args(["--version"]));
-    said.is_ok_and(|said| said.contains(version))
+    said.is_ok_and(|said| versions.iter().any(|it| said.contains(it)))
 }

@@ -38,5 +38,5 @@ pub use images::Image;
 pub use module::DaprModule;
 pub use ports::free_ports;
 pub use progress::{Count, Progress};
-pub use tools::{Group, Tools};
+pub use tools::{Group, Tools, from_conda_forge};
 pub use wait::until;

@@ -3,6 +3,8 @@ mod conda;
 mod go;
 mod release;
 
+pub use conda::from_conda_forge;
+
 use crate::debian;
 use crate::paths::Paths;
 use crate::progress::Progress;

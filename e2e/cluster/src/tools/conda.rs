@@ -38,15 +38,19 @@ pub(super) fn take(mut programs: Vec<Program>, paths: &Paths, progress: Progress
     let packages = Vec::from_iter(packages);
     let prefix = paths.bin().join(".conda");
     let step = format!("ask conda-forge for {}", packages.join(" "));
-    match progress.step(&step, || Ok(create(&prefix, &packages)))? {
+    match progress.step(&step, || Ok(from_conda_forge(&prefix, &packages)))? {
         Ok(()) => install(&prefix, &programs, paths)?,
         Err(error) => progress.note(&format!("built instead: {error:#}")),
     }
     Ok(())
 }
 
-/// micromamba checks the channel's digests. The programs need no library but the system's.
-fn create(prefix: &Path, packages: &[&str]) -> Result<()> {
+/// Puts packages of conda-forge below a new prefix, without what they depend on: for programs that need no
+/// library but the system's. micromamba checks the channel's digests.
+///
+/// # Errors
+/// Without micromamba, if the prefix has other files, or if the packages can't be had in three minutes.
+pub fn from_conda_forge(prefix: &Path, packages: &[&str]) -> Result<()> {
     let mut create = Command::new("timeout");
     create.args([DEADLINE, "micromamba", "create", "--quiet", "--yes"]);
     create.args(["--no-deps", "--override-channels", "--channel=conda-forge"]);
