@@ -33,6 +33,9 @@ pub(super) struct LeaderLoop {
 const WARM_UP_TIMEOUT: Duration = Duration::from_secs(2);
 /// The same where it does not know the hosts, since a majority of replicas has restarted.
 const UNKNOWN_HOSTS_TIMEOUT: Duration = Duration::from_millis(750);
+/// Of two replicas that stand at once, one can win and then be deposed by the higher vote of the other.
+/// That is no reason to exit, and is over by this time.
+const SPLIT_VOTE_TIME: Duration = Duration::from_secs(1);
 /// How often the roster is compared, and the role checked if no event comes.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// A follower without a leader for this long is not ready: short enough for health to show a slow
@@ -65,19 +68,20 @@ impl LeaderLoop {
     /// Serves whenever it is elected; only once, unless it steps down.
     pub(super) async fn run(&mut self) -> Result<(), ReplicasError> {
         loop {
-            match self.serve_term().await {
-                Err(ReplicasError::Lost) if self.election.steps_down => {
-                    tracing::warn!("lost leadership; stepping down");
-                    self.set_role(Role::Candidate);
-                }
-                result => return result,
+            self.wait_for_election().await?;
+            let elected = Instant::now();
+            let error = self.serve_term().await;
+            let steps_down = self.election.steps_down || elected.elapsed() < SPLIT_VOTE_TIME;
+            if !(steps_down && matches!(error, ReplicasError::Lost)) {
+                return Err(error);
             }
+            tracing::warn!("lost leadership; stepping down");
+            self.set_role(Role::Candidate);
         }
     }
 
-    /// Waits to be elected, and serves until the leadership is lost.
-    async fn serve_term(&mut self) -> Result<(), ReplicasError> {
-        self.wait_for_election().await?;
+    /// Serves until the leadership is lost.
+    async fn serve_term(&mut self) -> ReplicasError {
         let raft = self.raft.clone();
         let write = move |changes| {
             let raft = raft.clone();
@@ -90,7 +94,7 @@ impl LeaderLoop {
         };
         self.election.lease.revoke();
         self.election.namespaces.stop(&lost_leadership());
-        Err(error)
+        error
     }
 
     async fn wait_for_election(&mut self) -> Result<(), ReplicasError> {
