@@ -72,6 +72,11 @@ impl Peer {
     pub fn call(&self) -> Option<Call> {
         self.client.as_ref().map(Client::call)
     }
+
+    /// Ends its connection, with all calls that are under way.
+    pub fn disconnect(&self) {
+        self.client.iter().for_each(Client::disconnect);
+    }
 }
 
 // === impl Connection ===

@@ -194,4 +194,16 @@ mod tests {
             assert_eq!(accepted.client().address(), own);
         }
     }
+
+    #[tokio::test]
+    async fn a_client_is_disconnected_in_the_middle_of_a_call() {
+        let mut listener = Listener::bind(&[([127, 0, 0, 1], 0).into()], 1).unwrap();
+        let _stream = TcpStream::connect(listener.address().unwrap()).await;
+        let mut socket = listener.next().await;
+        let client = socket.client().clone();
+        let _call = client.call();
+        let reading = tokio::io::AsyncReadExt::read_u8(&mut socket);
+        let (read, ()) = tokio::join!(reading, async { client.disconnect() });
+        assert_eq!(read.unwrap_err().kind(), io::ErrorKind::ConnectionAborted);
+    }
 }

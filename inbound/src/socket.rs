@@ -65,6 +65,7 @@ struct State {
     /// When the connection ends, unless a call begins.
     until: Instant,
     gives_way: bool,
+    disconnects: bool,
     closed: bool,
     reader: Option<Waker>,
 }
@@ -95,6 +96,7 @@ impl Client {
                 number: None,
                 until: Instant::now() + times.first_call,
                 gives_way: false,
+                disconnects: false,
                 closed: false,
                 reader: None,
             }),
@@ -122,6 +124,13 @@ impl Client {
         Call(self.clone())
     }
 
+    /// Ends the connection, with all calls that are under way.
+    pub fn disconnect(&self) {
+        let mut state = self.0.state.lock();
+        state.disconnects = true;
+        state.wake();
+    }
+
     /// Counts among the waiting; another one may have to give way.
     fn wait(&self, mut state: MutexGuard<'_, State>) {
         let (number, excess) = self.0.port.lock().enter(self.source(), self.clone());
@@ -145,9 +154,7 @@ impl Client {
             return;
         }
         state.gives_way = true;
-        if let Some(reader) = state.reader.take() {
-            reader.wake();
-        }
+        state.wake();
     }
 
     fn close(&self) {
@@ -165,6 +172,16 @@ impl Drop for Call {
         if state.calls == 0 && !state.closed {
             state.until = Instant::now() + client.0.idle;
             client.wait(state);
+        }
+    }
+}
+
+// === impl State ===
+
+impl State {
+    fn wake(&mut self) {
+        if let Some(reader) = self.reader.take() {
+            reader.wake();
         }
     }
 }
@@ -190,6 +207,9 @@ impl Socket {
     fn poll_end(&mut self, context: &mut Context<'_>) -> Poll<io::Error> {
         loop {
             let mut state = self.client.0.state.lock();
+            if state.disconnects {
+                return Poll::Ready(io::ErrorKind::ConnectionAborted.into());
+            }
             if state.gives_way {
                 return Poll::Ready(io::Error::other("closed to make room for other clients"));
             }

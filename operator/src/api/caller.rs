@@ -11,6 +11,7 @@ pub(super) struct Caller {
     pub(super) app: Workload,
     /// Each connection has its own.
     pub(super) address: SocketAddr,
+    pub(super) peer: Peer,
 }
 
 /// The caller, if the request is for its own namespace. Its trust domain may be any that the
@@ -39,5 +40,6 @@ fn identify(peer: &Peer) -> Option<Caller> {
     is_named.then(|| Caller {
         app,
         address: peer.address(),
+        peer: peer.clone(),
     })
 }

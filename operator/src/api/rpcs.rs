@@ -1,6 +1,6 @@
 //! The calls of the API, each in terms of its kind.
 
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,6 +26,10 @@ use super::{Api, unread};
 /// Sidecars read at once. Where some don't, others wait this long.
 const SEND_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// How long a sidecar that starts waits here for the API server. daprd gives a call five seconds
+/// (Dapr: `pkg/config`).
+const READ_TIMEOUT: Duration = Duration::from_secs(4);
+
 type Events<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 type Answer<T> = Result<Response<T>, Status>;
 
@@ -48,7 +52,8 @@ impl Api {
         let mut shares = vec![self.share(&app.namespace, &resources).await?];
         let mut documents = Vec::new();
         for resource in resources {
-            match response(&resource, &self.secrets).await {
+            let reading = response(&resource, &self.secrets);
+            match self.disconnect_if_slow(caller, reading).await {
                 Ok(json) if resource.secrets().is_empty() => documents.push(json),
                 Ok(json) => {
                     let secrets = json.len().saturating_sub(resource.json().len());
@@ -60,6 +65,22 @@ impl Api {
             }
         }
         Ok(holding(message(documents), shares))
+    }
+
+    /// Reads from the API server. A sidecar that starts would repeat its call on the same connection for as long
+    /// as this operator is cut off: on a new one it may reach another.
+    async fn disconnect_if_slow<F: Future>(&self, caller: &Caller, reading: F) -> F::Output {
+        let mut reading = pin!(reading);
+        if let Ok(read) = timeout(READ_TIMEOUT, &mut reading).await {
+            return read;
+        }
+        let is_streamed = |kind| self.streams.is_used_by(&(caller.address, kind));
+        if !Kind::ALL.into_iter().any(is_streamed) {
+            let address = caller.address;
+            tracing::warn!(%address, "the API server does not answer; disconnecting a sidecar that starts");
+            caller.peer.disconnect();
+        }
+        reading.await
     }
 
     /// Refuses a list without a resource that the sidecar may have: it would unload that. Only one that runs has a
@@ -230,8 +251,11 @@ operator! {
     ) -> Answer<v1::GetConfigurationResponse> {
         let caller = authorize(&request, |request| &request.namespace)?;
         let name = &request.get_ref().name;
-        self.authorize_configuration(&caller.app, name).await?;
-        let response = self.get(&caller.app, Kind::Configuration, name).await?;
+        let reading = async {
+            self.authorize_configuration(&caller.app, name).await?;
+            self.get(&caller.app, Kind::Configuration, name).await
+        };
+        let response = self.disconnect_if_slow(&caller, reading).await?;
         Ok(response.map(|configuration| v1::GetConfigurationResponse { configuration }))
     }
 
