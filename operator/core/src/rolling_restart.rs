@@ -142,9 +142,9 @@ impl Replicas {
         may_restart
     }
 
-    /// How many there are.
+    /// How many are connected. One that is expected back may be with another operator by now.
     pub fn count(&self) -> usize {
-        self.0.len()
+        self.0.iter().filter(|it| it.streams > 0).count()
     }
 
     /// Whether nobody is connected or expected.

@@ -180,6 +180,7 @@ fn those_who_leave_are_forgotten() {
     replicas.close(address);
     replicas.close(address);
     assert!(!replicas.is_empty(BATCH_DELAY));
+    assert_eq!(replicas.count(), 0, "it may be with another operator");
     assert!(replicas.is_empty(BATCH_DELAY + RESTART_TIMEOUT));
 }
 
