@@ -184,7 +184,7 @@ dapr_sentry:
   runAsNonRoot: true
   deploymentAnnotations: {}
   service: {type: ClusterIP, annotations: {}}
-  livenessProbe: {initialDelaySeconds: 180, periodSeconds: 10, failureThreshold: 5}
+  livenessProbe: {initialDelaySeconds: 1, periodSeconds: 10, failureThreshold: 5}
   readinessProbe: {initialDelaySeconds: 1, periodSeconds: 1, failureThreshold: 3}
   nodeSelector: {}
   tolerations: []
@@ -220,7 +220,7 @@ dapr_operator:
   resources: {}
   runAsNonRoot: true
   deploymentAnnotations: {}
-  livenessProbe: {initialDelaySeconds: 180, periodSeconds: 10, failureThreshold: 5}
+  livenessProbe: {initialDelaySeconds: 1, periodSeconds: 10, failureThreshold: 5}
   readinessProbe: {initialDelaySeconds: 1, periodSeconds: 1, failureThreshold: 3}
   nodeSelector: {}
   tolerations: []
@@ -249,7 +249,7 @@ dapr_shared:
   resources: {}
   runAsNonRoot: true
   deploymentAnnotations: {}
-  livenessProbe: {initialDelaySeconds: 180, periodSeconds: 10, failureThreshold: 5}
+  livenessProbe: {initialDelaySeconds: 1, periodSeconds: 10, failureThreshold: 5}
   readinessProbe: {initialDelaySeconds: 1, periodSeconds: 1, failureThreshold: 3}
   nodeSelector: {}
   tolerations: []
@@ -286,7 +286,7 @@ dapr_placement:
   runAsNonRoot: true
   statefulsetAnnotations: {}
   service: {annotations: {}}
-  livenessProbe: {initialDelaySeconds: 180, periodSeconds: 10, failureThreshold: 5}
+  livenessProbe: {initialDelaySeconds: 1, periodSeconds: 10, failureThreshold: 5}
   readinessProbe: {initialDelaySeconds: 1, periodSeconds: 1, failureThreshold: 3}
   nodeSelector: {}
   tolerations: []
@@ -341,7 +341,7 @@ dapr_scheduler:
   service: {annotations: {}}
   # A PrometheusRule (of the Prometheus operator) that warns when nothing is delivered; the labels by which Prometheus finds it.
   alerts: {enabled: false, labels: {}}
-  livenessProbe: {initialDelaySeconds: 180, periodSeconds: 10, failureThreshold: 5}
+  livenessProbe: {initialDelaySeconds: 1, periodSeconds: 10, failureThreshold: 5}
   readinessProbe: {initialDelaySeconds: 1, periodSeconds: 1, failureThreshold: 3}
   nodeSelector: {}
   tolerations: []
@@ -400,7 +400,7 @@ dapr_sidecar_injector:
   runAsNonRoot: true
   deploymentAnnotations: {}
   service: {type: ClusterIP, annotations: {}}
-  livenessProbe: {initialDelaySeconds: 180, periodSeconds: 10, failureThreshold: 5}
+  livenessProbe: {initialDelaySeconds: 1, periodSeconds: 10, failureThreshold: 5}
   readinessProbe: {initialDelaySeconds: 1, periodSeconds: 1, failureThreshold: 3}
   nodeSelector: {}
   tolerations: []

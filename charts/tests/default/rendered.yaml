@@ -961,7 +961,7 @@ spec:
               path: /livez
               port: 8080
             failureThreshold: 5
-            initialDelaySeconds: 180
+            initialDelaySeconds: 1
             periodSeconds: 10
             terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
@@ -1084,7 +1084,7 @@ spec:
               path: /livez
               port: 8080
             failureThreshold: 5
-            initialDelaySeconds: 180
+            initialDelaySeconds: 1
             periodSeconds: 10
             terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
@@ -1226,7 +1226,7 @@ spec:
               path: /livez
               port: 8080
             failureThreshold: 5
-            initialDelaySeconds: 180
+            initialDelaySeconds: 1
             periodSeconds: 10
             terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
@@ -1362,7 +1362,7 @@ spec:
               path: /livez
               port: 8080
             failureThreshold: 5
-            initialDelaySeconds: 180
+            initialDelaySeconds: 1
             periodSeconds: 10
             terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
@@ -1533,7 +1533,7 @@ spec:
               path: /livez
               port: 8080
             failureThreshold: 5
-            initialDelaySeconds: 180
+            initialDelaySeconds: 1
             periodSeconds: 10
             terminationGracePeriodSeconds: 2
             timeoutSeconds: 10

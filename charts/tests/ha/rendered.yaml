@@ -1068,7 +1068,7 @@ spec:
               path: /livez
               port: 8080
             failureThreshold: 5
-            initialDelaySeconds: 180
+            initialDelaySeconds: 1
             periodSeconds: 10
             terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
@@ -1201,7 +1201,7 @@ spec:
               path: /livez
               port: 8080
             failureThreshold: 5
-            initialDelaySeconds: 180
+            initialDelaySeconds: 1
             periodSeconds: 10
             terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
@@ -1353,7 +1353,7 @@ spec:
               path: /livez
               port: 8080
             failureThreshold: 5
-            initialDelaySeconds: 180
+            initialDelaySeconds: 1
             periodSeconds: 10
             terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
@@ -1501,7 +1501,7 @@ spec:
               path: /livez
               port: 8080
             failureThreshold: 5
-            initialDelaySeconds: 180
+            initialDelaySeconds: 1
             periodSeconds: 10
             terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
@@ -1672,7 +1672,7 @@ spec:
               path: /livez
               port: 8080
             failureThreshold: 5
-            initialDelaySeconds: 180
+            initialDelaySeconds: 1
             periodSeconds: 10
             terminationGracePeriodSeconds: 2
             timeoutSeconds: 10

@@ -729,7 +729,7 @@ spec:
               path: /livez
               port: 8080
             failureThreshold: 5
-            initialDelaySeconds: 180
+            initialDelaySeconds: 1
             periodSeconds: 10
             terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
@@ -834,7 +834,7 @@ spec:
               path: /livez
               port: 8080
             failureThreshold: 5
-            initialDelaySeconds: 180
+            initialDelaySeconds: 1
             periodSeconds: 10
             terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
@@ -988,7 +988,7 @@ spec:
               path: /livez
               port: 8080
             failureThreshold: 5
-            initialDelaySeconds: 180
+            initialDelaySeconds: 1
             periodSeconds: 10
             terminationGracePeriodSeconds: 2
             timeoutSeconds: 10

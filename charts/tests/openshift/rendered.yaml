@@ -978,7 +978,7 @@ spec:
               path: /livez
               port: 8080
             failureThreshold: 5
-            initialDelaySeconds: 180
+            initialDelaySeconds: 1
             periodSeconds: 10
             terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
@@ -1102,7 +1102,7 @@ spec:
               path: /livez
               port: 8080
             failureThreshold: 5
-            initialDelaySeconds: 180
+            initialDelaySeconds: 1
             periodSeconds: 10
             terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
@@ -1245,7 +1245,7 @@ spec:
               path: /livez
               port: 8080
             failureThreshold: 5
-            initialDelaySeconds: 180
+            initialDelaySeconds: 1
             periodSeconds: 10
             terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
@@ -1380,7 +1380,7 @@ spec:
               path: /livez
               port: 8080
             failureThreshold: 5
-            initialDelaySeconds: 180
+            initialDelaySeconds: 1
             periodSeconds: 10
             terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
@@ -1552,7 +1552,7 @@ spec:
               path: /livez
               port: 8080
             failureThreshold: 5
-            initialDelaySeconds: 180
+            initialDelaySeconds: 1
             periodSeconds: 10
             terminationGracePeriodSeconds: 2
             timeoutSeconds: 10

@@ -969,7 +969,7 @@ spec:
               path: /livez
               port: 8080
             failureThreshold: 5
-            initialDelaySeconds: 180
+            initialDelaySeconds: 1
             periodSeconds: 10
             terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
@@ -1114,7 +1114,7 @@ spec:
               path: /livez
               port: 8080
             failureThreshold: 5
-            initialDelaySeconds: 180
+            initialDelaySeconds: 1
             periodSeconds: 10
             terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
@@ -1256,7 +1256,7 @@ spec:
               path: /livez
               port: 8080
             failureThreshold: 5
-            initialDelaySeconds: 180
+            initialDelaySeconds: 1
             periodSeconds: 10
             terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
@@ -1392,7 +1392,7 @@ spec:
               path: /livez
               port: 8080
             failureThreshold: 5
-            initialDelaySeconds: 180
+            initialDelaySeconds: 1
             periodSeconds: 10
             terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
@@ -1563,7 +1563,7 @@ spec:
               path: /livez
               port: 8080
             failureThreshold: 5
-            initialDelaySeconds: 180
+            initialDelaySeconds: 1
             periodSeconds: 10
             terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
