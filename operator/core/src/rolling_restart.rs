@@ -66,6 +66,7 @@ pub struct Replicas(Vec<Replica>);
 struct Replica {
     address: SocketAddr,
     streams: usize,
+    connected: Duration,
     /// When it was notified of a change last, here.
     notified: Option<Duration>,
     /// When it asked last for a change that it can't know.
@@ -100,6 +101,7 @@ impl Replicas {
         self.0.push(Replica {
             address,
             streams: 1,
+            connected: now,
             notified,
             news_asked: None,
             state: notified.map_or(State::Ready, |at| State::settling(at, now)),
@@ -142,9 +144,11 @@ impl Replicas {
         may_restart
     }
 
-    /// How many are connected. One that is expected back may be with another operator by now.
-    pub fn count(&self) -> usize {
-        self.0.iter().filter(|it| it.streams > 0).count()
+    /// How many no other operator can have notified of late. One that is expected back may be with another
+    /// by now, and one that has just connected may come from a restart there.
+    pub fn count(&self, now: Duration) -> usize {
+        let is_here = |it: &&Replica| it.streams > 0 && now >= it.connected + SETTLE_TIME;
+        self.0.iter().filter(is_here).count()
     }
 
     /// Whether nobody is connected or expected.

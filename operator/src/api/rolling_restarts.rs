@@ -71,9 +71,9 @@ impl Replica {
             .unwrap_or(true)
     }
 
-    /// How many replicas of its app are connected here.
+    /// How many replicas of its app are connected here, and have been for a while.
     pub(super) fn count(&self) -> usize {
-        self.with(|replicas, _| replicas.count())
+        self.with(|replicas, now| replicas.count(now))
             .unwrap_or_default()
     }
 

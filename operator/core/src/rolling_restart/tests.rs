@@ -180,7 +180,6 @@ fn those_who_leave_are_forgotten() {
     replicas.close(address);
     replicas.close(address);
     assert!(!replicas.is_empty(BATCH_DELAY));
-    assert_eq!(replicas.count(), 0, "it may be with another operator");
     assert!(replicas.is_empty(BATCH_DELAY + RESTART_TIMEOUT));
 }
 
@@ -212,4 +211,14 @@ fn one_that_may_know_a_change_is_waited_for_if_it_leaves(#[values(false, true)] 
     }
     let later = BATCH_DELAY + LEAVE_TIMEOUT;
     assert_eq!(replicas.may_restart(second, later, true), !leaves);
+}
+
+#[test]
+fn none_counts_that_may_restart_for_another_operator() {
+    let (mut replicas, [first, _]) = two_that_wait();
+    assert_eq!(replicas.count(BATCH_DELAY), 0);
+    assert_eq!(replicas.count(SETTLE_TIME), 2);
+    assert!(replicas.may_restart(first, SETTLE_TIME, false));
+    replicas.close(first);
+    assert_eq!(replicas.count(SETTLE_TIME), 1);
 }
