@@ -43,5 +43,5 @@ spec:
   - {name: concurrency, value: "100"}
   - {name: queueDepth, value: "2000"}
   # What a dead consumer was given comes again after this.
-  - {name: processingTimeout, value: 5s}
+  - {name: processingTimeout, value: "${TIMEOUT}"}
   - {name: redeliverInterval, value: 2s}

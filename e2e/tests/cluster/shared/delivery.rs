@@ -10,7 +10,7 @@ use e2e::{
 };
 use serde_json::{Value, json};
 
-use super::{SHARED, broker, instances, ledger, live};
+use super::{SHARED, broker, broker_with_timeout, instances, ledger, live};
 use crate::{
     load::{self, DAPR},
     stage::stage,
@@ -108,7 +108,8 @@ fn answers(apps: &Apps<'_>, app: &str) -> BTreeMap<String, usize> {
 #[test]
 fn an_event_for_an_app_at_zero_is_held_until_it_wakes_and_delivered_once() {
     stage(|_, apps| {
-        broker(apps);
+        // As long as the proxy holds it: an event whose time ends just as the app wakes comes twice.
+        broker_with_timeout(apps, "60s");
         let app = Moded::new("sleeper", SHARED);
         app.up(apps).unwrap();
         app.scale(apps, 0).unwrap();

@@ -22,7 +22,13 @@ pub(crate) const SHARED: Option<&str> = Some("shared-deployment");
 
 /// Starts the broker and the ledger.
 fn broker(apps: &Apps<'_>) {
+    broker_with_timeout(apps, "5s");
+}
+
+/// The same with a broker that repeats an event which is not acknowledged in this time.
+fn broker_with_timeout(apps: &Apps<'_>, timeout: &str) {
     let manifest = BROKER.replace("${IMAGE}", &apps.image);
+    let manifest = manifest.replace("${TIMEOUT}", timeout);
     apps.kube.apply(&manifest).unwrap();
     let words = [
         "wait",
