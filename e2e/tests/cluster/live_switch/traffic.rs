@@ -1,8 +1,8 @@
 //! Applications that call each other all the time, in every way there is.
 
-use std::thread;
+use std::{thread, time::Instant};
 
-use e2e::Apps;
+use e2e::{Apps, load::Outcome};
 use serde_json::{Value, json};
 
 use crate::load::{self, DAPR};
@@ -22,8 +22,8 @@ pub(crate) fn during<T: Send>(
     names: &[String],
     work: impl FnOnce() -> T + Send,
 ) -> T {
-    let (result, failures) = failures_during(apps, names, work);
-    assert!(failures.is_empty(), "{failures:#?}");
+    let (result, calls) = calls_during(apps, names, work);
+    assert_eq!(calls.failed, 0, "{calls:#?}");
     result
 }
 
@@ -33,34 +33,31 @@ pub(crate) fn during_gap_of_placement(
     names: &[String],
     work: impl FnOnce() + Send,
 ) {
-    let ((), mut failures) = failures_during(apps, names, work);
-    failures.retain(|failure| !failure.contains(ACTOR_PATH));
-    assert!(failures.is_empty(), "{failures:#?}");
+    let ((), calls) = calls_during(apps, names, work);
+    let failures = calls.failures.iter();
+    let of_actors = failures.filter(|(_, text)| text.contains(ACTOR_PATH));
+    assert_eq!(calls.failed, of_actors.count() as u64, "{calls:#?}");
 }
 
-fn failures_during<T: Send>(
+fn calls_during<T: Send>(
     apps: &Apps<'_>,
     names: &[String],
     work: impl FnOnce() -> T + Send,
-) -> (T, Vec<String>) {
+) -> (T, Outcome) {
     thread::scope(|scope| {
         let working = scope.spawn(work);
-        let (mut outcomes, mut last) = (Vec::new(), false);
+        let (mut calls, mut last) = (Outcome::default(), false);
         while !last {
             last = working.is_finished();
-            outcomes.extend(round(apps, names));
+            round(apps, names, &mut calls);
         }
-        let counts = outcomes.iter().map(|it| it["calls"].as_u64().unwrap());
-        let (calls, failures) = (counts.sum::<u64>(), outcomes.iter().flat_map(failures));
-        let failures: Vec<_> = failures.collect();
-        let (names, failed) = (names.join(", "), failures.len());
-        println!("{calls} calls of {names}, {failed} failed");
-        (working.join().unwrap(), failures)
+        println!("{}: {calls}", names.join(", "));
+        (working.join().unwrap(), calls)
     })
 }
 
-fn round(apps: &Apps<'_>, names: &[String]) -> Vec<Value> {
-    let orders = orders(names);
+fn round(apps: &Apps<'_>, names: &[String], calls: &mut Outcome) {
+    let (orders, begun) = (orders(names), Instant::now());
     thread::scope(|scope| {
         let orders = names
             .iter()
@@ -68,15 +65,10 @@ fn round(apps: &Apps<'_>, names: &[String]) -> Vec<Value> {
         let rounds: Vec<_> = orders
             .map(|(name, order)| scope.spawn(move || load::run(apps, name, order)))
             .collect();
-        let outcomes = rounds.into_iter().map(|round| round.join().unwrap());
-        outcomes.collect()
-    })
-}
-
-/// One text for each call that failed. The application names only the first ones.
-fn failures(outcome: &Value) -> impl Iterator<Item = String> {
-    let count = usize::try_from(outcome["failed"].as_u64().unwrap()).unwrap();
-    (0..count).map(|index| outcome["failures"][index].to_string())
+        for round in rounds {
+            calls.add(begun, &round.join().unwrap());
+        }
+    });
 }
 
 /// What each application does: one order for all that is read, one for each that is written.
