@@ -25,6 +25,8 @@ enum What {
 struct State {
     by: Option<Life>,
     last: Option<Order>,
+    /// The version of its first LOCK: that of the last round before it connected.
+    joined: Option<u64>,
     locked: Option<u64>,
     updated: Option<u64>,
 }
@@ -68,7 +70,10 @@ impl State {
             What::Handled(order) => {
                 self.last = Some(*order);
                 match order {
-                    Order::Lock(version) => self.locked = Some(*version),
+                    Order::Lock(version) => {
+                        self.joined.get_or_insert(*version);
+                        self.locked = Some(*version);
+                    }
                     Order::Update(version) => self.updated = Some(*version),
                     Order::Unlock(_) => {}
                 }
@@ -140,8 +145,9 @@ impl Orders {
         };
         let served = |state: &&State| state.by == Some(by);
         for state in self.checked.iter().filter(served) {
-            // One that came later was locked for the next round at first.
-            let later = state.locked.is_none_or(|locked| locked > version);
+            // One that came later holds its calls until it has a table; another may be in the next round.
+            let later = state.joined.is_none_or(|joined| joined >= version);
+            let later = later || state.locked > Some(version);
             assert!(
                 later || state.updated == Some(version),
                 "{by:?} sent UNLOCK {version} while a sidecar had another table"
@@ -186,6 +192,8 @@ mod tests {
         noted(&[
             (0, 0, CONNECTED),
             (0, 1, CONNECTED),
+            (0, 0, What::Handled(Lock(0))),
+            (0, 1, What::Handled(Lock(0))),
             (1, 0, What::Handled(Lock(1))),
             (1, 1, What::Handled(Lock(1))),
             (2, 0, What::Handled(Update(1))),
