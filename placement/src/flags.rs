@@ -6,7 +6,7 @@ use clap::{ArgAction, Args, Parser, ValueEnum};
 use config::{GoDuration, args::boolean};
 use placement_core::Settings;
 
-use crate::state::Trusted;
+use crate::{election::RECONNECT_TIME, state::Trusted};
 
 /// Placement: maps actor types to the sidecars that host them
 #[derive(Clone, Debug, Parser)]
@@ -182,6 +182,16 @@ impl Flags {
             time: keepalive("keepalive-time", self.keepalive_time)?,
             timeout: keepalive("keepalive-timeout", self.keepalive_timeout)?,
         })
+    }
+
+    /// How long a leader of several replicas keeps its pod after it has stopped. Without a shutdown
+    /// delay it is not in one.
+    pub(crate) fn linger(&self) -> Duration {
+        if self.initial_cluster.len() > 1 {
+            self.process.shutdown_delay().min(RECONNECT_TIME)
+        } else {
+            Duration::ZERO
+        }
     }
 
     /// The namespace of the control plane.

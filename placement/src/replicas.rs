@@ -6,7 +6,7 @@
 //!                                             ▼ the leader, and when a majority last responded
 //!                                    [leader_loop]: role, leader lease, roster
 //!
-//!     replicas of Dapr's placement ◄── [migration]
+//!     replicas of Dapr's placement ◄─► [migration]
 //! ```
 //!
 //! Nothing is stored on disk, as in Dapr. Two rules make up for it:
@@ -15,7 +15,7 @@
 //!   answered. A follower does not vote for [`VOTE_HOLDOFF`], which is longer, after it heard from a
 //!   leader. So two leaders never serve at the same time.
 //! - A replica does not vote for [`VOTE_HOLDOFF`] after its start either, since it does not know its
-//!   earlier votes. [`migration`] has the one case in which that cannot matter.
+//!   earlier votes.
 
 mod leader_loop;
 mod log;
@@ -30,18 +30,14 @@ use std::{convert::Infallible, sync::Arc, time::Duration};
 use identity::Listener;
 use openraft::{Config, ConfigError, EmptyNode, Raft, SnapshotPolicy, error::Fatal};
 use placement_core::Peers;
-use tokio::{
-    sync::watch,
-    task::JoinSet,
-    time::{Instant, timeout_at},
-};
+use tokio::{task::JoinSet, time::sleep};
 use tokio_util::sync::CancellationToken;
 
 use self::{
     leader_loop::LeaderLoop,
     log::Log,
     message::Changes,
-    migration::{DaprPeers, PeerSurvey},
+    migration::Migration,
     peer_client::PeerClients,
     peer_server::{LeaderContact, PeerServer},
     state_machine::StateMachine,
@@ -78,8 +74,7 @@ const MIN_ELECTION_TIMEOUT: Duration = Duration::from_millis(600);
 #[derive(Debug)]
 pub(crate) struct Replicas {
     peers: Arc<Peers>,
-    /// The port for sidecars, the same on all replicas.
-    api: u16,
+    migration: Migration,
     tls: Option<Tls>,
     config: Arc<Config>,
 }
@@ -106,10 +101,11 @@ pub enum ReplicasError {
 // === impl Replicas ===
 
 impl Replicas {
+    /// All replicas serve sidecars on port `api`.
     pub(crate) fn new(peers: Peers, api: u16, tls: Option<Tls>) -> Result<Self, ReplicasError> {
         Ok(Self {
+            migration: Migration::new(&peers, api, tls.as_ref().map(|tls| &tls.client)),
             peers: Arc::new(peers),
-            api,
             tls,
             config: Arc::new(config()?),
         })
@@ -127,18 +123,15 @@ impl Replicas {
         let listener = listener?;
         let state_machine = StateMachine::default();
         let raft = self.start(state_machine.clone()).await?;
-        let contact = LeaderContact::default();
-        let dapr_peers = self.dapr_peers();
-        let survey = dapr_peers.subscribe();
-        let holdoff = VoteHoldoff::start(survey.clone());
+        let (contact, migration) = (LeaderContact::default(), self.migration);
         let mut tasks = JoinSet::new();
-        let own = self.tls.as_ref().map(|tls| tls.own.clone());
-        let server = PeerServer::new(raft.clone(), own, contact.clone(), holdoff.clone());
+        let own = self.tls.map(|tls| tls.own);
+        let server = PeerServer::new(raft.clone(), own, contact.clone(), migration.clone());
         tasks.spawn(server.serve(listener));
-        tasks.spawn(enable_elections(raft.clone(), holdoff));
-        tasks.spawn(dapr_peers.run(election.lease.clone(), contact.clone()));
+        tasks.spawn(enable_elections(raft.clone()));
+        tasks.spawn(migration.clone().run());
         let mut leader_loop =
-            LeaderLoop::new(raft.clone(), election, state_machine, contact, survey);
+            LeaderLoop::new(raft.clone(), election, state_machine, contact, migration);
         let result = stopping.run_until_cancelled(leader_loop.run()).await;
         leader_loop.transfer_leadership().await;
         // Peers see a closed port at once, rather than a timeout.
@@ -157,16 +150,14 @@ impl Replicas {
     }
 
     async fn start(&self, state_machine: StateMachine) -> Result<RaftNode, ReplicasError> {
-        let client = self.tls.as_ref().map(|tls| tls.client.clone());
         let (own, config) = (self.peers.own().to_owned(), Arc::clone(&self.config));
-        let clients = PeerClients::new(Arc::clone(&self.peers), client);
+        let clients = PeerClients {
+            peers: Arc::clone(&self.peers),
+            tls: self.tls.as_ref().map(|tls| tls.client.clone()),
+            migration: self.migration.clone(),
+        };
         let log = Log::new(self.peers.ids().map(ToOwned::to_owned).collect());
         Ok(Raft::new(own, config, clients, log, state_machine).await?)
-    }
-
-    fn dapr_peers(&self) -> DaprPeers {
-        let tls = self.tls.as_ref().map(|tls| &tls.client);
-        DaprPeers::new(&self.peers, self.api, tls)
     }
 }
 
@@ -210,8 +201,9 @@ fn milliseconds(duration: Duration) -> u64 {
 }
 
 /// Lets a replica stand for election once it may vote; at once, if it has not heard from a leader by then.
-async fn enable_elections(raft: RaftNode, mut holdoff: VoteHoldoff) -> Infallible {
-    holdoff.ended().await;
+async fn enable_elections(raft: RaftNode) -> Infallible {
+    // By then replicas that started a little later vote as well.
+    sleep(VOTE_HOLDOFF + HEARTBEAT_INTERVAL).await;
     raft.runtime_config().elect(true);
     let with_pre_vote = true;
     // It fails if the Raft node has stopped, which the leader loop reports.
@@ -219,37 +211,10 @@ async fn enable_elections(raft: RaftNode, mut holdoff: VoteHoldoff) -> Infallibl
     std::future::pending().await
 }
 
-/// The time after the start in which a replica does not vote, since it does not know its earlier
-/// votes.
-#[derive(Clone, Debug)]
-struct VoteHoldoff {
-    until: Instant,
-    survey: watch::Receiver<PeerSurvey>,
-}
-
-// === impl VoteHoldoff ===
-
-impl VoteHoldoff {
-    fn start(survey: watch::Receiver<PeerSurvey>) -> Self {
-        let until = Instant::now() + VOTE_HOLDOFF;
-        Self { until, survey }
-    }
-
-    fn is_over(&self) -> bool {
-        Instant::now() >= self.until || self.survey.borrow().needs_all_votes()
-    }
-
-    /// Returns when this replica may begin an election: by then replicas that started a little
-    /// later vote as well.
-    async fn ended(&mut self) {
-        let all_needed = self.survey.wait_for(PeerSurvey::needs_all_votes);
-        let _ = timeout_at(self.until + HEARTBEAT_INTERVAL, all_needed).await;
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use openraft::async_runtime::WatchReceiver;
+    use tokio::time::timeout;
 
     use super::*;
 
@@ -259,9 +224,7 @@ mod tests {
         let entries = ["a=127.0.0.1:1", "b=127.0.0.1:2", "c=127.0.0.1:3"];
         let replicas = Replicas::new(Peers::parse("c", entries).unwrap(), 0, None).unwrap();
         let raft = replicas.start(StateMachine::default()).await.unwrap();
-        let holdoff = VoteHoldoff::start(replicas.dapr_peers().subscribe());
-        let deadline = Instant::now() + VOTE_HOLDOFF * 10;
-        let _ = timeout_at(deadline, enable_elections(raft.clone(), holdoff)).await;
+        let _ = timeout(VOTE_HOLDOFF * 10, enable_elections(raft.clone())).await;
         assert!(raft.is_initialized().await.unwrap());
         assert_eq!(raft.metrics().borrow_watched().current_term, 0);
     }

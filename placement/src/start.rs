@@ -153,6 +153,8 @@ impl Placement {
         process.spawn("namespaces", self.supervisor.run(stopping.clone()));
         let ending = end_streams(namespaces.clone(), stopping.clone());
         process.spawn("end-of-streams", ending);
+        let lingering = linger(role.subscribe(), self.flags.linger(), stopping.clone());
+        process.spawn("linger", lingering);
         let publishing = publish_role(
             role.subscribe(),
             self.gauges,
@@ -181,6 +183,19 @@ async fn end_streams(
 ) -> Result<(), Infallible> {
     stopping.cancelled().await;
     namespaces.stop(&stopped_by_signal());
+    Ok(())
+}
+
+/// Keeps the pod of a leader that has stopped, so that its address refuses sidecars while they look for the next.
+async fn linger(
+    role: watch::Receiver<Role>,
+    time: Duration,
+    stopping: CancellationToken,
+) -> Result<(), Infallible> {
+    stopping.cancelled().await;
+    if *role.borrow() == Role::Leader {
+        tokio::time::sleep(time).await;
+    }
     Ok(())
 }
 

@@ -35,6 +35,8 @@ use visits::Visits;
 const FAIL_OVER: Duration = Duration::from_secs(10);
 /// Without a leader for no longer than this, no call fails.
 const PATIENCE: Duration = Duration::from_secs(3);
+/// Longer than a leader of either kind goes on without a majority.
+const LEASE: Duration = Duration::from_millis(2500);
 /// Starts of everything.
 const START: Duration = Duration::from_mins(1);
 const SIDECARS: usize = 12;
@@ -101,25 +103,27 @@ async fn actors_answer_through_kills_and_pauses() {
     );
 }
 
-/// Dapr's own replicas are replaced by ours one by one, and back, as a StatefulSet does it.
+/// Ours are replaced by Dapr's own replicas one by one, and back, as a StatefulSet does it. Any two have a leader.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn either_kind_takes_the_place_of_the_other() {
-    let replicas = Replicas::start_by(Maker::Dapr);
-    replicas.led_within(START).await;
+    let replicas = led().await;
     let daprds = Daprds::start(APPS.len(), &replicas);
     daprds.settled_within(START, None).await;
     let visits = Visits::start(daprds.ports());
     visits.answered_within(START, Instant::now()).await;
     visits.forget();
-    for maker in [Maker::Ours, Maker::Dapr, Maker::Ours] {
+    for maker in [Maker::Dapr, Maker::Ours] {
         let replacing = async {
             for replica in (0..3).rev() {
-                replicas.replace(replica, maker).await;
+                replicas.remove(replica).await;
+                tokio::time::sleep(LEASE).await;
+                replicas.led_within(FAIL_OVER).await;
+                replicas.add(replica, maker).await;
             }
-            replicas.led_within(START).await;
         };
         let gap = replicas.longest_gap(replacing).await;
         visits.answered_within(START, Instant::now()).await;
+        daprds.check_orders();
         let (outcome, failures) = visits.outcome();
         println!("to {maker:?}: {gap:.2?} without a leader, {outcome}");
         // Sidecars give up after five seconds, of which they need some to find the leader.

@@ -18,7 +18,6 @@ use rustix::process::{Pid, Signal, kill_process};
 use tokio::{
     io::AsyncWriteExt,
     net::TcpStream,
-    task::spawn_blocking,
     time::{sleep, timeout},
 };
 
@@ -54,7 +53,8 @@ pub(crate) struct Replica {
 }
 
 struct Running {
-    maker: Maker,
+    /// What is started when it ends; nothing while it is being replaced.
+    maker: Option<Maker>,
     child: Child,
 }
 
@@ -68,20 +68,14 @@ const ANSWER_TIMEOUT: Duration = Duration::from_millis(300);
 const RESTART: Duration = Duration::from_millis(300);
 /// Between two looks for a leader.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// What a cluster takes at least to start a pod in the place of another.
-const REPLACED: Duration = Duration::from_millis(1500);
 
 impl Replicas {
     pub(crate) fn start() -> Self {
-        Self::start_by(Maker::Ours)
-    }
-
-    pub(crate) fn start_by(maker: Maker) -> Self {
         let [api] = free_ports().unwrap();
         let ports: Vec<_> = (1..=3).map(|index| Ports::free(index, api)).collect();
         let replicas = (0..3).map(|index| Replica {
             ports: ports[index],
-            running: Mutex::new(Running::start(maker, index, &ports)),
+            running: Mutex::new(Running::start(Maker::Ours, index, &ports)),
             restarts: AtomicUsize::new(0),
         });
         let all = Self {
@@ -100,9 +94,12 @@ impl Replicas {
                 for (index, replica) in replicas.iter().enumerate() {
                     let mut running = replica.running.lock();
                     let ended = running.child.try_wait().unwrap().is_some();
-                    if ended && !over.load(Ordering::Acquire) {
+                    if let Some(maker) = running.maker
+                        && ended
+                        && !over.load(Ordering::Acquire)
+                    {
                         replica.restarts.fetch_add(1, Ordering::Relaxed);
-                        *running = Running::start(running.maker, index, &ports);
+                        *running = Running::start(maker, index, &ports);
                     }
                 }
             }
@@ -139,11 +136,22 @@ impl Replicas {
         }
     }
 
-    /// Puts one of another maker in the place of a replica, and waits until that is ready.
-    pub(crate) async fn replace(&self, replica: usize, maker: Maker) {
-        let replicas = self.replicas();
-        let replaced = spawn_blocking(move || replicas[replica].replace(replica, maker, &replicas));
-        replaced.await.unwrap();
+    /// Stops a replica, and starts none in its place.
+    pub(crate) async fn remove(&self, replica: usize) {
+        let running = &self.replicas[replica].running;
+        running.lock().maker = None;
+        self.signal(replica, Signal::TERM);
+        let ended = async {
+            while running.lock().child.try_wait().unwrap().is_none() {
+                sleep(POLL_INTERVAL).await;
+            }
+        };
+        timeout(FAIL_OVER, ended).await.expect("it ends in time");
+    }
+
+    /// Starts a replica in the place of one that was removed, and waits until it is ready.
+    pub(crate) async fn add(&self, replica: usize, maker: Maker) {
+        self.replicas[replica].running.lock().maker = Some(maker);
         let port = self.replicas[replica].ports.health;
         let ready = async {
             while http::get(port, "/healthz").await.is_err() {
@@ -235,16 +243,6 @@ impl Replica {
         format!("{}:{}", self.ports.host, self.ports.api)
     }
 
-    fn replace(&self, index: usize, maker: Maker, all: &[Self]) {
-        let ports: Vec<_> = all.iter().map(|replica| replica.ports).collect();
-        let mut running = self.running.lock();
-        kill_process(Pid::from_child(&running.child), Signal::TERM).unwrap();
-        running.child.wait().unwrap();
-        std::thread::sleep(REPLACED);
-        self.restarts.fetch_add(1, Ordering::Relaxed);
-        *running = Running::start(maker, index, &ports);
-    }
-
     pub(crate) fn restarts(&self) -> usize {
         self.restarts.load(Ordering::Relaxed)
     }
@@ -296,7 +294,7 @@ impl Running {
             .arg("--healthz-listen-address=127.0.0.1")
             .args(["--metadata-enabled=true", "--log-level=warn"])
             .stdout(Stdio::null());
-        let child = command.spawn().unwrap();
+        let (maker, child) = (Some(maker), command.spawn().unwrap());
         Self { maker, child }
     }
 }

@@ -4,14 +4,11 @@ use std::{fmt::Display, time::Duration};
 
 use openraft::{Instant as _, ReadPolicy, ServerState, async_runtime::WatchReceiver, error::Fatal};
 use placement_core::Change;
-use tokio::{
-    sync::watch,
-    time::{Instant, sleep, timeout},
-};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::{
     HEARTBEAT_INTERVAL, QUORUM_TIMEOUT, RaftNode, ReplicasError, Types, VOTE_HOLDOFF,
-    message::Changes, migration::PeerSurvey, peer_server::LeaderContact,
+    message::Changes, migration::Migration, peer_server::LeaderContact,
     state_machine::StateMachine,
 };
 use crate::{
@@ -25,7 +22,7 @@ pub(super) struct LeaderLoop {
     election: ElectionHandle,
     state_machine: StateMachine,
     contact: LeaderContact,
-    survey: watch::Receiver<PeerSurvey>,
+    migration: Migration,
 }
 
 /// How long a new leader waits for the hosts of the previous one. Sidecars reconnect at once, or
@@ -54,14 +51,14 @@ impl LeaderLoop {
         election: ElectionHandle,
         state_machine: StateMachine,
         contact: LeaderContact,
-        survey: watch::Receiver<PeerSurvey>,
+        migration: Migration,
     ) -> Self {
         Self {
             raft,
             election,
             state_machine,
             contact,
-            survey,
+            migration,
         }
     }
 
@@ -104,26 +101,30 @@ impl LeaderLoop {
             if elected && self.become_leader().await {
                 return Ok(());
             }
-            let dapr_leads = self.survey.borrow_and_update().has_leader();
-            // Raft calls one that is cut off the leader until it hears of another.
-            let has_leader = dapr_leads || self.contact.within(NO_LEADER_TIMEOUT);
-            self.set_role(if has_leader {
-                Role::Follower
-            } else {
-                Role::Candidate
-            });
+            self.set_role(self.role_without_leadership());
             tokio::select! {
                 changed = metrics.changed() => changed.map_err(|_| stopped())?,
-                _ = self.survey.changed() => {}
                 () = sleep(POLL_INTERVAL) => {}
             }
+        }
+    }
+
+    fn role_without_leadership(&self) -> Role {
+        let may_follow =
+            *self.election.role.borrow() == Role::Follower || self.migration.is_stable();
+        // Raft calls one that is cut off the leader until it hears of another.
+        if may_follow && self.contact.within(NO_LEADER_TIMEOUT) {
+            Role::Follower
+        } else {
+            Role::Candidate
         }
     }
 
     /// Leads once a majority has confirmed it, and all entries of the previous leader are applied.
     async fn become_leader(&mut self) -> bool {
         let confirmed = self.raft.ensure_linearizable(ReadPolicy::ReadIndex);
-        if !matches!(timeout(VOTE_HOLDOFF, confirmed).await, Ok(Ok(_))) {
+        let confirmed = matches!(timeout(VOTE_HOLDOFF, confirmed).await, Ok(Ok(_)));
+        if !(confirmed && self.migration.leave_dapr()) {
             return false;
         }
         self.renew_lease();
@@ -180,6 +181,7 @@ impl LeaderLoop {
 
     /// Lets another replica lead at once, if this one does, rather than after an election timeout.
     pub(super) async fn transfer_leadership(&mut self) {
+        let led = self.election.lease.is_valid();
         self.election.lease.revoke();
         for target in self.transfer_targets() {
             tracing::info!("transferring the leadership to {target}");
@@ -189,9 +191,12 @@ impl LeaderLoop {
                 return;
             }
         }
+        if led {
+            self.migration.transfer_leadership().await;
+        }
     }
 
-    /// The reachable followers, those with the longest log first; none if this one is a follower.
+    /// The reachable followers of our kind, those with the longest log first; none if this one is a follower.
     fn transfer_targets(&self) -> Vec<String> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -201,7 +206,8 @@ impl LeaderLoop {
         };
         let is_reachable = |id: &String| {
             let last = heartbeats.get(id).copied().flatten();
-            *id != metrics.id && last.is_some_and(|last| last.elapsed() < HEARTBEAT_INTERVAL * 3)
+            let responds = last.is_some_and(|last| last.elapsed() < HEARTBEAT_INTERVAL * 3);
+            *id != metrics.id && responds && !self.migration.is_dapr(id)
         };
         let reachable = replication.iter().filter(|(id, _)| is_reachable(id));
         let mut reachable: Vec<_> = reachable.collect();

@@ -21,44 +21,43 @@ use tokio::time::timeout;
 use super::{
     HEARTBEAT_INTERVAL, Types,
     message::{self, MessageStream, Reply, Request},
+    migration::{DaprConnection, Migration},
 };
 
 /// Creates the clients of the other replicas.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct PeerClients {
-    peers: Arc<Peers>,
-    tls: Option<Arc<ClientConfig>>,
+    pub(super) peers: Arc<Peers>,
+    pub(super) tls: Option<Arc<ClientConfig>>,
+    pub(super) migration: Migration,
 }
 
 /// The client of one replica: connects with the first request, and again after a failure.
 pub(super) struct PeerClient {
     target: String,
-    address: String,
+    clients: PeerClients,
     /// Whether it logs when the replica becomes unreachable or reachable; one client of each does.
     logs: bool,
     failed: bool,
-    tls: Option<Arc<ClientConfig>>,
-    connection: Option<MessageStream<Box<dyn Socket>>>,
+    connection: Option<Connection>,
+}
+
+enum Connection {
+    Own(MessageStream<Box<dyn Socket>>),
+    Dapr(DaprConnection),
 }
 
 // === impl PeerClients ===
-
-impl PeerClients {
-    pub(super) fn new(peers: Arc<Peers>, tls: Option<Arc<ClientConfig>>) -> Self {
-        Self { peers, tls }
-    }
-}
 
 impl RaftNetworkFactory<Types> for PeerClients {
     type Network = PeerClient;
 
     async fn new_client(&mut self, target: String, _: &EmptyNode) -> PeerClient {
         PeerClient {
-            address: self.peers.address(&target).unwrap_or_default().to_owned(),
             target,
+            clients: self.clone(),
             logs: false,
             failed: false,
-            tls: self.tls.clone(),
             connection: None,
         }
     }
@@ -104,22 +103,52 @@ impl PeerClient {
     /// A connection is dropped after an error or a timeout: a late response would be taken for that
     /// of the next request.
     async fn round_trip(&mut self, request: &Request) -> io::Result<Reply> {
-        let mut connection = match self.connection.take() {
-            Some(connection) => connection,
-            None => self.connect().await?,
+        let (mut connection, is_new) = match self.connection.take() {
+            Some(connection) => (connection, false),
+            None => (self.connect(request).await?, true),
         };
-        connection.send(message::write(request)?).await?;
-        let response = connection
-            .next()
-            .await
-            .ok_or(io::ErrorKind::UnexpectedEof)??;
-        self.connection = Some(connection);
-        message::read(&response)
+        let reply = connection.send(request, &self.clients.peers).await;
+        if is_new {
+            // Either kind of replica closes a connection that begins in the protocol of the other.
+            let is_dapr = matches!(connection, Connection::Dapr(_)) == reply.is_ok();
+            self.clients.migration.set_dapr(&self.target, is_dapr);
+        }
+        self.connection = reply.is_ok().then_some(connection);
+        reply
     }
 
-    async fn connect(&self) -> io::Result<MessageStream<Box<dyn Socket>>> {
-        let socket = identity::dial(&self.address, self.tls.as_ref()).await?;
-        Ok(message::framed(socket))
+    async fn connect(&self, request: &Request) -> io::Result<Connection> {
+        let address = self.clients.peers.address(&self.target).unwrap_or_default();
+        let socket = identity::dial(address, self.clients.tls.as_ref()).await?;
+        let is_dapr = self.clients.migration.is_dapr(&self.target);
+        Ok(match request {
+            Request::Append(_) if is_dapr => Connection::Dapr(DaprConnection::new(socket)),
+            _ => Connection::Own(message::framed(socket)),
+        })
+    }
+}
+
+// === impl Connection ===
+
+impl Connection {
+    async fn send(&mut self, request: &Request, peers: &Peers) -> io::Result<Reply> {
+        match self {
+            Self::Own(messages) => {
+                messages.send(message::write(request)?).await?;
+                message::read(
+                    &messages
+                        .next()
+                        .await
+                        .ok_or(io::ErrorKind::UnexpectedEof)??,
+                )
+            }
+            // It stores no entries, like a replica of ours that restarts.
+            Self::Dapr(dapr) => Ok(if dapr.heartbeat(peers.own_address()).await? {
+                Reply::Append(AppendEntriesResponse::Success)
+            } else {
+                Reply::Failed("this replica of Dapr's has voted for one of its own".into())
+            }),
+        }
     }
 }
 

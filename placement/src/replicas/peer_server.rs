@@ -7,10 +7,11 @@ use identity::{Connection, Listener};
 use identity_core::SpiffeId;
 use openraft::{
     Snapshot,
-    raft::{AppendEntriesRequest, AppendEntriesResponse},
+    raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest},
 };
 use parking_lot::Mutex;
 use tokio::{
+    io::{AsyncBufReadExt, BufReader},
     sync::Semaphore,
     task::JoinSet,
     time::{Instant, timeout},
@@ -18,8 +19,9 @@ use tokio::{
 use tonic::transport::server::Connected;
 
 use super::{
-    RaftNode, Types, VoteHoldoff,
+    RaftNode, Types, VOTE_HOLDOFF,
     message::{self, Reply, Request},
+    migration::{Migration, begins_request},
 };
 
 /// Answers the other replicas.
@@ -29,7 +31,8 @@ pub(super) struct PeerServer {
     /// The SPIFFE ID that clients must have; without TLS none.
     own: Option<SpiffeId>,
     contact: LeaderContact,
-    holdoff: VoteHoldoff,
+    migration: Migration,
+    started: Instant,
 }
 
 /// When this replica last heard from a leader. Clones share it.
@@ -37,7 +40,7 @@ pub(super) struct PeerServer {
 pub(super) struct LeaderContact(Arc<Mutex<Option<Instant>>>);
 
 /// Connections without a request for this long are closed.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
+pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Replicas hold a handful of connections each.
 const MAX_CONNECTIONS: usize = 64;
 
@@ -48,13 +51,14 @@ impl PeerServer {
         raft: RaftNode,
         own: Option<SpiffeId>,
         contact: LeaderContact,
-        holdoff: VoteHoldoff,
+        migration: Migration,
     ) -> Self {
         Self {
             raft,
             own,
             contact,
-            holdoff,
+            migration,
+            started: Instant::now(),
         }
     }
 
@@ -93,6 +97,10 @@ impl PeerServer {
         }
         // Counts as in use until the idle timeout.
         let _call = peer.call();
+        let mut connection = BufReader::with_capacity(2, connection);
+        if begins_request(timeout(IDLE_TIMEOUT, connection.fill_buf()).await??) {
+            return self.migration.serve(connection, &self.contact).await;
+        }
         let mut messages = message::framed(connection);
         while let Some(bytes) = timeout(IDLE_TIMEOUT, messages.next()).await? {
             let reply = self.answer(message::read(&bytes?)?).await;
@@ -106,9 +114,12 @@ impl PeerServer {
         match request {
             Request::Append(request) => self.append(request).await,
             Request::Vote(_) | Request::PreVote(_) | Request::Transfer(_)
-                if !self.holdoff.is_over() =>
+                if self.started.elapsed() < VOTE_HOLDOFF =>
             {
                 Reply::Failed("this replica has just started, and does not vote yet".into())
+            }
+            Request::PreVote(request) if self.is_better_candidate(&request) => {
+                Reply::Failed("this replica is to take over from Dapr's leader".into())
             }
             Request::Vote(request) => reply(raft.vote(request).await, Reply::Vote),
             Request::PreVote(request) => reply(raft.pre_vote(request).await, Reply::Vote),
@@ -128,11 +139,19 @@ impl PeerServer {
         }
     }
 
+    /// A rolling update replaces the last replica first, so that is ready, and sidecars reach it at once.
+    fn is_better_candidate(&self, other: &VoteRequest<Types>) -> bool {
+        self.migration.follows_dapr() && *self.raft.node_id() > other.vote.leader_id.node_id
+    }
+
     async fn append(&self, request: AppendEntriesRequest<Types>) -> Reply {
         let answer = self.raft.append_entries(request).await;
         // A higher vote means that the sender no longer leads.
         if !matches!(answer, Err(_) | Ok(AppendEntriesResponse::HigherVote(_))) {
             self.contact.record();
+            if !self.migration.leave_dapr() {
+                return Reply::Failed("Dapr's leader has not stepped down yet".into());
+            }
         }
         reply(answer, Reply::Append)
     }
@@ -145,7 +164,7 @@ fn reply<A, E: std::fmt::Display>(answer: Result<A, E>, make: impl Fn(A) -> Repl
 // === impl LeaderContact ===
 
 impl LeaderContact {
-    fn record(&self) {
+    pub(super) fn record(&self) {
         *self.0.lock() = Some(Instant::now());
     }
 

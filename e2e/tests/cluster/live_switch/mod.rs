@@ -9,12 +9,12 @@ use e2e::{Apps, steps::pod};
 use rstest::rstest;
 use serde_json::Value;
 
-use crate::{late, load::reached, stage::alone};
+use crate::{late, stage::alone};
 use releases::{Maker, Releases};
-use traffic::{during, during_gap_of_placement};
+use traffic::during;
 
 #[rstest]
-fn to_ours_and_back_under_calls(#[values(false, true)] ha: bool) {
+fn to_ours_and_back_without_a_failed_call(#[values(false, true)] ha: bool) {
     alone(|install, apps| {
         let releases = Releases::prepare(install, ha);
         releases.begin_with_the_original(apps);
@@ -28,7 +28,7 @@ fn to_ours_and_back_under_calls(#[values(false, true)] ha: bool) {
             ("original", Maker::Original),
             ("again", Maker::Ours),
         ] {
-            switch(apps, &names, ha, || releases.switch(maker));
+            during(apps, &names, || releases.switch(maker));
             assert!(
                 releases.roots().contains(&root),
                 "{round}: the root is gone"
@@ -39,18 +39,6 @@ fn to_ours_and_back_under_calls(#[values(false, true)] ha: bool) {
         }
         assert_eq!(before.of_now(apps), before);
     });
-}
-
-/// With HA placement has no leader for as long as the node takes to replace one pod, among those of all other
-/// services (docs/migrate.md). That no call fails in a short gap is tested in `replicas`.
-fn switch(apps: &Apps<'_>, names: &[String], ha: bool, upgrade: impl FnOnce() + Send) {
-    if !ha {
-        return during(apps, names, upgrade);
-    }
-    during_gap_of_placement(apps, names, upgrade);
-    for name in names {
-        reached(apps, name, "count/one", late::FOUND);
-    }
 }
 
 /// The pods of the first two applications: which they are, and how often anything in them was

@@ -12,9 +12,6 @@ const RATE: u32 = 10;
 /// Seconds after which failures are looked for.
 const ROUND: u32 = 5;
 
-/// How each failure of a call to an actor names that call.
-const ACTOR_PATH: &str = "/actors/";
-
 /// Every application calls every other one, the actors, the state store and the broker while
 /// `work` goes on, and for some seconds longer. No call may fail.
 pub(crate) fn during<T: Send>(
@@ -22,28 +19,6 @@ pub(crate) fn during<T: Send>(
     names: &[String],
     work: impl FnOnce() -> T + Send,
 ) -> T {
-    let (result, calls) = calls_during(apps, names, work);
-    assert_eq!(calls.failed, 0, "{calls:#?}");
-    result
-}
-
-/// The same, but calls to actors may fail.
-pub(crate) fn during_gap_of_placement(
-    apps: &Apps<'_>,
-    names: &[String],
-    work: impl FnOnce() + Send,
-) {
-    let ((), calls) = calls_during(apps, names, work);
-    let failures = calls.failures.iter();
-    let of_actors = failures.filter(|(_, text)| text.contains(ACTOR_PATH));
-    assert_eq!(calls.failed, of_actors.count() as u64, "{calls:#?}");
-}
-
-fn calls_during<T: Send>(
-    apps: &Apps<'_>,
-    names: &[String],
-    work: impl FnOnce() -> T + Send,
-) -> (T, Outcome) {
     thread::scope(|scope| {
         let working = scope.spawn(work);
         let (mut calls, mut last) = (Outcome::default(), false);
@@ -52,7 +27,8 @@ fn calls_during<T: Send>(
             round(apps, names, &mut calls);
         }
         println!("{}: {calls}", names.join(", "));
-        (working.join().unwrap(), calls)
+        assert_eq!(calls.failed, 0, "{calls:#?}");
+        working.join().unwrap()
     })
 }
 

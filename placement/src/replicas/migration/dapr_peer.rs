@@ -1,4 +1,4 @@
-//! A replica of Dapr's placement.
+//! Requests to a replica of Dapr's placement.
 
 use std::{io, sync::Arc, time::Duration};
 
@@ -7,16 +7,20 @@ use identity::Socket;
 use proto::placement::v1::{Host, placement_client::PlacementClient};
 use rustls::ClientConfig;
 use tokio::time::timeout;
+use tokio_util::codec::Framed;
 use tonic::Code;
 
-use super::hashicorp::{Connection, Request, Response, framed};
+use super::hashicorp::{APPEND_ENTRIES, Body, Codec, FIRST_TERM, TIMEOUT_NOW, framed};
+
+/// A connection to a replica of Dapr's.
+pub(in crate::replicas) struct DaprConnection(Framed<Box<dyn Socket>, Codec<String>>);
 
 /// A replica that has responded.
 pub(super) struct DaprPeer {
     /// Whether it leads Dapr's replicas, if known.
     pub(super) leads: Option<bool>,
     term: u64,
-    connection: Connection<Box<dyn Socket>>,
+    connection: DaprConnection,
 }
 
 /// The addresses and TLS settings of a peer.
@@ -30,7 +34,35 @@ pub(super) struct PeerAddress {
 }
 
 /// For each request.
-const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
+/// Outdated for every replica, so a request of this term changes nothing.
+const NO_TERM: u64 = 0;
+
+// === impl DaprConnection ===
+
+impl DaprConnection {
+    pub(in crate::replicas) fn new(socket: Box<dyn Socket>) -> Self {
+        Self(framed(socket))
+    }
+
+    /// Makes it follow the replica of ours at this address: it votes for no other for two seconds.
+    /// Returns false if it has taken part in an election of Dapr's since its start.
+    pub(in crate::replicas) async fn heartbeat(&mut self, leader: &str) -> io::Result<bool> {
+        let heartbeat = Body {
+            addr: leader.to_owned(),
+            ..Body::new(FIRST_TERM)
+        };
+        Ok(self.send(APPEND_ENTRIES, heartbeat).await?.success)
+    }
+
+    async fn send(&mut self, kind: u8, request: Body) -> io::Result<Body> {
+        self.0.send((kind, request)).await?;
+        match self.0.next().await.ok_or(io::ErrorKind::UnexpectedEof)?? {
+            (failure, response) if failure.is_empty() => Ok(response),
+            (failure, _) => Err(io::Error::other(failure)),
+        }
+    }
+}
 
 // === impl DaprPeer ===
 
@@ -47,35 +79,30 @@ impl DaprPeer {
         })
     }
 
-    /// Makes it begin an election at once, which it would do by itself within four seconds. It
-    /// must not lead. A candidate ignores that request, so it is made a follower first.
-    pub(super) async fn trigger_election(mut self) -> io::Result<()> {
-        let term = self.term.saturating_add(1);
-        let requests = async {
-            send(&mut self.connection, Request::AppendEntries { term }).await?;
-            send(&mut self.connection, Request::TimeoutNow).await
-        };
-        timeout(REQUEST_TIMEOUT, requests).await??;
+    /// Makes it a follower in the next term. One that led exits, and Kubernetes restarts it.
+    pub(super) async fn step_down(&mut self) -> io::Result<()> {
+        self.send(APPEND_ENTRIES).await
+    }
+
+    /// Makes it begin an election at once, in which also replicas that know a leader vote. A
+    /// candidate ignores that request, so it is made a follower first.
+    pub(super) async fn trigger_election(&mut self) -> io::Result<()> {
+        self.step_down().await?;
+        self.send(TIMEOUT_NOW).await
+    }
+
+    async fn send(&mut self, kind: u8) -> io::Result<()> {
+        let request = Body::new(self.term.saturating_add(1));
+        timeout(REQUEST_TIMEOUT, self.connection.send(kind, request)).await??;
         Ok(())
     }
 }
 
-async fn connect(address: &PeerAddress) -> io::Result<(Connection<Box<dyn Socket>>, u64)> {
+async fn connect(address: &PeerAddress) -> io::Result<(DaprConnection, u64)> {
     let socket = identity::dial(&address.peer, address.tls.as_ref()).await?;
-    let mut connection = framed(socket);
-    let response = send(&mut connection, Request::AppendEntries { term: 0 }).await?;
+    let mut connection = DaprConnection::new(socket);
+    let response = connection.send(APPEND_ENTRIES, Body::new(NO_TERM)).await?;
     Ok((connection, response.term))
-}
-
-async fn send(
-    connection: &mut Connection<Box<dyn Socket>>,
-    request: Request,
-) -> io::Result<Response> {
-    connection.send(request).await?;
-    connection
-        .next()
-        .await
-        .unwrap_or_else(|| Err(io::ErrorKind::UnexpectedEof.into()))
 }
 
 /// A leader reads the first message, and refuses it since it is empty; followers refuse unread.

@@ -2,53 +2,64 @@
 //! Dapr's placement to this one, or back. May be removed in December 2027, a year after release
 //! 1.18.2-trilby.2.
 //!
-//! The two implementations cannot elect a leader together; the one that has the majority leads.
-//! This module shortens the time without a leader: sidecars wait for one for five seconds.
+//! While the second of three pods is replaced, one replica of each kind is left. So that they have
+//! a leader, each kind acknowledges the heartbeats of the other (docs/adr/0008):
+//!
+//! - To ours: the first replica of ours follows Dapr's leader. When ours are a majority they elect
+//!   it, and it makes Dapr's leader step down before it serves.
+//! - Back: Dapr's replicas follow our leader, and the last replica of ours has them elect one when it stops.
 
 mod dapr_peer;
+mod follower;
 mod hashicorp;
+mod survey;
 
-use std::{convert::Infallible, fmt, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, convert::Infallible, io, sync::Arc, time::Duration};
 
-use futures::future::join_all;
+use futures::{SinkExt, StreamExt, future::join_all};
+use identity::Socket;
+use parking_lot::Mutex;
 use placement_core::Peers;
 use rustls::ClientConfig;
-use tokio::{
-    sync::watch,
-    time::{Instant, sleep},
+use tokio::time::{Instant, sleep, timeout};
+
+pub(super) use self::{dapr_peer::DaprConnection, hashicorp::begins_request};
+use self::{
+    dapr_peer::{DaprPeer, PeerAddress},
+    follower::Follower,
+    survey::Survey,
 };
+use super::{
+    VOTE_HOLDOFF,
+    peer_server::{IDLE_TIMEOUT, LeaderContact},
+};
+use crate::election::RECONNECT_TIME;
 
-use self::dapr_peer::{DaprPeer, PeerAddress};
-use super::{VOTE_HOLDOFF, peer_server::LeaderContact};
-use crate::leader_lease::LeaderLease;
-
-/// Looks for Dapr's replicas among the peers.
-#[derive(Debug)]
-pub(super) struct DaprPeers {
-    addresses: Vec<PeerAddress>,
-    survey: watch::Sender<PeerSurvey>,
-    last_election: Option<Instant>,
+/// What this replica knows of Dapr's replicas. Clones share it.
+#[derive(Clone, Debug)]
+pub(super) struct Migration {
+    /// Of the other replicas, in the order of their IDs.
+    addresses: Arc<[PeerAddress]>,
+    state: Arc<Mutex<State>>,
 }
 
-/// How many of the peers are Dapr's replicas. The default is none.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct PeerSurvey {
-    peers: usize,
-    dapr_peers: usize,
-    /// How many of them lead.
-    leading: usize,
-    /// How many of them are known not to lead.
-    following: usize,
+#[derive(Debug, Default)]
+struct State {
+    follower: Follower,
+    /// The peers that are taken for Dapr's when a leader connects to them.
+    dapr_peers: BTreeSet<String>,
+    /// When a survey last found that the leader has to change.
+    unstable: Option<Instant>,
 }
 
-/// Between two surveys while this implementation has no leader.
+/// Between two surveys.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// Between two elections that are triggered.
-const ELECTION_INTERVAL: Duration = Duration::from_secs(1);
+/// How long an election that was triggered may take.
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(2);
 
-// === impl DaprPeers ===
+// === impl Migration ===
 
-impl DaprPeers {
+impl Migration {
     /// For these peers, which serve sidecars on port `api` as this replica does.
     pub(super) fn new(peers: &Peers, api: u16, tls: Option<&Arc<ClientConfig>>) -> Self {
         let others = peers.ids().filter(|id| *id != peers.own());
@@ -63,142 +74,126 @@ impl DaprPeers {
         });
         Self {
             addresses: addresses.collect(),
-            survey: watch::Sender::default(),
-            last_election: None,
+            state: Arc::default(),
         }
     }
 
-    pub(super) fn subscribe(&self) -> watch::Receiver<PeerSurvey> {
-        self.survey.subscribe()
-    }
-
-    /// Surveys the peers as long as this implementation has no leader.
-    pub(super) async fn run(mut self, lease: LeaderLease, contact: LeaderContact) -> Infallible {
-        loop {
-            if lease.is_valid() || contact.within(VOTE_HOLDOFF) {
-                self.publish(PeerSurvey::default());
-            } else {
-                self.poll().await;
+    /// Surveys the peers until replicas of ours have a leader; then makes Dapr's step down.
+    pub(super) async fn run(self) -> Infallible {
+        // Until then a leader of ours that counts Dapr's replicas may not have reached this one.
+        let (holdoff, mut found) = (Instant::now() + VOTE_HOLDOFF, 0);
+        while !self.state.lock().follower.has_left() {
+            let dapr_peers = self.probe().await;
+            if dapr_peers.len() > found {
+                found = dapr_peers.len();
+                tracing::info!("{found} of the other replicas run Dapr's placement");
             }
+            self.act(dapr_peers, Instant::now() >= holdoff).await;
             sleep(POLL_INTERVAL).await;
         }
+        if self.follows_dapr() {
+            self.depose().await;
+        }
+        std::future::pending().await
     }
 
-    async fn poll(&mut self) {
+    async fn probe(&self) -> Vec<DaprPeer> {
         let probes = join_all(self.addresses.iter().map(DaprPeer::probe)).await;
-        let dapr_peers: Vec<_> = probes.into_iter().flatten().collect();
-        let leads = dapr_peers.iter().map(|peer| peer.leads);
-        let survey = PeerSurvey::new(self.addresses.len() + 1, leads);
-        self.publish(survey);
-        let is_due = |last: Instant| last.elapsed() > ELECTION_INTERVAL;
-        if survey.lacks_a_leader() && self.last_election.is_none_or(is_due) {
-            self.last_election = Some(Instant::now());
-            // The first of the list, so that two replicas choose the same.
-            let Some(first) = dapr_peers.into_iter().next() else {
-                return;
-            };
-            if let Err(error) = first.trigger_election().await {
-                tracing::debug!(%error, "Dapr's replica did not begin an election");
-            }
-        }
+        probes.into_iter().flatten().collect()
     }
 
-    fn publish(&self, survey: PeerSurvey) {
-        self.survey.send_if_modified(|last| {
-            let before = std::mem::replace(last, survey);
-            if before.dapr_peers != survey.dapr_peers {
-                tracing::info!("{survey}");
-            }
-            before != survey
-        });
-    }
-}
-
-// === impl PeerSurvey ===
-
-impl PeerSurvey {
-    fn new(peers: usize, leads: impl Iterator<Item = Option<bool>>) -> Self {
-        let none = Self {
-            peers,
-            ..Self::default()
+    async fn act(&self, dapr_peers: Vec<DaprPeer>, may_vote: bool) {
+        let survey = Survey {
+            peers: self.addresses.len() + 1,
+            leads: dapr_peers.iter().map(|peer| peer.leads).collect(),
         };
-        leads.fold(none, |survey, leads| Self {
-            dapr_peers: survey.dapr_peers + 1,
-            leading: survey.leading + usize::from(leads == Some(true)),
-            following: survey.following + usize::from(leads == Some(false)),
-            ..survey
-        })
-    }
-
-    /// Whether one of Dapr's replicas leads.
-    pub(super) fn has_leader(&self) -> bool {
-        self.leading > 0
-    }
-
-    /// Whether a majority takes all replicas of this implementation, and none of Dapr's leads.
-    /// Then a vote that this replica lost in a restart cannot elect a second leader: that takes
-    /// the votes of all others, which remember theirs, or have restarted and no longer lead.
-    pub(super) fn needs_all_votes(&self) -> bool {
-        self.dapr_peers > 0
-            && self.following == self.dapr_peers
-            && self.peers - self.dapr_peers == majority(self.peers)
-    }
-
-    /// Whether Dapr's replicas are a majority without a leader.
-    fn lacks_a_leader(&self) -> bool {
-        self.following == self.dapr_peers && self.dapr_peers >= majority(self.peers)
-    }
-}
-
-impl fmt::Display for PeerSurvey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (dapr_peers, peers) = (self.dapr_peers, self.peers);
-        if dapr_peers == 0 {
-            return write!(
-                f,
-                "replicas of Dapr's placement no longer prevent the election of a leader"
-            );
+        if !survey.is_stable() {
+            self.state.lock().unstable = Some(Instant::now());
         }
-        write!(
-            f,
-            "{dapr_peers} of {peers} replicas run Dapr's placement, which cannot elect a leader with \
-             this one: waiting until {} replicas run the same",
-            majority(peers)
-        )
+        if may_vote && survey.is_majority() {
+            self.state.lock().follower.follow();
+        }
+        if may_vote && survey.needs_election() && !self.state.lock().follower.has_left() {
+            elect_first(dapr_peers).await;
+            sleep(ELECTION_TIMEOUT).await;
+        }
+    }
+
+    /// If it cannot be reached, its lease ends by itself.
+    async fn depose(&self) {
+        let mut dapr_peers = self.probe().await.into_iter();
+        if let Some(mut leader) = dapr_peers.find(|peer| peer.leads == Some(true)) {
+            tracing::info!("taking over: Dapr's leader steps down, and its container restarts");
+            if leader.step_down().await.is_ok() {
+                self.state.lock().follower.forget_leader();
+            }
+        }
+    }
+
+    /// Has Dapr's replicas elect a leader at once, if there are any. This replica must not serve.
+    pub(super) async fn transfer_leadership(&self) {
+        if !self.state.lock().dapr_peers.is_empty() {
+            elect_first(self.probe().await).await;
+        }
+    }
+
+    /// Answers the requests of a replica of Dapr's, and returns at the first that is not accepted.
+    pub(super) async fn serve(
+        &self,
+        connection: impl Socket,
+        contact: &LeaderContact,
+    ) -> io::Result<()> {
+        let mut messages = hashicorp::framed(connection);
+        while let Some(request) = timeout(IDLE_TIMEOUT, messages.next()).await? {
+            let (kind, request) = request?;
+            let Some(response) = self.state.lock().follower.answer(kind, &request) else {
+                break;
+            };
+            contact.record();
+            messages.send(("", response)).await?;
+        }
+        Ok(())
+    }
+
+    /// Whether a leader of Dapr's may count this replica for its majority.
+    pub(super) fn follows_dapr(&self) -> bool {
+        self.state.lock().follower.term().is_some()
+    }
+
+    /// Replicas of ours have a leader. Returns whether it may count this replica yet.
+    pub(super) fn leave_dapr(&self) -> bool {
+        self.state.lock().follower.leave();
+        !self.follows_dapr()
+    }
+
+    /// Whether this replica may become ready, which lets the rolling update delete the next pod.
+    pub(super) fn is_stable(&self) -> bool {
+        let unstable = self.state.lock().unstable;
+        unstable.is_none_or(|time| time.elapsed() > RECONNECT_TIME)
+    }
+
+    /// Whether this peer is taken for a replica of Dapr's.
+    pub(super) fn is_dapr(&self, id: &str) -> bool {
+        self.state.lock().dapr_peers.contains(id)
+    }
+
+    pub(super) fn set_dapr(&self, id: &str, is_dapr: bool) {
+        let dapr_peers = &mut self.state.lock().dapr_peers;
+        if is_dapr {
+            dapr_peers.insert(id.to_owned());
+        } else {
+            dapr_peers.remove(id);
+        }
     }
 }
 
-fn majority(peers: usize) -> usize {
-    peers / 2 + 1
-}
-
-#[cfg(test)]
-mod tests {
-    use rstest::rstest;
-
-    use super::*;
-
-    #[rstest]
-    #[case::all_are_ours(3, &[], false, false, false)]
-    #[case::one_that_leads(3, &[Some(true)], true, false, false)]
-    #[case::one_that_does_not(3, &[Some(false)], false, true, false)]
-    #[case::one_that_does_not_say(3, &[None], false, false, false)]
-    #[case::two_and_one_leads(3, &[Some(false), Some(true)], true, false, false)]
-    #[case::two_and_none_leads(3, &[Some(false), Some(false)], false, false, true)]
-    #[case::two_and_one_does_not_say(3, &[Some(false), None], false, false, false)]
-    #[case::one_of_five(5, &[Some(false)], false, false, false)]
-    #[case::two_of_five(5, &[Some(false); 2], false, true, false)]
-    #[case::three_of_five(5, &[Some(false); 3], false, false, true)]
-    fn decides_by_the_number_and_roles_of_daprs_replicas(
-        #[case] peers: usize,
-        #[case] leads: &[Option<bool>],
-        #[case] has_leader: bool,
-        #[case] needs_all_votes: bool,
-        #[case] lacks_a_leader: bool,
-    ) {
-        let survey = PeerSurvey::new(peers, leads.iter().copied());
-        assert_eq!(survey.has_leader(), has_leader);
-        assert_eq!(survey.needs_all_votes(), needs_all_votes);
-        assert_eq!(survey.lacks_a_leader(), lacks_a_leader);
+/// The first, which a StatefulSet replaces last, and so that two replicas of ours choose the same.
+async fn elect_first(dapr_peers: Vec<DaprPeer>) {
+    let Some(mut first) = dapr_peers.into_iter().next() else {
+        return;
+    };
+    tracing::info!("transferring the leadership to the first of Dapr's replicas");
+    if let Err(error) = first.trigger_election().await {
+        tracing::warn!(%error, "Dapr's replica did not begin an election");
     }
 }
