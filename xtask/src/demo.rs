@@ -83,7 +83,7 @@ pub(crate) fn prepare(workspace: &Path, profile: Profile) -> Result<(Cluster, Im
 }
 
 /// Does both at once, so that one has the processors while the other waits for the network.
-fn both<T>(
+pub(crate) fn both<T>(
     one: impl FnOnce() -> Result<T>,
     other: impl FnOnce() -> Result<()> + Send,
 ) -> Result<T> {

@@ -1,8 +1,10 @@
 //! `cargo xtask test`: every check there is, from format to real pods.
 
 use std::{
+    panic::resume_unwind,
     path::Path,
     process::Command,
+    thread,
     time::{Duration, Instant, SystemTime},
 };
 
@@ -38,13 +40,25 @@ pub(crate) struct Test {
 
 type Check = (&'static str, fn(&Path) -> Result<()>);
 
+/// The checks of one run.
+#[derive(Debug)]
+struct Plan {
+    first: Vec<Check>,
+    /// These run beside the tests on the cluster, whose first minutes are mostly waiting.
+    local: Vec<Check>,
+    cluster: Vec<Check>,
+}
+
 /// In the order in which a mistake is found soonest.
-const CHECKS: [Check; 7] = [
+const FIRST_CHECKS: [Check; 6] = [
     ("format", format),
     ("dependency graph", graph::check),
     ("generated files", generate::check),
     ("lints", lints),
     ("licences, bans and sources", deny),
+    ("build programs and tests", build_all),
+];
+const LOCAL_CHECKS: [Check; 2] = [
     ("unit, property and process tests", tests),
     ("chart, API server and browser tests", api_server_tests),
 ];
@@ -57,39 +71,56 @@ const QUICK_CHECKS: [Check; 4] = [
 const CLUSTER_CHECK: Check = ("cluster tests", |at| cluster_tests(at, "cluster"));
 const LONG_CHECK: Check = ("long cluster tests", |at| cluster_tests(at, "long"));
 
+/// What the process tests run beside our services.
+const PROCESS_TOOLS: [Group; 4] = [Group::Daprd, Group::DaprPlacement, Group::Etcd, Group::Cli];
+
 // === impl Test ===
 
 impl Test {
-    fn checks(&self) -> Result<Vec<Check>> {
-        let mut checks = match self {
-            Self { quick: true, .. } => QUICK_CHECKS.to_vec(),
-            Self {
-                no_cluster: true, ..
-            } => CHECKS.to_vec(),
-            Self { long: true, .. } => [&CHECKS[..], &[CLUSTER_CHECK, LONG_CHECK]].concat(),
-            _ => [&CHECKS[..], &[CLUSTER_CHECK]].concat(),
+    fn plan(&self) -> Result<Plan> {
+        let (first, local, cluster): (&[_], &[_], &[_]) = if self.quick {
+            (&QUICK_CHECKS, &[], &[])
+        } else if self.no_cluster {
+            (&FIRST_CHECKS, &LOCAL_CHECKS, &[])
+        } else if self.long {
+            (&FIRST_CHECKS, &LOCAL_CHECKS, &[CLUSTER_CHECK, LONG_CHECK])
+        } else {
+            (&FIRST_CHECKS, &LOCAL_CHECKS, &[CLUSTER_CHECK])
         };
-        let names: Vec<_> = checks.iter().map(|(name, _)| *name).collect();
-        checks.retain(|(name, _)| self.only.as_ref().is_none_or(|it| name.starts_with(it)));
+        let all = [first, local, cluster];
+        let names: Vec<_> = all.concat().iter().map(|(name, _)| *name).collect();
+        let is_wanted = |name: &str| self.only.as_ref().is_none_or(|it| name.starts_with(it));
         ensure!(
-            !checks.is_empty(),
+            names.iter().any(|name| is_wanted(name)),
             "--only names none of: {}",
             names.join("; ")
         );
-        Ok(checks)
+        let [first, local, cluster] = all.map(|checks| {
+            let wanted = checks.iter().filter(|(name, _)| is_wanted(name));
+            wanted.copied().collect()
+        });
+        Ok(Plan {
+            first,
+            local,
+            cluster,
+        })
     }
 }
 
 /// Runs every check, whichever fail, and ends with a table.
 pub(crate) fn run(workspace: &Path, wanted: &Test) -> Result<()> {
-    let checks = wanted.checks()?;
+    let plan = wanted.plan()?;
     if !wanted.quick {
         helpers::ensure(workspace)?;
     }
     let begun = SystemTime::now();
-    let mut results = run_all(workspace, &checks);
-    let has_cluster = checks.iter().any(|(name, _)| name.contains("cluster"));
-    if has_cluster && !wanted.keep_cluster {
+    let mut results = run_all(workspace, &plan.first);
+    thread::scope(|scope| {
+        let cluster = scope.spawn(|| run_all(workspace, &plan.cluster));
+        results.extend(run_all(workspace, &plan.local));
+        results.extend(cluster.join().unwrap_or_else(|panic| resume_unwind(panic)));
+    });
+    if !plan.cluster.is_empty() && !wanted.keep_cluster {
         results.push(timed("end the local cluster", || {
             Cluster::new(workspace)?.down(Progress)
         }));
@@ -198,18 +229,33 @@ fn changed(workspace: &Path) -> Result<()> {
     })
 }
 
-/// The programs first, since the process tests run them, some with sidecars, some beside Dapr's:
-/// no test has the time to build any.
+/// Before any test runs, so that no compiler takes its processor. Go and Rust go side by side.
+fn build_all(workspace: &Path) -> Result<()> {
+    let others = || {
+        Tools::ensure(workspace, &PROCESS_TOOLS, Progress)?;
+        api_server_tools(workspace)
+    };
+    demo::both(others, || {
+        build::services(workspace, Profile::Release, Progress)?;
+        let mut nextest = helpers::nextest(workspace, "default");
+        shown(nextest.arg("--no-run"), "mend what the compiler says above")
+    })
+}
+
+/// The programs first, since the process tests run them: no test has the time to build any.
 fn tests(workspace: &Path) -> Result<()> {
     build::services(workspace, Profile::Release, Progress)?;
-    let groups = [Group::Daprd, Group::Originals, Group::Etcd, Group::Cli];
-    Tools::ensure(workspace, &groups, Progress)?;
+    Tools::ensure(workspace, &PROCESS_TOOLS, Progress)?;
     nextest(workspace, "default")
 }
 
-fn api_server_tests(workspace: &Path) -> Result<()> {
+fn api_server_tools(workspace: &Path) -> Result<()> {
     Tools::ensure(workspace, &[Group::Kubernetes], Progress)?;
-    browser::ensure(workspace, Progress)?;
+    browser::ensure(workspace, Progress)
+}
+
+fn api_server_tests(workspace: &Path) -> Result<()> {
+    api_server_tools(workspace)?;
     nextest(workspace, "api-server")
 }
 

@@ -24,6 +24,8 @@ pub enum Group {
     Daprd,
     /// Dapr's own control plane, to measure against; the files are `original/NAME`.
     Originals,
+    /// Dapr's placement alone, `dapr-placement`, to run beside ours; not for measurements.
+    DaprPlacement,
     /// Dapr's integration suite as one test binary, `dapr-integration`, and the sidecar with the
     /// components that it loads, `original/daprd`.
     Suite,
@@ -40,6 +42,7 @@ impl Group {
             Self::Helm => &build::HELM,
             Self::Daprd => &build::DAPRD,
             Self::Originals => &build::ORIGINALS,
+            Self::DaprPlacement => &build::DAPR_PLACEMENT,
             Self::Suite => &build::SUITE,
             Self::Cli => &build::CLI,
             Self::Etcd => &build::ETCD,

@@ -303,7 +303,7 @@ impl Maker {
     fn program(self) -> PathBuf {
         match self {
             Self::Ours => program("placement"),
-            Self::Dapr => tool(Group::Originals, "original/placement"),
+            Self::Dapr => tool(Group::DaprPlacement, "dapr-placement"),
         }
     }
 }

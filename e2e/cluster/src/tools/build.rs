@@ -104,6 +104,14 @@ pub(super) const ORIGINALS: [Build; 1] = [Build {
     ..MODULE
 }];
 
+/// With the sidecar's flags nearly all of its packages are compiled already.
+pub(super) const DAPR_PLACEMENT: [Build; 1] = [Build {
+    module: "dapr",
+    flags: &[QUICK, DAPR],
+    programs: &[("dapr-placement", "github.com/dapr/dapr/cmd/placement")],
+    ..MODULE
+}];
+
 /// The sidecar has the components that cases of the suite load, and no application here needs.
 pub(super) const SUITE: [Build; 2] = [
     Build {
