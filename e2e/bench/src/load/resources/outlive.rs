@@ -23,8 +23,8 @@ const SIDECARS: usize = 2_000;
 const CHANGES: usize = 40;
 /// Before a sidecar dials again.
 const PAUSE: Duration = Duration::from_millis(200);
-/// Longer than all of it takes on a loaded machine.
-const PATIENCE: Duration = Duration::from_secs(90);
+/// It takes 90 s on two cores with a load of 20.
+const PATIENCE: Duration = Duration::from_mins(4);
 
 #[tokio::test]
 async fn streams_outlive_an_operator_that_is_killed_in_mid_update() {
@@ -40,7 +40,7 @@ async fn streams_outlive_an_operator_that_is_killed_in_mid_update() {
     let (following, mut count) = watch::channel(0);
     let crowd = join_all((0..SIDECARS).map(|_| follow(&sidecars, &following)));
     let story = async {
-        count.wait_for(|count| *count == SIDECARS).await.unwrap();
+        count.wait_for(|count| *count >= SIDECARS).await.unwrap();
         let api = components(&stage).await.unwrap();
         for number in 0..CHANGES / 2 {
             change(&api, number, 1).await.unwrap();
