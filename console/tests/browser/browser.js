@@ -22,8 +22,6 @@ const HARMLESS = [
   "status of 401",
   // A page is left while it asks for an update. What fails for another reason is told as "Failed to load resource", too.
   "htmx:error: Failed to fetch",
-  // Chromium ends all requests when the machine gets a network interface, as for each pod of a local cluster.
-  "ERR_NETWORK_CHANGED",
 ];
 
 /** Runs a part of a test on a new page; the options are those of Playwright's contexts. */
