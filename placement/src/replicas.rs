@@ -69,6 +69,8 @@ const QUORUM_TIMEOUT: Duration = Duration::from_millis(1800);
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(400);
 /// After the holdoff each follower waits for a random time up to this before it begins an election.
 const MIN_ELECTION_TIMEOUT: Duration = Duration::from_millis(600);
+/// Connections of other replicas without a request for this long are closed.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// This replica among its peers.
 #[derive(Debug)]
@@ -103,9 +105,10 @@ pub enum ReplicasError {
 impl Replicas {
     /// All replicas serve sidecars on port `api`.
     pub(crate) fn new(peers: Peers, api: u16, tls: Option<Tls>) -> Result<Self, ReplicasError> {
+        let (peers, client) = (Arc::new(peers), tls.as_ref().map(|tls| tls.client.clone()));
         Ok(Self {
-            migration: Migration::new(&peers, api, tls.as_ref().map(|tls| &tls.client)),
-            peers: Arc::new(peers),
+            migration: Migration::new(Arc::clone(&peers), api, client),
+            peers,
             tls,
             config: Arc::new(config()?),
         })
@@ -152,7 +155,6 @@ impl Replicas {
     async fn start(&self, state_machine: StateMachine) -> Result<RaftNode, ReplicasError> {
         let (own, config) = (self.peers.own().to_owned(), Arc::clone(&self.config));
         let clients = PeerClients {
-            peers: Arc::clone(&self.peers),
             tls: self.tls.as_ref().map(|tls| tls.client.clone()),
             migration: self.migration.clone(),
         };

@@ -131,6 +131,20 @@ async fn either_kind_takes_the_place_of_the_other() {
     }
 }
 
+/// A rolling update that is stuck at the second pod goes on only when the third is ready.
+#[tokio::test]
+async fn one_of_each_kind_elect_a_leader() {
+    let replicas = led().await;
+    replicas.remove(0).await;
+    replicas.add(0, Maker::Dapr).await;
+    replicas.remove(1).await;
+    for (replica, maker) in [(2, Maker::Ours), (0, Maker::Dapr)] {
+        replicas.remove(replica).await;
+        replicas.add(replica, maker).await;
+        assert_eq!(replicas.led_within(START).await, 0);
+    }
+}
+
 /// Real daprd keeps what had changed blocked if its stream ends before the UNLOCK, and does not
 /// free it if the next table is the same. It was told of other rings meanwhile.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -68,12 +68,12 @@ impl LeaderLoop {
             self.wait_for_election().await?;
             let elected = Instant::now();
             let error = self.serve_term().await;
+            self.set_role(Role::Candidate);
             let steps_down = self.election.steps_down || elected.elapsed() < SPLIT_VOTE_TIME;
             if !(steps_down && matches!(error, ReplicasError::Lost)) {
                 return Err(error);
             }
             tracing::warn!("lost leadership; stepping down");
-            self.set_role(Role::Candidate);
         }
     }
 
@@ -157,6 +157,7 @@ impl LeaderLoop {
             if metrics.borrow_and_update().state != ServerState::Leader {
                 return ReplicasError::Lost;
             }
+            self.migration.leave_dapr();
             self.renew_lease();
             tokio::select! {
                 () = self.election.lease.expired() => return ReplicasError::Lost,
@@ -207,7 +208,7 @@ impl LeaderLoop {
         let is_reachable = |id: &String| {
             let last = heartbeats.get(id).copied().flatten();
             let responds = last.is_some_and(|last| last.elapsed() < HEARTBEAT_INTERVAL * 3);
-            *id != metrics.id && responds && !self.migration.is_dapr(id)
+            *id != metrics.id && responds && !self.migration.directory.is_dapr(id)
         };
         let reachable = replication.iter().filter(|(id, _)| is_reachable(id));
         let mut reachable: Vec<_> = reachable.collect();

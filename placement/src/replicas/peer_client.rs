@@ -27,7 +27,6 @@ use super::{
 /// Creates the clients of the other replicas.
 #[derive(Clone, Debug)]
 pub(super) struct PeerClients {
-    pub(super) peers: Arc<Peers>,
     pub(super) tls: Option<Arc<ClientConfig>>,
     pub(super) migration: Migration,
 }
@@ -107,20 +106,22 @@ impl PeerClient {
             Some(connection) => (connection, false),
             None => (self.connect(request).await?, true),
         };
-        let reply = connection.send(request, &self.clients.peers).await;
+        let directory = &self.clients.migration.directory;
+        let reply = connection.send(request, directory.peers()).await;
         if is_new {
             // Either kind of replica closes a connection that begins in the protocol of the other.
             let is_dapr = matches!(connection, Connection::Dapr(_)) == reply.is_ok();
-            self.clients.migration.set_dapr(&self.target, is_dapr);
+            directory.set_dapr(&self.target, is_dapr);
         }
         self.connection = reply.is_ok().then_some(connection);
         reply
     }
 
     async fn connect(&self, request: &Request) -> io::Result<Connection> {
-        let address = self.clients.peers.address(&self.target).unwrap_or_default();
-        let socket = identity::dial(address, self.clients.tls.as_ref()).await?;
-        let is_dapr = self.clients.migration.is_dapr(&self.target);
+        let directory = &self.clients.migration.directory;
+        let address = directory.address(&self.target);
+        let socket = identity::dial(&address, self.clients.tls.as_ref()).await?;
+        let is_dapr = directory.is_dapr(&self.target);
         Ok(match request {
             Request::Append(_) if is_dapr => Connection::Dapr(DaprConnection::new(socket)),
             _ => Connection::Own(message::framed(socket)),

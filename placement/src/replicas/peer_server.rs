@@ -19,7 +19,7 @@ use tokio::{
 use tonic::transport::server::Connected;
 
 use super::{
-    RaftNode, Types, VOTE_HOLDOFF,
+    IDLE_TIMEOUT, RaftNode, Types, VOTE_HOLDOFF,
     message::{self, Reply, Request},
     migration::{Migration, begins_request},
 };
@@ -39,8 +39,6 @@ pub(super) struct PeerServer {
 #[derive(Clone, Debug, Default)]
 pub(super) struct LeaderContact(Arc<Mutex<Option<Instant>>>);
 
-/// Connections without a request for this long are closed.
-pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Replicas hold a handful of connections each.
 const MAX_CONNECTIONS: usize = 64;
 
@@ -99,7 +97,10 @@ impl PeerServer {
         let _call = peer.call();
         let mut connection = BufReader::with_capacity(2, connection);
         if begins_request(timeout(IDLE_TIMEOUT, connection.fill_buf()).await??) {
-            return self.migration.serve(connection, &self.contact).await;
+            return self
+                .migration
+                .serve(connection, || self.contact.record())
+                .await;
         }
         let mut messages = message::framed(connection);
         while let Some(bytes) = timeout(IDLE_TIMEOUT, messages.next()).await? {
@@ -164,7 +165,7 @@ fn reply<A, E: std::fmt::Display>(answer: Result<A, E>, make: impl Fn(A) -> Repl
 // === impl LeaderContact ===
 
 impl LeaderContact {
-    pub(super) fn record(&self) {
+    fn record(&self) {
         *self.0.lock() = Some(Instant::now());
     }
 

@@ -49,7 +49,7 @@ impl DaprConnection {
     /// Returns false if it has taken part in an election of Dapr's since its start.
     pub(in crate::replicas) async fn heartbeat(&mut self, leader: &str) -> io::Result<bool> {
         let heartbeat = Body {
-            addr: leader.to_owned(),
+            addr: Some(leader.to_owned()),
             ..Body::new(FIRST_TERM)
         };
         Ok(self.send(APPEND_ENTRIES, heartbeat).await?.success)
@@ -68,10 +68,10 @@ impl DaprConnection {
 
 impl DaprPeer {
     /// Connects to a peer; `None` if it is not a replica of Dapr's, or does not respond.
-    pub(super) async fn probe(address: &PeerAddress) -> Option<Self> {
-        let connected = timeout(REQUEST_TIMEOUT, connect(address)).await;
+    pub(super) async fn probe(address: PeerAddress) -> Option<Self> {
+        let connected = timeout(REQUEST_TIMEOUT, connect(&address)).await;
         let (connection, term) = connected.ok()?.ok()?;
-        let leads = timeout(REQUEST_TIMEOUT, leads(address)).await;
+        let leads = timeout(REQUEST_TIMEOUT, leads(&address)).await;
         Some(Self {
             leads: leads.ok().flatten(),
             term,

@@ -4,46 +4,45 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::hashicorp::{APPEND_ENTRIES, Body, FIRST_TERM, REQUEST_VOTE};
+use super::hashicorp::{APPEND_ENTRIES, Body, FIRST_TERM, REQUEST_PRE_VOTE, REQUEST_VOTE};
 
 /// What Dapr's replicas are answered.
 #[derive(Debug, Default)]
 pub(super) struct Follower {
-    phase: Phase,
+    is_following: bool,
+    /// When replicas of ours last had a leader.
+    left: Option<Instant>,
     /// The term of the last request that was accepted, and when.
     accepted: Option<(u64, Instant)>,
-}
-
-#[derive(Debug, Default, PartialEq, Eq)]
-enum Phase {
-    #[default]
-    Idle,
-    Following,
-    /// Replicas of ours have elected a leader.
-    Left,
 }
 
 /// Dapr's leader counts a response for 2 s from when it arrives (`LeaderLeaseTimeout` in
 /// `pkg/placement/internal/leadership`).
 const DAPR_LEASE: Duration = Duration::from_millis(2500);
+/// Longer than the lease of a leader of ours, and the election of the next.
+const OWN_ELECTION_TIME: Duration = Duration::from_secs(6);
 
 // === impl Follower ===
 
 impl Follower {
-    /// Accepts requests from now on, unless it has left.
+    /// Accepts requests from now on, unless it has just left.
     pub(super) fn follow(&mut self) {
-        if self.phase == Phase::Idle {
-            self.phase = Phase::Following;
-        }
+        self.is_following = !self.has_left();
     }
 
-    /// Accepts no request ever again.
+    pub(super) fn is_following(&self) -> bool {
+        self.is_following
+    }
+
+    /// Replicas of ours have a leader.
     pub(super) fn leave(&mut self) {
-        self.phase = Phase::Left;
+        (self.is_following, self.left) = (false, Some(Instant::now()));
     }
 
+    /// Whether replicas of ours have a leader, or may be about to elect the next.
     pub(super) fn has_left(&self) -> bool {
-        self.phase == Phase::Left
+        self.left
+            .is_some_and(|time| time.elapsed() < OWN_ELECTION_TIME)
     }
 
     /// Dapr's leader is known to have stepped down.
@@ -59,20 +58,23 @@ impl Follower {
 
     /// The response that accepts a request, or `None`: a leader would count a refusal too.
     pub(super) fn answer(&mut self, kind: u8, request: &Body) -> Option<Body> {
-        let current = self.term().unwrap_or_default();
+        let current = self.term().unwrap_or(FIRST_TERM);
+        let is_free = self.term().is_none() || request.leadership_transfer;
         let accepts = match kind {
             APPEND_ENTRIES => request.term > FIRST_TERM && request.term >= current,
-            // Only in elections that a replica of ours has triggered, which have one candidate.
-            REQUEST_VOTE => request.leadership_transfer && request.term > current,
+            REQUEST_VOTE | REQUEST_PRE_VOTE => is_free && request.term > current,
             _ => false,
         };
-        (accepts && self.phase == Phase::Following).then(|| {
+        if !(accepts && self.is_following) {
+            return None;
+        }
+        if kind != REQUEST_PRE_VOTE {
             self.accepted = Some((request.term, Instant::now()));
-            Body {
-                success: true,
-                granted: true,
-                ..Body::new(request.term)
-            }
+        }
+        Some(Body {
+            success: true,
+            granted: true,
+            ..Body::new(request.term)
         })
     }
 }
@@ -98,7 +100,10 @@ mod tests {
     #[case::a_leader_of_ours(0, APPEND_ENTRIES, FIRST_TERM, false, false)]
     #[case::a_triggered_election(5, REQUEST_VOTE, 6, true, true)]
     #[case::a_second_vote_in_a_term(5, REQUEST_VOTE, 5, true, false)]
-    #[case::another_election(5, REQUEST_VOTE, 6, false, false)]
+    #[case::a_vote_against_its_leader(5, REQUEST_VOTE, 6, false, false)]
+    #[case::a_pre_vote_against_its_leader(5, REQUEST_PRE_VOTE, 6, false, false)]
+    #[case::a_vote_without_a_leader(0, REQUEST_VOTE, 2, false, true)]
+    #[case::a_pre_vote_without_a_leader(0, REQUEST_PRE_VOTE, 2, false, true)]
     #[case::another_request(5, TIMEOUT_NOW, 6, true, false)]
     fn accepts(
         #[case] current: u64,
@@ -123,6 +128,15 @@ mod tests {
         for mut follower in [Follower::default(), left] {
             assert_eq!(follower.answer(APPEND_ENTRIES, &Body::new(5)), None);
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn follows_again_when_ours_elect_no_leader() {
+        let mut follower = Follower::default();
+        follower.leave();
+        advance(OWN_ELECTION_TIME).await;
+        follower.follow();
+        assert!(follower.answer(REQUEST_VOTE, &Body::new(2)).is_some());
     }
 
     #[tokio::test(start_paused = true)]

@@ -18,6 +18,8 @@ pub(super) const APPEND_ENTRIES: u8 = 0;
 pub(super) const REQUEST_VOTE: u8 = 1;
 /// The type of the request to begin an election now, as for a transfer of the leadership.
 pub(super) const TIMEOUT_NOW: u8 = 3;
+/// The type of the question whether a vote would be granted.
+pub(super) const REQUEST_PRE_VOTE: u8 = 4;
 /// A replica has this term from its start until it votes, or hears from a leader of Dapr's.
 pub(super) const FIRST_TERM: u64 = 1;
 
@@ -31,14 +33,16 @@ const MAX_MESSAGE_BYTES: usize = 64 << 10;
 pub(super) struct Body {
     pub(super) protocol_version: u8,
     pub(super) term: u64,
-    /// The sender of a heartbeat. A follower that knows its leader votes for no other.
-    #[serde(skip_deserializing)]
-    pub(super) addr: String,
+    /// The sender's ID.
+    #[serde(rename = "ID")]
+    pub(super) id: Option<String>,
+    /// The sender's `host:port`. A follower that knows its leader by this votes for no other.
+    pub(super) addr: Option<String>,
     /// Whether the candidate was sent [`TIMEOUT_NOW`].
     pub(super) leadership_transfer: bool,
     /// The answer to [`APPEND_ENTRIES`].
     pub(super) success: bool,
-    /// The answer to [`REQUEST_VOTE`].
+    /// The answer to [`REQUEST_VOTE`] and [`REQUEST_PRE_VOTE`].
     pub(super) granted: bool,
 }
 
@@ -134,7 +138,7 @@ mod tests {
         let (mut codec, mut bytes) = (Codec::<u8>(PhantomData), BytesMut::new());
         let request = || (TIMEOUT_NOW, Body::new(7));
         codec.encode(request(), &mut bytes).unwrap();
-        assert!(bytes.starts_with(b"\x03\x86\xafProtocolVersion\x03\xa4Term\x07"));
+        assert!(bytes.starts_with(b"\x03\x87\xafProtocolVersion\x03\xa4Term\x07"));
         assert!(begins_request(&bytes));
         assert_eq!(codec.decode(&mut bytes).unwrap(), Some(request()));
     }
@@ -155,8 +159,8 @@ mod tests {
         }
         let mut twice = BytesMut::from(&[RESPONSE, RESPONSE].concat()[..]);
         for _ in 0..2 {
-            let read = decode(&mut twice).unwrap();
-            assert_eq!(read, Some((String::new(), Body::new(42))));
+            let (_, read) = decode::<String>(&mut twice).unwrap().unwrap();
+            assert_eq!((read.term, read.addr.as_deref()), (42, Some("a:1")));
         }
         assert!(twice.is_empty());
     }

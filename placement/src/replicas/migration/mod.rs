@@ -8,13 +8,15 @@
 //! - To ours: the first replica of ours follows Dapr's leader. When ours are a majority they elect
 //!   it, and it makes Dapr's leader step down before it serves.
 //! - Back: Dapr's replicas follow our leader, and the last replica of ours has them elect one when it stops.
+//! - Where ours elect no leader, they vote in Dapr's elections.
 
 mod dapr_peer;
+mod directory;
 mod follower;
 mod hashicorp;
 mod survey;
 
-use std::{collections::BTreeSet, convert::Infallible, io, sync::Arc, time::Duration};
+use std::{convert::Infallible, io, sync::Arc, time::Duration};
 
 use futures::{SinkExt, StreamExt, future::join_all};
 use identity::Socket;
@@ -26,28 +28,27 @@ use tokio::time::{Instant, sleep, timeout};
 pub(super) use self::{dapr_peer::DaprConnection, hashicorp::begins_request};
 use self::{
     dapr_peer::{DaprPeer, PeerAddress},
+    directory::Directory,
     follower::Follower,
+    hashicorp::Body,
     survey::Survey,
 };
-use super::{
-    VOTE_HOLDOFF,
-    peer_server::{IDLE_TIMEOUT, LeaderContact},
-};
+use super::{IDLE_TIMEOUT, VOTE_HOLDOFF};
 use crate::election::RECONNECT_TIME;
 
 /// What this replica knows of Dapr's replicas. Clones share it.
 #[derive(Clone, Debug)]
 pub(super) struct Migration {
-    /// Of the other replicas, in the order of their IDs.
-    addresses: Arc<[PeerAddress]>,
+    pub(super) directory: Arc<Directory>,
+    /// The port for sidecars, the same on all replicas.
+    api: u16,
+    tls: Option<Arc<ClientConfig>>,
     state: Arc<Mutex<State>>,
 }
 
 #[derive(Debug, Default)]
 struct State {
     follower: Follower,
-    /// The peers that are taken for Dapr's when a leader connects to them.
-    dapr_peers: BTreeSet<String>,
     /// When a survey last found that the leader has to change.
     unstable: Option<Instant>,
 }
@@ -60,60 +61,56 @@ const ELECTION_TIMEOUT: Duration = Duration::from_secs(2);
 // === impl Migration ===
 
 impl Migration {
-    /// For these peers, which serve sidecars on port `api` as this replica does.
-    pub(super) fn new(peers: &Peers, api: u16, tls: Option<&Arc<ClientConfig>>) -> Self {
-        let others = peers.ids().filter(|id| *id != peers.own());
-        let addresses = others.filter_map(|id| peers.address(id));
-        let addresses = addresses.map(|peer| {
-            let host = peer.rsplit_once(':').map_or(peer, |(host, _)| host);
-            PeerAddress {
-                peer: peer.to_owned(),
-                api: format!("{host}:{api}"),
-                tls: tls.cloned(),
-            }
-        });
+    pub(super) fn new(peers: Arc<Peers>, api: u16, tls: Option<Arc<ClientConfig>>) -> Self {
         Self {
-            addresses: addresses.collect(),
+            directory: Arc::new(Directory::new(peers)),
+            api,
+            tls,
             state: Arc::default(),
         }
     }
 
-    /// Surveys the peers until replicas of ours have a leader; then makes Dapr's step down.
+    /// Surveys the peers while replicas of ours have no leader; makes Dapr's step down when they have one.
     pub(super) async fn run(self) -> Infallible {
-        // Until then a leader of ours that counts Dapr's replicas may not have reached this one.
+        // It does not know whom it has acknowledged before its start.
         let (holdoff, mut found) = (Instant::now() + VOTE_HOLDOFF, 0);
-        while !self.state.lock().follower.has_left() {
-            let dapr_peers = self.probe().await;
-            if dapr_peers.len() > found {
-                found = dapr_peers.len();
-                tracing::info!("{found} of the other replicas run Dapr's placement");
+        loop {
+            if !self.state.lock().follower.has_left() {
+                let dapr_peers = self.probe().await;
+                if std::mem::replace(&mut found, dapr_peers.len()) != found {
+                    tracing::info!("replicas of Dapr's placement that respond: {found}");
+                }
+                self.act(dapr_peers, Instant::now() >= holdoff).await;
+            } else if self.follows_dapr() {
+                self.depose().await;
             }
-            self.act(dapr_peers, Instant::now() >= holdoff).await;
             sleep(POLL_INTERVAL).await;
         }
-        if self.follows_dapr() {
-            self.depose().await;
-        }
-        std::future::pending().await
     }
 
+    /// Dapr's replicas that respond, in the order of their IDs.
     async fn probe(&self) -> Vec<DaprPeer> {
-        let probes = join_all(self.addresses.iter().map(DaprPeer::probe)).await;
+        let peers = self.directory.peers();
+        let others = peers.ids().filter(|id| *id != peers.own());
+        let probes = join_all(others.map(|id| DaprPeer::probe(self.address(id)))).await;
         probes.into_iter().flatten().collect()
     }
 
-    async fn act(&self, dapr_peers: Vec<DaprPeer>, may_vote: bool) {
+    fn address(&self, id: &str) -> PeerAddress {
+        let peer = self.directory.address(id);
+        let host = peer.rsplit_once(':').map_or(&*peer, |(host, _)| host);
+        let (api, tls) = (format!("{host}:{}", self.api), self.tls.clone());
+        PeerAddress { peer, api, tls }
+    }
+
+    async fn act(&self, dapr_peers: Vec<DaprPeer>, may_follow: bool) {
         let survey = Survey {
-            peers: self.addresses.len() + 1,
+            peers: self.directory.peers().count(),
             leads: dapr_peers.iter().map(|peer| peer.leads).collect(),
         };
-        if !survey.is_stable() {
-            self.state.lock().unstable = Some(Instant::now());
-        }
-        if may_vote && survey.is_majority() {
-            self.state.lock().follower.follow();
-        }
-        if may_vote && survey.needs_election() && !self.state.lock().follower.has_left() {
+        self.state.lock().record(&survey, may_follow);
+        // The leader exits, so the next needs this replica: its name must lead here by now.
+        if survey.needs_transfer() && self.follows_dapr() {
             elect_first(dapr_peers).await;
             sleep(ELECTION_TIMEOUT).await;
         }
@@ -132,7 +129,8 @@ impl Migration {
 
     /// Has Dapr's replicas elect a leader at once, if there are any. This replica must not serve.
     pub(super) async fn transfer_leadership(&self) {
-        if !self.state.lock().dapr_peers.is_empty() {
+        let mut ids = self.directory.peers().ids();
+        if ids.any(|id| self.directory.is_dapr(id)) {
             elect_first(self.probe().await).await;
         }
     }
@@ -141,18 +139,27 @@ impl Migration {
     pub(super) async fn serve(
         &self,
         connection: impl Socket,
-        contact: &LeaderContact,
+        on_contact: impl Fn(),
     ) -> io::Result<()> {
         let mut messages = hashicorp::framed(connection);
         while let Some(request) = timeout(IDLE_TIMEOUT, messages.next()).await? {
             let (kind, request) = request?;
-            let Some(response) = self.state.lock().follower.answer(kind, &request) else {
+            let Some(response) = self.answer(kind, &request) else {
                 break;
             };
-            contact.record();
+            on_contact();
             messages.send(("", response)).await?;
         }
         Ok(())
+    }
+
+    fn answer(&self, kind: u8, request: &Body) -> Option<Body> {
+        let follower = &mut self.state.lock().follower;
+        // Without a leader of ours the sender is an old pod, whose address is about to go.
+        if let (true, Some(id), Some(address)) = (follower.has_left(), &request.id, &request.addr) {
+            self.directory.advertise(id, address);
+        }
+        follower.answer(kind, request)
     }
 
     /// Whether a leader of Dapr's may count this replica for its majority.
@@ -171,18 +178,17 @@ impl Migration {
         let unstable = self.state.lock().unstable;
         unstable.is_none_or(|time| time.elapsed() > RECONNECT_TIME)
     }
+}
 
-    /// Whether this peer is taken for a replica of Dapr's.
-    pub(super) fn is_dapr(&self, id: &str) -> bool {
-        self.state.lock().dapr_peers.contains(id)
-    }
+// === impl State ===
 
-    pub(super) fn set_dapr(&self, id: &str, is_dapr: bool) {
-        let dapr_peers = &mut self.state.lock().dapr_peers;
-        if is_dapr {
-            dapr_peers.insert(id.to_owned());
-        } else {
-            dapr_peers.remove(id);
+impl State {
+    fn record(&mut self, survey: &Survey, may_follow: bool) {
+        if may_follow && survey.needs_follower() {
+            self.follower.follow();
+        }
+        if !survey.is_stable(self.follower.is_following()) {
+            self.unstable = Some(Instant::now());
         }
     }
 }
