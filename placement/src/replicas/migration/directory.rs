@@ -47,6 +47,14 @@ impl Directory {
         }
     }
 
+    /// Whether a name may lead to an old address: a replica that the leader reaches advertises none.
+    pub(super) fn is_dns_behind(&self) -> bool {
+        let advertised = self.advertised.lock();
+        advertised
+            .values()
+            .any(|(_, time)| time.elapsed() < DNS_CACHE_TIME)
+    }
+
     /// Takes note of the sender of a request of Dapr's, if that is a peer.
     pub(super) fn advertise(&self, id: &str, address: &str) {
         if let (Some(_), Ok(address)) = (self.peers.address(id), address.parse()) {
@@ -82,7 +90,9 @@ mod tests {
         directory.advertise("b", "10.0.0.2:8201");
         assert!(directory.is_dapr("b") && !directory.is_dapr("stranger"));
         assert_eq!(directory.address("b"), "10.0.0.2:8201");
+        assert!(directory.is_dns_behind());
         tokio::time::advance(DNS_CACHE_TIME).await;
+        assert!(!directory.is_dns_behind());
         assert_eq!(directory.address("b"), "b:8201");
     }
 }

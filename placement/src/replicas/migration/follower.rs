@@ -25,6 +25,14 @@ const OWN_ELECTION_TIME: Duration = Duration::from_secs(6);
 // === impl Follower ===
 
 impl Follower {
+    /// One that accepts requests at once.
+    pub(super) fn following() -> Self {
+        Self {
+            is_following: true,
+            ..Self::default()
+        }
+    }
+
     /// Accepts requests from now on, unless it has just left.
     pub(super) fn follow(&mut self) {
         self.is_following = !self.has_left();
@@ -87,8 +95,7 @@ mod tests {
     use super::{super::hashicorp::TIMEOUT_NOW, *};
 
     fn following(term: u64) -> Follower {
-        let mut follower = Follower::default();
-        follower.follow();
+        let mut follower = Follower::following();
         follower.answer(APPEND_ENTRIES, &Body::new(term));
         follower
     }

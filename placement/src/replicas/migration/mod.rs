@@ -57,6 +57,8 @@ struct State {
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How long an election that was triggered may take.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(2);
+/// What is left of the time that a process has to stop, after the chart's shutdown delay.
+const MAX_STOP_DELAY: Duration = Duration::from_secs(12);
 
 // === impl Migration ===
 
@@ -103,11 +105,15 @@ impl Migration {
         PeerAddress { peer, api, tls }
     }
 
-    async fn act(&self, dapr_peers: Vec<DaprPeer>, may_follow: bool) {
-        let survey = Survey {
+    fn survey(&self, dapr_peers: &[DaprPeer]) -> Survey {
+        Survey {
             peers: self.directory.peers().count(),
             leads: dapr_peers.iter().map(|peer| peer.leads).collect(),
-        };
+        }
+    }
+
+    async fn act(&self, dapr_peers: Vec<DaprPeer>, may_follow: bool) {
+        let survey = self.survey(&dapr_peers);
         self.state.lock().record(&survey, may_follow);
         // The leader exits, so the next needs this replica: its name must lead here by now.
         if survey.needs_transfer() && self.follows_dapr() {
@@ -127,11 +133,21 @@ impl Migration {
         }
     }
 
-    /// Has Dapr's replicas elect a leader at once, if there are any. This replica must not serve.
+    /// Has Dapr's replicas elect a leader at once, if they are a majority. This replica has led, and no longer serves.
     pub(super) async fn transfer_leadership(&self) {
         let mut ids = self.directory.peers().ids();
-        if ids.any(|id| self.directory.is_dapr(id)) {
-            elect_first(self.probe().await).await;
+        if !ids.any(|id| self.directory.is_dapr(id)) {
+            return;
+        }
+        let dapr_peers = self.probe().await;
+        if !self.survey(&dapr_peers).is_majority() {
+            return;
+        }
+        self.state.lock().follower = Follower::following();
+        elect_first(dapr_peers).await;
+        // Until they reach each other, their leader needs this replica for its majority.
+        if self.directory.is_dns_behind() {
+            sleep(MAX_STOP_DELAY).await;
         }
     }
 

@@ -31,7 +31,7 @@ impl Survey {
         }
     }
 
-    fn is_majority(&self) -> bool {
+    pub(super) fn is_majority(&self) -> bool {
         self.leads.len() > self.peers / 2
     }
 
