@@ -218,5 +218,6 @@ async fn publish_role(
         }
     }
     stopping.cancelled().await;
+    gauges.set_leader(false);
     Ok(())
 }
