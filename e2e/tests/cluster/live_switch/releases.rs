@@ -88,7 +88,28 @@ impl<'a> Releases<'a> {
             Ok(bundle.is_string().then_some(()))
         })
         .unwrap();
+        if self.ha {
+            self.keep_the_last_pod_from_leading();
+        }
         apps.up().unwrap();
+    }
+
+    /// A switch stops that pod before any of ours runs. If it leads, calls to actors may fail as in each upgrade
+    /// of Dapr (docs/migrate.md).
+    fn keep_the_last_pod_from_leading(&self) {
+        let kube = self.install.kube.control_plane();
+        let leads = |pod| {
+            let log = kube.run(&["logs", &format!("dapr-placement-server-{pod}")]);
+            log.is_ok_and(|log| log.contains("has acquired leadership"))
+        };
+        until("pod 0 or 1 leads", Duration::from_mins(2), || {
+            if leads(2) {
+                kube.run(&["delete", "pod", "dapr-placement-server-2"])?;
+            }
+            Ok((leads(0) || leads(1)).then_some(()))
+        })
+        .unwrap();
+        self.install.ready().unwrap();
     }
 
     /// Switches as the docs say it, and waits until all is ready.
