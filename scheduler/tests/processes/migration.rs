@@ -20,6 +20,7 @@ async fn all_jobs_move_to_etcd_and_replace_none() {
         Replica::cluster(&["--etcd-in-process"]),
         Replica::cluster(&[]),
     );
+    tokio::join!(alone.lists(1), replica.lists(1));
     let client = alone.client().await;
     let all = (0..JOBS).map(async |it| client.clone().schedule_job(later(&it.to_string())).await);
     try_join_all(all).await.unwrap();
