@@ -833,8 +833,9 @@ metadata:
     "prometheus.io/scrape": "true"
 spec:
   clusterIP: None
-  # Replicas find each other by it before any is ready. So do sidecars that Dapr's injector made.
-  publishNotReadyAddresses: true
+  # Several replicas find each other by it before any is ready. A single one has to leave DNS before it stops: sidecars of Dapr's injector
+  # use this Service, and wait 20 s at the address of a pod that is gone.
+  publishNotReadyAddresses: false
   selector:
     app: dapr-placement-server
   ports:

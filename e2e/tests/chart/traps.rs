@@ -130,6 +130,14 @@ fn sidecars_are_sent_to_an_address_of_placement_that_stays() {
     assert_eq!(spec["ports"][0]["targetPort"], 50006);
 }
 
+/// Only replicas that elect a leader need each other's addresses then.
+#[rstest]
+fn a_single_placement_that_is_not_ready_is_not_in_dns(#[values(false, true)] ha: bool) {
+    let objects = objects(&[&format!("global.ha.enabled={ha}")]);
+    let service = named(&objects, "Service", "dapr-placement-server");
+    assert_eq!(service["spec"]["publishNotReadyAddresses"], ha);
+}
+
 /// The value alone decides, with a cluster or without.
 #[test]
 fn the_scheduler_s_disk_is_what_the_value_says() {

@@ -114,7 +114,11 @@ impl<'a> Releases<'a> {
 
     /// Switches as the docs say it, and waits until all is ready.
     pub(crate) fn switch(&self, maker: Maker) {
-        self.leave_disks();
+        match maker {
+            // Dapr's Service would keep the pod's address in DNS until after the pod has gone.
+            Maker::Original if !self.ha => self.delete_placement("--cascade=foreground"),
+            _ => self.leave_disks(),
+        }
         self.upgrade(maker, &[WITHOUT_DISKS]);
     }
 
@@ -122,9 +126,13 @@ impl<'a> Releases<'a> {
     fn leave_disks(&self) {
         let set = self.install.kube.json(&[&["get"], &PLACEMENT[..]].concat());
         if set.unwrap()["spec"]["volumeClaimTemplates"].is_array() {
-            let words = [&["delete"], &PLACEMENT[..], &["--cascade=orphan"]].concat();
-            self.install.kube.run(&words).unwrap();
+            self.delete_placement("--cascade=orphan");
         }
+    }
+
+    fn delete_placement(&self, cascade: &str) {
+        let words = [&["delete"], &PLACEMENT[..], &[cascade]].concat();
+        self.install.kube.run(&words).unwrap();
     }
 
     /// Upgrades the release to the chart of that maker, and waits until it is ready.

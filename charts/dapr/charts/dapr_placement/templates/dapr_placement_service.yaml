@@ -13,8 +13,9 @@ metadata:
   {{- end }}
 spec:
   clusterIP: None
-  # Replicas find each other by it before any is ready. So do sidecars that Dapr's injector made.
-  publishNotReadyAddresses: true
+  # Several replicas find each other by it before any is ready. A single one has to leave DNS before it stops: sidecars of Dapr's injector
+  # use this Service, and wait 20 s at the address of a pod that is gone.
+  publishNotReadyAddresses: {{ gt (include "placement.replicas" . | int) 1 }}
   {{- include "trilby.put" (list "trilby.ipFamilies" . 2) }}
   selector:
     app: dapr-placement-server
