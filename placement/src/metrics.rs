@@ -81,10 +81,10 @@ fn set(family: &Family<HostNamespace, Gauge>, namespace: &str, value: usize) {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
 
-    fn text(gauges: &Gauges) -> String {
+    pub(crate) fn text(gauges: &Gauges) -> String {
         let mut registry = Registry::default();
         gauges.register(&mut registry);
         let mut text = String::new();

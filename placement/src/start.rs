@@ -221,3 +221,26 @@ async fn publish_role(
     gauges.set_leader(false);
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use futures::poll;
+    use process::Health;
+
+    use super::*;
+    use crate::metrics::tests::text;
+
+    /// Its metrics are scraped for as long as it keeps its pod.
+    #[tokio::test]
+    async fn a_leader_that_stops_no_longer_counts_as_one() {
+        let (role, gauges) = (watch::Sender::new(Role::Leader), Gauges::default());
+        let (known, stopping) = (Health::default().target("leader"), CancellationToken::new());
+        let publishing = publish_role(role.subscribe(), gauges.clone(), known, stopping.clone());
+        tokio::pin!(publishing);
+        assert!(poll!(&mut publishing).is_pending());
+        assert!(text(&gauges).contains("\ndapr_placement_leader_status 1\n"));
+        stopping.cancel();
+        publishing.await.unwrap();
+        assert!(text(&gauges).contains("\ndapr_placement_leader_status 0\n"));
+    }
+}
