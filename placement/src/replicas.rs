@@ -30,7 +30,10 @@ use std::{convert::Infallible, sync::Arc, time::Duration};
 use identity::Listener;
 use openraft::{Config, ConfigError, EmptyNode, Raft, SnapshotPolicy, error::Fatal};
 use placement_core::Peers;
-use tokio::{task::JoinSet, time::sleep};
+use tokio::{
+    task::JoinSet,
+    time::{Instant, sleep_until},
+};
 use tokio_util::sync::CancellationToken;
 
 use self::{
@@ -127,12 +130,18 @@ impl Replicas {
         let state_machine = StateMachine::default();
         let raft = self.start(state_machine.clone()).await?;
         let (contact, migration) = (LeaderContact::default(), self.migration);
-        let mut tasks = JoinSet::new();
+        let (mut tasks, holdoff_end) = (JoinSet::new(), Instant::now() + VOTE_HOLDOFF);
         let own = self.tls.map(|tls| tls.own);
-        let server = PeerServer::new(raft.clone(), own, contact.clone(), migration.clone());
+        let server = PeerServer {
+            raft: raft.clone(),
+            own,
+            contact: contact.clone(),
+            migration: migration.clone(),
+            holdoff_end,
+        };
         tasks.spawn(server.serve(listener));
-        tasks.spawn(enable_elections(raft.clone()));
-        tasks.spawn(migration.clone().run());
+        tasks.spawn(enable_elections(raft.clone(), holdoff_end));
+        tasks.spawn(migration.clone().run(holdoff_end));
         let mut leader_loop =
             LeaderLoop::new(raft.clone(), election, state_machine, contact, migration);
         let result = stopping.run_until_cancelled(leader_loop.run()).await;
@@ -203,9 +212,9 @@ fn milliseconds(duration: Duration) -> u64 {
 }
 
 /// Lets a replica stand for election once it may vote; at once, if it has not heard from a leader by then.
-async fn enable_elections(raft: RaftNode) -> Infallible {
+async fn enable_elections(raft: RaftNode, holdoff_end: Instant) -> Infallible {
     // By then replicas that started a little later vote as well.
-    sleep(VOTE_HOLDOFF + HEARTBEAT_INTERVAL).await;
+    sleep_until(holdoff_end + HEARTBEAT_INTERVAL).await;
     raft.runtime_config().elect(true);
     let with_pre_vote = true;
     // It fails if the Raft node has stopped, which the leader loop reports.
@@ -226,7 +235,8 @@ mod tests {
         let entries = ["a=127.0.0.1:1", "b=127.0.0.1:2", "c=127.0.0.1:3"];
         let replicas = Replicas::new(Peers::parse("c", entries).unwrap(), 0, None).unwrap();
         let raft = replicas.start(StateMachine::default()).await.unwrap();
-        let _ = timeout(VOTE_HOLDOFF * 10, enable_elections(raft.clone())).await;
+        let elections = enable_elections(raft.clone(), Instant::now());
+        let _ = timeout(VOTE_HOLDOFF * 10, elections).await;
         assert!(raft.is_initialized().await.unwrap());
         assert_eq!(raft.metrics().borrow_watched().current_term, 0);
     }

@@ -19,7 +19,7 @@ use tokio::{
 use tonic::transport::server::Connected;
 
 use super::{
-    IDLE_TIMEOUT, RaftNode, Types, VOTE_HOLDOFF,
+    IDLE_TIMEOUT, RaftNode, Types,
     message::{self, Reply, Request},
     migration::{Migration, begins_request},
 };
@@ -27,12 +27,13 @@ use super::{
 /// Answers the other replicas.
 #[derive(Clone)]
 pub(super) struct PeerServer {
-    raft: RaftNode,
+    pub(super) raft: RaftNode,
     /// The SPIFFE ID that clients must have; without TLS none.
-    own: Option<SpiffeId>,
-    contact: LeaderContact,
-    migration: Migration,
-    started: Instant,
+    pub(super) own: Option<SpiffeId>,
+    pub(super) contact: LeaderContact,
+    pub(super) migration: Migration,
+    /// Until when this replica does not vote, since it has just started.
+    pub(super) holdoff_end: Instant,
 }
 
 /// When this replica last heard from a leader. Clones share it.
@@ -45,21 +46,6 @@ const MAX_CONNECTIONS: usize = 64;
 // === impl PeerServer ===
 
 impl PeerServer {
-    pub(super) fn new(
-        raft: RaftNode,
-        own: Option<SpiffeId>,
-        contact: LeaderContact,
-        migration: Migration,
-    ) -> Self {
-        Self {
-            raft,
-            own,
-            contact,
-            migration,
-            started: Instant::now(),
-        }
-    }
-
     pub(super) async fn serve(self, mut listener: Listener) -> Infallible {
         let permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));
         let (mut connections, mut was_full) = (JoinSet::new(), false);
@@ -115,7 +101,7 @@ impl PeerServer {
         match request {
             Request::Append(request) => self.append(request).await,
             Request::Vote(_) | Request::PreVote(_) | Request::Transfer(_)
-                if self.started.elapsed() < VOTE_HOLDOFF =>
+                if Instant::now() < self.holdoff_end =>
             {
                 Reply::Failed("this replica has just started, and does not vote yet".into())
             }

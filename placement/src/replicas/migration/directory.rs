@@ -41,18 +41,20 @@ impl Directory {
 
     /// The `host:port` at which to connect to a peer.
     pub(in crate::replicas) fn address(&self, id: &str) -> String {
-        match self.advertised.lock().get(id) {
-            Some((address, time)) if time.elapsed() < DNS_CACHE_TIME => address.to_string(),
-            _ => self.peers.address(id).unwrap_or_default().to_owned(),
+        match self.advertised(id) {
+            Some(address) => address.to_string(),
+            None => self.peers.address(id).unwrap_or_default().to_owned(),
         }
     }
 
     /// Whether a name may lead to an old address: a replica that the leader reaches advertises none.
     pub(super) fn is_dns_behind(&self) -> bool {
-        let advertised = self.advertised.lock();
-        advertised
-            .values()
-            .any(|(_, time)| time.elapsed() < DNS_CACHE_TIME)
+        self.peers.ids().any(|id| self.advertised(id).is_some())
+    }
+
+    fn advertised(&self, id: &str) -> Option<SocketAddr> {
+        let (address, time) = *self.advertised.lock().get(id)?;
+        (time.elapsed() < DNS_CACHE_TIME).then_some(address)
     }
 
     /// Takes note of the sender of a request of Dapr's, if that is a peer.

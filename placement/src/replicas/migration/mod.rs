@@ -33,7 +33,7 @@ use self::{
     hashicorp::Body,
     survey::Survey,
 };
-use super::{IDLE_TIMEOUT, VOTE_HOLDOFF};
+use super::IDLE_TIMEOUT;
 use crate::election::RECONNECT_TIME;
 
 /// What this replica knows of Dapr's replicas. Clones share it.
@@ -73,16 +73,16 @@ impl Migration {
     }
 
     /// Surveys the peers while replicas of ours have no leader; makes Dapr's step down when they have one.
-    pub(super) async fn run(self) -> Infallible {
-        // It does not know whom it has acknowledged before its start.
-        let (holdoff, mut found) = (Instant::now() + VOTE_HOLDOFF, 0);
+    /// Follows none before `holdoff_end`: it does not know whom it has acknowledged before its start.
+    pub(super) async fn run(self, holdoff_end: Instant) -> Infallible {
+        let mut found = 0;
         loop {
             if !self.state.lock().follower.has_left() {
                 let dapr_peers = self.probe().await;
                 if std::mem::replace(&mut found, dapr_peers.len()) != found {
                     tracing::info!("replicas of Dapr's placement that respond: {found}");
                 }
-                self.act(dapr_peers, Instant::now() >= holdoff).await;
+                self.act(dapr_peers, Instant::now() >= holdoff_end).await;
             } else if self.follows_dapr() {
                 self.depose().await;
             }
