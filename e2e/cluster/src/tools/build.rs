@@ -104,7 +104,7 @@ pub(super) const ORIGINALS: [Build; 1] = [Build {
     ..MODULE
 }];
 
-/// With the sidecar's flags nearly all of its packages are compiled already.
+/// With the sidecar's flags, so that the packages of both are compiled once.
 pub(super) const DAPR_PLACEMENT: [Build; 1] = [Build {
     module: "dapr",
     flags: &[QUICK, DAPR],
