@@ -65,8 +65,6 @@ pub(crate) fn nextest(workspace: &Path, profile: &str) -> Command {
         .current_dir(workspace)
         .args(["nextest", "run", "--workspace", "--locked"]);
     nextest.args(["--cargo-profile", "release", "--profile", profile]);
-    // Two tiers write to one terminal.
-    nextest.env("NEXTEST_SHOW_PROGRESS", "counter");
     // Who has a cache of compilations keeps it.
     if env::var_os("RUSTC_WRAPPER").is_none() {
         nextest.env("RUSTC_WRAPPER", workspace.join("xtask/rustc-for-tests"));

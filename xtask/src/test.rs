@@ -1,10 +1,8 @@
 //! `cargo xtask test`: every check there is, from format to real pods.
 
 use std::{
-    panic::resume_unwind,
     path::Path,
     process::Command,
-    thread,
     time::{Duration, Instant, SystemTime},
 };
 
@@ -40,25 +38,15 @@ pub(crate) struct Test {
 
 type Check = (&'static str, fn(&Path) -> Result<()>);
 
-/// The checks of one run.
-#[derive(Debug)]
-struct Plan {
-    first: Vec<Check>,
-    /// These run beside the tests on the cluster, whose first minutes are mostly waiting.
-    local: Vec<Check>,
-    cluster: Vec<Check>,
-}
-
-/// In the order in which a mistake is found soonest.
-const FIRST_CHECKS: [Check; 6] = [
+/// In the order in which a mistake is found soonest. No tier runs beside the cluster's, whose pods and daemons
+/// leave it too little of a slow processor.
+const CHECKS: [Check; 8] = [
     ("format", format),
     ("dependency graph", graph::check),
     ("generated files", generate::check),
     ("lints", lints),
     ("licences, bans and sources", deny),
     ("build programs and tests", build_all),
-];
-const LOCAL_CHECKS: [Check; 2] = [
     ("unit, property and process tests", tests),
     ("chart, API server and browser tests", api_server_tests),
 ];
@@ -77,50 +65,37 @@ const PROCESS_TOOLS: [Group; 4] = [Group::Daprd, Group::DaprPlacement, Group::Et
 // === impl Test ===
 
 impl Test {
-    fn plan(&self) -> Result<Plan> {
-        let (first, local, cluster): (&[_], &[_], &[_]) = if self.quick {
-            (&QUICK_CHECKS, &[], &[])
-        } else if self.no_cluster {
-            (&FIRST_CHECKS, &LOCAL_CHECKS, &[])
-        } else if self.long {
-            (&FIRST_CHECKS, &LOCAL_CHECKS, &[CLUSTER_CHECK, LONG_CHECK])
-        } else {
-            (&FIRST_CHECKS, &LOCAL_CHECKS, &[CLUSTER_CHECK])
+    fn checks(&self) -> Result<Vec<Check>> {
+        let mut checks = match self {
+            Self { quick: true, .. } => QUICK_CHECKS.to_vec(),
+            Self {
+                no_cluster: true, ..
+            } => CHECKS.to_vec(),
+            Self { long: true, .. } => [&CHECKS[..], &[CLUSTER_CHECK, LONG_CHECK]].concat(),
+            _ => [&CHECKS[..], &[CLUSTER_CHECK]].concat(),
         };
-        let all = [first, local, cluster];
-        let names: Vec<_> = all.concat().iter().map(|(name, _)| *name).collect();
-        let is_wanted = |name: &str| self.only.as_ref().is_none_or(|it| name.starts_with(it));
+        let names: Vec<_> = checks.iter().map(|(name, _)| *name).collect();
+        checks.retain(|(name, _)| self.only.as_ref().is_none_or(|it| name.starts_with(it)));
         ensure!(
-            names.iter().any(|name| is_wanted(name)),
+            !checks.is_empty(),
             "--only names none of: {}",
             names.join("; ")
         );
-        let [first, local, cluster] = all.map(|checks| {
-            let wanted = checks.iter().filter(|(name, _)| is_wanted(name));
-            wanted.copied().collect()
-        });
-        Ok(Plan {
-            first,
-            local,
-            cluster,
-        })
+        Ok(checks)
     }
 }
 
 /// Runs every check, whichever fail, and ends with a table.
 pub(crate) fn run(workspace: &Path, wanted: &Test) -> Result<()> {
-    let plan = wanted.plan()?;
+    let checks = wanted.checks()?;
     if !wanted.quick {
         helpers::ensure(workspace)?;
     }
     let begun = SystemTime::now();
-    let mut results = run_all(workspace, &plan.first);
-    thread::scope(|scope| {
-        let cluster = scope.spawn(|| run_all(workspace, &plan.cluster));
-        results.extend(run_all(workspace, &plan.local));
-        results.extend(cluster.join().unwrap_or_else(|panic| resume_unwind(panic)));
-    });
-    if !plan.cluster.is_empty() && !wanted.keep_cluster {
+    let run = |(name, check): &Check| timed(name, || check(workspace));
+    let mut results: Vec<_> = checks.iter().map(run).collect();
+    let has_cluster = checks.iter().any(|(name, _)| name.contains("cluster"));
+    if has_cluster && !wanted.keep_cluster {
         results.push(timed("end the local cluster", || {
             Cluster::new(workspace)?.down(Progress)
         }));
@@ -130,13 +105,6 @@ pub(crate) fn run(workspace: &Path, wanted: &Test) -> Result<()> {
 }
 
 type Outcome = (&'static str, Duration, Result<()>);
-
-fn run_all(workspace: &Path, checks: &[Check]) -> Vec<Outcome> {
-    checks
-        .iter()
-        .map(|(name, check)| timed(name, || check(workspace)))
-        .collect()
-}
 
 fn timed(name: &'static str, check: impl FnOnce() -> Result<()>) -> Outcome {
     eprintln!("\n== {name}");
