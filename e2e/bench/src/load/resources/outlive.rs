@@ -23,8 +23,8 @@ const SIDECARS: usize = 2_000;
 const CHANGES: usize = 40;
 /// Before a sidecar dials again.
 const PAUSE: Duration = Duration::from_millis(200);
-/// It takes three minutes on two cores beside the cluster's tests.
-const PATIENCE: Duration = Duration::from_mins(8);
+/// It takes 90 s on two cores with a load of 20.
+const PATIENCE: Duration = Duration::from_mins(4);
 
 #[tokio::test]
 async fn streams_outlive_an_operator_that_is_killed_in_mid_update() {
