@@ -49,6 +49,7 @@ test("no row outside a filter appears", () =>
     await page.goto(`${address}apps`);
     await page.getByLabel("Namespace").selectOption("web");
     await page.getByRole("button", { name: "Filter" }).click();
+    await page.waitForLoadState();
     await page.evaluate(() => {
       window.names = new Set();
       const note = () => document.querySelectorAll("tbody tr td:nth-child(2)").forEach((it) => names.add(it.textContent));
@@ -63,6 +64,8 @@ test("updates can be paused", () =>
   onPage({}, async (page) => {
     await page.goto(`${address}apps/web/front`);
     await page.getByRole("link", { name: "Pause updates" }).click();
+    // A click returns when the next page begins to load.
+    await page.waitForLoadState();
     const before = await page.locator("#live").innerText();
     await page.waitForTimeout(3_000);
     assert.equal(await page.locator("#live").innerText(), before);
