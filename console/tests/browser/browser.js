@@ -47,6 +47,12 @@ async function onPage(options, act) {
   assert.deepEqual(wrong, []);
 }
 
+/** Clicks on a link or a button, and waits for its page: the click alone returns when that begins to load. */
+async function follow(page, role, name) {
+  await page.getByRole(role, { name, exact: true }).click();
+  await page.waitForLoadState();
+}
+
 /** What pages of one kind have in common: there is one for each app, resource and finding. */
 function kind(path) {
   return path.replace(/(apps|resources\/[^/]+)\/[^/]+\/[^/]+/, "$1/*").replace(/findings\/.+/, "findings/*");
@@ -79,4 +85,4 @@ async function violations(page, options = {}) {
   return found.map((it) => `${it.id}: ${it.nodes.map((node) => node.html).join("\n")}`);
 }
 
-module.exports = { address, onEachPage, onPage, violations };
+module.exports = { address, follow, onEachPage, onPage, violations };

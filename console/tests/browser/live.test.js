@@ -1,6 +1,6 @@
 const assert = require("node:assert/strict");
 const test = require("node:test");
-const { address, onPage } = require("./browser.js");
+const { address, follow, onPage } = require("./browser.js");
 
 /** Waits until the pages' own stream has changed the page so often, and it was drawn. */
 async function updates(page, count) {
@@ -48,8 +48,7 @@ test("no row outside a filter appears", () =>
   onPage({}, async (page) => {
     await page.goto(`${address}apps`);
     await page.getByLabel("Namespace").selectOption("web");
-    await page.getByRole("button", { name: "Filter" }).click();
-    await page.waitForLoadState();
+    await follow(page, "button", "Filter");
     await page.evaluate(() => {
       window.names = new Set();
       const note = () => document.querySelectorAll("tbody tr td:nth-child(2)").forEach((it) => names.add(it.textContent));
@@ -63,9 +62,7 @@ test("no row outside a filter appears", () =>
 test("updates can be paused", () =>
   onPage({}, async (page) => {
     await page.goto(`${address}apps/web/front`);
-    await page.getByRole("link", { name: "Pause updates" }).click();
-    // A click returns when the next page begins to load.
-    await page.waitForLoadState();
+    await follow(page, "link", "Pause updates");
     const before = await page.locator("#live").innerText();
     await page.waitForTimeout(3_000);
     assert.equal(await page.locator("#live").innerText(), before);

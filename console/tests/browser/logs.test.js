@@ -1,7 +1,7 @@
 const assert = require("node:assert/strict");
 const { readFileSync } = require("node:fs");
 const test = require("node:test");
-const { address, onPage } = require("./browser.js");
+const { address, follow, onPage } = require("./browser.js");
 
 const MEBIBYTES = 300;
 
@@ -24,7 +24,7 @@ test("100,000 lines a minute of three pods are in order of time, and no load for
       }
     }
     await page.getByLabel("Search").fill("front-5d4c8-1");
-    await page.getByRole("button", { name: "Filter" }).click();
+    await follow(page, "button", "Filter");
     const pods = await page.locator("tbody td:nth-child(2)").allInnerTexts();
     assert.deepEqual([...new Set(pods)], ["front-5d4c8-1"]);
   }));

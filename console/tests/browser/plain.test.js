@@ -1,6 +1,6 @@
 const assert = require("node:assert/strict");
 const test = require("node:test");
-const { address, onEachPage, onPage } = require("./browser.js");
+const { address, follow, onEachPage, onPage } = require("./browser.js");
 
 test("every page says the same without scripts", () =>
   onPage({ javaScriptEnabled: false }, async (page) => {
@@ -15,8 +15,8 @@ test("a list is filtered and sorted without scripts", () =>
   onPage({ javaScriptEnabled: false }, async (page) => {
     await page.goto(`${address}apps`);
     await page.getByLabel("Namespace").selectOption("orders");
-    await page.getByRole("button", { name: "Filter" }).click();
-    await page.getByRole("link", { name: "App", exact: true }).click();
+    await follow(page, "button", "Filter");
+    await follow(page, "link", "App");
     const names = await page.locator("tbody th").allInnerTexts();
     assert.deepEqual(names, ["basket", "invoices", "payments"]);
   }));

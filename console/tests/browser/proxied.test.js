@@ -5,7 +5,7 @@ const { connect, createServer } = require("node:net");
 const { tmpdir } = require("node:os");
 const { join } = require("node:path");
 const test = require("node:test");
-const { address, onEachPage, onPage, violations } = require("./browser.js");
+const { address, follow, onEachPage, onPage, violations } = require("./browser.js");
 const { startProvider } = require("./provider.js");
 
 const { CERTIFICATE, KEY } = process.env;
@@ -61,7 +61,7 @@ test("forms and updates work through a proxy", () =>
     const logs = `${origin}${STRIPPED}apps/web/front/logs`;
     await page.goto(logs);
     await page.getByLabel("Search").fill("front-5d4c8-1");
-    await page.getByRole("button", { name: "Filter" }).click();
+    await follow(page, "button", "Filter");
     assert.ok(page.url().startsWith(`${logs}?`), page.url());
     const line = await page.locator("tbody tr").first().innerText();
     await page.waitForFunction((line) => document.querySelector("tbody tr").innerText !== line, line);
