@@ -49,6 +49,8 @@ pub(crate) fn alone(test: &str, flags: &[&str]) -> Option<Machine> {
     again.args(["--net", "--pid", "--fork", "--kill-child", "--mount-proc"]);
     again.arg(env::current_exe().unwrap());
     again.args(["--exact", test, "--nocapture"]);
+    // Each machine packs a bundle, which takes three times as long at the usual level.
+    again.env("GZIP", "--fast");
     let ended = again.env(INSIDE, "").status().unwrap();
     assert!(ended.success(), "{test} failed on its machine");
     None

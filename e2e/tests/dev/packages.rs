@@ -16,6 +16,8 @@ mount --rbind /proc copy/root/proc
 mount --rbind /sys copy/root/sys
 mkdir copy/root/packages
 cp ./*.deb copy/root/packages
+# Or the machine's manuals are indexed anew with each step.
+rm -f copy/root/var/lib/man-db/auto-update
 exec chroot copy/root sh -exc "$0"
 "#;
 
