@@ -111,10 +111,12 @@ pub(crate) fn while_subscriptions_are_listed(apps: &Apps<'_>, meanwhile: impl Fn
     sidecar.delete(NEWER);
 }
 
+/// With a limit, as kubectl asks. A new `caBundle` makes the API server fill its cache of the kind anew, and
+/// meanwhile it answers a list without a limit by 429 (KEP-4568).
 fn list_in_both_versions(apps: &Apps<'_>) {
     for version in ["v1alpha1", "v2alpha1"] {
         let path = format!(
-            "/apis/dapr.io/{version}/namespaces/{}/subscriptions",
+            "/apis/dapr.io/{version}/namespaces/{}/subscriptions?limit=500",
             apps.kube.namespace()
         );
         let list = apps.kube.request(&path, None).unwrap();
