@@ -8,7 +8,8 @@
 use std::{
     convert::Infallible,
     ffi::OsString,
-    sync::mpsc::{self, Sender},
+    io::{self, PipeWriter, Read},
+    sync::mpsc,
     thread,
     time::Duration,
 };
@@ -118,11 +119,15 @@ fn assert_steady(what: &str, usage: &[Usage], of: impl Fn(&Usage) -> usize) {
 }
 
 /// Keeps a paused clock where it is until the result is dropped: for what waits for a socket.
+///
+/// # Panics
+/// If there is no file descriptor left.
 #[must_use]
-pub fn hold_clock() -> Sender<Infallible> {
-    let (held, dropped) = mpsc::channel();
+pub fn hold_clock() -> PipeWriter {
+    // No channel: each thread that first waits for one keeps 48 bytes, which look like growth.
+    let (mut dropped, held) = io::pipe().expect("there are file descriptors");
     // As documented at `tokio::time::pause`.
-    spawn_blocking(move || dropped.recv());
+    spawn_blocking(move || dropped.read_exact(&mut [0]));
     held
 }
 
