@@ -12,9 +12,7 @@ mod common;
 use std::time::Duration;
 
 use common::{Client, Server, TEST_TIMEOUT, host, sample};
-use proto::placement::v1::{
-    Host, HostOperation, PlacementOrder, placement_client::PlacementClient,
-};
+use proto::placement::v1::{Host, HostOperation, PlacementOrder};
 use serde_json::json;
 use tokio::{io::AsyncReadExt, net::TcpStream, task::JoinSet, time::timeout};
 use tonic::Code;
@@ -42,7 +40,7 @@ async fn unread_and_large(server: &Server) -> (Client, Client) {
         .collect();
     let types: Vec<_> = types.iter().map(String::as_str).collect();
     let narrow = server.endpoint().initial_stream_window_size(65_535);
-    let mut narrow = PlacementClient::new(narrow.connect().await.unwrap());
+    let mut narrow = server.connect_with(narrow).await;
     let mut deaf = Client::open(&mut narrow, host("deaf", &["x"]))
         .await
         .unwrap();
@@ -55,7 +53,7 @@ async fn unread_and_large(server: &Server) -> (Client, Client) {
 
 #[tokio::test(start_paused = true)]
 async fn a_client_that_does_not_read_delays_nobody_beyond_the_timeout() {
-    let server = Server::start(TIMEOUT).await;
+    let server = Server::in_memory(TIMEOUT).await;
     let (_deaf, mut big) = unread_and_large(&server).await;
     let table = timeout(TEST_TIMEOUT, big.unlocked(3))
         .await
@@ -68,7 +66,7 @@ async fn a_client_that_does_not_read_delays_nobody_beyond_the_timeout() {
 /// Weak points 6 and 7 of the original: one loop for all, which waits for who does not read.
 #[tokio::test(start_paused = true)]
 async fn a_client_that_does_not_read_does_not_delay_other_namespaces() {
-    let server = Server::start(TIMEOUT).await;
+    let server = Server::in_memory(TIMEOUT).await;
     let (_deaf, big) = unread_and_large(&server).await;
     big.answer(HostOperation::Lock, 2).await;
     let elsewhere = async {
@@ -93,7 +91,7 @@ async fn a_client_that_does_not_read_does_not_delay_other_namespaces() {
 #[tokio::test(start_paused = true)]
 async fn one_frozen_stream_of_500_holds_up_the_others_for_its_timeout() {
     const STREAMS: usize = 500;
-    let server = Server::start(TIMEOUT).await;
+    let server = Server::in_memory(TIMEOUT).await;
     let mut frozen = server.join(host("frozen", &["x"])).await;
     frozen.unlocked(1).await;
     let mut lively = JoinSet::new();
@@ -187,7 +185,7 @@ async fn unexpected_messages_are_ignored() {
 
 #[tokio::test(start_paused = true)]
 async fn a_host_with_more_types_than_a_table_holds_is_refused() {
-    let server = Server::start(TIMEOUT).await;
+    let server = Server::in_memory(TIMEOUT).await;
     let mut greedy = host("10.0.0.1:50002", &[]);
     greedy.entities = (0..120_000)
         .map(|number| format!("type-{number}"))

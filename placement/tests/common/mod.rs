@@ -1,4 +1,4 @@
-//! A placement server on a port of its own, and clients of it.
+//! A placement server on a port of its own or in memory, and clients of it.
 
 #![allow(dead_code, reason = "each test file uses its part")]
 #![allow(unreachable_pub, reason = "no library")]
@@ -8,10 +8,12 @@
     reason = "a test may fail loudly"
 )]
 
-use std::{net::SocketAddr, time::Duration};
+use std::{io, net::SocketAddr, time::Duration};
 
 use axum::{body::Body, extract::ConnectInfo};
+use futures::{Stream, StreamExt};
 use http::StatusCode;
+use hyper_util::rt::TokioIo;
 use identity::Listener;
 use placement::{
     Config, Gauges, Keepalive, LeaderLease, Namespaces, Role, Rpc, Sessions, Trusted, routes, serve,
@@ -21,14 +23,19 @@ use proto::placement::v1::{
     Host, HostOperation, PlacementOrder, placement_client::PlacementClient,
 };
 use serde_json::Value;
-use tokio::{sync::mpsc, sync::watch, task::JoinSet, time::timeout};
+use tokio::{
+    io::{AsyncRead, AsyncWrite, DuplexStream, duplex},
+    sync::{mpsc, watch},
+    task::JoinSet,
+    time::timeout,
+};
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::{
     Code, Status, Streaming,
-    transport::{Channel, Endpoint},
+    transport::{Channel, Endpoint, server::Connected},
 };
-use tower::ServiceExt;
+use tower::{ServiceExt, service_fn};
 
 /// Longer than anything here takes, unless it fails.
 pub const TEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -36,8 +43,13 @@ pub const TEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Virtual nodes of a host.
 const FACTOR: i64 = 100;
 
+/// What a connection in memory takes before its writer has to wait (bytes).
+const BUFFER: usize = 64 * 1024;
+
 pub struct Server {
     pub address: SocketAddr,
+    /// Takes the server's end of each connection, if clients connect in memory.
+    pub memory: Option<mpsc::Sender<DuplexStream>>,
     pub gauges: Gauges,
     pub namespaces: Namespaces,
     pub role: watch::Sender<Role>,
@@ -80,20 +92,9 @@ impl Server {
         let mut tasks = JoinSet::new();
         let until = stopping.clone();
         tasks.spawn(async move { supervisor.run(until).await.unwrap() });
-        let second = Duration::from_secs(1);
-        let keepalive = Keepalive {
-            time: second,
-            timeout: second,
-        };
-        let server = serve(
-            listener.incoming(),
-            rpc.clone(),
-            keepalive,
-            stopping.clone(),
-        );
-        tasks.spawn(async move { server.await.unwrap() });
-        Self {
+        let mut server = Self {
             address,
+            memory: None,
             gauges,
             namespaces,
             role,
@@ -102,7 +103,32 @@ impl Server {
             token: tempfile::NamedTempFile::new().unwrap(),
             trusts_loopback: true,
             tasks,
-        }
+        };
+        server.serve(listener.incoming());
+        server
+    }
+
+    /// For large messages under a paused clock. That runs ahead whenever TCP waits for an
+    /// acknowledgement, since no task has anything to do then.
+    pub async fn in_memory(timeout: Duration) -> Self {
+        let mut server = Self::start(timeout).await;
+        let (memory, incoming) = mpsc::channel(1);
+        server.memory = Some(memory);
+        server.serve(ReceiverStream::new(incoming).map(Ok));
+        server
+    }
+
+    fn serve<C>(&mut self, incoming: impl Stream<Item = io::Result<C>> + Send + 'static)
+    where
+        C: AsyncRead + AsyncWrite + Connected + Unpin + Send + 'static,
+    {
+        let second = Duration::from_secs(1);
+        let keepalive = Keepalive {
+            time: second,
+            timeout: second,
+        };
+        let server = serve(incoming, self.rpc.clone(), keepalive, self.stopping.clone());
+        self.tasks.spawn(async move { server.await.unwrap() });
     }
 
     pub fn endpoint(&self) -> Endpoint {
@@ -110,7 +136,18 @@ impl Server {
     }
 
     pub async fn connect(&self) -> PlacementClient<Channel> {
-        PlacementClient::new(self.endpoint().connect().await.unwrap())
+        self.connect_with(self.endpoint()).await
+    }
+
+    pub async fn connect_with(&self, endpoint: Endpoint) -> PlacementClient<Channel> {
+        let channel = match self.memory.clone() {
+            Some(memory) => {
+                let connector = service_fn(move |_| connect_in_memory(memory.clone()));
+                endpoint.connect_with_connector(connector).await
+            }
+            None => endpoint.connect().await,
+        };
+        PlacementClient::new(channel.unwrap())
     }
 
     /// A stream on a connection of its own that waits for its first order.
@@ -168,6 +205,14 @@ impl Server {
             .map(|host| host["name"].as_str().unwrap_or_default().to_owned())
             .collect()
     }
+}
+
+async fn connect_in_memory(
+    server: mpsc::Sender<DuplexStream>,
+) -> io::Result<TokioIo<DuplexStream>> {
+    let (client, accepted) = duplex(BUFFER);
+    server.send(accepted).await.map_err(io::Error::other)?;
+    Ok(TokioIo::new(client))
 }
 
 pub fn sessions(role: &watch::Sender<Role>, namespaces: &Namespaces) -> Sessions {
