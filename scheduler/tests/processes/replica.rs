@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use cluster::{Group, Progress, Tools, free_ports};
+use cluster::{Group, Progress, Tools, free_ports, output};
 use proto::scheduler::v1::{WatchHostsRequest, scheduler_client::SchedulerClient};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
@@ -49,11 +49,10 @@ impl Replica {
         let folder = tempfile::tempdir().unwrap();
         let [port, healthz, metrics, client] = free_ports().unwrap();
         // The process looks for etcd beside itself.
-        link(
-            env!("CARGO_BIN_EXE_scheduler"),
-            &folder.path().join("scheduler"),
+        copy(
+            &[env!("CARGO_BIN_EXE_scheduler").into(), etcd()],
+            folder.path(),
         );
-        link(etcd(), &folder.path().join("etcd"));
         flags.extend([
             format!("--port={port}"),
             "--listen-address=127.0.0.1".to_owned(),
@@ -224,7 +223,8 @@ fn etcd() -> PathBuf {
     tools.path("scheduler/etcd")
 }
 
-fn link(from: impl AsRef<Path>, to: &Path) {
-    let linked = fs::hard_link(&from, to);
-    linked.or_else(|_| fs::copy(from, to).map(drop)).unwrap();
+/// A hard link would fail a `tar` that reads the original meanwhile. And what this process writes
+/// can't be executed while a child of another thread still has it open.
+fn copy(programs: &[PathBuf], folder: &Path) {
+    output(Command::new("cp").args(programs).arg(folder)).unwrap();
 }
