@@ -11,6 +11,7 @@ mod simulator;
 use std::time::Duration;
 
 use placement_core::StreamId;
+use rstest::rstest;
 use simulator::{Action, LATENCY, Simulation, TIMEOUT};
 
 /// Tells the seed of a run that panics.
@@ -87,41 +88,41 @@ fn every_live_stream_ends_unlocked_with_the_same_table() {
 }
 
 /// Many hosts, one of them frozen: the others are unlocked within the timeout, every time.
-#[test]
-fn one_frozen_stream_of_500_delays_nobody_beyond_the_timeout() {
-    for seed in 0..8 {
-        let mut simulation = Simulation::new(Duration::ZERO, seed * 7919 + 1);
-        let join = (
-            0,
-            Action::Join {
-                explicit: true,
-                types: 1,
-            },
-        );
-        simulation.run(&vec![join; 500]);
-        let frozen = StreamId(seed);
-        simulation.sidecar(frozen).frozen = true;
-        let joined = simulation.now;
-        let join = (
-            0,
-            Action::Join {
-                explicit: true,
-                types: 1,
-            },
-        );
-        simulation.run(&[join]);
-        simulation.check_final_state();
-        let three_round_trips = Duration::from_millis(LATENCY + 1) * 6;
-        let asked = simulation
-            .sidecar(frozen)
-            .asked
-            .expect("a round asked everybody");
-        assert_eq!(asked, joined, "a join is not delayed");
-        assert!(
-            simulation.now <= joined + TIMEOUT + three_round_trips * 2,
-            "{:?}",
-            simulation.now
-        );
-        assert!(!simulation.is_registered(frozen));
-    }
+#[rstest]
+fn one_frozen_stream_of_500_delays_nobody_beyond_the_timeout(
+    #[values(0, 1, 2, 3, 4, 5, 6, 7)] seed: u64,
+) {
+    let mut simulation = Simulation::new(Duration::ZERO, seed * 7919 + 1);
+    let join = (
+        0,
+        Action::Join {
+            explicit: true,
+            types: 1,
+        },
+    );
+    simulation.run(&vec![join; 500]);
+    let frozen = StreamId(seed);
+    simulation.sidecar(frozen).frozen = true;
+    let joined = simulation.now;
+    let join = (
+        0,
+        Action::Join {
+            explicit: true,
+            types: 1,
+        },
+    );
+    simulation.run(&[join]);
+    simulation.check_final_state();
+    let three_round_trips = Duration::from_millis(LATENCY + 1) * 6;
+    let asked = simulation
+        .sidecar(frozen)
+        .asked
+        .expect("a round asked everybody");
+    assert_eq!(asked, joined, "a join is not delayed");
+    assert!(
+        simulation.now <= joined + TIMEOUT + three_round_trips * 2,
+        "{:?}",
+        simulation.now
+    );
+    assert!(!simulation.is_registered(frozen));
 }
