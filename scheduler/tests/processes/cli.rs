@@ -1,18 +1,29 @@
 //! `dapr scheduler` and a scheduler that keeps the jobs itself.
 
-use std::{fs, path::Path, process::Command};
+use std::{
+    fs,
+    net::Ipv4Addr,
+    path::Path,
+    process::{self, Command},
+};
 
 use cluster::{Group, Progress, Tools};
 use tempfile::TempDir;
 
-use crate::{replica::Replica, sidecar::later};
+use crate::{
+    replica::{DEADLINE, Replica},
+    sidecar::later,
+};
 
-/// The command asks port 2379 of localhost and no other. It finds this one there, and nobody else does.
-const LOCALHOST: &str = "127.0.0.77";
+/// The command asks port 2379 of localhost and no other. It finds this address there, which is another
+/// in each process: a process ID has 22 bits.
+fn localhost() -> Ipv4Addr {
+    Ipv4Addr::from_bits(Ipv4Addr::new(127, 64, 0, 0).to_bits() | process::id())
+}
 
 #[tokio::test]
 async fn the_dapr_command_finds_deletes_and_moves_jobs() {
-    let address = format!("--etcd-client-listen-address={LOCALHOST}");
+    let address = format!("--etcd-client-listen-address={}", localhost());
     let [replica] = Replica::cluster(&["--etcd-in-process", &address, "--etcd-client-port=2379"]);
     let mut client = replica.client().await;
     for name in ["one", "two"] {
@@ -40,11 +51,13 @@ fn dapr(folder: &TempDir, words: &[&str]) -> String {
     let tools = Tools::ensure(&workspace, &[Group::Cli], Progress).unwrap();
     fs::write(
         folder.path().join("hosts"),
-        format!("{LOCALHOST} localhost"),
+        format!("{} localhost", localhost()),
     )
     .unwrap();
-    let mut command = Command::new("unshare");
+    // By itself it waits for a server without end.
+    let mut command = Command::new("timeout");
     command
+        .args(["--verbose", &DEADLINE.as_secs().to_string(), "unshare"])
         .args(["--map-root-user", "--mount", "sh", "-c"])
         .arg("mount --bind hosts /etc/hosts && exec \"$0\" scheduler \"$@\"")
         .arg(tools.path("dapr"))
