@@ -13,6 +13,8 @@ use crate::Kube;
 
 /// For three replicas of the scheduler, and three of Dapr's placement.
 const DISKS: usize = 6;
+/// In the checkout. Each disk is a folder in it, named as its `PersistentVolume`.
+const FOLDER: &str = ".cache/cluster/disks";
 
 /// Makes those that are missing, and empties those whose claim is gone. A control plane with a revision has
 /// its own, of the storage class of that name.
@@ -35,12 +37,34 @@ pub fn provide(kube: &Kube, workspace: &Path) -> Result<()> {
         if volume.is_some() {
             kube.run(&["delete", "persistentvolume", name])?;
         }
-        let folder = workspace.join(".cache/cluster/disks").join(name);
+        let folder = workspace.join(FOLDER).join(name);
         make_empty(&folder).with_context(|| format!("empty {}", folder.display()))?;
         missing.push(volume_at(name, class, &folder));
     }
     if !missing.is_empty() {
         kube.apply(&missing.join("\n"))?;
+    }
+    Ok(())
+}
+
+/// Removes those whose name begins so, with their data, also if an earlier cluster left them. No pod may
+/// use them.
+///
+/// # Errors
+/// If the API server refuses, or this machine's disk.
+pub fn remove(kube: &Kube, workspace: &Path, prefix: &str) -> Result<()> {
+    let folder = workspace.join(FOLDER);
+    let disks = fs::read_dir(&folder).into_iter().flatten().flatten();
+    let names = disks.filter_map(|disk| disk.file_name().into_string().ok());
+    let names: Vec<_> = names.filter(|name| name.starts_with(prefix)).collect();
+    if names.is_empty() {
+        return Ok(());
+    }
+    let mut words = vec!["delete", "pv", "--ignore-not-found", "--wait=false"];
+    words.extend(names.iter().map(String::as_str));
+    kube.run(&words)?;
+    for disk in names.iter().map(|name| folder.join(name)) {
+        fs::remove_dir_all(&disk).with_context(|| format!("remove {}", disk.display()))?;
     }
     Ok(())
 }

@@ -12,7 +12,7 @@ use std::{
 };
 
 use cluster::{Cluster, output, until};
-use e2e::{Apps, Images, Install, Kube};
+use e2e::{Apps, Images, Install, Kube, disks};
 use serde_json::Value;
 
 /// Of the namespaces of tests.
@@ -80,6 +80,8 @@ pub(crate) fn alone_and_empty(test: impl FnOnce(&Install<'_>, &Apps<'_>)) {
         let lock = lock_file();
         lock.lock().unwrap();
         remove_others(install.kube);
+        // Those of revisions, which have the name of a test's namespace: a gigabyte for each run.
+        disks::remove(install.kube, install.workspace, PREFIX).unwrap();
         test(install, apps);
     });
 }
