@@ -75,6 +75,9 @@ async fn act(app: &App, request: ActivityRequest, token: String) -> Option<Activ
 }
 
 /// What follows on the events of a workflow until now: nothing, while its last step is under way.
+///
+/// daprd begins a step before it stores that it has. If it dies in between, the step's result comes without
+/// its beginning, and is kept only if the step is asked for again, as an SDK's replay does.
 fn advance(request: &WorkflowRequest, token: String) -> WorkflowResponse {
     let events: Vec<_> = [&request.past_events, &request.new_events]
         .into_iter()
@@ -91,22 +94,25 @@ fn advance(request: &WorkflowRequest, token: String) -> WorkflowResponse {
         |kind: &&EventType| matches!(kind, EventType::TaskCompleted(_) | EventType::TimerFired(_));
     let begun = kinds.clone().filter(is_begun).count();
     let done = kinds.filter(is_done).count();
-    let next = (begun == done).then(|| match done {
-        0 => schedule("begin"),
-        1 => timer(&events),
-        2 => schedule("end"),
-        _ => complete(),
-    });
-    let action = next.map(|next| WorkflowAction {
-        id: i32::try_from(done).unwrap_or_default(),
-        workflow_action_type: Some(next),
-        ..WorkflowAction::default()
-    });
     WorkflowResponse {
         instance_id: request.instance_id.clone(),
-        actions: action.into_iter().collect(),
+        actions: (begun..=done).map(|id| step(id, &events)).collect(),
         completion_token: token,
         ..WorkflowResponse::default()
+    }
+}
+
+fn step(id: usize, events: &[&HistoryEvent]) -> WorkflowAction {
+    let action = match id {
+        0 => schedule("begin"),
+        1 => timer(events),
+        2 => schedule("end"),
+        _ => complete(),
+    };
+    WorkflowAction {
+        id: i32::try_from(id).unwrap_or_default(),
+        workflow_action_type: Some(action),
+        ..WorkflowAction::default()
     }
 }
 
@@ -201,5 +207,19 @@ mod tests {
         };
         assert_eq!(timer.fire_at.map(|at| at.seconds), Some(25));
         assert_eq!(after(7).map(|action| action.id), Some(2));
+    }
+
+    #[test]
+    fn a_step_whose_result_comes_before_its_beginning_is_asked_for_with_the_next() {
+        let new_events = [
+            EventType::ExecutionStarted(ExecutionStartedEvent::default()),
+            EventType::TaskCompleted(TaskCompletedEvent::default()),
+        ];
+        let request = WorkflowRequest {
+            new_events: new_events.map(|it| event(10, it)).into(),
+            ..WorkflowRequest::default()
+        };
+        let actions = advance(&request, String::new()).actions;
+        assert_eq!(actions.iter().map(|it| it.id).collect::<Vec<_>>(), [0, 1]);
     }
 }
