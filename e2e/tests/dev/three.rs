@@ -203,7 +203,9 @@ impl<'m> Three<'m> {
     fn log(&self, index: usize) -> String {
         let log = self.machine.home().join(NAMES[index]).join("log");
         let log = fs::read_to_string(log).unwrap();
-        let lines: Vec<&str> = log.lines().collect();
+        // etcd says this ten times a second while a member is down, which would leave no room for the rest.
+        let is_kept = |line: &&str| !line.contains("dropped internal Raft message");
+        let lines: Vec<&str> = log.lines().filter(is_kept).collect();
         lines[lines.len().saturating_sub(300)..].join("\n")
     }
 }
