@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use cluster::output;
 
 use crate::{Kube, disks};
@@ -15,6 +15,9 @@ pub const SERVICES: [(&str, &str); 5] = [
     ("statefulset/dapr-placement-server", "dapr-placement-server"),
     ("statefulset/dapr-scheduler-server", "dapr-scheduler-server"),
 ];
+
+/// The label of the releases that [`Install::up`] makes.
+const OURS: &str = "trilby.dev/demo=true";
 
 /// Where the images come from.
 #[derive(Clone, Debug)]
@@ -41,6 +44,25 @@ pub struct Install<'a> {
 // === impl Install ===
 
 impl Install<'_> {
+    /// Makes sure that [`Install::up`] replaces nobody's values, and [`Install::down`] removes nobody's
+    /// root certificate and jobs.
+    ///
+    /// # Errors
+    /// If the control plane's namespace is there without a release that was made here.
+    pub fn ensure_ours(&self) -> Result<()> {
+        let kube = self.kube.control_plane();
+        let namespace = kube.namespace();
+        let found = kube.run(&["get", "namespace", namespace, "--ignore-not-found"])?;
+        let ours = output(&mut kube.helm(&["list", "--short", "--selector", OURS]))?;
+        ensure!(
+            found.is_empty() || !ours.is_empty(),
+            "namespace {namespace} is there, and has no release of the demo; nothing was changed. \
+             The demo installs a control plane of its own and deletes pods of it: \
+             give it a cluster without Dapr and without that namespace. `trilby check` looks at yours"
+        );
+        Ok(())
+    }
+
     /// Installs or upgrades, and waits until every pod of the control plane is ready.
     ///
     /// # Errors
@@ -65,6 +87,7 @@ impl Install<'_> {
             format!("dapr_sidecar_injector.image.name={}", self.images.daprd),
         ];
         let mut helm = kube.helm(&["upgrade", "--install", "dapr", "--create-namespace"]);
+        helm.args(["--labels", OURS]);
         helm.arg(chart).args(["--wait", "--timeout=4m", "--set"]);
         helm.arg(kube.revision().map_or_else(
             || "global.sharedInstances.enabled=true".to_owned(),

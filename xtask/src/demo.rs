@@ -7,19 +7,22 @@ use clap::Args;
 use cluster::{Cluster, Group, Progress, Tools, images};
 use e2e::{Apps, Images, Install, Kube, steps::STEPS};
 
-use crate::build::{self, Profile};
+use crate::{
+    build::{self, Profile},
+    images::{REGISTRY, registry, tag},
+};
 
 /// Where to show it.
 #[derive(Debug, Args)]
 pub(crate) struct Demo {
-    /// A context of your kubeconfig instead of the local cluster; it pulls published images
+    /// A context of your kubeconfig instead of the local cluster: one without Dapr, which can pull images
     #[arg(long)]
     context: Option<String>,
     /// Registry of the images, with --context
-    #[arg(long, default_value = crate::images::REGISTRY, requires = "context")]
+    #[arg(long, default_value = REGISTRY, value_parser = registry, requires = "context")]
     registry: String,
     /// Their tag, with --context
-    #[arg(long, default_value = env!("CARGO_PKG_VERSION"), requires = "context")]
+    #[arg(long, default_value = env!("CARGO_PKG_VERSION"), value_parser = tag, requires = "context")]
     tag: String,
     /// Remove what the demo made; the local cluster too
     #[arg(long)]
@@ -48,7 +51,15 @@ pub(crate) fn run(workspace: &Path, demo: &Demo) -> Result<()> {
                 workspace,
                 images,
             };
-            if down { stage.clean() } else { stage.show() }
+            stage.install().ensure_ours()?;
+            let next = format!(
+                "  kubectl --context {context} get pods -A\n  cargo xtask demo --context {context} --down\n"
+            );
+            if down {
+                stage.clean()
+            } else {
+                stage.show(&next)
+            }
         }
     }
 }
@@ -105,16 +116,13 @@ fn local(workspace: &Path) -> Result<()> {
         workspace,
         images,
     };
-    stage.show()?;
     let (tools, programs) = (workspace.join(".cache/bin"), profile.folder(workspace));
-    println!("For these, first\n");
-    println!("  export KUBECONFIG={}", cluster.kubeconfig().display());
-    println!(
-        "  export PATH=$PATH:{}:{}",
-        tools.display(),
-        programs.display()
-    );
-    Ok(())
+    let (tools, programs) = (tools.display(), programs.display());
+    let kubeconfig = cluster.kubeconfig();
+    stage.show(&format!(
+        "  export KUBECONFIG={}\n  export PATH=$PATH:{tools}:{programs}\n{NEXT}",
+        kubeconfig.display()
+    ))
 }
 
 struct Stage<'a> {
@@ -126,7 +134,7 @@ struct Stage<'a> {
 // === impl Stage ===
 
 impl Stage<'_> {
-    fn show(&self) -> Result<()> {
+    fn show(&self, next: &str) -> Result<()> {
         let begun = Instant::now();
         Progress.step("install the chart", || self.install().up())?;
         let apps = self.apps();
@@ -145,7 +153,7 @@ impl Stage<'_> {
             };
             println!("  {mark:<6}  {claim:<38}  {text}");
         }
-        println!("\n{NEXT}");
+        println!("\nWhat to try next\n\n{next}");
         if proofs.iter().any(|(_, proof)| proof.is_err()) {
             bail!("some steps failed; the sidecars' and services' logs say more");
         }
@@ -188,14 +196,13 @@ fn prove(apps: &Apps<'_>) -> Vec<(&'static str, Result<String>)> {
     STEPS.iter().map(show).collect()
 }
 
-const NEXT: &str = "What to try next
-
+const NEXT: &str = "
   trilby console                                       all of it as web pages, at http://127.0.0.1:8080/
   trilby check --all                                   what could be better
   kubectl get pods -A                                  everything that runs
   kubectl -n dapr-system logs deploy/dapr-operator     what a service says
-  kubectl apply -f config/samples                      one of each of Dapr's kinds
+  kubectl apply -f config/samples                      one of each kind; `trilby check` then says what they lack
   kubectl -n trilby-demo logs deploy/back -c daprd     what a sidecar says
-  cargo xtask demo                                     again; it takes seconds now
+  cargo xtask demo                                     again, without building what is built
   cargo xtask demo --down                              remove everything
 ";

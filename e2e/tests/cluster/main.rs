@@ -27,7 +27,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 use cluster::until;
 use e2e::{
-    Apps, CONTROL_PLANE, Kube, SERVICES,
+    Apps, CONTROL_PLANE, Install, Kube, SERVICES,
     steps::{STEPS, pod},
 };
 use stage::{stage, with_own_control_plane, without_apps, workspace};
@@ -39,6 +39,22 @@ fn the_main_job_from_end_to_end() {
             let proof = step(apps).unwrap_or_else(|error| panic!("{claim}: {error:#}"));
             println!("{claim}: {proof}");
         }
+    });
+}
+
+#[test]
+fn the_demo_leaves_alone_a_control_plane_that_it_did_not_install() {
+    without_apps(|install, _| {
+        install.ensure_ours().unwrap();
+        let kube = &install.kube.clone().with_revision();
+        let (other, theirs) = (Install { kube, ..*install }, kube.control_plane());
+        other.ensure_ours().unwrap();
+        theirs
+            .run(&["create", "namespace", theirs.namespace()])
+            .unwrap();
+        let refusal = other.ensure_ours().unwrap_err().to_string();
+        assert!(refusal.contains("no release of the demo"), "{refusal}");
+        theirs.delete_namespace().unwrap();
     });
 }
 
