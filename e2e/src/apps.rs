@@ -62,8 +62,12 @@ impl Apps<'_> {
     /// # Errors
     /// If that takes more than two minutes; the message says how the pods are.
     pub fn ready(&self) -> Result<()> {
-        let words = ["rollout", "status", "deployment/front", "deployment/back"];
-        let status = self.kube.run(&[&words[..], &["--timeout=2m"]].concat());
+        self.rolled_out(&["deployment/front", "deployment/back"])
+    }
+
+    fn rolled_out(&self, workloads: &[&str]) -> Result<()> {
+        let words = ["rollout", "status", "--timeout=2m"];
+        let status = self.kube.run(&[&words, workloads].concat());
         status.with_context(|| self.pods()).map(drop)
     }
 
@@ -89,9 +93,7 @@ impl Apps<'_> {
             PUBLISHED_REDIS
         };
         self.kube.apply(&REDIS.replace("${REDIS}", image))?;
-        self.kube
-            .run(&["rollout", "status", "deployment/redis", "--timeout=2m"])?;
-        Ok(())
+        self.rolled_out(&["deployment/redis"])
     }
 
     /// Starts application `travel`, which has a workflow, and waits until it is ready.
@@ -100,9 +102,7 @@ impl Apps<'_> {
     /// If it is not within two minutes.
     pub fn travel(&self) -> Result<()> {
         self.kube.apply(&self.with_image(WORKFLOW))?;
-        self.kube
-            .run(&["rollout", "status", "deployment/travel", "--timeout=2m"])?;
-        Ok(())
+        self.rolled_out(&["deployment/travel"])
     }
 
     /// Says what the API server answers to a pod with an unreadable annotation.
