@@ -14,8 +14,13 @@ pub(crate) fn tests(workspace: &Path) -> Result<Option<Command>> {
     let metadata = ["metadata", "--no-deps", "--format-version=1", "--locked"];
     let metadata = output(Command::new("cargo").current_dir(workspace).args(metadata))?;
     let files = changed(workspace)?;
-    let packages = packages(&serde_json::from_str(&metadata)?, workspace, &files);
+    let metadata = serde_json::from_str(&metadata)?;
+    let packages = packages(&metadata, workspace, &files);
     println!("changed: {packages:?}");
+    let left_out = dependents(&metadata, &packages);
+    if !left_out.is_empty() {
+        println!("not tested, though they use these: {left_out:?}; `--only unit` tests all");
+    }
     let packages: Vec<_> = packages
         .into_iter()
         .filter(|it| it != WITH_CLUSTER)
@@ -58,6 +63,21 @@ fn packages(metadata: &Value, workspace: &Path, files: &[String]) -> BTreeSet<St
     files.iter().filter_map(package).collect()
 }
 
+/// The other packages that name one of these as a dependency. To build their tests too takes minutes.
+fn dependents<'m>(metadata: &'m Value, changed: &BTreeSet<String>) -> BTreeSet<&'m str> {
+    let is_changed = |it: &Value| it["name"].as_str().is_some_and(|it| changed.contains(it));
+    let uses_one = |it: &Value| {
+        it["dependencies"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .any(is_changed)
+    };
+    let packages = metadata["packages"].as_array().into_iter().flatten();
+    let others = packages.filter(|it| !is_changed(it) && uses_one(it));
+    others.filter_map(|it| it["name"].as_str()).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;
@@ -82,5 +102,19 @@ mod tests {
             found,
             ["operator", "operator-core"].map(str::to_owned).into()
         );
+    }
+
+    #[test]
+    fn what_uses_a_changed_package_and_has_not_changed_is_left_out() {
+        let package = |name, used| json!({"name": name, "dependencies": [{"name": used}]});
+        let packages = [
+            package("a", "serde"),
+            package("b", "a"),
+            package("c", "a"),
+            package("d", "serde"),
+        ];
+        let metadata = json!({"packages": packages});
+        let changed = ["a", "b"].map(str::to_owned).into();
+        assert_eq!(dependents(&metadata, &changed), ["c"].into());
     }
 }
