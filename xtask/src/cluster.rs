@@ -50,6 +50,10 @@ fn up(cluster: &Cluster, nodes: u8) -> Result<()> {
 
 fn status(cluster: &Cluster) -> Result<()> {
     let status = cluster.status();
+    if status.started && !status.is_healthy() {
+        // Without root it only seems so.
+        cluster.check()?;
+    }
     print!("{status}");
     status
         .is_healthy()
