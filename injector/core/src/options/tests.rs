@@ -117,8 +117,10 @@ fn ignores_what_is_no_number_and_says_so(#[case] key: &str, #[case] value: &str)
     let [warning] = &warnings[..] else {
         unreachable!("one warning, not {warnings:?}")
     };
-    assert!(warning.starts_with(&format!("dapr.io/{key}: {value:?} is not a whole number")));
-    assert!(warning.contains("write a whole number without a unit"));
+    let fault = format!("dapr.io/{key}: {value:?} is not a whole number");
+    assert!(warning.starts_with(&fault), "{warning}");
+    let remedy = "write a whole number without a unit";
+    assert!(warning.contains(remedy), "{warning}");
 }
 
 #[rstest]
