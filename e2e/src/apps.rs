@@ -68,7 +68,7 @@ impl Apps<'_> {
     fn rolled_out(&self, workloads: &[&str]) -> Result<()> {
         let words = ["rollout", "status", "--timeout=2m"];
         let status = self.kube.run(&[&words, workloads].concat());
-        status.with_context(|| self.pods()).map(drop)
+        status.with_context(|| self.kube.pod_table()).map(drop)
     }
 
     /// Starts pod `plain`, which asks for no sidecar, and waits until it is ready.
@@ -130,14 +130,6 @@ impl Apps<'_> {
             "--ignore-not-found",
         ];
         self.kube.run(&words).map(drop)
-    }
-
-    /// The table of pods, for a person.
-    pub fn pods(&self) -> String {
-        let words = ["get", "pods", "--output=wide"];
-        self.kube
-            .run(&words)
-            .unwrap_or_else(|error| format!("{error:#}"))
     }
 
     /// The manifest of an application that comes when others have run for a while, with an annotation

@@ -48,16 +48,19 @@ impl Install<'_> {
     /// root certificate and jobs.
     ///
     /// # Errors
-    /// If the control plane's namespace is there without a release that was made here.
+    /// If the control plane's namespace is there without a release that was made here, and not upgraded since.
     pub fn ensure_ours(&self) -> Result<()> {
         let kube = self.kube.control_plane();
         let namespace = kube.namespace();
-        let found = kube.run(&["get", "namespace", namespace, "--ignore-not-found"])?;
-        let ours = output(&mut kube.helm(&["list", "--short", "--selector", OURS]))?;
+        let active = format!("--field-selector=metadata.name={namespace},status.phase=Active");
+        let found = kube.run(&["get", "namespaces", &active])?;
+        // An upgrade keeps the label.
+        let untouched = format!("--selector={OURS},version=1");
+        let ours = output(&mut kube.helm(&["list", "--short", &untouched]))?;
         ensure!(
             found.is_empty() || !ours.is_empty(),
-            "namespace {namespace} is there, and has no release of the demo; nothing was changed. \
-             The demo installs a control plane of its own and deletes pods of it: \
+            "namespace {namespace} is there, and has no release of the demo, or one that was upgraded since; \
+             nothing was changed. The demo installs a control plane of its own and deletes pods of it: \
              give it a cluster without Dapr and without that namespace. `trilby check` looks at yours"
         );
         Ok(())
@@ -95,7 +98,7 @@ impl Install<'_> {
         ));
         helm.args(values.iter().flat_map(|value| ["--set-string", value]));
         helm.args(more.iter().flat_map(|value| ["--set", value]));
-        output(&mut helm).context("install the chart")?;
+        output(&mut helm).with_context(|| format!("install the chart:\n{}", kube.pod_table()))?;
         self.ready()
     }
 

@@ -175,6 +175,12 @@ impl Kube {
         Ok(pods["items"].as_array().cloned().unwrap_or_default())
     }
 
+    /// The table of pods, for a person.
+    pub fn pod_table(&self) -> String {
+        let table = self.run(&["get", "pods", "--output=wide"]);
+        table.unwrap_or_else(|error| format!("{error:#}"))
+    }
+
     /// What kubectl prints, on both channels, when it reads `text`.
     ///
     /// # Errors

@@ -3,7 +3,7 @@
 use std::{path::Path, thread, time::Instant};
 
 use anyhow::{Result, anyhow, bail};
-use clap::Args;
+use clap::{Args, builder::NonEmptyStringValueParser};
 use cluster::{Cluster, Group, Progress, Tools, images};
 use e2e::{Apps, Images, Install, Kube, steps::STEPS};
 
@@ -16,7 +16,7 @@ use crate::{
 #[derive(Debug, Args)]
 pub(crate) struct Demo {
     /// A context of your kubeconfig instead of the local cluster: one without Dapr, which can pull images
-    #[arg(long)]
+    #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     context: Option<String>,
     /// Registry of the images, with --context
     #[arg(long, default_value = REGISTRY, value_parser = registry, requires = "context")]
@@ -52,14 +52,14 @@ pub(crate) fn run(workspace: &Path, demo: &Demo) -> Result<()> {
                 images,
             };
             stage.install().ensure_ours()?;
-            let next = format!(
-                "  kubectl --context {context} get pods -A\n  cargo xtask demo --context {context} --down\n"
-            );
+            // Also before another run: a release that was upgraded counts as the user's.
+            stage.clean()?;
             if down {
-                stage.clean()
-            } else {
-                stage.show(&next)
+                return Ok(());
             }
+            stage.show(&format!(
+                "  kubectl --context {context} get pods -A\n  cargo xtask demo --context {context} --down\n"
+            ))
         }
     }
 }
@@ -142,8 +142,8 @@ impl Stage<'_> {
         let proofs = prove(&apps);
         println!(
             "\nWhat runs where\n\n{}\n{}",
-            self.control_plane(),
-            apps.pods()
+            self.kube.control_plane().pod_table(),
+            self.kube.pod_table()
         );
         println!("What was shown in {:.0} s\n", begun.elapsed().as_secs_f32());
         for (claim, proof) in &proofs {
@@ -179,13 +179,6 @@ impl Stage<'_> {
             kube: &self.kube,
             image,
         }
-    }
-
-    fn control_plane(&self) -> String {
-        self.kube
-            .control_plane()
-            .run(&["get", "pods", "--output=wide"])
-            .unwrap_or_else(|error| format!("{error:#}"))
     }
 }
 

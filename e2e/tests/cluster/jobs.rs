@@ -42,7 +42,7 @@ fn ended(apps: &Apps<'_>, job: &str) -> String {
         Ok(conditions.unwrap_or_default().iter().find_map(last))
     };
     until(&format!("Job {job} ends"), Duration::from_mins(1), outcome)
-        .unwrap_or_else(|error| panic!("{error:#}\n{}", apps.pods()))
+        .unwrap_or_else(|error| panic!("{error:#}\n{}", apps.kube.pod_table()))
 }
 
 /// What the job's own container printed.

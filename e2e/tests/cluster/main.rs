@@ -22,12 +22,15 @@ mod silent_api_server;
 mod stage;
 mod unreachable;
 
-use std::time::{Duration, Instant};
+use std::{
+    fs,
+    time::{Duration, Instant},
+};
 
 use anyhow::{Context, Result};
-use cluster::until;
+use cluster::{output, until};
 use e2e::{
-    Apps, CONTROL_PLANE, Install, Kube, SERVICES,
+    Apps, CONTROL_PLANE, Install, Kube, SERVICES, disks,
     steps::{STEPS, pod},
 };
 use stage::{stage, with_own_control_plane, without_apps, workspace};
@@ -45,16 +48,35 @@ fn the_main_job_from_end_to_end() {
 #[test]
 fn the_demo_leaves_alone_a_control_plane_that_it_did_not_install() {
     without_apps(|install, _| {
-        install.ensure_ours().unwrap();
+        // Only the release matters, so its chart is empty.
+        let checkout = tempfile::tempdir().unwrap();
+        let (workspace, chart) = (checkout.path(), checkout.path().join("charts/dapr"));
+        fs::create_dir_all(&chart).unwrap();
+        let empty = "{apiVersion: v2, name: dapr, version: 1.0.0}";
+        fs::write(chart.join("Chart.yaml"), empty).unwrap();
         let kube = &install.kube.clone().with_revision();
-        let (other, theirs) = (Install { kube, ..*install }, kube.control_plane());
-        other.ensure_ours().unwrap();
-        theirs
-            .run(&["create", "namespace", theirs.namespace()])
-            .unwrap();
-        let refusal = other.ensure_ours().unwrap_err().to_string();
-        assert!(refusal.contains("no release of the demo"), "{refusal}");
+        let (demo, theirs) = (
+            Install {
+                kube,
+                workspace,
+                ..*install
+            },
+            kube.control_plane(),
+        );
+        let is_refused_after = |words: &[&str]| {
+            output(theirs.helm(words).current_dir(&chart)).unwrap();
+            let refusal = demo.ensure_ours().unwrap_err().to_string();
+            assert!(refusal.contains("no release of the demo"), "{refusal}");
+        };
+        demo.ensure_ours().unwrap();
+        demo.up().unwrap();
+        demo.ensure_ours().unwrap();
+        is_refused_after(&["upgrade", "dapr", "."]);
+        is_refused_after(&["uninstall", "dapr"]);
+        is_refused_after(&["install", "dapr", "."]);
         theirs.delete_namespace().unwrap();
+        demo.ensure_ours().unwrap();
+        disks::remove(kube, workspace, kube.namespace()).unwrap();
     });
 }
 

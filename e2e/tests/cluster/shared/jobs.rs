@@ -49,5 +49,5 @@ fn completed(apps: &Apps<'_>, job: &str) {
         Duration::from_mins(1),
         complete,
     )
-    .unwrap_or_else(|error| panic!("{error:#}\n{}", apps.pods()));
+    .unwrap_or_else(|error| panic!("{error:#}\n{}", apps.kube.pod_table()));
 }
