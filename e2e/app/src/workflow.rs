@@ -1,4 +1,7 @@
 //! A workflow with a timer: activity `begin`, a wait of as many seconds as its input says, activity `end`.
+//!
+//! Each of the three is recorded. An activity runs again if daprd is cut off before it has the result, so a
+//! test that counts them waits for the timer before it ends a process.
 
 use crate::app::App;
 use dapr_durabletask_proto::{
@@ -14,6 +17,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
+use tonic::Status;
 use tonic::transport::{Channel, Endpoint};
 
 /// Between the attempts to reach a daprd that is not there, or is replaced.
@@ -37,7 +41,7 @@ pub(crate) async fn serve(app: Arc<App>, mut sidecar: Sidecar) -> Infallible {
     }
 }
 
-async fn work(app: &App, sidecar: &mut Sidecar) -> Result<(), tonic::Status> {
+async fn work(app: &App, sidecar: &mut Sidecar) -> Result<(), Status> {
     let asked = GetWorkItemsRequest::default();
     let mut items = sidecar.get_work_items(asked).await?.into_inner();
     while let Some(item) = items.message().await? {
@@ -48,7 +52,12 @@ async fn work(app: &App, sidecar: &mut Sidecar) -> Result<(), tonic::Status> {
         match request {
             Some(Request::WorkflowRequest(request)) => {
                 let response = advance(&request, token);
+                let sets_timer = response.actions.iter().any(is_timer);
                 sidecar.complete_workflow_task(response).await?;
+                if sets_timer {
+                    let event = json!({"workflow": request.instance_id, "timer": "set"});
+                    app.record(event).await.map_err(Status::unavailable)?;
+                }
             }
             // One that is not completed comes again.
             Some(Request::ActivityRequest(request)) => {
@@ -143,6 +152,11 @@ fn timer(events: &[&HistoryEvent]) -> WorkflowActionType {
         }),
         ..CreateTimerAction::default()
     })
+}
+
+fn is_timer(action: &WorkflowAction) -> bool {
+    let kind = &action.workflow_action_type;
+    matches!(kind, Some(WorkflowActionType::CreateTimer(_)))
 }
 
 fn complete() -> WorkflowActionType {

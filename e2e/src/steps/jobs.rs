@@ -39,7 +39,8 @@ pub fn workflow(apps: &Apps<'_>) -> Result<String> {
     let start = format!("/v1.0/workflows/dapr/trip/start?instanceID={name}");
     post(apps, "travel", &start, &json!(TIMER_SECONDS))?;
     let activity = |which| format!(r#""activity":"{which}","workflow":"{name}""#);
-    told(apps, "travel", &activity("begin"))?;
+    let timer = format!(r#""timer":"set","workflow":"{name}""#);
+    told(apps, "travel", &timer)?;
     let first = pod(apps.kube, "travel")?;
     for (kube, pod) in [
         (apps.kube, &*first),

@@ -63,7 +63,7 @@ fn jobs_reminders_and_workflows_outlive_the_control_plane() {
     told(r#""reminder":"soon""#);
     let start = "/v1.0/workflows/dapr/trip/start?instanceID=trip";
     post(start, &json!(TIMER_SECONDS));
-    told(r#""activity":"begin""#);
+    told(r#""timer":"set""#);
     post(
         "/v1.0-alpha1/jobs/later",
         &json!({"dueTime": "1h", "data": "x"}),

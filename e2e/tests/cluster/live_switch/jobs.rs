@@ -53,7 +53,8 @@ fn jobs_and_workflows_go_on_to_ours_and_back() {
 fn start(apps: &Apps<'_>, workflow: &str) {
     let path = format!("/v1.0/workflows/dapr/trip/start?instanceID={workflow}");
     post(apps, "travel", &path, &json!(TIMER_SECONDS)).unwrap();
-    told(apps, "travel", &activity(workflow, "begin").to_string()).unwrap();
+    let timer = json!({"timer": "set", "workflow": workflow});
+    told(apps, "travel", &timer.to_string()).unwrap();
 }
 
 /// Each activity was asked for once: the workflow went on where it was.
