@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, thread, time::Duration};
 
 use cluster::until;
 use e2e::{Apps, modes::Moded};
+use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::{SHARED, broker, instance, instances};
@@ -55,7 +56,7 @@ fn component() -> Value {
     })
 }
 
-/// How often each second was told, by the second of the day.
+/// How often each second was told, by its Unix time.
 fn ticks(apps: &Apps<'_>) -> BTreeMap<u64, usize> {
     let data = apps.kube.call("ledger", "received/data", None).unwrap();
     let data: Vec<Value> = serde_json::from_str(&data).unwrap();
@@ -68,9 +69,8 @@ fn ticks(apps: &Apps<'_>) -> BTreeMap<u64, usize> {
 
 /// Of a time as Go prints it: `2026-01-02 03:04:05.678 +0000 UTC`.
 fn second(time: &str) -> Option<u64> {
-    let clock = time.get(11..19)?;
-    let parts: Option<Vec<u64>> = clock.split(':').map(|part| part.parse().ok()).collect();
-    parts.map(|parts| parts.iter().fold(0, |sum, part| sum * 60 + part))
+    let time: Timestamp = format!("{}Z", time.get(..19)?).parse().ok()?;
+    time.as_second().try_into().ok()
 }
 
 /// How many of the ticks from the given one on came more than once, and how many never.
