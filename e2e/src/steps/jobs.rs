@@ -6,7 +6,6 @@ use anyhow::{Context, Result, ensure};
 use cluster::until;
 use serde_json::{Value, json};
 
-use super::pod;
 use crate::{Apps, load};
 
 /// Until a sidecar is connected to all replicas of the scheduler, and something due has come.
@@ -40,16 +39,14 @@ pub fn workflow(apps: &Apps<'_>) -> Result<String> {
     post(apps, "travel", &start, &json!(TIMER_SECONDS))?;
     let activity = |which| format!(r#""activity":"{which}","workflow":"{name}""#);
     let timer = format!(r#""timer":"set","workflow":"{name}""#);
-    told(apps, "travel", &timer)?;
-    let first = pod(apps.kube, "travel")?;
+    let first = told(apps, "travel", &timer)?;
     for (kube, pod) in [
         (apps.kube, &*first),
         (&apps.kube.control_plane(), "dapr-scheduler-server-0"),
     ] {
         kube.run(&["delete", "pod", pod, "--grace-period=1"])?;
     }
-    told(apps, "travel", &activity("end"))?;
-    let second = pod(apps.kube, "travel")?;
+    let second = told(apps, "travel", &activity("end"))?;
     let received = apps.kube.call(&second, "received", None)?;
     ensure!(
         !received.contains(&activity("begin")),
@@ -73,19 +70,19 @@ pub fn post(apps: &Apps<'_>, app: &str, path: &str, body: &Value) -> Result<()> 
     taken.with_context(|| refusal.to_string())
 }
 
-/// Waits until the application was told something, in any of its pods: one that was deleted takes jobs until
-/// its shutdown delay has passed.
+/// Waits until the application was told something, and returns the name of the pod. That need not be ready: a
+/// new one takes jobs before the kubelet has probed it, a deleted one until its shutdown delay has passed.
 ///
 /// # Errors
 /// If that takes more than a minute.
-pub fn told(apps: &Apps<'_>, app: &str, what: &str) -> Result<()> {
+pub fn told(apps: &Apps<'_>, app: &str, what: &str) -> Result<String> {
     until(&format!("{app} is told {what}"), SOON, || {
         let pods = apps.kube.pods(&format!("app={app}"))?;
         let mut names = pods
             .iter()
             .filter_map(|pod| pod["metadata"]["name"].as_str());
         let received = |pod| apps.kube.call(pod, "received", None);
-        let is_told = names.any(|pod| received(pod).is_ok_and(|it| it.contains(what)));
-        Ok(is_told.then_some(()))
+        let told = names.find(|pod| received(pod).is_ok_and(|it| it.contains(what)));
+        Ok(told.map(str::to_owned))
     })
 }

@@ -58,8 +58,7 @@ fn is_ready(install: &Install<'_>, pod: &str) -> bool {
 
 fn told_once(apps: &Apps<'_>, job: &str) {
     let job = json!({"job": job});
-    steps::told(apps, "front", &job.to_string()).unwrap();
-    let front = steps::pod(apps.kube, "front").unwrap();
+    let front = steps::told(apps, "front", &job.to_string()).unwrap();
     let received = apps.kube.call(&front, "received", None).unwrap();
     let received: Vec<Value> = serde_json::from_str(&received).unwrap();
     assert_eq!(received.iter().filter(|event| **event == job).count(), 1);
