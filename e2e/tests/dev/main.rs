@@ -181,6 +181,24 @@ fn three_machines_do_without_any_one() {
     }
 }
 
+/// Linux sends no keepalive while data is not acknowledged; `tcp_retries2` says how long that may last.
+#[test]
+fn sidecars_leave_a_leader_that_dies_during_a_ping() {
+    let Some(machine) = alone("sidecars_leave_a_leader_that_dies_during_a_ping", &SLIM) else {
+        return;
+    };
+    let mut three = Three::start(&machine);
+    // So many that each machine has some.
+    let call_actors = |index| {
+        for actor in 0..20 {
+            let path = format!("/v1.0/actors/counter/{actor}/method/increment");
+            post_at(index, &path, &Value::Null);
+        }
+    };
+    (0..3).for_each(call_actors);
+    call_actors(three.kill_leader_during_ping());
+}
+
 /// Of four leaders among three machines, one has led before.
 #[test]
 fn a_leader_that_is_cut_off_steps_down_and_may_lead_again() {

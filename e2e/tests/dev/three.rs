@@ -27,7 +27,9 @@ until ip link set eth0 up 2>/dev/null; do sleep 0.1; done
 ip link set lo up
 ip addr add "$1/24" dev eth0
 # As docs/self-hosted.md says.
-for it in time=4 intvl=1 probes=3; do echo "${it#*=}" >"/proc/sys/net/ipv4/tcp_keepalive_${it%=*}"; done
+for it in keepalive_time=4 keepalive_intvl=1 keepalive_probes=3 retries2=5; do
+    echo "${it#*=}" >"/proc/sys/net/ipv4/tcp_${it%=*}"
+done
 PATH=../bundle:../.dapr/bin:$PATH
 while :; do trilby server --config config.yaml; sleep 1; done &
 until trilby token --config config.yaml --app-id travel --folder . 2>/dev/null; do sleep 0.5; done
@@ -45,6 +47,10 @@ const JOIN: &str = "
 token=$(cd vm1; ../bundle/trilby join-token --config config.yaml)
 for name in vm2 vm3; do (cd $name; echo $token | ../bundle/trilby join 10.7.0.1 --config config.yaml); done
 ";
+
+/// For `nft`: the replicas still hear each other, so the leader does not step down.
+const DROP_FOR_PLACEMENT: &str = "\
+add table inet dropped { chain input { type filter hook input priority 0; tcp dport 50005 drop; }; }";
 
 const STORE: &str = "\
 apiVersion: dapr.io/v1alpha1
@@ -161,13 +167,28 @@ impl<'m> Three<'m> {
         machine.wait().unwrap();
     }
 
+    /// Kills placement's leader while a sidecar's answer to its ping is not acknowledged, and returns the
+    /// machine of that sidecar.
+    pub(crate) fn kill_leader_during_ping(&mut self) -> usize {
+        let leader = self.leader();
+        let other = (leader + 1) % NAMES.len();
+        output(self.enter(leader).args(["nft", DROP_FOR_PLACEMENT])).unwrap();
+        let to_leader = format!("dst {}:50005", address(leader));
+        // All of them, since daprd keeps the connections of its attempts without a leader.
+        let retransmits = || {
+            let connections = self.connections(other, &to_leader);
+            let all = connections.lines().all(|it| it.contains("timer:(on,"));
+            Ok(all.then_some(()))
+        };
+        until("a sidecar retransmits", DEADLINE, retransmits).unwrap();
+        self.kill(leader);
+        other
+    }
+
     /// Cuts all machines off from each other until placement's leader has stepped down, and says that it
     /// knows no leader.
     pub(crate) fn partition(&self) {
-        let count = || {
-            let logs = NAMES.map(|it| fs::read_to_string(self.machine.home().join(it).join("log")));
-            logs.map(|it| it.unwrap().matches("stepping down").count())
-        };
+        let count = || [0, 1, 2].map(|it| self.log(it).matches("stepping down").count());
         let before = count();
         ip("link set machines down");
         let stepped_down = || Ok(count().iter().zip(before).position(|(a, b)| *a != b));
@@ -184,11 +205,33 @@ impl<'m> Three<'m> {
 
     /// What `trilby status` prints on a machine.
     fn status(&self, index: usize) -> String {
-        let id = self.running[index].as_ref().unwrap().id();
-        let mut status = Command::new("nsenter");
-        status.args(["--net", &format!("--target={id}")]);
+        let mut status = self.enter(index);
         status.arg(self.machine.home().join("bundle/trilby"));
         String::from_utf8(status.arg("status").output().unwrap().stdout).unwrap()
+    }
+
+    /// The machine whose placement was elected last; a line of the log begins with its time.
+    fn leader(&self) -> usize {
+        let elections = (0..NAMES.len()).filter_map(|index| {
+            let log = self.log(index);
+            let line = log.lines().rfind(|it| it.contains("leading: elected"))?;
+            Some((line.to_owned(), index))
+        });
+        elections.max().unwrap().1
+    }
+
+    /// The TCP connections of a machine that match a filter of `ss`, a line for each, with its timer.
+    fn connections(&self, index: usize, filter: &str) -> String {
+        let ss = ["ss", "-Htno", "state", "established", filter];
+        output(self.enter(index).args(ss)).unwrap()
+    }
+
+    /// Runs the command of its arguments in the network of a machine.
+    fn enter(&self, index: usize) -> Command {
+        let id = self.running[index].as_ref().unwrap().id();
+        let mut nsenter = Command::new("nsenter");
+        nsenter.args(["--net", &format!("--target={id}")]);
+        nsenter
     }
 
     fn join(&self) {
@@ -199,10 +242,14 @@ impl<'m> Three<'m> {
         .unwrap();
     }
 
-    /// What its processes wrote, for a person who looks for a failure.
+    /// What its processes wrote.
     fn log(&self, index: usize) -> String {
-        let log = self.machine.home().join(NAMES[index]).join("log");
-        let log = fs::read_to_string(log).unwrap();
+        fs::read_to_string(self.machine.home().join(NAMES[index]).join("log")).unwrap()
+    }
+
+    /// The end of that, for a person who looks for a failure.
+    fn tail(&self, index: usize) -> String {
+        let log = self.log(index);
         // etcd says this ten times a second while a member is down, which would leave no room for the rest.
         let is_kept = |line: &&str| !line.contains("dropped internal Raft message");
         let lines: Vec<&str> = log.lines().filter(is_kept).collect();
@@ -219,7 +266,7 @@ pub(crate) fn post_at(index: usize, path: &str, body: &Value) {
 impl Drop for Three<'_> {
     fn drop(&mut self) {
         if thread::panicking() {
-            (0..NAMES.len()).for_each(|it| eprintln!("{}:\n{}", NAMES[it], self.log(it)));
+            (0..NAMES.len()).for_each(|it| eprintln!("{}:\n{}", NAMES[it], self.tail(it)));
         }
         for machine in self.running.iter_mut().flatten() {
             let _ = machine.kill();
