@@ -178,7 +178,7 @@ impl<'m> Three<'m> {
         let retransmits = || {
             let connections = self.connections(other, &to_leader);
             let all = connections.lines().all(|it| it.contains("timer:(on,"));
-            Ok(all.then_some(()))
+            Ok((all && !connections.is_empty()).then_some(()))
         };
         until("a sidecar retransmits", DEADLINE, retransmits).unwrap();
         self.kill(leader);
