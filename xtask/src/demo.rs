@@ -68,9 +68,17 @@ pub(crate) fn run(workspace: &Path, demo: &Demo) -> Result<()> {
 pub(crate) fn prepare(workspace: &Path, profile: Profile) -> Result<(Cluster, Images)> {
     let cluster = Cluster::new(workspace)?;
     cluster.check()?;
+    let mut groups = vec![Group::Kubernetes, Group::Daprd];
+    let etcd = match profile {
+        // The cluster's own may have been downloaded, which saves more than a minute.
+        Profile::Dev => "etcd",
+        Profile::Release => {
+            groups.push(Group::Etcd);
+            "scheduler/etcd"
+        }
+    };
     let tools = both(
         || {
-            let groups = [Group::Kubernetes, Group::Daprd, Group::Etcd];
             let tools = Tools::ensure(workspace, &groups, Progress)?;
             cluster.up(1, Progress)?;
             Ok(tools)
@@ -78,7 +86,7 @@ pub(crate) fn prepare(workspace: &Path, profile: Profile) -> Result<(Cluster, Im
         || build::services(workspace, profile, Progress),
     )?;
     let tag = build::tag(workspace, profile)?;
-    let mut needed = images::programs(&profile.folder(workspace), &tools, LOCAL, &tag)?;
+    let mut needed = images::programs(&profile.folder(workspace), &tools.path(etcd), LOCAL, &tag)?;
     let daprd = images::daprd(&tools)?;
     let name = daprd.name.clone();
     needed.extend([daprd, images::redis()?]);

@@ -54,7 +54,7 @@ pub(crate) fn run(workspace: &Path, wanted: &Images) -> Result<()> {
     let tools = Tools::ensure(workspace, &[Group::Etcd], Progress)?;
     let images = images::programs(
         &Profile::Release.folder(workspace),
-        &tools,
+        &tools.path("scheduler/etcd"),
         &wanted.registry,
         &wanted.tag,
     )?;

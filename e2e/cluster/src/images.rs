@@ -80,17 +80,16 @@ pub fn save(images: &[Image], file: &Path) -> Result<()> {
     archive::write(images, file).with_context(|| format!("write {}", file.display()))
 }
 
-/// The images of [`PROGRAMS`], which are in this folder, with names such as `REGISTRY/operator:TAG`. The scheduler's has the etcd
-/// of [`crate::Group::Etcd`].
+/// The images of [`PROGRAMS`], which are in this folder, with names such as `REGISTRY/operator:TAG`. The scheduler's has this
+/// etcd too.
 ///
 /// # Errors
 /// When one of them is not built.
-pub fn programs(folder: &Path, tools: &Tools, registry: &str, tag: &str) -> Result<Vec<Image>> {
+pub fn programs(folder: &Path, etcd: &Path, registry: &str, tag: &str) -> Result<Vec<Image>> {
     let image = |name: &&str| {
         let mut image = Image::of(&format!("{registry}/{name}:{tag}"), &folder.join(name))?;
         if *name == "scheduler" {
-            let etcd = tools.path("scheduler/etcd");
-            image.files.push((etcd, "/etcd".into()));
+            image.files.push((etcd.to_owned(), "/etcd".into()));
         }
         Ok(image)
     };

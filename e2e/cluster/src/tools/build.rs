@@ -29,7 +29,7 @@ const MODULE: Build = Build {
 /// run, and is neither measured nor debugged, is built so.
 const QUICK: &str = "-gcflags=all=-l -dwarf=false";
 
-/// Its etcd is the scheduler's, so that only one is compiled.
+/// Its etcd is of the scheduler's version, so that at most one is compiled.
 pub(super) const KUBERNETES: [Build; 2] = [
     CLUSTER,
     Build {
@@ -153,7 +153,8 @@ pub(super) const CLI: [Build; 1] = [Build {
     ..MODULE
 }];
 
-/// Of the release that is built into Dapr's scheduler, so that each can read the data of the other.
+/// Of the release that is built into Dapr's scheduler, so that each can read the data of the other. It ships, so it is
+/// always compiled: the official file has the Go and the libraries of its day.
 pub(super) const ETCD: [Build; 1] = [Build {
     module: "dapr",
     programs: &[("scheduler/etcd", "go.etcd.io/etcd/server/v3")],

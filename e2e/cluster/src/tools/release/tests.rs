@@ -1,5 +1,5 @@
 use super::*;
-use crate::tools::build::{Build, CLUSTER, DAPRD, HELM};
+use crate::tools::build::{Build, DAPRD, HELM, KUBERNETES};
 use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::PathBuf;
@@ -103,7 +103,7 @@ fn releases_are_of_the_versions_that_the_modules_pin() {
     let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let list = fs::read(workspace.join(LIST)).unwrap();
     let list: Vec<Release> = serde_json::from_slice(&list).unwrap();
-    let builds = || [&CLUSTER, &DAPRD[0]].into_iter();
+    let builds = || KUBERNETES.iter().chain(&DAPRD);
     for release in &list {
         let program = builds().find(|it| it.programs().any(|program| release.has(&program)));
         let module = workspace.join("e2e/tools").join(program.unwrap().module);
