@@ -68,6 +68,8 @@ pub(crate) fn programs(
     cargo.current_dir(workspace).arg("build").args(ALIKE);
     cargo.arg(profile.flag());
     cargo.args(names.iter().flat_map(|name| ["--bin", name]));
+    // What would speed up a second build makes the first a tenth longer.
+    cargo.env("CARGO_INCREMENTAL", "0");
     // Its bar says how much is left, but only to those who insist.
     cargo.env("CARGO_TERM_PROGRESS_WHEN", "always");
     cargo.env("CARGO_TERM_PROGRESS_WIDTH", "80");
