@@ -45,6 +45,11 @@ impl<'a> Moded<'a> {
     /// # Errors
     /// If something is refused, or takes minutes.
     pub fn up(&self, apps: &Apps<'_>) -> Result<()> {
+        self.apply(apps)?;
+        self.ready(apps)
+    }
+
+    pub(crate) fn apply(&self, apps: &Apps<'_>) -> Result<()> {
         let (protocol, port) = if self.grpc {
             ("grpc", "3001")
         } else {
@@ -59,7 +64,10 @@ impl<'a> Moded<'a> {
             .replace("${APP_PORT}", port)
             .replace("${ACTORS}", &self.actors.to_string())
             .replace("${IMAGE}", &apps.image);
-        apps.kube.apply(&manifest)?;
+        apps.kube.apply(&manifest).map(drop)
+    }
+
+    pub(crate) fn ready(&self, apps: &Apps<'_>) -> Result<()> {
         rolled_out(apps, &format!("deployment/{}", self.name))?;
         match self.mode.and_then(|mode| mode.strip_prefix("shared-")) {
             Some(kind) => rolled_out(apps, &format!("{kind}/{}-shared", self.name)),
@@ -89,12 +97,9 @@ impl<'a> Moded<'a> {
         Ok(())
     }
 
-    /// From no pod to a pod that got an answer: from daprd, or, without one, from itself.
-    ///
-    /// # Errors
-    /// If that takes minutes.
-    pub fn cold_start(&self, apps: &Apps<'_>) -> Result<Duration> {
-        self.scale(apps, 0)?;
+    /// From no replica to a pod that got an answer: from daprd, or, without one, from itself. Pods of an earlier run
+    /// end before.
+    pub(crate) fn cold_start(&self, apps: &Apps<'_>) -> Result<Duration> {
         let selector = format!("app={}", self.name);
         let none = || Ok(pods(apps.kube, &selector)?.is_empty().then_some(()));
         until("all pods are gone", UP, none)?;

@@ -17,12 +17,14 @@ const MODES: [(&str, Option<&str>); 4] = [
 /// # Errors
 /// If one does not start.
 pub fn modes(apps: &Apps<'_>) -> Result<String> {
-    let (all, mut told) = (MODES.map(|(name, mode)| Moded::new(name, mode)), Vec::new());
-    for app in &all {
-        app.up(apps)?;
-        // Some pods serve on for 15 s after that; they end side by side.
-        app.scale(apps, 0)?;
-    }
+    let all = MODES.map(|(name, mode)| Moded {
+        replicas: 0,
+        ..Moded::new(name, mode)
+    });
+    // The instances start side by side, and before anything is measured.
+    all.iter().try_for_each(|app| app.apply(apps))?;
+    all.iter().try_for_each(|app| app.ready(apps))?;
+    let mut told = Vec::new();
     for app in all {
         let name = app.name;
         let taken = app.cold_start(apps)?;
