@@ -90,7 +90,7 @@ fn bar(line: &str) -> Option<(usize, usize)> {
 /// A tag that changes with the programs, so that an upgrade replaces the pods of changed ones.
 /// It stays a version, since tools of Dapr read it as one.
 pub(crate) fn tag(workspace: &Path, profile: Profile) -> Result<String> {
-    let mut sums = Command::new("sha256sum");
+    let mut sums = Command::new("cksum");
     sums.current_dir(profile.folder(workspace)).args(PROGRAMS);
     let mut hasher = DefaultHasher::new();
     output(&mut sums)?.hash(&mut hasher);

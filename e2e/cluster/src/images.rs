@@ -5,6 +5,7 @@ mod archive;
 use crate::cluster::Cluster;
 use crate::containers::Containers;
 use crate::elf;
+use crate::parallel;
 use crate::paths::write;
 use crate::progress::Progress;
 use crate::tools::Tools;
@@ -153,10 +154,7 @@ pub(crate) fn system(tools: &Tools) -> Result<[Image; 2]> {
 /// # Errors
 /// When an image can't be written or a node does not take it.
 pub fn load(cluster: &Cluster, images: &[Image], progress: Progress) -> Result<()> {
-    for image in images {
-        load_one(cluster, image, progress)?;
-    }
-    Ok(())
+    parallel::try_for_each(images, |image| load_one(cluster, image, progress))
 }
 
 fn load_one(cluster: &Cluster, image: &Image, progress: Progress) -> Result<()> {

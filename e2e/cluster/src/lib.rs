@@ -22,6 +22,7 @@ mod needs;
 mod network;
 mod node;
 pub mod packages;
+mod parallel;
 mod paths;
 mod pki;
 mod ports;

@@ -4,13 +4,13 @@
 use super::build::{Build, Program};
 use crate::command::{followed, output};
 use crate::module::DaprModule;
+use crate::parallel;
 use crate::paths::Paths;
 use crate::progress::Progress;
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Mutex;
-use std::thread::{self, ScopedJoinHandle};
 
 /// Builds the programs that are missing or of another version.
 pub(super) fn ensure(
@@ -19,16 +19,11 @@ pub(super) fn ensure(
     progress: Progress,
 ) -> Result<()> {
     let turn = Mutex::new(());
-    let order = |order: Order<'_>| {
+    let orders = builds.filter_map(|build| Order::new(build, paths));
+    parallel::try_for_each(orders, |order| {
         let packages = order.download(progress)?;
         let _turn = turn.lock();
         order.build(packages, progress)
-    };
-    thread::scope(|scope| {
-        let orders = builds.filter_map(|build| Order::new(build, paths));
-        let started: Vec<_> = orders.map(|it| scope.spawn(|| order(it))).collect();
-        let mut ended = started.into_iter().map(ScopedJoinHandle::join);
-        ended.try_for_each(|it| it.unwrap_or_else(|_| bail!("a build panicked")))
     })
 }
 
