@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result};
 use clap::{Args, Subcommand};
-use cluster::{Cluster, Progress};
+use cluster::{Cluster, Lock, Progress};
 use std::path::Path;
 
 /// What to do with the local Kubernetes.
@@ -31,6 +31,8 @@ enum Action {
 /// Does it.
 pub(crate) fn run(workspace: &Path, command: &Command) -> Result<()> {
     let cluster = Cluster::new(workspace)?;
+    let is_change = matches!(command.action, Action::Up { .. } | Action::Down);
+    let _lock = is_change.then(Lock::command).transpose()?;
     match command.action {
         Action::Up { nodes } => up(&cluster, nodes),
         Action::Down => cluster.down(Progress),

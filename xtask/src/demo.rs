@@ -4,7 +4,7 @@ use std::{path::Path, thread, time::Instant};
 
 use anyhow::{Result, anyhow, bail};
 use clap::{Args, builder::NonEmptyStringValueParser};
-use cluster::{Cluster, Group, Progress, Tools, images};
+use cluster::{Cluster, Group, Lock, Progress, Tools, images};
 use e2e::{Apps, Images, Install, Kube, steps::STEPS};
 
 use crate::{
@@ -36,6 +36,7 @@ const PUBLISHED_DAPRD: &str = "ghcr.io/dapr/daprd:1.18.9";
 
 /// Shows it, or cleans up.
 pub(crate) fn run(workspace: &Path, demo: &Demo) -> Result<()> {
+    let _lock = demo.context.is_none().then(Lock::command).transpose()?;
     match (&demo.context, demo.down) {
         (None, true) => Cluster::new(workspace)?.down(Progress),
         (None, false) => local(workspace),

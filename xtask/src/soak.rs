@@ -4,6 +4,7 @@ use std::{path::Path, time::Duration};
 
 use anyhow::Result;
 use clap::Args;
+use cluster::Lock;
 use e2e::{Apps, Install, Kube, soak};
 
 use crate::{build::Profile, demo};
@@ -19,6 +20,7 @@ pub(crate) struct Soak {
 /// Fails if a service grows or spins, or a call fails.
 pub(crate) fn run(workspace: &Path, soak: &Soak) -> Result<()> {
     let time = Duration::try_from_secs_f64(soak.hours * 3600.0)?;
+    let _lock = Lock::command()?;
     let (cluster, images) = demo::prepare(workspace, Profile::Release)?;
     let kube = Kube::local(&cluster);
     let install = Install {

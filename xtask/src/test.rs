@@ -8,7 +8,7 @@ use std::{
 
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
-use cluster::{Cluster, Group, Progress, Tools, browser};
+use cluster::{Cluster, Group, Lock, Progress, Tools, browser};
 
 use crate::{
     build::{self, Profile},
@@ -88,13 +88,16 @@ impl Test {
 /// Runs every check, whichever fail, and ends with a table.
 pub(crate) fn run(workspace: &Path, wanted: &Test) -> Result<()> {
     let checks = wanted.checks()?;
+    let has_cluster = checks.iter().any(|(name, _)| name.contains("cluster"));
+    let lock = has_cluster.then(Lock::command).transpose();
+    let _lock =
+        lock.context("no check was run (`--no-cluster` leaves out those that need the cluster)")?;
     if !wanted.quick {
         helpers::ensure(workspace)?;
     }
     let begun = SystemTime::now();
     let run = |(name, check): &Check| timed(name, || check(workspace));
     let mut results: Vec<_> = checks.iter().map(run).collect();
-    let has_cluster = checks.iter().any(|(name, _)| name.contains("cluster"));
     if has_cluster && !wanted.keep_cluster {
         results.push(timed("end the local cluster", || {
             Cluster::new(workspace)?.down(Progress)

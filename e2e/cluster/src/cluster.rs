@@ -4,6 +4,7 @@ pub use status::Status;
 
 use crate::containers::Containers;
 use crate::kubectl::Kubectl;
+use crate::lock::Lock;
 use crate::network::{MOST_NODES, Place, places};
 use crate::node::Node;
 use crate::paths::{self, Paths, RUN};
@@ -11,9 +12,9 @@ use crate::pki::Pki;
 use crate::progress::Progress;
 use crate::tools::{Group, Tools};
 use crate::{cgroups, control_plane, daemons, dns, images, needs, shims, sweep};
-use anyhow::{Context, Result, anyhow, bail, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
 use serde::{Deserialize, Serialize};
-use std::fs::{self, File};
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -70,7 +71,7 @@ impl Cluster {
             "1 or {MOST_NODES} nodes, not {nodes}"
         );
         needs::check()?;
-        let _lock = lock()?;
+        let _lock = Lock::start_or_end()?;
         let tools = Tools::ensure(&self.paths.source(""), &[Group::Kubernetes], progress)?;
         let tools_stamp = tools.stamp(Group::Kubernetes)?;
         if self.healthy(nodes, &tools_stamp) {
@@ -98,7 +99,7 @@ impl Cluster {
     /// # Errors
     /// When it is not up, or a part does not become ready.
     pub fn restart(&self, progress: Progress) -> Result<()> {
-        let _lock = lock()?;
+        let _lock = Lock::start_or_end()?;
         let started = self.started()?;
         let tools = Tools::ensure(&self.paths.source(""), &[Group::Kubernetes], progress)?;
         end(progress)?;
@@ -113,11 +114,7 @@ impl Cluster {
     /// # Errors
     /// When a process does not end.
     pub fn down(&self, progress: Progress) -> Result<()> {
-        ensure!(
-            rustix::process::geteuid().is_root(),
-            "ending the local cluster needs root"
-        );
-        let _lock = lock()?;
+        let _lock = Lock::start_or_end()?;
         end(progress)
     }
 
@@ -302,14 +299,5 @@ impl Started {
 
     fn write(&self) -> Result<()> {
         paths::write(&Self::file(), serde_json::to_vec(self)?)
-    }
-}
-
-/// One command at a time may start or end the machine's cluster.
-fn lock() -> Result<File> {
-    let file = File::create(format!("{RUN}.lock"))?;
-    match file.try_lock() {
-        Ok(()) => Ok(file),
-        Err(_) => bail!("another command is starting or ending the cluster right now: wait for it"),
     }
 }

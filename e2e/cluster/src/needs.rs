@@ -9,13 +9,18 @@ const CONTROLLERS: [&str; 4] = ["cpu", "cpuset", "memory", "pids"];
 
 /// Checks what can't be installed, so that a missing need is named before any work is done.
 pub(crate) fn check() -> Result<()> {
+    root()?;
+    cgroups()?;
+    kernel()
+}
+
+pub(crate) fn root() -> Result<()> {
     ensure!(
         rustix::process::geteuid().is_root(),
         "the local cluster needs root (it makes network namespaces, cgroups and mounts): \
          run the same command as root"
     );
-    cgroups()?;
-    kernel()
+    Ok(())
 }
 
 fn cgroups() -> Result<()> {
