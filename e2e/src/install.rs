@@ -66,6 +66,18 @@ impl Install<'_> {
         Ok(())
     }
 
+    /// Removes Helm's record of an [`Install::up`] that was interrupted, with which Helm refuses any other.
+    /// None may be running.
+    ///
+    /// # Errors
+    /// If the API server refuses.
+    pub fn remove_pending(&self) -> Result<()> {
+        let pending =
+            format!("--selector=owner=helm,{OURS},status in (pending-install,pending-upgrade)");
+        let words = ["delete", "secrets", &pending];
+        self.kube.control_plane().run(&words).map(drop)
+    }
+
     /// Installs or upgrades, and waits until every pod of the control plane is ready.
     ///
     /// # Errors

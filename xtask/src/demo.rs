@@ -125,6 +125,7 @@ fn local(workspace: &Path) -> Result<()> {
         workspace,
         images,
     };
+    stage.install().remove_pending()?;
     let (tools, programs) = (workspace.join(".cache/bin"), profile.folder(workspace));
     let (tools, programs) = (tools.display(), programs.display());
     let kubeconfig = cluster.kubeconfig();

@@ -70,6 +70,13 @@ fn the_demo_leaves_alone_a_control_plane_that_it_did_not_install() {
         };
         demo.ensure_ours().unwrap();
         demo.up().unwrap();
+        // Had the record stayed, the second would be an upgrade, and count as the user's.
+        let pending = "label secret sh.helm.release.v1.dapr.v1 --overwrite status=pending-install";
+        let pending: Vec<_> = pending.split(' ').collect();
+        theirs.run(&pending).unwrap();
+        demo.remove_pending().unwrap();
+        demo.up().unwrap();
+        demo.remove_pending().unwrap();
         demo.ensure_ours().unwrap();
         is_refused_after(&["upgrade", "dapr", "."]);
         is_refused_after(&["uninstall", "dapr"]);
