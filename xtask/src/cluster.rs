@@ -3,6 +3,7 @@
 use anyhow::{Context, Result};
 use clap::{Args, Subcommand};
 use cluster::{Cluster, Lock, Progress};
+use e2e::{Kube, disks};
 use std::path::Path;
 
 /// What to do with the local Kubernetes.
@@ -34,7 +35,7 @@ pub(crate) fn run(workspace: &Path, command: &Command) -> Result<()> {
     let is_change = matches!(command.action, Action::Up { .. } | Action::Down);
     let _lock = is_change.then(Lock::command).transpose()?;
     match command.action {
-        Action::Up { nodes } => up(&cluster, nodes),
+        Action::Up { nodes } => up(workspace, &cluster, nodes),
         Action::Down => cluster.down(Progress),
         Action::Status => status(&cluster),
         Action::Kubeconfig => {
@@ -44,8 +45,10 @@ pub(crate) fn run(workspace: &Path, command: &Command) -> Result<()> {
     }
 }
 
-fn up(cluster: &Cluster, nodes: u8) -> Result<()> {
+fn up(workspace: &Path, cluster: &Cluster, nodes: u8) -> Result<()> {
     cluster.up(nodes, Progress)?;
+    // It has no StorageClass, and the chart's scheduler would stay pending.
+    disks::provide(&Kube::local(cluster), workspace)?;
     println!("export KUBECONFIG={}", cluster.kubeconfig().display());
     Ok(())
 }
@@ -60,5 +63,5 @@ fn status(cluster: &Cluster) -> Result<()> {
     status
         .is_healthy()
         .then_some(())
-        .context("`cargo xtask cluster up` brings it up")
+        .context("the local cluster is down or not healthy; `cargo xtask cluster up` brings it up")
 }
