@@ -69,7 +69,8 @@ fn shown(command: &Command) -> String {
     for argument in command.get_args() {
         text = format!("{text} {}", argument.to_string_lossy());
     }
-    text.chars().take(200).collect()
+    let cut = |(at, _)| format!("{} ...", &text[..at]);
+    text.char_indices().nth(200).map(cut).unwrap_or(text)
 }
 
 #[cfg(test)]
