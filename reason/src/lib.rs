@@ -164,6 +164,9 @@ reasons! {
     SchedulerDiskSmall Warning
         "no job is taken when the scheduler's disk is full; Dapr's chart asked for 1Gi before 1.17.7",
         "enlarge the claims to 16Gi, if their StorageClass lets you: `kubectl edit pvc`";
+    StorageClassNotFound Critical
+        "nothing provisions a disk of the scheduler, so its pod stays Pending",
+        "create the StorageClass; if the claim names none, make one the default: `kubectl annotate storageclass NAME storageclass.kubernetes.io/is-default-class=true`";
     SchedulerDiskFixed Advice
         "the StorageClass does not let the scheduler's disks grow",
         "set `allowVolumeExpansion: true`, if its driver can do it; or `dapr_scheduler.cluster.storageClassName` before the first install";

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use stage::{Stage, WEBHOOK, certificates, ready, root};
+use stage::{CLAIM, Stage, WEBHOOK, certificates, ready, root};
 
 const OPERATOR: &str = "Deployment dapr-system/dapr-operator";
 const SENTRY: &str = "Deployment dapr-system/dapr-sentry";
@@ -66,7 +66,8 @@ fn in_the_control_plane() -> Vec<Mistake> {
     let restarted = json!({"ready": true, "restartCount": 3, "lastState": {"terminated": ended}});
     let restarted = status("dapr-placement-server", restarted);
     let in_memory = json!({"name": "dapr-scheduler-data-dir", "emptyDir": {"medium": "Memory"}});
-    let small = json!({"phase": "Bound", "capacity": {"storage": "1Gi"}});
+    let pending = json!({"status": {"phase": "Pending"}});
+    let small = json!({"capacity": {"storage": "1Gi"}});
     let [_, untrusted] = certificates(&root());
     let optional = json!({"name": "sidecar-injector.dapr.io", "failurePolicy": "Ignore"});
     let second = json!({"name": "other.dapr.io", "sideEffects": "None", "failurePolicy": "Ignore",
@@ -99,11 +100,8 @@ fn in_the_control_plane() -> Vec<Mistake> {
             SCHEDULER,
             template(json!({"spec": {"volumes": [in_memory]}})),
         ),
-        one(
-            "SchedulerDiskSmall",
-            "PersistentVolumeClaim dapr-system/disk-0",
-            json!({"status": small}),
-        ),
+        one("SchedulerDiskSmall", CLAIM, json!({"status": small})),
+        one("StorageClassNotFound", CLAIM, pending),
         one("WebhookMissing", WEBHOOK, Value::Null),
         ("WebhookUntrusted", vec![untrusted]),
         one(

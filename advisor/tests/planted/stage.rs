@@ -26,6 +26,7 @@ const SERVICES: [(&str, &str, i64); 5] = [
 
 pub(crate) const WEBHOOK: &str = "MutatingWebhookConfiguration dapr-sidecar-injector";
 pub(crate) const BUNDLE: &str = "ConfigMap dapr-system/dapr-trust-bundle";
+pub(crate) const CLAIM: &str = "PersistentVolumeClaim dapr-system/disk-0";
 
 pub(crate) struct Stage {
     server: ApiServer,
@@ -99,6 +100,8 @@ impl Stage {
         for (at, patch) in certificates(&root) {
             stage.plant(at, &patch).await;
         }
+        let bound = json!({"status": {"phase": "Bound"}});
+        stage.plant(CLAIM, &bound).await;
         stage
     }
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use config::Quantity;
 use reason::Reason::{
     DrainBlocked, NoDisruptionBudget, NoPriority, NoRequests, ReplicasTogether, SchedulerDiskFixed,
-    SchedulerDiskSmall, SchedulerInMemory, SingleReplica,
+    SchedulerDiskSmall, SchedulerInMemory, SingleReplica, StorageClassNotFound,
 };
 use serde_json::Value;
 
@@ -123,6 +123,14 @@ pub(super) fn disk_classes(facts: &Facts, found: &mut Findings) {
         if class.is_some_and(|(_, class)| class["allowVolumeExpansion"] != true) {
             let message = format!("StorageClass {name} has no allowVolumeExpansion");
             found.add(SchedulerDiskFixed, key, message);
+        }
+        // A claim that is bound to a volume made by hand needs no class.
+        if class.is_none() && claim["status"]["phase"] == "Pending" {
+            let message = match name.as_str() {
+                None | Some("") => "it is Pending, and has no StorageClass".to_owned(),
+                Some(_) => format!("it is Pending, and there is no StorageClass {name}"),
+            };
+            found.add(StorageClassNotFound, key, message);
         }
     }
 }

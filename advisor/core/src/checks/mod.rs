@@ -82,7 +82,7 @@ rules! {
     availability::pod_specs finds [NoRequests, NoPriority, SchedulerInMemory]
         checks [Deployments, StatefulSets] needs [];
     availability::disks finds [SchedulerDiskSmall] checks [DiskClaims] needs [];
-    availability::disk_classes finds [SchedulerDiskFixed]
+    availability::disk_classes finds [StorageClassNotFound, SchedulerDiskFixed]
         checks [DiskClaims] needs [StorageClasses];
 
     trust::authority finds [AuthorityEnds] checks [TrustBundles] needs [];

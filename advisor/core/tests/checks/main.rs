@@ -111,6 +111,8 @@ fn metadata(name: &str, value: &str) -> Value {
     {"name": "dapr-placement-server", "image": "placement:1.18.2-trilby.2"}]}}}}))]
 #[case("SchedulerDiskSmall", "PersistentVolumeClaim dapr-system/data-0",
     json!({"status": {"capacity": {"storage": "1Gi"}}}))]
+#[case("StorageClassNotFound", "PersistentVolumeClaim dapr-system/data-0",
+    json!({"spec": {"storageClassName": "standart"}, "status": {"phase": "Pending"}}))]
 #[case("SchedulerDiskFixed", "StorageClass standard", json!({"allowVolumeExpansion": null}))]
 #[case("SchedulerInMemory", SCHEDULER, json!({"spec": {"template": {"spec": {"volumes":
     [{"name": "dapr-scheduler-data-dir", "emptyDir": {"medium": "Memory"}}]}}}}))]
@@ -291,6 +293,22 @@ fn the_scheduler_needs_a_majority(#[case] ready: i64, #[case] severity: Severity
         finding.message,
         format!("{ready} of 3 pods are ready: no disk")
     );
+}
+
+#[rstest]
+#[case::waits_for_its_provisioner(json!("standard"), "Pending", None)]
+#[case::volume_made_by_hand(json!(null), "Bound", None)]
+#[case::no_default(json!(null), "Pending", Some("it is Pending, and has no StorageClass"))]
+fn only_a_pending_claim_needs_a_class(
+    #[case] class: Value,
+    #[case] phase: &str,
+    #[case] message: Option<&str>,
+) {
+    let mut cluster = Cluster::sound();
+    let claim = json!({"spec": {"storageClassName": class}, "status": {"phase": phase}});
+    cluster.patch("PersistentVolumeClaim dapr-system/data-0", &claim);
+    let findings = cluster.report().findings;
+    assert_eq!(findings.first().map(|it| &*it.message), message);
 }
 
 #[test]
