@@ -85,7 +85,9 @@ pub async fn start(
 ) -> Result<SocketAddr, BoxError> {
     let address = settings.address;
     let listener = Listener::bind(&[address], MAX_WAITING);
-    let listener = listener.map_err(|error| format!("could not listen on {address}: {error}"))?;
+    let listener = listener.map_err(|error| {
+        format!("could not listen on {address}: {error}; choose another port with --port")
+    })?;
     let address = listener.address()?;
     let cluster = follow(process, &client, &settings);
     let mut console = Console::new(cluster, client, settings.pod_access, process.stopping());
