@@ -1,6 +1,6 @@
 //! `cargo xtask cluster`: the local Kubernetes by hand.
 
-use anyhow::{Context, Result};
+use anyhow::{Result, ensure};
 use clap::{Args, Subcommand};
 use cluster::{Cluster, Lock, Progress};
 use e2e::{Kube, disks};
@@ -60,8 +60,6 @@ fn status(cluster: &Cluster) -> Result<()> {
         cluster.check()?;
     }
     print!("{status}");
-    status
-        .is_healthy()
-        .then_some(())
-        .context("the local cluster is down or not healthy; `cargo xtask cluster up` brings it up")
+    ensure!(status.is_healthy(), "run `cargo xtask cluster up`");
+    Ok(())
 }

@@ -12,8 +12,11 @@ pub(crate) fn print(workspace: &Path, since: SystemTime) {
         let is_recent = file.metadata().ok()?.modified().ok()? >= since;
         fs::read_to_string(file).ok().filter(|_| is_recent)
     });
-    println!("\nseconds  slowest tests");
-    for (seconds, name) in slowest(&reports.collect::<String>()) {
+    let slowest = slowest(&reports.collect::<String>());
+    if !slowest.is_empty() {
+        println!("\nseconds  slowest tests");
+    }
+    for (seconds, name) in slowest {
         println!("{seconds:>7.1}  {name}");
     }
 }
