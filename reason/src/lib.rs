@@ -159,14 +159,14 @@ reasons! {
         "the actor table of a namespace is close to the 4 MiB that sidecars accept; beyond that no actor of it can be called",
         "move some apps with actors to another namespace, or give them fewer actor types";
     SchedulerInMemory Warning
-        "the scheduler keeps jobs, reminders and workflows in memory: they are lost when all its pods are",
-        "set `dapr_scheduler.cluster.inMemoryStorage=false`, after an export: docs/scheduler.md";
+        "the scheduler keeps jobs, reminders and workflows in memory: they are lost when all its pods end",
+        "export the jobs, uninstall, and install with `dapr_scheduler.cluster.inMemoryStorage=false`: docs/scheduler.md";
     SchedulerDiskSmall Warning
         "no job is taken when the scheduler's disk is full; Dapr's chart asked for 1Gi before 1.17.7",
         "enlarge the claims to 16Gi, if their StorageClass lets you: `kubectl edit pvc`";
     StorageClassNotFound Critical
         "nothing provisions a disk of the scheduler, so its pod stays Pending",
-        "create the StorageClass; if the claim names none, make one the default: `kubectl annotate storageclass NAME storageclass.kubernetes.io/is-default-class=true`";
+        "if the claim names no class, make one the default; else uninstall, delete the claims, and install with a class that exists: docs/scheduler.md#disks";
     SchedulerDiskFixed Advice
         "the StorageClass does not let the scheduler's disks grow",
         "set `allowVolumeExpansion: true`, if its driver can do it; or `dapr_scheduler.cluster.storageClassName` before the first install";

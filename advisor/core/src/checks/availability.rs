@@ -125,7 +125,7 @@ pub(super) fn disk_classes(facts: &Facts, found: &mut Findings) {
             found.add(SchedulerDiskFixed, key, message);
         }
         // A claim that is bound to a volume made by hand needs no class.
-        if class.is_none() && claim["status"]["phase"] == "Pending" {
+        if class.is_none() && claim["status"]["phase"] == "Pending" && is_needed(facts, key) {
             let message = match name.as_str() {
                 None | Some("") => "it is Pending, and has no StorageClass".to_owned(),
                 Some(_) => format!("it is Pending, and there is no StorageClass {name}"),
@@ -133,4 +133,11 @@ pub(super) fn disk_classes(facts: &Facts, found: &mut Findings) {
             found.add(StorageClassNotFound, key, message);
         }
     }
+}
+
+/// Claims outlive their release, and the next may keep its jobs in memory.
+fn is_needed(facts: &Facts, claim: &ObjectKey) -> bool {
+    let mut schedulers = facts.services().filter(|it| it.name == SCHEDULER);
+    let scheduler = schedulers.find(|it| it.key.namespace == claim.namespace);
+    scheduler.is_some_and(|it| it.workload["spec"]["volumeClaimTemplates"][0].is_object())
 }

@@ -83,7 +83,7 @@ rules! {
         checks [Deployments, StatefulSets] needs [];
     availability::disks finds [SchedulerDiskSmall] checks [DiskClaims] needs [];
     availability::disk_classes finds [StorageClassNotFound, SchedulerDiskFixed]
-        checks [DiskClaims] needs [StorageClasses];
+        checks [DiskClaims] needs [StorageClasses, StatefulSets];
 
     trust::authority finds [AuthorityEnds] checks [TrustBundles] needs [];
     trust::anchors finds [TrustAnchorsEnd] checks [Pods] needs [];

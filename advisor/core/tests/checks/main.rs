@@ -312,6 +312,15 @@ fn only_a_pending_claim_needs_a_class(
 }
 
 #[test]
+fn a_claim_that_an_earlier_release_left_needs_no_class() {
+    let mut cluster = Cluster::sound();
+    let claim = json!({"spec": {"storageClassName": null}, "status": {"phase": "Pending"}});
+    cluster.patch("PersistentVolumeClaim dapr-system/data-0", &claim);
+    cluster.patch(SCHEDULER, &json!({"spec": {"volumeClaimTemplates": null}}));
+    assert_eq!(cluster.report().findings, []);
+}
+
+#[test]
 fn moving_tags_are_found() {
     let mut cluster = Cluster::sound();
     for (at, name) in [
