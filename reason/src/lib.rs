@@ -160,7 +160,7 @@ reasons! {
         "move some apps with actors to another namespace, or give them fewer actor types";
     SchedulerInMemory Warning
         "the scheduler keeps jobs, reminders and workflows in memory: they are lost when all its pods end",
-        "export the jobs, uninstall, and install with `dapr_scheduler.cluster.inMemoryStorage=false`: docs/scheduler.md";
+        "export the jobs, uninstall, delete old claims, and install with `dapr_scheduler.cluster.inMemoryStorage=false`: docs/scheduler.md#disks";
     SchedulerDiskSmall Warning
         "no job is taken when the scheduler's disk is full; Dapr's chart asked for 1Gi before 1.17.7",
         "enlarge the claims to 16Gi, if their StorageClass lets you: `kubectl edit pvc`";
