@@ -139,5 +139,5 @@ pub(super) fn disk_classes(facts: &Facts, found: &mut Findings) {
 fn is_needed(facts: &Facts, claim: &ObjectKey) -> bool {
     let mut schedulers = facts.services().filter(|it| it.name == SCHEDULER);
     let scheduler = schedulers.find(|it| it.key.namespace == claim.namespace);
-    scheduler.is_some_and(|it| it.workload["spec"]["volumeClaimTemplates"][0].is_object())
+    scheduler.is_some_and(|it| it.claim_template().is_object())
 }

@@ -52,7 +52,7 @@ fn scheduler(target: &Target, scheduler: Service<'_>, found: &mut Findings) {
         found.add(SchedulerWillStop, scheduler.key, message);
         return;
     }
-    let claim = &scheduler.workload["spec"]["volumeClaimTemplates"][0]["spec"];
+    let claim = &scheduler.claim_template()["spec"];
     let there = claim["resources"]["requests"]["storage"].as_str();
     let in_memory = *target.value("/dapr_scheduler/cluster/inMemoryStorage") == true;
     let size = target.value("/dapr_scheduler/cluster/storageSize");
@@ -79,8 +79,7 @@ fn scheduler(target: &Target, scheduler: Service<'_>, found: &mut Findings) {
 
 /// Dapr's placement has disks with high availability, ours never.
 fn placement(target: &Target, placement: Service<'_>, found: &mut Findings) {
-    let claims = &placement.workload["spec"]["volumeClaimTemplates"];
-    if target.is_ours() && claims[0].is_object() {
+    if target.is_ours() && placement.claim_template().is_object() {
         let message = "it has disks, and the new one has none";
         let delete = placement.key.kubectl("delete");
         found.add(DisksDiffer, placement.key, message).remedy =

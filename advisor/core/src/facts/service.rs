@@ -77,6 +77,11 @@ impl<'a> Service<'a> {
         &self.workload["spec"]["template"]["spec"]
     }
 
+    /// Of the disk that each of its pods claims; null if they have none.
+    pub(crate) fn claim_template(self) -> &'a Value {
+        &self.workload["spec"]["volumeClaimTemplates"][0]
+    }
+
     /// The container of the service itself.
     pub fn container(self) -> &'a Value {
         let containers = &self.pod_spec()["containers"];
