@@ -1,4 +1,4 @@
-//! Readiness as a set of named conditions, served on `/healthz`.
+//! Readiness and liveness of a process, served on `/healthz` and `/livez`.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -10,10 +10,16 @@ use axum::{
 };
 use parking_lot::RwLock;
 
-/// The named conditions of a process; healthy when there is one at least and all are met.
+use crate::LoopMonitor;
+
+/// The readiness conditions and the monitored loops of a process.
+///
+/// A process is healthy when it has at least one condition, all conditions are met and no loop is
+/// stalled.
 #[derive(Clone, Debug, Default)]
 pub struct Health {
     targets: Arc<RwLock<BTreeMap<&'static str, bool>>>,
+    loops: Arc<RwLock<BTreeMap<&'static str, LoopMonitor>>>,
 }
 
 /// One condition, not met at first.
@@ -35,10 +41,29 @@ impl Health {
         }
     }
 
-    /// Whether there is a condition and all are met.
+    /// Returns the monitor of the main loop with this name, and registers it on first use.
+    ///
+    /// Both `/livez` and `/healthz` fail while the loop is stalled.
+    pub fn monitor(&self, name: &'static str) -> LoopMonitor {
+        self.loops.write().entry(name).or_default().clone()
+    }
+
+    /// Returns the names of the loops that are stalled.
+    pub fn stalled(&self) -> Vec<&'static str> {
+        let loops = self.loops.read();
+        let stalled = loops.iter().filter(|(_, monitor)| monitor.is_stalled());
+        stalled.map(|(name, _)| *name).collect()
+    }
+
+    /// Returns true if no loop is stalled. A process must not renew a lease unless it is live.
+    pub fn is_live(&self) -> bool {
+        self.stalled().is_empty()
+    }
+
+    /// Returns true if the process is live, has a condition, and meets all conditions.
     pub fn is_healthy(&self) -> bool {
         let targets = self.targets.read();
-        !targets.is_empty() && targets.values().all(|ready| *ready)
+        !targets.is_empty() && targets.values().all(|ready| *ready) && self.is_live()
     }
 
     /// The names of the conditions that are not met.
@@ -51,12 +76,15 @@ impl Health {
             .collect()
     }
 
-    /// `/healthz`: 200 or 503 with an empty body for any method, as Dapr's services answer; with `?verbose`
-    /// it names the conditions that are not met. `/livez`: 200 as long as the process does anything at all.
+    /// Returns the routes of the health port.
+    ///
+    /// `/healthz` responds to any method with 200 or 503 and an empty body, as Dapr's services do.
+    /// With `?verbose`, the body lists the unmet conditions and the stalled loops. `/livez` responds
+    /// with 503 and the names of the stalled loops, or with 200 if there are none.
     pub(crate) fn router(self) -> Router {
         Router::new()
             .route("/healthz", any(healthz))
-            .route("/livez", any(StatusCode::OK))
+            .route("/livez", any(livez))
             .with_state(self)
     }
 }
@@ -65,8 +93,19 @@ async fn healthz(State(health): State<Health>, uri: Uri) -> (StatusCode, String)
     if health.is_healthy() {
         return (StatusCode::OK, String::new());
     }
-    let unmet = (uri.query() == Some("verbose")).then(|| health.waiting_for().join(", "));
-    (StatusCode::SERVICE_UNAVAILABLE, unmet.unwrap_or_default())
+    let causes = || [health.waiting_for(), health.stalled()].concat().join(", ");
+    let body = (uri.query() == Some("verbose")).then(causes);
+    (StatusCode::SERVICE_UNAVAILABLE, body.unwrap_or_default())
+}
+
+async fn livez(State(health): State<Health>) -> (StatusCode, String) {
+    let stalled = health.stalled().join(", ");
+    if stalled.is_empty() {
+        return (StatusCode::OK, String::new());
+    }
+    tracing::error!(loops = stalled, "failing liveness: main loop is stalled");
+    let body = format!("stalled: {stalled}");
+    (StatusCode::SERVICE_UNAVAILABLE, body)
 }
 
 // === impl Target ===
@@ -117,6 +156,28 @@ mod tests {
         health.target("one").ready();
         health.target("one");
         assert!(health.is_healthy());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_stalled_loop_fails_liveness_and_readiness() {
+        let health = Health::default();
+        health.target("started").ready();
+        let statuses = async || {
+            let mut statuses = Vec::new();
+            for path in ["/livez", "/healthz"] {
+                let request = Request::get(path).body(Body::empty()).unwrap();
+                let response = health.clone().router().oneshot(request).await;
+                statuses.push(response.unwrap().status().as_u16());
+            }
+            statuses
+        };
+        let iteration = health.monitor("dispatcher").iteration();
+        assert_eq!(statuses().await, [200, 200]);
+        tokio::time::advance(LoopMonitor::STALL_TIMEOUT).await;
+        assert_eq!(statuses().await, [503, 503]);
+        assert_eq!(health.stalled(), ["dispatcher"]);
+        drop(iteration);
+        assert_eq!(statuses().await, [200, 200]);
     }
 
     #[tokio::test]

@@ -1,0 +1,89 @@
+//! Stall detection for the main loops of a service.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+/// Detects that an iteration of a loop does not complete.
+///
+/// A loop holds an [`Iteration`] from the moment it has work until it waits for more. An idle loop
+/// is therefore never stalled and needs no periodic wake-up. Clones share their state, so several
+/// tasks that run the same loop can use one monitor.
+#[derive(Clone, Debug, Default)]
+pub struct LoopMonitor {
+    running: Arc<Mutex<Running>>,
+}
+
+#[derive(Debug, Default)]
+struct Running {
+    next_id: u64,
+    /// Start times by ID. IDs increase, so the first entry is the oldest iteration.
+    started: BTreeMap<u64, Instant>,
+}
+
+/// One iteration of a monitored loop. The iteration completes when this value is dropped.
+#[derive(Debug)]
+#[must_use = "the iteration completes when this value is dropped"]
+pub struct Iteration {
+    id: u64,
+    monitor: LoopMonitor,
+}
+
+// === impl LoopMonitor ===
+
+impl LoopMonitor {
+    /// The duration of one iteration after which the loop counts as stalled.
+    ///
+    /// The longest lease lasts 15 s, so another replica takes over within 30 s of a stall.
+    pub const STALL_TIMEOUT: Duration = Duration::from_secs(10);
+
+    /// Records the start of an iteration.
+    pub fn iteration(&self) -> Iteration {
+        let mut running = self.running.lock();
+        let id = running.next_id;
+        running.next_id += 1;
+        running.started.insert(id, Instant::now());
+        let monitor = self.clone();
+        Iteration { id, monitor }
+    }
+
+    /// Returns true if an iteration has been running for [`Self::STALL_TIMEOUT`] or longer.
+    pub fn is_stalled(&self) -> bool {
+        let running = self.running.lock();
+        let oldest = running.started.values().next();
+        oldest.is_some_and(|started| started.elapsed() >= Self::STALL_TIMEOUT)
+    }
+}
+
+// === impl Iteration ===
+
+impl Drop for Iteration {
+    fn drop(&mut self) {
+        self.monitor.running.lock().started.remove(&self.id);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn an_idle_loop_is_not_stalled() {
+        let monitor = LoopMonitor::default();
+        drop(monitor.iteration());
+        tokio::time::advance(LoopMonitor::STALL_TIMEOUT * 10).await;
+        assert!(!monitor.is_stalled());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn progress_of_one_task_does_not_hide_the_stall_of_another() {
+        let monitor = LoopMonitor::default();
+        let stuck = monitor.iteration();
+        tokio::time::advance(LoopMonitor::STALL_TIMEOUT).await;
+        drop(monitor.clone().iteration());
+        assert!(monitor.is_stalled());
+        drop(stuck);
+        assert!(!monitor.is_stalled());
+    }
+}
