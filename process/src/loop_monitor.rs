@@ -1,6 +1,6 @@
 //! Stall detection for the main loops of a service.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, future::poll_fn, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -46,6 +46,19 @@ impl LoopMonitor {
         running.started.insert(id, Instant::now());
         let monitor = self.clone();
         Iteration { id, monitor }
+    }
+
+    /// Wraps a future so that each poll of it is one iteration.
+    ///
+    /// This detects a future that spins or blocks its thread, for example on a deadlock. Time spent
+    /// in `.await` does not count, so a slow or unreachable peer never causes a stall.
+    pub(crate) fn instrument<F: Future>(self, future: F) -> impl Future<Output = F::Output> {
+        // An `async` block that pins the future on its stack would store it twice.
+        let mut future = Box::pin(future);
+        poll_fn(move |context| {
+            let _iteration = self.iteration();
+            future.as_mut().poll(context)
+        })
     }
 
     /// Returns true if an iteration has been running for [`Self::STALL_TIMEOUT`] or longer.

@@ -198,12 +198,17 @@ impl Process {
 
     /// Starts a task whose end, unless [`stopping`](Self::stopping) is cancelled, stops the
     /// process with exit code 1.
+    ///
+    /// The process is not live while the task has been spinning or blocking its thread for
+    /// [`LoopMonitor::STALL_TIMEOUT`](crate::LoopMonitor::STALL_TIMEOUT). To also limit the time
+    /// that a loop spends in `.await`, use [`Health::monitor`].
     pub fn spawn<E: Into<BoxError>>(
         &self,
         name: &'static str,
         task: impl Future<Output = Result<(), E>> + Send + 'static,
     ) {
-        self.tasks.spawn(name, task);
+        let monitor = self.health.monitor(name);
+        self.tasks.spawn(name, monitor.instrument(task));
     }
 
     /// Starts a task that is dropped when the drain begins. It may come to its end before.
@@ -333,5 +338,38 @@ impl Signals {
             _ = self.interrupt.recv() => {}
             _ = self.terminate.recv() => {}
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+    use tokio::{
+        sync::oneshot,
+        time::{advance, sleep},
+    };
+
+    use super::*;
+    use crate::LoopMonitor;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_task_that_does_not_yield_is_stalled_until_it_yields() {
+        let process = Process::new(Tasks::new().0);
+        let (health, (report, stalled)) = (process.health().clone(), oneshot::channel());
+        process.spawn_until_stopping("controller", async move {
+            // Moves the clock within one poll, as a busy loop or a deadlock does.
+            advance(LoopMonitor::STALL_TIMEOUT).now_or_never();
+            report.send(health.stalled()).unwrap();
+        });
+        assert_eq!(stalled.await.unwrap(), ["controller"]);
+        assert!(process.health().is_live());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_task_that_awaits_a_response_is_not_stalled() {
+        let process = Process::new(Tasks::new().0);
+        process.spawn_until_stopping("controller", pending());
+        sleep(LoopMonitor::STALL_TIMEOUT * 100).await;
+        assert!(process.health().is_live());
     }
 }

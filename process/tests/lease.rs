@@ -14,7 +14,10 @@ use std::time::Duration;
 use faults::{ApiServer, Condition, Reaction, Request};
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::Api;
-use process::kubernetes::lease::{Candidate, Election, LeaseError, campaign};
+use process::{
+    Health, LoopMonitor,
+    kubernetes::lease::{Candidate, Election, LeaseError, campaign},
+};
 use rstest::rstest;
 use serde_json::json;
 use tokio::{
@@ -31,6 +34,7 @@ const SECOND: Duration = Duration::from_secs(1);
 
 /// A replica, and the way between it and the API server.
 struct Replica {
+    health: Health,
     leading: watch::Receiver<bool>,
     stopping: CancellationToken,
     task: JoinHandle<Result<(), LeaseError>>,
@@ -41,8 +45,10 @@ impl Replica {
         let (leading, changes) = watch::channel(false);
         let stopping = CancellationToken::new();
         let api: Api<Lease> = Api::namespaced(server.client(), "dapr-system");
-        let election = Election::new(api, NAME, Candidate::new(identity, DURATION));
+        let (candidate, health) = (Candidate::new(identity, DURATION), Health::default());
+        let election = Election::new(api, NAME, candidate, health.clone());
         Self {
+            health,
             leading: changes,
             stopping: stopping.clone(),
             task: tokio::spawn(campaign(election, NAME, leading, stopping)),
@@ -159,6 +165,46 @@ async fn a_leader_that_stops_hands_over_at_once() {
     assert!(one.ends().await.1.is_ok());
     assert!(other.leads().await <= SECOND);
     assert_eq!(holder(&server)["leaseTransitions"], 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stalled_leader_exits_and_is_replaced_within_30_seconds() {
+    let server = ApiServer::new();
+    let mut one = Replica::start(&server, "one");
+    one.leads().await;
+    let mut other = Replica::start(&server, "other");
+    let _stalled = one.health.monitor("controller").iteration();
+    let ((exited, result), failover) = tokio::join!(one.ends(), other.leads());
+    assert!(matches!(result, Err(LeaseError::Lost(NAME))));
+    assert!(exited < Instant::now(), "two replicas led at once");
+    assert!(failover <= 30 * SECOND, "{failover:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_that_recovers_from_a_short_stall_keeps_the_lease() {
+    let server = ApiServer::new();
+    let mut one = Replica::start(&server, "one");
+    one.leads().await;
+    let stalled = one.health.monitor("controller").iteration();
+    sleep(LoopMonitor::STALL_TIMEOUT + 4 * SECOND).await;
+    drop(stalled);
+    sleep(4 * DURATION).await;
+    assert!(!one.task.is_finished());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stalled_standby_acquires_the_lease_only_after_it_recovers() {
+    let server = ApiServer::new();
+    let mut one = Replica::start(&server, "one");
+    one.leads().await;
+    let mut other = Replica::start(&server, "other");
+    let stalled = other.health.monitor("controller").iteration();
+    sleep(LoopMonitor::STALL_TIMEOUT).await;
+    one.stopping.cancel();
+    sleep(4 * DURATION).await;
+    assert!(!*other.leading.borrow());
+    drop(stalled);
+    other.leads().await;
 }
 
 /// As client-go writes it. Its clock is an hour fast, or slow; that says nothing.

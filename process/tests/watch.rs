@@ -78,6 +78,19 @@ async fn a_deeply_nested_object_stops_no_watch() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_out_of_range_time_stops_no_watch_or_list_and_annotations_are_unchanged() {
+    let (server, mut events) = watched().await;
+    let annotations = json!({"expiry-time": "9999-12-31"});
+    let managed = json!([{"time": "10000-01-01T09:59:59Z"}]);
+    let metadata = json!({"name": "late", "annotations": annotations, "managedFields": managed});
+    server.put(PODS, json!({"metadata": metadata}));
+    assert_eq!(next(&mut events, MINUTE).await, "apply late");
+    let api = Api::<Pod>::all(server.client());
+    let pods = api.list(&ListParams::default()).await.unwrap();
+    assert_eq!(json!(pods.items[1].annotations()), annotations);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_server_that_lists_and_then_stays_silent_is_left_within_a_minute() {
     let (server, mut events) = watched().await;
     server.network().strand();

@@ -164,6 +164,7 @@ impl Proxy {
             exclusive.clone(),
             Api::namespaced(client, &app.namespace),
             name.clone(),
+            process.health().clone(),
             self.draining.clone(),
             process.stopping(),
         );

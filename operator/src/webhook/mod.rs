@@ -50,7 +50,7 @@ pub(crate) async fn serve(
 }
 
 fn router(components: Option<Arc<Store>>) -> Router {
-    let convert = any(async |body: Bytes| answer(body, conversion::answer));
+    let convert = any(async |body: Bytes| answer(&body, conversion::answer));
     let limit = DefaultBodyLimit::max(MAX_CONVERSION_BYTES);
     let router = Router::new().route("/convert", convert.layer(limit));
     let Some(components) = components else {
@@ -58,14 +58,14 @@ fn router(components: Option<Arc<Store>>) -> Router {
     };
     let validate = any(async move |body: Bytes| {
         let components = |namespace: &str| components.list(namespace);
-        answer(body, |review| validation::answer(review, components))
+        answer(&body, |review| validation::answer(review, components))
     });
     let limit = DefaultBodyLimit::max(MAX_VALIDATION_BYTES);
     router.route("/validate", validate.layer(limit))
 }
 
-fn answer(body: Bytes, decide: impl FnOnce(Value) -> Option<Value>) -> Response {
-    let body = Sanitizer::default().sanitize(body.into());
+fn answer(body: &[u8], decide: impl FnOnce(Value) -> Option<Value>) -> Response {
+    let body = Sanitizer::default().sanitize(body);
     if inbound::tree_size(&body) > MAX_TREE_BYTES {
         return StatusCode::PAYLOAD_TOO_LARGE.into_response();
     }
@@ -110,6 +110,23 @@ mod tests {
         assert_eq!(status, StatusCode::OK);
         let converted = &answer["response"]["convertedObjects"][0];
         assert_eq!(converted["apiVersion"], "dapr.io/v2alpha1");
+    }
+
+    /// The API server stores the converted object, so a change here would be permanent.
+    #[tokio::test]
+    async fn conversion_preserves_annotations_that_look_like_times() {
+        let annotations = json!({"expiry-time": "9999-12-31T23:59:59Z"});
+        let object = json!({
+            "apiVersion": "dapr.io/v1alpha1", "kind": "Subscription",
+            "metadata": {"annotations": annotations}, "spec": {"route": "/a"},
+        });
+        let review = json!({
+            "apiVersion": "apiextensions.k8s.io/v1", "kind": "ConversionReview",
+            "request": {"uid": "u", "desiredAPIVersion": "dapr.io/v2alpha1", "objects": [object]},
+        });
+        let (_, response) = post("/convert", review.to_string()).await;
+        let converted = &response["response"]["convertedObjects"][0];
+        assert_eq!(converted["metadata"]["annotations"], annotations);
     }
 
     #[tokio::test]

@@ -104,7 +104,7 @@ fn sanitized(response: Response<Incoming>) -> Response<BoxBody<Bytes, hyper::Err
         return response.map(BoxBody::new);
     }
     let mut sanitizer = Sanitizer::default();
-    let mut sanitize = move |data: Bytes| Bytes::from(sanitizer.sanitize(data.into()));
+    let mut sanitize = move |data: Bytes| Bytes::from(sanitizer.sanitize(&data));
     response.map(|body| body.map_frame(move |it| it.map_data(&mut sanitize)).boxed())
 }
 

@@ -1,71 +1,133 @@
-//! JSON that the API server accepts from a tenant, made readable for our libraries.
+//! Repairs JSON that the API server accepts from a tenant but our libraries cannot parse.
 //!
-//! One unreadable object fails the list or the watch of its kind, for all namespaces.
+//! One such object would fail the list or watch of its kind for all namespaces. There are two
+//! repairs, and all other bytes pass unchanged:
+//!
+//! - A timestamp field of Kubernetes is clamped to the range of `jiff`. Fields are identified by
+//!   their path, so annotations, labels, data and the specs of Dapr's resources never match.
+//! - An object or array becomes `null` if it exceeds the nesting limit of `serde_json`.
+
+mod scope;
 
 use inbound::JsonScanner;
 
-/// `serde_json` reads 127 levels, the API server 10,000. Objects and arrays at this one become empty.
-const MAX_DEPTH: usize = 100;
-/// Ends of fields with a time after the last that `jiff` has, which is on 9999-12-30. It becomes ten days earlier.
-/// Not a list of Kubernetes' fields, for one that is missing from it would stop a watch.
-const TOO_LATE: [&[u8; 16]; 3] = [
-    br#"time":"9999-12-3"#,
-    br#"Time":"9999-12-3"#,
-    br#"tamp":"9999-12-3"#,
-];
+use scope::Scope;
 
-/// Rewrites one body of compact JSON, in parts of any size.
+/// The number of levels that `serde_json` parses. The API server accepts 10,000.
+const MAX_DEPTH: usize = 127;
+/// The maximum length of a field name or timestamp, in bytes and with quotes.
+const MAX_STRING: usize = 64;
+/// The replacement of a time before the year 0.
+const EARLIEST: &str = "0000-01-01T00:00:00Z";
+/// The latest time that is passed on. It is 22 hours before [`jiff::Timestamp::MAX`], so that
+/// callers can add a timeout to it.
+const LATEST: &str = "9999-12-29T23:59:59Z";
+
+/// Repairs one body of JSON, which may arrive in chunks of any size.
 #[derive(Debug, Default)]
 pub struct Sanitizer {
-    depth: usize,
     scanner: JsonScanner,
-    /// The last 16 bytes.
-    last: u128,
+    /// The scopes of the open objects and arrays, up to [`MAX_DEPTH`].
+    scopes: Vec<Scope>,
+    /// The number of open objects and arrays beyond [`MAX_DEPTH`].
+    skipped_depth: usize,
+    /// The scope of the value that follows a colon.
+    value: Option<Scope>,
+    /// The first [`MAX_STRING`] bytes of the current string.
+    string: Vec<u8>,
 }
 
+// === impl Sanitizer ===
+
 impl Sanitizer {
-    /// What becomes of the next bytes.
-    pub fn sanitize(&mut self, mut json: Vec<u8>) -> Vec<u8> {
-        json.retain_mut(|byte| {
-            self.last = self.last << 8 | u128::from(*byte);
-            if *byte == b'3' && TOO_LATE.contains(&&self.last.to_be_bytes()) {
-                *byte = b'2';
+    /// Returns the repaired form of the next chunk. A timestamp is withheld until it is complete.
+    pub fn sanitize(&mut self, chunk: &[u8]) -> Vec<u8> {
+        let mut output = Vec::with_capacity(chunk.len());
+        for &byte in chunk {
+            match self.scanner.outside_strings(byte) {
+                syntax if self.skipped_depth > 0 => self.skip(syntax),
+                Some(b'{' | b'[') if self.scopes.len() == MAX_DEPTH => self.cut(&mut output),
+                Some(byte) => self.push_syntax(byte, &mut output),
+                None => self.push_string(byte, &mut output),
             }
-            self.depth_of(*byte) < MAX_DEPTH
-        });
-        json
+        }
+        output
     }
 
-    /// How many objects and arrays are around the next byte.
-    fn depth_of(&mut self, byte: u8) -> usize {
-        let before = self.depth;
-        match self.scanner.outside_strings(byte) {
-            Some(b'{' | b'[') => self.depth += 1,
-            Some(b'}' | b']') => self.depth = before.saturating_sub(1),
+    /// Starts to replace an object or array that is nested too deeply.
+    fn cut(&mut self, output: &mut Vec<u8>) {
+        output.extend(b"null");
+        self.skipped_depth = 1;
+    }
+
+    fn skip(&mut self, syntax: Option<u8>) {
+        match syntax {
+            Some(b'{' | b'[') => self.skipped_depth += 1,
+            Some(b'}' | b']') => self.skipped_depth -= 1,
             _ => {}
         }
-        before.min(self.depth)
     }
+
+    fn push_string(&mut self, byte: u8, output: &mut Vec<u8>) {
+        if self.string.len() < MAX_STRING {
+            self.string.push(byte);
+        } else if self.is_time() {
+            output.append(&mut self.string);
+            self.value = None;
+        }
+        if !self.is_time() {
+            output.push(byte);
+        }
+    }
+
+    fn push_syntax(&mut self, byte: u8, output: &mut Vec<u8>) {
+        if self.is_time() {
+            push_time(&self.string, output);
+        }
+        let parent = self.scopes.last().copied().unwrap_or(Scope::Object);
+        match byte {
+            b':' => self.value = Some(parent.field(unquoted(&self.string))),
+            b'{' | b'[' => self.scopes.push(self.value.take().unwrap_or(parent)),
+            b'}' | b']' => {
+                self.scopes.pop();
+                self.value = None;
+            }
+            b',' => self.value = None,
+            _ => {}
+        }
+        self.string.clear();
+        output.push(byte);
+    }
+
+    fn is_time(&self) -> bool {
+        self.value == Some(Scope::Time)
+    }
+}
+
+fn unquoted(string: &[u8]) -> &[u8] {
+    let text = string.strip_prefix(b"\"");
+    text.and_then(|text| text.strip_suffix(b"\""))
+        .unwrap_or_default()
+}
+
+/// Writes the JSON string of a timestamp field, clamped to the supported range.
+fn push_time(string: &[u8], output: &mut Vec<u8>) {
+    let time = str::from_utf8(unquoted(string)).unwrap_or_default();
+    match clamped(time) {
+        Some(time) => output.extend(format!("\"{time}\"").bytes()),
+        None => output.extend(string),
+    }
+}
+
+/// Returns the replacement of a time that is out of range.
+///
+/// The API server converts times to UTC, so an offset can produce the years -1 and 10000.
+fn clamped(time: &str) -> Option<&'static str> {
+    if time.starts_with("-0001-") {
+        return Some(EARLIEST);
+    }
+    (time.starts_with("9999-12-3") || time.starts_with("10000-")).then_some(LATEST)
 }
 
 #[cfg(test)]
-mod tests {
-    use k8s_openapi::api::core::v1::Pod;
-    use rstest::rstest;
-    use serde_json::{Value, json};
-
-    use super::*;
-
-    #[rstest]
-    #[case::deep(json!({"fieldsV1": (0..100).fold(json!("]"), |it, _| json!({"a": [it]}))}))]
-    #[case::late(json!({"time": "9999-12-31T23:59:59Z"}))]
-    fn a_pod_becomes_readable(#[case] entry: Value, #[values(1, 4096)] part: usize) {
-        let name = format!(r#"\"{}"time":"9999-12-31\"#, "{".repeat(200));
-        let pod = json!({"metadata": {"managedFields": [entry], "name": name}}).to_string();
-        assert!(serde_json::from_str::<Pod>(&pod).is_err());
-        let (mut sanitizer, parts) = (Sanitizer::default(), pod.as_bytes().chunks(part));
-        let pod: Vec<_> = parts.flat_map(|it| sanitizer.sanitize(it.into())).collect();
-        let pod: Pod = serde_json::from_slice(&pod).unwrap();
-        assert_eq!(pod.metadata.name, Some(name));
-    }
-}
+mod tests;

@@ -4,7 +4,10 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::{Api, ResourceExt};
-use process::kubernetes::lease::{Candidate, Election};
+use process::{
+    Health,
+    kubernetes::lease::{Candidate, Election},
+};
 use proxy_core::{
     app_config_drift::REVISION,
     exclusive::{Bindings, EXCLUSIVE},
@@ -18,15 +21,17 @@ use super::Exclusive;
 const LEASE_DURATION: Duration = Duration::from_secs(10);
 
 /// Follows the Lease until `stopping`. Acquires it if it is free and there are exclusive bindings,
-/// and releases it when `draining` begins.
+/// and releases it when `draining` begins. Lets it expire while `health` is not live.
 pub async fn follow(
     exclusive: Arc<Exclusive>,
     api: Api<Lease>,
     name: String,
+    health: Health,
     draining: CancellationToken,
     stopping: CancellationToken,
 ) {
-    let mut election = Election::new(api, &name, Candidate::new(&exclusive.name, LEASE_DURATION));
+    let candidate = Candidate::new(&exclusive.name, LEASE_DURATION);
+    let mut election = Election::new(api, &name, candidate, health);
     let mut drift = exclusive.drift.subscribe();
     while !stopping.is_cancelled() {
         let bindings = election.lease().map(bindings).unwrap_or_default();

@@ -123,7 +123,8 @@ impl Instance {
         let (draining, stopping) = (CancellationToken::new(), CancellationToken::new());
         let known = exclusive.clone();
         let name = "orders-shared".to_owned();
-        let following = exclusive::follow(known, api, name, draining.clone(), stopping);
+        let health = process::Health::default();
+        let following = exclusive::follow(known, api, name, health, draining.clone(), stopping);
         Self {
             proxy,
             exclusive,

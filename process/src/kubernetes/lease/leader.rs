@@ -7,7 +7,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::{Candidate, Election};
-use crate::Process;
+use crate::{Health, Process};
 
 /// Others may lead this long after the last renewal. The same as in Dapr's operator.
 const DURATION: Duration = Duration::from_secs(15);
@@ -44,10 +44,9 @@ impl Leadership {
     pub fn new(process: &Process, client: Client, name: &'static str, election: bool) -> Self {
         let (leading, changes) = watch::channel(!election);
         if election {
-            process.spawn(
-                "leader",
-                run_election(client, name, leading, process.stopping()),
-            );
+            let (health, stopping) = (process.health().clone(), process.stopping());
+            let electing = run_election(client, name, health, leading, stopping);
+            process.spawn("leader", electing);
         }
         Self(changes)
     }
@@ -70,13 +69,14 @@ impl Leadership {
 async fn run_election(
     client: Client,
     name: &'static str,
+    health: Health,
     leading: watch::Sender<bool>,
     stopping: CancellationToken,
 ) -> Result<(), LeaseError> {
     let namespace = std::fs::read_to_string(NAMESPACE_FILE)
         .map_err(|source| LeaseError::Namespace { name, source })?;
     let api = Api::namespaced(client, namespace.trim());
-    let election = Election::new(api, name, Candidate::new(&identity(), DURATION));
+    let election = Election::new(api, name, Candidate::new(&identity(), DURATION), health);
     campaign(election, name, leading, stopping).await
 }
 

@@ -17,7 +17,7 @@ pub use candidate::{Candidate, Step};
 pub use leader::{Leadership, LeaseError, campaign};
 
 use super::{Event, watch};
-use crate::chain;
+use crate::{Health, chain};
 
 /// A write that has no answer after this is given up and repeated.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -29,6 +29,7 @@ pub struct Election {
     api: Api<Lease>,
     name: String,
     candidate: Candidate,
+    health: Health,
     events: Pin<Box<dyn Stream<Item = Event<Lease>> + Send>>,
     known: Option<Lease>,
     /// Whether this candidate led when [`Election::changed`] last returned.
@@ -49,14 +50,18 @@ enum WriteError {
 // === impl Election ===
 
 impl Election {
-    /// A candidate for the Lease `name`.
-    pub fn new(api: Api<Lease>, name: &str, candidate: Candidate) -> Self {
+    /// Creates a candidate for the Lease `name`.
+    ///
+    /// The candidate neither acquires nor renews the Lease while `health` is not live. It lets the
+    /// Lease expire instead of releasing it, because the stalled loop may still act as the leader.
+    pub fn new(api: Api<Lease>, name: &str, candidate: Candidate, health: Health) -> Self {
         let one = ListParams::default().fields(&format!("metadata.name={name}"));
         Self {
             events: Box::pin(watch(api.clone(), one)),
             api,
             name: name.to_owned(),
             candidate,
+            health,
             known: None,
             led: false,
             pause: None,
@@ -91,6 +96,11 @@ impl Election {
             let now = Instant::now();
             let due = match self.candidate.next(wants, now.into_std()) {
                 Step::Wait(due) => due.map(Instant::from_std),
+                Step::Hold if !self.health.is_live() => {
+                    let (name, loops) = (&self.name, self.health.stalled().join(", "));
+                    tracing::warn!(name, loops, "not holding the Lease: main loop is stalled");
+                    Some(now + RETRY)
+                }
                 step if self.pause.is_none_or(|pause| pause <= now) => {
                     if self.write_holder(step == Step::Hold).await {
                         return;
