@@ -14,6 +14,10 @@ pub use self::{
     instant::{InstantError, instant},
 };
 
+/// The longest schedule, due time or TTL, in bytes. A schedule is parsed again for each tick, so its
+/// length determines its CPU cost. A cron expression that lists every value is about 600 bytes.
+pub const MAX_LENGTH: usize = 1024;
+
 /// When a job that repeats is due.
 #[derive(Clone, Debug)]
 pub enum Schedule {
@@ -33,6 +37,9 @@ pub enum ScheduleError {
          @yearly, @monthly, @weekly, @daily, @hourly or @every <duration>, not \"{0}\""
     )]
     Form(String),
+    /// The text is longer than [`MAX_LENGTH`].
+    #[error("the schedule is longer than {MAX_LENGTH} bytes")]
+    Length,
     /// A field is wrong.
     #[error(transparent)]
     Field(#[from] FieldError),
@@ -67,6 +74,9 @@ impl FromStr for Schedule {
     type Err = ScheduleError;
 
     fn from_str(text: &str) -> Result<Self, ScheduleError> {
+        if text.len() > MAX_LENGTH {
+            return Err(ScheduleError::Length);
+        }
         let zoned = ["TZ=", "CRON_TZ="]
             .iter()
             .find_map(|prefix| text.strip_prefix(prefix));
@@ -167,6 +177,16 @@ mod tests {
         "2026-04-04T14:45:00Z",
         "2026-04-04T15:15:00Z"
     )]
+    #[case::clocks_go_back_across_midnight(
+        "America/St_Johns 0 30 0 * * 0",
+        "2010-11-06T12:00:00Z",
+        "2010-11-07T04:00:00Z"
+    )]
+    #[case::midnight_comes_twice(
+        "America/St_Johns @weekly",
+        "2010-11-07T02:30:00Z",
+        "2010-11-07T03:30:00Z"
+    )]
     fn follows_the_clocks_of_a_zone(
         #[case] schedule: &str,
         #[case] last: &str,
@@ -174,6 +194,36 @@ mod tests {
     ) {
         let schedule = format!("CRON_TZ={schedule}");
         assert_eq!(next(&schedule, last).as_deref(), Some(expected));
+    }
+
+    /// Walks each schedule across every clock change of every zone from 1900 to 2040.
+    #[test]
+    fn advances_across_every_clock_change_of_every_zone() {
+        let database = jiff::tz::TimeZoneDatabase::bundled();
+        let [from, to] = ["1900-01-01T00:00Z", "2040-01-01T00:00Z"]
+            .map(|time| time.parse::<Timestamp>().unwrap());
+        for name in database.available() {
+            let zone = database.get(name.as_str()).unwrap();
+            let schedule: Schedule = format!("TZ={name} 0 0,30 0 * * *").parse().unwrap();
+            let changes = zone.following(from).map(|change| change.timestamp());
+            for change in changes.take_while(|change| *change < to) {
+                let mut last = change - SignedDuration::from_hours(2);
+                while last < change + SignedDuration::from_hours(2) {
+                    let next = schedule.next(last).unwrap();
+                    let local = zone.to_datetime(next);
+                    assert!(next > last, "{name} after {last}");
+                    assert_eq!((local.hour(), local.minute() % 30), (0, 0), "{name} {next}");
+                    last = next;
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn refuses_a_schedule_that_is_expensive_to_parse() {
+        let schedule = format!("{} * * * * *", "*,".repeat(MAX_LENGTH));
+        let error = schedule.parse::<Schedule>().unwrap_err();
+        assert_eq!(error, ScheduleError::Length);
     }
 
     #[test]
@@ -189,7 +239,10 @@ mod tests {
 
     #[rstest]
     #[case::day_that_no_month_has("0 0 0 31 2 *")]
-    #[case::only_commas("0 0 0 , * *")]
+    #[case::no_day("0 0 0 , * *")]
+    #[case::no_second(", * * * * *")]
+    #[case::no_minute("TZ=Europe/Berlin * , * * * *")]
+    #[case::no_hour("* * , * * *")]
     fn ends_if_nothing_matches(#[case] schedule: &str) {
         assert_eq!(next(schedule, "2026-01-01T00:00:00Z"), None);
         assert_eq!(next("@every 1h", "9999-12-30T21:59:59Z"), None);
@@ -232,7 +285,9 @@ mod tests {
         #[test]
         fn never_panics(text in r"(TZ=\S* )?@?[a-z*/,0-9? -]{0,30}", second in -1_i64 << 35..1 << 38) {
             if let (Ok(schedule), Ok(last)) = (text.parse::<Schedule>(), Timestamp::from_second(second)) {
-                prop_assert!(schedule.next(last).is_none_or(|next| next >= last));
+                let is_every = matches!(schedule, Schedule::Every(_));
+                let advances = |next| next > last || (is_every && next == last);
+                prop_assert!(schedule.next(last).is_none_or(advances));
             }
         }
 

@@ -1,8 +1,8 @@
 //! Six fields, from the second to the day of the week.
 
 use jiff::{
-    SignedDuration, Timestamp,
-    civil::{Date, DateTime},
+    Timestamp,
+    civil::{Date, DateTime, Time},
     tz::{TimeZone, TimeZoneDatabase},
 };
 
@@ -10,6 +10,8 @@ use super::ScheduleError;
 
 /// How many years a match is looked for.
 const HORIZON: i16 = 5;
+/// The most clock changes that one search crosses. No zone has had more than four in a year.
+const MAX_CLOCK_CHANGES: usize = 64;
 
 const MONTHS: [&str; 12] = [
     "jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec",
@@ -92,44 +94,66 @@ impl Cron {
         })
     }
 
-    /// The first whole second after `last` that matches. What does not match is left by going to
-    /// the start of the next month, day, hour or minute in absolute time: so an hour that a clock
-    /// change skips has no match, and one that it repeats has two.
+    /// Returns the first whole second after `last` that matches, within [`HORIZON`] years.
+    ///
+    /// The search visits each period between two clock changes once. Within a period, local time and
+    /// absolute time advance together, so the search cannot go back in time whatever the zone's
+    /// rules are. A local time that a clock change skips never matches. One that it repeats matches
+    /// twice.
     pub(super) fn next(&self, last: Timestamp) -> Option<Timestamp> {
         let second = last.as_nanosecond().div_euclid(1_000_000_000) + 1;
-        let mut at = Timestamp::from_second(i64::try_from(second).ok()?).ok()?;
-        let horizon = self.zone.to_datetime(at).year() + HORIZON;
-        loop {
-            let local = self.zone.to_datetime(at);
-            if local.year() > horizon {
-                return None;
+        let mut start = Timestamp::from_second(i64::try_from(second).ok()?).ok()?;
+        let last_year = self.zone.to_datetime(start).year() + HORIZON;
+        let mut changes = self.zone.following(start).map(|change| change.timestamp());
+        for _ in 0..MAX_CLOCK_CHANGES {
+            let (offset, end) = (self.zone.to_offset(start), changes.next());
+            let from = offset.to_datetime(start);
+            if from.year() > last_year {
+                break;
             }
-            match self.skip(local) {
-                None => return Some(at),
-                Some(Skip::To(date)) => at = date.to_zoned(self.zone.clone()).ok()?.timestamp(),
-                Some(Skip::Seconds(seconds)) => {
-                    at = at.checked_add(SignedDuration::from_secs(seconds)).ok()?;
-                }
+            let found = self.next_local(from, last_year);
+            let found = found.and_then(|local| offset.to_timestamp(local).ok());
+            match found {
+                Some(found) if end.is_none_or(|end| found < end) => return Some(found),
+                _ => start = end.filter(|end| *end > start)?,
             }
         }
+        None
     }
 
-    /// Where the next match may be; `None` if this is one.
-    fn skip(&self, local: DateTime) -> Option<Skip> {
-        let (minute, second) = (i64::from(local.minute()), i64::from(local.second()));
-        if !self.month.has(local.month()) {
-            Some(Skip::To(local.date().last_of_month().tomorrow().ok()?))
-        } else if !self.matches_day(local.date()) {
-            Some(Skip::To(local.date().tomorrow().ok()?))
-        } else if !self.hour.has(local.hour()) {
-            Some(Skip::Seconds(3_600 - 60 * minute - second))
-        } else if !self.minute.has(local.minute()) {
-            Some(Skip::Seconds(60 - second))
-        } else if !self.second.has(local.second()) {
-            Some(Skip::Seconds(1))
-        } else {
-            None
+    /// Returns the first local time from `from` on that matches. Examines each day at most once.
+    fn next_local(&self, from: DateTime, last_year: i16) -> Option<DateTime> {
+        let first_time = self.next_time(Time::midnight())?;
+        let (mut date, mut time) = (from.date(), self.next_time(from.time()));
+        while date.year() <= last_year {
+            if !self.month.has(date.month()) {
+                date = date.last_of_month();
+            } else if let Some(time) = time.filter(|_| self.matches_day(date)) {
+                return Some(date.to_datetime(time));
+            }
+            (date, time) = (date.tomorrow().ok()?, Some(first_time));
         }
+        None
+    }
+
+    /// Returns the first time of day from `from` on that matches.
+    fn next_time(&self, from: Time) -> Option<Time> {
+        let first = |field: Field| field.next(0);
+        let (hour, minute) = (from.hour(), from.minute());
+        let in_this_minute = || {
+            let second = self.second.next(from.second())?;
+            (self.hour.has(hour) && self.minute.has(minute)).then_some((hour, minute, second))
+        };
+        let in_this_hour = || {
+            let (minute, second) = (self.minute.next(minute + 1)?, first(self.second)?);
+            self.hour.has(hour).then_some((hour, minute, second))
+        };
+        let later = || {
+            let hour = self.hour.next(hour + 1)?;
+            Some((hour, first(self.minute)?, first(self.second)?))
+        };
+        let (hour, minute, second) = in_this_minute().or_else(in_this_hour).or_else(later)?;
+        Time::new(hour, minute, second, 0).ok()
     }
 
     /// Either day field is enough, unless one of them leaves the choice to the other.
@@ -142,12 +166,6 @@ impl Cron {
             day || weekday
         }
     }
-}
-
-/// A way to go on from a time that does not match.
-enum Skip {
-    To(Date),
-    Seconds(i64),
 }
 
 /// A zone by its exact name in the IANA database.
@@ -163,6 +181,13 @@ fn time_zone(name: &str) -> Result<TimeZone, ScheduleError> {
 impl Field {
     fn has(self, value: i8) -> bool {
         self.bits & 1 << value != 0
+    }
+
+    /// Returns the smallest matching value that is at least `from`, which is 0 to 60.
+    fn next(self, from: i8) -> Option<i8> {
+        let rest = self.bits >> from << from;
+        let value = i8::try_from(rest.trailing_zeros()).ok();
+        value.filter(|_| rest != 0)
     }
 }
 

@@ -7,6 +7,8 @@ use jiff::{
     tz::TimeZone,
 };
 
+use super::MAX_LENGTH;
+
 /// A text is no point in time.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
@@ -18,8 +20,12 @@ pub struct InstantError(String);
 /// The point in time that `text` means: a date, or a duration from `base`.
 ///
 /// # Errors
-/// If it is neither, or beyond the year 9999.
+/// If the text is neither, is longer than [`MAX_LENGTH`], or is beyond the year 9999.
 pub fn instant(text: &str, base: Timestamp) -> Result<Timestamp, InstantError> {
+    if text.len() > MAX_LENGTH {
+        let start = &text[..text.floor_char_boundary(MAX_LENGTH)];
+        return Err(InstantError(format!("{start}...")));
+    }
     let duration = || {
         let duration: GoDuration = text.parse().ok()?;
         let duration = SignedDuration::from_nanos(duration.as_nanos());
