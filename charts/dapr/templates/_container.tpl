@@ -90,6 +90,18 @@ httpGet:
 {{- end }}
 {{- end }}
 
+{{- /* Identifies the pod that the process publishes its Events about. */}}
+{{- define "trilby.podIdentityEnv" -}}
+- name: POD_NAME
+  valueFrom:
+    fieldRef:
+      fieldPath: metadata.name
+- name: POD_UID
+  valueFrom:
+    fieldRef:
+      fieldPath: metadata.uid
+{{- end }}
+
 {{- /* Trust anchors of the mesh, and the token that proves the service to sentry. */}}
 {{- define "trilby.identityMounts" -}}
 - name: dapr-trust-bundle

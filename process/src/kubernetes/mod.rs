@@ -7,6 +7,7 @@ mod events;
 pub mod lease;
 mod list;
 mod object;
+mod pod_events;
 mod sanitizer;
 #[cfg(feature = "testing")]
 pub mod testing;
@@ -19,6 +20,7 @@ pub use error::{is_conflict, is_forbidden, is_missing};
 pub use events::Events;
 pub use list::{list, scoped_api};
 pub use object::Object;
+pub use pod_events::PodEvents;
 pub use sanitizer::Sanitizer;
 pub(crate) use watch::watches;
 pub use watch::{Event, events, watch, watch_optional, watch_reduced};

@@ -61,3 +61,10 @@ roleRef:
   resourceNames: [dapr-trust-bundle]
   verbs: [get]
 {{- end }}
+
+{{- /* Allows a service to publish Events about its own pod. */}}
+{{- define "rbac.podEventRules" -}}
+- apiGroups: [events.k8s.io]
+  resources: [events]
+  verbs: [create]
+{{- end }}
