@@ -116,6 +116,8 @@ impl Store {
     /// Replaces everything.
     pub fn reset(&self, resources: Vec<Resource>) {
         let mut state = self.state.lock();
+        let resources = resources.into_iter();
+        let resources = resources.map(|resource| state.receive(resource)).collect();
         for change in state.index.reset(resources) {
             state.publish(&change);
             if let Some(resource) = change.resource() {
@@ -130,6 +132,7 @@ impl Store {
     pub fn apply(&self, resource: Resource) {
         let mut state = self.state.lock();
         state.notify(&resource);
+        let resource = state.receive(resource);
         if let Some(change) = state.index.apply(resource) {
             state.publish(&change);
         }
@@ -203,6 +206,11 @@ impl Store {
 // === impl State ===
 
 impl State {
+    fn receive(&self, resource: Resource) -> Resource {
+        let known = self.index.get(resource.namespace(), resource.name());
+        resource.received_at(now(), known.map(Arc::as_ref))
+    }
+
     fn notify(&self, resource: &Resource) {
         for observer in &self.observers {
             // One that is gone needs no names.

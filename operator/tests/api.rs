@@ -516,6 +516,32 @@ async fn replicas_restart_one_after_the_other() {
     assert_eq!(resiliency["spec"], "newer");
 }
 
+/// The canary is replica 0. Replica 1 lists Components, first while it runs and then while it restarts.
+#[tokio::test(start_paused = true)]
+async fn a_component_written_while_the_operator_was_down_goes_to_the_canary_first() {
+    let pod = |replica: u8| {
+        let sidecar =
+            json!({"name": "daprd", "ready": true, "image": "", "imageID": "", "restartCount": 0});
+        json!({
+            "metadata": {"name": format!("p-{replica}"), "labels": {"dapr.io/app-id": "app"}},
+            "spec": {"containers": [{"name": "daprd"}]},
+            "status": {"podIP": format!("10.0.0.{replica}"), "containerStatuses": [sidecar]},
+        })
+    };
+    let fixture = Fixture::new(json!([pod(0), pod(1)]));
+    let mut canary = fixture.watch(Kind::Component, 0).await.unwrap();
+    let mut other = fixture.watch(Kind::Component, 1).await.unwrap();
+    let written = process::now() - Duration::from_hours(1);
+    let metadata = json!({"creationTimestamp": written.to_string()});
+    fixture.add(Kind::Component, "c", json!({"metadata": metadata}));
+    next(&mut canary).await;
+    assert!(is_quiet_for(&mut other, Duration::from_secs(5)).await);
+    let refusal = fixture.components().await.unwrap_err();
+    assert_eq!(refusal.code(), Code::Unavailable);
+    drop(other);
+    assert_eq!(fixture.components().await.unwrap().len(), 1);
+}
+
 #[tokio::test(start_paused = true)]
 async fn no_replica_restarts_while_it_may_be_loading_a_component() {
     let fixture = Fixture::new(json!([]));

@@ -19,6 +19,8 @@ pub struct Resource {
     name: Box<str>,
     uid: Box<str>,
     written: Option<Timestamp>,
+    /// When this operator first received this version. `None` until it is stored.
+    received: Option<Timestamp>,
     scopes: Box<[Box<str>]>,
     secrets: Box<[Box<str>]>,
     generation: Option<i64>,
@@ -45,6 +47,7 @@ impl Resource {
             name: text("name")?,
             uid: text("uid").unwrap_or_default(),
             written,
+            received: None,
             scopes: scopes(kind, &object),
             generation: object["metadata"]["generation"].as_i64(),
             conditions: self::conditions(conditions),
@@ -52,6 +55,16 @@ impl Resource {
             json: object.to_string().into_bytes().into_boxed_slice(),
             secrets: secrets::referenced(kind, &object),
         })
+    }
+
+    /// Records that this operator receives the resource at `now`. If `known` is the same version, as
+    /// after a relist or a status update, the earlier time is kept.
+    #[must_use]
+    pub fn received_at(self, now: Timestamp, known: Option<&Self>) -> Self {
+        let version = (&self.uid, self.generation, self.written);
+        let known = known.filter(|known| (&known.uid, known.generation, known.written) == version);
+        let received = known.and_then(|known| known.received).or(Some(now));
+        Self { received, ..self }
     }
 
     /// Its kind.
@@ -82,6 +95,13 @@ impl Resource {
     /// When it was written last, but for its status, to the second; none if the API server does not say.
     pub fn written(&self) -> Option<Timestamp> {
         self.written
+    }
+
+    /// Returns the earliest time at which this operator could send this version to a sidecar: the later of
+    /// the write and its receipt. Returns `None` if the time of the write is unknown.
+    pub fn available_since(&self) -> Option<Timestamp> {
+        self.written?;
+        self.written.max(self.received)
     }
 
     /// Whether a sidecar that hears of it once more takes it for what it knows. It compares an
@@ -284,6 +304,26 @@ mod tests {
     ) {
         let resource = component_with("c", &json!({"metadata": metadata}));
         assert_eq!(resource.written(), time.map(|it| it.parse().unwrap()));
+    }
+
+    #[rstest]
+    #[case::status_update(1, 10, 20)]
+    #[case::changed_in_the_same_second(2, 10, 30)]
+    #[case::changed_later(2, 25, 30)]
+    #[case::operator_clock_is_behind(2, 40, 40)]
+    fn a_version_is_available_from_its_first_receipt(
+        #[case] generation: i64,
+        #[case] written: i64,
+        #[case] expected: i64,
+    ) {
+        let at = |second| Timestamp::from_second(second).unwrap();
+        let version = |generation, written| {
+            let metadata = json!({"generation": generation, "creationTimestamp": at(written)});
+            component_with("c", &json!({"metadata": metadata}))
+        };
+        let known = version(1, 10).received_at(at(20), None);
+        let resource = version(generation, written).received_at(at(30), Some(&known));
+        assert_eq!(resource.available_since(), Some(at(expected)));
     }
 
     #[test]

@@ -8,6 +8,7 @@ use futures::{Stream, StreamExt};
 use identity::holding;
 use identity_core::Workload;
 use inbound::Share;
+use operator_core::canary::ROLLOUT_TIME;
 use operator_core::kind::Kind;
 use operator_core::resource::Resource;
 use operator_core::secrets::Unresolved;
@@ -15,7 +16,7 @@ use operator_core::status::{had_secrets, has_secrets};
 use process::chain;
 use proto::operator::v1;
 use proto::operator::v1::operator_server::Operator;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 use tonic::{Request, Response, Status};
 
 use super::caller::{Caller, authorize};
@@ -29,6 +30,9 @@ const SEND_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a sidecar that starts waits here for the API server. daprd gives a call five seconds
 /// (Dapr: `pkg/config`).
 const READ_TIMEOUT: Duration = Duration::from_secs(4);
+
+/// The interval at which a list that waits for the canary is checked again.
+const CANARY_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 type Events<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 type Answer<T> = Result<Response<T>, Status>;
@@ -103,16 +107,24 @@ impl Api {
 
     /// Refuses a list with a Component that the sidecar may not load yet. Running sidecars list them each
     /// minute, load what is new, and keep what they have when they are refused.
+    ///
+    /// A sidecar without a stream is restarting its runtime, and exits if it is refused. Its request first
+    /// waits for the canary.
     async fn await_canaries(
         &self,
         caller: &Caller,
         components: &[Arc<Resource>],
     ) -> Result<(), Status> {
         let (app, address) = (&caller.app, caller.address.ip());
+        let deadline = Instant::now() + ROLLOUT_TIME.unsigned_abs();
         for component in components {
-            if !self.canaries.may_take(app, address, component).await {
-                let text = format!("{component:?} is not for all sidecars of the app yet");
-                return Err(Status::unavailable(text));
+            while !self.canaries.may_take(app, address, component).await {
+                let is_running = self.streams.is_used_by(&(caller.address, Kind::Component));
+                if is_running || self.stopping.is_cancelled() || Instant::now() >= deadline {
+                    let text = format!("{component:?} is not for all sidecars of the app yet");
+                    return Err(Status::unavailable(text));
+                }
+                sleep(CANARY_POLL_INTERVAL).await;
             }
         }
         Ok(())

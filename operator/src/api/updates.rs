@@ -218,7 +218,7 @@ impl Subscriber {
     /// For how much longer sidecars of the app may be loading a changed Component.
     fn component_rollout(&self) -> Option<Duration> {
         let own = self.components();
-        let ages = own.filter_map(|it| Some(now().duration_since(it.written()?).abs()));
+        let ages = own.filter_map(|it| Some(now().duration_since(it.available_since()?).abs()));
         (ROLLOUT_TIME - ages.min()?).try_into().ok()
     }
 
