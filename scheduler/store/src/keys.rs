@@ -19,6 +19,23 @@ pub(crate) type Record = (i64, i64, i64, i64, &'static [u8]);
 
 pub(crate) const KEYS: TableDefinition<&[u8], Record> = TableDefinition::new("keys");
 
+/// The bytes that a key takes in addition to its name and value: four numbers and two offsets.
+const OVERHEAD: usize = 40;
+
+/// Returns the bytes that a key takes in the file, without the unused part of its page.
+pub(crate) fn size(key: &[u8], value: &[u8]) -> i64 {
+    i64::try_from(OVERHEAD + key.len() + value.len()).unwrap_or(i64::MAX)
+}
+
+/// Returns the sum of [`size`] over all keys. Reads the whole table.
+pub(crate) fn total_size(
+    keys: &impl ReadableTable<&'static [u8], Record>,
+) -> Result<i64, redb::Error> {
+    let entries = keys.iter()?;
+    let sizes = entries.map(|entry| entry.map(|(key, record)| size(key.value(), record.value().4)));
+    Ok(sizes.sum::<Result<_, _>>()?)
+}
+
 /// Keys from one to another, as etcd has it: with no end the one key, with an end of `\0` all from it on.
 pub(crate) fn bounds<'k>(key: &'k [u8], end: &'k [u8]) -> (Bound<&'k [u8]>, Bound<&'k [u8]>) {
     let end = match end {

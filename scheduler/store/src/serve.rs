@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     api::Api,
-    error::ServeError,
+    error::{Error, ServeError},
     shared::Shared,
     store::{Requests, Store},
 };
@@ -32,8 +32,13 @@ const CONNECTION_WINDOW: u32 = 1024 * 1024;
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 /// Between two looks at leases and at the space that is left.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// How long changes are kept at least, unless there are too many; also between two attempts to make space.
-const TIDY_INTERVAL: Duration = Duration::from_mins(1);
+/// The minimum time for which changes are kept, unless there are too many.
+const HISTORY_INTERVAL: Duration = Duration::from_mins(1);
+/// The pause between two defragmentations of a full store from which keys are being deleted. Requests wait
+/// while one runs.
+const DEFRAGMENT_PAUSE: Duration = Duration::from_secs(10);
+/// The additional pause if no key was deleted. Pages that copy-on-write has freed may still be reclaimed.
+const IDLE_DEFRAGMENT_PAUSE: Duration = Duration::from_secs(50);
 
 /// Serves etcd's API until `stopping`: keys, watches, leases and maintenance. Whoever is connected may read
 /// and write all, so `listener` should be on loopback.
@@ -69,6 +74,7 @@ pub async fn serve(
         failed = failed => Err(failed.map_or(ServeError::Panicked, ServeError::Storage)),
         () = drain_timeout => Ok(()),
         never = maintain(&requests) => match never {},
+        error = reclaim_space(&requests) => Err(error),
     };
     let closed = spawn_blocking(move || requests.shared.close()).await;
     closed.map_err(|error| redb::Error::Io(error.into()))?;
@@ -83,15 +89,29 @@ async fn maintain(requests: &Requests) -> Infallible {
         requests.expire().await;
         shared.space.reserve();
         shared.report_space();
-        if tidied.elapsed() < TIDY_INTERVAL {
+        if tidied.elapsed() < HISTORY_INTERVAL {
             continue;
         }
         shared.history.lock().forget(old);
         (tidied, old) = (Instant::now(), *shared.revision.borrow());
-        if shared.space.is_full()
-            && let Err(error) = requests.read(Shared::defragment).await
-        {
-            tracing::warn!(%error, "the space of deleted jobs is not given back");
+    }
+}
+
+/// Defragments the file while the store is full, so that deleting keys ends that state. Returns only if the
+/// file can no longer be written.
+async fn reclaim_space(requests: &Requests) -> ServeError {
+    let (space, mut due) = (&requests.shared.space, Instant::now());
+    loop {
+        sleep(INTERVAL).await;
+        let is_useful = space.has_deletions() || due.elapsed() >= IDLE_DEFRAGMENT_PAUSE;
+        if !is_useful || !space.is_full() {
+            continue;
         }
+        match requests.read(Shared::defragment).await {
+            Ok(()) => sleep(DEFRAGMENT_PAUSE).await,
+            Err(Error::Storage(error)) => return error.into(),
+            Err(_) => return ServeError::Panicked,
+        }
+        due = Instant::now();
     }
 }

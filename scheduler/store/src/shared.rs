@@ -4,10 +4,7 @@ use std::{collections::BTreeMap, mem, sync::Arc};
 
 use parking_lot::{MappedRwLockReadGuard, Mutex, RwLock, RwLockReadGuard};
 use proto::etcd::{RangeRequest, RangeResponse, ResponseHeader};
-use redb::{
-    CompactionMode, Database, ReadableDatabase, ReadableTable, ReadableTableMetadata,
-    TableDefinition,
-};
+use redb::{CompactionMode, Database, ReadableDatabase, ReadableTable, TableDefinition};
 use tokio::sync::watch;
 
 use crate::{
@@ -69,15 +66,6 @@ impl Shared {
         })
     }
 
-    /// What keys and values take in the file, in bytes. Reads all of it.
-    ///
-    /// # Errors
-    /// If the store has ended.
-    pub(crate) fn size(&self) -> Result<u64, Error> {
-        let stats = self.database()?.begin_read()?.open_table(KEYS)?.stats()?;
-        Ok(stats.stored_bytes() + stats.metadata_bytes() + stats.fragmented_bytes())
-    }
-
     /// Gives the disk back what deleted keys took. Nobody is answered meanwhile.
     ///
     /// # Errors
@@ -85,6 +73,7 @@ impl Shared {
     pub(crate) fn defragment(&self) -> Result<(), Error> {
         let mut database = self.database.write();
         let database = database.as_mut().ok_or(Error::Stopped)?;
+        self.space.clear_deletions();
         database.compact(CompactionMode::Balanced)?;
         Ok(())
     }

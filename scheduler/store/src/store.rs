@@ -19,7 +19,7 @@ use tokio::{
 
 use crate::{
     error::{Error, OpenError},
-    keys::KEYS,
+    keys::{self, KEYS},
     request::{check, takes_space},
     shared::{NUMBERS, Shared},
     space::{Disk, Space},
@@ -73,7 +73,7 @@ fn create(directory: &Path) -> io::Result<()> {
 
 impl Store {
     /// Opens the store in this directory, which is made if it is missing. No new jobs are taken once its
-    /// file is longer than `quota`, in bytes.
+    /// file takes more than `quota` bytes of the disk.
     ///
     /// # Errors
     /// If another process has it open, a newer release has written it, or it can't be read or written.
@@ -92,7 +92,7 @@ impl Store {
             .set_cache_size(CACHE)
             .create_with_backend(disk)
             .map_err(redb::Error::from)
-            .and_then(|database| Ok((begin(&database)?, database)));
+            .and_then(|database| Ok((begin(&database, &space)?, database)));
         match opened {
             Ok((Ok(revision), database)) => {
                 space.reserve();
@@ -133,7 +133,7 @@ impl Store {
 
 /// The revision from which it goes on, or the format if that is unknown. Nobody can have a lease yet, so
 /// keys that went with one go now.
-fn begin(database: &Database) -> Result<Result<i64, i64>, redb::Error> {
+fn begin(database: &Database, space: &Space) -> Result<Result<i64, i64>, redb::Error> {
     let writing = database.begin_write()?;
     let revision = {
         let mut numbers = writing.open_table(NUMBERS)?;
@@ -154,6 +154,7 @@ fn begin(database: &Database) -> Result<Result<i64, i64>, redb::Error> {
             }
         }
         leased.retain(|_, ()| false)?;
+        space.record(keys::total_size(&keys)?);
         numbers.insert("format", FORMAT)?;
         numbers.insert("revision", revision)?;
         revision

@@ -41,6 +41,8 @@ pub(crate) struct Transactions<'t> {
     history: &'t Mutex<History>,
     /// Of the last change.
     pub(crate) revision: i64,
+    /// The change in the size of all keys, in bytes.
+    pub(crate) growth: i64,
     /// By the transaction that is under way.
     written: HashSet<Bytes>,
 }
@@ -60,6 +62,7 @@ impl<'t> Transactions<'t> {
             leases,
             history,
             revision,
+            growth: 0,
             written: HashSet::new(),
         })
     }
@@ -231,6 +234,9 @@ impl<'t> Transactions<'t> {
         if !self.written.insert(kv.key.clone()) {
             return Err(Error::DuplicateKey);
         }
+        let size = |kv: &KeyValue| keys::size(&kv.key, &kv.value);
+        let added = if kind == EventType::Put { size(&kv) } else { 0 };
+        self.growth += added - previous.as_ref().map_or(0, size);
         self.history.lock().push(Event {
             r#type: kind.into(),
             kv: Some(kv),

@@ -98,11 +98,12 @@ impl Writer {
                 }
             }
         }
-        let after = transactions.revision;
+        let (after, growth) = (transactions.revision, transactions.growth);
         drop(transactions);
         if after > before {
             writing.open_table(NUMBERS)?.insert("revision", after)?;
             writing.commit()?;
+            self.shared.space.record(growth);
             revision.send_replace(after);
         }
         Ok(Ok(answers))

@@ -1,8 +1,9 @@
 //! Keys.
 
 use proto::etcd::{
-    DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse, RangeRequest, RangeResponse,
-    TxnRequest, TxnResponse, kv_server::Kv, request_op, response_op,
+    CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest,
+    PutResponse, RangeRequest, RangeResponse, TxnRequest, TxnResponse, kv_server::Kv, request_op,
+    response_op,
 };
 use tonic::{Request, Response, Status};
 
@@ -46,5 +47,16 @@ impl Kv for Api {
     async fn txn(&self, request: Request<TxnRequest>) -> Answer<TxnResponse> {
         let answer = self.requests.transact(request.into_inner()).await?;
         Ok(Response::new(answer))
+    }
+
+    /// Discards nothing. The file holds no old revisions, and the history in memory has its own limits, so
+    /// compacting it would only cancel watches.
+    async fn compact(&self, request: Request<CompactionRequest>) -> Answer<CompactionResponse> {
+        let header = self.requests.shared.header();
+        if request.get_ref().revision > header.revision {
+            return Err(Error::FutureRevision.into());
+        }
+        let header = Some(header);
+        Ok(Response::new(CompactionResponse { header }))
     }
 }

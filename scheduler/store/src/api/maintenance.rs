@@ -1,19 +1,18 @@
 //! How the store is, and its care.
 
 use proto::etcd::{
-    AlarmRequest, AlarmResponse, DefragmentRequest, DefragmentResponse, StatusRequest,
-    StatusResponse, maintenance_server::Maintenance,
+    AlarmMember, AlarmRequest, AlarmResponse, AlarmType, DefragmentRequest, DefragmentResponse,
+    StatusRequest, StatusResponse, alarm_request::AlarmAction, maintenance_server::Maintenance,
 };
-use tonic::{Request, Response, Status};
+use tonic::{Request, Response};
 
 use super::{Answer, Api};
-use crate::{header::MEMBER, shared::Shared};
+use crate::{error::Error, header::MEMBER, shared::Shared};
 
 #[tonic::async_trait]
 impl Maintenance for Api {
     async fn status(&self, _: Request<StatusRequest>) -> Answer<StatusResponse> {
         let shared = &self.requests.shared;
-        let in_use = self.requests.read(Shared::size).await?;
         let alarm = shared
             .space
             .is_full()
@@ -21,10 +20,10 @@ impl Maintenance for Api {
         Ok(Response::new(StatusResponse {
             header: Some(shared.header()),
             version: env!("CARGO_PKG_VERSION").to_owned(),
-            db_size: shared.space.length().cast_signed(),
+            db_size: shared.space.size().cast_signed(),
             leader: MEMBER,
             errors: alarm.into_iter().collect(),
-            db_size_in_use: in_use.cast_signed(),
+            db_size_in_use: shared.space.in_use(),
         }))
     }
 
@@ -34,9 +33,22 @@ impl Maintenance for Api {
         Ok(Response::new(DefragmentResponse { header }))
     }
 
-    async fn alarm(&self, _: Request<AlarmRequest>) -> Answer<AlarmResponse> {
-        Err(Status::unimplemented(
-            "alarms clear once space is free; see Status",
-        ))
+    /// Lists the active alarms. NOSPACE reflects the free space and clears by itself, so a request
+    /// to deactivate it has no effect.
+    async fn alarm(&self, request: Request<AlarmRequest>) -> Answer<AlarmResponse> {
+        let shared = &self.requests.shared;
+        let is_listed = match request.get_ref().action() {
+            AlarmAction::Get => shared.space.is_full(),
+            AlarmAction::Deactivate => false,
+            AlarmAction::Activate => return Err(Error::Unknown("activating alarms").into()),
+        };
+        let alarm = is_listed.then_some(AlarmMember {
+            member_id: MEMBER,
+            alarm: AlarmType::Nospace.into(),
+        });
+        Ok(Response::new(AlarmResponse {
+            header: Some(shared.header()),
+            alarms: alarm.into_iter().collect(),
+        }))
     }
 }

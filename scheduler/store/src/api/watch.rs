@@ -68,7 +68,7 @@ fn changes(watch: &mut WatchCreateRequest, history: &History, now: i64) -> Watch
         header: Some(header(now)),
         ..WatchResponse::default()
     };
-    match history.between(watch.start_revision, now) {
+    match history.between(watch.start_revision, now, watch.prev_kv) {
         Ok(changes) => {
             let bounds = bounds(&watch.key, &watch.range_end);
             let key = |event: &Event| event.kv.as_ref().map(|kv| kv.key.clone());

@@ -29,7 +29,7 @@ async fn keeps_all_but_what_goes_with_a_lease() {
             .ask(&txn(vec![], vec![get("b"), get("c")], vec![]))
             .await;
         assert!(found.starts_with("3: ") && found.matches("mod_revision: 2").count() == 1);
-        let mut watch = store.watch(2).await;
+        let mut watch = store.watch(2, false).await;
         assert!(next(&mut watch).await.created);
         let ended = next(&mut watch).await;
         assert_eq!((ended.canceled, ended.compact_revision), (true, 4));

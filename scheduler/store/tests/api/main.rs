@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail loudly")]
 
+mod capacity;
 mod file;
 mod requests;
 mod server;
@@ -64,6 +65,8 @@ async fn answers_as_etcd_does() {
         Ask::range("a", "\0", 1),
         Ask::range("b", "a", 0),
         Ask::range("a", "\0", -1),
+        Ask::Compact(1000),
+        Ask::Compact(3),
     ]);
     beside_etcd(async |mut store, mut etcd| {
         for ask in table {

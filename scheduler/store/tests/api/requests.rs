@@ -17,6 +17,7 @@ pub(crate) enum Ask {
     Put(PutRequest),
     Delete(DeleteRangeRequest),
     Txn(TxnRequest),
+    Compact(i64),
     Grant(i64),
     KeepAlive(i64),
     Revoke(i64),

@@ -6,8 +6,8 @@ use cluster::{Group, Progress, Tools, free_ports};
 use futures::{StreamExt, stream};
 use identity::Listener;
 use proto::etcd::{
-    Event, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest, RangeRequest,
-    ResponseHeader, TxnResponse, WatchCreateRequest, WatchRequest, WatchResponse,
+    CompactionRequest, Event, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest,
+    RangeRequest, ResponseHeader, TxnResponse, WatchCreateRequest, WatchRequest, WatchResponse,
     kv_client::KvClient, lease_client::LeaseClient, response_op::Response,
     watch_client::WatchClient, watch_request::RequestUnion,
 };
@@ -25,11 +25,11 @@ use tonic::{
 use crate::requests::Ask;
 
 /// Longer than any of this takes on a machine under load.
-const DEADLINE: Duration = Duration::from_mins(1);
+pub(crate) const DEADLINE: Duration = Duration::from_mins(1);
 
 /// Either of the two.
 pub(crate) struct Server {
-    channel: Channel,
+    pub(crate) channel: Channel,
     revision: i64,
 }
 
@@ -129,6 +129,11 @@ impl Server {
                 let done = kv.txn(txn).await.map(tonic::Response::into_inner);
                 self.describe(done.map(|mut it| (it.header.take(), without_headers(it))))
             }
+            Ask::Compact(revision) => {
+                let physical = true;
+                let compacted = kv.compact(CompactionRequest { revision, physical }).await;
+                self.describe(compacted.map(|response| (response.into_inner().header, ())))
+            }
             Ask::Grant(id) => {
                 let granted = leases
                     .lease_grant(LeaseGrantRequest { ttl: 3600, id })
@@ -161,7 +166,7 @@ impl Server {
 
     /// The changes of all keys but `a`, from one revision to another.
     pub(crate) async fn changes(&self, from: i64, to: i64) -> Vec<Event> {
-        let (mut answers, mut changes) = (self.watch(from).await, Vec::<Event>::new());
+        let (mut answers, mut changes) = (self.watch(from, true).await, Vec::<Event>::new());
         let is_last = |change: &Event| change.kv.as_ref().unwrap().mod_revision >= to;
         while !changes.last().is_some_and(is_last) {
             changes.extend(next(&mut answers).await.events);
@@ -170,17 +175,20 @@ impl Server {
     }
 
     /// Watches all keys but `a`.
-    pub(crate) async fn watch(&self, from: i64) -> Streaming<WatchResponse> {
+    pub(crate) async fn watch(&self, from: i64, prev_kv: bool) -> Streaming<WatchResponse> {
         let create = RequestUnion::CreateRequest(WatchCreateRequest {
             key: "b".into(),
             range_end: "\0".into(),
             start_revision: from,
-            prev_kv: true,
+            prev_kv,
             ..WatchCreateRequest::default()
         });
         let request_union = Some(create);
         let requests = stream::iter([WatchRequest { request_union }]).chain(stream::pending());
-        let answers = WatchClient::new(self.channel.clone()).watch(requests).await;
+        let answers = WatchClient::new(self.channel.clone())
+            .max_decoding_message_size(usize::MAX)
+            .watch(requests)
+            .await;
         answers.unwrap().into_inner()
     }
 }

@@ -1,0 +1,133 @@
+//! Large commits, and a store that is full.
+
+use proto::etcd::{
+    AlarmRequest, DeleteRangeRequest, PutRequest, StatusRequest, StatusResponse,
+    kv_client::KvClient, maintenance_client::MaintenanceClient,
+};
+use scheduler_store::Store;
+use tokio::time::timeout;
+use tonic::{Code, Status};
+
+use crate::{
+    requests::Ask,
+    server::{DEADLINE, Server, next, serving},
+};
+
+const MIB: usize = 1024 * 1024;
+
+fn key(number: usize) -> String {
+    format!("job-{number:04}")
+}
+
+async fn put(store: &Server, number: usize, bytes: usize) -> Result<(), Status> {
+    let request = PutRequest {
+        key: key(number).into(),
+        value: vec![1; bytes].into(),
+        lease: 0,
+    };
+    let mut client = KvClient::new(store.channel.clone());
+    client.put(request).await.map(drop)
+}
+
+/// Deletes the first `count` keys in one transaction.
+async fn delete(store: &mut Server, count: usize) {
+    let request = DeleteRangeRequest {
+        key: key(0).into(),
+        range_end: key(count).into(),
+        prev_kv: false,
+    };
+    let response = store.ask(&Ask::Delete(request)).await;
+    assert!(
+        response.contains(&format!("deleted: {count},")),
+        "{response}"
+    );
+}
+
+async fn status(store: &Server) -> StatusResponse {
+    let mut client = MaintenanceClient::new(store.channel.clone());
+    client.status(StatusRequest {}).await.unwrap().into_inner()
+}
+
+/// Returns the number of alarms according to the Alarm and the Status RPC.
+async fn alarms(store: &Server) -> [usize; 2] {
+    let mut client = MaintenanceClient::new(store.channel.clone());
+    let listed = client.alarm(AlarmRequest::default()).await.unwrap();
+    [
+        listed.get_ref().alarms.len(),
+        status(store).await.errors.len(),
+    ]
+}
+
+#[tokio::test]
+async fn neither_a_large_delete_nor_a_compaction_cancels_a_watch() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = Store::open(folder.path(), u64::MAX).unwrap();
+    serving(store, async |mut store| {
+        for number in 0..20 {
+            put(&store, number, MIB).await.unwrap();
+        }
+        delete(&mut store, 20).await;
+        let deleted = store.revision();
+        store.ask(&Ask::Compact(deleted)).await;
+        for (prev_kv, expected) in [(false, (false, 20)), (true, (true, 0))] {
+            let mut watch = store.watch(deleted, prev_kv).await;
+            assert!(next(&mut watch).await.created);
+            let response = next(&mut watch).await;
+            assert_eq!((response.canceled, response.events.len()), expected);
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn status_follows_the_size_of_the_keys_across_a_restart() {
+    let folder = tempfile::tempdir().unwrap();
+    let open = || Store::open(folder.path(), u64::MAX).unwrap();
+    let mut in_use = 0;
+    serving(open(), async |mut store| {
+        for (number, bytes) in [(0, 50_000), (1, 20_000), (1, 10_000)] {
+            put(&store, number, bytes).await.unwrap();
+        }
+        delete(&mut store, 1).await;
+        let status = status(&store).await;
+        in_use = status.db_size_in_use;
+        assert!((10_000..10_100).contains(&in_use) && in_use < status.db_size);
+    })
+    .await;
+    serving(open(), async |store| {
+        assert_eq!(status(&store).await.db_size_in_use, in_use);
+    })
+    .await;
+}
+
+/// The keys at the start of the file are deleted, so the file shrinks only if the others are moved.
+#[tokio::test]
+async fn a_full_store_accepts_deletes_and_then_recovers() {
+    const VALUE: usize = 60_000;
+    let folder = tempfile::tempdir().unwrap();
+    let store = Store::open(folder.path(), 6 * MIB as u64).unwrap();
+    let mut is_full = store.is_full();
+    serving(store, async |mut store| {
+        let mut count = 0;
+        let refusal = loop {
+            match put(&store, count, VALUE).await {
+                Ok(()) => count += 1,
+                Err(status) => break status,
+            }
+        };
+        assert_eq!(refusal.code(), Code::ResourceExhausted);
+        assert_eq!(alarms(&store).await, [1, 1]);
+        let mut becomes = async |full| {
+            let changed = timeout(DEADLINE / 2, is_full.wait_for(|is_full| *is_full == full));
+            assert!(changed.await.is_ok(), "is_full does not become {full}");
+        };
+        becomes(true).await;
+        delete(&mut store, count / 3).await;
+        becomes(false).await;
+        assert_eq!(alarms(&store).await, [0, 0]);
+        for number in 0..count / 6 {
+            put(&store, number, VALUE).await.unwrap();
+        }
+    })
+    .await;
+}
