@@ -96,6 +96,9 @@ pub struct EtcdFlags {
     /// Address of etcd's API
     #[arg(long, default_value = "localhost")]
     pub etcd_client_listen_address: String,
+    /// Serve etcd's API on this Unix socket instead of a TCP port; its directory must have mode 0700
+    #[arg(long, value_name = "FILE", value_parser = crate::etcd::socket::parse)]
+    pub etcd_client_socket: Option<PathBuf>,
     /// Most bytes that are stored
     #[arg(long, default_value = "9.2E")]
     pub etcd_space_quota: Quantity,

@@ -23,9 +23,9 @@ pub(crate) struct Ports {
     /// Port for certificates
     #[arg(long = "sentry-port", default_value_t = 50001, value_name = "PORT")]
     pub(crate) sentry: u16,
-    /// Port at which `dapr scheduler` looks for jobs
-    #[arg(long = "etcd-port", default_value_t = 2379, value_name = "PORT")]
-    etcd: u16,
+    /// Loopback port of the job store, for `dapr scheduler` [default: 2379]
+    #[arg(long = "etcd-port", value_name = "PORT")]
+    pub(crate) etcd: Option<u16>,
     /// Port of /healthz
     #[arg(long = "healthz-port", default_value_t = 58080, value_name = "PORT")]
     pub(crate) healthz: u16,
@@ -112,7 +112,11 @@ impl Settings<'_> {
 
     fn scheduler(&self) -> Vec<OsString> {
         let mut line = self.common("dapr-scheduler", self.ports.scheduler);
-        line.push(flag("--etcd-client-port", self.ports.etcd.to_string()));
+        line.push(match self.ports.etcd {
+            Some(port) => flag("--etcd-client-port", port.to_string()),
+            // The store has no authentication, so a port would bypass tokens and mTLS.
+            None => flag("--etcd-client-socket", self.data.join("run/etcd.sock")),
+        });
         line.extend(match self.peers {
             None => vec![
                 "--etcd-in-process".into(),

@@ -307,6 +307,16 @@ mod tests {
     }
 
     #[rstest::rstest]
+    #[case("", "--etcd-client-socket=/var/lib/trilby/run/etcd.sock")]
+    #[case("etcd-port: 2379", "--etcd-client-port=2379")]
+    fn the_job_store_has_a_port_only_on_request(#[case] text: &str, #[case] expected: &str) {
+        let config = Config::parse_file(text).unwrap();
+        let mut flags = config.settings(None).command_lines().scheduler;
+        flags.retain(|flag| flag.to_string_lossy().starts_with("--etcd-client-"));
+        assert_eq!(flags, [expected]);
+    }
+
+    #[rstest::rstest]
     #[case(
         "# a\ntrustDomain: x",
         "line 2: unknown setting trustDomain; did you mean trust-domain?"

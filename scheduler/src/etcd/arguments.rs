@@ -4,6 +4,7 @@ use std::{net::IpAddr, path::Path};
 
 use http::{Uri, uri::InvalidUri};
 
+use super::socket;
 use crate::flags::{EtcdFlags, Flags};
 
 /// Why etcd can't be started from these flags.
@@ -38,6 +39,7 @@ pub(super) fn arguments(
     let own = peers.iter().find(|(id, _)| *id == flags.id);
     let (_, own) = own.ok_or_else(|| ClusterError::Missing(flags.id.clone()))?;
     let client = client_url(etcd);
+    let socket = etcd.etcd_client_socket.as_deref().map(socket::url);
     // A quota beyond what etcd can count is its default, as in Dapr.
     let quota = etcd.etcd_space_quota.units().unwrap_or_default();
     let mut arguments = vec![
@@ -49,7 +51,13 @@ pub(super) fn arguments(
             "--listen-peer-urls={}",
             peer_listener(own, flags.is_in_kubernetes())
         ),
-        format!("--listen-client-urls={client}"),
+        format!(
+            "--listen-client-urls={}",
+            socket.as_ref().unwrap_or(&client)
+        ),
+        // The JSON gateway accepts requests from web pages of any origin.
+        "--enable-grpc-gateway=false".to_owned(),
+        // etcd requires a host and a port here, even if it listens on a socket.
         format!("--advertise-client-urls={client}"),
         format!("--quota-backend-bytes={quota}"),
         format!("--auto-compaction-mode={}", etcd.etcd_compaction_mode),
@@ -159,8 +167,11 @@ pub(super) fn client_url(flags: &EtcdFlags) -> String {
     )
 }
 
-/// Where this process finds it, as host:port: "all addresses" can't be connected to.
+/// Returns where this process connects to its etcd: the URL of a Unix socket, or host:port.
 pub(super) fn own_address(flags: &EtcdFlags) -> String {
+    if let Some(path) = &flags.etcd_client_socket {
+        return socket::url(path);
+    }
     let host = match &*flags.etcd_client_listen_address {
         "" | "0.0.0.0" => "127.0.0.1",
         "::" | "[::]" => "::1",

@@ -5,18 +5,26 @@ use std::{convert::Infallible, future::pending, io, slice};
 use anyhow::{Context, Result, ensure};
 use identity::Listener;
 use process::Target;
-use scheduler_store::{ServeError, Store, serve};
-use tokio::sync::watch;
+use scheduler_store::{ServeError, Store, serve, serve_unix};
+use tokio::{net::UnixListener, sync::watch};
 use tokio_util::sync::CancellationToken;
 
-use super::{Client, Credentials, data_dir};
+use super::{Client, Credentials, data_dir, socket};
 use crate::flags::{EtcdFlags, Flags};
 
 /// An open store.
 #[derive(Debug)]
 pub(crate) struct InProcess {
     store: Store,
-    listener: Listener,
+    listener: ApiListener,
+    /// host:port, or the URL of a Unix socket.
+    address: String,
+}
+
+#[derive(Debug)]
+enum ApiListener {
+    Tcp(Listener),
+    Unix(UnixListener),
 }
 
 // === impl InProcess ===
@@ -39,20 +47,23 @@ impl InProcess {
             etcd.display()
         );
         let quota = flags.etcd.etcd_space_quota.units().unwrap_or(i64::MAX);
+        // The store's lock comes first, so that a second process cannot replace the socket.
+        let store = Store::open(&directory, quota.unsigned_abs())?;
+        let (listener, address) = listen(&flags.etcd).await?;
         Ok(Self {
-            store: Store::open(&directory, quota.unsigned_abs())?,
-            listener: listen(&flags.etcd).await?,
+            store,
+            listener,
+            address,
         })
     }
 
     /// A client of it.
     ///
     /// # Errors
-    /// If it has no address.
+    /// If its address is not a valid URL.
     pub(crate) fn client(&self) -> Result<Client> {
-        let address = self.listener.address()?.to_string();
         Ok(Client::new(
-            slice::from_ref(&address),
+            slice::from_ref(&self.address),
             Credentials::default(),
             None,
         )?)
@@ -68,15 +79,33 @@ impl InProcess {
         stopping: CancellationToken,
     ) -> Result<(), ServeError> {
         let reported = report(self.store.is_full(), ready);
+        let serving = async {
+            match self.listener {
+                ApiListener::Tcp(listener) => serve(self.store, listener, stopping).await,
+                ApiListener::Unix(listener) => serve_unix(self.store, listener, stopping).await,
+            }
+        };
         tokio::select! {
-            served = serve(self.store, self.listener, stopping) => served,
+            served = serving => served,
             never = reported => match never {},
         }
     }
 }
 
+/// Returns the listener that the flags select, and its address.
+async fn listen(flags: &EtcdFlags) -> Result<(ApiListener, String)> {
+    let Some(path) = &flags.etcd_client_socket else {
+        let listener = listen_tcp(flags).await?;
+        let address = listener.address()?.to_string();
+        return Ok((ApiListener::Tcp(listener), address));
+    };
+    let listener = socket::prepare(path).and_then(|()| UnixListener::bind(path));
+    let listener = listener.with_context(|| format!("listen on {}", path.display()))?;
+    Ok((ApiListener::Unix(listener), socket::url(path)))
+}
+
 /// Listens where `dapr scheduler` looks for etcd. If somebody else is there, all but that command works.
-async fn listen(flags: &EtcdFlags) -> Result<Listener> {
+async fn listen_tcp(flags: &EtcdFlags) -> Result<Listener> {
     let (host, port) = (&flags.etcd_client_listen_address, flags.etcd_client_port);
     match Listener::bind(&config::listen::addresses(host, port)?, None).await {
         Err(error) if error.kind() == io::ErrorKind::AddrInUse => {

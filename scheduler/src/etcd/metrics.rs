@@ -2,8 +2,16 @@
 
 use std::time::Duration;
 
-use identity::http_get;
-use tokio::time::timeout;
+use axum::body::Body;
+use bytes::Bytes;
+use http::{Request, Response, header::HOST};
+use hyper::client::conn::http1;
+use hyper_util::rt::TokioIo;
+use identity::{http_get, read_body};
+use process::BoxError;
+use tokio::{net::UnixStream, time::timeout};
+
+use super::socket;
 
 /// Prometheus waits for 10 s.
 const TIMEOUT: Duration = Duration::from_secs(3);
@@ -12,14 +20,10 @@ const MAX_BODY: usize = 4 << 20;
 /// Others are of a process, and this one has them too.
 const OWN: [&str; 2] = ["etcd_", "grpc_"];
 
-/// What etcd serves at this address, host:port, in Prometheus' text format; nothing if it is down.
+/// Returns etcd's metrics in the Prometheus text format, or an empty string if etcd is down.
+/// `address` is host:port or the URL of a Unix socket.
 pub(crate) async fn metrics(address: String) -> String {
-    match timeout(
-        TIMEOUT,
-        http_get(&format!("http://{address}/metrics"), MAX_BODY),
-    )
-    .await
-    {
+    match timeout(TIMEOUT, fetch(&address)).await {
         Ok(Ok(answer)) => String::from_utf8_lossy(answer.body())
             .lines()
             .filter(|line| is_own(line))
@@ -29,6 +33,19 @@ pub(crate) async fn metrics(address: String) -> String {
             String::new()
         }
     }
+}
+
+async fn fetch(address: &str) -> Result<Response<Bytes>, BoxError> {
+    let Some(path) = address.strip_prefix(socket::SCHEME) else {
+        return http_get(&format!("http://{address}/metrics"), MAX_BODY).await;
+    };
+    let stream = TokioIo::new(UnixStream::connect(path).await?);
+    let (mut sender, connection) = http1::handshake(stream).await?;
+    let request = Request::get("/metrics").header(HOST, "localhost");
+    let request = request.body(Body::empty())?;
+    // Dropping the sender closes the connection.
+    let response = async move { read_body(sender.send_request(request).await?, MAX_BODY).await };
+    tokio::join!(response, connection).0
 }
 
 fn is_own(line: &str) -> bool {

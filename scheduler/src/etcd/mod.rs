@@ -13,6 +13,7 @@ mod members;
 mod metrics;
 pub(crate) mod request;
 mod server;
+pub(crate) mod socket;
 
 pub(crate) use arguments::ClusterError;
 pub(crate) use client::{Client, Page};

@@ -23,7 +23,7 @@ use tokio_util::sync::CancellationToken;
 use super::{
     Client, ClusterError, Credentials,
     arguments::{addresses, arguments, own_address},
-    data_dir, launcher,
+    data_dir, launcher, socket,
 };
 use crate::{flags::Flags, replicas::Joiner, security::Security};
 
@@ -73,6 +73,7 @@ pub(crate) struct Server {
     root: PathBuf,
     data: PathBuf,
     address: String,
+    socket: Option<PathBuf>,
     client: Client,
     /// Bytes that its data may have.
     quota: i64,
@@ -106,6 +107,7 @@ impl Server {
             data,
             client: Client::new(slice::from_ref(&address), Credentials::default(), None)?,
             address,
+            socket: flags.etcd.etcd_client_socket.clone(),
             quota: match flags.etcd.etcd_space_quota.units() {
                 None | Some(0) => DEFAULT_QUOTA,
                 Some(quota) => quota,
@@ -119,7 +121,7 @@ impl Server {
         self.client.clone()
     }
 
-    /// Where it is, as host:port.
+    /// Returns its address: host:port, or the URL of a Unix socket.
     pub(crate) fn address(&self) -> String {
         self.address.clone()
     }
@@ -156,6 +158,7 @@ impl Server {
             data_dir::set_aside(&self.data)?;
         }
         data_dir::prepare(&self.root, &self.data)?;
+        self.socket.as_deref().map_or(Ok(()), socket::prepare)?;
         let is_empty = data_dir::is_empty(&self.data)?;
         let joining = self.joins_existing(is_empty);
         let Some(joins) = stopping.run_until_cancelled(joining).await else {

@@ -26,5 +26,5 @@ mod transaction;
 mod writer;
 
 pub use error::{OpenError, ServeError};
-pub use serve::serve;
+pub use serve::{serve, serve_unix};
 pub use store::Store;

@@ -1,17 +1,21 @@
 //! The server, and what has to be done from time to time.
 
-use std::{convert::Infallible, time::Duration};
+use std::{convert::Infallible, io, time::Duration};
 
+use futures::{Stream, stream};
 use identity::{CallLimit, Listener};
 use proto::etcd::{
     kv_server::KvServer, lease_server::LeaseServer, maintenance_server::MaintenanceServer,
     watch_server::WatchServer,
 };
 use tokio::{
+    io::{AsyncRead, AsyncWrite},
+    net::UnixListener,
     task::spawn_blocking,
     time::{Instant, sleep},
 };
 use tokio_util::sync::CancellationToken;
+use tonic::transport::server::Connected;
 
 use crate::{
     api::Api,
@@ -50,6 +54,35 @@ pub async fn serve(
     listener: Listener,
     stopping: CancellationToken,
 ) -> Result<(), ServeError> {
+    serve_incoming(store, listener.incoming(), stopping).await
+}
+
+/// Serves etcd's API on a Unix socket until `stopping`. File permissions are the only access
+/// control.
+///
+/// # Errors
+/// If the store's file can no longer be read or written.
+pub async fn serve_unix(
+    store: Store,
+    listener: UnixListener,
+    stopping: CancellationToken,
+) -> Result<(), ServeError> {
+    let incoming = stream::unfold(listener, |listener| async {
+        let accepted = listener.accept().await;
+        if accepted.is_err() {
+            // Errors such as EMFILE repeat immediately.
+            sleep(INTERVAL).await;
+        }
+        Some((accepted.map(|(stream, _)| stream), listener))
+    });
+    serve_incoming(store, incoming, stopping).await
+}
+
+async fn serve_incoming<Io: AsyncRead + AsyncWrite + Connected + Unpin + Send + 'static>(
+    store: Store,
+    incoming: impl Stream<Item = io::Result<Io>>,
+    stopping: CancellationToken,
+) -> Result<(), ServeError> {
     let Store { requests, failed } = store;
     let api = Api {
         requests: requests.clone(),
@@ -64,7 +97,7 @@ pub async fn serve(
         .add_service(WatchServer::new(api.clone()))
         .add_service(LeaseServer::new(api.clone()))
         .add_service(MaintenanceServer::new(api))
-        .serve_with_incoming_shutdown(listener.incoming(), stopping.clone().cancelled_owned());
+        .serve_with_incoming_shutdown(incoming, stopping.clone().cancelled_owned());
     let drain_timeout = async {
         stopping.cancelled().await;
         sleep(DRAIN_TIMEOUT).await;

@@ -8,6 +8,7 @@
 )]
 
 mod cli;
+mod client_api;
 mod deaths;
 mod kills;
 mod migration;

@@ -27,6 +27,7 @@ pub(crate) struct Replica {
     flags: Vec<String>,
     port: u16,
     healthz: u16,
+    metrics: u16,
     child: Option<Child>,
 }
 
@@ -71,6 +72,7 @@ impl Replica {
             flags,
             port,
             healthz,
+            metrics,
             child: None,
         };
         replica.restart();
@@ -166,12 +168,12 @@ impl Replica {
     }
 
     async fn health(&self) -> std::io::Result<String> {
-        let mut stream = TcpStream::connect(("127.0.0.1", self.healthz)).await?;
-        let request = b"GET /healthz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
-        stream.write_all(request).await?;
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).await?;
-        Ok(answer)
+        http(self.healthz, "GET /healthz", "").await
+    }
+
+    /// Returns the HTTP response of its metrics endpoint.
+    pub(crate) async fn metrics(&self) -> String {
+        http(self.metrics, "GET /metrics", "").await.unwrap()
     }
 
     /// Waits until it lists so many replicas.
@@ -214,6 +216,20 @@ impl Drop for Replica {
     fn drop(&mut self) {
         self.kill();
     }
+}
+
+/// Sends an HTTP/1.1 request such as `GET /healthz` to a loopback port, and returns the response.
+pub(crate) async fn http(port: u16, request: &str, body: &str) -> std::io::Result<String> {
+    let mut stream = TcpStream::connect(("127.0.0.1", port)).await?;
+    let length = body.len();
+    let request = format!(
+        "{request} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\
+         Content-Length: {length}\r\n\r\n{body}"
+    );
+    stream.write_all(request.as_bytes()).await?;
+    let mut response = String::new();
+    stream.read_to_string(&mut response).await?;
+    Ok(response)
 }
 
 /// Built once, if it is not there.

@@ -13,6 +13,8 @@ use crate::command_lines::{Certificates, Ports, Settings};
 
 /// Who listens here alone is out of reach for other machines.
 const LOOPBACK: &str = "localhost";
+/// The only port that `dapr scheduler` connects to.
+const ETCD_PORT: u16 = 2379;
 
 /// What `trilby dev` may be told.
 #[derive(Args, Clone, Debug)]
@@ -80,7 +82,10 @@ impl Flags {
     pub(super) fn settings<'s>(&'s self, data: &'s Path) -> Settings<'s> {
         Settings {
             listen: &self.listen,
-            ports: self.ports,
+            ports: Ports {
+                etcd: self.ports.etcd.or(Some(ETCD_PORT)),
+                ..self.ports
+            },
             data,
             log_level: &self.log_level,
             certificates: self.mtls.then_some(Certificates {

@@ -1,0 +1,83 @@
+//! The Unix socket of `--etcd-client-socket`.
+//!
+//! etcd's API has no authentication. Every local user can connect to a loopback port, but only the
+//! owner can reach a socket in a directory with mode 0700.
+
+use std::{
+    fs::{self, DirBuilder},
+    io,
+    os::unix::fs::{DirBuilderExt, MetadataExt},
+    path::{Path, PathBuf},
+};
+
+use anyhow::{Result, ensure};
+
+/// The scheme by which etcd and tonic recognize the URL of a socket.
+pub(super) const SCHEME: &str = "unix://";
+/// Bytes. `sockaddr_un` holds 108, including the terminating zero.
+const MAX_PATH: usize = 107;
+
+/// Parses the path of the socket and makes it absolute.
+///
+/// # Errors
+/// If the path is too long for a socket, or etcd would not read it literally in a list of URLs.
+pub(crate) fn parse(text: &str) -> Result<PathBuf> {
+    let path = std::path::absolute(text)?;
+    let text = path.to_string_lossy();
+    ensure!(
+        text.len() <= MAX_PATH && !text.contains([',', '%', '#', '?']),
+        "the path of a Unix socket must have at most {MAX_PATH} bytes and none of , % # ?; \
+         choose another directory"
+    );
+    Ok(path)
+}
+
+/// Returns the URL of the socket.
+pub(super) fn url(path: &Path) -> String {
+    format!("{SCHEME}{}", path.display())
+}
+
+/// Creates the directory of the socket with mode 0700, and removes the socket that an earlier
+/// process left behind.
+///
+/// # Errors
+/// If the directory cannot be created, or other users have access to it.
+pub(super) fn prepare(path: &Path) -> io::Result<()> {
+    let directory = path.parent().ok_or(io::ErrorKind::InvalidInput)?;
+    DirBuilder::new()
+        .recursive(true)
+        .mode(0o700)
+        .create(directory)?;
+    if fs::metadata(directory)?.mode() & 0o077 != 0 {
+        let directory = directory.display();
+        return Err(io::Error::other(format!(
+            "other users have access to {directory}; run `chmod 700 {directory}`"
+        )));
+    }
+    match fs::remove_file(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        removed => removed,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rejects_a_directory_that_other_users_can_enter() {
+        let root = tempfile::tempdir().unwrap();
+        let socket = root.path().join("run/etcd.sock");
+        prepare(&socket).unwrap();
+        let open = std::os::unix::fs::PermissionsExt::from_mode(0o755);
+        fs::set_permissions(root.path().join("run"), open).unwrap();
+        assert!(prepare(&socket).unwrap_err().to_string().contains("chmod"));
+    }
+
+    #[test]
+    fn rejects_paths_that_etcd_cannot_listen_on() {
+        assert!(parse("/var/lib/trilby/run/etcd.sock").is_ok());
+        assert!(parse("/var/lib/a,b/etcd.sock").is_err());
+        assert!(parse(&"/long".repeat(22)).is_err());
+    }
+}

@@ -1,0 +1,43 @@
+//! Access to the store's unauthenticated API by other local processes.
+
+use std::net::TcpStream;
+
+use cluster::free_ports;
+use rstest::rstest;
+
+use crate::{
+    replica::{Replica, http},
+    sidecar::{Jobs, job},
+};
+
+#[tokio::test]
+async fn etcd_has_no_json_gateway() {
+    let [port] = free_ports().unwrap();
+    let [replica] = Replica::cluster(&[&format!("--etcd-client-port={port}")]);
+    replica.answers(200).await;
+    let response = http(port, "POST /v3/kv/range", r#"{"key":"AA=="}"#).await;
+    let response = response.unwrap();
+    assert!(response.starts_with("HTTP/1.1 404 "), "{response}");
+}
+
+#[rstest]
+#[case::etcd(false)]
+#[case::in_process(true)]
+#[tokio::test]
+async fn a_socket_replaces_the_port(#[case] in_process: bool) {
+    let ([port], directory) = (free_ports().unwrap(), tempfile::tempdir().unwrap());
+    let socket = directory.path().join("run/etcd.sock");
+    let [mut replica] = Replica::cluster(&[
+        &format!("--etcd-client-port={port}"),
+        &format!("--etcd-client-socket={}", socket.display()),
+        &format!("--etcd-in-process={in_process}"),
+    ]);
+    let mut client = replica.client().await;
+    client.schedule_job(job("kept")).await.unwrap();
+    assert!(TcpStream::connect(("localhost", port)).is_err());
+    let has_etcd_metrics = replica.metrics().await.contains("etcd_server_has_leader 1");
+    assert_eq!(has_etcd_metrics, !in_process);
+    // The killed process leaves its socket behind.
+    replica.restart();
+    assert_eq!(Jobs::open(&replica).await.succeed().await, "kept");
+}
