@@ -142,10 +142,21 @@ impl Task {
         self.execute(commands);
     }
 
-    /// Called when no message is left: answers that came in time are handled before the deadline.
+    /// Handles the messages that are in the mailbox now. Later ones wait, so that a client that
+    /// keeps sending cannot postpone a deadline.
+    fn handle_queued_messages(&mut self) {
+        for _ in 0..self.messages.len() {
+            if let Ok(message) = self.messages.try_recv() {
+                self.handle_message(message);
+            }
+        }
+    }
+
+    /// Ends a batch. Answers that arrived in time are handled before a deadline that has passed.
     fn flush(&mut self) {
         let now = self.now();
         if self.core.deadline().is_some_and(|deadline| deadline <= now) {
+            self.handle_queued_messages();
             let commands = self.core.tick(now);
             self.execute(commands);
         }
@@ -260,11 +271,16 @@ impl TableSize {
 mod tests {
     use std::future::poll_fn;
 
+    use futures::future::join_all;
     use placement_core::Host;
+    use tokio::{
+        task::{JoinError, JoinSet, unconstrained},
+        time::advance,
+    };
     use tokio_util::sync::CancellationToken;
 
     use super::*;
-    use crate::{LeaderLease, Namespaces, shared::test_config};
+    use crate::{LeaderLease, Namespaces, Supervisor, namespaces::Membership, shared::test_config};
 
     #[test]
     fn warns_before_a_table_is_too_big() {
@@ -287,12 +303,42 @@ mod tests {
         );
     }
 
+    #[tokio::test(start_paused = true)]
+    async fn answers_in_the_mailbox_are_handled_before_the_timeout() {
+        let (namespaces, supervisor) = Namespaces::new(test_config(LeaderLease::unlimited()));
+        let _supervisor = run(supervisor);
+        let join = |entities: &[&str]| {
+            let host = Host {
+                entities: entities.iter().map(ToString::to_string).collect(),
+                ..Host::default()
+            };
+            let queue = Arc::new(SendQueue::new(false));
+            namespaces.join(host, queue).unwrap()
+        };
+        let mut members: Vec<_> = (0..2 * MAX_BATCH).map(|_| join(&[])).collect();
+        members.push(join(&["counter"]));
+        namespaces.state().await;
+
+        let answer = async |member: &mut Membership| member.send(Host::default()).await.unwrap();
+        // Without a budget this task does not yield, so the answers accumulate in the mailbox.
+        unconstrained(join_all(members.iter_mut().map(answer))).await;
+        advance(namespaces.config().settings.timeout).await;
+
+        let state = namespaces.state().await;
+        assert_eq!(state.tables[""].hosts.len(), 1, "the host was closed");
+    }
+
+    fn run(supervisor: Supervisor) -> JoinSet<Result<(), JoinError>> {
+        let mut tasks = JoinSet::new();
+        tasks.spawn(supervisor.run(CancellationToken::new()));
+        tasks
+    }
+
     /// Weak point 5 of the original: it makes a table, and its bytes, for each stream.
     #[tokio::test]
     async fn all_streams_share_the_same_bytes() {
         let (namespaces, supervisor) = Namespaces::new(test_config(LeaderLease::unlimited()));
-        let mut tasks = tokio::task::JoinSet::new();
-        tasks.spawn(supervisor.run(CancellationToken::new()));
+        let _supervisor = run(supervisor);
         let queues = [(); 2].map(|()| Arc::new(SendQueue::new(true)));
         let join = |queue| namespaces.join(Host::default(), Arc::clone(queue));
         let _members = queues.each_ref().map(|queue| join(queue).unwrap());

@@ -20,7 +20,7 @@ struct Member {
     actors: bool,
     /// The step being waited for was answered; always true between rounds.
     answered: bool,
-    /// When the LOCK was sent that its timeout runs from.
+    /// When the first order was sent that the stream has not answered.
     asked: Now,
 }
 
@@ -82,23 +82,18 @@ impl Members {
         }
     }
 
-    /// A round begins: the timeout starts for every stream that has no unanswered order.
-    pub(super) fn lock(&mut self, now: Now) {
-        for member in self.by_stream.values_mut().filter(|member| member.answered) {
-            member.asked = now;
+    /// Begins a step that every stream must answer. The timeout starts now for each stream that
+    /// has answered all earlier orders.
+    pub(super) fn await_all(&mut self, now: Now) {
+        for member in self.by_stream.values_mut() {
+            if std::mem::take(&mut member.answered) {
+                member.asked = now;
+            }
         }
-        self.await_all();
-    }
-
-    /// A step begins: everybody must answer again.
-    pub(super) fn await_all(&mut self) {
-        self.by_stream
-            .values_mut()
-            .for_each(|member| member.answered = false);
         self.missing = self.by_stream.len();
     }
 
-    /// When the one was asked that has left its LOCK unanswered for longest.
+    /// Returns when the oldest unanswered order was sent.
     pub(super) fn longest_asked(&self) -> Option<Now> {
         self.unanswered().map(|(_, member)| member.asked).min()
     }

@@ -44,7 +44,8 @@ impl Namespace {
             match round.step.next() {
                 Some(step) => {
                     round.step = step;
-                    self.members.await_all();
+                    round.expires = now.saturating_add(self.settings.timeout);
+                    self.members.await_all(now);
                     self.send_all(step);
                 }
                 None => self.complete(now),
@@ -150,7 +151,7 @@ impl Namespace {
     fn begin(&mut self, now: Now) {
         self.version += std::mem::take(&mut self.changes);
         let began = self.round.as_ref().map_or(now, |round| round.began);
-        self.members.lock(now);
+        self.members.await_all(now);
         let asked = self.members.longest_asked().unwrap_or(now);
         let expires = asked.saturating_add(self.settings.timeout);
         self.round = Some(Round {

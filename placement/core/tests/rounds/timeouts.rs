@@ -29,6 +29,19 @@ fn a_silent_stream_is_dropped_and_the_others_go_on(#[case] answers: &[Operation]
     assert_eq!(script.complete(&[1, 3], 3), "");
 }
 
+#[test]
+fn each_step_has_a_full_timeout_after_a_slow_answer_to_the_previous_step() {
+    let mut script = Script::with_second_joining();
+    for step in [Operation::Lock, Operation::Update, Operation::Unlock] {
+        assert_eq!(script.after(TIMEOUT / 2), "", "{step:?}");
+        script.answer(1, step, 2);
+        assert_eq!(script.after((TIMEOUT / 2).saturating_sub(INSTANT)), "");
+        script.answer(2, step, 2);
+    }
+    assert_eq!(script.listed(), ["host-1", "host-2"]);
+    assert_eq!(script.namespace.deadline(), None);
+}
+
 /// Weak point 1 of the original: such a leave did not advance the round.
 #[test]
 fn a_typeless_stream_that_leaves_does_not_stall_a_round() {
