@@ -20,6 +20,8 @@ use crate::{
 /// Connections of a port that wait for their clients. One takes 7 KiB before its handshake and 35
 /// KiB after it, so a flood costs 70 MiB at most.
 const MAX_WAITING: usize = 2048;
+/// The limit for connections that arrive at once. Before their handshakes they take 56 MiB.
+const MAX_BURST: usize = 8192;
 
 /// Accepts connections; however many say nothing, the next one shakes hands at once.
 #[derive(Debug)]
@@ -65,6 +67,16 @@ impl Listener {
         identity.ready().await;
         let tls = tls::server(identity, clients, alpn).map_err(io::Error::other)?;
         Self::bind(addresses, Some(tls)).await
+    }
+
+    /// Makes room for all sidecars of a cluster to reconnect at once, as they do after a failover.
+    ///
+    /// Use this only where the handshake requires a client certificate, or where the network is
+    /// trusted. Otherwise an untrusted client could make the process use 280 MiB.
+    #[must_use]
+    pub fn with_reconnect_burst(self) -> Self {
+        let port = self.port.with_burst(MAX_BURST);
+        Self { port, ..self }
     }
 
     /// Where it listens.

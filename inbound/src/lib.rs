@@ -15,6 +15,8 @@
 //! - Waiting connections of a port are bounded in number. A newcomer is always let in; who gives way is the connection that has
 //!   waited longest, of the [`Source`] that has most. So a flood closes its own connections, and
 //!   thousands of honest clients behind one address lose none, as long as there is room.
+//! - A port that all sidecars reconnect to at once has more room for a few seconds: see
+//!   [`Listener::with_burst`].
 //! - Calls under way are bounded for each caller, by a [`Quota`].
 
 pub mod http;

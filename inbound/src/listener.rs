@@ -29,6 +29,8 @@ use crate::{
 
 /// A process has up to four ports, each of which leaves descriptors for the others and for files.
 const SHARE_OF_DESCRIPTORS: u64 = 8;
+/// The same divisor for a burst, which only the ports for sidecars allow.
+const BURST_SHARE_OF_DESCRIPTORS: u64 = 3;
 /// How many may wait to be accepted: all sidecars of a cluster come at once after a restart, and
 /// whoever finds the queue full tries again only a second later. The kernel has a limit of its own.
 const BACKLOG: u32 = 8192;
@@ -81,7 +83,7 @@ impl Listener {
         if sockets.is_empty() {
             return Err(failure);
         }
-        let most_waiting = most_waiting.min(share_of_descriptors());
+        let most_waiting = most_waiting.min(share_of_descriptors(SHARE_OF_DESCRIPTORS));
         Ok(Self {
             sockets,
             port: Arc::new(Mutex::new(Waiting::new(most_waiting))),
@@ -95,6 +97,18 @@ impl Listener {
     pub fn with_times(self, first_call: Duration, idle: Duration) -> Self {
         let times = Times { first_call, idle };
         Self { times, ..self }
+    }
+
+    /// Lets up to `burst` connections wait if they arrive at once, or a third of the file
+    /// descriptor limit if that is lower.
+    ///
+    /// Between `most_waiting` and this limit, only connections that have waited for 5 s are closed.
+    /// The listener never stops accepting, so a flood cannot fill the backlog for other clients.
+    #[must_use]
+    pub fn with_burst(self, burst: usize) -> Self {
+        let burst = burst.min(share_of_descriptors(BURST_SHARE_OF_DESCRIPTORS));
+        self.port.lock().allow_burst(burst);
+        self
     }
 
     /// Where it listens; the first address if there are several.
@@ -147,9 +161,9 @@ impl Accept for Listener {
     }
 }
 
-fn share_of_descriptors() -> usize {
+fn share_of_descriptors(divisor: u64) -> usize {
     let descriptors = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
-    usize::try_from(descriptors / SHARE_OF_DESCRIPTORS).unwrap_or(usize::MAX)
+    usize::try_from(descriptors / divisor).unwrap_or(usize::MAX)
 }
 
 /// Whether this machine has no such address, as where IPv6 is off.

@@ -43,7 +43,7 @@ pub use own_address::OwnAddressError;
 pub use replicas::ReplicasError;
 pub use rpc::Rpc;
 pub use security::SecurityError;
-pub use server::{ServerError, serve};
+pub use server::{ServerError, listen, serve};
 pub use session::Sessions;
 pub use shared::Config;
 pub use start::{Placement, StartError};

@@ -44,13 +44,14 @@ pub enum ServerError {
 ///
 /// # Errors
 /// If the address is not valid or in use.
-pub(crate) async fn listen(
+pub async fn listen(
     address: &str,
     port: u16,
     tls: Option<Arc<ServerConfig>>,
 ) -> Result<Listener, ServerError> {
     let addresses = config::listen::addresses(address, port)?;
     let listener = Listener::bind(&addresses, tls).await;
+    let listener = listener.map(Listener::with_reconnect_burst);
     listener.map_err(|source| ServerError::Listen { addresses, source })
 }
 

@@ -155,6 +155,23 @@ async fn many_idle_connections_delay_no_other() {
     timeout(TEST_TIMEOUT, join).await.expect("served meanwhile");
 }
 
+/// All connections are open before the first client sends its request, as after a failover.
+#[tokio::test(start_paused = true)]
+async fn five_thousand_sidecars_that_connect_at_once_are_all_served() {
+    let _clock = faults::uptime::hold_clock();
+    let server = Server::start(TIMEOUT).await;
+    let mut connections = Vec::new();
+    for _ in 0..5_000 {
+        connections.push(server.connect().await);
+    }
+    let mut clients = Vec::new();
+    for (number, connection) in connections.iter_mut().enumerate() {
+        let client = Client::open(connection, host(&format!("host-{number}"), &[])).await;
+        clients.push(client.expect("the connection is open"));
+    }
+    assert_eq!(server.accepted(), 5_000, "a client had to reconnect");
+}
+
 /// Whatever a stream says when it was not asked, others get their table.
 #[tokio::test(start_paused = true)]
 async fn unexpected_messages_are_ignored() {

@@ -35,6 +35,7 @@ pub(crate) async fn listen(flags: &Flags, security: Option<&Security>) -> Result
     let tls = tls.transpose().context("set up TLS")?;
     let addresses = config::listen::addresses(&flags.listen_address, flags.port)?;
     let listener = Listener::bind(&addresses, tls).await;
+    let listener = listener.map(Listener::with_reconnect_burst);
     listener.with_context(|| format!("listen on port {}", flags.port))
 }
 

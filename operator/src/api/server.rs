@@ -37,6 +37,7 @@ pub(crate) async fn serve(
         return Ok(());
     };
     let listener = listener.with_context(|| format!("listen for sidecars on {addresses:?}"))?;
+    let listener = listener.with_reconnect_burst();
     ready.ready();
     tracing::info!("serving sidecars");
     let serving = identity::grpc(CallLimit::new(MAX_CALLS_OF_APP, Duration::ZERO))

@@ -8,15 +8,23 @@
     reason = "a test may fail loudly"
 )]
 
-use std::{io, net::SocketAddr, time::Duration};
+use std::{
+    io,
+    net::SocketAddr,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+    time::Duration,
+};
 
 use axum::{body::Body, extract::ConnectInfo};
 use futures::{Stream, StreamExt};
 use http::StatusCode;
 use hyper_util::rt::TokioIo;
-use identity::Listener;
 use placement::{
-    Config, Gauges, Keepalive, LeaderLease, Namespaces, Role, Rpc, Sessions, Trusted, routes, serve,
+    Config, Gauges, Keepalive, LeaderLease, Namespaces, Role, Rpc, Sessions, Trusted, listen,
+    routes, serve,
 };
 use placement_core::Settings;
 use proto::placement::v1::{
@@ -60,6 +68,7 @@ pub struct Server {
     /// Whether that endpoint trusts callers on this machine.
     pub trusts_loopback: bool,
     pub tasks: JoinSet<()>,
+    pub accepted: Arc<AtomicUsize>,
 }
 
 pub struct Client {
@@ -84,9 +93,7 @@ impl Server {
         let (namespaces, supervisor) = Namespaces::new(config);
         let role = watch::Sender::new(Role::Leader);
         let rpc = Rpc::new(sessions(&role, &namespaces), false);
-        let listener = Listener::bind(&[([127, 0, 0, 1], 0).into()], None)
-            .await
-            .unwrap();
+        let listener = listen("127.0.0.1", 0, None).await.unwrap();
         let address = listener.address().unwrap();
         let stopping = CancellationToken::new();
         let mut tasks = JoinSet::new();
@@ -103,6 +110,7 @@ impl Server {
             token: tempfile::NamedTempFile::new().unwrap(),
             trusts_loopback: true,
             tasks,
+            accepted: Arc::default(),
         };
         server.serve(listener.incoming());
         server
@@ -127,8 +135,17 @@ impl Server {
             time: second,
             timeout: second,
         };
+        let accepted = Arc::clone(&self.accepted);
+        let incoming = incoming.inspect(move |_| {
+            accepted.fetch_add(1, Ordering::Relaxed);
+        });
         let server = serve(incoming, self.rpc.clone(), keepalive, self.stopping.clone());
         self.tasks.spawn(async move { server.await.unwrap() });
+    }
+
+    /// Returns the number of connections that the server has accepted.
+    pub fn accepted(&self) -> usize {
+        self.accepted.load(Ordering::Relaxed)
     }
 
     pub fn endpoint(&self) -> Endpoint {
