@@ -239,10 +239,11 @@ dapr_shared:
     # A NetworkPolicy for each instance: its API is for the pods that use it, and the rest for these peers.
     # false leaves it to you who may connect.
     enabled: true
-    # Who may call apps through daprd's internal port, 50002, where mTLS is asked for. By default all pods with an app-id.
-    callers: [{namespaceSelector: {}, podSelector: {matchExpressions: [{key: dapr.io/app-id, operator: Exists}]}}]
-    # Who may read metrics, on ports 9090, 9091 and 3511. By default all pods of the cluster.
-    monitoring: [{namespaceSelector: {}}]
+    # Peers that may invoke the app on daprd's mTLS port, 50002. The default is Dapr pods in the same namespace.
+    # Any user who can annotate a workload can open this port to these peers, even in a default-deny namespace.
+    callers: [{podSelector: {matchExpressions: [{key: dapr.io/app-id, operator: Exists}]}}]
+    # Peers that may read metrics on ports 9090, 9091 and 3511, such as Prometheus, KEDA and the console. The default is none.
+    monitoring: []
   replicaCount: 1
   extraEnvVars: {}
   # Suggested: requests {cpu: 100m, memory: 32Mi}, limits {memory: 256Mi}; memory grows with workloads that use Dapr.

@@ -1,7 +1,7 @@
 //! Shared instances are a part of their own, for those who ask for it.
 
 use rstest::rstest;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::{named, objects, of_kind, variable};
 
@@ -88,4 +88,14 @@ fn the_operator_and_the_injector_know_the_mode_of_those_who_say_nothing() {
         let defaults = variable(&objects, name, "SIDECAR_DEFAULTS").unwrap();
         assert_eq!(defaults, r#"{"trilby.dev/mode":"shared-daemonset"}"#);
     }
+}
+
+/// A tenant can apply an instance's policy to any pod by setting a label.
+#[test]
+fn default_policies_allow_no_peer_outside_the_namespace() {
+    let peers = variable(&objects(&[ON]), NAME, "NETWORK_POLICY_PEERS").unwrap();
+    let peers: Value = serde_json::from_str(&peers).unwrap();
+    let dapr_pods = json!({"matchExpressions": [{"key": "dapr.io/app-id", "operator": "Exists"}]});
+    let expected = json!({"callers": [{"podSelector": dapr_pods}], "monitoring": []});
+    assert_eq!(peers, expected);
 }
