@@ -327,7 +327,10 @@ dapr_scheduler:
   etcdEmbed: true
   etcdClientEndpoints: []
   etcdClientUsername: ""
+  # The chart stores this password in the Secret dapr-scheduler-etcd-client. Restart the scheduler after changing it.
   etcdClientPassword: ""
+  # Name of an existing Secret with the key password. Takes precedence over etcdClientPassword, and keeps the password out of Helm's values.
+  etcdClientPasswordSecret: ""
   # A Secret with ca.crt, tls.crt and tls.key, for endpoints that are https.
   etcdClientTLSSecret: ""
   # How many jobs each replica hands out at a time.

@@ -143,7 +143,7 @@ pub struct EtcdFlags {
     #[arg(long, default_value = "")]
     pub etcd_client_username: String,
     /// Password of that user
-    #[arg(long, default_value = "")]
+    #[arg(long, env, hide_env_values = true, default_value = "")]
     pub etcd_client_password: String,
     /// PEM file of the CA of that etcd, for https URLs
     #[arg(long)]
@@ -276,6 +276,15 @@ mod tests {
         );
         let cluster = ["dapr-scheduler-server-0=http://localhost:2380"];
         assert_eq!(etcd.etcd_initial_cluster, cluster);
+    }
+
+    /// The chart sets this variable from a Secret.
+    #[test]
+    fn the_etcd_password_can_come_from_the_environment() {
+        let command = <Flags as clap::CommandFactory>::command();
+        let mut arguments = command.get_arguments();
+        let password = arguments.find(|argument| argument.get_id() == "etcd_client_password");
+        assert_eq!(password.unwrap().get_env().unwrap(), "ETCD_CLIENT_PASSWORD");
     }
 
     /// The texts are read by Dapr's integration suite.

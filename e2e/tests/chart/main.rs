@@ -9,6 +9,7 @@ mod observability;
 mod original;
 mod renderings;
 mod revisions;
+mod security;
 mod shared;
 mod traps;
 mod values;

@@ -19,14 +19,21 @@
 - --etcd-client-username
 - {{ . | quote }}
 {{- end }}
-{{- with .etcdClientPassword }}
-- --etcd-client-password
-- {{ . | quote }}
-{{- end }}
 {{- if .etcdClientTLSSecret }}
 - --etcd-client-ca-file=/var/run/secrets/dapr.io/etcd/ca.crt
 - --etcd-client-cert-file=/var/run/secrets/dapr.io/etcd/tls.crt
 - --etcd-client-key-file=/var/run/secrets/dapr.io/etcd/tls.key
+{{- end }}
+{{- end }}
+
+{{- /* The password comes from a Secret, because every user who can read pods can read their arguments. */}}
+{{- define "scheduler.passwordEnv" -}}
+{{- if or .etcdClientPasswordSecret .etcdClientPassword }}
+- name: ETCD_CLIENT_PASSWORD
+  valueFrom:
+    secretKeyRef:
+      name: {{ .etcdClientPasswordSecret | default "dapr-scheduler-etcd-client" | quote }}
+      key: password
 {{- end }}
 {{- end }}
 

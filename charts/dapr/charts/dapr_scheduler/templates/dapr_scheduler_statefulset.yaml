@@ -80,6 +80,7 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
+            {{- include "trilby.put" (list "scheduler.passwordEnv" .Values 12) }}
             {{- include "trilby.env" (dict "root" . "env" dict) | nindent 12 }}
           ports:
             - containerPort: 50006
