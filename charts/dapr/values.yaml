@@ -374,6 +374,8 @@ dapr_sidecar_injector:
   sidecarReadOnlyRootFilesystem: true
   sidecarDropALLCapabilities: true
   enableK8sDownwardAPIs: false
+  # FallbackToLogsOnError copies the last log lines of a failed daprd into the pod status, where every user who can read pods sees them. File disables that.
+  sidecarTerminationMessagePolicy: FallbackToLogsOnError
   # Service accounts that may create annotated pods besides the cluster's own controllers: ns:name, globs, comma-separated.
   allowedServiceAccounts: ""
   # Deprecated, same syntax.

@@ -3,7 +3,7 @@
 use rstest::rstest;
 use serde_json::{Value, json};
 
-use crate::{named, objects};
+use crate::{named, objects, variable};
 
 const CHART_SECRET: &str = "dapr-scheduler-etcd-client";
 
@@ -27,4 +27,16 @@ fn the_etcd_password_is_not_in_the_pod_spec(
     assert!(env.as_array().unwrap().contains(&variable), "{env}");
     let created = named(&objects, "Secret", CHART_SECRET);
     assert_eq!(created["data"]["password"], stored);
+}
+
+#[rstest]
+fn sidecar_logs_can_be_kept_out_of_the_pod_status(
+    #[values("dapr-sidecar-injector", "dapr-shared-instances")] deployment: &str,
+) {
+    let objects = objects(&[
+        "global.sharedInstances.enabled=true",
+        "dapr_sidecar_injector.sidecarTerminationMessagePolicy=File",
+    ]);
+    let policy = variable(&objects, deployment, "SIDECAR_TERMINATION_MESSAGE_POLICY");
+    assert_eq!(policy.as_deref(), Some("File"));
 }

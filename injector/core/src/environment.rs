@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use config::{cluster_domain, truthy};
 
 use crate::{
-    Actors, Defaults, Native, PullPolicy, SecurityDefaults, SidecarConfig, Toleration, Warning,
-    is_setting,
+    Actors, Defaults, Native, PullPolicy, SecurityDefaults, SidecarConfig,
+    TerminationMessagePolicy, Toleration, Warning, is_setting,
     shared::{MODE, Mode},
 };
 
@@ -105,6 +105,7 @@ fn config(
     Ok(SidecarConfig {
         image: env("SIDECAR_IMAGE").ok_or(EnvironmentError::Missing("SIDECAR_IMAGE"))?,
         pull_policy: pull_policy(env),
+        termination_message_policy: termination_message_policy(env)?,
         namespace,
         domain: non_empty(env, "KUBE_CLUSTER_DOMAIN")
             .unwrap_or_else(|| cluster_domain(resolv_conf).unwrap_or(DOMAIN).to_owned()),
@@ -148,6 +149,19 @@ fn shutdown_delay(env: Lookup<'_>) -> Result<u32, EnvironmentError> {
 
 fn pull_policy(env: Lookup<'_>) -> PullPolicy {
     env("SIDECAR_IMAGE_PULL_POLICY").map_or(PullPolicy::Always, |value| PullPolicy::parse(&value))
+}
+
+/// Rejects unknown values, so that a typo cannot leave logs exposed.
+fn termination_message_policy(
+    env: Lookup<'_>,
+) -> Result<TerminationMessagePolicy, EnvironmentError> {
+    const NAME: &str = "SIDECAR_TERMINATION_MESSAGE_POLICY";
+    let value = text(env, NAME);
+    match value.as_str() {
+        "" | "FallbackToLogsOnError" => Ok(TerminationMessagePolicy::FallbackToLogsOnError),
+        "File" => Ok(TerminationMessagePolicy::File),
+        _ => Err(invalid(NAME, value, "File or FallbackToLogsOnError")),
+    }
 }
 
 /// On where the environment is silent, so that sidecars pass the `restricted` standard.

@@ -57,6 +57,7 @@ pub use pod::{DAPRD, Toleration};
 pub use review::{GroupVersionKind, Request, Response, Review, ReviewError, UserInfo};
 pub use sidecar_config::{
     Actors, InjectionInputs, Native, PullPolicy, SecurityDefaults, SidecarConfig,
+    TerminationMessagePolicy,
 };
 pub use spelling::{misplaced, misspelt};
 pub use warning::Warning;

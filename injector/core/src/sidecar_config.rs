@@ -15,6 +15,8 @@ pub struct SidecarConfig {
     pub image: String,
     /// When the kubelet pulls it.
     pub pull_policy: PullPolicy,
+    /// Whether the kubelet copies the log of a failed daprd into the pod status.
+    pub termination_message_policy: TerminationMessagePolicy,
     /// Namespace of the control plane.
     pub namespace: String,
     /// DNS domain of the cluster, such as `cluster.local`.
@@ -102,6 +104,16 @@ pub enum PullPolicy {
     IfNotPresent,
 }
 
+/// The `terminationMessagePolicy` of the daprd container.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TerminationMessagePolicy {
+    /// The pod status contains no log lines.
+    File,
+    /// The pod status contains the last log lines of a failed daprd. Every user who can read the
+    /// pod can read them.
+    FallbackToLogsOnError,
+}
+
 /// What was looked up, and may be another at the next pod.
 #[derive(Clone, Debug)]
 pub struct InjectionInputs {
@@ -168,6 +180,18 @@ impl PullPolicy {
             Self::Always => "Always",
             Self::Never => "Never",
             Self::IfNotPresent => "IfNotPresent",
+        }
+    }
+}
+
+// === impl TerminationMessagePolicy ===
+
+impl TerminationMessagePolicy {
+    /// Returns the value as the Kubernetes API spells it.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::File => "File",
+            Self::FallbackToLogsOnError => "FallbackToLogsOnError",
         }
     }
 }

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::{
     Actors, Admission, Callers, Component, Defaults, InjectionInputs, InjectionPlan, Native,
-    PullPolicy, Request, SecurityDefaults, SidecarConfig, Warning, admit,
+    PullPolicy, Request, SecurityDefaults, SidecarConfig, TerminationMessagePolicy, Warning, admit,
 };
 
 /// The settings of the example in the original's documentation, with everything off that is off
@@ -13,6 +13,7 @@ pub(crate) fn config() -> SidecarConfig {
     SidecarConfig {
         image: "daprd:test".into(),
         pull_policy: PullPolicy::Always,
+        termination_message_policy: TerminationMessagePolicy::FallbackToLogsOnError,
         namespace: "dapr-system".into(),
         domain: "cluster.local".into(),
         trust_domain: "cluster.local".into(),

@@ -5,7 +5,7 @@
 
 use injector_core::{
     Actors, Callers, Component, Defaults, InjectionInputs, InjectionPlan, Native, PullPolicy,
-    Request, Review, SecurityDefaults, SidecarConfig, Skip, admit,
+    Request, Review, SecurityDefaults, SidecarConfig, Skip, TerminationMessagePolicy, admit,
 };
 use std::collections::BTreeMap;
 
@@ -16,6 +16,7 @@ fn config() -> SidecarConfig {
     SidecarConfig {
         image: "daprd".into(),
         pull_policy: PullPolicy::Always,
+        termination_message_policy: TerminationMessagePolicy::FallbackToLogsOnError,
         namespace: "dapr-system".into(),
         domain: "cluster.local".into(),
         trust_domain: "cluster.local".into(),

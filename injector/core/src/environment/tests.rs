@@ -1,6 +1,7 @@
 use rstest::rstest;
 
 use super::*;
+use crate::testing::{injected, inputs, pod};
 
 fn read(variables: &[(&str, &str)]) -> Result<SidecarConfig, EnvironmentError> {
     let base = [("NAMESPACE", "dapr-system"), ("SIDECAR_IMAGE", "daprd")];
@@ -66,6 +67,18 @@ fn fits_the_cluster(
     assert_eq!(config.shutdown_delay, delay);
 }
 
+#[rstest]
+#[case("", "FallbackToLogsOnError")]
+#[case("File", "File")]
+fn the_termination_message_policy_reaches_the_sidecar(#[case] value: &str, #[case] expected: &str) {
+    let config = read(&[("SIDECAR_TERMINATION_MESSAGE_POLICY", value)]).unwrap();
+    let injected = injected(&pod(&[]), &config, &inputs(), &[]);
+    assert_eq!(
+        injected.container("daprd")["terminationMessagePolicy"],
+        expected
+    );
+}
+
 #[test]
 fn security_can_be_switched_off() {
     let off = [
@@ -127,6 +140,7 @@ fn reads_tolerations(#[case] json: &str, #[case] expected: usize, #[case] warned
 #[case::user("SIDECAR_RUN_AS_USER", "root")]
 #[case::delay("SHUTDOWN_DELAY_SECONDS", "7s")]
 #[case::long_delay("SHUTDOWN_DELAY_SECONDS", "3601")]
+#[case::termination_message("SIDECAR_TERMINATION_MESSAGE_POLICY", "file")]
 #[case::actors("ACTORS_SERVICE_NAME", "own")]
 #[case::reminders("REMINDERS_SERVICE_NAME", "own")]
 #[case::no_json("SIDECAR_DEFAULTS", "dapr.io/log-level=debug")]

@@ -86,8 +86,9 @@ impl Sidecar<'_> {
             startup_probe: self.gates.then(startup),
             readiness_probe: Some(readiness(&options.container.readiness, self.ready)),
             lifecycle: self.shutdown_delay.map(sleep),
-            // `kubectl describe pod` says why daprd ended, also to those who may not read logs.
-            termination_message_policy: Some("FallbackToLogsOnError".into()),
+            termination_message_policy: Some(
+                self.config.termination_message_policy.as_str().into(),
+            ),
             volume_mounts: Some(self.mounts).filter(|mounts| !mounts.is_empty()),
             ..Container::default()
         }

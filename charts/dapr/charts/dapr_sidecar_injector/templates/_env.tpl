@@ -6,6 +6,9 @@ DAPR_SENTRY_ADDRESS: {{ include "trilby.sentryAddress" . | quote }}
 KUBE_CLUSTER_DOMAIN: {{ .Values.kubeClusterDomain | default (trimPrefix "." .Values.global.dnsSuffix) | quote }}
 SIDECAR_IMAGE: {{ include "trilby.image" (list . .Values.image.name) | quote }}
 SIDECAR_IMAGE_PULL_POLICY: {{ .Values.sidecarImagePullPolicy | quote }}
+{{- with .Values.sidecarTerminationMessagePolicy }}
+SIDECAR_TERMINATION_MESSAGE_POLICY: {{ . | quote }}
+{{- end }}
 SIDECAR_RUN_AS_NON_ROOT: {{ .Values.sidecarRunAsNonRoot | quote }}
 {{- if not (kindIs "invalid" .Values.sidecarRunAsUser) }}
 SIDECAR_RUN_AS_USER: {{ .Values.sidecarRunAsUser | int64 | quote }}
