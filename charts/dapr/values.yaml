@@ -127,6 +127,8 @@ dapr_rbac:
   secretReader:
     enabled: false
     namespace: default
+  # A ValidatingAdmissionPolicy that lets the injector and the operator change only the caBundle of their webhooks. Requires Kubernetes 1.30; omitted on older clusters.
+  webhookPolicy: {enabled: true}
   serviceAccount:
     injector: {annotations: {}}
     operator: {annotations: {}}

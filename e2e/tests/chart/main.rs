@@ -13,6 +13,7 @@ mod security;
 mod shared;
 mod traps;
 mod values;
+mod webhook_policy;
 
 use std::{
     path::{Path, PathBuf},

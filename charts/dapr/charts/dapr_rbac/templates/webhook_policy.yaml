@@ -1,0 +1,45 @@
+{{- /* RBAC cannot limit a patch to one field. Without this policy, a stolen token of the injector could send every new pod
+to another webhook, and a token of the operator every Secret. Kubernetes has such policies since 1.30. */}}
+{{- if and (dig "webhookPolicy" "enabled" true .Values.AsMap) (semverCompare ">=1.30-0" .Capabilities.KubeVersion.Version) }}
+{{- $name := include "trilby.clusterName" (list . "dapr-webhook-configurations") }}
+{{- $account := printf "system:serviceaccount:%s" .Release.Namespace }}
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: {{ $name }}
+  labels:
+    {{- include "trilby.labels" . | nindent 4 }}
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [admissionregistration.k8s.io]
+        apiVersions: [v1]
+        resources: [mutatingwebhookconfigurations, validatingwebhookconfigurations]
+        operations: [UPDATE]
+  matchConditions:
+    - name: by-the-control-plane
+      expression: >-
+        request.userInfo.username in ['{{ $account }}:dapr-injector', '{{ $account }}:dapr-operator']
+  variables:
+    - {name: new, expression: "object.webhooks[0]"}
+    - {name: old, expression: "oldObject.webhooks[0]"}
+  validations:
+    - expression: >-
+        size(object.webhooks) == 1 && size(oldObject.webhooks) == 1
+        {{- range list "name" "clientConfig.?url" "clientConfig.?service" "rules" "namespaceSelector" "objectSelector" "matchConditions" "matchPolicy" "failurePolicy" "reinvocationPolicy" "sideEffects" "timeoutSeconds" "admissionReviewVersions" }}
+        && variables.new.?{{ . }} == variables.old.?{{ . }}
+        {{- end }}
+      message: the Dapr control plane may change only clientConfig.caBundle of its webhook
+      reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: {{ $name }}
+  labels:
+    {{- include "trilby.labels" . | nindent 4 }}
+spec:
+  policyName: {{ $name }}
+  validationActions: [Deny]
+{{- end }}
