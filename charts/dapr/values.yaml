@@ -51,6 +51,16 @@ global:
     # Roles in the release namespace instead of ClusterRoles where Kubernetes allows it; see the README for the limits.
     namespaced: false
 
+  networkPolicy:
+    # Creates an ingress NetworkPolicy for each control plane service (docs/install.md#network-policies). The lists below contain NetworkPolicy peers.
+    enabled: false
+    # Peers that may connect to the gRPC ports of the operator, sentry, placement and the scheduler. The default is all pods in the cluster.
+    sidecars: [{namespaceSelector: {}}]
+    # Source addresses of the Kubernetes API server, such as [{ipBlock: {cidr: 10.0.0.0/28}}]. If empty, the webhook ports accept all sources.
+    apiServer: []
+    # Peers that may read metrics, in addition to the console and the API server.
+    monitoring: []
+
   ha:
     # Operator, sentry and injector with replicaCount pods, spread and with disruption budgets.
     enabled: false

@@ -5,6 +5,7 @@
 mod dashboard;
 mod dry_run;
 mod messages;
+mod network_policies;
 mod observability;
 mod original;
 mod renderings;

@@ -1,0 +1,1 @@
+{{ include "trilby.networkPolicy" (dict "root" . "app" "dapr-operator" "sidecars" (list .Values.ports.targetPort) "webhook" (list 19443)) }}

@@ -1,0 +1,3 @@
+{{- if include "trilby.runsSharedInstances" . }}
+{{ include "trilby.networkPolicy" (dict "root" . "app" "dapr-shared-instances") }}
+{{- end }}

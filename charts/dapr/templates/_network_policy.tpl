@@ -1,0 +1,51 @@
+{{- /* The NetworkPolicy of one service. Takes a dict with root and app, and optional lists of ports by who connects:
+sidecars, controlPlane, webhook, replicas, monitoring and public. */}}
+{{- define "trilby.networkPolicy" -}}
+{{- $global := .root.Values.global }}
+{{- /* Absent in the values of an older release (--reuse-values). */}}
+{{- $policy := $global.networkPolicy | default dict }}
+{{- if $policy.enabled }}
+{{- $metrics := ternary (list $global.prometheus.port) list $global.prometheus.enabled }}
+{{- $console := dict "podSelector" (dict "matchLabels" (dict "app" "dapr-dashboard")) }}
+{{- $replicas := dict "podSelector" (dict "matchLabels" (dict "app" .app)) }}
+{{- $services := list "dapr-operator" "dapr-sidecar-injector" "dapr-placement-server" "dapr-scheduler-server" }}
+{{- $controlPlane := dict "podSelector" (dict "matchExpressions" (list (dict "key" "app" "operator" "In" "values" $services))) }}
+{{- $apiServer := $policy.apiServer | default list }}
+{{- $monitoring := $policy.monitoring | default list }}
+{{- $rules := list
+  (dict "ports" .sidecars "from" $policy.sidecars)
+  (dict "ports" .controlPlane "from" (list $controlPlane))
+  (dict "ports" .replicas "from" (list $replicas))
+  (dict "ports" .webhook "from" $apiServer "open" true)
+  (dict "ports" .public "open" true)
+  (dict "ports" .monitoring "from" $monitoring)
+  (dict "ports" $metrics "from" (concat (list $console) $monitoring $apiServer)) -}}
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ .app }}
+  namespace: {{ .root.Release.Namespace }}
+  labels:
+    app: {{ .app }}
+    {{- include "trilby.labels" .root | nindent 4 }}
+spec:
+  podSelector:
+    matchLabels:
+      app: {{ .app }}
+  policyTypes: [Ingress]
+  ingress:
+    {{- range $rules }}
+    {{- /* A rule without peers allows all sources, so it is rendered only where that is intended. */}}
+    {{- if and .ports (or .from .open) }}
+    - ports:
+        {{- range .ports }}
+        - {protocol: TCP, port: {{ int64 . }}}
+        {{- end }}
+      {{- with .from }}
+      from:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+    {{- end }}
+    {{- end }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,9 @@
+# NetworkPolicies with every kind of rule.
+global:
+  sharedInstances: {enabled: true}
+  networkPolicy:
+    enabled: true
+    apiServer: [{ipBlock: {cidr: 10.0.0.0/28}}]
+    monitoring: [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}}]
+dapr_placement: {metadataEnabled: true}
+dapr_sentry: {jwt: {enabled: true}, oidc: {enabled: true}}
