@@ -11,6 +11,9 @@
 //! accepted well before a pod gets it, and a former one is dropped only when every bound pod was
 //! made well after it was followed. A pod that lives for months holds up nothing but the removal
 //! of what it may hold.
+//!
+//! Only the token that apps send to daprd is rotated. The token that daprd sends to the app is not,
+//! because both read a single value at startup (docs/shared.md).
 
 use std::collections::BTreeMap;
 use std::fmt;

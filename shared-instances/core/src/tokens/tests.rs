@@ -59,6 +59,17 @@ fn a_token_is_accepted_before_it_is_given_and_after_it_was() {
     assert_eq!(dropped.app, first.app);
 }
 
+/// docs/shared.md describes this way to replace the token.
+#[test]
+fn an_app_token_that_was_replaced_by_hand_is_kept() {
+    let mut edited = secret(&Tokens::new(entropy(1), at(0)));
+    let data = edited.data.as_mut().unwrap();
+    data.insert(APP_TOKEN.to_owned(), ByteString(b"replaced".to_vec()));
+    let read = Tokens::read(&edited, at(1)).unwrap();
+    let rotated = step(&read, 2, DAY.as_secs(), None);
+    assert_eq!(value(&secret(&rotated), APP_TOKEN), "replaced");
+}
+
 #[test]
 fn steps_come_when_they_are_due() {
     let first = Tokens::new(entropy(1), at(0));
