@@ -35,6 +35,7 @@ spec:
         - {name: TOPICS, value: ${NAME}}
         - {name: HOST_ACTORS, value: "${ACTORS}"}
         - {name: ACTOR_TYPE, value: ${NAME}}
+        - {name: EVENT_DELAY_MS, value: "${EVENT_DELAY_MS}"}
         - {name: LEDGER, value: "http://ledger:3000"}
         readinessProbe:
           httpGet: {path: /healthz, port: 3000}

@@ -24,6 +24,8 @@ pub struct Moded<'a> {
     pub grpc: bool,
     /// Whether it hosts actors.
     pub actors: bool,
+    /// The time that it takes to handle an event, in milliseconds.
+    pub event_delay_ms: u64,
 }
 
 // === impl Moded ===
@@ -37,6 +39,7 @@ impl<'a> Moded<'a> {
             replicas: 1,
             grpc: false,
             actors: false,
+            event_delay_ms: 0,
         }
     }
 
@@ -63,6 +66,7 @@ impl<'a> Moded<'a> {
             .replace("${PROTOCOL}", protocol)
             .replace("${APP_PORT}", port)
             .replace("${ACTORS}", &self.actors.to_string())
+            .replace("${EVENT_DELAY_MS}", &self.event_delay_ms.to_string())
             .replace("${IMAGE}", &apps.image);
         apps.kube.apply(&manifest).map(drop)
     }

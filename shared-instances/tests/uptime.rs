@@ -2,8 +2,6 @@
 
 #![expect(clippy::unwrap_used, reason = "a test may fail loudly")]
 
-use std::collections::BTreeSet;
-
 use faults::{
     ApiServer, Authority,
     uptime::{command_line, thirty_days},
@@ -56,10 +54,13 @@ async fn thirty_days_cost_no_more_than_the_first() {
         start_with(environment(), client, &process, flags);
         Ok::<(), BoxError>(())
     };
-    let mut tokens = BTreeSet::new();
+    // A collection of all tokens would count as a leak.
+    let (mut last, mut tokens) = (Value::Null, 0);
     thirty_days(&server, service, start, async || {
-        tokens.insert(token(&server).to_string());
+        let token = token(&server);
+        tokens += usize::from(token != last);
+        last = token;
     })
     .await;
-    assert!(tokens.len() >= 15, "{} tokens in 30 days", tokens.len());
+    assert!(tokens >= 15, "{tokens} tokens in 30 days");
 }

@@ -65,8 +65,8 @@ pub(crate) fn run(workspace: &Path, demo: &Demo) -> Result<()> {
     }
 }
 
-/// The local cluster with everything of this checkout in it; the tests use it too.
-pub(crate) fn prepare(workspace: &Path, profile: Profile) -> Result<(Cluster, Images)> {
+/// Starts the local cluster with 1 or 2 nodes and loads the images of this checkout into it.
+pub(crate) fn prepare(workspace: &Path, profile: Profile, nodes: u8) -> Result<(Cluster, Images)> {
     let cluster = Cluster::new(workspace)?;
     cluster.check()?;
     let mut groups = vec![Group::Kubernetes, Group::Daprd];
@@ -81,7 +81,7 @@ pub(crate) fn prepare(workspace: &Path, profile: Profile) -> Result<(Cluster, Im
     let tools = both(
         || {
             let tools = Tools::ensure(workspace, &groups, Progress)?;
-            cluster.up(1, Progress)?;
+            cluster.up(nodes, Progress)?;
             Ok(tools)
         },
         || build::services(workspace, profile, Progress),
@@ -119,7 +119,7 @@ pub(crate) fn both<T>(
 
 fn local(workspace: &Path) -> Result<()> {
     let profile = Profile::quickest(workspace);
-    let (cluster, images) = prepare(workspace, profile)?;
+    let (cluster, images) = prepare(workspace, profile, 1)?;
     let stage = Stage {
         kube: Kube::local(&cluster),
         workspace,

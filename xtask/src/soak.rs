@@ -21,7 +21,7 @@ pub(crate) struct Soak {
 pub(crate) fn run(workspace: &Path, soak: &Soak) -> Result<()> {
     let time = Duration::try_from_secs_f64(soak.hours * 3600.0)?;
     let _lock = Lock::command()?;
-    let (cluster, images) = demo::prepare(workspace, Profile::Release)?;
+    let (cluster, images) = demo::prepare(workspace, Profile::Release, 1)?;
     let kube = Kube::local(&cluster);
     let install = Install {
         kube: &kube,

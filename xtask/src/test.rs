@@ -25,7 +25,7 @@ pub(crate) struct Test {
     /// Leave out the checks that need root and a local cluster
     #[arg(long)]
     no_cluster: bool,
-    /// Also switch control planes under traffic, which takes half an hour
+    /// Also switch control planes under traffic and cut off a node, which takes half an hour
     #[arg(long, conflicts_with = "no_cluster")]
     long: bool,
     /// Only the checks whose name begins with this, such as unit, chart or cluster
@@ -56,8 +56,11 @@ const QUICK_CHECKS: [Check; 4] = [
     ("lints", lints),
     ("tests of what has changed", changed),
 ];
-const CLUSTER_CHECK: Check = ("cluster tests", |at| cluster_tests(at, "cluster"));
-const LONG_CHECK: Check = ("long cluster tests", |at| cluster_tests(at, "long"));
+const CLUSTER_CHECK: Check = ("cluster tests", |at| cluster_tests(at, "cluster", 1));
+const LONG_CHECK: Check = ("long cluster tests", |at| cluster_tests(at, "long", 1));
+const TWO_NODE_CHECK: Check = ("two-node cluster tests", |at| {
+    cluster_tests(at, "two-nodes", 2)
+});
 
 /// What the process tests run beside our services.
 const PROCESS_TOOLS: [Group; 4] = [Group::Daprd, Group::DaprPlacement, Group::Etcd, Group::Cli];
@@ -71,7 +74,9 @@ impl Test {
             Self {
                 no_cluster: true, ..
             } => CHECKS.to_vec(),
-            Self { long: true, .. } => [&CHECKS[..], &[CLUSTER_CHECK, LONG_CHECK]].concat(),
+            Self { long: true, .. } => {
+                [&CHECKS[..], &[CLUSTER_CHECK, LONG_CHECK, TWO_NODE_CHECK]].concat()
+            }
             _ => [&CHECKS[..], &[CLUSTER_CHECK]].concat(),
         };
         let names: Vec<_> = checks.iter().map(|(name, _)| *name).collect();
@@ -230,8 +235,8 @@ fn api_server_tests(workspace: &Path) -> Result<()> {
     nextest(workspace, "api-server")
 }
 
-fn cluster_tests(workspace: &Path, profile: &str) -> Result<()> {
-    let (cluster, images) = demo::prepare(workspace, Profile::Release)?;
+fn cluster_tests(workspace: &Path, profile: &str, nodes: u8) -> Result<()> {
+    let (cluster, images) = demo::prepare(workspace, Profile::Release, nodes)?;
     let mut nextest = helpers::nextest(workspace, profile);
     nextest
         .env("TRILBY_TAG", images.tag)

@@ -4,6 +4,7 @@ use axum::http::Method;
 use serde_json::{Value, json};
 use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 /// What the application knows, whichever way it is called.
 pub(crate) struct App {
@@ -13,6 +14,7 @@ pub(crate) struct App {
     pub(crate) pubsub: String,
     pub(crate) topics: Vec<String>,
     ledger: Option<String>,
+    event_delay: Duration,
     host_actors: bool,
     pub(crate) actor_type: String,
     events: Mutex<Vec<Value>>,
@@ -28,6 +30,7 @@ impl App {
             pubsub: flags.pubsub.clone(),
             topics: flags.topics.clone(),
             ledger: flags.ledger.clone(),
+            event_delay: Duration::from_millis(flags.event_delay_ms),
             host_actors: flags.host_actors,
             actor_type: flags.actor_type.clone(),
             events: Mutex::default(),
@@ -44,6 +47,9 @@ impl App {
 
     /// Keeps an event, here and in the ledger if there is one.
     pub(crate) async fn record(&self, event: Value) -> Result<(), String> {
+        if !self.event_delay.is_zero() {
+            tokio::time::sleep(self.event_delay).await;
+        }
         if let Some(ledger) = &self.ledger {
             let url = format!("{ledger}/events");
             let told = self

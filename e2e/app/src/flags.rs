@@ -58,6 +58,9 @@ pub(crate) struct Flags {
     /// Tell the application at this URL of each event before it is acknowledged
     #[arg(long, env)]
     pub(crate) ledger: Option<String>,
+    /// Wait this many milliseconds before recording and acknowledging an event
+    #[arg(long, env, default_value_t = 0)]
+    pub(crate) event_delay_ms: u64,
     /// What `/hello` answers; a pod's host name is the pod's name
     #[arg(long, env, default_value = "testapp")]
     pub(crate) hostname: String,

@@ -35,6 +35,10 @@ const AWAKE: Duration = Duration::from_mins(2);
 const ASLEEP: Duration = Duration::from_mins(24 * 60 - 2);
 /// A service that has nothing to do wakes up less often than this, in a second.
 const MOST_WAKEUPS: u64 = 20;
+/// The smallest rise of the heap that counts, in bytes. A number that gains a digit takes less.
+const MIN_RISE: usize = 8;
+/// Buffers grow now and then, and the API server stores the Events of a rotation on the same heap.
+const MAX_FLOOR_RISES: usize = 8;
 /// For a day, by the real clock; the other one stands still while a task spins.
 const LONGEST: Duration = Duration::from_mins(1);
 
@@ -77,6 +81,8 @@ pub async fn thirty_days<F, Fut, E>(
         usage = passing => usage,
     };
     assert_steady("bytes", &usage, |usage| usage.bytes);
+    let bytes: Vec<_> = usage.iter().map(|usage| usage.bytes).collect();
+    assert!(!floor_rises(&bytes), "the heap leaks: {bytes:?}");
     assert_steady("tasks", &usage, |usage| usage.tasks);
     assert_steady("requests", &usage, |usage| usage.requests);
     assert_steady("wakeups", &usage, |usage| usage.wakeups);
@@ -116,6 +122,18 @@ fn assert_steady(what: &str, usage: &[Usage], of: impl Fn(&Usage) -> usize) {
     let week = |ago: usize| figures.iter().rev().skip(7 * ago).take(7);
     let grows = (0..2).all(|ago| week(ago).min() > week(ago + 1).max());
     assert!(!grows, "{what} grow from day to day: {figures:?}");
+}
+
+/// Returns true if the floor of the heap has risen on more than [`MAX_FLOOR_RISES`] days.
+///
+/// The floor on a day is the minimum from that day on. Temporary allocations only add to the heap, so the
+/// floor reveals a leak that is smaller than they are. The last days do not count, because memory that is
+/// allocated then may be freed after the test.
+fn floor_rises(daily_bytes: &[usize]) -> bool {
+    let floors = (0..DAYS - 4).filter_map(|day| daily_bytes[day..].iter().min());
+    let rises = floors.clone().zip(floors.skip(1));
+    let rises = rises.filter(|(before, after)| *after - *before >= MIN_RISE);
+    rises.count() > MAX_FLOOR_RISES
 }
 
 /// Keeps a paused clock where it is until the result is dropped: for what waits for a socket.
@@ -185,5 +203,24 @@ impl Usage {
             tasks: metrics.num_alive_tasks(),
             wakeups: wakeups.try_into().expect("they are few"),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Daily figures with 9 kB of noise on top of `retained`.
+    fn days(retained: impl Fn(usize) -> usize) -> Vec<usize> {
+        (0..DAYS)
+            .map(|day| retained(day) + day % 2 * 9000)
+            .collect()
+    }
+
+    #[test]
+    fn a_leak_below_the_noise_is_detected_but_a_few_steps_are_not() {
+        assert!(floor_rises(&days(|day| 8 * day)));
+        assert!(!floor_rises(&days(|day| day / 7 * 100_000)));
+        assert!(!floor_rises(&days(|_| 0)));
     }
 }

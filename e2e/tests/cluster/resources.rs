@@ -14,10 +14,6 @@ const NEWER: &str = include_str!("../../manifests/hot/subscription-v2alpha1.yaml
 /// Changes come at once, but a sidecar that starts its runtime anew for one takes seconds, and its
 /// container some more when Kubernetes starts it.
 const SOON: Duration = Duration::from_mins(1);
-/// Beside other tests daprd may need more than the usual five seconds to start its runtime anew. One that
-/// blocks its shutdown needs over twenty. `live_switch::edits` has the defaults, and the machine to itself.
-const ANNOTATIONS: &str = r#"dapr.io/config: hot
-        dapr.io/sidecar-readiness-probe-threshold: "15""#;
 const LIST_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Objects of a kind with one value that changes, and how a sidecar shows it.
@@ -67,6 +63,8 @@ const CASES: [Case; 5] = [
     },
 ];
 
+/// The sidecar must pass its default readiness probe throughout, so `.config/nextest.toml` runs no other
+/// cluster test at the same time.
 #[test]
 fn a_sidecar_follows_what_is_applied_changed_and_deleted() {
     stage(|_, apps| {
@@ -135,7 +133,7 @@ struct Sidecar<'a> {
 impl Sidecar<'_> {
     fn start(&self) {
         self.apply(CONFIGURATION, "ActorStateTTL");
-        late::start(self.apps, "hot", ANNOTATIONS);
+        late::start(self.apps, "hot", "dapr.io/config: hot");
         self.enables("ActorStateTTL");
     }
 

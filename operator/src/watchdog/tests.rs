@@ -6,6 +6,10 @@ use super::*;
 
 const PODS: &str = "/api/v1/namespaces/shop/pods";
 
+fn uid_of(pod: &str) -> String {
+    format!("uid-of-{pod}")
+}
+
 fn pod(name: &str, container: &str, owner: Option<&str>) -> Value {
     let owner = owner.map(|name| {
         json!({"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": name, "uid": name, "controller": true})
@@ -14,7 +18,7 @@ fn pod(name: &str, container: &str, owner: Option<&str>) -> Value {
         "metadata": {
             "name": name,
             "namespace": "shop",
-            "uid": name,
+            "uid": uid_of(name),
             "annotations": {"dapr.io/enabled": "true"},
             "ownerReferences": owner.into_iter().collect::<Vec<_>>(),
         },
@@ -50,7 +54,9 @@ fn writes(server: &ApiServer) -> Vec<String> {
     let writes = requests.filter(|it| it.method != "GET");
     let write = |it: Request| {
         let uid = &it.body["deleteOptions"]["preconditions"]["uid"];
-        assert_eq!(uid.is_string(), it.path.ends_with("/eviction"));
+        let evicted = it.path.strip_suffix("/eviction");
+        let evicted = evicted.and_then(|pod| pod.rsplit('/').next());
+        assert_eq!(uid.as_str(), evicted.map(uid_of).as_deref());
         format!("{} {}", it.method, it.path)
     };
     writes.map(write).collect()

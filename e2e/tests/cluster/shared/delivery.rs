@@ -13,12 +13,16 @@ use serde_json::{Value, json};
 use super::{SHARED, broker, broker_with_timeout, instances, ledger, live};
 use crate::{
     load::{self, DAPR},
-    stage::stage,
+    stage::{settled, stage},
 };
 
 /// Events per second. Two cores run the whole cluster too, and other tests.
 const RATE: u64 = 100;
-const SECONDS: u64 = 40;
+/// The duration of one batch of events.
+const BATCH_SECONDS: u64 = 10;
+/// Keeps 30 events in flight at all times, so that each pod terminates while it handles some. That
+/// takes no CPU, unlike a higher rate.
+const EVENT_DELAY_MS: u64 = 300;
 const SOON: Duration = Duration::from_mins(2);
 
 /// The broker repeats what was not acknowledged, so some may come twice; none may be missing.
@@ -28,20 +32,21 @@ fn no_event_is_lost_while_the_app_and_its_instance_are_rolled_out_anew() {
         broker(apps);
         let app = Moded {
             replicas: 2,
+            event_delay_ms: EVENT_DELAY_MS,
             ..Moded::new("orders-in", SHARED)
         };
         app.up(apps).unwrap();
-        thread::scope(|scope| {
-            let published = scope.spawn(|| publish(apps, "front", "orders-in"));
-            for workload in ["deployment/orders-in", "deployment/orders-in-shared"] {
-                thread::sleep(Duration::from_secs(5));
-                let words = ["rollout", "restart", workload];
-                apps.kube.run(&words).unwrap();
-                rolled_out(apps, workload).unwrap();
+        let batches = thread::scope(|scope| {
+            let rollouts = scope.spawn(|| roll_out_anew(apps));
+            let mut batches = 0;
+            while !rollouts.is_finished() {
+                let outcome = publish(apps, batches);
+                assert_eq!(outcome["failed"], 0, "{outcome}");
+                batches += 1;
             }
-            assert_eq!(published.join().unwrap()["failed"], 0);
+            batches
         });
-        let expected = usize::try_from(RATE * SECONDS).unwrap();
+        let expected = usize::try_from(batches * RATE * BATCH_SECONDS).unwrap();
         let all = || Ok(Some(ledger(apps)).filter(|counts| counts.len() == expected));
         let counts = until("all events have arrived", SOON, all)
             .unwrap_or_else(|error| panic!("{error:#}: {} of {expected}", ledger(apps).len()));
@@ -50,13 +55,23 @@ fn no_event_is_lost_while_the_app_and_its_instance_are_rolled_out_anew() {
     });
 }
 
-/// Publishes the numbers from 0.
-fn publish(apps: &Apps<'_>, from: &str, topic: &str) -> Value {
+/// Replaces the pods of the app, then those of its instance, and waits until the old pods are gone.
+fn roll_out_anew(apps: &Apps<'_>) {
+    for workload in ["deployment/orders-in", "deployment/orders-in-shared"] {
+        thread::sleep(Duration::from_secs(5));
+        apps.kube.run(&["rollout", "restart", workload]).unwrap();
+        rolled_out(apps, workload).unwrap();
+    }
+    settled(apps);
+}
+
+/// Publishes one batch of numbers. A prefix of fixed length keeps those of different batches distinct.
+fn publish(apps: &Apps<'_>, batch: u64) -> Value {
     let load = json!({
-        "urls": [format!("{DAPR}/publish/broker/{topic}")], "body": "#",
-        "rate": RATE, "seconds": SECONDS,
+        "urls": [format!("{DAPR}/publish/broker/orders-in")], "body": format!("1{batch:03}#"),
+        "rate": RATE, "seconds": BATCH_SECONDS,
     });
-    load::run(apps, from, &load)
+    load::run(apps, "front", &load)
 }
 
 #[test]

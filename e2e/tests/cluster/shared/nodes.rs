@@ -31,10 +31,13 @@ fn cut_off() -> Dropped {
 }
 
 #[test]
-#[ignore = "needs two nodes: `cargo xtask cluster up --nodes 2`, then `cargo xtask test --keep-cluster`"]
 fn the_loss_of_a_node_is_hardly_noticed_on_the_other() {
     let nodes = local_cluster().node_names().unwrap();
-    assert_eq!(nodes.len(), 2, "two nodes are needed");
+    assert_eq!(
+        nodes.len(),
+        2,
+        "run `cargo xtask test --long --only two-node`"
+    );
     alone(|_, apps| {
         let app = Moded {
             replicas: 4,
