@@ -132,6 +132,24 @@ async fn a_request_that_fails_is_repeated(
     assert_eq!(next(&mut events, 2 * MINUTE).await, "apply b");
 }
 
+/// The server still responds to pings. A silent watch is normal, so it has the longer limit of kube.
+#[rstest]
+#[case::list(false, 2 * MINUTE)]
+#[case::watch(true, 6 * MINUTE)]
+#[tokio::test(start_paused = true)]
+async fn a_request_whose_body_stalls_is_repeated(#[case] watches: bool, #[case] within: Duration) {
+    let server = ApiServer::new();
+    let asked = AtomicU32::new(0);
+    server.react(move |request| {
+        let meant = request.is_watch() == watches;
+        (meant && asked.fetch_add(1, Ordering::Relaxed) == 0).then_some(Reaction::Stall)
+    });
+    let mut events: Events = Box::pin(watch(Api::all(server.client()), ListParams::default()));
+    assert_eq!(next(&mut events, within).await, "reset ");
+    put(&server, "a");
+    assert_eq!(next(&mut events, within).await, "apply a");
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_watch_from_a_forgotten_version_begins_with_a_new_list() {
     let (server, mut events) = watched().await;

@@ -105,6 +105,8 @@ pub enum Reaction {
     Silence,
     /// The first half of it, then the end of the stream.
     Truncate,
+    /// The headers, and then no body while the connection stays open.
+    Stall,
 }
 
 impl fmt::Debug for ApiServer {
@@ -303,6 +305,10 @@ impl ApiServer {
             }
             Some(Reaction::Silence) => std::future::pending().await,
             Some(Reaction::Truncate) => self.answer(request).map(truncated),
+            Some(Reaction::Stall) => {
+                let body = StreamBody::new(stream::pending()).boxed_unsync();
+                self.answer(request).map(|_| body)
+            }
         }
     }
 

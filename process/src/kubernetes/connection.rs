@@ -2,8 +2,10 @@
 
 use std::{sync::Arc, time::Duration};
 
-use http::{Response, Uri, header::CONTENT_TYPE};
-use http_body_util::{BodyExt, combinators::BoxBody};
+use async_stream::try_stream;
+use futures::TryFutureExt;
+use http::{Request, Response, Uri, header::CONTENT_TYPE};
+use http_body_util::{BodyExt, StreamBody, combinators::UnsyncBoxBody};
 use hyper::{
     body::{Bytes, Incoming},
     rt::{Read, Write},
@@ -23,8 +25,8 @@ use kube::{
     Client, Config,
     client::{Body, ClientBuilder, ConfigExt, retry::RetryPolicy},
 };
-use tokio::time::timeout;
-use tower::{Service, ServiceBuilder, retry::RetryLayer};
+use tokio::time::{Instant, timeout, timeout_at};
+use tower::{Service, ServiceBuilder, retry::RetryLayer, service_fn};
 
 use super::{ClientError, Sanitizer};
 use crate::BoxError;
@@ -36,6 +38,9 @@ const PING_TIMEOUT: Duration = Duration::from_secs(15);
 /// The head of an answer has to be there by then, repeats included. kube-apiserver itself gives up
 /// after a minute (its flag `--request-timeout`).
 const ANSWER_TIMEOUT: Duration = Duration::from_mins(1);
+/// The time for the body of a JSON response, unless it is a watch. Pings do not detect a single stream
+/// that stalls, for example in a proxy.
+const BODY_TIMEOUT: Duration = Duration::from_mins(1);
 /// The longest silence on a connection without pings: just above that of a watch, which kube ends
 /// after 295 s.
 const READ_TIMEOUT: Duration = Duration::from_mins(5);
@@ -45,6 +50,8 @@ const REPEATS: (Duration, Duration, u32) = (Duration::from_millis(200), Duration
 /// All watches share a connection, and one whose reader is slow must not hold up the others: only
 /// the window of its own stream bounds it (bytes).
 const CONNECTION_WINDOW: u32 = 1 << 30;
+
+type ResponseBody = UnsyncBoxBody<Bytes, BoxError>;
 
 /// TCP, which notices by itself when the other host is gone. That matters only where HTTP/1.1 is
 /// spoken, which has no pings.
@@ -87,25 +94,54 @@ where
     let (shortest, longest, repeats) = REPEATS;
     let policy = RetryPolicy::new(shortest, longest, repeats, true).unwrap_or_default();
     let service = ServiceBuilder::new()
-        .map_response(sanitized)
         .map_future(in_time)
         .layer(config.base_uri_layer())
         .layer(RetryLayer::new(policy))
         .option_layer(config.auth_layer().map_err(ClientError::Client)?)
         .layer(config.extra_headers_layer().map_err(ClientError::Client)?)
         .map_err(BoxError::from)
-        .service(http);
+        .service(service_fn(move |request: Request<Body>| {
+            let is_watch = is_watch(request.uri());
+            let response = http.request(request);
+            response.map_ok(move |response| guarded(response, is_watch))
+        }));
     Ok(ClientBuilder::new(service, config.default_namespace).build())
 }
 
-fn sanitized(response: Response<Incoming>) -> Response<BoxBody<Bytes, hyper::Error>> {
+fn is_watch(uri: &Uri) -> bool {
+    let mut parameters = uri.query().unwrap_or_default().split('&');
+    parameters.any(|parameter| parameter == "watch=true")
+}
+
+/// Sanitizes a JSON body and gives it a deadline. kube ends a silent watch by itself.
+fn guarded(response: Response<Incoming>, is_watch: bool) -> Response<ResponseBody> {
+    let response = response.map(|body| body.map_err(BoxError::from).boxed_unsync());
     let content_type = response.headers().get(CONTENT_TYPE);
     if !content_type.is_some_and(|it| it.as_bytes().starts_with(b"application/json")) {
-        return response.map(BoxBody::new);
+        return response;
     }
+    let response = response.map(sanitized);
+    if is_watch {
+        return response;
+    }
+    response.map(with_deadline)
+}
+
+fn sanitized(body: ResponseBody) -> ResponseBody {
     let mut sanitizer = Sanitizer::default();
     let mut sanitize = move |data: Bytes| Bytes::from(sanitizer.sanitize(&data));
-    response.map(|body| body.map_frame(move |it| it.map_data(&mut sanitize)).boxed())
+    let body = body.map_frame(move |frame| frame.map_data(&mut sanitize));
+    body.boxed_unsync()
+}
+
+fn with_deadline(mut body: ResponseBody) -> ResponseBody {
+    let deadline = Instant::now() + BODY_TIMEOUT;
+    let frames = try_stream! {
+        while let Some(frame) = timeout_at(deadline, body.frame()).await? {
+            yield frame?;
+        }
+    };
+    StreamBody::new(frames).boxed_unsync()
 }
 
 async fn in_time<T>(answer: impl Future<Output = Result<T, BoxError>>) -> Result<T, BoxError> {
