@@ -196,7 +196,7 @@ dapr_sentry:
   runAsNonRoot: true
   deploymentAnnotations: {}
   service: {type: ClusterIP, annotations: {}}
-  livenessProbe: {initialDelaySeconds: 1, periodSeconds: 10, failureThreshold: 5}
+  livenessProbe: {initialDelaySeconds: 10, periodSeconds: 5, failureThreshold: 3}
   readinessProbe: {initialDelaySeconds: 1, periodSeconds: 1, failureThreshold: 3}
   nodeSelector: {}
   tolerations: []
@@ -232,7 +232,7 @@ dapr_operator:
   resources: {}
   runAsNonRoot: true
   deploymentAnnotations: {}
-  livenessProbe: {initialDelaySeconds: 1, periodSeconds: 10, failureThreshold: 5}
+  livenessProbe: {initialDelaySeconds: 10, periodSeconds: 5, failureThreshold: 3}
   readinessProbe: {initialDelaySeconds: 1, periodSeconds: 1, failureThreshold: 3}
   nodeSelector: {}
   tolerations: []
@@ -262,7 +262,7 @@ dapr_shared:
   resources: {}
   runAsNonRoot: true
   deploymentAnnotations: {}
-  livenessProbe: {initialDelaySeconds: 1, periodSeconds: 10, failureThreshold: 5}
+  livenessProbe: {initialDelaySeconds: 10, periodSeconds: 5, failureThreshold: 3}
   readinessProbe: {initialDelaySeconds: 1, periodSeconds: 1, failureThreshold: 3}
   nodeSelector: {}
   tolerations: []
@@ -299,7 +299,7 @@ dapr_placement:
   runAsNonRoot: true
   statefulsetAnnotations: {}
   service: {annotations: {}}
-  livenessProbe: {initialDelaySeconds: 1, periodSeconds: 10, failureThreshold: 5}
+  livenessProbe: {initialDelaySeconds: 10, periodSeconds: 5, failureThreshold: 3}
   readinessProbe: {initialDelaySeconds: 1, periodSeconds: 1, failureThreshold: 3}
   nodeSelector: {}
   tolerations: []
@@ -357,7 +357,7 @@ dapr_scheduler:
   service: {annotations: {}}
   # A PrometheusRule (of the Prometheus operator) that warns when nothing is delivered; the labels by which Prometheus finds it.
   alerts: {enabled: false, labels: {}}
-  livenessProbe: {initialDelaySeconds: 1, periodSeconds: 10, failureThreshold: 5}
+  livenessProbe: {initialDelaySeconds: 10, periodSeconds: 5, failureThreshold: 3}
   readinessProbe: {initialDelaySeconds: 1, periodSeconds: 1, failureThreshold: 3}
   nodeSelector: {}
   tolerations: []
@@ -418,7 +418,7 @@ dapr_sidecar_injector:
   runAsNonRoot: true
   deploymentAnnotations: {}
   service: {type: ClusterIP, annotations: {}}
-  livenessProbe: {initialDelaySeconds: 1, periodSeconds: 10, failureThreshold: 5}
+  livenessProbe: {initialDelaySeconds: 10, periodSeconds: 5, failureThreshold: 3}
   readinessProbe: {initialDelaySeconds: 1, periodSeconds: 1, failureThreshold: 3}
   nodeSelector: {}
   tolerations: []

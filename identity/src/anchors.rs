@@ -106,7 +106,7 @@ impl TrustAnchors {
         };
         let mut last = None;
         loop {
-            let read = tokio::fs::read(path).await;
+            let read = process::monitored(tokio::fs::read(path)).await;
             let seen = read.as_ref().map_err(std::io::Error::kind).cloned();
             if last.as_ref() != Some(&seen) {
                 last = Some(seen);

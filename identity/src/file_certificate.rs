@@ -101,7 +101,7 @@ impl FileCertificate {
 
 async fn load([chain, key]: &[PathBuf; 2]) -> Result<Arc<CertifiedKey>, FileCertificateError> {
     let read = async |path: &PathBuf| {
-        let content = tokio::fs::read(path).await;
+        let content = process::monitored(tokio::fs::read(path)).await;
         content.map_err(|error| FileCertificateError::Read(path.display().to_string(), error))
     };
     let (chain, key) = (read(chain).await?, Zeroizing::new(read(key).await?));

@@ -26,7 +26,7 @@ impl FileWatch {
     pub async fn changed(&mut self) -> bool {
         let mut changed = false;
         for (file, seen) in &mut self.0 {
-            let metadata = tokio::fs::metadata(&*file).await.ok();
+            let metadata = crate::monitored(tokio::fs::metadata(&*file)).await.ok();
             let version = metadata.map(|file| {
                 let (seconds, nanos) = (file.mtime(), file.mtime_nsec());
                 (file.dev(), file.ino(), file.size(), seconds, nanos)

@@ -36,7 +36,7 @@ pub use flags::Flags;
 pub use health::{Health, Target};
 pub use labels::LabelValues;
 pub use log::chain;
-pub use loop_monitor::{Iteration, LoopMonitor};
+pub use loop_monitor::{Iteration, LoopMonitor, monitored};
 pub use root::{RootRefused, refuse_root};
 pub use run::{Process, Service, run, supervise};
 pub use tasks::BoxError;

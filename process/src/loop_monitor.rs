@@ -5,6 +5,21 @@ use std::{collections::BTreeMap, future::poll_fn, sync::Arc, time::Duration};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+tokio::task_local! {
+    /// The monitor of the supervised task that is being polled.
+    static CURRENT: LoopMonitor;
+}
+
+/// Runs a future as one iteration of the current supervised task, including its time in `.await`.
+///
+/// Use this for a local operation that cannot be canceled, such as reading a file: on a volume that
+/// hangs, each retry after a timeout would block another thread. Do not use it for requests to other
+/// processes, whose outage must not cause restarts. It has no effect outside of a supervised task.
+pub async fn monitored<F: Future>(future: F) -> F::Output {
+    let _iteration = CURRENT.try_with(LoopMonitor::iteration);
+    future.await
+}
+
 /// Detects that an iteration of a loop does not complete.
 ///
 /// A loop holds an [`Iteration`] from the moment it has work until it waits for more. An idle loop
@@ -51,10 +66,10 @@ impl LoopMonitor {
     /// Wraps a future so that each poll of it is one iteration.
     ///
     /// This detects a future that spins or blocks its thread, for example on a deadlock. Time spent
-    /// in `.await` does not count, so a slow or unreachable peer never causes a stall.
+    /// in `.await` counts only within [`monitored`], so an unreachable peer never causes a stall.
     pub(crate) fn instrument<F: Future>(self, future: F) -> impl Future<Output = F::Output> {
         // An `async` block that pins the future on its stack would store it twice.
-        let mut future = Box::pin(future);
+        let mut future = Box::pin(CURRENT.scope(self.clone(), future));
         poll_fn(move |context| {
             let _iteration = self.iteration();
             future.as_mut().poll(context)

@@ -201,7 +201,8 @@ impl Process {
     ///
     /// The process is not live while the task has been spinning or blocking its thread for
     /// [`LoopMonitor::STALL_TIMEOUT`](crate::LoopMonitor::STALL_TIMEOUT). To also limit the time
-    /// that a loop spends in `.await`, use [`Health::monitor`].
+    /// that a loop spends in `.await`, use [`Health::monitor`] or
+    /// [`monitored`](crate::monitored).
     pub fn spawn<E: Into<BoxError>>(
         &self,
         name: &'static str,
@@ -362,6 +363,19 @@ mod tests {
             report.send(health.stalled()).unwrap();
         });
         assert_eq!(stalled.await.unwrap(), ["controller"]);
+        assert!(process.health().is_live());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_task_is_stalled_while_a_monitored_operation_hangs() {
+        let (process, (complete, operation)) = (Process::new(Tasks::new().0), oneshot::channel());
+        process.spawn_until_stopping("certificate", async move {
+            crate::monitored(operation).await.unwrap();
+        });
+        sleep(LoopMonitor::STALL_TIMEOUT * 2).await;
+        assert_eq!(process.health().stalled(), ["certificate"]);
+        complete.send(()).unwrap();
+        sleep(LoopMonitor::STALL_TIMEOUT).await;
         assert!(process.health().is_live());
     }
 

@@ -16,7 +16,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 pub(crate) async fn read(paths: &[PathBuf]) -> io::Result<Vec<Vec<u8>>> {
     let mut contents = Vec::with_capacity(paths.len());
     for path in paths {
-        contents.push(tokio::fs::read(path).await?);
+        contents.push(process::monitored(tokio::fs::read(path)).await?);
     }
     Ok(contents)
 }

@@ -19,6 +19,7 @@ mod private;
 mod probe;
 pub mod server;
 pub mod status;
+mod systemd;
 mod tokens;
 
 use std::{path::Path, process::ExitCode};

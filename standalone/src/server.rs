@@ -3,7 +3,6 @@
 use std::{
     ffi::OsString,
     fs,
-    future::pending,
     io::{self, IsTerminal, Write},
     path::{Path, PathBuf},
     process::ExitCode,
@@ -13,9 +12,8 @@ use anyhow::{Context, Result, anyhow, ensure};
 use clap::{Args, Parser, error::ContextKind};
 use config::GoDuration;
 use identity_core::Workload;
-use sd_notify::NotifyState;
 use serde_json::{Map, Value};
-use tokio::{runtime::Builder, time::sleep};
+use tokio::runtime::Builder;
 
 use crate::{
     command_lines::{Certificates, Ports, Settings, etcd_data, trust_anchors},
@@ -23,7 +21,7 @@ use crate::{
     join,
     peer_settings::PeerSettings,
     peers::Peers,
-    private,
+    private, systemd,
     tokens::Tokens,
 };
 
@@ -119,22 +117,9 @@ pub fn run(flags: &Flags) -> Result<ExitCode> {
             let settings = PeerSettings::new(&config.settings(Some(peers)), peers)?;
             settings.publish(&process, config.ports.metrics);
         }
-        process.spawn_until_stopping("watchdog", notify_systemd());
+        process.spawn_until_stopping("watchdog", systemd::notify(process.health().clone()));
         Ok(())
     }))
-}
-
-/// Tells systemd, if it wants to know, that sidecars are served, and then that this process is alive.
-async fn notify_systemd() {
-    // Without systemd there is nobody to tell.
-    let _ = sd_notify::notify(&[NotifyState::Ready]);
-    let Some(limit) = sd_notify::watchdog_enabled() else {
-        return pending().await;
-    };
-    loop {
-        sleep(limit / 3).await;
-        let _ = sd_notify::notify(&[NotifyState::Watchdog]);
-    }
 }
 
 /// Writes what the daprd of an app needs for its certificate: a token, and a file for its environment.

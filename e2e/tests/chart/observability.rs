@@ -255,3 +255,21 @@ fn the_list_of_reasons_is_true() {
         .collect();
     assert!(invented.is_empty(), "made nowhere: {invented:?}");
 }
+
+/// `/livez` fails 10 s after a stall. The kubelet must notice within the next 20 s.
+#[test]
+fn a_stalled_service_fails_its_liveness_probe_within_30_seconds() {
+    let objects = objects(&["global.sharedInstances.enabled=true"]);
+    let workloads = crate::workloads(&objects);
+    assert_eq!(workloads.len(), 6);
+    for workload in workloads {
+        let name = &workload["metadata"]["name"];
+        let probe = &workload["spec"]["template"]["spec"]["containers"][0]["livenessProbe"];
+        let number = |field: &str| probe[field].as_u64().unwrap();
+        assert_eq!(probe["httpGet"]["path"], "/livez", "{name}");
+        assert!(
+            number("periodSeconds") * number("failureThreshold") <= 20,
+            "{name}: {probe}"
+        );
+    }
+}

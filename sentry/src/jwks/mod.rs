@@ -89,7 +89,9 @@ impl Jwks {
 
 async fn read(path: &Path) -> Result<KeySet> {
     let reading = || format!("read the key set {}", path.display());
-    let json = tokio::fs::read(path).await.with_context(reading)?;
+    let json = process::monitored(tokio::fs::read(path))
+        .await
+        .with_context(reading)?;
     KeySet::parse(&json).with_context(reading)
 }
 

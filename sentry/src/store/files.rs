@@ -9,7 +9,7 @@ use sentry_core::reconcile::{Names, Texts, Writes};
 pub(super) async fn read(paths: &Names) -> Result<Texts> {
     let mut texts = Texts::new();
     for path in paths.all() {
-        match tokio::fs::read(path).await {
+        match process::monitored(tokio::fs::read(path)).await {
             Ok(text) => _ = texts.insert(path.clone(), text.into()),
             Err(error) if error.kind() == ErrorKind::NotFound => {}
             Err(error) => return Err(error).with_context(|| format!("read {path}")),

@@ -53,6 +53,7 @@ pub(super) fn container(daprd: &Daprd<'_>, config: &SidecarConfig) -> Container 
         restart_policy: Some("Always".into()),
         startup_probe: Some(probe(START_SECONDS)),
         readiness_probe: Some(probe(READY_FAILURES)),
+        liveness_probe: Some(liveness_probe()),
         lifecycle: Some(drain()),
         resources: instance.proxy_resources.clone(),
         security_context: Some(security()),
@@ -163,15 +164,30 @@ fn app(daprd: &Daprd<'_>) -> Vec<String> {
     args
 }
 
-/// Asked each second.
-fn probe(failures: i32) -> Probe {
-    let get = HTTPGetAction {
-        path: Some("/healthz".into()),
+fn health_endpoint(path: &str) -> HTTPGetAction {
+    HTTPGetAction {
+        path: Some(path.into()),
         port: IntOrString::Int(PROXY_HEALTH_PORT.into()),
         ..HTTPGetAction::default()
-    };
+    }
+}
+
+/// Restarts a stalled proxy, with the timing of the control plane's chart. A stalled proxy does not drain.
+fn liveness_probe() -> Probe {
     Probe {
-        http_get: Some(get),
+        http_get: Some(health_endpoint("/livez")),
+        period_seconds: Some(5),
+        timeout_seconds: Some(10),
+        failure_threshold: Some(3),
+        termination_grace_period_seconds: Some(2),
+        ..Probe::default()
+    }
+}
+
+/// Asked each second.
+fn probe(failures: i32) -> Probe {
+    Probe {
+        http_get: Some(health_endpoint("/healthz")),
         period_seconds: Some(1),
         failure_threshold: Some(failures),
         ..Probe::default()

@@ -131,6 +131,8 @@ fn the_proxy_starts_first_and_stops_last() {
         "ports": [{"name": "proxy-health", "containerPort": 3511},
             {"name": "proxy-metrics", "containerPort": 9091}],
         "startupProbe": probe(60), "readinessProbe": probe(3),
+        "livenessProbe": {"httpGet": {"path": "/livez", "port": 3511}, "periodSeconds": 5,
+            "timeoutSeconds": 10, "failureThreshold": 3, "terminationGracePeriodSeconds": 2},
         "lifecycle": {"preStop": {"exec": {"command": ["/proxy", "--drain"]}}},
         "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]},
             "readOnlyRootFilesystem": true, "runAsNonRoot": true,
