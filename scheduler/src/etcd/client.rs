@@ -329,7 +329,8 @@ mod tests {
 
     use identity::Listener;
     use proto::etcd::{
-        DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse,
+        CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest,
+        PutResponse,
         kv_server::{Kv, KvServer},
     };
     use tokio::time::Instant;
@@ -357,6 +358,10 @@ mod tests {
             &self,
             _: Request<DeleteRangeRequest>,
         ) -> Answer<DeleteRangeResponse> {
+            Err(Status::unimplemented("only transactions"))
+        }
+
+        async fn compact(&self, _: Request<CompactionRequest>) -> Answer<CompactionResponse> {
             Err(Status::unimplemented("only transactions"))
         }
 
