@@ -42,7 +42,7 @@ const JOINED: [(&str, &[&str]); 2] = [
 /// Crates that depend on nothing of this workspace.
 const LEAVES: [&str; 4] = ["crds", "inbound", "proto", "reason"];
 /// Where errors need no type, because a person reads them.
-const EDGES: [&str; 14] = [
+const EDGES: [&str; 15] = [
     "trilby",
     "operator",
     "injector",
@@ -56,6 +56,7 @@ const EDGES: [&str; 14] = [
     "e2e",
     "cluster",
     "bench",
+    "chaos",
     "testapp",
 ];
 

@@ -4,6 +4,7 @@
 mod bench;
 mod build;
 mod bundle;
+mod chaos;
 mod cluster;
 mod conformance;
 mod demo;
@@ -53,6 +54,8 @@ enum Command {
     Compare,
     /// Change and call everything for hours, and see whether anything grows, spins or fails
     Soak(soak::Soak),
+    /// Inject faults into real replicas, or run a hostile tenant, and check the recorded history
+    Chaos(chaos::Chaos),
     /// Write all generated files anew
     Generate,
     /// Check the rules of the dependency graph
@@ -86,6 +89,7 @@ fn run() -> Result<()> {
         Command::Bench(wanted) => bench::run(&workspace, &wanted),
         Command::Compare => bench::compare(&workspace),
         Command::Soak(wanted) => soak::run(&workspace, &wanted),
+        Command::Chaos(chaos) => chaos::run(&workspace, &chaos),
         Command::Generate => generate::run(&workspace),
         Command::Graph => graph::check(&workspace),
         Command::Release(wanted) => release::run(&workspace, &wanted),

@@ -28,11 +28,11 @@ mod running;
 mod service;
 mod stage;
 mod standalone;
-mod usage;
 mod webhook;
 
 use anyhow::{Result, bail};
 use clap::Parser;
+use cluster::usage;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// One thread, so that the load leaves the other processors to the measured process.

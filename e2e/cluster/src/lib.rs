@@ -31,6 +31,7 @@ mod progress;
 mod shims;
 mod sweep;
 mod tools;
+pub mod usage;
 mod wait;
 
 pub use api_server::ApiServer;

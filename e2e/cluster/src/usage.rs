@@ -6,15 +6,18 @@ use anyhow::{Context, Result};
 
 /// Memory of a process, in KiB.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Memory {
+pub struct Memory {
     /// `VmRSS`: everything that is in memory, shared file pages too.
-    pub(crate) resident: u64,
+    pub resident: u64,
     /// `RssAnon`: what no other process shares and no file backs.
-    pub(crate) anonymous: u64,
+    pub anonymous: u64,
 }
 
-/// Pages that several of them share count for each.
-pub(crate) fn memory(pid: u32) -> Result<Memory> {
+/// Returns the memory of a process and its children. Shared pages count once for each process.
+///
+/// # Errors
+/// If one of the processes has exited.
+pub fn memory(pid: u32) -> Result<Memory> {
     let mut sum = Memory::default();
     for pid in family(pid)? {
         let status = read(pid, "status")?;
@@ -27,7 +30,10 @@ pub(crate) fn memory(pid: u32) -> Result<Memory> {
 }
 
 /// Time on a processor since the start, of all threads, ended ones too; exact to a clock tick.
-pub(crate) fn cpu(pid: u32) -> Result<Duration> {
+///
+/// # Errors
+/// If the process or one of its children has exited.
+pub fn cpu(pid: u32) -> Result<Duration> {
     let mut ticks = 0;
     for pid in family(pid)? {
         let stat = read(pid, "stat")?;
@@ -37,8 +43,12 @@ pub(crate) fn cpu(pid: u32) -> Result<Duration> {
     Ok(Duration::from_millis(ticks * 1000 / per_second))
 }
 
-/// The process and its children. The kernel has these by the thread that started them.
-fn family(pid: u32) -> Result<Vec<u32>> {
+/// Returns the ID of a process, followed by the IDs of its children. The kernel lists children by
+/// the thread that started them.
+///
+/// # Errors
+/// If the process has exited.
+pub fn family(pid: u32) -> Result<Vec<u32>> {
     let mut family = vec![pid];
     for thread in fs::read_dir(format!("/proc/{pid}/task"))? {
         // A thread may have ended meanwhile.

@@ -1,0 +1,38 @@
+//! The checker: a pure function from a history to counts and violations.
+
+mod actors;
+mod jobs;
+mod report;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use self::report::{Report, Rule};
+use self::{actors::Actors, jobs::Jobs};
+use crate::history::{Entry, Event};
+
+/// Checks a history whose entries are in the order of their observation.
+pub(crate) fn check(history: &[Entry]) -> Report {
+    let (mut jobs, mut actors) = (Jobs::default(), Actors::default());
+    let mut report = Report::default();
+    for (time, event) in history {
+        report.time = *time;
+        observe_faults(event, &mut report);
+        jobs.observe(event, &mut report);
+        actors.observe(event, &mut report);
+    }
+    jobs.finish(&mut report);
+    report
+}
+
+fn observe_faults(event: &Event, report: &mut Report) {
+    match event {
+        Event::Injected { fault } => {
+            report.counts.faults += 1;
+            report.fault = Some(fault.clone());
+        }
+        Event::Recovered => report.fault = None,
+        Event::NotRecovered { reason } => report.violate(Rule::Recovery, reason.clone()),
+        Event::Exited { .. } => report.counts.exits += 1,
+        _ => {}
+    }
+}

@@ -1,0 +1,168 @@
+//! The rules for jobs.
+//!
+//! A delivery does not identify its tick. The checker therefore compares three numbers per job:
+//! the ticks that are due, the deliveries, and the stored counter.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use super::{Report, Rule};
+use crate::history::{Event, Ticks};
+
+/// A delivery is repeated if a replica or a sidecar leaves or joins before the acknowledgement is
+/// stored (docs/scheduler.md). That happens once when a fault starts and once when it is removed.
+const REPEATS_PER_FAULT: u64 = 2;
+
+/// The state of all requested jobs.
+#[derive(Debug, Default)]
+pub(super) struct Jobs<'h> {
+    jobs: BTreeMap<&'h str, Job<'h>>,
+    stopped: Option<Duration>,
+}
+
+#[derive(Debug)]
+struct Job<'h> {
+    name: &'h str,
+    ticks: Ticks,
+    is_acknowledged: bool,
+    /// Deliveries that were neither early nor repeats.
+    delivered: u64,
+    /// Repeats, by the number of faults that had been injected.
+    repeats: BTreeMap<u64, u64>,
+    /// Stored counts, by revision.
+    counts: BTreeMap<i64, u64>,
+}
+
+// === impl Jobs ===
+
+impl<'h> Jobs<'h> {
+    pub(super) fn observe(&mut self, event: &'h Event, report: &mut Report) {
+        match event {
+            Event::Requested { job, ticks } => {
+                report.counts.requested += 1;
+                self.jobs.insert(job, Job::new(job, *ticks));
+            }
+            Event::Acknowledged { job } => self.update(job, |job| job.acknowledge(report)),
+            Event::Delivered { job, .. } => self.update(job, |job| job.deliver(report)),
+            Event::Counted {
+                job,
+                revision,
+                count,
+            } => self.update(job, |job| job.store(*revision, *count, report)),
+            Event::Stopped => self.stopped = Some(report.time),
+            _ => {}
+        }
+    }
+
+    /// Reports the ticks that are missing at the end of the history.
+    pub(super) fn finish(&self, report: &mut Report) {
+        let stopped = self.stopped.unwrap_or(report.time);
+        for job in self.jobs.values().filter(|job| job.is_acknowledged) {
+            job.finish(stopped, report);
+        }
+    }
+
+    fn update(&mut self, name: &str, update: impl FnOnce(&mut Job<'h>)) {
+        if let Some(job) = self.jobs.get_mut(name) {
+            update(job);
+        }
+    }
+}
+
+// === impl Job ===
+
+impl<'h> Job<'h> {
+    fn new(name: &'h str, ticks: Ticks) -> Self {
+        Self {
+            name,
+            ticks,
+            is_acknowledged: false,
+            delivered: 0,
+            repeats: BTreeMap::new(),
+            counts: BTreeMap::new(),
+        }
+    }
+
+    fn acknowledge(&mut self, report: &mut Report) {
+        report.counts.acknowledged += 1;
+        self.is_acknowledged = true;
+    }
+
+    fn deliver(&mut self, report: &mut Report) {
+        report.counts.deliveries += 1;
+        if self.delivered < self.ticks.due_by(report.time) {
+            self.measure_lateness(report);
+            self.delivered += 1;
+        } else if report.time < self.ticks.first {
+            let early = self.ticks.first.saturating_sub(report.time);
+            self.violate(report, Rule::NotEarly, &format!("came {early:.3?} early"));
+        } else {
+            self.repeat(report);
+        }
+    }
+
+    /// Handles a delivery for which no tick is due.
+    fn repeat(&mut self, report: &mut Report) {
+        report.counts.repeats += 1;
+        let repeats = self.repeats.entry(report.counts.faults).or_default();
+        *repeats += 1;
+        if report.fault.is_none() {
+            let detail = "was repeated, or came early, without a fault";
+            self.violate(report, Rule::BoundedRepeats, detail);
+        } else if *repeats == REPEATS_PER_FAULT + 1 {
+            let detail = format!("was repeated more than {REPEATS_PER_FAULT} times");
+            self.violate(report, Rule::BoundedRepeats, &detail);
+        }
+    }
+
+    /// Each member reports each revision, and one member can be ahead of another.
+    fn store(&mut self, revision: i64, count: u64, report: &mut Report) {
+        if self.counts.insert(revision, count).is_some() {
+            return;
+        }
+        report.counts.counter_writes += 1;
+        let neighbor = |(_, count): (_, &u64)| *count;
+        let before = self.counts.range(..revision).next_back().map(neighbor);
+        let after = self.counts.range(revision + 1..).next().map(neighbor);
+        for pair in [before.zip(Some(count)), Some(count).zip(after)] {
+            if let Some((from, to)) = pair.filter(|(from, to)| to < from) {
+                let detail = format!("had its counter set back from {from} to {to}");
+                self.violate(report, Rule::MonotonicCounter, &detail);
+            }
+        }
+        if count > self.ticks.due_by(report.time) {
+            let detail = format!("counted tick {count} before it was due");
+            self.violate(report, Rule::NotEarly, &detail);
+        } else if count > self.delivered + self.repeats.values().sum::<u64>() {
+            let detail = format!("counted tick {count} without delivering it");
+            self.violate(report, Rule::NoLoss, &detail);
+        }
+    }
+
+    fn finish(&self, stopped: Duration, report: &mut Report) {
+        let expected = self.ticks.due_by(stopped).max(1);
+        if self.delivered < expected {
+            let overdue = self.measure_lateness(report);
+            if self.ticks.period.is_some() {
+                report.backlog = report.backlog.max(overdue);
+            }
+            let detail = format!("had {} of {expected} deliveries", self.delivered);
+            self.violate(report, Rule::NoLoss, &detail);
+        }
+    }
+
+    /// Returns the delay of the next undelivered tick, and updates the worst lateness.
+    fn measure_lateness(&self, report: &mut Report) -> Duration {
+        let due = self.ticks.after(self.delivered).unwrap_or(Duration::MAX);
+        let lateness = report.time.saturating_sub(due);
+        let worst = match self.ticks.period {
+            Some(_) => &mut report.repeating_lateness,
+            None => &mut report.one_shot_lateness,
+        };
+        *worst = lateness.max(*worst);
+        lateness
+    }
+
+    fn violate(&self, report: &mut Report, rule: Rule, detail: &str) {
+        report.violate(rule, format!("job {} {detail}", self.name));
+    }
+}

@@ -1,0 +1,178 @@
+use std::time::Duration;
+
+use super::{Report, Rule, check};
+use crate::{
+    history::{Event, Ticks},
+    testbed::Node,
+};
+
+/// Checks events whose times are in seconds.
+fn report(events: impl IntoIterator<Item = (u64, Event)>) -> Report {
+    let entry = |(seconds, event)| (Duration::from_secs(seconds), event);
+    check(&events.into_iter().map(entry).collect::<Vec<_>>())
+}
+
+/// Checks the events of an acknowledged job that is first due at second 10.
+fn job(period: Option<u64>, events: impl IntoIterator<Item = (u64, Event)>) -> Report {
+    let acknowledged = Event::Acknowledged { job: "job".into() };
+    let start = [(0, requested(period)), (0, acknowledged)];
+    report(start.into_iter().chain(events))
+}
+
+fn rules(report: &Report) -> Vec<Rule> {
+    let violations = report.violations.iter();
+    violations.map(|violation| violation.rule).collect()
+}
+
+fn requested(period: Option<u64>) -> Event {
+    let ticks = Ticks {
+        first: Duration::from_secs(10),
+        period: period.map(Duration::from_secs),
+    };
+    let job = "job".into();
+    Event::Requested { job, ticks }
+}
+
+fn delivered(second: u64) -> (u64, Event) {
+    let (job, sidecar) = ("job".into(), Node::Sidecar(0));
+    (second, Event::Delivered { job, sidecar })
+}
+
+fn counted(second: u64, revision: i64, count: u64) -> (u64, Event) {
+    let job = "job".into();
+    let event = Event::Counted {
+        job,
+        revision,
+        count,
+    };
+    (second, event)
+}
+
+fn injected(second: u64) -> (u64, Event) {
+    let fault = "fault".into();
+    (second, Event::Injected { fault })
+}
+
+fn called(index: u8) -> (u64, Event) {
+    let (actor, sidecar) = ("actor".into(), Node::Sidecar(index));
+    (0, Event::Called { actor, sidecar })
+}
+
+fn deactivated(index: u8) -> (u64, Event) {
+    let (actor, sidecar) = ("actor".into(), Node::Sidecar(index));
+    (0, Event::Deactivated { actor, sidecar })
+}
+
+#[test]
+fn ticks_that_catch_up_are_late_but_valid() {
+    let report = job(Some(10), [10, 37, 37, 40].map(delivered));
+    assert_eq!(rules(&report), []);
+    assert_eq!(report.repeating_lateness, Duration::from_secs(17));
+    assert_eq!((report.counts.deliveries, report.counts.repeats), (4, 0));
+}
+
+#[test]
+fn an_acknowledged_job_must_be_delivered() {
+    let report = job(None, [(5, Event::Stopped)]);
+    assert_eq!(rules(&report), [Rule::NoLoss]);
+}
+
+#[test]
+fn an_unacknowledged_job_may_or_may_not_be_delivered() {
+    for last in [(20, Event::Stopped), delivered(20)] {
+        assert_eq!(rules(&report([(0, requested(None)), last])), []);
+    }
+}
+
+#[test]
+fn a_missing_tick_is_lost_and_counts_as_late() {
+    let report = job(Some(10), [delivered(10), (25, Event::Stopped)]);
+    assert_eq!(rules(&report), [Rule::NoLoss]);
+    assert_eq!(report.repeating_lateness, Duration::from_secs(5));
+    assert_eq!(report.backlog, Duration::from_secs(5));
+}
+
+#[test]
+fn ticks_after_the_stop_are_not_required() {
+    let events = [delivered(10), (15, Event::Stopped), (60, Event::Healed)];
+    assert_eq!(rules(&job(Some(10), events)), []);
+}
+
+#[test]
+fn a_counted_tick_must_have_been_delivered() {
+    let events = [delivered(10), counted(20, 1, 2), delivered(21)];
+    assert_eq!(rules(&job(Some(10), events)), [Rule::NoLoss]);
+}
+
+#[test]
+fn a_fault_does_not_excuse_an_early_delivery() {
+    let report = job(None, [injected(1), delivered(9), delivered(10)]);
+    assert_eq!(rules(&report), [Rule::NotEarly]);
+}
+
+#[test]
+fn the_counter_tells_an_early_tick_from_a_repeat() {
+    let events = [injected(1), delivered(10), delivered(15), counted(15, 1, 2)];
+    assert_eq!(rules(&job(Some(10), events)), [Rule::NotEarly]);
+}
+
+#[test]
+fn counters_are_compared_in_the_order_of_revisions() {
+    let with = |writes: [(i64, u64); 3]| {
+        let writes = writes.map(|(revision, count)| counted(20, revision, count));
+        let deliveries = [10, 20].map(delivered).into_iter();
+        rules(&job(Some(10), deliveries.chain(writes)))
+    };
+    assert_eq!(with([(6, 2), (5, 1), (7, 2)]), []);
+    assert_eq!(with([(5, 2), (6, 1), (6, 1)]), [Rule::MonotonicCounter]);
+    assert_eq!(with([(6, 1), (5, 2), (6, 1)]), [Rule::MonotonicCounter]);
+}
+
+#[test]
+fn a_repeat_needs_a_fault() {
+    let before = [delivered(10), delivered(11)];
+    assert_eq!(rules(&job(None, before)), [Rule::BoundedRepeats]);
+    let recovered = (11, Event::Recovered);
+    let after = [injected(1), delivered(10), recovered, delivered(12)];
+    assert_eq!(rules(&job(None, after)), [Rule::BoundedRepeats]);
+}
+
+#[test]
+fn each_fault_allows_two_repeats() {
+    let fault = |repeats| std::iter::once(injected(10)).chain(vec![delivered(10); repeats]);
+    let with = |first, second| {
+        let events = [delivered(10)].into_iter();
+        rules(&job(None, events.chain(fault(first)).chain(fault(second))))
+    };
+    assert_eq!(with(2, 2), []);
+    assert_eq!(with(0, 3), [Rule::BoundedRepeats]);
+}
+
+#[test]
+fn an_actor_may_move_and_return_as_a_new_instance() {
+    let node = Node::Sidecar(0);
+    for end in [deactivated(0), (0, Event::Exited { node })] {
+        let report = report([called(0), called(0), called(1), end, called(0)]);
+        assert_eq!(rules(&report), []);
+        assert_eq!(report.counts.activations, 3);
+    }
+}
+
+#[test]
+fn interleaved_instances_are_reported_once() {
+    let report = report([0, 1, 0, 1, 0].map(called));
+    assert_eq!(rules(&report), [Rule::SingleActivation]);
+}
+
+#[test]
+fn a_stale_instance_must_not_resume() {
+    let report = report([called(0), called(1), deactivated(1), called(0)]);
+    assert_eq!(rules(&report), [Rule::SingleActivation]);
+}
+
+#[test]
+fn a_failed_recovery_is_a_violation() {
+    let reason = "scheduler-0 is not ready".into();
+    let report = report([injected(0), (1, Event::NotRecovered { reason })]);
+    assert_eq!(rules(&report), [Rule::Recovery]);
+}

@@ -1,0 +1,180 @@
+//! The fault run: injects one fault at a time, and waits for the recovery after each.
+
+mod fault;
+mod kind;
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use rand::{Rng, SeedableRng, rngs::StdRng, seq::SliceRandom};
+use tokio::time::{Instant, sleep};
+
+pub(crate) use self::kind::Kind;
+use self::kind::Roles;
+use crate::{
+    check::check,
+    flags::{Flags, name, or_all},
+    history::{Event, History},
+    testbed::{Node, Testbed, eventually, port},
+    workload::{Workload, etcd},
+};
+
+/// The interval of repeating jobs. Shorter than a replica's lease of 10 s, so that every job ticks
+/// between the start of a fault and the expiry of the lease.
+const PERIOD: Duration = Duration::from_secs(5);
+/// How long the testbed must work to count as recovered. Retries back off for up to 10 s, so a
+/// write that was pending during the fault arrives within this time.
+const STABLE_TIME: Duration = Duration::from_secs(10);
+
+/// What every step of the run needs.
+struct Run<'r> {
+    flags: &'r Flags,
+    testbed: &'r Testbed<'r>,
+    history: &'r History,
+    workload: Workload,
+    random: StdRng,
+}
+
+/// Returns true if the history has no violation.
+pub(crate) async fn run(flags: &Flags, testbed: &Testbed<'_>, history: &History) -> Result<bool> {
+    let seed = flags.seed.unwrap_or_else(|| rand::random::<u32>().into());
+    println!("seed: {seed}");
+    let mut run = Run {
+        flags,
+        testbed,
+        history,
+        workload: start(testbed, history).await?,
+        random: StdRng::seed_from_u64(seed),
+    };
+    run.inject_faults().await?;
+    let report = run.workload.finish().await;
+    print!("\n{report}");
+    let has_counters = report.counts.counter_writes > 0;
+    ensure!(has_counters, "failed to observe the counters in etcd");
+    Ok(report.violations.is_empty())
+}
+
+async fn start(testbed: &Testbed<'_>, history: &History) -> Result<Workload> {
+    for scheduler in Node::SCHEDULERS {
+        fault::mount_small_volume(&testbed.volume(scheduler))?;
+    }
+    testbed.start(&[Node::Sentry]).await?;
+    let control_plane = [Node::SCHEDULERS, Node::PLACEMENTS].concat();
+    testbed.start(&control_plane).await?;
+    testbed.start(&Node::SIDECARS).await?;
+    let mut workload = Workload::start(history, &Node::SIDECARS, PERIOD).await?;
+    eventually(async || workload.probe().await).await?;
+    workload.start_actor_calls();
+    sleep(PERIOD).await;
+    Ok(workload)
+}
+
+impl Run<'_> {
+    /// Injects every selected kind once, in random order, before it repeats any.
+    async fn inject_faults(&mut self) -> Result<()> {
+        let end = Instant::now() + self.flags.duration()?;
+        let mut kinds = or_all(&self.flags.faults).to_vec();
+        loop {
+            kinds.shuffle(&mut self.random);
+            for &kind in &kinds {
+                self.inject(kind).await?;
+                let is_over = || !self.flags.once && Instant::now() >= end;
+                if !self.recover().await || is_over() {
+                    return Ok(());
+                }
+            }
+            if self.flags.once {
+                return Ok(());
+            }
+        }
+    }
+
+    async fn inject(&mut self, kind: Kind) -> Result<()> {
+        let fault = kind.fault(&self.draw_roles().await?);
+        let seconds = self.flags.fault_seconds;
+        let duration = seconds.map_or(kind.duration(), Duration::from_secs);
+        self.history.announce(Event::Injected {
+            fault: format!("{}: {fault}", name(&kind)),
+        });
+        fault.hold(duration, self.testbed, self.history).await?;
+        self.history.announce(Event::Healed);
+        Ok(())
+    }
+
+    /// Selects the targets. Placement faults hit the leader, because followers serve no sidecar.
+    async fn draw_roles(&mut self) -> Result<Roles> {
+        let mut schedulers = Node::SCHEDULERS;
+        schedulers.shuffle(&mut self.random);
+        let mut placements = Node::PLACEMENTS;
+        placements.shuffle(&mut self.random);
+        let leader = eventually(async || self.placement_leader().await).await?;
+        placements.sort_by_key(|&replica| replica != leader);
+        Ok(Roles {
+            schedulers,
+            placements,
+            sidecar: Node::SIDECARS[self.random.random_range(0..Node::SIDECARS.len())],
+        })
+    }
+
+    async fn placement_leader(&self) -> Result<Node> {
+        let mut leader = None;
+        for replica in Node::PLACEMENTS {
+            let leads = self.gauge(replica, "dapr_placement_leader_status").await? == 1;
+            leader = leader.or(leads.then_some(replica));
+        }
+        leader.context("placement has no leader")
+    }
+
+    /// Returns the first series of an integer gauge, or 0 if it has none.
+    async fn gauge(&self, node: Node, name: &str) -> Result<usize> {
+        let url = node.url(port::METRICS, "/metrics");
+        let metrics = self.testbed.http.get(&url).await?;
+        let series = metrics.lines().find(|line| line.starts_with(name));
+        let value = series.and_then(|series| series.rsplit(' ').next());
+        let value = value.unwrap_or("0").parse();
+        value.with_context(|| format!("failed to parse {name} of {node}"))
+    }
+
+    /// A sidecar that has not noticed the end of its stream still serves calls, with an old table.
+    async fn check_placement_streams(&self) -> Result<()> {
+        let leader = self.placement_leader().await?;
+        let sidecars = self.gauge(leader, "dapr_placement_runtimes_total").await?;
+        ensure!(
+            sidecars == Node::SIDECARS.len(),
+            "{sidecars} sidecars are connected to {leader}"
+        );
+        Ok(())
+    }
+
+    /// Returns false if the testbed did not recover, in which case a further fault would be the
+    /// second one at a time.
+    async fn recover(&self) -> bool {
+        let recovered = eventually(async || {
+            self.check_working().await?;
+            sleep(STABLE_TIME).await;
+            self.check_working().await
+        });
+        let recovered = recovered.await;
+        self.history.announce(match &recovered {
+            Ok(()) => Event::Recovered,
+            Err(error) => Event::NotRecovered {
+                reason: format!("{error:#}"),
+            },
+        });
+        recovered.is_ok()
+    }
+
+    async fn check_working(&self) -> Result<()> {
+        self.testbed.check_ready().await?;
+        for scheduler in Node::SCHEDULERS {
+            let joined = etcd::check_membership(scheduler).await;
+            joined.with_context(|| format!("{scheduler} has not rejoined"))?;
+        }
+        self.check_placement_streams().await?;
+        self.workload.probe().await?;
+        // A repeat is visible only after its job has caught up.
+        let backlog = self.history.read(check).backlog;
+        ensure!(backlog < PERIOD, "a repeating job is {backlog:.0?} overdue");
+        Ok(())
+    }
+}

@@ -1,0 +1,163 @@
+//! The mechanisms that inject and remove a fault.
+
+use std::{
+    fmt,
+    fs::{self, File},
+    io::{self, ErrorKind},
+    path::Path,
+    process::Command,
+    time::Duration,
+};
+
+use anyhow::{Context, Result, ensure};
+use cluster::{output, usage};
+use rustix::{
+    io::Errno,
+    process::{Pid, Signal, kill_process},
+};
+use tokio::time::{Instant, sleep};
+
+use crate::{
+    history::{Event, History},
+    testbed::{Node, Testbed, network},
+};
+
+/// The size of a scheduler's volume. A full volume uses this much memory of the host.
+const VOLUME_SIZE: &str = "size=1g";
+/// Shorter than the start of etcd.
+const KILL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// A fault with its targets.
+#[derive(Debug)]
+pub(super) enum Fault {
+    Kill(Node),
+    Freeze(Node),
+    KillEtcd(Node),
+    FreezeEtcd(Node),
+    FillDisk(Node),
+    Isolate(Node),
+    /// Drops the packets between one node and each of the others.
+    Cut(Node, Vec<Node>),
+}
+
+impl Fault {
+    /// Injects the fault, and removes it after `duration`.
+    pub(super) async fn hold(
+        &self,
+        duration: Duration,
+        testbed: &Testbed<'_>,
+        history: &History,
+    ) -> Result<()> {
+        match *self {
+            Self::Kill(node) => {
+                testbed.member(node)?.kill()?;
+                sleep(duration).await;
+                // Recorded now, because the app can still receive calls that were sent before.
+                history.record(Event::Exited { node });
+                testbed.member(node)?.restart()
+            }
+            Self::Freeze(node) => {
+                let pid = testbed.member(node)?.pid()?;
+                freeze(pid, duration).await
+            }
+            Self::KillEtcd(node) => keep_killing_etcd(testbed, node, duration).await,
+            Self::FreezeEtcd(node) => freeze(etcd_pid(testbed, node)?, duration).await,
+            Self::FillDisk(node) => fill(&testbed.volume(node), duration).await,
+            Self::Isolate(node) => cut(node, &all_except(node), duration).await,
+            Self::Cut(node, ref others) => cut(node, others, duration).await,
+        }
+    }
+}
+
+impl fmt::Display for Fault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Kill(node)
+            | Self::Freeze(node)
+            | Self::KillEtcd(node)
+            | Self::FreezeEtcd(node)
+            | Self::FillDisk(node)
+            | Self::Isolate(node) => write!(f, "{node}"),
+            Self::Cut(node, others) => {
+                let others: Vec<_> = others.iter().map(Node::to_string).collect();
+                write!(f, "{node} from {}", others.join(", "))
+            }
+        }
+    }
+}
+
+/// Creates a directory that [`Fault::FillDisk`] can fill.
+pub(super) fn mount_small_volume(path: &Path) -> Result<()> {
+    fs::create_dir(path)?;
+    let options = ["-t", "tmpfs", "-o", VOLUME_SIZE, "tmpfs"];
+    output(Command::new("mount").args(options).arg(path)).map(drop)
+}
+
+async fn freeze(pid: u32, duration: Duration) -> Result<()> {
+    signal(pid, Signal::STOP)?;
+    sleep(duration).await;
+    signal(pid, Signal::CONT)
+}
+
+async fn keep_killing_etcd(testbed: &Testbed<'_>, node: Node, duration: Duration) -> Result<()> {
+    let end = Instant::now() + duration;
+    signal(etcd_pid(testbed, node)?, Signal::KILL)?;
+    while Instant::now() < end {
+        sleep(KILL_INTERVAL).await;
+        if let Ok(pid) = etcd_pid(testbed, node) {
+            signal(pid, Signal::KILL)?;
+        }
+    }
+    Ok(())
+}
+
+fn etcd_pid(testbed: &Testbed, node: Node) -> Result<u32> {
+    let family = usage::family(testbed.member(node)?.pid()?)?;
+    let is_etcd = |pid: &u32| {
+        fs::read_to_string(format!("/proc/{pid}/comm")).is_ok_and(|name| name.trim() == "etcd")
+    };
+    let etcd = family.into_iter().find(is_etcd);
+    etcd.with_context(|| format!("{node} has no etcd process"))
+}
+
+/// Succeeds if the process is gone, because a watchdog may kill a frozen process.
+fn signal(pid: u32, signal: Signal) -> Result<()> {
+    let pid = Pid::from_raw(pid.cast_signed()).context("invalid process ID")?;
+    match kill_process(pid, signal) {
+        Ok(()) | Err(Errno::SRCH) => Ok(()),
+        Err(error) => Err(error).context("failed to send a signal"),
+    }
+}
+
+/// Fills the volume again every second, because etcd frees its preallocated log when it exits.
+async fn fill(volume: &Path, duration: Duration) -> Result<()> {
+    let (path, end) = (volume.join("ballast"), Instant::now() + duration);
+    let file = File::create(&path)?;
+    while Instant::now() < end {
+        let mut file = file.try_clone()?;
+        let write = tokio::task::spawn_blocking(move || io::copy(&mut io::repeat(0), &mut file));
+        let error = write.await?.err().map(|error| error.kind());
+        ensure!(
+            error == Some(ErrorKind::StorageFull),
+            "failed to fill the volume: {error:?}"
+        );
+        sleep(Duration::from_secs(1)).await;
+    }
+    Ok(fs::remove_file(path)?)
+}
+
+async fn cut(node: Node, others: &[Node], duration: Duration) -> Result<()> {
+    for &other in others {
+        network::cut(node, other)?;
+    }
+    sleep(duration).await;
+    others
+        .iter()
+        .try_for_each(|&other| network::restore(node, other))
+}
+
+fn all_except(node: Node) -> Vec<Node> {
+    let replicas = [Node::SCHEDULERS, Node::PLACEMENTS, Node::SIDECARS];
+    let nodes = replicas.into_iter().flatten().chain([Node::Sentry]);
+    nodes.filter(|&other| other != node).collect()
+}

@@ -1,0 +1,73 @@
+//! The command line.
+
+use std::{path::PathBuf, time::Duration};
+
+use anyhow::{Context, Result};
+use clap::Parser;
+
+use crate::{faults::Kind, hostile::Attack};
+
+/// Inject faults into real replicas, or run a hostile tenant, and check the recorded history
+#[derive(Debug, Parser)]
+pub(crate) struct Flags {
+    /// Start new faults, or attack, for this many minutes [default: 20, or 5 with a hostile tenant]
+    #[arg(long)]
+    minutes: Option<f64>,
+    /// Inject each selected fault once, however long that takes
+    #[arg(long, conflicts_with_all = ["minutes", "hostile_tenant"])]
+    pub(crate) once: bool,
+    /// Set the seed that selects the order and the targets of faults [default: random]
+    #[arg(long, conflicts_with = "hostile_tenant")]
+    pub(crate) seed: Option<u64>,
+    /// Inject only these faults, comma-separated [default: all]
+    #[arg(long, value_delimiter = ',', conflicts_with = "hostile_tenant")]
+    pub(crate) faults: Vec<Kind>,
+    /// Hold each fault for this many seconds [default: 70 for the scheduler, 40 for the others]
+    #[arg(long, conflicts_with = "hostile_tenant")]
+    pub(crate) fault_seconds: Option<u64>,
+    /// Run a hostile tenant against the scheduler instead of injecting faults
+    #[arg(long)]
+    pub(crate) hostile_tenant: bool,
+    /// Run only these attacks, comma-separated [default: all]
+    #[arg(long, value_delimiter = ',', requires = "hostile_tenant")]
+    pub(crate) attacks: Vec<Attack>,
+    /// Test the sentry, scheduler and placement programs in this directory
+    #[arg(long, value_name = "DIR", default_value = "target/release")]
+    pub(crate) programs: PathBuf,
+    /// Take daprd and scheduler/etcd from this directory
+    #[arg(long, value_name = "DIR", default_value = ".cache/bin")]
+    pub(crate) tools: PathBuf,
+    /// Write logs and the history to this directory, replacing those of the previous run
+    #[arg(long, value_name = "DIR", default_value = "target/chaos")]
+    pub(crate) output: PathBuf,
+    /// Pass an additional flag to each scheduler; can be repeated
+    #[arg(long, value_name = "FLAG", allow_hyphen_values = true)]
+    pub(crate) scheduler_flag: Vec<String>,
+    /// Pass an additional flag to each placement replica; can be repeated
+    #[arg(long, value_name = "FLAG", allow_hyphen_values = true)]
+    pub(crate) placement_flag: Vec<String>,
+}
+
+impl Flags {
+    /// Returns how long faults are started or attacks run.
+    pub(crate) fn duration(&self) -> Result<Duration> {
+        let default = if self.hostile_tenant { 5.0 } else { 20.0 };
+        let seconds = self.minutes.unwrap_or(default) * 60.0;
+        Duration::try_from_secs_f64(seconds).context("--minutes is out of range")
+    }
+}
+
+/// Returns the selected values of an option, or all values if none is selected.
+pub(crate) fn or_all<T: clap::ValueEnum>(selected: &[T]) -> &[T] {
+    if selected.is_empty() {
+        T::value_variants()
+    } else {
+        selected
+    }
+}
+
+/// Returns the name that a value has on the command line.
+pub(crate) fn name(value: &impl clap::ValueEnum) -> String {
+    let value = value.to_possible_value();
+    value.map_or_else(String::new, |value| value.get_name().to_owned())
+}

@@ -1,0 +1,139 @@
+//! The record of everything that clients and observers saw during a run.
+
+use std::{
+    fs::File,
+    io::{BufWriter, Write},
+    path::Path,
+    sync::Arc,
+    time::Duration,
+};
+
+use anyhow::{Context, Result};
+use jiff::Timestamp;
+use parking_lot::Mutex;
+
+use crate::testbed::Node;
+
+/// An observation and its time, measured from the start of the run.
+pub(crate) type Entry = (Duration, Event);
+
+/// An observation.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Event {
+    /// An app is about to ask its sidecar to schedule a job.
+    Requested { job: String, ticks: Ticks },
+    /// The sidecar confirmed that the job is stored.
+    Acknowledged { job: String },
+    /// A sidecar delivered a job to its app.
+    Delivered { job: String, sidecar: Node },
+    /// An etcd member reported the stored number of completed ticks of a job.
+    Counted {
+        job: String,
+        revision: i64,
+        count: u64,
+    },
+    /// A sidecar called an actor in its app, which activates the actor if necessary.
+    Called { actor: String, sidecar: Node },
+    /// A sidecar deactivated an actor in its app.
+    Deactivated { actor: String, sidecar: Node },
+    /// An actor call through this sidecar returned.
+    CallReturned { sidecar: Node, succeeded: bool },
+    /// A process exited or was killed. The actors of a sidecar end with it.
+    Exited { node: Node },
+    /// A fault started.
+    Injected { fault: String },
+    /// The fault was removed.
+    Healed,
+    /// Every member works again.
+    Recovered,
+    /// The testbed did not recover within the deadline.
+    NotRecovered { reason: String },
+    /// The workload stopped. Later ticks of repeating jobs are not required.
+    Stopped,
+}
+
+/// When a job is due.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Ticks {
+    /// The time of the first tick, measured from the start of the run.
+    pub(crate) first: Duration,
+    /// The non-zero interval of a repeating job.
+    pub(crate) period: Option<Duration>,
+}
+
+/// A shared, append-only list of entries in the order of their observation.
+#[derive(Clone, Debug)]
+pub(crate) struct History {
+    /// A whole second of the wall clock, because `@every` schedules tick on whole seconds.
+    origin: Timestamp,
+    entries: Arc<Mutex<Vec<Entry>>>,
+}
+
+// === impl Ticks ===
+
+impl Ticks {
+    /// Returns how many ticks are due at or before `time`.
+    pub(crate) fn due_by(self, time: Duration) -> u64 {
+        let Some(elapsed) = time.checked_sub(self.first) else {
+            return 0;
+        };
+        let periods = |period: Duration| elapsed.as_nanos() / period.as_nanos();
+        u64::try_from(self.period.map_or(0, periods) + 1).unwrap_or(u64::MAX)
+    }
+
+    /// Returns the time of the tick that follows `count` earlier ticks, if the job has one.
+    pub(crate) fn after(self, count: u64) -> Option<Duration> {
+        if count == 0 {
+            return Some(self.first);
+        }
+        Some(self.first + self.period? * u32::try_from(count).ok()?)
+    }
+}
+
+// === impl History ===
+
+impl History {
+    pub(crate) fn new() -> Result<Self> {
+        Ok(Self {
+            origin: Timestamp::from_second(Timestamp::now().as_second())?,
+            entries: Arc::default(),
+        })
+    }
+
+    /// Returns the time since the start of the run, on the clock that the schedulers use.
+    pub(crate) fn now(&self) -> Duration {
+        Timestamp::now().duration_since(self.origin).unsigned_abs()
+    }
+
+    /// Converts a time of the run to a wall-clock time.
+    pub(crate) fn timestamp(&self, time: Duration) -> Timestamp {
+        self.origin + time
+    }
+
+    pub(crate) fn record(&self, event: Event) {
+        self.entries.lock().push((self.now(), event));
+    }
+
+    /// Records an event and prints it as progress.
+    pub(crate) fn announce(&self, event: Event) {
+        println!("{:7.1} s  {event:?}", self.now().as_secs_f64());
+        self.record(event);
+    }
+
+    /// Applies a function to the entries recorded so far.
+    pub(crate) fn read<T>(&self, read: impl FnOnce(&[Entry]) -> T) -> T {
+        read(&self.entries.lock())
+    }
+
+    /// Writes one line per entry, with wall-clock times that match those in the logs.
+    pub(crate) fn save(&self, path: &Path) -> Result<()> {
+        let file = File::create(path);
+        let file = file.with_context(|| format!("failed to create {}", path.display()))?;
+        let mut file = BufWriter::new(file);
+        for (time, event) in self.entries.lock().iter() {
+            let (timestamp, seconds) = (self.timestamp(*time), time.as_secs_f64());
+            writeln!(file, "{timestamp:.3} {seconds:.3} {event:?}")?;
+        }
+        Ok(file.flush()?)
+    }
+}

@@ -1,0 +1,94 @@
+//! The hostile-tenant run: one namespace attacks the scheduler while another one is measured.
+
+mod attacks;
+mod client;
+mod credentials;
+mod growth;
+
+use std::{thread, time::Duration};
+
+use anyhow::{Context, Result};
+use tokio::{runtime, sync::oneshot, time::sleep};
+use tokio_util::sync::CancellationToken;
+
+pub(crate) use self::attacks::Attack;
+use self::{client::Tally, growth::Growth};
+use crate::{
+    check::Report,
+    flags::{Flags, or_all},
+    history::History,
+    testbed::{Node, Testbed},
+    workload::Workload,
+};
+
+/// The interval of the victim's repeating jobs.
+const PERIOD: Duration = Duration::from_secs(1);
+const MAX_LATENESS: Duration = Duration::from_secs(2);
+/// How long the victim runs alone before the baseline of memory and disk is taken.
+const WARM_UP: Duration = Duration::from_secs(5);
+
+/// Returns true if the victim and the replicas stayed within all limits.
+pub(crate) async fn run(flags: &Flags, testbed: &Testbed<'_>, history: &History) -> Result<bool> {
+    let victim = [Node::Sidecar(0)];
+    testbed.start(&[Node::Sentry]).await?;
+    testbed.start(&Node::SCHEDULERS).await?;
+    testbed.start(&victim).await?;
+    let workload = Workload::start(history, &victim, PERIOD).await?;
+    sleep(WARM_UP).await;
+
+    let mut growth = Growth::baseline(testbed)?;
+    let (tally, stop) = (Tally::default(), CancellationToken::new());
+    let attackers = start_attackers(flags, testbed, &tally, &stop);
+    tokio::select! {
+        () = growth.follow(testbed, history, flags.duration()?) => stop.cancel(),
+        error = attackers => return Err(error.context("the attackers panicked")?),
+    }
+    let report = workload.finish().await;
+
+    print!("\n{tally}\n{growth}\n{report}");
+    let failures = [tally.failures(), growth.failures(), failures(&report)].concat();
+    for failure in &failures {
+        println!("{failure}");
+    }
+    Ok(failures.is_empty() && report.violations.is_empty())
+}
+
+/// Runs the attacks on their own thread, so that they cannot delay the victim's app. The receiver
+/// yields the error if the attacks cannot start.
+fn start_attackers(
+    flags: &Flags,
+    testbed: &Testbed,
+    tally: &Tally,
+    stop: &CancellationToken,
+) -> oneshot::Receiver<anyhow::Error> {
+    let (attacks, anchors) = (or_all(&flags.attacks).to_vec(), testbed.trust_anchors());
+    let (tally, stop) = (tally.clone(), stop.clone());
+    let (failed, failure) = oneshot::channel();
+    let attack = move || {
+        let runtime = runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()?;
+        let attacks = attacks::run(&attacks, &anchors, &tally);
+        runtime
+            .block_on(stop.run_until_cancelled(attacks))
+            .transpose()
+    };
+    thread::spawn(move || attack().map_err(|error| failed.send(error)));
+    failure
+}
+
+fn failures(report: &Report) -> Vec<String> {
+    let (lateness, counts) = (report.repeating_lateness, &report.counts);
+    let mut failures = Vec::new();
+    if lateness > MAX_LATENESS {
+        failures.push(format!(
+            "a one-second job of the victim was {lateness:.2?} late; the limit is {MAX_LATENESS:?}"
+        ));
+    }
+    // Stopping the workload can cancel one request.
+    let refused = counts.requested - counts.acknowledged;
+    if refused > 1 {
+        failures.push(format!("the victim failed to schedule {refused} jobs"));
+    }
+    failures
+}

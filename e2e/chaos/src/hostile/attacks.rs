@@ -1,0 +1,176 @@
+//! What the hostile tenant does. Each attack runs against every replica.
+
+use std::{path::Path, time::Duration};
+
+use anyhow::Result;
+use futures::future::join_all;
+use proto::scheduler::v1::Job;
+use tokio::time::sleep;
+
+use super::client::{Client, Consumer, Tally};
+use crate::testbed::Node;
+
+const LARGE: usize = 3 << 20;
+const MEDIUM: usize = 200 << 10;
+const SMALL: usize = 100;
+const NOW: &str = "0s";
+const TOMORROW: &str = "24h";
+/// Concurrent requests per replica.
+const UNREAD_LISTS: usize = 4;
+const FLOOD_WRITERS: usize = 16;
+const BULK_WRITERS: usize = 4;
+const BULK_DELETE_INTERVAL: Duration = Duration::from_secs(15);
+
+/// Schedules and due times that make a naive search for the next tick loop or run for seconds.
+const SCHEDULES: [(&str, Option<&str>); 7] = [
+    // The clocks of this zone went back across midnight.
+    (
+        "TZ=America/St_Johns 0 30 0 * * 0",
+        Some("2010-11-06T12:00:00Z"),
+    ),
+    ("TZ=America/St_Johns @weekly", Some("2010-11-06T12:00:00Z")),
+    // These never match.
+    (", * * * * *", None),
+    ("TZ=Europe/Berlin 0 , * * * *", None),
+    ("TZ=Australia/Lord_Howe 59 59 23 30 2 *", None),
+    // These have decades of ticks to catch up on.
+    (
+        "TZ=America/New_York * * * * * *",
+        Some("1980-01-01T00:00:00Z"),
+    ),
+    ("@every 1s", Some("1980-01-01T00:00:00Z")),
+];
+
+/// A way in which one tenant can try to hurt another.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
+pub(crate) enum Attack {
+    /// Create jobs whose schedules hang, are expensive, or have decades to catch up on
+    Schedules,
+    /// Overwrite one job of 3 MiB in a loop
+    Overwrite,
+    /// Overwrite a due job of 3 MiB in a loop, and never acknowledge a delivery
+    NeverAck,
+    /// Create jobs of 3 MiB until the quota is full, and keep trying
+    FillQuota,
+    /// List the jobs of fill-quota, and never read the responses
+    UnreadLists,
+    /// Create small and medium jobs, and delete them in bulk
+    BulkDelete,
+    /// Create small jobs that are due at once, from many concurrent callers
+    Flood,
+}
+
+/// Connects all attackers, then runs them. Returns only if they cannot connect.
+pub(super) async fn run(attacks: &[Attack], anchors: &Path, tally: &Tally) -> Result<()> {
+    let mut attackers = Vec::new();
+    for &attack in attacks {
+        for replica in Node::SCHEDULERS {
+            // An unread stream must not use up the flow-control window of the other calls.
+            let calls = Client::connect(attack, replica, anchors, tally).await?;
+            let streams = Client::connect(attack, replica, anchors, tally).await?;
+            attackers
+                .push(async move { tokio::join!(attack.call(&calls), attack.consume(&streams)) });
+        }
+    }
+    join_all(attackers).await;
+    Ok(())
+}
+
+impl Attack {
+    /// Returns the app as which the attack authenticates.
+    pub(super) fn app_id(self) -> &'static str {
+        match self {
+            Self::Schedules => "schedules",
+            Self::Overwrite => "overwrite",
+            Self::NeverAck => "never-ack",
+            Self::FillQuota | Self::UnreadLists => "fill-quota",
+            Self::BulkDelete => "bulk-delete",
+            Self::Flood => "flood",
+        }
+    }
+
+    async fn call(self, client: &Client) {
+        let unique = |size, due| {
+            async move |caller, round| {
+                let name = format!("{}-{caller}-{round}", client.replica);
+                client.schedule(name, job(size, due)).await;
+            }
+        };
+        let same = |due| async move |_, _| client.schedule("same".into(), job(LARGE, due)).await;
+        match self {
+            Self::Schedules => repeat(1, async |_, round| schedule(client, round).await).await,
+            Self::Overwrite => repeat(1, same(TOMORROW)).await,
+            Self::NeverAck => repeat(1, same(NOW)).await,
+            Self::FillQuota => repeat(1, unique(LARGE, TOMORROW)).await,
+            Self::UnreadLists => {
+                repeat(UNREAD_LISTS, async |_, _| {
+                    client.list_without_reading().await;
+                })
+                .await;
+            }
+            Self::BulkDelete => {
+                let medium = unique(MEDIUM, TOMORROW);
+                tokio::join!(
+                    repeat(BULK_WRITERS, unique(SMALL, TOMORROW)),
+                    repeat(1, async |_, round| medium(BULK_WRITERS, round).await),
+                    repeat(1, async |_, round| bulk_delete(client, round).await),
+                );
+            }
+            Self::Flood => repeat(FLOOD_WRITERS, unique(SMALL, NOW)).await,
+        }
+    }
+
+    async fn consume(self, client: &Client) {
+        let consumers: &[Consumer] = match self {
+            Self::Schedules | Self::Flood => &[Consumer::Acknowledges],
+            Self::NeverAck => &[Consumer::OnlyReads, Consumer::NeverReads],
+            _ => &[],
+        };
+        let consume = async |index: usize, _| client.consume(consumers[index]).await;
+        repeat(consumers.len(), consume).await;
+    }
+}
+
+/// Runs an action forever in each of `callers` concurrent loops. The action receives the index of
+/// the loop and the number of the round.
+async fn repeat(callers: usize, action: impl AsyncFn(usize, usize)) {
+    let caller = async |caller| {
+        for round in 0..usize::MAX {
+            action(caller, round).await;
+        }
+    };
+    join_all((0..callers).map(caller)).await;
+}
+
+/// Cycles through ten jobs per schedule, so that every replica owns some of each.
+async fn schedule(client: &Client, round: usize) {
+    let (schedule, due_time) = SCHEDULES[round % SCHEDULES.len()];
+    let job = Job {
+        schedule: Some(schedule.into()),
+        due_time: due_time.map(Into::into),
+        ..job(SMALL, NOW)
+    };
+    let name = format!("job-{}", round % (10 * SCHEDULES.len()));
+    client.schedule(name, job).await;
+}
+
+async fn bulk_delete(client: &Client, round: usize) {
+    sleep(BULK_DELETE_INTERVAL).await;
+    if round.is_multiple_of(2) {
+        client.delete_by_prefix(client.replica.to_string()).await;
+    } else {
+        client.delete_all().await;
+    }
+}
+
+fn job(size: usize, due_time: &str) -> Job {
+    let data = prost_types::Any {
+        type_url: "type.googleapis.com/google.protobuf.BytesValue".into(),
+        value: vec![b'x'; size],
+    };
+    Job {
+        due_time: Some(due_time.into()),
+        data: Some(data),
+        ..Job::default()
+    }
+}

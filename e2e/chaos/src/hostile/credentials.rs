@@ -1,0 +1,52 @@
+//! The identities of hostile apps.
+
+use std::{fs, path::Path};
+
+use anyhow::{Context, Result};
+use identity::{Identity, Svid, TrustAnchors, tls};
+use identity_core::{SpiffeId, TrustBundle};
+use proto::sentry::v1::{SignCertificateRequest, ca_client::CaClient};
+use rcgen::{CertificateParams, KeyPair};
+use tokio::time::timeout;
+use tonic::transport::Channel;
+
+use crate::testbed::{CONTROL_PLANE_NAMESPACE, DEADLINE, Node, TRUST_DOMAIN, port};
+
+/// The namespace of the hostile tenant.
+pub(super) const NAMESPACE: &str = "hostile";
+
+/// Connects to a scheduler with a new certificate for an app in [`NAMESPACE`].
+pub(super) async fn connect(app_id: &str, replica: Node, anchors: &Path) -> Result<Channel> {
+    let anchors = TrustAnchors::fixed(TrustBundle::from_pem(fs::read(anchors)?)?)?;
+    let identity = timeout(DEADLINE, identity(app_id, &anchors)).await?;
+    let identity = identity.context("failed to get a certificate from sentry")?;
+    let tls = tls::client(Some(&identity), &anchors, service("dapr-scheduler")?)?;
+    let channel = identity::channel(&replica.address(port::SCHEDULER), Some(tls), DEADLINE).await;
+    channel.with_context(|| format!("failed to connect to {replica}"))
+}
+
+/// `identity::Provider` cannot do this, because it expects sentry in the caller's own namespace.
+async fn identity(app_id: &str, anchors: &TrustAnchors) -> Result<Identity> {
+    let key = KeyPair::generate()?;
+    let csr = CertificateParams::default().serialize_request(&key)?;
+    let request = SignCertificateRequest {
+        id: app_id.into(),
+        namespace: NAMESPACE.into(),
+        trust_domain: TRUST_DOMAIN.into(),
+        certificate_signing_request: csr.pem()?.into_bytes(),
+        ..SignCertificateRequest::default()
+    };
+    let tls = tls::client(None, anchors, service("dapr-sentry")?)?;
+    let sentry =
+        identity::channel(&Node::Sentry.address(port::SENTRY), Some(tls), DEADLINE).await?;
+    let response = CaClient::new(sentry).sign_certificate(request).await?;
+    let chain = response.into_inner().workload_certificate;
+    let identity = Identity::empty();
+    identity.set(Svid::from_pem(&chain, &key.into())?);
+    Ok(identity)
+}
+
+fn service(app_id: &str) -> Result<SpiffeId> {
+    let id = format!("spiffe://{TRUST_DOMAIN}/ns/{CONTROL_PLANE_NAMESPACE}/{app_id}");
+    Ok(SpiffeId::new(id)?)
+}

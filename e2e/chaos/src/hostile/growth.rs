@@ -1,0 +1,164 @@
+//! The peak growth of each replica's memory and disk usage, including its etcd.
+
+use std::{fmt, fs, os::unix::fs::MetadataExt, path::Path, time::Duration};
+
+use anyhow::Result;
+use cluster::usage;
+use tokio::time::{Instant, interval};
+
+use crate::{
+    check::check,
+    history::History,
+    testbed::{Node, Testbed},
+};
+
+const MAX_MEMORY_MIB: u64 = 400;
+const MAX_DISK_MIB: u64 = 1024;
+/// The attacks stop early at this growth of memory or disk, to protect the host.
+const ABORT_MIB: u64 = 3 * 1024;
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
+const SAMPLES_PER_PROGRESS_LINE: u32 = 20;
+
+/// The resources of one replica, in MiB.
+#[derive(Clone, Copy, Debug, Default)]
+struct Usage {
+    /// The resident set, which includes the mapped pages of etcd's database.
+    resident: u64,
+    /// The part of the resident set that the kernel cannot reclaim.
+    anonymous: u64,
+    disk: u64,
+}
+
+#[derive(Debug)]
+struct Replica {
+    node: Node,
+    baseline: Usage,
+    peak_growth: Usage,
+}
+
+/// The measurements of all replicas.
+#[derive(Debug)]
+pub(super) struct Growth(Vec<Replica>);
+
+// === impl Growth ===
+
+impl Growth {
+    /// Measures the usage from which growth is counted.
+    pub(super) fn baseline(testbed: &Testbed) -> Result<Self> {
+        let replicas = Node::SCHEDULERS.into_iter().map(|node| {
+            Ok(Replica {
+                node,
+                baseline: Usage::measure(testbed, node)?,
+                peak_growth: Usage::default(),
+            })
+        });
+        replicas.collect::<Result<_>>().map(Self)
+    }
+
+    /// Takes samples for `duration`, or until a replica endangers the host.
+    pub(super) async fn follow(
+        &mut self,
+        testbed: &Testbed<'_>,
+        history: &History,
+        duration: Duration,
+    ) {
+        let (end, mut samples) = (Instant::now() + duration, interval(SAMPLE_INTERVAL));
+        for sample in (1..).take_while(|_| Instant::now() < end) {
+            samples.tick().await;
+            let largest = self.sample(testbed);
+            if sample % SAMPLES_PER_PROGRESS_LINE == 0 {
+                print_progress(largest, history);
+            }
+            if largest.resident.max(largest.disk) > ABORT_MIB {
+                println!("stopping early: a replica grew by more than {ABORT_MIB} MiB");
+                return;
+            }
+        }
+    }
+
+    /// Returns the largest current growth among the replicas.
+    fn sample(&mut self, testbed: &Testbed) -> Usage {
+        let mut largest = Usage::default();
+        for replica in &mut self.0 {
+            // A process cannot be measured while it restarts.
+            let usage = Usage::measure(testbed, replica.node).unwrap_or_default();
+            let growth = usage.combine(replica.baseline, u64::saturating_sub);
+            replica.peak_growth = replica.peak_growth.combine(growth, u64::max);
+            largest = largest.combine(growth, u64::max);
+        }
+        largest
+    }
+
+    /// Describes each limit that a replica reached.
+    pub(super) fn failures(&self) -> Vec<String> {
+        let mut failures = Vec::new();
+        for replica in &self.0 {
+            let (node, peak) = (replica.node, replica.peak_growth);
+            for (resource, growth, limit) in [
+                ("memory", peak.resident, MAX_MEMORY_MIB),
+                ("disk", peak.disk, MAX_DISK_MIB),
+            ] {
+                failures.extend((growth >= limit).then(|| {
+                    format!("{node} grew by {growth} MiB of {resource}; the limit is {limit} MiB")
+                }));
+            }
+        }
+        failures
+    }
+}
+
+impl fmt::Display for Growth {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for replica in &self.0 {
+            let (node, peak) = (replica.node, replica.peak_growth);
+            writeln!(f, "{node} peak growth: {peak}")?;
+        }
+        Ok(())
+    }
+}
+
+// === impl Usage ===
+
+impl Usage {
+    fn measure(testbed: &Testbed, node: Node) -> Result<Self> {
+        let memory = usage::memory(testbed.member(node)?.pid()?)?;
+        Ok(Self {
+            resident: memory.resident >> 10,
+            anonymous: memory.anonymous >> 10,
+            disk: allocated_bytes(&testbed.volume(node)) >> 20,
+        })
+    }
+
+    fn combine(self, other: Self, combine: fn(u64, u64) -> u64) -> Self {
+        Self {
+            resident: combine(self.resident, other.resident),
+            anonymous: combine(self.anonymous, other.anonymous),
+            disk: combine(self.disk, other.disk),
+        }
+    }
+}
+
+impl fmt::Display for Usage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (resident, anonymous, disk) = (self.resident, self.anonymous, self.disk);
+        write!(
+            f,
+            "memory +{resident} MiB (anonymous +{anonymous} MiB), disk +{disk} MiB"
+        )
+    }
+}
+
+fn print_progress(largest: Usage, history: &History) {
+    let lateness = history.read(check).repeating_lateness;
+    let seconds = history.now().as_secs_f64();
+    println!("{seconds:7.1} s  {largest}, worst lateness so far {lateness:.2?}");
+}
+
+/// Skips files that etcd removes during the walk.
+fn allocated_bytes(path: &Path) -> u64 {
+    let own = fs::metadata(path).map_or(0, |metadata| metadata.blocks() * 512);
+    let entries = fs::read_dir(path).into_iter().flatten().flatten();
+    own + entries
+        .map(|entry| allocated_bytes(&entry.path()))
+        .sum::<u64>()
+}

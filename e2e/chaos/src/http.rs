@@ -1,0 +1,54 @@
+//! An HTTP client for sidecars, health endpoints and metrics.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use bytes::Bytes;
+use http::{Method, Request, header::CONTENT_TYPE};
+use http_body_util::{BodyExt, Full};
+use hyper_util::{
+    client::legacy::{Client, connect::HttpConnector},
+    rt::{TokioExecutor, TokioTimer},
+};
+use serde_json::Value;
+use tokio::time::timeout;
+
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+/// Shorter than the 10 s after which daprd closes an idle connection.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A client whose requests fail unless the response has a 2xx status.
+#[derive(Clone, Debug)]
+pub(crate) struct Http(Client<HttpConnector, Full<Bytes>>);
+
+impl Http {
+    pub(crate) fn new() -> Self {
+        let mut builder = Client::builder(TokioExecutor::new());
+        builder.pool_timer(TokioTimer::new());
+        Self(builder.pool_idle_timeout(IDLE_TIMEOUT).build_http())
+    }
+
+    pub(crate) async fn get(&self, url: &str) -> Result<String> {
+        self.send(Method::GET, url, String::new()).await
+    }
+
+    pub(crate) async fn post(&self, url: &str, body: &Value) -> Result<String> {
+        self.send(Method::POST, url, body.to_string()).await
+    }
+
+    async fn send(&self, method: Method, url: &str, body: String) -> Result<String> {
+        let request = Request::builder().method(method).uri(url);
+        let request = request.header(CONTENT_TYPE, "application/json");
+        let exchange = async {
+            let response = self.0.request(request.body(body.into())?).await?;
+            let status = response.status();
+            let body = response.into_body().collect().await?.to_bytes();
+            let body = String::from_utf8_lossy(&body).into_owned();
+            ensure!(status.is_success(), "{status}: {}", body.trim());
+            Ok(body)
+        };
+        let response = timeout(REQUEST_TIMEOUT, exchange).await;
+        let response = response.unwrap_or_else(|elapsed| Err(elapsed.into()));
+        response.with_context(|| format!("failed to call {url}"))
+    }
+}

@@ -1,0 +1,134 @@
+//! How each node is started: with mTLS, and otherwise as the chart configures it.
+
+use std::{fs, path::Path, process::Command};
+
+use anyhow::{Context, Result};
+
+use super::{Node, Testbed, port};
+use crate::workload::app_port;
+
+pub(crate) const CONTROL_PLANE_NAMESPACE: &str = "dapr-system";
+pub(crate) const TRUST_DOMAIN: &str = "cluster.local";
+/// The actor type that all sidecars host.
+pub(crate) const ACTOR_TYPE: &str = "cart";
+/// What precedes the name of a job of the sidecars in etcd's keys.
+pub(crate) const JOB_PREFIX: &str = "app||shop||checkout||";
+
+const APP_NAMESPACE: &str = "shop";
+const APP_ID: &str = "checkout";
+/// daprd hosts actors only if it has a state store for them.
+const STATE_STORE: &str = "\
+apiVersion: dapr.io/v1alpha1
+kind: Component
+metadata: {name: statestore}
+spec:
+  type: state.in-memory
+  version: v1
+  metadata: [{name: actorStateStore, value: 'true'}]
+";
+
+/// Writes the files that the command lines refer to.
+pub(super) fn write_configuration(work: &Path) -> Result<()> {
+    fs::write(work.join("sentry.yaml"), "")?;
+    fs::create_dir(work.join("resources"))?;
+    Ok(fs::write(work.join("resources/store.yaml"), STATE_STORE)?)
+}
+
+/// Returns the command that runs a node in its network namespace, and creates the node's volume.
+pub(super) fn command(node: Node, testbed: &Testbed) -> Result<Command> {
+    fs::create_dir_all(testbed.volume(node))?;
+    let (program, arguments) = match node {
+        Node::Sentry => ("./sentry", sentry(testbed)),
+        Node::Scheduler(_) => ("./scheduler", scheduler(node, testbed)),
+        Node::Placement(_) => ("./placement", placement(node, testbed)),
+        Node::Sidecar(_) => ("./daprd", sidecar(node, testbed)),
+    };
+    let mut command = Command::new("ip");
+    command.args(["netns", "exec", &node.to_string(), program]);
+    command.args(arguments).current_dir(&testbed.work);
+    command.env("NAMESPACE", CONTROL_PLANE_NAMESPACE);
+    command.env("DAPR_HOST_IP", node.ip().to_string());
+    if let Node::Sidecar(_) = node {
+        let anchors = fs::read_to_string(testbed.trust_anchors());
+        let anchors = anchors.context("failed to read the trust anchors")?;
+        command.env("NAMESPACE", APP_NAMESPACE);
+        command.env("DAPR_TRUST_ANCHORS", anchors);
+    }
+    Ok(command)
+}
+
+/// In standalone mode, sentry issues any identity that a client requests.
+fn sentry(testbed: &Testbed) -> Vec<String> {
+    let credentials = testbed.volume(Node::Sentry);
+    let schedulers = list(Node::SCHEDULERS, |node| node.ip().to_string());
+    vec![
+        "--config=sentry.yaml".into(),
+        format!("--issuer-credentials={}", credentials.display()),
+        format!("--trust-domain={TRUST_DOMAIN}"),
+        format!("--schedulers={schedulers}"),
+    ]
+}
+
+fn scheduler(node: Node, testbed: &Testbed) -> Vec<String> {
+    let peers = list(Node::SCHEDULERS, |peer| {
+        format!("{peer}=https://{}", peer.address(2380))
+    });
+    let own = vec![
+        format!("--etcd-initial-cluster={peers}"),
+        format!("--etcd-data-dir={}", testbed.volume(node).display()),
+        format!("--identity-directory-write={node}-tls"),
+        "--etcd-compaction-retention=10000".into(),
+        // The test watches the stored counters.
+        "--etcd-client-listen-address=0.0.0.0".into(),
+    ];
+    let extra = testbed.flags.scheduler_flag.clone();
+    [replica(node, testbed), own, extra].concat()
+}
+
+fn placement(node: Node, testbed: &Testbed) -> Vec<String> {
+    let peers = list(Node::PLACEMENTS, |peer| {
+        format!("{peer}={}", peer.address(8201))
+    });
+    let own = vec![format!("--initial-cluster={peers}")];
+    let extra = testbed.flags.placement_flag.clone();
+    [replica(node, testbed), own, extra].concat()
+}
+
+/// Returns the flags that the scheduler and placement share.
+fn replica(node: Node, testbed: &Testbed) -> Vec<String> {
+    vec![
+        format!("--id={node}"),
+        "--tls-enabled".into(),
+        format!("--trust-domain={TRUST_DOMAIN}"),
+        format!("--trust-anchors-file={}", testbed.trust_anchors().display()),
+        format!("--sentry-address={}", Node::Sentry.address(port::SENTRY)),
+    ]
+}
+
+fn sidecar(node: Node, testbed: &Testbed) -> Vec<String> {
+    let schedulers = list(Node::SCHEDULERS, |node| node.address(port::SCHEDULER));
+    let placements = list(Node::PLACEMENTS, |node| node.address(port::PLACEMENT));
+    let mut flags = vec![
+        format!("--app-id={APP_ID}"),
+        format!("--app-channel-address={}", node.gateway()),
+        format!("--app-port={}", app_port(node)),
+        "--dapr-listen-addresses=0.0.0.0".into(),
+        // A restarted sidecar keeps its address, as a restarted container does.
+        "--dapr-internal-grpc-port=50002".into(),
+        "--resources-path=resources".into(),
+        "--enable-mtls".into(),
+        "--enable-metrics=false".into(),
+        format!("--sentry-address={}", Node::Sentry.address(port::SENTRY)),
+        format!("--control-plane-namespace={CONTROL_PLANE_NAMESPACE}"),
+        format!("--control-plane-trust-domain={TRUST_DOMAIN}"),
+        format!("--scheduler-host-address={schedulers}"),
+    ];
+    if !testbed.flags.hostile_tenant {
+        flags.push(format!("--placement-host-address={placements}"));
+    }
+    flags
+}
+
+fn list(nodes: [Node; 3], entry: impl Fn(Node) -> String) -> String {
+    nodes.map(entry).join(",")
+}

@@ -1,0 +1,55 @@
+//! A star network. The namespace of the test is the router, and each node has one link to it.
+//!
+//! Partitions drop only packets that the router forwards. The test therefore always reaches every
+//! node, and a sidecar always reaches its app.
+
+use std::{fs, process::Command};
+
+use anyhow::{Context, Result};
+use cluster::output;
+
+use super::Node;
+
+/// Makes the current network namespace a router.
+pub(super) fn create_router() -> Result<()> {
+    // `ip netns` keeps its names below /run, which must not be the directory of the host.
+    output(Command::new("mount").args(["-t", "tmpfs", "tmpfs", "/run"]))?;
+    fs::write("/proc/sys/net/ipv4/ip_forward", "1").context("failed to enable IP forwarding")?;
+    ip("link set lo up")
+}
+
+/// Creates the network namespace of a node, named after the node, and links it to the router.
+pub(super) fn attach(node: Node) -> Result<()> {
+    let (address, gateway) = (node.ip(), node.gateway());
+    let commands = [
+        format!("netns add {node}"),
+        format!("link add name {node} type veth peer name eth0 netns {node}"),
+        format!("address add {gateway}/24 dev {node}"),
+        format!("link set dev {node} up"),
+        format!("-n {node} address add {address}/24 dev eth0"),
+        format!("-n {node} link set dev lo up"),
+        format!("-n {node} link set dev eth0 up"),
+        format!("-n {node} route add default via {gateway}"),
+    ];
+    commands.iter().try_for_each(|command| ip(command))
+}
+
+/// Silently drops all packets between two nodes, in both directions.
+pub(crate) fn cut(one: Node, other: Node) -> Result<()> {
+    blackhole("add", one, other)
+}
+
+/// Reverts [`cut`].
+pub(crate) fn restore(one: Node, other: Node) -> Result<()> {
+    blackhole("delete", one, other)
+}
+
+fn blackhole(verb: &str, one: Node, other: Node) -> Result<()> {
+    let (one, other) = (one.ip(), other.ip());
+    ip(&format!("rule {verb} from {one} to {other} blackhole"))?;
+    ip(&format!("rule {verb} from {other} to {one} blackhole"))
+}
+
+fn ip(arguments: &str) -> Result<()> {
+    output(Command::new("ip").args(arguments.split(' '))).map(drop)
+}

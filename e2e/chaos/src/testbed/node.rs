@@ -1,0 +1,77 @@
+//! The hosts of the testbed and their addresses.
+
+use std::{fmt, net::Ipv4Addr};
+
+/// Ports. All nodes use the same ones, because each node has its own address.
+pub(crate) mod port {
+    pub(crate) const SENTRY: u16 = 50001;
+    pub(crate) const PLACEMENT: u16 = 50005;
+    pub(crate) const SCHEDULER: u16 = 50006;
+    pub(crate) const ETCD: u16 = 2379;
+    pub(crate) const SIDECAR_HTTP: u16 = 3500;
+    pub(crate) const HEALTH: u16 = 8080;
+    pub(crate) const METRICS: u16 = 9090;
+}
+
+/// A host that runs one process. The number is the index of the replica, from 0 to 2.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Node {
+    Sentry,
+    Scheduler(u8),
+    Placement(u8),
+    Sidecar(u8),
+}
+
+impl Node {
+    pub(crate) const SCHEDULERS: [Self; 3] =
+        [Self::Scheduler(0), Self::Scheduler(1), Self::Scheduler(2)];
+    pub(crate) const PLACEMENTS: [Self; 3] =
+        [Self::Placement(0), Self::Placement(1), Self::Placement(2)];
+    pub(crate) const SIDECARS: [Self; 3] = [Self::Sidecar(0), Self::Sidecar(1), Self::Sidecar(2)];
+
+    /// Returns the third byte of the addresses on the link between the node and the router.
+    pub(crate) fn subnet(self) -> u8 {
+        match self {
+            Self::Sentry => 1,
+            Self::Scheduler(index) => 10 + index,
+            Self::Placement(index) => 20 + index,
+            Self::Sidecar(index) => 30 + index,
+        }
+    }
+
+    pub(crate) fn ip(self) -> Ipv4Addr {
+        Ipv4Addr::new(10, 77, self.subnet(), 2)
+    }
+
+    /// Returns the router's address on the node's link. The app of a sidecar listens there.
+    pub(crate) fn gateway(self) -> Ipv4Addr {
+        Ipv4Addr::new(10, 77, self.subnet(), 1)
+    }
+
+    /// Returns `host:port`.
+    pub(crate) fn address(self, port: u16) -> String {
+        format!("{}:{port}", self.ip())
+    }
+
+    pub(crate) fn url(self, port: u16, path: &str) -> String {
+        format!("http://{}{path}", self.address(port))
+    }
+
+    pub(super) fn readiness_url(self) -> String {
+        match self {
+            Self::Sidecar(_) => self.url(port::SIDECAR_HTTP, "/v1.0/healthz"),
+            _ => self.url(port::HEALTH, "/healthz"),
+        }
+    }
+}
+
+impl fmt::Display for Node {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Sentry => write!(f, "sentry"),
+            Self::Scheduler(index) => write!(f, "scheduler-{index}"),
+            Self::Placement(index) => write!(f, "placement-{index}"),
+            Self::Sidecar(index) => write!(f, "sidecar-{index}"),
+        }
+    }
+}

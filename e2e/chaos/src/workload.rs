@@ -1,0 +1,181 @@
+//! What well-behaved apps do during a run. Every observation is recorded in the history.
+
+mod apps;
+pub(crate) mod etcd;
+
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use serde_json::json;
+use tokio::{task::JoinSet, time::sleep};
+
+pub(crate) use self::apps::{app_port, serve_apps};
+use crate::{
+    check::{self, Report},
+    history::{Event, History, Ticks},
+    http::Http,
+    testbed::{ACTOR_TYPE, Node, eventually, port},
+};
+
+/// Jobs are assigned to replicas at random. With 24, a replica has none in one of 5,000 runs.
+const REPEATING_JOBS: u64 = 24;
+/// Each sidecar schedules a one-shot job at this interval.
+const ONE_SHOT_INTERVAL: Duration = Duration::from_millis(500);
+/// One-shot jobs are due after these delays, in turn. Jobs that are due at once race with the
+/// response to their own request; the others must survive a change of owner.
+const ONE_SHOT_DELAYS: [u64; 4] = [0, 1, 5, 15];
+const ACTORS: usize = 12;
+/// Each sidecar calls each actor at this interval.
+const CALL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The running clients.
+#[derive(Debug)]
+pub(crate) struct Workload {
+    client: Client,
+    callers: JoinSet<()>,
+    watches: JoinSet<()>,
+}
+
+#[derive(Clone, Debug)]
+struct Client {
+    http: Http,
+    history: History,
+}
+
+// === impl Workload ===
+
+impl Workload {
+    /// Schedules jobs that repeat every `period` (whole seconds), then keeps scheduling one-shot
+    /// jobs through each of the sidecars.
+    pub(crate) async fn start(
+        history: &History,
+        sidecars: &[Node],
+        period: Duration,
+    ) -> Result<Self> {
+        let client = Client {
+            http: Http::new(),
+            history: history.clone(),
+        };
+        let (mut callers, mut watches) = (JoinSet::new(), JoinSet::new());
+        for scheduler in Node::SCHEDULERS {
+            watches.spawn(etcd::watch_counters(scheduler, history.clone()));
+        }
+        eventually(async || client.reach_scheduler(Node::Sidecar(0)).await).await?;
+        client.schedule_repeating_jobs(period).await?;
+        for &sidecar in sidecars {
+            callers.spawn(client.clone().schedule_one_shot_jobs(sidecar));
+        }
+        Ok(Self {
+            client,
+            callers,
+            watches,
+        })
+    }
+
+    /// Calls every actor through every sidecar, independently, so that a blocked call hides nothing.
+    pub(crate) fn start_actor_calls(&mut self) {
+        for sidecar in Node::SIDECARS {
+            for actor in 0..ACTORS {
+                let client = self.client.clone();
+                self.callers.spawn(client.keep_calling(sidecar, actor));
+            }
+        }
+    }
+
+    /// Fails unless every sidecar can reach the scheduler and every actor.
+    pub(crate) async fn probe(&self) -> Result<()> {
+        for sidecar in Node::SIDECARS {
+            self.client.reach_scheduler(sidecar).await?;
+            for actor in 0..ACTORS {
+                self.client.call(sidecar, actor).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Stops the clients, waits for the outstanding deliveries, and checks the history.
+    pub(crate) async fn finish(mut self) -> Report {
+        self.callers.shutdown().await;
+        let history = &self.client.history;
+        history.announce(Event::Stopped);
+        let drained = eventually(async || {
+            ensure!(!history.read(check::check).has_lost_jobs());
+            Ok(())
+        });
+        // After the deadline, the report lists the outstanding jobs as lost.
+        let _ = drained.await;
+        self.watches.shutdown().await;
+        history.read(check::check)
+    }
+}
+
+// === impl Client ===
+
+impl Client {
+    /// Writes a job that is not part of the history, because it is never due during a run.
+    async fn reach_scheduler(&self, sidecar: Node) -> Result<()> {
+        let url = sidecar.url(port::SIDECAR_HTTP, "/v1.0-alpha1/jobs/probe");
+        let request = json!({"dueTime": "8760h", "data": "chaos", "overwrite": true});
+        self.http.post(&url, &request).await.map(drop)
+    }
+
+    async fn schedule_repeating_jobs(&self, period: Duration) -> Result<()> {
+        for index in 0..REPEATING_JOBS {
+            let delay = 2 + index % period.as_secs();
+            let ticks = Ticks {
+                first: Duration::from_secs(self.history.now().as_secs() + delay),
+                period: Some(period),
+            };
+            self.schedule(Node::Sidecar(0), format!("repeating-{index}"), ticks)
+                .await?;
+        }
+        Ok(())
+    }
+
+    async fn schedule_one_shot_jobs(self, sidecar: Node) {
+        for (index, delay) in ONE_SHOT_DELAYS.into_iter().cycle().enumerate() {
+            let ticks = Ticks {
+                first: self.history.now() + Duration::from_secs(delay),
+                period: None,
+            };
+            // The history shows a failure as a request without an acknowledgement.
+            let _ = self
+                .schedule(sidecar, format!("once-{sidecar}-{index}"), ticks)
+                .await;
+            sleep(ONE_SHOT_INTERVAL).await;
+        }
+    }
+
+    async fn schedule(&self, sidecar: Node, job: String, ticks: Ticks) -> Result<()> {
+        let url = sidecar.url(port::SIDECAR_HTTP, &format!("/v1.0-alpha1/jobs/{job}"));
+        let request = json!({
+            "dueTime": self.history.timestamp(ticks.first).to_string(),
+            "schedule": ticks.period.map(|period| format!("@every {}s", period.as_secs())),
+            "data": "chaos",
+            // The default policy drops a tick after three failed retries, which is not a loss.
+            "failurePolicy": {"constant": {"interval": "1s"}},
+        });
+        self.history.record(Event::Requested {
+            job: job.clone(),
+            ticks,
+        });
+        self.http.post(&url, &request).await?;
+        self.history.record(Event::Acknowledged { job });
+        Ok(())
+    }
+
+    async fn keep_calling(self, sidecar: Node, actor: usize) {
+        loop {
+            let succeeded = self.call(sidecar, actor).await.is_ok();
+            self.history
+                .record(Event::CallReturned { sidecar, succeeded });
+            sleep(CALL_INTERVAL).await;
+        }
+    }
+
+    async fn call(&self, sidecar: Node, actor: usize) -> Result<()> {
+        let path = format!("/v1.0/actors/{ACTOR_TYPE}/actor-{actor}/method/visit");
+        let url = sidecar.url(port::SIDECAR_HTTP, &path);
+        self.http.post(&url, &json!({})).await.map(drop)
+    }
+}

@@ -1,0 +1,70 @@
+//! The apps of the sidecars. They run in this process, so all observations share one clock and
+//! one order, and no fault can lose an observation.
+
+use std::net::Ipv4Addr;
+
+use anyhow::{Context, Result};
+use axum::{
+    Json, Router,
+    extract::{Path, State},
+    routing::{delete, get, post, put},
+};
+use bytes::Bytes;
+use serde_json::json;
+use tokio::net::TcpListener;
+
+use crate::{
+    history::{Event, History},
+    testbed::{ACTOR_TYPE, Node},
+};
+
+/// Returns the port on which the app of a sidecar listens.
+pub(crate) fn app_port(sidecar: Node) -> u16 {
+    3000 + u16::from(sidecar.subnet())
+}
+
+#[derive(Clone)]
+struct App {
+    sidecar: Node,
+    history: History,
+}
+
+/// Serves one app per sidecar. Returns only on an error.
+pub(crate) async fn serve_apps(history: &History) -> Result<()> {
+    let apps = Node::SIDECARS.map(async |sidecar| {
+        let history = history.clone();
+        let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, app_port(sidecar))).await?;
+        axum::serve(listener, router(App { sidecar, history })).await
+    });
+    let served = futures::future::try_join_all(apps).await;
+    served.map(drop).context("failed to serve the apps")
+}
+
+fn router(app: App) -> Router {
+    let actor = format!("/actors/{ACTOR_TYPE}/{{id}}");
+    Router::new()
+        .route("/healthz", get(()))
+        .route("/dapr/config", get(Json(json!({"entities": [ACTOR_TYPE]}))))
+        .route("/job/{name}", post(deliver))
+        .route(&format!("{actor}/method/visit"), put(call))
+        .route(&actor, delete(deactivate))
+        .with_state(app)
+}
+
+// The handlers read the body. Otherwise the server closes the connection, and daprd loses the next
+// request that it sends on it.
+
+async fn deliver(State(app): State<App>, Path(job): Path<String>, _body: Bytes) {
+    let sidecar = app.sidecar;
+    app.history.record(Event::Delivered { job, sidecar });
+}
+
+async fn call(State(app): State<App>, Path(actor): Path<String>, _body: Bytes) {
+    let sidecar = app.sidecar;
+    app.history.record(Event::Called { actor, sidecar });
+}
+
+async fn deactivate(State(app): State<App>, Path(actor): Path<String>, _body: Bytes) {
+    let sidecar = app.sidecar;
+    app.history.record(Event::Deactivated { actor, sidecar });
+}

@@ -1,0 +1,102 @@
+//! Read-only access to the etcd members. The keys and values are those of Dapr's scheduler.
+
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use futures::{StreamExt, stream};
+use prost::Message;
+use proto::etcd::{
+    KeyValue, RangeRequest, WatchCreateRequest, WatchRequest, event::EventType,
+    kv_client::KvClient, watch_client::WatchClient, watch_request::RequestUnion,
+};
+use tokio::time::sleep;
+use tonic::transport::{Channel, Endpoint};
+
+use crate::{
+    history::{Event, History},
+    testbed::{JOB_PREFIX, Node, port},
+};
+
+const TIMEOUT: Duration = Duration::from_secs(5);
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The part of a stored counter that the checker needs.
+#[derive(Message)]
+struct Counter {
+    #[prost(uint32, tag = "2")]
+    count: u32,
+}
+
+/// Records every write to a counter that the member reports, across restarts of the member.
+pub(super) async fn watch_counters(scheduler: Node, history: History) {
+    let mut next_revision = 1;
+    loop {
+        // Faults interrupt this watch. The watches on the other members continue meanwhile.
+        let _ = watch(scheduler, &history, &mut next_revision).await;
+        sleep(RETRY_INTERVAL).await;
+    }
+}
+
+async fn watch(scheduler: Node, history: &History, next_revision: &mut i64) -> Result<()> {
+    let prefix = format!("dapr/counters/{JOB_PREFIX}");
+    let request = WatchRequest {
+        request_union: Some(RequestUnion::CreateRequest(WatchCreateRequest {
+            key: prefix.clone().into(),
+            range_end: range_end(&prefix).into(),
+            start_revision: *next_revision,
+            ..WatchCreateRequest::default()
+        })),
+    };
+    let requests = stream::iter([request]).chain(stream::pending());
+    let mut client = WatchClient::new(connect(scheduler).await?);
+    let mut responses = client.watch(requests).await?.into_inner();
+    while let Some(response) = responses.message().await? {
+        *next_revision = response.compact_revision.max(*next_revision);
+        ensure!(!response.canceled, "the watch was canceled");
+        let events = response.events.into_iter();
+        let puts = events.filter(|event| event.r#type() == EventType::Put);
+        for counter in puts.filter_map(|event| event.kv) {
+            *next_revision = counter.mod_revision + 1;
+            history.record(counted(&counter, &prefix)?);
+        }
+    }
+    Ok(())
+}
+
+fn counted(counter: &KeyValue, prefix: &str) -> Result<Event> {
+    let key = String::from_utf8_lossy(&counter.key);
+    Ok(Event::Counted {
+        job: key.trim_start_matches(prefix).to_owned(),
+        revision: counter.mod_revision,
+        count: Counter::decode(&*counter.value)?.count.into(),
+    })
+}
+
+/// Fails unless the etcd member of a replica has a quorum, and all replicas share the jobs.
+pub(crate) async fn check_membership(scheduler: Node) -> Result<()> {
+    let prefix = "dapr/leadership/";
+    let request = RangeRequest {
+        key: prefix.into(),
+        range_end: range_end(prefix).into(),
+        count_only: true,
+        ..RangeRequest::default()
+    };
+    let mut client = KvClient::new(connect(scheduler).await?);
+    let replicas = client.range(request).await?.into_inner().count;
+    ensure!(
+        usize::try_from(replicas) == Ok(Node::SCHEDULERS.len()),
+        "only {replicas} replicas share the jobs"
+    );
+    Ok(())
+}
+
+async fn connect(scheduler: Node) -> Result<Channel> {
+    let endpoint = Endpoint::from_shared(scheduler.url(port::ETCD, ""))?;
+    let endpoint = endpoint.connect_timeout(TIMEOUT).timeout(TIMEOUT);
+    Ok(endpoint.connect().await?)
+}
+
+/// Returns a key after all ASCII keys with this prefix.
+fn range_end(prefix: &str) -> String {
+    format!("{prefix}\u{7f}")
+}

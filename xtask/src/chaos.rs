@@ -1,0 +1,33 @@
+//! `cargo xtask chaos`: builds and runs the black-box fault test (docs/fault-testing.md).
+
+use std::{path::Path, process::Command};
+
+use anyhow::{Context, Result, ensure};
+use clap::Args;
+use cluster::{Group, Progress, Tools};
+
+use crate::build::{self, Profile};
+
+/// The command line of the fault test. The `chaos` program parses it and prints the help.
+#[derive(Debug, Args)]
+#[command(disable_help_flag = true)]
+pub(crate) struct Chaos {
+    /// Options of the fault test
+    #[arg(allow_hyphen_values = true)]
+    options: Vec<String>,
+}
+
+/// Fails if the test finds a violation.
+pub(crate) fn run(workspace: &Path, chaos: &Chaos) -> Result<()> {
+    Tools::ensure(workspace, &[Group::Daprd, Group::Etcd], Progress)?;
+    let (profile, programs) = (
+        Profile::Release,
+        ["chaos", "placement", "scheduler", "sentry"],
+    );
+    build::programs(workspace, profile, "the fault test", &programs, Progress)?;
+    let mut test = Command::new(profile.folder(workspace).join("chaos"));
+    test.current_dir(workspace).args(&chaos.options);
+    let status = test.status().context("failed to start the fault test")?;
+    ensure!(status.success(), "the fault test failed ({status})");
+    Ok(())
+}
