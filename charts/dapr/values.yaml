@@ -307,11 +307,13 @@ dapr_placement:
   affinity: {}
   topologySpreadConstraints: []
 
-# Jobs, reminders and workflows, in an etcd that each of its three replicas starts (docs/scheduler.md).
+# Jobs, reminders and workflows, in an etcd that each replica starts (docs/scheduler.md).
 dapr_scheduler:
   component: scheduler
   logLevel: info
   image: {name: scheduler}
+  # 1, 3 or 5, independent of global.ha. It can be changed on a running release (docs/scheduler.md#scaling).
+  replicaCount: 3
   # Of Services and containers; the process always uses 2379 and 2380.
   ports: {protocol: TCP, etcdGRPCClientPort: 2379, etcdGRPCPeerPort: 2380}
   cluster:
@@ -319,7 +321,7 @@ dapr_scheduler:
     # Of a disk claim. Kubernetes refuses another size, class or kind of storage for a StatefulSet that exists: take over what it has.
     storageClassName: ""
     storageSize: 16Gi
-    # No disk: jobs last as long as one of the pods does.
+    # Keep jobs in memory instead of on volumes. All jobs are lost if a majority of the pods is deleted at once.
     inMemoryStorage: false
   etcdSpaceQuota: 9.2E
   # Most bytes that the jobs and reminders of a namespace take, such as 4Gi; 1Gi when empty.

@@ -87,6 +87,9 @@ pub struct EtcdFlags {
         default_value = "dapr-scheduler-server-0=http://localhost:2380"
     )]
     pub etcd_initial_cluster: Vec<String>,
+    /// Follow the replica count of this StatefulSet when adding and removing etcd members, in kubernetes mode
+    #[arg(long, value_name = "NAME")]
+    pub etcd_stateful_set: Option<String>,
     /// Directory of the data
     #[arg(long, default_value = "./data")]
     pub etcd_data_dir: PathBuf,

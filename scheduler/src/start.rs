@@ -20,7 +20,7 @@ use crate::{
     migration::migrate,
     namespaces,
     peer_certificate::PeerCertificate,
-    replicas::ReplicasApi,
+    replicas::{ReplicasApi, Topology},
     security::{self, Security},
     server,
     writer::Writer,
@@ -135,7 +135,9 @@ impl Scheduler {
         }
         let stops = ShutdownTokens::default();
         let listener = server::listen(&self.flags, self.security.as_ref()).await?;
-        let etcd = self.start_etcd(&stops).await?;
+        let (security, client) = (self.security.as_ref(), self.client.as_ref());
+        let topology = Topology::new(&self.process, &self.flags, security, client)?;
+        let etcd = self.start_etcd(&stops, topology.clone()).await?;
         if let Some(root) = self.flags.etcd.etcd_migrate_from.clone() {
             self.spawn("migration", migrate(root, etcd.clone()));
         }
@@ -169,12 +171,8 @@ impl Scheduler {
             );
         }
         let (metrics, stopping) = (self.metrics.clone(), self.process.stopping());
-        let joining = self
-            .security
-            .as_ref()
-            .filter(|_| self.flags.etcd.has_members());
         let replicas =
-            joining.map(|security| ReplicasApi::server(etcd.clone(), security, &self.flags));
+            topology.map(|topology| ReplicasApi::server(etcd.clone(), topology, &self.flags));
         let has_tls = self.security.is_some();
         let api = Api::new(etcd, space, events, hosts, has_tls, metrics, stopping);
         let served = server::serve(listener, api, replicas, stops.left);
@@ -184,7 +182,11 @@ impl Scheduler {
     }
 
     /// Starts this replica's etcd, or finds the one that is there.
-    async fn start_etcd(&self, stops: &ShutdownTokens) -> Result<Client> {
+    async fn start_etcd(
+        &self,
+        stops: &ShutdownTokens,
+        topology: Option<Topology>,
+    ) -> Result<Client> {
         let flags = &self.flags.etcd;
         let ready = self.process.health().target(etcd_target(&self.flags));
         if !flags.etcd_embed {
@@ -208,7 +210,7 @@ impl Scheduler {
                 followed.transpose().map(drop)
             });
         }
-        let server = Server::new(&self.flags, self.security.as_ref())?;
+        let server = Server::new(&self.flags, topology)?;
         let (client, address) = (server.client(), server.address());
         self.process
             .append_metrics(move || etcd::metrics(address.clone()));

@@ -1,7 +1,7 @@
 //! A sentry that signs for everybody.
 
 use std::{
-    net::{Ipv4Addr, SocketAddr},
+    net::{IpAddr, Ipv4Addr, SocketAddr},
     sync::{
         Arc,
         atomic::{AtomicU32, Ordering},
@@ -40,7 +40,11 @@ use crate::{ApiServer, uptime::hold_clock};
 const SKEW: Duration = Duration::from_mins(15);
 
 /// A certificate authority without an end.
-pub struct Authority(CertifiedIssuer<'static, KeyPair>);
+pub struct Authority {
+    issuer: CertifiedIssuer<'static, KeyPair>,
+    /// The addresses that each certificate is valid for.
+    addresses: Vec<IpAddr>,
+}
 
 /// A sentry on a port, as services dial it. While one of them is connected, a paused clock stands still.
 #[derive(Clone)]
@@ -72,12 +76,22 @@ impl Authority {
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
         let key = KeyPair::generate_for(&PKCS_ED25519).expect("there is randomness");
-        Self(CertifiedIssuer::self_signed(params, key).expect("the key signs"))
+        Self {
+            issuer: CertifiedIssuer::self_signed(params, key).expect("the key signs"),
+            addresses: Vec::new(),
+        }
+    }
+
+    /// Adds these addresses to every certificate that it signs, as etcd requires of its peers.
+    #[must_use]
+    pub fn with_addresses(mut self, addresses: impl IntoIterator<Item = IpAddr>) -> Self {
+        self.addresses.extend(addresses);
+        self
     }
 
     /// Its certificate.
     pub fn pem(&self) -> String {
-        self.0.pem()
+        self.issuer.pem()
     }
 
     /// Those who trust it alone.
@@ -97,9 +111,11 @@ impl Authority {
         let (mut params, now) = (CertificateParams::default(), process::now());
         params.distinguished_name = DistinguishedName::new();
         params.subject_alt_names = vec![SanType::URI(id.try_into().expect("it is ASCII"))];
+        let addresses = self.addresses.iter().copied().map(SanType::IpAddress);
+        params.subject_alt_names.extend(addresses);
         let time = |time: Timestamp| std::time::SystemTime::from(time).into();
         (params.not_before, params.not_after) = (time(now - SKEW), time(now + life));
-        let signed = params.signed_by(key, &self.0);
+        let signed = params.signed_by(key, &self.issuer);
         signed.expect("the key signs").pem()
     }
 

@@ -138,6 +138,16 @@ fn a_single_placement_that_is_not_ready_is_not_in_dns(#[values(false, true)] ha:
     assert_eq!(service["spec"]["publishNotReadyAddresses"], ha);
 }
 
+#[rstest]
+fn the_scheduler_lists_as_many_etcd_peers_as_it_has_replicas(#[values(1, 3, 5)] count: usize) {
+    let objects = objects(&[&format!("dapr_scheduler.replicaCount={count}")]);
+    let spec = &named(&objects, "StatefulSet", "dapr-scheduler-server")["spec"];
+    assert_eq!(spec["replicas"], count);
+    let args = spec["template"]["spec"]["containers"][0]["args"].to_string();
+    assert_eq!(args.matches(":2380").count(), count);
+    assert!(args.contains("--etcd-stateful-set=dapr-scheduler-server"));
+}
+
 /// The value alone decides, with a cluster or without.
 #[test]
 fn the_scheduler_s_disk_is_what_the_value_says() {

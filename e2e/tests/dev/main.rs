@@ -233,14 +233,14 @@ fn a_mistake_in_the_peers_of_a_first_start_can_be_corrected() {
     };
     let mut three = Three::start_two(&machine, &address(2));
     three.says(0, "a machine that joins has fetched the keys");
-    post_at(0, "/v1.0-alpha1/jobs/first", &due());
     three.edit(2, "10.7.0.2", "10.7.0.9");
     three.boot(2);
-    three.says(2, "cluster ID mismatch");
+    three.says(2, "it is configured with other peers");
     three.kill(2);
     three.edit(2, "10.7.0.9", "10.7.0.2");
     three.boot(2);
     until_third_is_ready();
+    post_at(0, "/v1.0-alpha1/jobs/first", &due());
 }
 
 #[test]
@@ -250,15 +250,18 @@ fn a_machine_without_jobs_joins_at_another_address_than_the_others_began_with() 
         return;
     };
     let mut three = Three::start_two(&machine, "10.7.0.9");
-    post_at(0, "/v1.0-alpha1/jobs/first", &due());
+    for index in 0..2 {
+        three.says(index, "failed to connect to 10.7.0.9:50006");
+    }
     (0..3).for_each(|it| three.edit(it, "10.7.0.9", &address(2)));
     three.boot(2);
-    three.says(2, "restart this replica with https://10.7.0.3:2380");
+    three.says(2, "it is configured with other peers");
     for index in 0..2 {
         three.kill(index);
         three.boot(index);
     }
     until_third_is_ready();
+    post_at(2, "/v1.0-alpha1/jobs/first", &due());
 }
 
 fn until_third_is_ready() {

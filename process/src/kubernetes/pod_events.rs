@@ -1,12 +1,13 @@
 //! Events about the pod that runs this process.
 
-use std::{collections::HashMap, env, time::Duration};
+use std::{collections::HashMap, convert::Infallible, env, time::Duration};
 
+use futures::{FutureExt, future::BoxFuture};
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::Client;
 use tokio::{
     sync::mpsc::{self, Receiver, Sender},
-    time::Instant,
+    time::{Instant, sleep},
 };
 
 use super::Events;
@@ -18,6 +19,8 @@ const QUEUE_LENGTH: usize = 64;
 const PERIOD: Duration = Duration::from_mins(5);
 /// The maximum number of Events with one reason per [`PERIOD`]. Tenants can cause some Events.
 const MAX_PER_PERIOD: usize = 10;
+/// How long [`PodEvents::start_until_dropped`] publishes during a shutdown, which may take 20 s.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(18);
 
 /// Publishes Events about the pod of this process without blocking the caller.
 ///
@@ -48,12 +51,40 @@ impl PodEvents {
     /// The environment variables `NAMESPACE`, `POD_NAME` and `POD_UID` identify the pod. Events are
     /// discarded if one of them is not set or if there is no client.
     pub fn start(process: &Process, client: Option<Client>, controller: &str) -> Self {
+        Self::start_with(client, controller, |task| {
+            process.spawn_until_stopping("events", task);
+        })
+    }
+
+    /// Starts the task as [`start`](Self::start) does, for Events that occur during the shutdown.
+    /// The process waits up to 18 s for all clones to be dropped and their Events to be published.
+    pub fn start_until_dropped(
+        process: &Process,
+        client: Option<Client>,
+        controller: &str,
+    ) -> Self {
+        let (stopping, deadline) = (process.stopping(), process.stopping());
+        Self::start_with(client, controller, |task| {
+            process.spawn::<Infallible>("shutdown-events", async move {
+                tokio::select! {
+                    () = task => stopping.cancelled().await,
+                    () = deadline.cancelled().then(|()| sleep(SHUTDOWN_TIMEOUT)) => {}
+                }
+                Ok(())
+            });
+        })
+    }
+
+    fn start_with(
+        client: Option<Client>,
+        controller: &str,
+        spawn: impl FnOnce(BoxFuture<'static, ()>),
+    ) -> Self {
         let (Some(client), Some(pod)) = (client, own_pod()) else {
             return Self::default();
         };
         let (queue, queued) = mpsc::channel(QUEUE_LENGTH);
-        let events = Events::new(client, controller);
-        process.spawn_until_stopping("events", publish(events, pod, queued));
+        spawn(publish(Events::new(client, controller), pod, queued).boxed());
         Self { queue: Some(queue) }
     }
 

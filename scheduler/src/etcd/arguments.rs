@@ -28,6 +28,17 @@ pub(crate) enum ClusterError {
     Missing(String),
 }
 
+/// An entry of `--etcd-initial-cluster`.
+#[derive(Clone, Debug)]
+pub(crate) struct Peer {
+    /// The replica's `--id`, which is also the name of its etcd member.
+    pub(crate) name: String,
+    /// The peer URL of its etcd, without a trailing slash.
+    pub(crate) url: String,
+    /// The host of that URL.
+    pub(crate) host: String,
+}
+
 /// The command line of this replica's etcd. `identity` is where its certificate is, if there is one.
 pub(super) fn arguments(
     flags: &Flags,
@@ -35,7 +46,7 @@ pub(super) fn arguments(
     identity: Option<&Path>,
 ) -> Result<Vec<String>, ClusterError> {
     let etcd = &flags.etcd;
-    let peers = peers(&etcd.etcd_initial_cluster)?;
+    let peers = parse(&etcd.etcd_initial_cluster)?;
     let own = peers.iter().find(|(id, _)| *id == flags.id);
     let (_, own) = own.ok_or_else(|| ClusterError::Missing(flags.id.clone()))?;
     let client = client_url(etcd);
@@ -93,18 +104,21 @@ pub(super) fn arguments(
     Ok(arguments)
 }
 
-/// Where the etcd of this replica is for the others, and where these are, as host:port of their rpcs.
-pub(super) fn addresses(flags: &Flags) -> Result<(String, Vec<String>), ClusterError> {
-    let peers = peers(&flags.etcd.etcd_initial_cluster)?;
-    let (own, others): (Vec<_>, Vec<_>) = peers.into_iter().partition(|(id, _)| *id == flags.id);
-    let own = own.first().map(|(_, url)| without_slash(url));
-    let others = others.iter().filter_map(|(_, url)| url.host());
-    Ok((
-        own.unwrap_or_default(),
-        others
-            .map(|host| format!("{host}:{}", flags.port))
-            .collect(),
-    ))
+/// Returns this replica's entry of `--etcd-initial-cluster`, and the other entries.
+///
+/// # Errors
+/// If an entry is invalid, or this replica has none.
+pub(crate) fn peers(flags: &Flags) -> Result<(Peer, Vec<Peer>), ClusterError> {
+    let entries = parse(&flags.etcd.etcd_initial_cluster)?.into_iter();
+    let peers = entries.map(|(name, url)| Peer {
+        name: name.to_owned(),
+        host: url.host().unwrap_or_default().to_owned(),
+        url: without_slash(&url),
+    });
+    let (mut own, others): (Vec<_>, _) = peers.partition(|peer| peer.name == flags.id);
+    let own = own.pop();
+    let own = own.ok_or_else(|| ClusterError::Missing(flags.id.clone()))?;
+    Ok((own, others))
 }
 
 /// Replicas show each other their certificates, and nobody else of the trust domain may be one.
@@ -121,13 +135,7 @@ fn peer_tls(identity: &Path, peers: &[(&str, Uri)]) -> [String; 5] {
     ]
 }
 
-/// The name of the member that `--etcd-initial-cluster` has at a URL.
-pub(super) fn name_at<'c>(cluster: &'c [String], url: &str) -> Option<&'c str> {
-    let mut peers = peers(cluster).ok()?.into_iter();
-    Some(peers.find(|(_, peer)| without_slash(peer) == url)?.0)
-}
-
-fn peers(cluster: &[String]) -> Result<Vec<(&str, Uri)>, ClusterError> {
+fn parse(cluster: &[String]) -> Result<Vec<(&str, Uri)>, ClusterError> {
     let entries = cluster.iter().map(|entry| {
         let entry = entry.trim();
         let parts = entry.split_once('=');

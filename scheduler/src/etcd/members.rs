@@ -1,73 +1,190 @@
-//! Takes a member back into etcd's cluster that has lost its data. etcd itself refuses one.
+//! Reads and changes the member list of etcd's cluster.
 
 use std::time::Duration;
 
+use process::kubernetes::PodEvents;
 use proto::etcd::{
-    Member, MemberAddRequest, MemberListRequest, MemberRemoveRequest, cluster_client::ClusterClient,
+    Member, MemberAddRequest, MemberListRequest, MemberPromoteRequest, MemberRemoveRequest,
+    RangeRequest, StatusRequest, cluster_client::ClusterClient, kv_client::KvClient,
 };
+use scheduler_core::name::LEADERSHIP;
+use tokio::time::sleep;
 use tonic::{Request, Status};
 
-use super::{Client, arguments::name_at};
+use super::{Client, credentials::Authenticated, request::end};
 
-/// Of each request. Without a quorum there is no answer.
+/// The timeout of each request. Without a quorum, etcd does not respond.
 const TIMEOUT: Duration = Duration::from_secs(5);
+/// The interval at which a starting member is asked whether it votes.
+const VOTER_POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The action of all Events about members.
+const ACTION: &str = "Scale";
 
-/// What has to happen before a member without data starts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Admission {
-    /// Nothing: its cluster is new too.
-    New,
-    /// Nothing: it was added, and has not started since.
-    Added,
-    /// The others know it with data that it has no more, or at another URL, if by an ID at all.
-    Replace(Option<u64>),
-    /// This replica must be told of it first: as a further member it would cost the quorum.
-    Unknown,
+/// The members of the cluster, accessed through the local etcd. Changes are logged and published as
+/// Events.
+///
+/// No request is retried. All requests fail while the local etcd is down or is a learner.
+#[derive(Clone, Debug)]
+pub(crate) struct Members {
+    etcd: Client,
+    events: PodEvents,
 }
 
-/// Has the cluster expect a member without data at this URL; `members` are as in
-/// `--etcd-initial-cluster`. Returns whether the cluster has data.
-///
-/// # Errors
-/// As etcd says: if it does not run, or a change is needed and there is no quorum for it. If
-/// neither etcd nor `members` has the URL.
-pub(crate) async fn admit(
-    etcd: &Client,
-    members: &[String],
-    peer_url: &str,
-) -> Result<bool, Status> {
-    let name = name_at(members, peer_url);
-    let mut cluster = ClusterClient::new(etcd.channel.clone());
-    // A quorum may need this very member; whatever is changed needs one by itself.
-    let list = MemberListRequest {
-        linearizable: false,
-    };
-    let members = cluster
-        .member_list(within(list))
-        .await?
-        .into_inner()
-        .members;
-    let admission = admission(&members, name, peer_url);
-    if admission == Admission::Unknown {
-        let remedy = format!("restart this replica with {peer_url} among its members");
-        return Err(Status::not_found(remedy));
+/// What the cluster must do before a replica without data starts its etcd.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Admission {
+    /// Nothing: the cluster has a member at this URL that has never started.
+    Expected,
+    /// Add a learner.
+    Add,
+    /// Remove the member with this index, which has lost its data or has moved, and add a learner.
+    Replace(usize),
+}
+
+// === impl Members ===
+
+impl Members {
+    /// Returns the members of the cluster that `etcd` belongs to.
+    pub(crate) fn new(etcd: Client, events: PodEvents) -> Self {
+        Self { etcd, events }
     }
-    if let Admission::Replace(id) = admission {
-        if let Some(id) = id {
-            cluster
-                .member_remove(within(MemberRemoveRequest { id }))
-                .await?;
+
+    /// Returns the members that the local etcd knows of. This needs no quorum and can be stale.
+    pub(crate) async fn list(&self) -> Result<Vec<Member>, Status> {
+        self.read(false).await
+    }
+
+    /// Returns the member ID of the leader that the local etcd knows of, if any.
+    pub(crate) async fn leader(&self) -> Option<u64> {
+        let status = self
+            .etcd
+            .maintenance()
+            .status(within(StatusRequest {}))
+            .await;
+        Some(status.ok()?.get_ref().leader).filter(|id| *id != 0)
+    }
+
+    /// Returns the IDs of the replicas that currently take part in firing jobs.
+    pub(crate) async fn active_replicas(&self) -> Result<Vec<String>, Status> {
+        let request = within(RangeRequest {
+            key: LEADERSHIP.into(),
+            range_end: end(LEADERSHIP),
+            keys_only: true,
+            ..RangeRequest::default()
+        });
+        let mut client = KvClient::new(self.etcd.channel.clone());
+        let keys = client.range(request).await?.into_inner().kvs;
+        let ids = keys
+            .iter()
+            .filter_map(|found| found.key.strip_prefix(LEADERSHIP.as_bytes()));
+        Ok(ids.map(|id| String::from_utf8_lossy(id).into()).collect())
+    }
+
+    /// Prepares the cluster for a replica without data, and returns the value of
+    /// `--initial-cluster` for its etcd as `name=URL` entries.
+    ///
+    /// The replica is added as a learner, so the quorum does not depend on whether it starts.
+    ///
+    /// # Errors
+    /// If there is no quorum, if another learner is still catching up, or if a voting member has
+    /// been unreachable during the last 5 s.
+    pub(crate) async fn admit(&self, name: &str, url: &str) -> Result<Vec<String>, Status> {
+        let mut members = self.read(true).await?;
+        let admission = admission(&members, name, url);
+        if let Admission::Replace(index) = admission {
+            let why = "it has lost its data or changed its address";
+            self.remove(&members[index], why).await?;
         }
-        let peer_ur_ls = vec![peer_url.to_owned()];
-        cluster
-            .member_add(within(MemberAddRequest { peer_ur_ls }))
-            .await?;
-        tracing::warn!(
-            peer_url,
-            "etcd has a new member in place of one that lost its data"
-        );
+        if admission != Admission::Expected {
+            members = self.add_learner(name, url).await?;
+        }
+        Ok(initial_cluster(&members, name, url))
     }
-    Ok(admission != Admission::New)
+
+    /// Makes a learner a voting member.
+    ///
+    /// # Errors
+    /// If the learner has not caught up with the leader, or there is no quorum.
+    pub(crate) async fn promote(&self, learner: &Member) -> Result<(), Status> {
+        let request = within(MemberPromoteRequest { id: learner.id });
+        self.cluster().member_promote(request).await?;
+        let note = format!("promoted etcd learner {} to a voter", label(learner));
+        self.report("EtcdMemberPromoted", note);
+        Ok(())
+    }
+
+    /// Removes a member. `why` is the cause, for the log and the Event.
+    ///
+    /// # Errors
+    /// If there is no quorum, or the remaining members would have none.
+    pub(crate) async fn remove(&self, member: &Member, why: &str) -> Result<(), Status> {
+        let request = within(MemberRemoveRequest { id: member.id });
+        self.cluster().member_remove(request).await?;
+        let note = format!("removed etcd member {}: {why}", label(member));
+        self.report("EtcdMemberRemoved", note);
+        Ok(())
+    }
+
+    async fn add_learner(&self, name: &str, url: &str) -> Result<Vec<Member>, Status> {
+        let request = within(MemberAddRequest {
+            peer_ur_ls: vec![url.to_owned()],
+            is_learner: true,
+        });
+        let added = self.cluster().member_add(request).await?;
+        self.report("EtcdMemberAdded", format!("added etcd learner {name}"));
+        Ok(added.into_inner().members)
+    }
+
+    async fn read(&self, linearizable: bool) -> Result<Vec<Member>, Status> {
+        let request = within(MemberListRequest { linearizable });
+        let listed = self.cluster().member_list(request).await?;
+        Ok(listed.into_inner().members)
+    }
+
+    fn cluster(&self) -> ClusterClient<Authenticated> {
+        ClusterClient::new(self.etcd.channel.clone())
+    }
+
+    fn report(&self, reason: &'static str, note: String) {
+        tracing::info!("{note}");
+        self.events.normal(ACTION, reason, note);
+    }
+}
+
+/// Logs and publishes that a change of members has failed or is overdue.
+pub(crate) fn report_failure(events: &PodEvents, note: String) {
+    tracing::warn!("{note}");
+    events.warning(ACTION, "EtcdMemberChangeFailed", note);
+}
+
+/// Waits until the local etcd is a voting member. A learner cannot serve jobs, and a rolling update
+/// must not count it towards the quorum. Another replica removes a learner that does not catch up.
+pub(super) async fn wait_until_voter(etcd: &Client) {
+    loop {
+        let status = etcd.maintenance().status(within(StatusRequest {})).await;
+        if status.is_ok_and(|status| !status.get_ref().is_learner) {
+            return;
+        }
+        sleep(VOTER_POLL_INTERVAL).await;
+    }
+}
+
+/// Returns the name of a member, or its URL if it has never started and therefore has no name.
+pub(crate) fn label(member: &Member) -> String {
+    if member.name.is_empty() {
+        return member.peer_ur_ls.join(",");
+    }
+    member.name.clone()
+}
+
+/// Returns true if the member has run. Each member publishes its client URLs when it starts.
+pub(crate) fn has_started(member: &Member) -> bool {
+    !member.client_ur_ls.is_empty()
+}
+
+/// Returns true if the member has this peer URL.
+pub(crate) fn is_at(member: &Member, url: &str) -> bool {
+    member.peer_ur_ls.iter().any(|own| own == url)
 }
 
 fn within<T>(message: T) -> Request<T> {
@@ -76,17 +193,28 @@ fn within<T>(message: T) -> Request<T> {
     request
 }
 
-fn admission(members: &[Member], name: Option<&str>, peer_url: &str) -> Admission {
-    let is_named = |member: &&Member| Some(&*member.name) == name;
-    let is_at = |member: &&Member| member.peer_ur_ls.iter().any(|url| url == peer_url);
-    match members.iter().find(is_at) {
-        None if name.is_none() => Admission::Unknown,
-        // etcd takes no further member while one is missing, as one whose address has changed.
-        None => Admission::Replace(members.iter().find(is_named).map(|it| it.id)),
-        Some(member) if !member.client_ur_ls.is_empty() => Admission::Replace(Some(member.id)),
-        Some(member) if member.name.is_empty() => Admission::Added,
-        Some(_) => Admission::New,
+fn admission(members: &[Member], name: &str, url: &str) -> Admission {
+    let at_url = members.iter().position(|member| is_at(member, url));
+    let named = members.iter().position(|member| member.name == name);
+    match at_url {
+        Some(index) if !has_started(&members[index]) => Admission::Expected,
+        _ => at_url.or(named).map_or(Admission::Add, Admission::Replace),
     }
+}
+
+/// etcd refuses to join unless its list has exactly the URLs of the cluster's members. Only its own
+/// name matters; the others have to be distinct.
+fn initial_cluster(members: &[Member], name: &str, url: &str) -> Vec<String> {
+    let entries = members.iter().flat_map(|member| {
+        let name = if is_at(member, url) {
+            name.to_owned()
+        } else {
+            format!("{:x}", member.id)
+        };
+        let urls = member.peer_ur_ls.iter();
+        urls.map(move |url| format!("{name}={url}"))
+    });
+    entries.collect()
 }
 
 #[cfg(test)]
@@ -95,40 +223,31 @@ mod tests {
 
     use super::*;
 
-    #[rstest]
-    #[case::never_started("a", &[], Admission::New)]
-    #[case::added_and_never_started("", &[], Admission::Added)]
-    #[case::had_data("a", &["http://localhost:2379"], Admission::Replace(Some(7)))]
-    fn only_one_that_had_data_is_replaced(
-        #[case] name: &str,
-        #[case] client_urls: &[&str],
-        #[case] expected: Admission,
-    ) {
-        let member = Member {
+    fn member(name: &str, has_started: bool) -> Member {
+        let client_urls = has_started.then(|| "http://localhost:2379".to_owned());
+        Member {
             id: 7,
             name: name.to_owned(),
             peer_ur_ls: vec!["https://a:2380".to_owned()],
-            client_ur_ls: client_urls.iter().map(ToString::to_string).collect(),
-        };
-        assert_eq!(admission(&[member], Some("a"), "https://a:2380"), expected);
+            client_ur_ls: client_urls.into_iter().collect(),
+            is_learner: false,
+        }
     }
 
     #[rstest]
-    #[case::was_removed("b=https://b:2380", Admission::Replace(None))]
-    #[case::has_another_address("a=https://b:2380/", Admission::Replace(Some(7)))]
-    #[case::is_not_expected_there("a=https://a:2380", Admission::Unknown)]
-    fn one_at_an_unknown_url_replaces_the_member_of_its_name(
-        #[case] entry: String,
+    #[case::founder_that_never_started(member("a", false), "a", "a", Admission::Expected)]
+    #[case::added_and_never_started(member("", false), "a", "a", Admission::Expected)]
+    #[case::lost_its_data(member("a", true), "a", "a", Admission::Replace(0))]
+    #[case::moved(member("a", true), "a", "b", Admission::Replace(0))]
+    #[case::moved_before_its_first_start(member("a", false), "a", "b", Admission::Replace(0))]
+    #[case::additional_replica(member("a", true), "b", "b", Admission::Add)]
+    fn a_member_is_replaced_only_if_it_had_data_or_moved(
+        #[case] member: Member,
+        #[case] name: &str,
+        #[case] host: &str,
         #[case] expected: Admission,
     ) {
-        let member = Member {
-            id: 7,
-            name: "a".to_owned(),
-            peer_ur_ls: vec!["https://a:2380".to_owned()],
-            client_ur_ls: Vec::new(),
-        };
-        let (entries, url) = ([entry], "https://b:2380");
-        let admission = admission(&[member], name_at(&entries, url), url);
-        assert_eq!(admission, expected);
+        let url = format!("https://{host}:2380");
+        assert_eq!(admission(&[member], name, &url), expected);
     }
 }

@@ -15,7 +15,7 @@ pub(crate) mod request;
 mod server;
 pub(crate) mod socket;
 
-pub(crate) use arguments::ClusterError;
+pub(crate) use arguments::{ClusterError, Peer, peers};
 pub(crate) use client::{Client, Page};
 pub(crate) use credentials::Credentials;
 pub(crate) use defragment::defragment;
@@ -23,6 +23,6 @@ pub(crate) use external::external;
 pub(crate) use in_process::InProcess;
 pub use launcher::launch;
 pub(crate) use lease::Lease;
-pub(crate) use members::admit;
+pub(crate) use members::{Members, has_started, is_at, label, report_failure};
 pub(crate) use metrics::metrics;
 pub(crate) use server::Server;

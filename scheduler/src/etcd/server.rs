@@ -22,10 +22,13 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     Client, ClusterError, Credentials,
-    arguments::{addresses, arguments, own_address},
-    data_dir, launcher, socket,
+    arguments::{arguments, own_address},
+    data_dir, launcher, members, socket,
 };
-use crate::{flags::Flags, replicas::Joiner, security::Security};
+use crate::{
+    flags::Flags,
+    replicas::{Scaler, Topology},
+};
 
 /// Beside this program first: the process may have no `PATH`. The first of these is of the package `trilby-etcd`.
 const PATHS: [&str; 3] = [
@@ -78,27 +81,20 @@ pub(crate) struct Server {
     /// Bytes that its data may have.
     quota: i64,
     /// Without TLS anybody could ask the others to forget a member.
-    joiner: Option<Joiner>,
+    topology: Option<Topology>,
 }
 
 // === impl Server ===
 
 impl Server {
-    /// The one that these flags mean; with `security`, replicas speak TLS.
+    /// The one that these flags mean; with a `topology`, replicas use mTLS.
     ///
     /// # Errors
     /// If there is no etcd on this machine, or the flags make no cluster.
-    pub(crate) fn new(flags: &Flags, security: Option<&Security>) -> Result<Self, ServerError> {
+    pub(crate) fn new(flags: &Flags, topology: Option<Topology>) -> Result<Self, ServerError> {
         let data = data_dir::path(flags);
         let address = own_address(&flags.etcd);
-        let identity = security.map(|_| flags.identity_directory());
-        let (peer_url, others) = addresses(flags)?;
-        let joiner = security.filter(|_| !others.is_empty());
-        let joiner = joiner.map(|security| Joiner {
-            peer_url,
-            others,
-            security: security.clone(),
-        });
+        let identity = topology.as_ref().map(|_| flags.identity_directory());
         Ok(Self {
             program: program()?,
             arguments: arguments(flags, &data, identity.as_deref())?,
@@ -112,7 +108,7 @@ impl Server {
                 None | Some(0) => DEFAULT_QUOTA,
                 Some(quota) => quota,
             },
-            joiner,
+            topology,
         })
     }
 
@@ -128,7 +124,23 @@ impl Server {
 
     /// Runs it until `stopping`; if it ends before, it is started again. `ready` is met while it answers
     /// and has space, with or without a quorum.
+    /// After a scale-down it keeps running beyond `stopping`, until the surplus members are removed.
     pub(crate) async fn run(self, ready: Target, stopping: CancellationToken) {
+        let Some(topology) = self.topology.clone() else {
+            return self.supervise(ready, stopping).await;
+        };
+        let (scaler, drained) = (
+            Scaler::new(self.client(), topology),
+            CancellationToken::new(),
+        );
+        let scaling = async {
+            scaler.run(&stopping).await;
+            drained.cancel();
+        };
+        tokio::join!(self.supervise(ready, drained.clone()), scaling);
+    }
+
+    async fn supervise(&self, ready: Target, stopping: CancellationToken) {
         let mut backoff = Backoff::new(RESTART_INTERVALS[0], RESTART_INTERVALS[1]);
         while !stopping.is_cancelled() {
             let ended = self.run_once(&ready, &mut backoff, &stopping).await;
@@ -160,17 +172,21 @@ impl Server {
         data_dir::prepare(&self.root, &self.data)?;
         self.socket.as_deref().map_or(Ok(()), socket::prepare)?;
         let is_empty = data_dir::is_empty(&self.data)?;
-        let joining = self.joins_existing(is_empty);
-        let Some(joins) = stopping.run_until_cancelled(joining).await else {
+        let joining = self.existing_members(is_empty);
+        let Some(existing) = stopping.run_until_cancelled(joining).await else {
             return Ok(ExitStatus::default());
         };
-        if is_empty && !joins {
+        if is_empty && existing.is_none() {
             data_dir::mark_new(&self.data, &self.members)?;
         }
-        let mut child = self.start(joins)?;
+        let mut child = self.start(existing)?;
+        let reporting = async {
+            members::wait_until_voter(&self.client).await;
+            self.report(ready, backoff).await
+        };
         tokio::select! {
             ended = child.wait() => return self.ended(ended?),
-            Err(failed) = self.report(ready, backoff) => return Err(failed),
+            Err(failed) = reporting => return Err(failed),
             () = stopping.cancelled() => {}
         }
         stop(child).await
@@ -185,19 +201,21 @@ impl Server {
         Ok(status)
     }
 
-    /// Whether the others have data, and this replica has none.
-    async fn joins_existing(&self, is_empty: bool) -> bool {
-        match &self.joiner {
-            Some(joiner) if is_empty => joiner.joins_existing().await,
-            _ => false,
-        }
+    /// Returns the members of the cluster to join, if the others have data and this replica has none.
+    async fn existing_members(&self, is_empty: bool) -> Option<Vec<String>> {
+        self.topology.as_ref().filter(|_| is_empty)?.join().await
     }
 
-    fn start(&self, joins_existing: bool) -> io::Result<Child> {
+    fn start(&self, existing: Option<Vec<String>>) -> io::Result<Child> {
+        // Of a repeated flag, etcd uses the last value.
+        let joining = existing.map(|members| {
+            let members = format!("--initial-cluster={}", members.join(","));
+            [members, "--initial-cluster-state=existing".to_owned()]
+        });
         let mut command = Command::from(launcher::command(&self.program));
         command
             .args(&self.arguments)
-            .args(joins_existing.then_some("--initial-cluster-state=existing"))
+            .args(joining.into_iter().flatten())
             // Variables are flags to etcd.
             .env_clear()
             .stdin(Stdio::null())

@@ -13,6 +13,7 @@ mod deaths;
 mod kills;
 mod migration;
 mod replica;
+mod scaling;
 mod sidecar;
 
 use std::{collections::BTreeSet, time::Duration};

@@ -25,6 +25,7 @@ pub(crate) const DEADLINE: Duration = Duration::from_mins(1);
 pub(crate) struct Replica {
     folder: TempDir,
     flags: Vec<String>,
+    environment: Vec<(String, String)>,
     port: u16,
     healthz: u16,
     metrics: u16,
@@ -42,11 +43,12 @@ impl Replica {
             let mut flags = vec![format!("--id=scheduler-{at}")];
             flags.push(format!("--etcd-initial-cluster={cluster}"));
             flags.extend(more.iter().map(ToString::to_string));
-            Self::with(flags)
+            Self::with(flags, &[])
         })
     }
 
-    fn with(mut flags: Vec<String>) -> Self {
+    /// Starts a replica with these flags and variables. The flags override the default ports.
+    pub(crate) fn with(given: Vec<String>, environment: &[(&str, &str)]) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let [port, healthz, metrics, client] = free_ports().unwrap();
         // The process looks for etcd beside itself.
@@ -54,22 +56,20 @@ impl Replica {
             &[env!("CARGO_BIN_EXE_scheduler").into(), etcd()],
             folder.path(),
         );
-        flags.extend([
+        let mut flags = vec![
             format!("--port={port}"),
             "--listen-address=127.0.0.1".to_owned(),
             format!("--healthz-port={healthz}"),
             format!("--metrics-port={metrics}"),
             format!("--etcd-data-dir={}", folder.path().join("data").display()),
-        ]);
-        if !flags
-            .iter()
-            .any(|flag| flag.starts_with("--etcd-client-port"))
-        {
-            flags.push(format!("--etcd-client-port={client}"));
-        }
+            format!("--etcd-client-port={client}"),
+        ];
+        flags.extend(given);
+        let owned = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
         let mut replica = Self {
             folder,
             flags,
+            environment: environment.iter().map(owned).collect(),
             port,
             healthz,
             metrics,
@@ -86,6 +86,7 @@ impl Replica {
         command
             .args(&self.flags)
             .env_clear()
+            .envs(self.environment.clone())
             .stdin(Stdio::null())
             .stdout(Stdio::null());
         self.child = Some(command.spawn().unwrap());
@@ -104,6 +105,11 @@ impl Replica {
             child.kill().unwrap();
             child.wait().unwrap();
         }
+    }
+
+    /// Returns true once the process has exited.
+    pub(crate) fn has_exited(&mut self) -> bool {
+        self.child.as_mut().unwrap().try_wait().unwrap().is_some()
     }
 
     /// Asks it to stop.

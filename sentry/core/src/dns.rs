@@ -1,5 +1,9 @@
 //! Host names in certificates: only the services that the API server or etcd calls have any.
 
+/// The largest `dapr_scheduler.replicaCount` of the chart. Every certificate of a scheduler has the
+/// names of all possible pods, so that running etcds accept the pods of a scale-up.
+const MAX_SCHEDULERS: u8 = 5;
+
 /// The host names of the service `app_id` of the control plane in `namespace`, whose own
 /// namespace is `own_namespace`; none for every other workload. Schedulers outside of a cluster are at
 /// `schedulers` besides.
@@ -20,7 +24,10 @@ pub fn names(
         "dapr-scheduler" => {
             let service = format!("dapr-scheduler-server.{namespace}.svc.{domain}");
             let pod = |index| format!("dapr-scheduler-server-{index}.{service}");
-            (0..3).map(pod).chain(schedulers.iter().cloned()).collect()
+            (0..MAX_SCHEDULERS)
+                .map(pod)
+                .chain(schedulers.iter().cloned())
+                .collect()
         }
         _ => Vec::new(),
     }
@@ -42,6 +49,8 @@ mod tests {
         "dapr-scheduler-server-0.dapr-scheduler-server.ns.svc.cluster.local",
         "dapr-scheduler-server-1.dapr-scheduler-server.ns.svc.cluster.local",
         "dapr-scheduler-server-2.dapr-scheduler-server.ns.svc.cluster.local",
+        "dapr-scheduler-server-3.dapr-scheduler-server.ns.svc.cluster.local",
+        "dapr-scheduler-server-4.dapr-scheduler-server.ns.svc.cluster.local",
         "10.0.0.1",
     ])]
     fn gives_names_to_three_services(

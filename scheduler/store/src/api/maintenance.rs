@@ -18,6 +18,7 @@ impl Maintenance for Api {
             .is_full()
             .then(|| format!("memberID:{MEMBER} alarm:NOSPACE "));
         Ok(Response::new(StatusResponse {
+            is_learner: false,
             header: Some(shared.header()),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             db_size: shared.space.size().cast_signed(),

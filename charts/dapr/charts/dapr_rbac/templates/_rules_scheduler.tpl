@@ -4,3 +4,11 @@
   resources: [namespaces]
   verbs: [list, watch]
 {{- end }}
+
+{{- /* A replica reads the desired replica count before it adds or removes an etcd member. */}}
+{{- define "rbac.schedulerScalingRules" -}}
+- apiGroups: [apps]
+  resources: [statefulsets]
+  resourceNames: [dapr-scheduler-server]
+  verbs: [get]
+{{- end }}

@@ -5,5 +5,5 @@
 {{ include "rbac.role" (dict "root" . "name" "dapr-scheduler" "account" "dapr-scheduler" "namespaced" false "rules" (include "rbac.schedulerRules" .)) }}
 {{- end }}
 ---
-{{ include "rbac.role" (dict "root" . "name" "dapr-scheduler" "account" "dapr-scheduler" "namespaced" true "rules" (list (include "rbac.trustBundleRules" .) (include "rbac.podEventRules" .) | join "\n")) }}
+{{ include "rbac.role" (dict "root" . "name" "dapr-scheduler" "account" "dapr-scheduler" "namespaced" true "rules" (list (include "rbac.trustBundleRules" .) (include "rbac.podEventRules" .) (include "rbac.schedulerScalingRules" .) | join "\n")) }}
 {{- end }}

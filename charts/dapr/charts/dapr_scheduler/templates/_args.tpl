@@ -1,7 +1,12 @@
+{{- /* The replica count. The value is absent after `helm upgrade --reuse-values` from an older release. */}}
+{{- define "scheduler.replicas" -}}
+{{- .Values.replicaCount | default 3 }}
+{{- end }}
+
 {{- /* Members of the embedded etcd. The scheduler always listens for its peers on 2380. */}}
 {{- define "scheduler.peers" -}}
 {{- $peers := list }}
-{{- range $number := until 3 }}
+{{- range $number := until (include "scheduler.replicas" . | int) }}
 {{- $name := printf "dapr-scheduler-server-%d" $number }}
 {{- $peers = append $peers (printf "%s=https://%s.dapr-scheduler-server.%s.svc%s:2380" $name $name $.Release.Namespace $.Values.global.dnsSuffix) }}
 {{- end }}

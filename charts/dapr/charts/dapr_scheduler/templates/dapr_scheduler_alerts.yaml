@@ -5,12 +5,12 @@ spec:
     - name: dapr-scheduler-server
       rules:
         - alert: DaprSchedulerHasNoQuorum
-          expr: sum(etcd_server_has_leader and on (instance) dapr_scheduler_sidecars_connected) < 2 or absent(dapr_scheduler_sidecars_connected)
+          expr: sum(etcd_server_has_leader and on (instance) dapr_scheduler_sidecars_connected) < {{ div (include "scheduler.replicas" .) 2 | add1 }} or absent(dapr_scheduler_sidecars_connected)
           for: 1m
           labels: {severity: critical}
           annotations:
             summary: The scheduler delivers nothing
-            description: Jobs, reminders and workflows wait. See whether two of its three pods are ready, and what their logs say of etcd.
+            description: Jobs, reminders and workflows wait. See whether a majority of its pods is ready, and what their logs say of etcd.
         - alert: DaprJobsNotDelivered
           expr: sum by (job_namespace, target) (trilby_scheduler_jobs{state=~"overdue|undeliverable"}) > 0
           for: 10m

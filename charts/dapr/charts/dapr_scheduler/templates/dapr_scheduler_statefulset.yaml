@@ -8,8 +8,7 @@ metadata:
     app: dapr-scheduler-server
     {{- include "trilby.labels" . | nindent 4 }}
 spec:
-  {{- /* Its etcd is made for three members, with high availability or without. */}}
-  replicas: 3
+  replicas: {{ include "scheduler.replicas" . }}
   serviceName: dapr-scheduler-server
   podManagementPolicy: Parallel
   selector:
@@ -67,6 +66,7 @@ spec:
             - --trust-anchors-file=/var/run/secrets/dapr.io/tls/ca.crt
             - --sentry-address={{ include "trilby.sentryAddress" . }}
             - --mode=kubernetes
+            - --etcd-stateful-set=dapr-scheduler-server
             {{- /* No Role lets it see namespaces. */}}
             {{- if .Values.global.rbac.namespaced }}
             - --follow-namespaces=false
@@ -81,6 +81,7 @@ spec:
                 fieldRef:
                   fieldPath: metadata.name
             {{- include "trilby.put" (list "scheduler.passwordEnv" .Values 12) }}
+            {{- include "trilby.podIdentityEnv" . | nindent 12 }}
             {{- include "trilby.env" (dict "root" . "env" dict) | nindent 12 }}
           ports:
             - containerPort: 50006

@@ -1,0 +1,142 @@
+//! Determines how a replica without data starts its etcd.
+
+use std::time::Duration;
+
+use process::Backoff;
+use proto::replicas::v1::{JoinRequest, JoinResponse};
+use tokio::time::{Instant, timeout};
+use tonic::{Code, Status};
+
+use super::Topology;
+use crate::etcd::{Peer, report_failure};
+
+/// Longer than the other replica's requests to the API server and to its etcd.
+const TIMEOUT: Duration = Duration::from_secs(20);
+/// The shortest and longest interval between rounds of requests.
+const RETRY_INTERVALS: [Duration; 2] = [Duration::from_millis(200), Duration::from_secs(2)];
+/// How long a replica waits for the others before it reports a failure.
+const PATIENCE: Duration = Duration::from_mins(2);
+
+/// The meaning of one replica's response.
+#[derive(Debug, PartialEq, Eq)]
+enum Verdict {
+    /// The cluster has data and expects this replica. Holds its members as `name=URL` entries.
+    Join(Vec<String>),
+    /// The replica has no data either, and would create the same cluster.
+    Create,
+    /// No decision is possible, for this reason.
+    Wait(String),
+}
+
+// === impl Topology ===
+
+impl Topology {
+    /// Returns the members of the existing cluster as `name=URL` entries, or `None` if this replica
+    /// is to create a new cluster with the others.
+    ///
+    /// Waits without a deadline. A cluster is created only if every other replica has no data,
+    /// because an unreachable one may hold all jobs.
+    pub(crate) async fn join(&self) -> Option<Vec<String>> {
+        let mut backoff = Backoff::new(RETRY_INTERVALS[0], RETRY_INTERVALS[1]);
+        let (mut reported, mut logged) = (Instant::now(), String::new());
+        loop {
+            let reasons = match self.ask_all().await {
+                Verdict::Join(members) => return Some(members),
+                Verdict::Create => return None,
+                Verdict::Wait(reasons) => reasons,
+            };
+            if reported.elapsed() > PATIENCE {
+                let note = format!("failed to join the etcd cluster; retrying: {reasons}");
+                report_failure(&self.events, note);
+                reported = Instant::now();
+            } else if reasons != logged {
+                tracing::info!(reasons, "waiting to join the etcd cluster");
+            }
+            logged = reasons;
+            backoff.wait().await;
+        }
+    }
+
+    /// Asks one replica at a time, because etcd drops concurrent changes of its members.
+    async fn ask_all(&self) -> Verdict {
+        let mut reasons = Vec::new();
+        for peer in &self.others {
+            let response = timeout(TIMEOUT, self.ask(peer)).await;
+            let response = response.unwrap_or_else(|_| Err(Status::deadline_exceeded("timed out")));
+            match verdict(response, self.entries()) {
+                Verdict::Join(members) => return Verdict::Join(members),
+                Verdict::Create => {}
+                Verdict::Wait(reason) => reasons.push(format!("{}: {reason}", peer.name)),
+            }
+        }
+        if reasons.is_empty() {
+            return Verdict::Create;
+        }
+        Verdict::Wait(reasons.join("; "))
+    }
+
+    async fn ask(&self, peer: &Peer) -> Result<JoinResponse, Status> {
+        let request = JoinRequest {
+            peer_url: self.own.url.clone(),
+            name: self.own.name.clone(),
+        };
+        let response = self.connect(peer).await?.join(request).await?;
+        Ok(response.into_inner())
+    }
+}
+
+/// `configured` is this replica's own list. It stands in where an earlier release sends none.
+fn verdict(response: Result<JoinResponse, Status>, configured: Vec<String>) -> Verdict {
+    match response {
+        Ok(response) => match (response.is_existing, response.members) {
+            (true, members) if members.is_empty() => Verdict::Join(configured),
+            (true, members) => Verdict::Join(members),
+            (false, members) if members.is_empty() || members == configured => Verdict::Create,
+            (false, members) => Verdict::Wait(format!(
+                "it is configured with other peers: {}",
+                members.join(",")
+            )),
+        },
+        // Dapr's scheduler has no such RPC. Its etcd refuses a member that has run before.
+        Err(status) if status.code() == Code::Unimplemented => Verdict::Create,
+        Err(status) => Verdict::Wait(status.message().to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+
+    use super::*;
+
+    fn list(entries: &str) -> Vec<String> {
+        entries.split_whitespace().map(str::to_owned).collect()
+    }
+
+    #[rstest]
+    #[case::has_data(true, "a b", Verdict::Join(list("a b")))]
+    #[case::earlier_release_has_data(true, "", Verdict::Join(list("a b c")))]
+    #[case::new(false, "a b c", Verdict::Create)]
+    #[case::earlier_release_is_new(false, "", Verdict::Create)]
+    #[case::creates_another_cluster(
+        false, "a", Verdict::Wait("it is configured with other peers: a".into()))]
+    fn a_response_decides_how_to_start(
+        #[case] is_existing: bool,
+        #[case] members: &str,
+        #[case] expected: Verdict,
+    ) {
+        let response = JoinResponse {
+            is_existing,
+            members: list(members),
+        };
+        assert_eq!(verdict(Ok(response), list("a b c")), expected);
+    }
+
+    #[rstest]
+    #[case::unreachable(Code::Unavailable, Verdict::Wait(String::new()))]
+    #[case::no_quorum(Code::FailedPrecondition, Verdict::Wait(String::new()))]
+    #[case::dapr(Code::Unimplemented, Verdict::Create)]
+    fn a_replica_that_may_have_data_is_waited_for(#[case] code: Code, #[case] expected: Verdict) {
+        assert_eq!(verdict(Err(Status::new(code, "")), list("a")), expected);
+    }
+}

@@ -1,0 +1,201 @@
+//! Promotes learners and removes surplus members.
+//!
+//! Every replica runs this loop. etcd applies one change at a time and refuses a change that would
+//! cost the quorum, so the replicas need no further coordination.
+
+use std::{convert::Infallible, time::Duration};
+
+use anyhow::{Context, Result};
+use futures::future::join_all;
+use process::chain;
+use proto::{etcd::Member, replicas::v1::ListPeersRequest};
+use tokio::time::{Instant, sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+use super::{Topology, stateful_set::StatefulSet};
+use crate::etcd::{Client, Members, Peer, has_started, is_at, label, report_failure};
+
+/// The interval between checks of the members.
+const INTERVAL: Duration = Duration::from_secs(1);
+/// The interval between checks of whether a terminating replica may stop its etcd.
+const DRAIN_INTERVAL: Duration = Duration::from_millis(250);
+/// How long a terminating replica waits for surplus members to be removed. The process has 20 s to
+/// stop, and up to 6 s pass before this wait.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a learner may take to catch up. etcd allows one learner, so it blocks all other joins.
+const LEARNER_TIMEOUT: Duration = Duration::from_mins(5);
+/// How long removals may fail before that is reported. etcd refuses them for 5 s after a restart.
+const PATIENCE: Duration = Duration::from_mins(1);
+/// The timeout of a request to another replica.
+const PEER_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Moves etcd's member list towards the desired replicas.
+#[derive(Debug)]
+pub(crate) struct Scaler {
+    topology: Topology,
+    members: Members,
+}
+
+// === impl Scaler ===
+
+impl Scaler {
+    /// Returns the scaler of the replica that runs this etcd.
+    pub(crate) fn new(etcd: Client, topology: Topology) -> Self {
+        let members = Members::new(etcd, topology.events.clone());
+        Self { topology, members }
+    }
+
+    /// Runs until `stopping`, and then until the local etcd can stop without costing the quorum.
+    pub(crate) async fn run(&self, stopping: &CancellationToken) {
+        let drained = async {
+            stopping.cancelled().await;
+            if let Some(stateful_set) = &self.topology.stateful_set {
+                self.drain(stateful_set).await;
+            }
+        };
+        tokio::select! {
+            never = self.reconcile() => match never {},
+            () = drained => {}
+        }
+    }
+
+    async fn reconcile(&self) -> Infallible {
+        let (mut learner_seen, mut last_success) = (None, Instant::now());
+        loop {
+            sleep(INTERVAL).await;
+            let members = self.members.list().await.unwrap_or_default();
+            self.promote(&members, &mut learner_seen).await;
+            match self.shrink(&members).await {
+                Ok(()) => last_success = Instant::now(),
+                Err(error) if last_success.elapsed() > PATIENCE => {
+                    report_failure(&self.topology.events, chain(&*error));
+                    last_success = Instant::now();
+                }
+                Err(error) => tracing::debug!(error = chain(&*error), "retrying"),
+            }
+        }
+    }
+
+    /// `seen` holds the ID of the current learner and when this replica first saw it.
+    async fn promote(&self, members: &[Member], seen: &mut Option<(u64, Instant)>) {
+        let Some(learner) = members.iter().find(|member| member.is_learner) else {
+            return;
+        };
+        seen.take_if(|(id, _)| *id != learner.id);
+        let (_, since) = *seen.get_or_insert((learner.id, Instant::now()));
+        if has_started(learner) && self.members.promote(learner).await.is_ok() {
+            return;
+        }
+        let why = "it did not catch up with the leader in time";
+        if since.elapsed() > LEARNER_TIMEOUT && self.members.remove(learner, why).await.is_ok() {
+            let note = format!("failed to promote etcd learner {}: {why}", label(learner));
+            report_failure(&self.topology.events, note);
+        }
+    }
+
+    /// Tries every surplus member, because etcd may refuse to remove a running member before one
+    /// that is down.
+    async fn shrink(&self, members: &[Member]) -> Result<()> {
+        let mut surplus = match &self.topology.stateful_set {
+            Some(stateful_set) => self.scaled_away(stateful_set, members).await?,
+            None => self.unlisted(members).await,
+        };
+        if surplus.len() > 1 {
+            // The leader goes last. A request that is sent during the election after its removal is
+            // lost and times out, which takes half of `DRAIN_TIMEOUT`.
+            let leader = self.members.leader().await;
+            surplus.sort_by_key(|member| Some(member.id) == leader);
+        }
+        let mut result = Ok(());
+        for member in surplus {
+            let removed = self.members.remove(member, "the scheduler was scaled down");
+            let context = || format!("failed to remove etcd member {}", label(member));
+            result = result.and(removed.await.with_context(context));
+        }
+        result
+    }
+
+    /// Returns the members whose pods are scaled away and have handed over their jobs. A pod needs
+    /// its etcd for that handover. A surplus replica removes no member, so that the last remaining
+    /// member is never one that is down.
+    async fn scaled_away<'m>(
+        &self,
+        stateful_set: &StatefulSet,
+        members: &'m [Member],
+    ) -> Result<Vec<&'m Member>> {
+        // Without a quorum no member can be removed, and other reports cover that condition.
+        let Ok(active) = self.members.active_replicas().await else {
+            return Ok(Vec::new());
+        };
+        let is_idle = |member: &&Member| !active.contains(&member.name);
+        let mut idle: Vec<_> = members.iter().filter(is_idle).collect();
+        if !idle.is_empty() {
+            let pods = stateful_set.desired_pods().await?;
+            let pods = pods.filter(|pods| pods.contains(&self.topology.own.name));
+            idle.retain(|member| {
+                pods.as_ref()
+                    .is_some_and(|pods| pods.is_surplus(&member.name))
+            });
+        }
+        Ok(idle)
+    }
+
+    /// Returns the members that are not configured, if all configured replicas have the same list.
+    /// While the lists differ, this replica's list may be the outdated one.
+    async fn unlisted<'m>(&self, members: &'m [Member]) -> Vec<&'m Member> {
+        let is_unlisted = |member: &&Member| {
+            let mut peers = self.topology.peers();
+            !peers.any(|peer| peer.name == member.name || is_at(member, &peer.url))
+        };
+        let unlisted: Vec<_> = members.iter().filter(is_unlisted).collect();
+        if unlisted.is_empty() {
+            return unlisted;
+        }
+        let others = self.topology.others.iter();
+        let agreed = join_all(others.map(|peer| self.has_same_peers(peer))).await;
+        if agreed.contains(&false) {
+            return Vec::new();
+        }
+        unlisted
+    }
+
+    async fn has_same_peers(&self, peer: &Peer) -> bool {
+        let listed = timeout(PEER_TIMEOUT, async {
+            let mut replica = self.topology.connect(peer).await?;
+            replica.list_peers(ListPeersRequest {}).await
+        });
+        matches!(listed.await, Ok(Ok(listed)) if listed.get_ref().peers == self.topology.entries())
+    }
+
+    /// Keeps the local etcd running until no surplus member is left. On a scale-down, Kubernetes
+    /// terminates all surplus pods and one remaining pod at once, which is a majority.
+    async fn drain(&self, stateful_set: &StatefulSet) {
+        let drained = timeout(DRAIN_TIMEOUT, async {
+            while self.may_have_surplus(stateful_set).await {
+                sleep(DRAIN_INTERVAL).await;
+            }
+        });
+        if drained.await.is_err() {
+            let note = "failed to confirm before shutdown that etcd has no surplus members; if the \
+                        scheduler was scaled down and has no quorum, restore its replica count";
+            report_failure(&self.topology.events, note.to_owned());
+        }
+    }
+
+    async fn may_have_surplus(&self, stateful_set: &StatefulSet) -> bool {
+        // An etcd that is down, has been removed or is a learner does not count for the quorum.
+        let members = self.members.list().await.unwrap_or_default();
+        if members.len() <= 1 {
+            return false;
+        }
+        match stateful_set.desired_pods().await {
+            Ok(Some(pods)) => members.iter().any(|member| pods.is_surplus(&member.name)),
+            Ok(None) => false,
+            // `helm uninstall` deletes the permission too.
+            Err(error) => !matches!(
+                error.downcast_ref(),
+                Some(kube::Error::Api(status)) if [401, 403].contains(&status.code)
+            ),
+        }
+    }
+}

@@ -1,0 +1,106 @@
+//! Reads the desired replica count from the scheduler's own StatefulSet.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use k8s_openapi::api::apps::v1;
+use kube::{Api, Client};
+use tokio::time::timeout;
+
+use crate::flags::Flags;
+
+const TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The StatefulSet that runs the replicas.
+#[derive(Clone, Debug)]
+pub(super) struct StatefulSet {
+    api: Api<v1::StatefulSet>,
+    name: String,
+}
+
+/// The pods that a StatefulSet is meant to have.
+#[derive(Debug)]
+pub(super) struct DesiredPods {
+    prefix: String,
+    count: u32,
+}
+
+// === impl StatefulSet ===
+
+impl StatefulSet {
+    /// Refers to the StatefulSet with this name in the namespace of the control plane.
+    pub(super) fn new(client: &Client, name: &str) -> Self {
+        Self {
+            api: Api::namespaced(client.clone(), &Flags::namespace()),
+            name: name.to_owned(),
+        }
+    }
+
+    /// Returns the desired pods. Returns `None` if the StatefulSet is deleted or scaled to zero:
+    /// the members then stay as they are, so that the volumes can be used again.
+    ///
+    /// # Errors
+    /// If the API server refuses the request or does not respond within 3 s.
+    pub(super) async fn desired_pods(&self) -> Result<Option<DesiredPods>> {
+        let found = async { anyhow::Ok(timeout(TIMEOUT, self.api.get_opt(&self.name)).await??) };
+        let found = found.await;
+        let found = found.with_context(|| format!("failed to get StatefulSet {}", self.name))?;
+        Ok(found.and_then(DesiredPods::of))
+    }
+}
+
+// === impl DesiredPods ===
+
+impl DesiredPods {
+    fn of(stateful_set: v1::StatefulSet) -> Option<Self> {
+        let count = u32::try_from(stateful_set.spec?.replicas?).ok()?;
+        let prefix = format!("{}-", stateful_set.metadata.name?);
+        let is_deleted = stateful_set.metadata.deletion_timestamp.is_some();
+        (count > 0 && !is_deleted).then_some(Self { prefix, count })
+    }
+
+    /// Returns true if the pod with this name is meant to run.
+    pub(super) fn contains(&self, name: &str) -> bool {
+        self.ordinal(name).is_some_and(|index| index < self.count)
+    }
+
+    /// Returns true if the pod with this name belongs to the StatefulSet and is scaled away.
+    pub(super) fn is_surplus(&self, name: &str) -> bool {
+        self.ordinal(name).is_some_and(|index| index >= self.count)
+    }
+
+    fn ordinal(&self, name: &str) -> Option<u32> {
+        name.strip_prefix(&self.prefix)?.parse().ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn desired(replicas: i32, deleted: &Value) -> Option<DesiredPods> {
+        let object = json!({
+            "metadata": {"name": "set", "deletionTimestamp": deleted},
+            "spec": {"replicas": replicas, "selector": {}, "template": {}},
+        });
+        DesiredPods::of(serde_json::from_value(object).unwrap())
+    }
+
+    #[test]
+    fn only_pods_beyond_the_count_are_surplus() {
+        let pods = desired(3, &Value::Null).unwrap();
+        let names = ["set-2", "set-3", "other-3", ""];
+        let surplus = names.map(|name| pods.is_surplus(name));
+        assert_eq!(surplus, [false, true, false, false]);
+        let contained = names.map(|name| pods.contains(name));
+        assert_eq!(contained, [true, false, false, false]);
+    }
+
+    #[test]
+    fn stopping_all_pods_removes_no_member() {
+        assert!(desired(0, &Value::Null).is_none());
+        assert!(desired(1, &json!("2026-01-01T00:00:00Z")).is_none());
+    }
+}
