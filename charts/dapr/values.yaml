@@ -286,6 +286,8 @@ dapr_placement:
   keepAliveTimeout: 3s
   disseminateTimeout: 8s
   disseminateCoalesceWindow: 0s
+  # How long the actors of an unreachable sidecar stay assigned to it, unless it is proved to be gone. Longer is safer against actors that run twice; shorter restores the actors of a lost node sooner; 0s moves them at once, as Dapr does (docs/ha.md).
+  unreachableHostTimeout: 2m
   replicationFactor: 100
   # /placement/state on the health port: which sidecars host which actor types. Once there are several namespaces, only for the bearer token in key token of the Secret.
   metadataEnabled: false

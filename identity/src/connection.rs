@@ -6,6 +6,7 @@ use std::{
     pin::Pin,
     sync::Arc,
     task::{Context, Poll},
+    time::Duration,
 };
 
 use identity_core::{SpiffeId, svid};
@@ -71,6 +72,11 @@ impl Peer {
     /// Begins a call, which keeps the connection in use. Only for calls that are bounded.
     pub fn call(&self) -> Option<Call> {
         self.client.as_ref().map(Client::call)
+    }
+
+    /// Returns the time since anything arrived from the peer, or zero if it has no connection.
+    pub fn silence(&self) -> Duration {
+        self.client.as_ref().map_or(Duration::ZERO, Client::silence)
     }
 
     /// Ends its connection, with all calls that are under way.

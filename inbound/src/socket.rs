@@ -64,6 +64,8 @@ struct State {
     number: Option<u64>,
     /// When the connection ends, unless a call begins.
     until: Instant,
+    /// When data, an end of stream or a reset last arrived from the client.
+    heard: Instant,
     gives_way: bool,
     disconnects: bool,
     closed: bool,
@@ -95,6 +97,7 @@ impl Client {
                 calls: 0,
                 number: None,
                 until: Instant::now() + times.first_call,
+                heard: Instant::now(),
                 gives_way: false,
                 disconnects: false,
                 closed: false,
@@ -113,6 +116,11 @@ impl Client {
     /// What its connections count for.
     pub fn source(&self) -> Source {
         self.0.address.ip().into()
+    }
+
+    /// Returns the time since data, an end of stream or a reset last arrived from the client.
+    pub fn silence(&self) -> Duration {
+        self.0.state.lock().heard.elapsed()
     }
 
     /// Begins a call. Only for one that is bounded by other means, such as a [`Quota`](crate::Quota).
@@ -264,6 +272,14 @@ impl AsyncRead for Socket {
     ) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         let read = Pin::new(&mut this.stream).poll_read(context, buffer);
+        let is_heard = match &read {
+            Poll::Ready(Ok(())) => true,
+            Poll::Ready(Err(error)) => error.kind() == io::ErrorKind::ConnectionReset,
+            Poll::Pending => false,
+        };
+        if is_heard {
+            this.client.0.state.lock().heard = Instant::now();
+        }
         this.or_end(context, read)
     }
 }

@@ -4,7 +4,7 @@ use std::{path::PathBuf, time::Duration};
 
 use clap::{ArgAction, Args, Parser, ValueEnum};
 use config::{GoDuration, args::boolean};
-use placement_core::Settings;
+use placement_core::{Peers, Settings};
 
 use crate::{election::RECONNECT_TIME, state::Trusted};
 
@@ -60,6 +60,13 @@ pub struct Flags {
     /// Pause after a dissemination, for joins and leaves to gather; 0 for none
     #[arg(long, default_value = "0s")]
     disseminate_coalesce_window: GoDuration,
+    /// Keep the actors of an unreachable sidecar assigned to it for at most this long
+    ///
+    /// Calls to these actors can fail meanwhile. Afterwards the actors move, and can run twice if
+    /// the sidecar is still running. They move earlier if the sidecar reconnects, its port refuses
+    /// connections or its pod is deleted. With 0 they move at once, as in Dapr.
+    #[arg(long, default_value = "2m")]
+    unreachable_host_timeout: GoDuration,
     /// Trust domain of the control plane
     #[arg(long, default_value = "localhost")]
     pub trust_domain: String,
@@ -75,8 +82,8 @@ pub struct Flags {
     /// Where the process runs
     #[arg(long, value_enum, default_value_t = Mode::Standalone)]
     pub mode: Mode,
-    /// Take actors from hosts whose pods are being deleted while they can still answer; needs to
-    /// list and watch pods
+    /// Watch pods, to move actors away from pods that are terminating or deleted; requires
+    /// permission to list and watch pods
     #[arg(long)]
     pub follow_pods: bool,
     /// The namespace whose pods are followed; all when empty
@@ -170,6 +177,8 @@ impl Flags {
                 .disseminate_coalesce_window
                 .as_std()
                 .unwrap_or_default(),
+            unreachable_host_timeout: self.unreachable_host_timeout.as_std().unwrap_or_default(),
+            replicated: self.has_peers(),
         }
     }
 
@@ -187,11 +196,16 @@ impl Flags {
     /// How long a leader of several replicas keeps its pod after it has stopped. Without a shutdown
     /// delay it is not in one.
     pub(crate) fn linger(&self) -> Duration {
-        if self.initial_cluster.len() > 1 {
+        if self.has_peers() {
             self.process.shutdown_delay().min(RECONNECT_TIME)
         } else {
             Duration::ZERO
         }
+    }
+
+    fn has_peers(&self) -> bool {
+        let entries = self.initial_cluster.iter().map(String::as_str);
+        Peers::parse(&self.id, entries).is_ok_and(|peers| peers.count() > 1)
     }
 
     /// The namespace of the control plane.

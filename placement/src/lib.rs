@@ -14,12 +14,14 @@
 mod actor_types;
 mod election;
 mod flags;
+mod held_hosts;
 mod leader_lease;
 mod leadership;
 mod metrics;
 mod namespace;
 mod namespaces;
 mod own_address;
+mod pods;
 mod replicas;
 mod rpc;
 mod security;
@@ -30,7 +32,6 @@ mod shared;
 mod start;
 mod state;
 mod stream_body;
-mod terminating_pods;
 mod wire;
 
 pub use election::Role;

@@ -1,10 +1,7 @@
 //! The task of one namespace: passes the messages of its streams to the core, and executes its
 //! commands.
 
-use std::{
-    collections::{BTreeSet, HashMap},
-    sync::Arc,
-};
+use std::{collections::HashMap, sync::Arc};
 
 use placement_core::{
     Command, Event, MESSAGE_LIMIT, Namespace, Now, Order, StateTable, Step, StreamId,
@@ -16,6 +13,7 @@ use tokio::{
 use tonic::Status;
 
 use crate::{
+    held_hosts::HeldHosts,
     send_queue::SendQueue,
     shared::{Config, Message, Shared},
     wire::Frames,
@@ -23,8 +21,11 @@ use crate::{
 
 pub(crate) struct Task {
     name: String,
+    /// The epoch of the registry in which the namespace was opened.
+    epoch: u64,
     shared: Arc<Shared>,
     messages: mpsc::UnboundedReceiver<Message>,
+    held: HeldHosts,
     queues: HashMap<StreamId, Arc<SendQueue>>,
     core: Namespace,
     frames: FrameCache,
@@ -44,12 +45,15 @@ const MAX_BATCH: usize = 256;
 impl Task {
     pub(crate) fn new(
         name: String,
+        epoch: u64,
+        core: Namespace,
         shared: Arc<Shared>,
         messages: mpsc::UnboundedReceiver<Message>,
     ) -> Self {
-        let core = Namespace::new(shared.config.settings);
         Self {
+            held: HeldHosts::new(name.clone(), Arc::clone(&shared)),
             name,
+            epoch,
             shared,
             messages,
             queues: HashMap::new(),
@@ -60,47 +64,44 @@ impl Task {
         }
     }
 
-    /// Makes the first round wait for these hosts, or if they are unknown until the time given.
-    pub(crate) fn with_warm_up(mut self, names: Option<BTreeSet<String>>, until: Instant) -> Self {
-        let ends = until.saturating_duration_since(self.started);
-        let settings = self.shared.config.settings;
-        self.core = match names {
-            Some(names) => Namespace::with_expected_hosts(settings, names, ends),
-            None => Namespace::with_unknown_hosts(settings, ends),
-        };
-        self
-    }
-
-    /// Runs until the namespace has no stream left, or is stopped.
+    /// Runs until the namespace has neither streams nor held hosts, or is stopped.
     pub(crate) async fn run(mut self) {
         let mut batch = Vec::new();
         while self.receive(&mut batch).await {
-            let (counts, revision) = (self.core.counts(), self.core.hosts().revision());
+            let counts = self.core.counts();
             batch
                 .drain(..)
                 .for_each(|message| self.handle_message(message));
             self.flush();
+            self.held.report();
             if self.core.counts() != counts {
                 self.shared
                     .config
                     .gauges
                     .count(&self.name, self.core.counts());
             }
-            if self.core.hosts().revision() != revision {
-                self.shared.hosts_changed();
-            }
-            if self.stopped || (self.queues.is_empty() && self.shared.close_unused(&self.name)) {
+            let is_unused = self.queues.is_empty() && !self.core.awaits_hosts();
+            if self.stopped || (is_unused && self.shared.close_unused(&self.name, self.epoch)) {
                 return;
             }
         }
     }
 
-    /// Waits for messages or the core's deadline; false when the channel is closed.
+    /// Waits for messages, a held host that is gone, or the core's deadline. Returns false when
+    /// the channel is closed.
     async fn receive(&mut self, batch: &mut Vec<Message>) -> bool {
-        let messages = self.messages.recv_many(batch, MAX_BATCH);
+        let messages = async {
+            tokio::select! {
+                count = self.messages.recv_many(batch, MAX_BATCH) => count != 0,
+                name = self.held.next_gone() => {
+                    batch.push(Message::Event(Event::Gone { name }));
+                    true
+                }
+            }
+        };
         match self.core.deadline() {
-            Some(deadline) => timeout_at(self.started + deadline, messages).await != Ok(0),
-            None => messages.await != 0,
+            Some(deadline) => timeout_at(self.started + deadline, messages).await != Ok(false),
+            None => messages.await,
         }
     }
 
@@ -125,14 +126,17 @@ impl Task {
             } => {
                 self.event(Event::Received { stream, host });
             }
-            Message::Closed { stream } => {
+            Message::Ended { stream, is_lost } => {
                 self.queues.remove(&stream);
-                self.event(Event::Closed { stream });
+                self.event(if is_lost {
+                    Event::Lost { stream }
+                } else {
+                    Event::Closed { stream }
+                });
             }
-            Message::Terminating(addresses) => self.event(Event::Terminating { addresses }),
+            Message::Event(event) => self.event(event),
             // The receiver may have been dropped.
             Message::State(answer) => drop(answer.send(StateTable::from(&self.core))),
-            Message::Names(answer) => drop(answer.send(self.names())),
             Message::Stop(status) => self.stop(&status),
         }
     }
@@ -177,6 +181,13 @@ impl Task {
                         queue.end(Status::deadline_exceeded(timeout.to_string()));
                     }
                 }
+                Command::Hold { name } => self.held.hold(name),
+                Command::Release { name, cause } => self.held.release(name, cause),
+                Command::Replicate { version } => {
+                    let rings = Arc::clone(self.core.settled());
+                    self.shared
+                        .replicate(&self.name, self.epoch, rings, version);
+                }
             }
         }
     }
@@ -205,14 +216,6 @@ impl Task {
             (made_for.0, made_for.1, frames)
         }));
         frames
-    }
-
-    fn names(&self) -> BTreeSet<String> {
-        self.core
-            .hosts()
-            .iter()
-            .map(|host| host.name.clone())
-            .collect()
     }
 
     fn stop(&mut self, status: &Status) {

@@ -3,17 +3,14 @@
 use std::{
     collections::{BTreeSet, HashMap},
     net::IpAddr,
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering},
-    },
+    sync::Arc,
+    time::Duration,
 };
 
-use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use placement_core::{Counts, Host, Roster, StateTables, StreamId};
+use placement_core::{Counts, Event, Host, Namespace, Now, Roster, StateTables, StreamId};
 use tokio::{
-    sync::{Semaphore, mpsc, oneshot},
+    sync::{Notify, Semaphore, mpsc, oneshot},
     task::{JoinError, JoinSet},
     time::Instant,
 };
@@ -22,21 +19,22 @@ use tonic::Status;
 
 use crate::{
     actor_types::{ActorTypes, TypesQuota},
-    namespace,
+    namespace::Task,
+    pods::PodEvent,
     send_queue::SendQueue,
-    shared::{Config, Expected, Message, Open, Registry, Shared},
+    shared::{Config, Message, Open, Registry, SettledTable, Shared},
 };
 
 /// The open namespaces. Clones share them.
 ///
 /// Each namespace has a task of its own, so that none delays another. It is open as long as it has
-/// a stream, and its state is dropped with the last one.
+/// a stream or a held host, and its state is dropped afterwards.
 #[derive(Clone, Debug)]
 pub struct Namespaces(Arc<Shared>);
 
 /// Runs the tasks of namespaces; see [`Namespaces::new`].
 #[derive(Debug)]
-pub struct Supervisor(mpsc::UnboundedReceiver<BoxFuture<'static, ()>>);
+pub struct Supervisor(mpsc::UnboundedReceiver<Task>);
 
 /// The registration of a stream in its namespace. Dropping it closes the stream there.
 #[derive(Debug)]
@@ -47,10 +45,16 @@ pub(crate) struct Membership {
     mailbox: mpsc::UnboundedSender<Message>,
     permits: Arc<Semaphore>,
     types: ActorTypes,
+    is_lost: bool,
 }
 
 /// How many messages of one stream may wait for the namespace's task; beyond, it is not read.
 const MAX_PENDING_MESSAGES: usize = 4;
+/// How long a new leader waits for the hosts of the previous one. Sidecars reconnect at once, or
+/// within 750 ms if they tried a replica that has exited.
+const WARM_UP_TIMEOUT: Duration = Duration::from_secs(2);
+/// The same wait if the hosts are unknown, because a majority of the replicas has restarted.
+const UNKNOWN_HOSTS_TIMEOUT: Duration = Duration::from_millis(750);
 
 // === impl Namespaces ===
 
@@ -61,7 +65,8 @@ impl Namespaces {
         let shared = Shared {
             config,
             registry: Mutex::default(),
-            revision: AtomicU64::default(),
+            table_settled: Notify::new(),
+            pods: Mutex::default(),
             types: TypesQuota::default(),
             tasks,
         };
@@ -70,6 +75,11 @@ impl Namespaces {
 
     pub(crate) fn config(&self) -> &Config {
         &self.0.config
+    }
+
+    #[cfg(test)]
+    pub(crate) fn shared(&self) -> Arc<Shared> {
+        Arc::clone(&self.0)
     }
 
     /// Registers a stream in the namespace of its first message.
@@ -81,23 +91,13 @@ impl Namespaces {
         }
         let stream = StreamId(registry.streams);
         registry.streams += 1;
-        let Registry {
-            open,
-            expected,
-            terminating,
-            ..
-        } = &mut *registry;
-        let open = open.entry(namespace.clone()).or_insert_with(|| {
-            let open = self.open(&namespace, expected);
-            if let Some(addresses) = terminating.get(&namespace) {
-                let _ = open
-                    .mailbox
-                    .send(Message::Terminating(Arc::clone(addresses)));
-            }
-            open
+        let mut open = registry.open.remove(&namespace).unwrap_or_else(|| {
+            let core = self.new_namespace(&registry);
+            self.start_task(&registry, &namespace, core)
         });
         open.streams += 1;
         let mailbox = open.mailbox.clone();
+        registry.open.insert(namespace.clone(), open);
         // Sent while the registry is locked, so that the namespace cannot be closed in between.
         let _ = mailbox.send(Message::Opened {
             stream,
@@ -113,21 +113,28 @@ impl Namespaces {
             mailbox,
             permits,
             types,
+            is_lost: false,
         })
     }
 
-    fn open(&self, namespace: &str, expected: &mut Option<Expected>) -> Open {
+    fn new_namespace(&self, registry: &Registry) -> Namespace {
+        let (settings, until) = (self.config().settings, registry.unknown_hosts_until);
+        match until.and_then(|until| until.checked_duration_since(Instant::now())) {
+            Some(wait) => Namespace::with_unknown_hosts(settings, wait),
+            None => Namespace::new(settings),
+        }
+    }
+
+    /// Starts the task of a namespace. The time of `core` starts at zero now.
+    fn start_task(&self, registry: &Registry, namespace: &str, core: Namespace) -> Open {
         let (mailbox, messages) = mpsc::unbounded_channel();
-        let task = namespace::Task::new(namespace.into(), Arc::clone(&self.0), messages);
-        let task = match expected {
-            Some(Expected { roster, until }) if Instant::now() < *until => {
-                let names = roster.as_mut().map(|roster| roster.take(namespace));
-                task.with_warm_up(names, *until)
-            }
-            _ => task,
-        };
+        if let Some(addresses) = registry.terminating.get(namespace) {
+            let _ = mailbox.send(terminating_message(addresses));
+        }
+        let shared = Arc::clone(&self.0);
+        let task = Task::new(namespace.into(), registry.epoch, core, shared, messages);
         // The supervisor runs as long as the process.
-        let _ = self.0.tasks.send(Box::pin(task.run()));
+        let _ = self.0.tasks.send(task);
         Open {
             mailbox,
             streams: 0,
@@ -140,43 +147,70 @@ impl Namespaces {
         let open = registry.open.get_mut(&member.namespace);
         if let Some(open) = open.filter(|it| it.mailbox.same_channel(&member.mailbox)) {
             open.streams -= 1;
-            let _ = open.mailbox.send(Message::Closed { stream });
+            let is_lost = member.is_lost;
+            let _ = open.mailbox.send(Message::Ended { stream, is_lost });
+        }
+    }
+
+    /// Records a change of the pods that have a sidecar.
+    pub(crate) fn handle_pod_event(&self, event: PodEvent) {
+        let mut pods = self.0.pods.lock();
+        if pods.handle_event(event) {
+            let terminating = pods.terminating();
+            drop(pods);
+            self.set_terminating(terminating);
         }
     }
 
     /// Sets the addresses of pods that are being deleted, and notifies the namespaces for which
     /// that is a change.
-    pub(crate) fn set_terminating(&self, terminating: HashMap<String, Arc<BTreeSet<IpAddr>>>) {
+    fn set_terminating(&self, terminating: HashMap<String, Arc<BTreeSet<IpAddr>>>) {
         let mut registry = self.0.registry.lock();
         let before = std::mem::replace(&mut registry.terminating, terminating);
         let none = Arc::default();
         for (namespace, open) in &registry.open {
             let addresses = registry.terminating.get(namespace).unwrap_or(&none);
             if addresses != before.get(namespace).unwrap_or(&none) {
-                let _ = open
-                    .mailbox
-                    .send(Message::Terminating(Arc::clone(addresses)));
+                let _ = open.mailbox.send(terminating_message(addresses));
             }
         }
     }
 
-    /// Accepts streams as a new leader. Namespaces that open before `until` wait for these hosts, or if
-    /// they are unknown, until then.
-    pub(crate) fn expect_hosts(&self, roster: Option<Roster>, until: Instant) {
+    /// Accepts streams as a new leader, and opens each namespace of the previous leader to hold
+    /// its hosts until they reconnect.
+    pub(crate) fn take_over(&self, roster: &Roster) {
+        let settings = self.config().settings;
         let mut registry = self.0.registry.lock();
         registry.stopped = false;
-        registry.expected = Some(Expected { roster, until });
+        registry.unknown_hosts_until =
+            (roster.count() == 0).then(|| Instant::now() + UNKNOWN_HOSTS_TIMEOUT);
+        for (namespace, table) in roster.tables() {
+            let core = match table {
+                Some(table) => Namespace::with_table(settings, table, Now::ZERO, WARM_UP_TIMEOUT),
+                None => Namespace::with_unknown_hosts(settings, WARM_UP_TIMEOUT),
+            };
+            let open = self.start_task(&registry, namespace, core);
+            registry.open.insert(namespace.into(), open);
+        }
     }
 
-    /// Grows with every change of the hosts.
-    pub(crate) fn revision(&self) -> u64 {
-        self.0.revision.load(Ordering::Relaxed)
+    /// Waits for tables that have to be replicated, and returns them by namespace.
+    pub(crate) async fn unreplicated_tables(&self) -> HashMap<String, SettledTable> {
+        loop {
+            let tables = std::mem::take(&mut self.0.registry.lock().unreplicated);
+            if !tables.is_empty() {
+                return tables;
+            }
+            self.0.table_settled.notified().await;
+        }
     }
 
     /// Ends all streams at once with this status, and refuses new ones.
     pub fn stop(&self, status: &Status) {
         let mut registry = self.0.registry.lock();
         registry.stopped = true;
+        registry.epoch += 1;
+        registry.unreplicated.clear();
         let none = Counts {
             runtimes: 0,
             actor_runtimes: Some(0),
@@ -189,31 +223,16 @@ impl Namespaces {
 
     /// The state of all namespaces.
     pub async fn state(&self) -> StateTables {
-        let tables = self.request_all(Message::State).await;
-        StateTables {
-            tables: tables.into_iter().collect(),
-        }
-    }
-
-    /// The names of the hosts of all namespaces.
-    pub(crate) async fn roster(&self) -> Roster {
-        Roster::of(self.request_all(Message::Names).await)
-    }
-
-    async fn request_all<A>(
-        &self,
-        request: impl Fn(oneshot::Sender<A>) -> Message,
-    ) -> Vec<(String, A)> {
-        let mut answers = Vec::new();
+        let mut state = StateTables::default();
         for (namespace, mailbox) in self.mailboxes() {
             let (sender, answer) = oneshot::channel();
             // A namespace that closes meanwhile does not answer, and is not listed.
-            let _ = mailbox.send(request(sender));
-            if let Ok(answer) = answer.await {
-                answers.push((namespace, answer));
+            let _ = mailbox.send(Message::State(sender));
+            if let Ok(table) = answer.await {
+                state.tables.insert(namespace, table);
             }
         }
-        answers
+        state
     }
 
     fn mailboxes(&self) -> Vec<(String, mpsc::UnboundedSender<Message>)> {
@@ -235,14 +254,14 @@ impl Supervisor {
         let mut tasks = JoinSet::new();
         loop {
             tokio::select! {
-                Some(task) = self.0.recv() => drop(tasks.spawn(task)),
+                Some(task) = self.0.recv() => drop(tasks.spawn(task.run())),
                 Some(ended) = tasks.join_next() => ended?,
                 () = stopping.cancelled() => break,
             }
         }
         self.0.close();
         while let Some(task) = self.0.recv().await {
-            tasks.spawn(task);
+            tasks.spawn(task.run());
         }
         while let Some(ended) = tasks.join_next().await {
             ended?;
@@ -271,12 +290,22 @@ impl Membership {
         }
         Ok(())
     }
+
+    /// Records that the sidecar may not learn of the end of this stream, so its host is held.
+    pub(crate) fn mark_lost(&mut self) {
+        self.is_lost = true;
+    }
 }
 
 impl Drop for Membership {
     fn drop(&mut self) {
         self.namespaces.leave(self);
     }
+}
+
+fn terminating_message(addresses: &Arc<BTreeSet<IpAddr>>) -> Message {
+    let addresses = Arc::clone(addresses);
+    Message::Event(Event::Terminating { addresses })
 }
 
 /// The status of streams that are opened during the shutdown.

@@ -4,7 +4,7 @@
 //!     other replicas ──► [peer_server] ──► Raft ◄── [log], [state_machine]: in memory
 //!     other replicas ◄── [peer_client] ◄────┘ │
 //!                                             ▼ the leader, and when a majority last responded
-//!                                    [leader_loop]: role, leader lease, roster
+//!                                    [leader_loop]: role, leader lease, [replication] of tables
 //!
 //!     replicas of Dapr's placement ◄─► [migration]
 //! ```
@@ -23,6 +23,7 @@ mod message;
 mod migration;
 mod peer_client;
 mod peer_server;
+mod replication;
 mod state_machine;
 
 use std::{convert::Infallible, sync::Arc, time::Duration};
@@ -191,7 +192,7 @@ fn config() -> Result<Config, ConfigError> {
         enable_elect: false,
         // A replica has an empty log after a restart.
         allow_log_reversion: Some(true),
-        // Entries are at most some 100 KB; a message holds 4 MiB.
+        // Entries are at most 256 KiB; replicas of the previous release accept messages of 4 MiB.
         max_payload_entries: 8,
         snapshot_policy: SnapshotPolicy::LogsSinceLast(64),
         max_in_snapshot_log_to_keep: 16,

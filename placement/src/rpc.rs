@@ -45,7 +45,8 @@ impl Rpc {
     }
 
     fn open(&self, request: Request<Body>) -> StreamBody {
-        let client = self.client(request.extensions().get());
+        let peer = request.extensions().get::<Peer>().cloned();
+        let client = self.client(peer.as_ref());
         let gzip = accepts_gzip(request.headers());
         let buffers = BufferSettings::new(READ_BUFFER, READ_BUFFER);
         let decoder = <ProstCodec<v1::PlacementOrder, v1::Host> as Codec>::Decoder::new(buffers);
@@ -55,7 +56,7 @@ impl Rpc {
         let session = self
             .sessions
             .clone()
-            .serve(client, inbound, Arc::clone(&queue));
+            .serve(client, peer, inbound, Arc::clone(&queue));
         let lease = self.sessions.namespaces.config().lease.clone();
         StreamBody::new(Box::pin(session), queue, lease)
     }

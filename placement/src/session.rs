@@ -2,6 +2,7 @@
 
 use std::{future::poll_fn, sync::Arc, time::Duration};
 
+use identity::Peer;
 use placement_core::{Client, Host, Refusal, authorize};
 use proto::placement::v1;
 use tokio::{sync::watch, time::timeout};
@@ -25,6 +26,33 @@ pub struct Sessions {
     pub namespaces: Namespaces,
     /// The timeout of the first message.
     pub first_message_timeout: Duration,
+    /// How long the response to a keep-alive ping may take.
+    pub keepalive_timeout: Duration,
+}
+
+/// A registered stream. Dropping it reports to the namespace how the stream ended.
+///
+/// hyper reports a keep-alive timeout to a stream in the same way as a cancellation, and can drop
+/// the stream without polling it. Only the connection shows whether the client ended the stream.
+struct Session {
+    membership: Membership,
+    peer: Option<Peer>,
+    sessions: Sessions,
+}
+
+// === impl Session ===
+
+impl Drop for Session {
+    fn drop(&mut self) {
+        // A client that ends its stream has just sent something. Half of the timeout allows for
+        // data that was in flight when the unanswered ping was sent.
+        let silence = self.peer.as_ref().map_or(Duration::ZERO, Peer::silence);
+        let is_silent = silence >= self.sessions.keepalive_timeout / 2;
+        // A leader without a lease ends streams regardless of whether their clients notice.
+        if is_silent || !self.sessions.namespaces.config().lease.is_valid() {
+            self.membership.mark_lost();
+        }
+    }
 }
 
 // === impl Sessions ===
@@ -34,15 +62,22 @@ impl Sessions {
     pub(crate) async fn serve(
         self,
         client: Client,
+        peer: Option<Peer>,
         mut inbound: Streaming<v1::Host>,
         queue: Arc<SendQueue>,
     ) -> Status {
-        match self.join(&client, &mut inbound, &queue).await {
-            Ok(mut membership) => tokio::select! {
-                status = poll_fn(|context| queue.poll_end(context)) => status,
-                status = forward_messages(&client, &mut inbound, &queue, &mut membership) => status,
+        let mut session = match self.join(&client, &mut inbound, &queue).await {
+            Ok(membership) => Session {
+                membership,
+                peer,
+                sessions: self,
             },
-            Err(status) => status,
+            Err(status) => return status,
+        };
+        let membership = &mut session.membership;
+        tokio::select! {
+            status = poll_fn(|context| queue.poll_end(context)) => status,
+            status = forward_messages(&client, &mut inbound, &queue, membership) => status,
         }
     }
 

@@ -3,23 +3,20 @@
 use std::{
     collections::{BTreeSet, HashMap},
     net::IpAddr,
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering},
-    },
+    sync::Arc,
 };
 
-use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use placement_core::{Host, Roster, Settings, StateTable, StreamId};
+use placement_core::{Event, Host, Rings, Settings, StateTable, StreamId};
 use tokio::{
-    sync::{OwnedSemaphorePermit, mpsc, oneshot},
+    sync::{Notify, OwnedSemaphorePermit, mpsc, oneshot},
     time::Instant,
 };
 use tonic::Status;
 
 use crate::{
-    actor_types::TypesQuota, leader_lease::LeaderLease, metrics::Gauges, send_queue::SendQueue,
+    actor_types::TypesQuota, leader_lease::LeaderLease, metrics::Gauges, namespace::Task,
+    pods::PodAddresses, send_queue::SendQueue,
 };
 
 /// The state behind [`Namespaces`](crate::Namespaces), which the task of each namespace holds too.
@@ -27,10 +24,11 @@ use crate::{
 pub(crate) struct Shared {
     pub(crate) config: Config,
     pub(crate) registry: Mutex<Registry>,
-    /// Grows with every change of a namespace's hosts.
-    pub(crate) revision: AtomicU64,
+    /// Notified when a table is added to [`Registry::unreplicated`].
+    pub(crate) table_settled: Notify,
+    pub(crate) pods: Mutex<PodAddresses>,
     pub(crate) types: TypesQuota,
-    pub(crate) tasks: mpsc::UnboundedSender<BoxFuture<'static, ()>>,
+    pub(crate) tasks: mpsc::UnboundedSender<Task>,
 }
 
 /// The settings of all namespaces.
@@ -50,17 +48,24 @@ pub struct Config {
 pub(crate) struct Registry {
     pub(crate) open: HashMap<String, Open>,
     pub(crate) streams: u64,
-    pub(crate) expected: Option<Expected>,
+    /// Until when a new leader that knows no hosts delays the first round of a namespace.
+    pub(crate) unknown_hosts_until: Option<Instant>,
+    /// The latest table of each namespace that has not been replicated yet.
+    pub(crate) unreplicated: HashMap<String, SettledTable>,
     /// Addresses of pods that are being deleted, by namespace.
     pub(crate) terminating: HashMap<String, Arc<BTreeSet<IpAddr>>>,
     pub(crate) stopped: bool,
+    /// The number of times that all namespaces were stopped. Tasks from before must not change
+    /// the registry.
+    pub(crate) epoch: u64,
 }
 
-/// The hosts of the previous leader, if known, and until when new namespaces wait for them.
+/// A table that waits to be replicated.
 #[derive(Debug)]
-pub(crate) struct Expected {
-    pub(crate) roster: Option<Roster>,
-    pub(crate) until: Instant,
+pub(crate) struct SettledTable {
+    pub(crate) rings: Arc<Rings>,
+    version: u64,
+    mailbox: mpsc::UnboundedSender<Message>,
 }
 
 #[derive(Debug)]
@@ -82,12 +87,13 @@ pub(crate) enum Message {
         host: Host,
         _permit: OwnedSemaphorePermit,
     },
-    Closed {
+    Ended {
         stream: StreamId,
+        /// Whether the sidecar may not know that the stream has ended.
+        is_lost: bool,
     },
-    Terminating(Arc<BTreeSet<IpAddr>>),
+    Event(Event),
     State(oneshot::Sender<StateTable>),
-    Names(oneshot::Sender<BTreeSet<String>>),
     Stop(Status),
 }
 
@@ -96,22 +102,59 @@ pub(crate) enum Message {
 impl Shared {
     /// Closes a namespace if it has no stream left; its task then ends. The task itself calls this,
     /// so that it has finished before the next task of the namespace begins.
-    pub(crate) fn close_unused(&self, namespace: &str) -> bool {
+    pub(crate) fn close_unused(&self, namespace: &str, epoch: u64) -> bool {
         let mut registry = self.registry.lock();
-        let unused = registry
-            .open
-            .get(namespace)
-            .is_none_or(|open| open.streams == 0);
-        if unused {
-            registry.open.remove(namespace);
-            self.hosts_changed();
+        let Some(open) = registry.open_in(namespace, epoch) else {
+            return true;
+        };
+        if open.streams > 0 {
+            return false;
         }
-        unused
+        if self.config.settings.replicated {
+            registry.queue_table(namespace, epoch, Arc::default(), 0);
+            self.table_settled.notify_one();
+        }
+        registry.open.remove(namespace);
+        true
     }
 
-    /// Records that the hosts of a namespace changed.
-    pub(crate) fn hosts_changed(&self) {
-        self.revision.fetch_add(1, Ordering::Relaxed);
+    /// Queues the table of a namespace for replication. It replaces an older one that is queued.
+    pub(crate) fn replicate(&self, namespace: &str, epoch: u64, rings: Arc<Rings>, version: u64) {
+        let mut registry = self.registry.lock();
+        registry.queue_table(namespace, epoch, rings, version);
+        self.table_settled.notify_one();
+    }
+}
+
+// === impl Registry ===
+
+impl Registry {
+    fn open_in(&self, namespace: &str, epoch: u64) -> Option<&Open> {
+        self.open.get(namespace).filter(|_| epoch == self.epoch)
+    }
+
+    fn queue_table(&mut self, namespace: &str, epoch: u64, rings: Arc<Rings>, version: u64) {
+        if let Some(open) = self.open_in(namespace, epoch) {
+            let table = SettledTable {
+                rings,
+                version,
+                mailbox: open.mailbox.clone(),
+            };
+            self.unreplicated.insert(namespace.into(), table);
+        }
+    }
+}
+
+// === impl SettledTable ===
+
+impl SettledTable {
+    /// Reports to the namespace that a majority of the replicas has the table.
+    pub(crate) fn confirm(self) {
+        let version = self.version;
+        // The namespace may have closed.
+        let _ = self
+            .mailbox
+            .send(Message::Event(Event::Replicated { version }));
     }
 }
 
@@ -122,6 +165,8 @@ pub(crate) fn test_config(lease: LeaderLease) -> Config {
         settings: Settings {
             timeout: std::time::Duration::from_secs(8),
             window: std::time::Duration::ZERO,
+            unreachable_host_timeout: std::time::Duration::from_mins(2),
+            replicated: false,
         },
         replication_factor: 100,
         gauges: Gauges::default(),

@@ -3,24 +3,27 @@
 use std::{convert::Infallible, time::Duration};
 
 use placement_core::{Peers, PeersError};
-use process::{Process, Service, Target};
+use process::{
+    Process, Service, Target,
+    kubernetes::{ClientError, client},
+};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
     election::{ElectionHandle, Role},
-    flags::{Flags, InvalidFlag},
+    flags::{Flags, InvalidFlag, Keepalive},
     leader_lease::LeaderLease,
     leadership::{Leadership, LeadershipError},
     metrics::Gauges,
     namespaces::{Namespaces, Supervisor, stopped_by_signal},
+    pods,
     rpc::Rpc,
     security::{self, SecurityError},
     server::{self, ServerError},
     session::Sessions,
     shared::Config,
     state,
-    terminating_pods::TerminatingPods,
 };
 
 /// The timeout of the first message on a stream. Sidecars send it at once.
@@ -56,6 +59,9 @@ pub enum StartError {
     /// The server cannot listen.
     #[error(transparent)]
     Server(#[from] ServerError),
+    /// `--follow-pods` is set, but no Kubernetes client can be configured.
+    #[error(transparent)]
+    Kubernetes(#[from] ClientError),
 }
 
 // === impl Placement ===
@@ -121,8 +127,9 @@ impl Placement {
         let tls = tls?;
         identity_ready.ready();
 
+        self.watch_pods(&process).await?;
         let leadership = Leadership::new(peers, flags.port, tls.clone())?;
-        let rpc = Rpc::new(self.sessions(), tls.is_some());
+        let rpc = Rpc::new(self.sessions(keepalive), tls.is_some());
         let tls = tls.map(|tls| tls.server);
         let listener = server::listen(&flags.listen_address, flags.port, tls).await?;
         serving.ready();
@@ -132,12 +139,24 @@ impl Placement {
         Ok(())
     }
 
-    fn sessions(&self) -> Sessions {
+    /// Starts the watch of pods if `--follow-pods` is set.
+    async fn watch_pods(&self, process: &Process) -> Result<(), ClientError> {
+        if self.flags.follow_pods {
+            let client = client(self.flags.kubeconfig.as_deref()).await?;
+            let scope = self.flags.watch_namespace.clone();
+            let watching = pods::watch(client, scope, self.namespaces.clone());
+            process.spawn_until_stopping("pods", watching);
+        }
+        Ok(())
+    }
+
+    fn sessions(&self, keepalive: Keepalive) -> Sessions {
         Sessions {
             id: self.flags.id.as_str().into(),
             role: self.role.subscribe(),
             namespaces: self.namespaces.clone(),
             first_message_timeout: FIRST_MESSAGE_TIMEOUT,
+            keepalive_timeout: keepalive.timeout,
         }
     }
 
@@ -162,10 +181,6 @@ impl Placement {
             stopping.clone(),
         );
         process.spawn("role", publishing);
-        if let Some(pods) = TerminatingPods::from_flags(&self.flags) {
-            let run = pods.run(role.subscribe(), namespaces.clone(), stopping.clone());
-            process.spawn("terminating-pods", run);
-        }
         let election = ElectionHandle {
             role,
             lease: self.lease,

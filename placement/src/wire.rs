@@ -176,11 +176,12 @@ fn number_len(number: u64) -> usize {
 mod tests {
     use std::io::Read;
 
-    use placement_core::{Event, Namespace, Settings, StreamId};
+    use placement_core::{Event, Namespace, StreamId};
     use prost::Message;
     use rstest::rstest;
 
     use super::*;
+    use crate::{LeaderLease, shared::test_config};
 
     fn decoded(frames: &Frames) -> v1::PlacementOrder {
         let frame = frames.bytes(false);
@@ -192,17 +193,13 @@ mod tests {
 
     /// One with all these hosts in its table.
     fn namespace(hosts: impl IntoIterator<Item = Host>) -> Namespace {
-        let hosts: Vec<_> = hosts.into_iter().collect();
-        let names = hosts.iter().map(|host| host.name.clone()).collect();
         let timeout = std::time::Duration::from_secs(8);
-        let settings = Settings {
-            timeout,
-            window: std::time::Duration::ZERO,
-        };
-        let mut namespace = Namespace::with_expected_hosts(settings, names, timeout);
+        let settings = test_config(LeaderLease::unlimited()).settings;
+        let mut namespace = Namespace::with_unknown_hosts(settings, timeout);
         for (stream, host) in (1..).map(StreamId).zip(hosts) {
             namespace.handle(std::time::Duration::ZERO, Event::Opened { stream, host });
         }
+        namespace.tick(timeout);
         namespace
     }
 

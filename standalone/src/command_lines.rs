@@ -6,6 +6,7 @@ use std::{
 };
 
 use clap::Args;
+use config::GoDuration;
 
 use crate::peers::{Peers, address};
 
@@ -46,6 +47,8 @@ pub(crate) struct Settings<'s> {
     pub(crate) certificates: Option<Certificates<'s>>,
     /// Without, this machine is alone.
     pub(crate) peers: Option<&'s Peers>,
+    /// Overrides placement's default of `--unreachable-host-timeout`.
+    pub(crate) unreachable_host_timeout: Option<GoDuration>,
 }
 
 /// Who gets certificates.
@@ -100,6 +103,8 @@ impl Settings<'_> {
                 "--step-down".into(),
             ],
         });
+        let timeout = self.unreachable_host_timeout;
+        line.extend(timeout.map(|timeout| flag("--unreachable-host-timeout", timeout.to_string())));
         line.extend([
             flag("--log-outputs", "stderr"),
             flag("--log-level", self.log_level),

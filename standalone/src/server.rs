@@ -82,6 +82,9 @@ struct Config {
     /// Which of them this is [default: the host name]
     #[arg(long)]
     name: Option<String>,
+    /// Keep the actors of an unreachable sidecar assigned to it for at most this long [default: 2m]
+    #[arg(long)]
+    unreachable_host_timeout: Option<GoDuration>,
     /// Trust domain of the control plane
     #[arg(long, default_value = "localhost")]
     trust_domain: String,
@@ -234,6 +237,7 @@ impl Config {
                 needs_token: !self.insecure_any_identity,
             }),
             peers,
+            unreachable_host_timeout: self.unreachable_host_timeout,
         }
     }
 }

@@ -104,7 +104,9 @@ impl<'m> Three<'m> {
         for name in NAMES {
             fs::create_dir_all(home.join(name).join("data")).unwrap();
             let peers = format!("peers: {{vm1: 10.7.0.1, vm2: 10.7.0.2, vm3: {third}}}");
-            let config = format!("name: {name}\n{peers}\ndata-dir: data\n");
+            // Placement gets no proof that a machine has lost power, so its actors wait this long.
+            let hold = "unreachable-host-timeout: 15s";
+            let config = format!("name: {name}\n{peers}\n{hold}\ndata-dir: data\n");
             fs::write(home.join(name).join("config.yaml"), config).unwrap();
         }
         let mut redis = Command::new("redis-server");

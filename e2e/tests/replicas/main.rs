@@ -172,8 +172,6 @@ async fn a_new_leader_waits_for_the_hosts_of_the_last() {
     let replicas = led().await;
     let sidecars = Sidecars::start(SIDECARS, &replicas);
     sidecars.settled_within(FAIL_OVER, None).await;
-    // The followers are told a few times a second, once a new leader has waited for hosts itself.
-    tokio::time::sleep(Duration::from_secs(4)).await;
     let leader = replicas.led_within(FAIL_OVER).await;
     let (before, gone) = (sidecars.orders(), Some(replicas.life(leader)));
     replicas.kill(leader).await;
@@ -183,6 +181,18 @@ async fn a_new_leader_waits_for_the_hosts_of_the_last() {
         0,
         "a table was spread without hosts that were there before"
     );
+}
+
+/// The sidecars stay with the frozen leader and keep their actors, so a new host must get none.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_leader_serves_the_ring_of_a_frozen_leader() {
+    let replicas = led().await;
+    let sidecars = Sidecars::start(SIDECARS, &replicas);
+    sidecars.settled_within(FAIL_OVER, None).await;
+    replicas.suspend(replicas.led_within(FAIL_OVER).await).await;
+    let leader = replicas.led_within(FAIL_OVER).await;
+    let hosts = sidecars.table_of_a_newcomer(&replicas, leader).await;
+    assert_eq!(hosts, SIDECARS);
 }
 
 /// Bytes of any kind on the peer port do no harm.

@@ -183,12 +183,18 @@ impl Replicas {
 
     /// Freezes a replica; returns when it goes on. Another one must lead meanwhile.
     pub(crate) async fn freeze(&self, replica: usize, time: Duration) -> Duration {
-        let (frozen, since) = (self.life(replica), Instant::now());
-        self.signal(replica, Signal::STOP);
-        let led = self.led_by_another_within(FAIL_OVER, frozen).await;
+        let since = Instant::now();
+        let led = self.suspend(replica).await;
         sleep(time.saturating_sub(since.elapsed())).await;
         self.signal(replica, Signal::CONT);
         led
+    }
+
+    /// Freezes a replica for good. Returns how long it took until another replica led.
+    pub(crate) async fn suspend(&self, replica: usize) -> Duration {
+        let frozen = self.life(replica);
+        self.signal(replica, Signal::STOP);
+        self.led_by_another_within(FAIL_OVER, frozen).await
     }
 
     fn signal(&self, replica: usize, signal: Signal) {

@@ -100,6 +100,30 @@ impl Sidecars {
         by.len() == 1 && by.first() != gone.as_ref() && journal.unlocked.iter().all(full)
     }
 
+    /// Connects one more host to a replica, and returns the size of the first table that it gets.
+    pub(crate) async fn table_of_a_newcomer(&self, replicas: &Replicas, replica: usize) -> usize {
+        let journal = Arc::new(Mutex::new(Journal {
+            unlocked: vec![None; self.count + 1],
+            ..Journal::default()
+        }));
+        let shared = Shared {
+            replicas: replicas.replicas(),
+            journal: Arc::clone(&journal),
+        };
+        let unlocked = async {
+            loop {
+                if let Some((_, hosts)) = journal.lock().unlocked[self.count] {
+                    return hosts;
+                }
+                sleep(Duration::from_millis(10)).await;
+            }
+        };
+        tokio::select! {
+            status = serve(self.count, replica, &shared) => panic!("the stream ended: {status:?}"),
+            hosts = timeout(crate::FAIL_OVER, unlocked) => hosts.expect("a table in time"),
+        }
+    }
+
     pub(crate) fn orders(&self) -> usize {
         self.journal.lock().sent.len()
     }
@@ -148,7 +172,7 @@ async fn serve(index: usize, replica: usize, shared: &Shared) -> Option<Status> 
         .ok()?;
     let (sender, messages) = mpsc::channel(8);
     let host = Host {
-        name: format!("10.0.0.{index}:50002"),
+        name: format!("sidecar-{index}.invalid:50002"),
         id: format!("app-{index}"),
         namespace: "default".into(),
         entities: vec![KIND.into()],

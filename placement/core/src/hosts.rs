@@ -9,7 +9,7 @@ use std::{
 use crate::{
     host::Host,
     stream::StreamId,
-    table::{HostState, Table},
+    table::{Address, HostState, Table},
 };
 
 /// The hosts with at least one actor type, by stream; owns the [`Table`], so that the two can
@@ -89,6 +89,18 @@ impl Hosts {
         self.table.content() != before
     }
 
+    /// Lists exactly these hosts for the actor type until [`Self::thaw`].
+    pub(crate) fn freeze(&mut self, actor_type: &str, ring: &[Arc<Address>]) {
+        self.table.freeze(actor_type, ring);
+        self.revision += 1;
+    }
+
+    /// Lists the connected hosts for the actor type again.
+    pub(crate) fn thaw(&mut self, actor_type: &str) {
+        self.table.thaw(actor_type);
+        self.revision += 1;
+    }
+
     fn insert(&mut self, stream: StreamId, host: Host) {
         if !host.entities.is_empty() {
             let state = host_state(&self.terminating, &host);
@@ -123,7 +135,7 @@ mod tests {
     }
 
     fn rows(hosts: &Hosts) -> Vec<(String, Vec<String>)> {
-        let names = |addresses: Vec<&crate::Address>| {
+        let names = |addresses: Vec<&Address>| {
             addresses
                 .into_iter()
                 .map(|address| address.name.clone())

@@ -22,9 +22,15 @@
 //!   left out of the table before its stream closes.
 //! - Each change raises the version by one, even if several share a round, so that the version
 //!   tells how many changes were made, whatever the timing.
+//! - A host that may not know that its stream has ended is *held*: the rings of its types do not
+//!   change until it is known to have stopped its actors, or until a timeout.
+//! - With several replicas, a table is replicated before its UNLOCK, so the next leader can hold
+//!   the hosts that do not reconnect.
 
+mod holds;
 mod members;
 mod round;
+mod warm_up;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -35,11 +41,12 @@ use std::{
 
 use config::GoDuration;
 
-use self::{members::Members, round::Round};
+use self::{holds::Holds, members::Members, round::Round, warm_up::WarmUp};
 use crate::{
     host::{Host, Operation},
     hosts::Hosts,
     order::Order,
+    rings::Rings,
     stream::StreamId,
 };
 
@@ -54,6 +61,11 @@ pub struct Settings {
     /// The pause after a round, for joins and leaves to gather (`--disseminate-coalesce-window`);
     /// zero for one that depends on how long rounds take.
     pub window: Duration,
+    /// How long an unreachable host is held at most (`--unreachable-host-timeout`). Zero disables
+    /// holds.
+    pub unreachable_host_timeout: Duration,
+    /// Whether there are other replicas to which tables are replicated.
+    pub replicated: bool,
 }
 
 /// What happened.
@@ -73,10 +85,25 @@ pub enum Event {
         /// The message.
         host: Host,
     },
-    /// A stream was closed.
+    /// A stream was closed, and its sidecar knows that.
     Closed {
         /// The closed stream.
         stream: StreamId,
+    },
+    /// A stream ended while its sidecar was unreachable. The sidecar may still run actors.
+    Lost {
+        /// The lost stream.
+        stream: StreamId,
+    },
+    /// The process of a held host no longer exists.
+    Gone {
+        /// The name of the host.
+        name: String,
+    },
+    /// A [`Command::Replicate`] has completed.
+    Replicated {
+        /// The version in that command.
+        version: u64,
     },
     /// The pods at these addresses, and no others, are being deleted.
     Terminating {
@@ -102,6 +129,34 @@ pub enum Command {
         /// Why.
         timeout: RoundTimeout,
     },
+    /// Watch a held host, and report [`Event::Gone`] if its process no longer exists.
+    Hold {
+        /// The name of the host.
+        name: String,
+    },
+    /// Stop watching a host. A host that a new leader expected may not have been watched yet.
+    Release {
+        /// The name of the host.
+        name: String,
+        /// Why the hold ended.
+        cause: Release,
+    },
+    /// Replicate [`Namespace::settled`], and then report [`Event::Replicated`].
+    Replicate {
+        /// The version to report.
+        version: u64,
+    },
+}
+
+/// Why the hold of a host ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Release {
+    /// The host opened a new stream. daprd deactivates all actors before it does so.
+    Reconnected,
+    /// The process of the host no longer exists.
+    Gone,
+    /// The timeout passed. If the host is still running, its actors can run twice.
+    Expired,
 }
 
 /// A stream left a round unanswered. The text is part of the contract with clients.
@@ -137,27 +192,10 @@ pub struct Namespace {
     changes: u64,
     window_ends: Option<Now>,
     warm_up: Option<WarmUp>,
+    /// The last table that all members acknowledged. Sidecars activate actors by no later one.
+    settled: Arc<Rings>,
+    holds: Holds,
     commands: Vec<Command>,
-}
-
-/// A new leader waits for the hosts of the previous leader before the first round.
-#[derive(Debug)]
-struct WarmUp {
-    /// Unknown if `None`.
-    missing: Option<BTreeSet<String>>,
-    ends: Now,
-}
-
-// === impl WarmUp ===
-
-impl WarmUp {
-    /// Whether this host was the last that was waited for.
-    fn ends_with(&mut self, host: &Host) -> bool {
-        self.missing.as_mut().is_some_and(|missing| {
-            missing.remove(&host.name);
-            missing.is_empty()
-        })
-    }
 }
 
 // === impl Namespace ===
@@ -176,30 +214,35 @@ impl Namespace {
             changes: 0,
             window_ends: None,
             warm_up: None,
+            settled: Arc::default(),
+            holds: Holds::default(),
             commands: Vec::new(),
         }
     }
 
-    /// A namespace of a new leader: the first round waits until all hosts of these names have
-    /// reconnected, but no longer than until `ends`. Otherwise the first one to reconnect would
-    /// be assigned all actors, and lose them again as the others reconnect.
-    pub fn with_expected_hosts(settings: Settings, names: BTreeSet<String>, ends: Now) -> Self {
-        let warm_up = (!names.is_empty()).then_some(WarmUp {
-            missing: Some(names),
-            ends,
-        });
-        Self {
-            warm_up,
-            ..Self::new(settings)
+    /// Returns the namespace of a new leader that knows the table of the previous leader.
+    ///
+    /// All hosts of the table are held from `now` until they reconnect. The first round waits for
+    /// them until `ends`, and up to 8 s longer while they keep arriving.
+    pub fn with_table(settings: Settings, table: Rings, now: Now, ends: Now) -> Self {
+        let hosts = table.hosts().keys();
+        let names: BTreeSet<_> = hosts.map(|address| address.name.clone()).collect();
+        let mut namespace = Self::new(settings);
+        namespace.settled = Arc::new(table);
+        for name in &names {
+            namespace.hold(name, now);
         }
+        namespace.warm_up = (!names.is_empty()).then(|| WarmUp::new(Some(names), ends));
+        namespace
     }
 
-    /// A namespace of a new leader that does not know the hosts of the previous one: the first
-    /// round waits until `ends`.
+    /// Returns the namespace of a new leader that does not know the hosts of the previous leader.
+    ///
+    /// The first round waits until `ends`, and up to 8 s longer while hosts keep arriving.
+    /// Otherwise the first host to reconnect would be assigned all actors.
     pub fn with_unknown_hosts(settings: Settings, ends: Now) -> Self {
-        let missing = None;
         Self {
-            warm_up: Some(WarmUp { missing, ends }),
+            warm_up: Some(WarmUp::new(None, ends)),
             ..Self::new(settings)
         }
     }
@@ -208,9 +251,12 @@ impl Namespace {
     /// UPDATE means the table as it is now.
     pub fn handle(&mut self, now: Now, event: Event) -> Vec<Command> {
         match event {
-            Event::Opened { stream, host } => self.open(stream, host),
+            Event::Opened { stream, host } => self.open(stream, host, now),
             Event::Received { stream, host } => self.receive(stream, host),
             Event::Closed { stream } => self.close(stream),
+            Event::Lost { stream } => self.lose(stream, now),
+            Event::Gone { name } => self.release(&name, Release::Gone),
+            Event::Replicated { version } => self.end_replication(version),
             Event::Terminating { addresses } => {
                 self.changes += u64::from(self.hosts.set_terminating(addresses));
             }
@@ -235,9 +281,8 @@ impl Namespace {
         if self.window_ends.is_some_and(|ends| ends <= now) {
             self.window_ends = None;
         }
-        if self.warm_up.as_ref().is_some_and(|wait| wait.ends <= now) {
-            self.warm_up = None;
-        }
+        self.end_warm_up_if_due(now);
+        self.release_expired(now);
         self.close_timed_out(now);
         self.advance(now);
         std::mem::take(&mut self.commands)
@@ -245,15 +290,25 @@ impl Namespace {
 
     /// When [`Namespace::tick`] must be called, if nothing else happens before.
     pub fn deadline(&self) -> Option<Now> {
-        let round = self.round.as_ref().map(|round| round.expires);
+        let round = self.round.as_ref().map(Round::deadline);
         let warm_up = self.warm_up.as_ref().map(|warm_up| warm_up.ends);
-        let deadlines = [round, self.window_ends, warm_up];
+        let deadlines = [round, self.window_ends, warm_up, self.holds.deadline()];
         deadlines.into_iter().flatten().min()
     }
 
     /// The hosts and their table.
     pub fn hosts(&self) -> &Hosts {
         &self.hosts
+    }
+
+    /// Returns the last table that all registered streams acknowledged.
+    pub fn settled(&self) -> &Arc<Rings> {
+        &self.settled
+    }
+
+    /// Returns true if the namespace must be kept even without streams.
+    pub fn awaits_hosts(&self) -> bool {
+        !self.holds.is_empty() || self.warm_up.is_some()
     }
 
     /// The version of the last round begun; 0 before the first.
@@ -271,10 +326,8 @@ impl Namespace {
         self.members.counts()
     }
 
-    fn open(&mut self, stream: StreamId, host: Host) {
-        if self.warm_up.as_mut().is_some_and(|it| it.ends_with(&host)) {
-            self.warm_up = None;
-        }
+    fn open(&mut self, stream: StreamId, host: Host, now: Now) {
+        self.warm_up.take_if(|warm_up| warm_up.arrive(&host, now));
         self.waiting.insert(stream, host);
     }
 
@@ -303,6 +356,15 @@ impl Namespace {
     fn answer(&mut self, stream: StreamId, host: &Host) {
         if host.version.is_none_or(|version| version == self.version) {
             self.acknowledge(stream);
+        }
+    }
+
+    fn lose(&mut self, stream: StreamId, now: Now) {
+        let is_held = self.hold_stream(stream, now);
+        self.close(stream);
+        // The table that this round has sent may move actors away from the held host.
+        if is_held && self.round.as_ref().is_some_and(Round::is_unsettled) {
+            self.abort_round(now);
         }
     }
 

@@ -1,192 +1,247 @@
-//! The hosts that a leader serves, as replicated to its followers: those to wait for after a
-//! change of leader, so that no table is spread from which most of them are missing.
+//! The tables of a leader as they are replicated to its followers.
+//!
+//! Each host is one string, its *record*: a JSON array of name, app ID, port and actor types.
+//! Release 1.18.2-trilby.2 replicates bare names in the same messages, so replicas of both
+//! releases accept each other's log during a rolling update.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-/// The names of the hosts with actor types, by namespace; a namespace without any is not listed.
+use crate::{rings::Rings, table::Address};
+
+/// The size limit of a roster in bytes of JSON, so that a snapshot fits in one message.
+const MAX_BYTES: usize = 4_000_000;
+/// The size limit of one namespace in bytes, which is about 7,000 hosts of workflows.
+const MAX_NAMESPACE_BYTES: usize = 1_500_000;
+/// The size limit of one entry of the log in bytes, and therefore of one record.
+const MAX_ENTRY_BYTES: usize = 256 << 10;
+/// The bytes of JSON around the namespace and the records of a [`Change`].
+const CHANGE_OVERHEAD: usize = 40;
+
+/// The records of the hosts by namespace. A namespace without hosts is not listed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Roster(BTreeMap<String, BTreeSet<String>>);
 
-/// What became different in one namespace.
+/// A change of the records of one namespace.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Change {
-    /// Where.
-    pub namespace: String,
-    /// Names that were not there before.
-    pub joined: Vec<String>,
-    /// Names that are gone.
-    pub left: Vec<String>,
+    namespace: String,
+    joined: Vec<String>,
+    left: Vec<String>,
 }
 
-/// How many names one change holds at most, so that a change is a message of bounded size.
-const MAX_NAMES: usize = 1_000;
-/// The size limit of a roster in bytes, since clients choose their names.
-/// A new leader does not wait for the hosts beyond, and for those whose name is no address.
-const MAX_BYTES: usize = 3 << 19;
-/// Bytes that each name takes in addition.
-const NAME_OVERHEAD: usize = 3;
+/// The log entries that bring a roster up to date.
+#[derive(Debug, Default)]
+pub struct Update {
+    /// The entries in the order in which they must be written. Each has at most 256 KiB.
+    ///
+    /// New records precede the removal of old ones. If only some entries are applied, a host whose
+    /// record changed therefore stays in the rings of the types that it kept.
+    pub entries: Vec<Vec<Change>>,
+    /// The namespaces whose tables exceed a size limit. The entries remove them from the roster,
+    /// because a partial ring is not one that sidecars have.
+    pub oversized: Vec<String>,
+    /// The bytes left in the last entry.
+    room: usize,
+}
 
 // === impl Roster ===
 
 impl Roster {
-    /// The roster of these hosts, each with its namespace before it, as far as they can be
-    /// remembered.
-    pub fn of(hosts: impl IntoIterator<Item = (String, BTreeSet<String>)>) -> Self {
-        let mut room = MAX_BYTES;
-        let mut fits = |name: &String| {
-            let fits = name.bytes().all(|byte| byte.is_ascii_graphic());
-            let left = room
-                .checked_sub(name.len() + NAME_OVERHEAD)
-                .filter(|_| fits);
-            room = left.unwrap_or(room);
-            left.is_some()
-        };
-        let mut namespaces = BTreeMap::new();
-        for (namespace, names) in hosts {
-            if names.is_empty() || !fits(&namespace) {
-                continue;
-            }
-            let names: BTreeSet<_> = names.into_iter().filter(&mut fits).collect();
-            if !names.is_empty() {
-                namespaces.insert(namespace, names);
-            }
-        }
-        Self(namespaces)
+    /// Returns each namespace with its table, or with `None` if the records have another format.
+    pub fn tables(&self) -> impl Iterator<Item = (&str, Option<Rings>)> {
+        self.0.iter().map(|(namespace, records)| {
+            let hosts = records.iter().map(|record| decode(record));
+            (namespace.as_str(), hosts.collect())
+        })
     }
 
-    /// Takes the hosts of one namespace out.
-    pub fn take(&mut self, namespace: &str) -> BTreeSet<String> {
-        self.0.remove(namespace).unwrap_or_default()
-    }
-
-    /// How many hosts there are in all namespaces.
+    /// Returns the number of hosts in all namespaces.
     pub fn count(&self) -> usize {
         self.0.values().map(BTreeSet::len).sum()
     }
 
-    /// The changes that make this roster the `wanted` one.
-    pub fn changes_to(&self, wanted: &Self) -> Vec<Change> {
-        let namespaces: BTreeSet<_> = self.0.keys().chain(wanted.0.keys()).collect();
-        let differences = namespaces.into_iter().flat_map(|namespace| {
-            let (none, known, wanted) = (
-                BTreeSet::new(),
-                self.0.get(namespace),
-                wanted.0.get(namespace),
-            );
-            let (known, wanted) = (known.unwrap_or(&none), wanted.unwrap_or(&none));
-            let joined = chunks(namespace, wanted.difference(known), Change::joined);
-            let left = chunks(namespace, known.difference(wanted), Change::left);
-            joined.into_iter().chain(left)
-        });
-        differences.collect()
+    /// Returns the entries that replace the tables of these namespaces.
+    pub fn update<'t>(&self, tables: impl IntoIterator<Item = (&'t str, &'t Rings)>) -> Update {
+        let sizes = self.0.iter().map(|(name, records)| size(name, records));
+        let (mut used, mut update) = (sizes.sum::<usize>(), Update::default());
+        let none = BTreeSet::new();
+        for (namespace, rings) in tables {
+            let known = self.0.get(namespace).unwrap_or(&none);
+            used = used.saturating_sub(size(namespace, known));
+            let room = MAX_BYTES.saturating_sub(used).min(MAX_NAMESPACE_BYTES);
+            let wanted = encode(namespace, rings, room).unwrap_or_else(|| {
+                update.oversized.push(namespace.into());
+                BTreeSet::new()
+            });
+            used += size(namespace, &wanted);
+            for record in wanted.difference(known) {
+                let change = update.change_for(namespace, record);
+                change.joined.push(record.clone());
+            }
+            for record in known.difference(&wanted) {
+                let change = update.change_for(namespace, record);
+                change.left.push(record.clone());
+            }
+        }
+        update
     }
 
     /// Applies one change.
     pub fn apply(&mut self, change: &Change) {
-        let names = self.0.entry(change.namespace.clone()).or_default();
-        names.extend(change.joined.iter().cloned());
-        for name in &change.left {
-            names.remove(name);
+        let records = self.0.entry(change.namespace.clone()).or_default();
+        records.extend(change.joined.iter().cloned());
+        for record in &change.left {
+            records.remove(record);
         }
-        if names.is_empty() {
+        if records.is_empty() {
             self.0.remove(&change.namespace);
         }
     }
 }
 
-fn chunks<'n>(
-    namespace: &str,
-    names: impl Iterator<Item = &'n String>,
-    change: impl Fn(String, Vec<String>) -> Change,
-) -> Vec<Change> {
-    let names: Vec<_> = names.cloned().collect();
-    let chunks = names.chunks(MAX_NAMES);
-    chunks
-        .map(|names| change(namespace.to_owned(), names.to_vec()))
-        .collect()
+// === impl Update ===
+
+impl Update {
+    /// Returns a change of the namespace in an entry that has room for the record.
+    fn change_for(&mut self, namespace: &str, record: &str) -> &mut Change {
+        let bytes = entry_bytes(namespace, record);
+        if bytes > self.room {
+            self.entries.push(Vec::new());
+            self.room = MAX_ENTRY_BYTES;
+        }
+        self.room = self.room.saturating_sub(bytes);
+        let last = self.entries.len() - 1;
+        let entry = &mut self.entries[last];
+        let current = entry.pop_if(|change| change.namespace == namespace);
+        entry.push_mut(current.unwrap_or_else(|| Change {
+            namespace: namespace.into(),
+            joined: Vec::new(),
+            left: Vec::new(),
+        }))
+    }
 }
 
-// === impl Change ===
+/// Returns the records of a table, or `None` if they exceed `room` bytes or the size of an entry.
+fn encode(namespace: &str, rings: &Rings, room: usize) -> Option<BTreeSet<String>> {
+    let records = rings.hosts().iter().map(|(address, types)| {
+        let types: Vec<&str> = types.iter().map(AsRef::as_ref).collect();
+        let record = serde_json::to_string(&(&address.name, &address.id, address.port, types));
+        record
+            .ok()
+            .filter(|record| entry_bytes(namespace, record) <= MAX_ENTRY_BYTES)
+    });
+    let records = records.collect::<Option<_>>()?;
+    (size(namespace, &records) <= room).then_some(records)
+}
 
-impl Change {
-    fn joined(namespace: String, joined: Vec<String>) -> Self {
-        Self {
-            namespace,
-            joined,
-            left: Vec::new(),
-        }
-    }
+fn decode(record: &str) -> Option<(Address, Vec<String>)> {
+    let (name, id, port, types) = serde_json::from_str(record).ok()?;
+    Some((Address { name, id, port }, types))
+}
 
-    fn left(namespace: String, left: Vec<String>) -> Self {
-        Self {
-            namespace,
-            joined: Vec::new(),
-            left,
-        }
+/// Returns the size of a namespace in a snapshot, in bytes.
+fn size(namespace: &str, records: &BTreeSet<String>) -> usize {
+    match records.iter().map(|record| json_bytes(record)).sum() {
+        0 => 0,
+        bytes => bytes + json_bytes(namespace) + "[]".len(),
     }
+}
+
+/// Returns the size of a change with this record alone, in bytes.
+fn entry_bytes(namespace: &str, record: &str) -> usize {
+    CHANGE_OVERHEAD + json_bytes(namespace) + json_bytes(record)
+}
+
+/// Returns an upper bound of the size of a string in JSON, with its quotes and a separator.
+fn json_bytes(text: &str) -> usize {
+    let escaped = text.bytes().map(|byte| match byte {
+        0..0x20 => 6,
+        b'"' | b'\\' => 2,
+        _ => 1,
+    });
+    escaped.sum::<usize>() + 3
 }
 
 #[cfg(test)]
 mod tests {
-    use proptest::prelude::*;
+    use proptest::{collection, prelude::*};
 
     use super::*;
 
-    fn roster(namespaces: &[(&str, &[&str])]) -> Roster {
-        Roster::of(namespaces.iter().map(|(namespace, names)| {
-            (
-                (*namespace).to_owned(),
-                names.iter().map(ToString::to_string).collect(),
-            )
-        }))
+    fn rings(hosts: impl IntoIterator<Item = (String, Vec<String>)>) -> Rings {
+        let address = |name| Address {
+            name,
+            id: "app".into(),
+            port: 7,
+        };
+        let hosts = hosts.into_iter();
+        hosts.map(|(name, types)| (address(name), types)).collect()
+    }
+
+    /// Returns a table of about this many kilobytes.
+    fn large(kilobytes: usize) -> Rings {
+        rings((0..kilobytes).map(|host| (host.to_string(), vec!["\"".repeat(240)])))
+    }
+
+    fn write(roster: &mut Roster, namespace: &str, table: &Rings) -> Update {
+        let update = roster.update([(namespace, table)]);
+        let changes = update.entries.iter().flatten();
+        changes.for_each(|change| roster.apply(change));
+        update
     }
 
     #[test]
-    fn forgets_a_namespace_with_its_last_host() {
-        let (mut known, wanted) = (roster(&[("n", &["a"])]), roster(&[]));
-        for change in known.changes_to(&wanted) {
-            known.apply(&change);
+    fn entries_and_snapshots_stay_within_their_limits() {
+        let mut roster = Roster::default();
+        for (namespace, fits) in [("a", true), ("b", true), ("c", false)] {
+            let update = write(&mut roster, namespace, &large(1_400));
+            assert_eq!(update.oversized.is_empty(), fits, "{namespace}");
+            for entry in update.entries {
+                assert!(serde_json::to_vec(&entry).unwrap().len() <= MAX_ENTRY_BYTES);
+            }
         }
-        assert_eq!(known, wanted);
-        assert_eq!(known.take("n"), BTreeSet::new());
+        assert_eq!(roster.count(), 2_800);
+        assert!(serde_json::to_vec(&roster).unwrap().len() <= MAX_BYTES);
     }
 
     #[test]
-    fn remembers_no_more_than_it_has_room_for() {
-        let long = "x".repeat(MAX_BYTES);
-        assert_eq!(
-            roster(&[("n", &[&long, "a", "no address"]), (&long, &["b"])]).count(),
-            1
-        );
-        let many = (0..1_000_000).map(|host| host.to_string()).collect();
-        let roster = Roster::of([("n".to_owned(), many)]);
-        assert!(
-            (100_000..300_000).contains(&roster.count()),
-            "{}",
-            roster.count()
-        );
-        let changes = Roster::default().changes_to(&roster);
-        assert!(
-            changes
-                .iter()
-                .all(|change| change.joined.len() <= MAX_NAMES)
-        );
+    fn an_oversized_table_is_removed_rather_than_truncated() {
+        let large_host = rings([("a".into(), vec!["x".repeat(MAX_ENTRY_BYTES)])]);
+        for table in [large(1_600), large_host] {
+            let mut roster = Roster::default();
+            write(&mut roster, "shop", &large(1));
+            assert_eq!(write(&mut roster, "shop", &table).oversized, ["shop"]);
+            assert_eq!(roster, Roster::default());
+        }
+    }
+
+    #[test]
+    fn accepts_the_changes_of_the_previous_release() {
+        let change = r#"{"namespace":"shop","joined":["10.0.0.1:50002"],"left":[]}"#;
+        let mut roster = Roster::default();
+        roster.apply(&serde_json::from_str(change).unwrap());
+        assert!(matches!(roster.tables().next(), Some(("shop", None))));
+        write(&mut roster, "shop", &Rings::default());
+        assert_eq!(roster, Roster::default());
+    }
+
+    fn any_table() -> impl Strategy<Value = Rings> {
+        let types = collection::btree_set("[x\"\n]", 1..3).prop_map(Vec::from_iter);
+        collection::btree_map("[a-e]", types, 1..5).prop_map(rings)
     }
 
     proptest! {
         #[test]
-        fn changes_lead_to_what_is_wanted(
-            known in prop::collection::btree_map("[a-c]", prop::collection::btree_set("[a-e]", 1..5), 0..3),
-            wanted in prop::collection::btree_map("[a-c]", prop::collection::btree_set("[a-e]", 1..5), 0..3),
-        ) {
-            let (mut known, wanted) = (Roster(known), Roster(wanted));
-            for change in known.changes_to(&wanted) {
-                known.apply(&change);
-            }
-            prop_assert_eq!(known.changes_to(&wanted), vec![]);
-            prop_assert_eq!(known, wanted);
+        fn a_follower_reads_the_table_that_the_leader_wrote(old in any_table(), new in any_table()) {
+            let mut roster = Roster::default();
+            write(&mut roster, "shop", &old);
+            write(&mut roster, "shop", &new);
+            let (_, read) = roster.tables().next().unwrap();
+            let read = read.unwrap();
+            prop_assert_eq!(read.hosts(), new.hosts());
+            prop_assert!(write(&mut roster, "shop", &new).entries.is_empty());
         }
     }
 }

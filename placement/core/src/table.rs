@@ -6,14 +6,14 @@ use std::{
     sync::Arc,
 };
 
-use crate::{host::Host, stream::StreamId};
+use crate::{host::Host, rings::Rings, stream::StreamId};
 
 /// The most that a sidecar accepts in one message, in bytes: gRPC-Go's default, which it does not
 /// raise.
 pub const MESSAGE_LIMIT: usize = 4 * 1024 * 1024;
 
 /// What a sidecar reads of a host in a table: the ring key, the app to authenticate, the port.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Address {
     /// `Host.name`: the key of the host in the ring, and where it is called.
     pub name: String,
@@ -25,7 +25,8 @@ pub struct Address {
 
 /// The hosts of each actor type, ordered by name, kept up to date host by host.
 ///
-/// Terminating hosts are left out, unless a type has no others.
+/// Terminating hosts are left out, unless a type has no others. A frozen type keeps a fixed list
+/// of hosts, whichever hosts are connected.
 #[derive(Debug, Default)]
 pub struct Table {
     types: BTreeMap<String, TypeHosts>,
@@ -47,6 +48,7 @@ pub(crate) enum HostState {
 struct TypeHosts {
     active: Row,
     terminating: Row,
+    frozen: Option<Row>,
 }
 
 /// Hosts by name and stream.
@@ -62,9 +64,16 @@ struct Row {
 impl Table {
     /// Each type with its hosts; both in bytewise order.
     pub fn types(&self) -> impl Iterator<Item = (&str, impl Iterator<Item = &Address>)> {
-        self.types
-            .iter()
-            .map(|(name, hosts)| (name.as_str(), hosts.chosen().newest()))
+        let types = self.types.iter();
+        types.map(|(name, hosts)| (name.as_str(), hosts.chosen().newest().map(Arc::as_ref)))
+    }
+
+    /// Returns a copy of what sidecars would read now.
+    pub(crate) fn rings(&self) -> Rings {
+        let ring = |hosts: &TypeHosts| hosts.chosen().newest().cloned().collect();
+        let types = self.types.iter();
+        let rings = types.map(|(name, hosts)| (name.as_str().into(), ring(hosts)));
+        Rings::new(rings.collect())
     }
 
     /// Differs when what sidecars would read differs. A host that is there twice under one name
@@ -77,8 +86,8 @@ impl Table {
         let address = Arc::new(Address::of(host));
         let key = (Arc::from(host.name.as_str()), stream);
         for entity in host.entities.iter().collect::<BTreeSet<_>>() {
-            self.change(entity, &key.0, state, |hosts| {
-                hosts.insert(key.clone(), Arc::clone(&address));
+            self.change(entity, |hosts| {
+                hosts.row(state).insert(entity, &key, &address);
             });
         }
     }
@@ -86,18 +95,30 @@ impl Table {
     pub(crate) fn remove(&mut self, stream: StreamId, host: &Host, state: HostState) {
         let key = (Arc::from(host.name.as_str()), stream);
         for entity in host.entities.iter().collect::<BTreeSet<_>>() {
-            self.change(entity, &key.0, state, |hosts| drop(hosts.remove(&key)));
+            self.change(entity, |hosts| hosts.row(state).remove(entity, &key));
         }
     }
 
-    /// Changes the hosts of a type that have this name and state.
-    fn change(
-        &mut self,
-        entity: &str,
-        name: &Arc<str>,
-        state: HostState,
-        change: impl FnOnce(&mut BTreeMap<(Arc<str>, StreamId), Arc<Address>>),
-    ) {
+    /// Lists exactly these hosts for the type until [`Self::thaw`].
+    pub(crate) fn freeze(&mut self, entity: &str, ring: &[Arc<Address>]) {
+        let mut row = Row::default();
+        for address in ring {
+            row.insert(
+                entity,
+                &(address.name.as_str().into(), StreamId(0)),
+                address,
+            );
+        }
+        self.change(entity, |hosts| hosts.frozen = Some(row));
+    }
+
+    /// Lists the connected hosts for the type again.
+    pub(crate) fn thaw(&mut self, entity: &str) {
+        self.change(entity, |hosts| hosts.frozen = None);
+    }
+
+    /// Changes the hosts of a type and keeps `content` up to date.
+    fn change(&mut self, entity: &str, change: impl FnOnce(&mut TypeHosts)) {
         if !self.types.contains_key(entity) {
             self.types.insert(entity.to_owned(), TypeHosts::default());
         }
@@ -105,7 +126,7 @@ impl Table {
             return;
         };
         let before = hosts.chosen().content;
-        hosts.row(state).change(entity, name, change);
+        change(hosts);
         let after = hosts.chosen().content;
         self.content = self.content.wrapping_sub(before).wrapping_add(after);
         if hosts.chosen().hosts.is_empty() {
@@ -126,7 +147,9 @@ impl TypeHosts {
 
     /// The hosts that are sent to sidecars.
     fn chosen(&self) -> &Row {
-        if self.active.hosts.is_empty() {
+        if let Some(frozen) = &self.frozen {
+            frozen
+        } else if self.active.hosts.is_empty() {
             &self.terminating
         } else {
             &self.active
@@ -137,6 +160,16 @@ impl TypeHosts {
 // === impl Row ===
 
 impl Row {
+    fn insert(&mut self, entity: &str, key: &(Arc<str>, StreamId), address: &Arc<Address>) {
+        self.change(entity, &key.0, |hosts| {
+            hosts.insert(key.clone(), Arc::clone(address));
+        });
+    }
+
+    fn remove(&mut self, entity: &str, key: &(Arc<str>, StreamId)) {
+        self.change(entity, &key.0, |hosts| drop(hosts.remove(key)));
+    }
+
     fn change(
         &mut self,
         entity: &str,
@@ -161,14 +194,14 @@ impl Row {
     }
 
     /// Two streams may carry one name while a sidecar reconnects; the newer one speaks for it.
-    fn newest(&self) -> impl Iterator<Item = &Address> {
+    fn newest(&self) -> impl Iterator<Item = &Arc<Address>> {
         let mut hosts = self.hosts.iter().peekable();
         std::iter::from_fn(move || {
             let ((name, _), mut address) = hosts.next()?;
             while let Some((_, newer)) = hosts.next_if(|((next, _), _)| next == name) {
                 address = newer;
             }
-            Some(&**address)
+            Some(address)
         })
     }
 }

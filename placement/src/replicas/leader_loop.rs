@@ -1,19 +1,19 @@
 //! Follows the elections: waits to be elected, serves as the leader, transfers the leadership.
 
-use std::{fmt::Display, time::Duration};
+use std::time::Duration;
 
 use openraft::{Instant as _, ReadPolicy, ServerState, async_runtime::WatchReceiver, error::Fatal};
-use placement_core::Change;
+use placement_core::Roster;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{
     HEARTBEAT_INTERVAL, QUORUM_TIMEOUT, RaftNode, ReplicasError, Types, VOTE_HOLDOFF,
-    message::Changes, migration::Migration, peer_server::LeaderContact,
+    migration::Migration, peer_server::LeaderContact, replication::replicate_tables,
     state_machine::StateMachine,
 };
 use crate::{
     election::{ElectionHandle, Role},
-    namespaces::{Namespaces, lost_leadership},
+    namespaces::lost_leadership,
 };
 
 /// Makes this replica serve while it leads.
@@ -25,23 +25,16 @@ pub(super) struct LeaderLoop {
     migration: Migration,
 }
 
-/// How long a new leader waits for the hosts of the previous one. Sidecars reconnect at once, or
-/// within 750 ms if they tried a replica that has ended.
-const WARM_UP_TIMEOUT: Duration = Duration::from_secs(2);
-/// The same where it does not know the hosts, since a majority of replicas has restarted.
-const UNKNOWN_HOSTS_TIMEOUT: Duration = Duration::from_millis(750);
 /// Of two replicas that stand at once, one can win and then be deposed by the higher vote of the other.
 /// That is no reason to exit, and is over by this time.
 const SPLIT_VOTE_TIME: Duration = Duration::from_secs(1);
-/// How often the roster is compared, and the role checked if no event comes.
+/// How often the role is checked if no event comes.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// A follower without a leader for this long is not ready: short enough for health to show a slow
 /// election, long enough not to show each.
 const NO_LEADER_TIMEOUT: Duration = VOTE_HOLDOFF.saturating_mul(3);
 /// How long a leader that stops waits for each follower to take over.
 const TRANSFER_TIMEOUT: Duration = Duration::from_millis(500);
-/// Changes in one entry of the log.
-const MAX_CHANGES: usize = 16;
 
 // === impl LeaderLoop ===
 
@@ -84,10 +77,10 @@ impl LeaderLoop {
             let raft = raft.clone();
             async move { raft.client_write(changes).await.map(drop) }
         };
-        let replicate = replicate_roster(&self.election.namespaces, &self.state_machine, write);
+        let replicate = replicate_tables(&self.election.namespaces, &self.state_machine, write);
         let error = tokio::select! {
             error = self.lead() => error,
-            () = replicate => ReplicasError::Lost,
+            never = replicate => match never {},
         };
         self.election.lease.revoke();
         self.election.namespaces.stop(&lost_leadership());
@@ -131,15 +124,10 @@ impl LeaderLoop {
         if !self.election.lease.is_valid() {
             return false;
         }
-        let roster = self.state_machine.roster();
+        let roster = self.state_machine.read(Roster::clone);
         let count = roster.count();
         tracing::info!("leading: elected by the replicas; waiting for {count} hosts to reconnect");
-        let (roster, wait) = match count {
-            0 => (None, UNKNOWN_HOSTS_TIMEOUT),
-            _ => (Some(roster), WARM_UP_TIMEOUT),
-        };
-        let until = Instant::now() + wait;
-        self.election.namespaces.expect_hosts(roster, until);
+        self.election.namespaces.take_over(&roster);
         self.set_role(Role::Leader);
         true
     }
@@ -226,93 +214,6 @@ impl LeaderLoop {
     }
 }
 
-/// Replicates the roster to the followers whenever it changes. Until the hosts of the previous
-/// leader had time to reconnect, its roster is better.
-async fn replicate_roster<W: Future<Output = Result<(), E>>, E: Display>(
-    namespaces: &Namespaces,
-    state_machine: &StateMachine,
-    write: impl Fn(Changes) -> W,
-) {
-    sleep(WARM_UP_TIMEOUT).await;
-    let expected = state_machine.roster().count();
-    let missing = expected.saturating_sub(namespaces.roster().await.count());
-    if missing > 0 {
-        tracing::warn!(
-            "{missing} of {expected} hosts have not reconnected: if they still wait for the previous \
-             leader, their actors may run twice (docs/ha.md)"
-        );
-    }
-    let mut written = None;
-    loop {
-        let revision = namespaces.revision();
-        if written != Some(revision) {
-            let wanted = namespaces.roster().await;
-            let changes = state_machine.roster().changes_to(&wanted);
-            let result = write_all(&changes, &write).await;
-            if let Err(error) = &result {
-                tracing::debug!(%error, "the roster could not be replicated; trying again");
-            }
-            written = result.is_ok().then_some(revision);
-        }
-        sleep(POLL_INTERVAL).await;
-    }
-}
-
-async fn write_all<W: Future<Output = Result<(), E>>, E>(
-    changes: &[Change],
-    write: impl Fn(Changes) -> W,
-) -> Result<(), E> {
-    for changes in changes.chunks(MAX_CHANGES) {
-        write(Changes(changes.to_vec())).await?;
-    }
-    Ok(())
-}
-
 fn stopped() -> ReplicasError {
     Fatal::<Types>::Stopped.into()
-}
-
-#[cfg(test)]
-mod tests {
-    use std::{cell::RefCell, future::ready, sync::Arc};
-
-    use placement_core::Host;
-    use tokio_util::sync::CancellationToken;
-
-    use super::*;
-    use crate::{leader_lease::LeaderLease, send_queue::SendQueue, shared::test_config};
-
-    #[tokio::test(start_paused = true)]
-    async fn a_failed_write_is_repeated() {
-        let (namespaces, supervisor) = Namespaces::new(test_config(LeaderLease::unlimited()));
-        let mut tasks = tokio::task::JoinSet::new();
-        tasks.spawn(supervisor.run(CancellationToken::new()));
-        let host = Host {
-            name: "10.0.0.1:50002".into(),
-            entities: vec!["counter".into()],
-            ..Host::default()
-        };
-        let _member = namespaces
-            .join(host, Arc::new(SendQueue::new(false)))
-            .unwrap();
-        let writes = RefCell::new(Vec::new());
-        let write = |changes: Changes| {
-            let mut writes = writes.borrow_mut();
-            writes.push(changes.0);
-            ready(if writes.len() == 1 {
-                Err("refused")
-            } else {
-                Ok(())
-            })
-        };
-        let state_machine = StateMachine::default();
-        let _ = timeout(
-            WARM_UP_TIMEOUT + POLL_INTERVAL * 10,
-            replicate_roster(&namespaces, &state_machine, write),
-        )
-        .await;
-        let writes = writes.into_inner();
-        assert_eq!(writes.len(), 2, "{writes:?}");
-        assert_eq!(writes[0], writes[1]);
-    }
 }

@@ -21,7 +21,7 @@ use tokio_util::codec::{Framed, LengthDelimitedCodec};
 use super::Types;
 
 /// In bytes. Other protocols fail here with their first bytes.
-const MAX_MESSAGE_BYTES: usize = 4 << 20;
+const MAX_MESSAGE_BYTES: usize = 8 << 20;
 
 /// One entry of the replicated log.
 #[derive(Clone, Debug, Serialize, Deserialize)]

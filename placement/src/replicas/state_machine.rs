@@ -1,4 +1,4 @@
-//! The replicated state: the roster of the hosts that the leader serves.
+//! The replicated state: the tables that the leader has spread.
 
 use std::{io, sync::Arc};
 
@@ -29,8 +29,9 @@ struct State {
 // === impl StateMachine ===
 
 impl StateMachine {
-    pub(super) fn roster(&self) -> Roster {
-        self.0.lock().roster.clone()
+    /// Reads the roster. Entries are not applied meanwhile.
+    pub(super) fn read<T>(&self, read: impl FnOnce(&Roster) -> T) -> T {
+        read(&self.0.lock().roster)
     }
 
     fn apply_entry(&self, entry: EntryOf<Types>) {

@@ -48,6 +48,11 @@ use tower::{ServiceExt, service_fn};
 /// Longer than anything here takes, unless it fails.
 pub const TEST_TIMEOUT: Duration = Duration::from_secs(10);
 
+const KEEPALIVE: Keepalive = Keepalive {
+    time: Duration::from_secs(1),
+    timeout: Duration::from_secs(1),
+};
+
 /// Virtual nodes of a host.
 const FACTOR: i64 = 100;
 
@@ -83,6 +88,8 @@ impl Server {
         let settings = Settings {
             timeout,
             window: Duration::ZERO,
+            unreachable_host_timeout: Duration::from_mins(2),
+            replicated: false,
         };
         let config = Config {
             settings,
@@ -130,16 +137,11 @@ impl Server {
     where
         C: AsyncRead + AsyncWrite + Connected + Unpin + Send + 'static,
     {
-        let second = Duration::from_secs(1);
-        let keepalive = Keepalive {
-            time: second,
-            timeout: second,
-        };
         let accepted = Arc::clone(&self.accepted);
         let incoming = incoming.inspect(move |_| {
             accepted.fetch_add(1, Ordering::Relaxed);
         });
-        let server = serve(incoming, self.rpc.clone(), keepalive, self.stopping.clone());
+        let server = serve(incoming, self.rpc.clone(), KEEPALIVE, self.stopping.clone());
         self.tasks.spawn(async move { server.await.unwrap() });
     }
 
@@ -238,6 +240,7 @@ pub fn sessions(role: &watch::Sender<Role>, namespaces: &Namespaces) -> Sessions
         role: role.subscribe(),
         namespaces: namespaces.clone(),
         first_message_timeout: Duration::from_millis(500),
+        keepalive_timeout: KEEPALIVE.timeout,
     }
 }
 

@@ -93,6 +93,7 @@ impl Flags {
                 needs_token: false,
             }),
             peers: None,
+            unreachable_host_timeout: None,
         }
     }
 }

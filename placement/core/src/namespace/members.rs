@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{Counts, Now};
-use crate::stream::StreamId;
+use crate::{host::Host, stream::StreamId};
 
 /// The streams that take part in rounds.
 #[derive(Debug, Default)]
@@ -16,6 +16,8 @@ pub(super) struct Members {
 
 #[derive(Debug)]
 struct Member {
+    /// The name in its first message.
+    name: String,
     /// Its first message named types. Frozen: later reports do not change it.
     actors: bool,
     /// The step being waited for was answered; always true between rounds.
@@ -44,6 +46,15 @@ impl Members {
         self.by_stream.keys().copied()
     }
 
+    /// Returns the name of a member, unless a newer stream has the same name.
+    pub(super) fn name_unless_reconnected(&self, stream: StreamId) -> Option<&str> {
+        let name = &self.by_stream.get(&stream)?.name;
+        let mut newer = self.by_stream.range(stream..).skip(1);
+        newer
+            .all(|(_, member)| member.name != *name)
+            .then_some(name)
+    }
+
     pub(super) fn counts(&self) -> Counts {
         let actor_runtimes = self.actors_seen.then_some(self.actors);
         Counts {
@@ -52,10 +63,12 @@ impl Members {
         }
     }
 
-    pub(super) fn insert(&mut self, stream: StreamId, actors: bool) {
+    pub(super) fn insert(&mut self, stream: StreamId, host: &Host) {
+        let actors = !host.entities.is_empty();
         self.by_stream.insert(
             stream,
             Member {
+                name: host.name.clone(),
                 actors,
                 answered: true,
                 asked: Now::ZERO,

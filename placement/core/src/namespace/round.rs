@@ -1,11 +1,12 @@
 //! Rounds: how they begin, go on, complete and expire.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
-use super::{Command, Namespace, Now, RoundTimeout};
+use super::{Command, Namespace, Now, Release, RoundTimeout};
 use crate::{
     host::{Host, Operation},
     order::{Order, Step},
+    rings::Rings,
     stream::StreamId,
 };
 
@@ -16,17 +17,32 @@ pub(super) struct Round {
     /// When the first LOCK was sent; a round begun anew keeps it.
     began: Now,
     /// No member's timeout ends before; the first to end may end later.
-    pub(super) expires: Now,
+    expires: Now,
+    /// The table that was sent, until all members have acknowledged it.
+    unsettled: Option<Rings>,
+    /// Until when the UNLOCK waits for the table to be replicated.
+    replicates_until: Option<Now>,
 }
 
 /// The longest wait for further joins and leaves where no window is set.
 const MAX_COALESCE_WINDOW: Duration = Duration::from_millis(250);
+/// The longest wait for a table to be replicated. This exceeds the lease of a leader, so only a
+/// leader whose followers answer heartbeats but store no entries unlocks an unreplicated table.
+const REPLICATION_TIMEOUT: Duration = Duration::from_secs(2);
 
 // === impl Round ===
 
 impl Round {
     pub(super) fn step(&self) -> Step {
         self.step
+    }
+
+    pub(super) fn deadline(&self) -> Now {
+        self.replicates_until.unwrap_or(self.expires)
+    }
+
+    pub(super) fn is_unsettled(&self) -> bool {
+        self.unsettled.is_some()
     }
 }
 
@@ -40,10 +56,16 @@ impl Namespace {
     /// Begins the next steps as long as no answer is missing.
     pub(super) fn advance(&mut self, now: Now) {
         while self.members.missing() == 0 && !self.restarts_round(now) {
+            self.settle_round(now);
             let Some(round) = &mut self.round else { break };
+            round.replicates_until.take_if(|until| *until <= now);
+            if round.replicates_until.is_some() {
+                break;
+            }
             match round.step.next() {
                 Some(step) => {
                     round.step = step;
+                    round.unsettled = (step == Step::Update).then(|| self.hosts.table().rings());
                     round.expires = now.saturating_add(self.settings.timeout);
                     self.members.await_all(now);
                     self.send_all(step);
@@ -56,6 +78,30 @@ impl Namespace {
         }
     }
 
+    /// Settles the table that the round has sent. All members must have acknowledged it.
+    fn settle_round(&mut self, now: Now) {
+        let Some(round) = &mut self.round else { return };
+        if let Some(table) = round.unsettled.take() {
+            let until = now.saturating_add(REPLICATION_TIMEOUT);
+            round.replicates_until = self.settings.replicated.then_some(until);
+            self.settle(table);
+        }
+    }
+
+    fn settle(&mut self, table: Rings) {
+        self.settled = Arc::new(table);
+        if self.settings.replicated {
+            let version = self.version;
+            self.commands.push(Command::Replicate { version });
+        }
+    }
+
+    pub(super) fn end_replication(&mut self, version: u64) {
+        if let Some(round) = self.round.as_mut().filter(|_| version == self.version) {
+            round.replicates_until = None;
+        }
+    }
+
     /// Whether reports that came in LOCK are worth a second LOCK: no table was sent yet, so it
     /// is cheap. The limit keeps constant reports from putting the table off for ever.
     pub(super) fn restarts_round(&self, now: Now) -> bool {
@@ -65,12 +111,10 @@ impl Namespace {
         self.changes > 0 && self.round.as_ref().is_some_and(early)
     }
 
-    /// Reports do not wait for the window; joins and leaves do. During a warm-up no stream is
-    /// registered, so there are no reports.
+    /// Reports do not wait for the window; joins and leaves do. Everything waits for a warm-up.
     fn is_due(&self) -> bool {
         let queued = !self.waiting.is_empty() || !self.closed_streams.is_empty();
-        let waits = self.window_ends.is_some() || self.warm_up.is_some();
-        self.changes > 0 || (queued && !waits)
+        self.warm_up.is_none() && (self.changes > 0 || (queued && self.window_ends.is_none()))
     }
 
     fn complete(&mut self, now: Now) {
@@ -99,7 +143,8 @@ impl Namespace {
     /// new streams get it.
     pub(super) fn start(&mut self, now: Now) {
         self.window_ends = None;
-        let spread = (self.changes == 0).then(|| self.hosts.table().content());
+        // At version 0 this leader has spread no table, even if it knows that of its predecessor.
+        let spread = (self.changes == 0 && self.version > 0).then(|| self.hosts.table().content());
         self.remove_closed_streams();
         let new_streams = self.admit_waiting();
         if spread == Some(self.hosts.table().content()) {
@@ -109,6 +154,7 @@ impl Namespace {
         if self.members.is_empty() {
             self.round = None;
             self.changes = 0;
+            self.settle(self.hosts.table().rings());
         } else if self.changes > 0 {
             self.begin(now);
         } else {
@@ -131,7 +177,8 @@ impl Namespace {
             if host.operation == Operation::Report {
                 self.reset_sidecar(stream);
             }
-            self.members.insert(stream, !host.entities.is_empty());
+            self.members.insert(stream, &host);
+            self.release(&host.name, Release::Reconnected);
             self.changes += u64::from(self.hosts.report(stream, host));
         }
         new_streams
@@ -158,6 +205,8 @@ impl Namespace {
             step: Step::Lock,
             began,
             expires,
+            unsettled: None,
+            replicates_until: None,
         });
         self.send_all(Step::Lock);
     }
@@ -208,8 +257,14 @@ impl Namespace {
             return;
         }
         for stream in silent {
+            self.hold_stream(stream, now);
             self.close_timed_out_stream(stream);
         }
+        self.abort_round(now);
+    }
+
+    /// Replaces the current round by a new one, without an UNLOCK for the table that it has sent.
+    pub(super) fn abort_round(&mut self, now: Now) {
         self.round = None;
         self.changes = self.changes.max(1);
         self.start(now);

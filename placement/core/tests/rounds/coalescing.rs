@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use placement_core::{Namespace, Operation, Settings};
+use placement_core::{Namespace, Operation};
 use rstest::rstest;
 
-use crate::script::{Script, TIMEOUT};
+use crate::script::{SETTINGS, START, Script, TIMEOUT};
 
 const SECOND: Duration = Duration::from_secs(1);
 const MILLISECOND: Duration = Duration::from_millis(1);
@@ -70,13 +70,7 @@ fn a_stream_does_not_wait_after_another_timed_out() {
 /// Otherwise the first one to reconnect would be assigned all actors, or find no host for any.
 #[test]
 fn a_new_leader_that_knows_no_hosts_waits_briefly() {
-    let now = Duration::from_secs(1000);
-    let settings = Settings {
-        timeout: TIMEOUT,
-        window: Duration::ZERO,
-    };
-    let namespace = Namespace::with_unknown_hosts(settings, now + SECOND);
-    let mut script = Script { namespace, now };
+    let mut script = Script::of(Namespace::with_unknown_hosts(SETTINGS, START + SECOND));
     assert_eq!(script.join(1, &[]) + &script.join(2, &["x"]), "");
     assert_eq!(script.after(SECOND), "1:lock 1, 2:lock 1");
     script.answer(1, Operation::Lock, 1);

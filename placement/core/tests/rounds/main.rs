@@ -1,6 +1,7 @@
 //! What a namespace does, event by event; the cases Dapr gets wrong among them.
 
 mod coalescing;
+mod holds;
 mod reconnect;
 mod reset;
 mod script;

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use placement_core::{Event, Namespace, Operation, Settings, StreamId};
+use placement_core::{Event, Operation, StreamId};
 
-use crate::script::{Script, TIMEOUT, host};
+use crate::script::{Script, host};
 
 /// A table that all sidecars have is not sent again.
 #[test]
@@ -39,14 +39,7 @@ fn a_host_that_reconnects_gets_the_table_without_a_round() {
 }
 
 fn warming_up(names: &[&str]) -> Script {
-    let now = Duration::from_secs(1000);
-    let settings = Settings {
-        timeout: TIMEOUT,
-        window: Duration::ZERO,
-    };
-    let names = names.iter().map(ToString::to_string).collect();
-    let namespace = Namespace::with_expected_hosts(settings, names, now + Duration::from_secs(2));
-    Script { namespace, now }
+    Script::new_leader(names, Duration::from_secs(2))
 }
 
 #[test]
@@ -74,4 +67,24 @@ fn a_new_leader_waits_until_its_timeout() {
 #[test]
 fn a_leader_that_expects_no_hosts_begins_at_once() {
     assert_eq!(warming_up(&[]).join(1, &["x"]), "1:lock 1");
+}
+
+/// Lets one of `count` expected hosts reconnect every 500 ms. Returns how many have reconnected
+/// when the first round begins.
+fn hosts_in_the_first_round(count: u64) -> usize {
+    let names: Vec<_> = (1..=count).map(|host| format!("host-{host}")).collect();
+    let mut script = warming_up(&names.iter().map(String::as_str).collect::<Vec<_>>());
+    for stream in 1..=count {
+        let sent = script.join(stream, &["x"]) + &script.after(Duration::from_millis(500));
+        if !sent.is_empty() {
+            break;
+        }
+    }
+    script.listed().len()
+}
+
+#[test]
+fn a_new_leader_waits_while_hosts_keep_arriving_but_not_without_limit() {
+    assert_eq!(hosts_in_the_first_round(15), 15);
+    assert_eq!(hosts_in_the_first_round(100), 20);
 }

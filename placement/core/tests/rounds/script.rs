@@ -3,13 +3,24 @@
 use std::time::Duration;
 
 use placement_core::{
-    Command, Event, Host, Namespace, Operation, Settings, StateTable, Step, StreamId,
+    Address, Command, Event, Host, Namespace, Operation, Settings, StateTable, Step, StreamId,
 };
 
 /// What a stream may leave unanswered.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(8);
 /// The shortest time that matters.
 pub(crate) const INSTANT: Duration = Duration::from_millis(1);
+/// How long an unreachable host is held.
+pub(crate) const HOLD_TIMEOUT: Duration = Duration::from_mins(2);
+/// The settings of a single replica with default flags.
+pub(crate) const SETTINGS: Settings = Settings {
+    timeout: TIMEOUT,
+    window: Duration::ZERO,
+    unreachable_host_timeout: HOLD_TIMEOUT,
+    replicated: false,
+};
+/// The time at which a script starts.
+pub(crate) const START: Duration = Duration::from_secs(1000);
 
 /// A namespace and its clock; every call returns what was sent, as `stream:order version`.
 pub(crate) struct Script {
@@ -23,14 +34,30 @@ impl Script {
     }
 
     pub(crate) fn with_window(window: Duration) -> Self {
-        let namespace = Namespace::new(Settings {
-            timeout: TIMEOUT,
-            window,
-        });
+        Self::of(Namespace::new(Settings { window, ..SETTINGS }))
+    }
+
+    pub(crate) fn of(namespace: Namespace) -> Self {
         Self {
             namespace,
-            now: Duration::from_secs(1000),
+            now: START,
         }
+    }
+
+    /// With a new leader whose predecessor had these hosts of type `x`.
+    pub(crate) fn new_leader(names: &[&str], warm_up: Duration) -> Self {
+        let address = |name: &str| Address {
+            name: name.into(),
+            id: "app".into(),
+            port: 0,
+        };
+        let table = names.iter().map(|name| (address(name), vec!["x".into()]));
+        Self::of(Namespace::with_table(
+            SETTINGS,
+            table.collect(),
+            START,
+            START + warm_up,
+        ))
     }
 
     /// With host 1 of type `a`, which has the table.
@@ -140,7 +167,7 @@ pub(crate) fn host(stream: u64, types: &[&str], operation: Operation) -> Host {
 fn without_resets(mut commands: Vec<Command>) -> Vec<Command> {
     let step = |command: &Command| match command {
         Command::Send { order, .. } => Some(order.step),
-        Command::Close { .. } => None,
+        _ => None,
     };
     while let Some(at) = commands.iter().position(|it| step(it) == Some(Step::Reset)) {
         commands.drain(at - 1..=at);
@@ -160,6 +187,9 @@ pub(crate) fn sent(commands: &[Command]) -> String {
             format!("{}:{step} {}", stream.0, order.version)
         }
         Command::Close { stream, timeout } => format!("{}:{timeout}", stream.0),
+        Command::Hold { name } => format!("hold {name}"),
+        Command::Release { name, cause } => format!("{cause:?} {name}"),
+        Command::Replicate { version } => format!("replicate {version}"),
     });
     words.collect::<Vec<_>>().join(", ")
 }

@@ -1,5 +1,6 @@
 //! Leaders and their namespace among simulated sidecars: any schedule of joins, leaves, reports,
 //! silence, reconnections and elections ends with one table everywhere, and the silent dropped.
+//! No actor has two owners meanwhile, also while one sidecar or the leader is cut off or frozen.
 //!
 //! A failure prints its seed. `SIMULATION_SEED` runs one seed, `SIMULATION_SEEDS` as many.
 
@@ -12,7 +13,7 @@ use std::time::Duration;
 
 use placement_core::StreamId;
 use rstest::rstest;
-use simulator::{Action, LATENCY, Simulation, TIMEOUT};
+use simulator::{Action, HOLD_TIMEOUT, LATENCY, Simulation, TIMEOUT};
 
 /// Tells the seed of a run that panics.
 struct Seed(u64);
@@ -35,7 +36,7 @@ fn types(simulation: &mut Simulation) -> u8 {
 }
 
 fn action(simulation: &mut Simulation) -> Action {
-    match simulation.draw(26) {
+    match simulation.draw(31) {
         0..9 => Action::Join {
             explicit: simulation.draw(2) == 0,
             types: types(simulation),
@@ -45,6 +46,9 @@ fn action(simulation: &mut Simulation) -> Action {
         18..20 => Action::Freeze(simulation.draw(1 << 20)),
         20..22 => Action::Reconnect(simulation.draw(1 << 20)),
         22..24 => Action::Delete(simulation.draw(1 << 20)),
+        24..27 => Action::CutOff(simulation.draw(1 << 20)),
+        27 => Action::FreezeLeader,
+        28 => Action::IsolateLeader,
         _ => Action::Elect,
     }
 }
@@ -62,9 +66,9 @@ fn spread(seed: u64) -> u64 {
     seed.wrapping_add(1).wrapping_mul(0x9e37_79b9_7f4a_7c15)
 }
 
-fn run(seed: u64) {
-    let _seed = Seed(seed);
-    let mut draws = Simulation::new(Duration::ZERO, spread(seed));
+/// Returns how often two sidecars would have activated the same actor.
+fn simulate(seed: u64, hold_timeout: Duration) -> usize {
+    let mut draws = Simulation::new(Duration::ZERO, hold_timeout, spread(seed));
     let window = if draws.draw(2) == 0 {
         0
     } else {
@@ -74,9 +78,23 @@ fn run(seed: u64) {
     let actions: Vec<_> = (0..actions)
         .map(|_| (pause(&mut draws), action(&mut draws)))
         .collect();
-    let mut simulation = Simulation::new(Duration::from_millis(window), spread(!seed));
+    let mut simulation =
+        Simulation::new(Duration::from_millis(window), hold_timeout, spread(!seed));
     simulation.run(&actions);
     simulation.check_final_state();
+    simulation.conflicts
+}
+
+fn run(seed: u64) {
+    let _seed = Seed(seed);
+    assert_eq!(simulate(seed, HOLD_TIMEOUT), 0, "an actor had two owners");
+}
+
+/// Shows that the faults are severe enough for the check of owners to fail.
+#[test]
+fn without_holds_actors_have_two_owners() {
+    let split = (0..200).filter(|seed| simulate(*seed, Duration::ZERO) > 0);
+    assert!(split.count() > 20);
 }
 
 #[test]
@@ -92,7 +110,7 @@ fn every_live_stream_ends_unlocked_with_the_same_table() {
 fn one_frozen_stream_of_500_delays_nobody_beyond_the_timeout(
     #[values(0, 1, 2, 3, 4, 5, 6, 7)] seed: u64,
 ) {
-    let mut simulation = Simulation::new(Duration::ZERO, seed * 7919 + 1);
+    let mut simulation = Simulation::new(Duration::ZERO, Duration::ZERO, seed * 7919 + 1);
     let join = (
         0,
         Action::Join {

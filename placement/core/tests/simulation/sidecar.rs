@@ -21,6 +21,7 @@ pub(crate) struct Frame {
 }
 
 /// A sidecar on one stream. On its next stream it is another of the same name.
+#[expect(clippy::struct_excessive_bools, reason = "the faults are independent")]
 pub(crate) struct Sidecar {
     pub(crate) name: String,
     /// When its stream was opened.
@@ -29,6 +30,10 @@ pub(crate) struct Sidecar {
     pub(crate) types: u8,
     pub(crate) open: bool,
     pub(crate) frozen: bool,
+    /// True from its first UNLOCK until it notices that its stream has ended.
+    pub(crate) serves: bool,
+    /// True if placement may move its actors: its hold expired, or a majority of replicas restarted.
+    pub(crate) is_forgotten: bool,
     /// When it was first sent a LOCK of a round after it froze.
     pub(crate) asked: Option<Duration>,
     pub(crate) outbox: Outbox<Frame>,
@@ -73,6 +78,8 @@ impl Sidecar {
             types,
             open: true,
             frozen: false,
+            serves: false,
+            is_forgotten: false,
             asked: None,
             outbox: Outbox::default(),
             sent: VecDeque::new(),
@@ -103,6 +110,14 @@ impl Sidecar {
         }
     }
 
+    /// Returns its ring of a type if it activates actors of that type. Clients that do not say
+    /// what they answer are not covered, because placement cannot know which table they have.
+    pub(crate) fn served_ring(&self, actor_type: &str) -> Option<&BTreeSet<String>> {
+        let serves = self.serves && self.explicit && !self.rings.blocked.contains(actor_type);
+        let ring = self.rings.ring.get(actor_type);
+        ring.filter(|ring| serves && ring.contains(&self.name))
+    }
+
     /// Its next stream.
     pub(crate) fn returns(&self) -> SimulatedEvent {
         SimulatedEvent::Return {
@@ -129,6 +144,7 @@ impl Sidecar {
             }
             Step::Unlock if self.updated == Some(version) => {
                 self.unlocked = Some(version);
+                self.serves = true;
                 for kind in std::mem::take(&mut self.changed) {
                     self.rings.blocked.remove(&kind);
                 }

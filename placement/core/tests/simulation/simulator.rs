@@ -1,6 +1,8 @@
 //! The namespace of one leader after another, and everything that happens to it, in an order that
 //! a seed decides.
 
+mod faults;
+
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet, BinaryHeap},
@@ -11,6 +13,7 @@ use std::{
 
 use placement_core::{Command, Event, Host, Namespace, Settings, Step, StreamId};
 
+use self::faults::{MAX_OUTAGE, Replicas};
 use crate::sidecar::{Frame, Ring, Sidecar, type_names};
 
 /// What a stream may leave unanswered.
@@ -18,6 +21,8 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(4);
 /// The longest way of a message, one way. Three steps there and back, twice (a round begun anew
 /// late), stay within a timeout.
 pub(crate) const LATENCY: u64 = 150;
+/// How long an unreachable host is held.
+pub(crate) const HOLD_TIMEOUT: Duration = Duration::from_mins(1);
 /// How long a new leader waits for the hosts of the last.
 const WARM_UP: Duration = Duration::from_secs(2);
 /// The longest way back of a sidecar to a new leader.
@@ -39,6 +44,12 @@ pub(crate) enum Action {
     Reconnect(u64),
     /// Another replica leads.
     Elect,
+    /// A sidecar is cut off from placement and keeps running.
+    CutOff(u64),
+    /// The leader freezes with its streams open, and another replica leads.
+    FreezeLeader,
+    /// The leader is cut off from its peers, and then freezes.
+    IsolateLeader,
 }
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -47,6 +58,14 @@ pub(crate) enum SimulatedEvent {
     Arrive(StreamId),
     Deliver(StreamId),
     Close(StreamId),
+    Lose(StreamId),
+    Heal(StreamId),
+    Exit(StreamId),
+    FreezeLeader,
+    Replicated {
+        term: u64,
+        version: u64,
+    },
     Return {
         name: String,
         explicit: bool,
@@ -59,6 +78,11 @@ pub(crate) enum SimulatedEvent {
 pub(crate) struct Simulation {
     settings: Settings,
     namespace: Namespace,
+    /// Whether the server keeps the namespace.
+    is_open: bool,
+    replicas: Replicas,
+    /// How often two sidecars would have activated the same actor.
+    pub(crate) conflicts: usize,
     /// Addresses of pods that are being deleted.
     deleted: BTreeSet<IpAddr>,
     pub(crate) now: Duration,
@@ -74,14 +98,19 @@ pub(crate) struct Simulation {
 }
 
 impl Simulation {
-    pub(crate) fn new(window: Duration, seed: u64) -> Self {
+    pub(crate) fn new(window: Duration, hold_timeout: Duration, seed: u64) -> Self {
         let settings = Settings {
             timeout: TIMEOUT,
             window,
+            unreachable_host_timeout: hold_timeout,
+            replicated: true,
         };
         Self {
             settings,
             namespace: Namespace::new(settings),
+            is_open: false,
+            replicas: Replicas::default(),
+            conflicts: 0,
             deleted: BTreeSet::new(),
             awaited: Default::default(),
             served: BTreeSet::new(),
@@ -116,7 +145,9 @@ impl Simulation {
             time += Duration::from_millis(*pause);
             self.at(time, SimulatedEvent::Action(index));
         }
-        let end = self.now.max(time) + TIMEOUT * 6 + WARM_UP;
+        // A frozen sidecar may be noticed only in the round that follows another hold.
+        let faults = Duration::from_millis(MAX_OUTAGE) + HOLD_TIMEOUT * 2;
+        let end = self.now.max(time) + faults + TIMEOUT * 6 + WARM_UP;
         while let Some(event) = self.next() {
             assert!(self.now <= end, "no rest after {end:?}");
             match event {
@@ -129,6 +160,13 @@ impl Simulation {
                 SimulatedEvent::Arrive(stream) => self.arrive(stream),
                 SimulatedEvent::Deliver(stream) => self.deliver(stream),
                 SimulatedEvent::Close(stream) => self.closed(stream),
+                SimulatedEvent::Lose(stream) => self.lose(stream),
+                SimulatedEvent::Heal(stream) => self.heal(stream),
+                SimulatedEvent::Exit(stream) => self.exit(stream),
+                SimulatedEvent::FreezeLeader => self.freeze_leader(),
+                SimulatedEvent::Replicated { term, version } => {
+                    self.confirm_replication(term, version);
+                }
                 SimulatedEvent::Return {
                     name,
                     explicit,
@@ -136,6 +174,7 @@ impl Simulation {
                 } => self.join(name, explicit, types),
                 SimulatedEvent::Flush => self.flush(),
             }
+            self.close_unused_namespace();
             self.check_silence();
         }
     }
@@ -209,44 +248,29 @@ impl Simulation {
                 }
             }
             Action::Elect => self.elect(),
+            Action::CutOff(number) => {
+                if let Some(stream) = self.pick(number) {
+                    self.cut_off(stream);
+                }
+            }
+            Action::FreezeLeader => self.freeze_leader(),
+            Action::IsolateLeader => self.isolate_leader(),
         }
     }
 
-    fn pick(&self, number: u64) -> Option<StreamId> {
+    /// Returns the open streams of the sidecars that respond.
+    fn connected(&self) -> Vec<StreamId> {
         let open = self
             .sidecars
             .iter()
             .filter(|(_, sidecar)| sidecar.open && !sidecar.frozen);
-        let open: Vec<_> = open.map(|(stream, _)| *stream).collect();
-        let index = number.checked_rem(open.len() as u64)?;
-        open.get(usize::try_from(index).ok()?).copied()
+        open.map(|(stream, _)| *stream).collect()
     }
 
-    /// All streams of the old leader are closed, and their messages lost. The new one knows the
-    /// names of the hosts, or none if it has restarted. Running sidecars reconnect.
-    fn elect(&mut self) {
-        let known = self.namespace.hosts().iter().map(|host| host.name.clone());
-        let known: BTreeSet<_> = known.collect();
-        let ends = self.now + WARM_UP;
-        let remembers = self.draw(4) > 0;
-        self.namespace = if remembers {
-            Namespace::with_expected_hosts(self.settings, known.clone(), ends)
-        } else {
-            Namespace::with_unknown_hosts(self.settings, ends)
-        };
-        self.awaited = (remembers.then_some(known), ends);
-        self.served.clear();
-        self.update_terminating();
-        let streams: Vec<_> = self.sidecars.keys().copied().collect();
-        for stream in streams {
-            let sidecar = self.sidecar(stream);
-            let lives = std::mem::take(&mut sidecar.open) && !sidecar.frozen;
-            let returns = sidecar.returns();
-            if lives {
-                let back = self.now + Duration::from_millis(1 + self.draw(MAX_RECONNECT_DELAY));
-                self.at(back, returns);
-            }
-        }
+    fn pick(&self, number: u64) -> Option<StreamId> {
+        let open = self.connected();
+        let index = number.checked_rem(open.len() as u64)?;
+        open.get(usize::try_from(index).ok()?).copied()
     }
 
     fn update_terminating(&mut self) {
@@ -256,7 +280,7 @@ impl Simulation {
 
     fn reconnect(&mut self, stream: StreamId) {
         let sidecar = self.sidecar(stream);
-        sidecar.open = false;
+        (sidecar.open, sidecar.serves) = (false, false);
         let returns = sidecar.returns();
         let (back, noticed) = (self.soon(), self.soon());
         self.at(back, returns);
@@ -280,22 +304,20 @@ impl Simulation {
         let host = sidecar.host();
         self.sidecars.insert(stream, sidecar);
         self.served.insert(stream);
+        self.is_open = true;
         self.event(Event::Opened { stream, host });
     }
 
     fn leave(&mut self, stream: StreamId) {
-        self.sidecar(stream).open = false;
+        let sidecar = self.sidecar(stream);
+        (sidecar.open, sidecar.serves) = (false, false);
         self.closed(stream);
     }
 
     /// The server notices that a stream is gone.
     fn closed(&mut self, stream: StreamId) {
+        self.served.remove(&stream);
         self.event(Event::Closed { stream });
-        if self.served.remove(&stream) && self.served.is_empty() {
-            self.namespace = Namespace::new(self.settings);
-            self.awaited = Default::default();
-            self.update_terminating();
-        }
     }
 
     /// Only clients that say so can report at any time.
@@ -338,8 +360,11 @@ impl Simulation {
         let Some(frame) = sidecar.outbox.pop() else {
             return;
         };
-        let explicit = sidecar.explicit;
+        let (explicit, step) = (sidecar.explicit, frame.order.step);
         if let Some(answer) = sidecar.handle_order(frame) {
+            if step == Step::Unlock {
+                self.count_conflicts(stream);
+            }
             // An answer that says what it answers may come twice.
             if explicit && self.draw(8) == 0 {
                 self.say(stream, answer.clone());
@@ -372,6 +397,9 @@ impl Simulation {
                     );
                 }
                 Command::Close { stream, .. } => self.timed_out(stream),
+                Command::Hold { .. } => {}
+                Command::Release { name, cause } => self.released(&name, cause),
+                Command::Replicate { version } => self.replicate(version),
             }
         }
     }
@@ -396,7 +424,8 @@ impl Simulation {
         let sidecar = self.sidecar(stream);
         assert!(sidecar.frozen, "{stream:?} answered and was closed");
         sidecar.open = false;
-        self.closed(stream);
+        // Later, as in the server: the remaining commands belong to the present state.
+        self.at(self.now, SimulatedEvent::Close(stream));
     }
 
     /// The table as the namespace would send it now.

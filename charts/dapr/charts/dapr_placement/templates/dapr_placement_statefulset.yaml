@@ -52,6 +52,9 @@ spec:
             - --keepalive-timeout={{ .Values.keepAliveTimeout }}
             - --disseminate-timeout={{ .Values.disseminateTimeout }}
             - --disseminate-coalesce-window={{ .Values.disseminateCoalesceWindow }}
+            {{- with .Values.unreachableHostTimeout }}
+            - --unreachable-host-timeout={{ . }}
+            {{- end }}
             {{- /* Until the kubelet finds the pod not ready, and the nodes have heard of it. */}}
             {{- with .Values.readinessProbe }}
             - --shutdown-delay-duration={{ add 3 (mul (.periodSeconds | default 10) (.failureThreshold | default 3)) | min 15 }}s

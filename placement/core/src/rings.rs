@@ -1,0 +1,87 @@
+//! An immutable copy of a table.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, OnceLock},
+};
+
+use crate::table::{Address, MESSAGE_LIMIT};
+
+/// The hash rings that sidecars build from one table: the hosts of each actor type.
+#[derive(Debug, Default)]
+pub struct Rings {
+    by_type: BTreeMap<Arc<str>, Vec<Arc<Address>>>,
+    /// A lower bound of the encoded size of the table, in bytes.
+    bytes: usize,
+    /// Built on first use, because most tables are replaced before a host is looked up.
+    by_host: OnceLock<BTreeMap<Arc<Address>, Vec<Arc<str>>>>,
+}
+
+// === impl Rings ===
+
+impl Rings {
+    pub(crate) fn new(by_type: BTreeMap<Arc<str>, Vec<Arc<Address>>>) -> Self {
+        let entry_bytes = |address: &Arc<Address>| 2 * address.name.len() + address.id.len();
+        let bytes = by_type
+            .iter()
+            .map(|(actor_type, ring)| {
+                actor_type.len() + ring.iter().map(entry_bytes).sum::<usize>()
+            })
+            .sum();
+        Self {
+            by_type,
+            bytes,
+            by_host: OnceLock::new(),
+        }
+    }
+
+    /// Returns false if the table is too large for a sidecar to have received it.
+    pub(crate) fn fits_in_a_message(&self) -> bool {
+        self.bytes <= MESSAGE_LIMIT
+    }
+
+    pub(crate) fn ring(&self, actor_type: &str) -> &[Arc<Address>] {
+        self.by_type.get(actor_type).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns each host with the actor types in whose rings it is, ordered by name.
+    pub(crate) fn hosts(&self) -> &BTreeMap<Arc<Address>, Vec<Arc<str>>> {
+        self.by_host.get_or_init(|| {
+            let mut by_host = BTreeMap::<_, Vec<_>>::new();
+            for (actor_type, ring) in &self.by_type {
+                for address in ring {
+                    let types = by_host.entry(Arc::clone(address)).or_default();
+                    types.push(Arc::clone(actor_type));
+                }
+            }
+            by_host
+        })
+    }
+
+    /// Returns the actor types in whose rings a host with this name is.
+    pub(crate) fn types_of(&self, name: &str) -> Vec<Arc<str>> {
+        let first = Address {
+            name: name.into(),
+            id: String::new(),
+            port: i64::MIN,
+        };
+        let hosts = self.hosts().range::<Address, _>(first..);
+        let named = hosts.take_while(|(address, _)| address.name == name);
+        named.flat_map(|(_, types)| types).cloned().collect()
+    }
+}
+
+/// Collects hosts with their actor types.
+impl FromIterator<(Address, Vec<String>)> for Rings {
+    fn from_iter<I: IntoIterator<Item = (Address, Vec<String>)>>(hosts: I) -> Self {
+        let mut by_type = BTreeMap::<_, Vec<_>>::new();
+        for (address, types) in hosts {
+            let address = Arc::new(address);
+            for actor_type in types {
+                let ring = by_type.entry(actor_type.into()).or_default();
+                ring.push(Arc::clone(&address));
+            }
+        }
+        Self::new(by_type)
+    }
+}

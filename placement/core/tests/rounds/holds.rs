@@ -1,0 +1,187 @@
+//! Hosts that may still run actors although their stream has ended.
+
+use std::{sync::Arc, time::Duration};
+
+use placement_core::{Address, Event, Host, Namespace, Operation, Settings, StreamId};
+
+use crate::script::{HOLD_TIMEOUT, INSTANT, SETTINGS, Script, TIMEOUT, host};
+
+const WARM_UP: Duration = Duration::from_secs(2);
+
+fn name(number: u64) -> String {
+    format!("10.0.0.{number}:1")
+}
+
+/// Opens a stream of the host with this number.
+fn connect(script: &mut Script, stream: u64, number: u64, types: &[&str]) -> String {
+    let host = Host {
+        name: name(number),
+        ..host(stream, types, Operation::Report)
+    };
+    let stream = StreamId(stream);
+    script.event(Event::Opened { stream, host })
+}
+
+fn lose(script: &mut Script, stream: u64) -> String {
+    let stream = StreamId(stream);
+    script.event(Event::Lost { stream })
+}
+
+/// Returns the numbers of the hosts in the ring of a type.
+fn ring(script: &Script, actor_type: &str) -> Vec<u64> {
+    let types = script.namespace.hosts().table().types();
+    let rings = types.filter(|(name, _)| *name == actor_type);
+    let hosts = rings.flat_map(|(_, hosts)| hosts);
+    let number = |host: &Address| (1..10).find(|number| name(*number) == host.name);
+    hosts.filter_map(number).collect()
+}
+
+/// Hosts 1 and 2 of type `a` have the table of version 2.
+fn two_hosts(settings: Settings) -> Script {
+    let mut script = Script::of(Namespace::new(settings));
+    connect(&mut script, 1, 1, &["a"]);
+    script.complete(&[1], 1);
+    connect(&mut script, 2, 2, &["a"]);
+    script.complete(&[1, 2], 2);
+    script
+}
+
+fn with_second_held() -> Script {
+    let mut script = two_hosts(SETTINGS);
+    assert_eq!(lose(&mut script, 2), "hold 10.0.0.2:1");
+    script
+}
+
+#[test]
+fn the_rings_of_a_held_host_do_not_change_but_other_rings_do() {
+    let mut script = with_second_held();
+    assert_eq!(
+        connect(&mut script, 3, 3, &["a", "b"]),
+        "1:lock 3, 3:lock 3"
+    );
+    assert_eq!(
+        (ring(&script, "a"), ring(&script, "b")),
+        (vec![1, 2], vec![3])
+    );
+}
+
+#[test]
+fn a_host_that_is_proved_gone_is_removed() {
+    let mut script = with_second_held();
+    let sent = script.event(Event::Gone { name: name(2) });
+    assert_eq!(sent, "Gone 10.0.0.2:1, 1:lock 3");
+    assert_eq!(ring(&script, "a"), [1]);
+}
+
+#[test]
+fn a_host_that_reconnects_is_released_without_a_round() {
+    let mut script = with_second_held();
+    let sent = connect(&mut script, 3, 2, &["a"]);
+    let push = "3:lock 2, 3:update 2, 3:unlock 2";
+    assert_eq!(sent, format!("Reconnected 10.0.0.2:1, {push}"));
+    assert!(!script.namespace.awaits_hosts());
+}
+
+#[test]
+fn a_host_that_has_already_reconnected_is_not_held() {
+    let mut script = two_hosts(SETTINGS);
+    connect(&mut script, 3, 2, &["a"]);
+    assert_eq!(lose(&mut script, 2), "");
+}
+
+#[test]
+fn a_silent_host_is_removed_at_the_timeout() {
+    let mut script = with_second_held();
+    assert_eq!(script.after(HOLD_TIMEOUT.saturating_sub(INSTANT)), "");
+    assert_eq!(script.after(INSTANT), "Expired 10.0.0.2:1, 1:lock 3");
+    assert_eq!(ring(&script, "a"), [1]);
+}
+
+#[test]
+fn a_timeout_of_zero_removes_a_lost_host_at_once() {
+    let mut script = two_hosts(Settings {
+        unreachable_host_timeout: Duration::ZERO,
+        ..SETTINGS
+    });
+    assert_eq!(lose(&mut script, 2), "1:lock 3");
+}
+
+#[test]
+fn a_terminating_pod_is_no_proof() {
+    let mut script = with_second_held();
+    let addresses = Arc::new([[10, 0, 0, 2].into()].into());
+    assert_eq!(script.event(Event::Terminating { addresses }), "");
+    assert_eq!(ring(&script, "a"), [1, 2]);
+}
+
+#[test]
+fn a_table_that_the_lost_host_has_not_acknowledged_is_never_unlocked() {
+    let mut script = two_hosts(SETTINGS);
+    connect(&mut script, 3, 3, &["a"]);
+    for stream in [1, 2, 3] {
+        script.answer(stream, Operation::Lock, 3);
+    }
+    for stream in [1, 3] {
+        script.answer(stream, Operation::Update, 3);
+    }
+    assert_eq!(lose(&mut script, 2), "hold 10.0.0.2:1, 1:lock 5, 3:lock 5");
+    assert_eq!(ring(&script, "a"), [1, 2]);
+}
+
+/// Host 3 has never been unlocked, like the silent clients in Dapr's integration suite.
+#[test]
+fn the_dissemination_timeout_holds_only_hosts_that_may_run_actors() {
+    let mut script = two_hosts(SETTINGS);
+    connect(&mut script, 3, 3, &["a", "b"]);
+    script.answer(1, Operation::Lock, 3);
+    let sent = script.after(TIMEOUT);
+    assert!(sent.contains("hold 10.0.0.2:1"), "{sent}");
+    assert!(!sent.contains("hold 10.0.0.3:1"), "{sent}");
+    assert_eq!(script.namespace.hosts().table().types().count(), 1);
+    assert_eq!(ring(&script, "a"), [1, 2]);
+}
+
+#[test]
+fn a_new_leader_serves_the_old_ring_until_the_missing_host_is_gone() {
+    let mut script = Script::new_leader(&[&name(1), &name(2)], WARM_UP);
+    connect(&mut script, 1, 1, &["x"]);
+    connect(&mut script, 3, 3, &["x"]);
+    let sent = script.after(WARM_UP);
+    assert_eq!(
+        sent,
+        "hold 10.0.0.2:1, Reconnected 10.0.0.1:1, 1:lock 2, 3:lock 2"
+    );
+    assert_eq!(ring(&script, "x"), [1, 2]);
+    script.event(Event::Gone { name: name(2) });
+    assert_eq!(ring(&script, "x"), [1, 3]);
+}
+
+fn replicating() -> Script {
+    let mut script = Script::of(Namespace::new(Settings {
+        replicated: true,
+        ..SETTINGS
+    }));
+    script.join(1, &["a"]);
+    script.answer(1, Operation::Lock, 1);
+    assert_eq!(script.answer(1, Operation::Update, 1), "replicate 1");
+    script
+}
+
+#[test]
+fn a_table_is_replicated_before_it_is_unlocked() {
+    let mut script = replicating();
+    assert_eq!(script.event(Event::Replicated { version: 0 }), "");
+    assert_eq!(script.event(Event::Replicated { version: 1 }), "1:unlock 1");
+}
+
+#[test]
+fn replication_that_does_not_complete_delays_the_unlock_only_until_its_timeout() {
+    let mut script = replicating();
+    let wait = script
+        .namespace
+        .deadline()
+        .unwrap()
+        .saturating_sub(script.now);
+    assert_eq!(script.after(wait.saturating_sub(INSTANT)), "");
+    assert_eq!(script.after(INSTANT), "1:unlock 1");
+}

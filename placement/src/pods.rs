@@ -1,0 +1,253 @@
+//! Watches the pods that have a sidecar. Hosts are named by address, so pods are matched by address.
+//!
+//! Sidecars do not report that they are terminating: they serve until the end of the grace period,
+//! and then abort running calls. The actors of a terminating pod therefore move early. The deletion
+//! of a pod also ends the hold of its host.
+//!
+//! Followers watch too, so that a new leader knows which pods were deleted during the election.
+
+use std::{
+    collections::{BTreeSet, HashMap},
+    net::IpAddr,
+    pin::pin,
+    sync::Arc,
+    time::Duration,
+};
+
+use futures::StreamExt as _;
+use k8s_openapi::{api::core::v1::Pod, apimachinery::pkg::apis::meta::v1::ObjectMeta};
+use kube::{Client, api::ListParams};
+use process::kubernetes::{self, Event, scoped_api};
+use serde::{Deserialize, Deserializer};
+use tokio::time::Instant;
+
+use crate::namespaces::Namespaces;
+
+/// The injector's label on pods that have a sidecar.
+const SIDECAR_LABEL: &str = "dapr.io/app-id";
+/// How long the address of a stopped pod is remembered. A hold begins within seconds of a pod's
+/// stop, or at the next election.
+const STOPPED_RETENTION: Duration = Duration::from_mins(10);
+
+/// A change of the watched pods.
+pub(crate) type PodEvent = Event<SidecarPod>;
+
+/// The fields that are read of a pod.
+#[derive(Clone, Debug, Deserialize, kube::Resource)]
+#[resource(inherit = Pod)]
+pub(crate) struct SidecarPod {
+    #[serde(deserialize_with = "reduced_metadata")]
+    metadata: ObjectMeta,
+    #[serde(default)]
+    status: Status,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+struct Status {
+    phase: Option<String>,
+    #[serde(default, rename = "podIPs")]
+    addresses: Option<Vec<Address>>,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+struct Address {
+    ip: String,
+}
+
+/// The addresses of running, terminating and recently stopped pods.
+///
+/// An address that no watched pod ever had does not count as stopped, because the host may be a VM
+/// or a pod outside the watch.
+#[derive(Debug, Default)]
+pub(crate) struct PodAddresses {
+    /// The pods that may be running, by namespace and name.
+    running: HashMap<(String, String), RunningPod>,
+    /// When the last pod with an address stopped, by namespace and address.
+    stopped: HashMap<(String, IpAddr), Instant>,
+    /// The number of running pods by namespace and address. Pods on the host network share one.
+    users: HashMap<(String, IpAddr), usize>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct RunningPod {
+    addresses: Vec<IpAddr>,
+    is_terminating: bool,
+}
+
+/// Passes the changes of pods in `scope` to the namespaces. An empty scope means all namespaces.
+pub(crate) async fn watch(client: Client, scope: String, namespaces: Namespaces) {
+    let pods = scoped_api(client, Some(scope.as_str()).filter(|name| !name.is_empty()));
+    let selector = ListParams::default().labels(SIDECAR_LABEL);
+    let mut events = pin!(kubernetes::watch(pods, selector));
+    while let Some(event) = events.next().await {
+        namespaces.handle_pod_event(event);
+    }
+}
+
+// === impl PodAddresses ===
+
+impl PodAddresses {
+    /// Applies an event. Returns true if [`Self::terminating`] may have changed.
+    pub(crate) fn handle_event(&mut self, event: PodEvent) -> bool {
+        match event {
+            Event::Reset(pods) => {
+                for key in self.running.keys().cloned().collect::<Vec<_>>() {
+                    self.set(key, None);
+                }
+                for pod in pods {
+                    self.set(pod.key(), pod.running());
+                }
+                true
+            }
+            Event::Apply(pod) => self.set(pod.key(), pod.running()),
+            Event::Delete(pod) => {
+                self.stopped
+                    .retain(|_, since| since.elapsed() < STOPPED_RETENTION);
+                self.set(pod.key(), None)
+            }
+        }
+    }
+
+    /// Returns true if the last pod with this address was deleted or has completed.
+    pub(crate) fn has_stopped(&self, namespace: &str, address: IpAddr) -> bool {
+        self.stopped.contains_key(&(namespace.into(), address))
+    }
+
+    /// Returns the addresses of the pods that are being deleted, by namespace.
+    pub(crate) fn terminating(&self) -> HashMap<String, Arc<BTreeSet<IpAddr>>> {
+        let mut namespaces: HashMap<String, BTreeSet<IpAddr>> = HashMap::new();
+        for ((namespace, _), pod) in self.running.iter().filter(|(_, pod)| pod.is_terminating) {
+            let all = namespaces.entry(namespace.clone()).or_default();
+            all.extend(&pod.addresses);
+        }
+        let shared = |(namespace, addresses)| (namespace, Arc::new(addresses));
+        namespaces.into_iter().map(shared).collect()
+    }
+
+    /// Replaces the state of a pod. Returns true if a terminating pod changed.
+    fn set(&mut self, key: (String, String), pod: Option<RunningPod>) -> bool {
+        let before = self.running.remove(&key);
+        for address in before.iter().flat_map(|pod| &pod.addresses) {
+            self.remove_user((key.0.clone(), *address));
+        }
+        for address in pod.iter().flat_map(|pod| &pod.addresses) {
+            self.add_user((key.0.clone(), *address));
+        }
+        let is_terminating = before.iter().chain(&pod).any(|pod| pod.is_terminating);
+        let is_changed = before != pod;
+        self.running.extend(pod.map(|pod| (key, pod)));
+        is_terminating && is_changed
+    }
+
+    fn add_user(&mut self, address: (String, IpAddr)) {
+        self.stopped.remove(&address);
+        *self.users.entry(address).or_default() += 1;
+    }
+
+    fn remove_user(&mut self, address: (String, IpAddr)) {
+        if let Some(count @ 2..) = self.users.remove(&address) {
+            self.users.insert(address, count - 1);
+        } else {
+            self.stopped.insert(address, Instant::now());
+        }
+    }
+}
+
+// === impl SidecarPod ===
+
+impl SidecarPod {
+    fn key(&self) -> (String, String) {
+        let metadata = &self.metadata;
+        let text = |part: &Option<String>| part.clone().unwrap_or_default();
+        (text(&metadata.namespace), text(&metadata.name))
+    }
+
+    /// Returns `None` if all containers of the pod have terminated for good.
+    fn running(&self) -> Option<RunningPod> {
+        let has_completed = matches!(self.status.phase.as_deref(), Some("Succeeded" | "Failed"));
+        let addresses = self.status.addresses.iter().flatten();
+        let addresses = addresses.filter_map(|address| address.ip.parse().ok());
+        (!has_completed).then(|| RunningPod {
+            addresses: addresses.collect(),
+            is_terminating: self.metadata.deletion_timestamp.is_some(),
+        })
+    }
+}
+
+/// Drops annotations and managed fields, because a list of all pods is in memory at once.
+fn reduced_metadata<'de, D: Deserializer<'de>>(deserializer: D) -> Result<ObjectMeta, D::Error> {
+    Ok(ObjectMeta {
+        annotations: None,
+        managed_fields: None,
+        ..ObjectMeta::deserialize(deserializer)?
+    })
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    pub(crate) fn pod(name: &str, ip: &str, terminating: bool) -> SidecarPod {
+        let deleted = terminating.then_some("2026-01-01T00:00:00Z");
+        let metadata = json!({"namespace": "shop", "name": name, "deletionTimestamp": deleted});
+        let pod = json!({"metadata": metadata, "status": {"podIPs": [{"ip": ip}]}});
+        serde_json::from_value(pod).unwrap()
+    }
+
+    fn terminating(pods: &PodAddresses) -> Vec<String> {
+        let all = pods.terminating();
+        let shop = all.get("shop").into_iter().flat_map(|all| all.iter());
+        shop.map(ToString::to_string).collect()
+    }
+
+    fn stopped(pods: &PodAddresses) -> Vec<u8> {
+        let has_stopped = |last: &u8| pods.has_stopped("shop", [10, 0, 0, *last].into());
+        (1..10).filter(has_stopped).collect()
+    }
+
+    #[test]
+    fn knows_the_pods_that_are_being_deleted() {
+        let mut pods = PodAddresses::default();
+        let all = vec![pod("a", "10.0.0.1", false), pod("b", "10.0.0.2", true)];
+        assert!(pods.handle_event(Event::Reset(all)));
+        assert_eq!(terminating(&pods), ["10.0.0.2"]);
+        assert!(pods.handle_event(Event::Apply(pod("a", "10.0.0.1", true))));
+        assert!(!pods.handle_event(Event::Apply(pod("a", "10.0.0.1", true))));
+        assert_eq!(terminating(&pods), ["10.0.0.1", "10.0.0.2"]);
+        assert!(pods.handle_event(Event::Delete(pod("b", "10.0.0.2", true))));
+        assert!(!pods.handle_event(Event::Delete(pod("c", "10.0.0.3", false))));
+        assert_eq!(terminating(&pods), ["10.0.0.1"]);
+        assert!(
+            pods.handle_event(Event::Apply(pod("a", "10.0.0.1", false))),
+            "another pod of that name"
+        );
+        assert!(pods.terminating().is_empty());
+    }
+
+    #[test]
+    fn accepts_pods_without_an_address() {
+        let pod = json!({"metadata": {"name": "a", "deletionTimestamp": "2026-01-01T00:00:00Z"}});
+        let pod = serde_json::from_value(pod).unwrap();
+        let mut pods = PodAddresses::default();
+        assert!(pods.handle_event(Event::Apply(pod)));
+        assert_eq!(terminating(&pods), Vec::<String>::new());
+    }
+
+    #[test]
+    fn an_address_has_stopped_once_its_last_pod_is_deleted_or_has_completed() {
+        let mut pods = PodAddresses::default();
+        let [a, b] = ["a", "b"].map(|name| pod(name, "10.0.0.1", true));
+        let (mut c, d) = (pod("c", "10.0.0.2", false), pod("d", "10.0.0.3", false));
+        pods.handle_event(Event::Reset(vec![a.clone(), b.clone(), c.clone(), d]));
+        pods.handle_event(Event::Delete(a));
+        assert!(stopped(&pods).is_empty(), "a terminating pod still runs");
+        pods.handle_event(Event::Delete(b));
+        c.status.phase = Some("Failed".into());
+        pods.handle_event(Event::Apply(c));
+        assert_eq!(stopped(&pods), [1, 2]);
+        pods.handle_event(Event::Reset(vec![pod("e", "10.0.0.1", false)]));
+        assert_eq!(stopped(&pods), [2, 3], "the first address is in use again");
+    }
+}

@@ -1,0 +1,99 @@
+//! Writes the tables of the leader to the replicated log.
+
+use std::{collections::HashMap, convert::Infallible, fmt::Display, time::Duration};
+
+use tokio::time::sleep;
+
+use super::{message::Changes, state_machine::StateMachine};
+use crate::{namespaces::Namespaces, shared::SettledTable};
+
+/// The pause after a failed write.
+const RETRY_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Replicates each table that a namespace settles, and confirms it to that namespace.
+///
+/// `write` must resolve when the entry is applied to `state_machine`. It has no timeout here: an
+/// abandoned entry could still be committed, and the next entries would build on the wrong state.
+/// A leader that cannot reach a majority loses its lease, which drops this future.
+pub(super) async fn replicate_tables<W: Future<Output = Result<(), E>>, E: Display>(
+    namespaces: &Namespaces,
+    state_machine: &StateMachine,
+    write: impl Fn(Changes) -> W,
+) -> Infallible {
+    loop {
+        let tables = namespaces.unreplicated_tables().await;
+        while let Err(error) = write_tables(&tables, state_machine, &write).await {
+            tracing::debug!(%error, "failed to replicate actor tables; retrying");
+            sleep(RETRY_INTERVAL).await;
+        }
+        tables.into_values().for_each(SettledTable::confirm);
+    }
+}
+
+async fn write_tables<W: Future<Output = Result<(), E>>, E>(
+    tables: &HashMap<String, SettledTable>,
+    state_machine: &StateMachine,
+    write: impl Fn(Changes) -> W,
+) -> Result<(), E> {
+    let update = state_machine.read(|roster| {
+        let tables = tables.iter();
+        roster.update(tables.map(|(namespace, table)| (namespace.as_str(), &*table.rings)))
+    });
+    for namespace in update.oversized {
+        tracing::warn!(
+            namespace,
+            "the actor table is too large to replicate; its actors can run twice if the leader hangs"
+        );
+    }
+    for changes in update.entries {
+        write(Changes(changes)).await?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{cell::RefCell, future::ready, sync::Arc};
+
+    use placement_core::Host;
+    use tokio::time::timeout;
+    use tokio_util::sync::CancellationToken;
+
+    use super::*;
+    use crate::{leader_lease::LeaderLease, send_queue::SendQueue, shared::test_config};
+
+    #[tokio::test(start_paused = true)]
+    async fn a_failed_write_is_repeated() {
+        let mut config = test_config(LeaderLease::unlimited());
+        config.settings.replicated = true;
+        let (namespaces, supervisor) = Namespaces::new(config);
+        let mut tasks = tokio::task::JoinSet::new();
+        tasks.spawn(supervisor.run(CancellationToken::new()));
+        let host = Host {
+            name: "10.0.0.1:50002".into(),
+            entities: vec!["counter".into()],
+            ..Host::default()
+        };
+        let queue = Arc::new(SendQueue::new(false));
+        let mut member = namespaces.join(host.clone(), queue).unwrap();
+        for _step in ["lock", "update"] {
+            member.send(host.clone()).await.unwrap();
+        }
+        let writes = RefCell::new(Vec::new());
+        let write = |changes: Changes| {
+            let mut writes = writes.borrow_mut();
+            writes.push(changes.0);
+            ready(if writes.len() == 1 {
+                Err("refused")
+            } else {
+                Ok(())
+            })
+        };
+        let state_machine = StateMachine::default();
+        let replicating = replicate_tables(&namespaces, &state_machine, write);
+        let _ = timeout(RETRY_INTERVAL * 10, replicating).await;
+        let writes = writes.into_inner();
+        assert_eq!(writes.len(), 2, "{writes:?}");
+        assert_eq!(writes[0], writes[1]);
+    }
+}
