@@ -82,8 +82,8 @@ pub struct Flags {
     /// Where the process runs
     #[arg(long, value_enum, default_value_t = Mode::Standalone)]
     pub mode: Mode,
-    /// Watch pods, to move actors away from pods that are terminating or deleted; requires
-    /// permission to list and watch pods
+    /// Watch pods, to move actors away from pods that are terminating or deleted, and publish
+    /// Events; requires permission to list and watch pods and to create Events
     #[arg(long)]
     pub follow_pods: bool,
     /// The namespace whose pods are followed; all when empty

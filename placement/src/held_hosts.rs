@@ -8,13 +8,14 @@ use futures::{
     stream::FuturesUnordered,
 };
 use placement_core::Release;
+use process::kubernetes::PodEvents;
 use tokio::{
     net::TcpStream,
     sync::Semaphore,
     time::{sleep, timeout},
 };
 
-use crate::shared::Shared;
+use crate::{events, shared::Shared};
 
 /// The pause between two checks of a host, and the timeout of one connection attempt.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
@@ -96,17 +97,13 @@ impl HeldHosts {
     }
 
     /// Reports the holds that began or expired since the last call, in one message each.
-    pub(crate) fn report(&mut self) {
+    pub(crate) fn report(&mut self, pod_events: &PodEvents) {
         let namespace = &self.probe.namespace;
         if let Some(hosts) = take_summary(&mut self.newly_held) {
-            let text = "hosts are unreachable; their actors stay assigned to them until they \
-                        reconnect, are proved to be gone, or --unreachable-host-timeout passes";
-            tracing::warn!(namespace, hosts, "{text}");
+            events::hosts_held(pod_events, namespace, &hosts);
         }
         if let Some(hosts) = take_summary(&mut self.expired) {
-            let text = "removed unreachable hosts after --unreachable-host-timeout; if they are \
-                        still running, their actors can run twice: stop or restart these sidecars";
-            tracing::warn!(namespace, hosts, "{text}");
+            events::holds_expired(pod_events, namespace, &hosts);
         }
     }
 }

@@ -3,6 +3,7 @@
 mod single_replica;
 
 use placement_core::{Peers, PeersError};
+use process::Health;
 use tokio_util::sync::CancellationToken;
 
 use self::single_replica::SingleReplica;
@@ -41,15 +42,20 @@ pub enum LeadershipError {
 
 impl Leadership {
     /// For a replica with these peers, which are connected to with `tls` if it is given, and serve
-    /// sidecars on port `api`, as this one does.
+    /// sidecars on port `api`, as this one does. The replica cannot lead while `health` is not live.
     ///
     /// # Errors
     /// If the election cannot be prepared.
-    pub(crate) fn new(peers: Peers, api: u16, tls: Option<Tls>) -> Result<Self, LeadershipError> {
+    pub(crate) fn new(
+        peers: Peers,
+        api: u16,
+        tls: Option<Tls>,
+        health: Health,
+    ) -> Result<Self, LeadershipError> {
         Ok(if peers.count() == 1 {
             Self::Single(SingleReplica::new(&peers))
         } else {
-            Self::Elected(Box::new(Replicas::new(peers, api, tls)?))
+            Self::Elected(Box::new(Replicas::new(peers, api, tls, health)?))
         })
     }
 

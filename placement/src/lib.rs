@@ -13,6 +13,7 @@
 
 mod actor_types;
 mod election;
+mod events;
 mod flags;
 mod held_hosts;
 mod leader_lease;

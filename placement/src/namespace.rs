@@ -6,6 +6,7 @@ use std::{collections::HashMap, sync::Arc};
 use placement_core::{
     Command, Event, MESSAGE_LIMIT, Namespace, Now, Order, StateTable, Step, StreamId,
 };
+use process::kubernetes::PodEvents;
 use tokio::{
     sync::mpsc,
     time::{Instant, timeout_at},
@@ -65,7 +66,7 @@ impl Task {
     }
 
     /// Runs until the namespace has neither streams nor held hosts, or is stopped.
-    pub(crate) async fn run(mut self) {
+    pub(crate) async fn run(mut self, events: PodEvents) {
         let mut batch = Vec::new();
         while self.receive(&mut batch).await {
             let counts = self.core.counts();
@@ -73,7 +74,7 @@ impl Task {
                 .drain(..)
                 .for_each(|message| self.handle_message(message));
             self.flush();
-            self.held.report();
+            self.held.report(&events);
             if self.core.counts() != counts {
                 self.shared
                     .config

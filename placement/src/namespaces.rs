@@ -9,6 +9,7 @@ use std::{
 
 use parking_lot::Mutex;
 use placement_core::{Counts, Event, Host, Namespace, Now, Roster, StateTables, StreamId};
+use process::{LoopMonitor, kubernetes::PodEvents};
 use tokio::{
     sync::{Notify, Semaphore, mpsc, oneshot},
     task::{JoinError, JoinSet},
@@ -34,7 +35,11 @@ pub struct Namespaces(Arc<Shared>);
 
 /// Runs the tasks of namespaces; see [`Namespaces::new`].
 #[derive(Debug)]
-pub struct Supervisor(mpsc::UnboundedReceiver<Task>);
+pub struct Supervisor {
+    queue: mpsc::UnboundedReceiver<Task>,
+    monitor: LoopMonitor,
+    events: PodEvents,
+}
 
 /// The registration of a stream in its namespace. Dropping it closes the stream there.
 #[derive(Debug)]
@@ -70,7 +75,12 @@ impl Namespaces {
             types: TypesQuota::default(),
             tasks,
         };
-        (Self(Arc::new(shared)), Supervisor(queue))
+        let supervisor = Supervisor {
+            queue,
+            monitor: LoopMonitor::default(),
+            events: PodEvents::default(),
+        };
+        (Self(Arc::new(shared)), supervisor)
     }
 
     pub(crate) fn config(&self) -> &Config {
@@ -246,6 +256,20 @@ impl Namespaces {
 // === impl Supervisor ===
 
 impl Supervisor {
+    /// Makes the tasks report their stalls to `monitor`, and their held hosts to `events`.
+    pub(crate) fn reporting_to(self, monitor: LoopMonitor, events: PodEvents) -> Self {
+        Self {
+            monitor,
+            events,
+            ..self
+        }
+    }
+
+    fn spawn(&self, tasks: &mut JoinSet<()>, task: Task) {
+        let running = task.run(self.events.clone());
+        tasks.spawn(self.monitor.clone().instrument(running));
+    }
+
     /// Runs every task until `stopping` and, after [`Namespaces::stop`], to its end.
     ///
     /// # Errors
@@ -254,14 +278,14 @@ impl Supervisor {
         let mut tasks = JoinSet::new();
         loop {
             tokio::select! {
-                Some(task) = self.0.recv() => drop(tasks.spawn(task.run())),
+                Some(task) = self.queue.recv() => self.spawn(&mut tasks, task),
                 Some(ended) = tasks.join_next() => ended?,
                 () = stopping.cancelled() => break,
             }
         }
-        self.0.close();
-        while let Some(task) = self.0.recv().await {
-            tasks.spawn(task.run());
+        self.queue.close();
+        while let Some(task) = self.queue.recv().await {
+            self.spawn(&mut tasks, task);
         }
         while let Some(ended) = tasks.join_next().await {
             ended?;

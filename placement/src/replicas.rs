@@ -31,9 +31,10 @@ use std::{convert::Infallible, sync::Arc, time::Duration};
 use identity::Listener;
 use openraft::{Config, ConfigError, EmptyNode, Raft, SnapshotPolicy, error::Fatal};
 use placement_core::Peers;
+use process::{Health, LoopMonitor};
 use tokio::{
     task::JoinSet,
-    time::{Instant, sleep_until},
+    time::{Instant, sleep, sleep_until},
 };
 use tokio_util::sync::CancellationToken;
 
@@ -83,6 +84,7 @@ pub(crate) struct Replicas {
     migration: Migration,
     tls: Option<Tls>,
     config: Arc<Config>,
+    health: Health,
 }
 
 /// Why this replica cannot take part in the election.
@@ -108,13 +110,19 @@ pub enum ReplicasError {
 
 impl Replicas {
     /// All replicas serve sidecars on port `api`.
-    pub(crate) fn new(peers: Peers, api: u16, tls: Option<Tls>) -> Result<Self, ReplicasError> {
+    pub(crate) fn new(
+        peers: Peers,
+        api: u16,
+        tls: Option<Tls>,
+        health: Health,
+    ) -> Result<Self, ReplicasError> {
         let (peers, client) = (Arc::new(peers), tls.as_ref().map(|tls| tls.client.clone()));
         Ok(Self {
             migration: Migration::new(Arc::clone(&peers), api, client),
             peers,
             tls,
             config: Arc::new(config()?),
+            health,
         })
     }
 
@@ -140,7 +148,9 @@ impl Replicas {
             migration: migration.clone(),
             holdoff_end,
         };
-        tasks.spawn(server.serve(listener));
+        let monitor = self.health.monitor("placement-raft");
+        tasks.spawn(monitor.clone().instrument(server.serve(listener)));
+        tasks.spawn(monitor_raft(raft.clone(), monitor));
         tasks.spawn(enable_elections(raft.clone(), holdoff_end));
         tasks.spawn(migration.clone().run(holdoff_end));
         let mut leader_loop =
@@ -167,6 +177,7 @@ impl Replicas {
         let clients = PeerClients {
             tls: self.tls.as_ref().map(|tls| tls.client.clone()),
             migration: self.migration.clone(),
+            health: self.health.clone(),
         };
         let log = Log::new(self.peers.ids().map(ToOwned::to_owned).collect());
         Ok(Raft::new(own, config, clients, log, state_machine).await?)
@@ -223,18 +234,68 @@ async fn enable_elections(raft: RaftNode, holdoff_end: Instant) -> Infallible {
     std::future::pending().await
 }
 
+/// Fails liveness if the main loop of the Raft node, which openraft spawns, stops handling requests.
+async fn monitor_raft(raft: RaftNode, monitor: LoopMonitor) -> Infallible {
+    loop {
+        let iteration = monitor.iteration();
+        // It fails if the Raft node has stopped, which the leader loop reports.
+        let _ = raft.with_raft_state(|_| ()).await;
+        drop(iteration);
+        sleep(VOTE_HOLDOFF).await;
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use openraft::async_runtime::WatchReceiver;
-    use tokio::time::timeout;
+    use tokio::{sync::watch, time::timeout};
 
     use super::*;
+    use crate::{LeaderLease, Namespaces, Role, shared::test_config};
+
+    /// Waits until exactly one replica leads, and that is not `former`.
+    async fn sole_leader(roles: &[watch::Receiver<Role>], former: Option<usize>) -> usize {
+        let deadline = Instant::now() + Duration::from_mins(1);
+        loop {
+            let leads = |replica: &usize| *roles[*replica].borrow() == Role::Leader;
+            match (0..roles.len()).filter(leads).collect::<Vec<_>>()[..] {
+                [leader] if Some(leader) != former => return leader,
+                _ => assert!(Instant::now() < deadline, "no other replica leads"),
+            }
+            sleep(HEARTBEAT_INTERVAL).await;
+        }
+    }
+
+    #[tokio::test]
+    async fn a_leader_with_a_stalled_loop_is_replaced() {
+        let ids = ["a", "b", "c"];
+        let entries = ids.map(|id| format!("{id}=127.0.0.1:{}", faults::uptime::free_port()));
+        let (healths, mut tasks) = (ids.map(|_| Health::default()), JoinSet::new());
+        let roles = [0, 1, 2].map(|replica| {
+            let peers = Peers::parse(ids[replica], entries.iter().map(String::as_str)).unwrap();
+            let replicas = Replicas::new(peers, 0, None, healths[replica].clone()).unwrap();
+            let ((role, receiver), lease) = (watch::channel(Role::Candidate), LeaderLease::none());
+            let election = ElectionHandle {
+                role,
+                namespaces: Namespaces::new(test_config(lease.clone())).0,
+                lease,
+                steps_down: true,
+            };
+            tasks.spawn(replicas.run(election, CancellationToken::new()));
+            receiver
+        });
+        let leader = sole_leader(&roles, None).await;
+        let _stalled = healths[leader].monitor("test").iteration();
+        let next = sole_leader(&roles, Some(leader)).await;
+        assert!(healths[next].is_live());
+    }
 
     /// With a term of its own it would depose a leader as soon as that reaches it.
     #[tokio::test(start_paused = true)]
     async fn a_replica_that_reaches_nobody_begins_no_term() {
         let entries = ["a=127.0.0.1:1", "b=127.0.0.1:2", "c=127.0.0.1:3"];
-        let replicas = Replicas::new(Peers::parse("c", entries).unwrap(), 0, None).unwrap();
+        let peers = Peers::parse("c", entries).unwrap();
+        let replicas = Replicas::new(peers, 0, None, Health::default()).unwrap();
         let raft = replicas.start(StateMachine::default()).await.unwrap();
         let elections = enable_elections(raft.clone(), Instant::now());
         let _ = timeout(VOTE_HOLDOFF * 10, elections).await;

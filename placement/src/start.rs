@@ -5,13 +5,14 @@ use std::{convert::Infallible, time::Duration};
 use placement_core::{Peers, PeersError};
 use process::{
     Process, Service, Target,
-    kubernetes::{ClientError, client},
+    kubernetes::{ClientError, PodEvents, client},
 };
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
     election::{ElectionHandle, Role},
+    events::report_roles,
     flags::{Flags, InvalidFlag, Keepalive},
     leader_lease::LeaderLease,
     leadership::{Leadership, LeadershipError},
@@ -127,27 +128,28 @@ impl Placement {
         let tls = tls?;
         identity_ready.ready();
 
-        self.watch_pods(&process).await?;
-        let leadership = Leadership::new(peers, flags.port, tls.clone())?;
+        let events = self.connect_to_kubernetes(&process).await?;
+        let leadership = Leadership::new(peers, flags.port, tls.clone(), process.health().clone())?;
         let rpc = Rpc::new(self.sessions(keepalive), tls.is_some());
         let tls = tls.map(|tls| tls.server);
         let listener = server::listen(&flags.listen_address, flags.port, tls).await?;
         serving.ready();
-        self.spawn_tasks(&process, leadership, leader_known, &stopping);
+        self.spawn_tasks(&process, leadership, leader_known, events, &stopping);
         let served = server::serve(listener.incoming(), rpc, keepalive, stopping);
         process.spawn("server", served);
         Ok(())
     }
 
-    /// Starts the watch of pods if `--follow-pods` is set.
-    async fn watch_pods(&self, process: &Process) -> Result<(), ClientError> {
-        if self.flags.follow_pods {
-            let client = client(self.flags.kubeconfig.as_deref()).await?;
-            let scope = self.flags.watch_namespace.clone();
-            let watching = pods::watch(client, scope, self.namespaces.clone());
-            process.spawn_until_stopping("pods", watching);
+    /// Starts the watch of pods and the publisher of Events, if `--follow-pods` is set.
+    async fn connect_to_kubernetes(&self, process: &Process) -> Result<PodEvents, ClientError> {
+        if !self.flags.follow_pods {
+            return Ok(PodEvents::default());
         }
-        Ok(())
+        let client = client(self.flags.kubeconfig.as_deref()).await?;
+        let scope = self.flags.watch_namespace.clone();
+        let watching = pods::watch(client.clone(), scope, self.namespaces.clone());
+        process.spawn_until_stopping("pods", watching);
+        Ok(PodEvents::start(process, Some(client), "dapr-placement"))
     }
 
     fn sessions(&self, keepalive: Keepalive) -> Sessions {
@@ -166,10 +168,14 @@ impl Placement {
         process: &Process,
         leadership: Leadership,
         leader_known: Target,
+        events: PodEvents,
         stopping: &CancellationToken,
     ) {
         let (role, namespaces) = (self.role, self.namespaces);
-        process.spawn("namespaces", self.supervisor.run(stopping.clone()));
+        let monitor = process.health().monitor("placement-namespace");
+        let supervisor = self.supervisor.reporting_to(monitor, events.clone());
+        process.spawn("namespaces", supervisor.run(stopping.clone()));
+        process.spawn_until_stopping("role-events", report_roles(role.subscribe(), events));
         let ending = end_streams(namespaces.clone(), stopping.clone());
         process.spawn("end-of-streams", ending);
         let lingering = linger(role.subscribe(), self.flags.linger(), stopping.clone());

@@ -67,7 +67,7 @@ impl LoopMonitor {
     ///
     /// This detects a future that spins or blocks its thread, for example on a deadlock. Time spent
     /// in `.await` counts only within [`monitored`], so an unreachable peer never causes a stall.
-    pub(crate) fn instrument<F: Future>(self, future: F) -> impl Future<Output = F::Output> {
+    pub fn instrument<F: Future>(self, future: F) -> impl Future<Output = F::Output> {
         // An `async` block that pins the future on its stack would store it twice.
         let mut future = Box::pin(CURRENT.scope(self.clone(), future));
         poll_fn(move |context| {

@@ -200,7 +200,7 @@ fn the_board_of_the_original_shows_what_it_knows() {
 }
 
 /// Where reasons are made, of Events and of conditions.
-const MAKERS: [&str; 15] = [
+const MAKERS: [&str; 16] = [
     "injector/src/events.rs",
     "operator/core/src/status/conditions.rs",
     "operator/core/src/status/references.rs",
@@ -208,6 +208,7 @@ const MAKERS: [&str; 15] = [
     "operator/core/src/canary.rs",
     "operator/src/services/mod.rs",
     "operator/src/watchdog/mod.rs",
+    "placement/src/events.rs",
     "scheduler/src/etcd/members.rs",
     "sentry/core/src/rotation/event.rs",
     "sentry/src/kubernetes/expiry.rs",

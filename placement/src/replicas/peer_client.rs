@@ -15,6 +15,7 @@ use openraft::{
     },
 };
 use placement_core::{Peers, Roster};
+use process::Health;
 use rustls::ClientConfig;
 use tokio::time::timeout;
 
@@ -29,6 +30,7 @@ use super::{
 pub(super) struct PeerClients {
     pub(super) tls: Option<Arc<ClientConfig>>,
     pub(super) migration: Migration,
+    pub(super) health: Health,
 }
 
 /// The client of one replica: connects with the first request, and again after a failure.
@@ -78,6 +80,11 @@ impl PeerClient {
         request: Request,
         option: &RPCOption,
     ) -> Result<Reply, Unreachable<Types>> {
+        // Without heartbeats the lease of a leader expires and its followers elect another replica.
+        // This also works if the stalled loop is the one that would transfer the leadership.
+        if !self.clients.health.is_live() {
+            return Err(unreachable(&io::Error::other("a main loop is stalled")));
+        }
         let reply = timeout(option.hard_ttl(), self.round_trip(&request)).await;
         let reply = reply.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
         self.log_reachability(reply.as_ref().err());

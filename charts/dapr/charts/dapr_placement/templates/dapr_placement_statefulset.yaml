@@ -77,6 +77,7 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
+            {{- include "trilby.podIdentityEnv" . | nindent 12 }}
             {{- include "trilby.env" (dict "root" . "env" dict) | nindent 12 }}
           ports:
             - name: api

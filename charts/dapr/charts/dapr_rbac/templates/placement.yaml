@@ -1,6 +1,6 @@
 {{- if and .Values.global.actors.enabled (eq .Values.global.actors.serviceName "placement") }}
 {{- $pods := include "rbac.placementRules" . }}
-{{- $here := include "rbac.trustBundleRules" . }}
+{{- $here := list (include "rbac.trustBundleRules" .) (include "rbac.podEventRules" .) | join "\n" }}
 {{- if .Values.global.rbac.namespaced }}
 {{- $here = printf "%s\n%s" $here $pods }}
 {{- end }}
