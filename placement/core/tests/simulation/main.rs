@@ -80,9 +80,10 @@ fn simulate(seed: u64, hold_timeout: Duration) -> usize {
         .collect();
     let mut simulation =
         Simulation::new(Duration::from_millis(window), hold_timeout, spread(!seed));
+    simulation.conflicts = Some(0);
     simulation.run(&actions);
     simulation.check_final_state();
-    simulation.conflicts
+    simulation.conflicts.expect("conflicts are counted")
 }
 
 fn run(seed: u64) {

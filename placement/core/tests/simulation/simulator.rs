@@ -81,8 +81,9 @@ pub(crate) struct Simulation {
     /// Whether the server keeps the namespace.
     is_open: bool,
     replicas: Replicas,
-    /// How often two sidecars would have activated the same actor.
-    pub(crate) conflicts: usize,
+    /// How often two sidecars would have activated the same actor. `None` disables this check,
+    /// whose cost is quadratic in the number of sidecars.
+    pub(crate) conflicts: Option<usize>,
     /// Addresses of pods that are being deleted.
     deleted: BTreeSet<IpAddr>,
     pub(crate) now: Duration,
@@ -110,7 +111,7 @@ impl Simulation {
             namespace: Namespace::new(settings),
             is_open: false,
             replicas: Replicas::default(),
-            conflicts: 0,
+            conflicts: None,
             deleted: BTreeSet::new(),
             awaited: Default::default(),
             served: BTreeSet::new(),

@@ -165,6 +165,9 @@ impl Simulation {
     ///
     /// With consistent hashing, two hosts own disjoint actors if each is in the ring of the other.
     pub(super) fn count_conflicts(&mut self, stream: StreamId) {
+        let Some(conflicts) = &mut self.conflicts else {
+            return;
+        };
         let own = &self.sidecars[&stream];
         let others = self.sidecars.values().filter(|other| !other.is_forgotten);
         for other in others.filter(|other| other.name != own.name) {
@@ -174,7 +177,7 @@ impl Simulation {
                     .zip(other.served_ring(actor_type));
                 rings.is_some_and(|(a, b)| !a.contains(&other.name) || !b.contains(&own.name))
             };
-            self.conflicts += usize::from(own.rings.ring.keys().any(overlaps));
+            *conflicts += usize::from(own.rings.ring.keys().any(overlaps));
         }
     }
 }
