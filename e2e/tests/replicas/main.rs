@@ -33,8 +33,6 @@ use visits::Visits;
 
 /// Within what a leader must be there again.
 const FAIL_OVER: Duration = Duration::from_secs(10);
-/// Without a leader for no longer than this, no call fails.
-const PATIENCE: Duration = Duration::from_secs(3);
 /// Longer than a leader of either kind goes on without a majority.
 const LEASE: Duration = Duration::from_millis(2500);
 /// Starts of everything.
@@ -113,21 +111,20 @@ async fn either_kind_takes_the_place_of_the_other() {
     visits.answered_within(START, Instant::now()).await;
     visits.forget();
     for maker in [Maker::Dapr, Maker::Ours] {
-        let replacing = async {
-            for replica in (0..3).rev() {
-                replicas.remove(replica).await;
-                tokio::time::sleep(LEASE).await;
-                replicas.led_within(FAIL_OVER).await;
-                replicas.add(replica, maker).await;
-            }
-        };
-        let gap = replicas.longest_gap(replacing).await;
-        visits.answered_within(START, Instant::now()).await;
-        daprds.check_orders();
-        let (outcome, failures) = visits.outcome();
-        println!("to {maker:?}: {gap:.2?} without a leader, {outcome}");
-        // Sidecars give up after five seconds, of which they need some to find the leader.
-        assert!(failures.is_empty() || gap > PATIENCE, "{failures:?}");
+        for replica in (0..3).rev() {
+            let leader = replicas.life(replicas.led_within(FAIL_OVER).await);
+            let removed = replicas.life(replica);
+            replicas.remove(replica).await;
+            tokio::time::sleep(LEASE).await;
+            replicas.led_within(FAIL_OVER).await;
+            replicas.add(replica, maker).await;
+            daprds.settled_within(FAIL_OVER, Some(removed)).await;
+            visits.answered_within(FAIL_OVER, Instant::now()).await;
+            daprds.check_orders();
+            let next = replicas.life(replicas.led_within(FAIL_OVER).await);
+            let outcome = visits.check_replacement(next != leader);
+            println!("replica {replica} to {maker:?}: leader {leader:?} to {next:?}, {outcome}");
+        }
     }
 }
 

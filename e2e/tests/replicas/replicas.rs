@@ -3,7 +3,6 @@
 use std::{
     net::Ipv4Addr,
     path::PathBuf,
-    pin::pin,
     process::{Child, Command, Stdio},
     sync::{
         Arc,
@@ -119,21 +118,6 @@ impl Replicas {
             .iter()
             .map(|replica| replica.ports.peer_address())
             .collect()
-    }
-
-    /// The longest time for which none led while something was done.
-    pub(crate) async fn longest_gap(&self, work: impl Future<Output = ()>) -> Duration {
-        let (mut longest, mut led) = (Duration::ZERO, Instant::now());
-        let mut work = pin!(work);
-        loop {
-            if self.leader().await.is_some() {
-                longest = longest.max(led.elapsed());
-                led = Instant::now();
-            }
-            if timeout(POLL_INTERVAL, &mut work).await.is_ok() {
-                return longest;
-            }
-        }
     }
 
     /// Stops a replica, and starts none in its place.

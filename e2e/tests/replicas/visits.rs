@@ -1,6 +1,7 @@
 //! Calls of actors through real sidecars, one after the other for each actor.
 
 use std::{
+    collections::BTreeSet,
     fmt,
     sync::Arc,
     time::{Duration, Instant},
@@ -24,9 +25,18 @@ pub(crate) struct Visits {
 struct Journal {
     actors: Vec<Actor>,
     calls: usize,
-    failures: Vec<String>,
+    failures: Vec<Failure>,
     slowest: Duration,
     splits: Vec<String>,
+}
+
+/// A call that failed.
+#[derive(Debug)]
+struct Failure {
+    actor: usize,
+    waited: Duration,
+    #[expect(dead_code, reason = "only printed when an assertion fails")]
+    error: String,
 }
 
 /// What is known of one actor.
@@ -51,6 +61,9 @@ const ACTORS: usize = 12;
 const PAUSE: Duration = Duration::from_millis(200);
 /// A new life begins with one call, which may have been tried twice.
 const BEGINNING: u64 = 2;
+/// A call that waits for a leader does not fail sooner. daprd gives up after 5 s, and needs a part
+/// of that time to find the leader.
+const PATIENCE: Duration = Duration::from_secs(3);
 
 // === impl Visits ===
 
@@ -107,8 +120,22 @@ impl Visits {
         outcome
     }
 
+    /// Checks the calls since the last check, during which one replica was replaced.
+    pub(crate) fn check_replacement(&self, leader_changed: bool) -> Outcome {
+        let (outcome, failures) = self.outcome();
+        assert!(
+            failures.is_empty() || leader_changed,
+            "calls failed under the same leader: {failures:?}"
+        );
+        assert!(
+            is_one_election(&failures),
+            "more calls failed than those that waited for one election: {failures:?}"
+        );
+        outcome
+    }
+
     /// What came of the calls since the last look, and those that failed.
-    pub(crate) fn outcome(&self) -> (Outcome, Vec<String>) {
+    fn outcome(&self) -> (Outcome, Vec<Failure>) {
         let mut journal = self.journal.lock();
         assert_eq!(journal.splits, Vec::<String>::new(), "actors lived twice");
         journal.take()
@@ -130,7 +157,7 @@ impl Journal {
         self.actors.iter().all(answered)
     }
 
-    fn take(&mut self) -> (Outcome, Vec<String>) {
+    fn take(&mut self) -> (Outcome, Vec<Failure>) {
         let failures = std::mem::take(&mut self.failures);
         let outcome = Outcome {
             calls: std::mem::take(&mut self.calls),
@@ -149,10 +176,14 @@ impl Journal {
                     self.splits.push(format!("actor {actor}: {split}"));
                 }
             }
-            Err(why) => {
+            Err(error) => {
                 self.actors[actor].failed_since += 1;
-                let taken = sent.elapsed();
-                self.failures.push(format!("after {taken:.2?}: {why}"));
+                let waited = sent.elapsed();
+                self.failures.push(Failure {
+                    actor,
+                    waited,
+                    error,
+                });
             }
         }
     }
@@ -176,6 +207,16 @@ impl Actor {
     }
 }
 
+/// Returns true if each actor lost at most one call, and that call timed out waiting for a leader.
+///
+/// On a busy machine an election can outlast the timeout of one call, but not that of two.
+fn is_one_election(failures: &[Failure]) -> bool {
+    let mut actors = BTreeSet::new();
+    failures
+        .iter()
+        .all(|failure| failure.waited >= PATIENCE && actors.insert(failure.actor))
+}
+
 /// Calls an actor through one sidecar after the other.
 async fn visit(actor: usize, sidecars: Vec<u16>, journal: Arc<Mutex<Journal>>) {
     let path = format!("/v1.0/actors/counter/actor-{actor}/method/visit");
@@ -195,4 +236,22 @@ fn an_actor_that_goes_on_where_it_had_left_is_seen() {
         assert_eq!(actor.answered(now, said), None);
     }
     assert!(actor.answered(now, "one 4").is_some());
+}
+
+#[test]
+fn an_election_explains_one_timed_out_call_per_actor() {
+    let failure = |actor, waited| Failure {
+        actor,
+        waited,
+        error: String::new(),
+    };
+    assert!(is_one_election(&[
+        failure(0, PATIENCE),
+        failure(1, PATIENCE)
+    ]));
+    assert!(!is_one_election(&[
+        failure(0, PATIENCE),
+        failure(0, PATIENCE)
+    ]));
+    assert!(!is_one_election(&[failure(0, Duration::ZERO)]));
 }
