@@ -5,14 +5,15 @@ use std::{
     convert::Infallible,
     sync::{
         Arc,
-        atomic::{AtomicU64, Ordering},
+        atomic::{AtomicI64, AtomicU64, Ordering},
     },
     time::Duration,
 };
 
-use process::now;
+use jiff::Timestamp;
+use process::{chain, kubernetes::PodEvents, now};
 use scheduler_core::{
-    Command, Event, Outcome, Scheduler, StreamId, Subscription, Trigger, Write,
+    Command, Event, Outcome, Scheduler, StreamId, Subscription, Trigger, Write, engine::Delivery,
     streams::SubscriptionError,
 };
 use tokio::{
@@ -23,7 +24,7 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use crate::metrics::Metrics;
+use crate::{events, metrics::Metrics};
 
 /// Events of one source that are not handled yet.
 const MAX_UNHANDLED: usize = 1024;
@@ -41,6 +42,8 @@ pub(crate) struct Events {
     messages: UnboundedSender<Message>,
     room: Arc<Semaphore>,
     streams: Arc<AtomicU64>,
+    /// The end of this replica's lease, in Unix milliseconds.
+    leased_until: Arc<AtomicI64>,
 }
 
 #[derive(Debug)]
@@ -68,6 +71,7 @@ pub(crate) struct Dispatcher {
     streams: HashMap<StreamId, UnboundedSender<Delivered>>,
     writes: UnboundedSender<Write>,
     metrics: Metrics,
+    pod_events: PodEvents,
 }
 
 // === impl Events ===
@@ -95,6 +99,13 @@ impl Events {
         let _ = self.messages.send(Message::Event(event, None));
     }
 
+    /// Reports that the replica may fire jobs until this time.
+    pub(crate) fn leased(&self, until: Timestamp) {
+        self.leased_until
+            .store(until.as_millisecond(), Ordering::Relaxed);
+        self.send_now(Event::Leased { until });
+    }
+
     /// Opens a stream.
     pub(crate) fn open(&self, subscription: Subscription) -> JobStream {
         let id = StreamId(self.streams.fetch_add(1, Ordering::Relaxed));
@@ -111,12 +122,28 @@ impl Events {
 // === impl JobStream ===
 
 impl JobStream {
-    /// The next job; `None` if the process is about to end. May be dropped before its end.
+    /// Returns the next job and its delivery ID, or `None` if the process is about to exit.
+    /// This method is cancel safe.
+    ///
+    /// A job can wait here for as long as the sidecar does not read. It is skipped if it has been
+    /// deleted or overwritten since, or if another replica may own it by now.
     ///
     /// # Errors
     /// If the stream is refused.
-    pub(crate) async fn next(&mut self) -> Result<Option<(u64, Trigger)>, SubscriptionError> {
-        self.deliveries.recv().await.transpose()
+    pub(crate) async fn next(&mut self) -> Result<Option<(u64, Delivery)>, SubscriptionError> {
+        while let Some((id, trigger)) = self.deliveries.recv().await.transpose()? {
+            let leased_until = self.events.leased_until.load(Ordering::Relaxed);
+            let is_leased = now().as_millisecond() < leased_until;
+            if is_leased && let Some(delivery) = trigger.delivery() {
+                return Ok(Some((id, delivery)));
+            }
+            self.events.send_now(Event::Acknowledged {
+                stream: self.id,
+                id,
+                outcome: Outcome::Undeliverable,
+            });
+        }
+        Ok(None)
     }
 
     /// Says how a delivery went.
@@ -141,20 +168,26 @@ impl Drop for JobStream {
 
 impl Dispatcher {
     /// A dispatcher that does nothing until it runs, the way to it, and what it wants written.
-    pub(crate) fn new(metrics: Metrics) -> (Self, Events, UnboundedReceiver<Write>) {
+    pub(crate) fn new(
+        in_flight_quota: u64,
+        metrics: Metrics,
+        pod_events: PodEvents,
+    ) -> (Self, Events, UnboundedReceiver<Write>) {
         let (sender, messages) = mpsc::unbounded_channel();
         let (writes, written) = mpsc::unbounded_channel();
         let events = Events {
             messages: sender,
             room: Arc::new(Semaphore::new(MAX_UNHANDLED)),
             streams: Arc::default(),
+            leased_until: Arc::default(),
         };
         let dispatcher = Self {
-            scheduler: Scheduler::default(),
+            scheduler: Scheduler::new(in_flight_quota),
             messages,
             streams: HashMap::new(),
             writes,
             metrics,
+            pod_events,
         };
         (dispatcher, events, written)
     }
@@ -222,8 +255,8 @@ impl Dispatcher {
                 } => self.deliver(stream, Ok((id, trigger))),
                 Command::Refuse { stream, error } => self.deliver(stream, Err(error)),
                 Command::Skip { name, error } => {
-                    let error: &(dyn std::error::Error + 'static) = &error;
-                    tracing::error!(name, error, "a stored job can't be fired");
+                    self.metrics.invalid_job();
+                    events::job_invalid(&self.pod_events, &name, &chain(&error));
                 }
                 Command::Count {
                     target,

@@ -6,6 +6,8 @@ use anyhow::{Result, ensure};
 use clap::{ArgAction, Args, Parser, ValueEnum};
 use config::{GoDuration, Quantity, args::boolean};
 
+use crate::LimitFlags;
+
 /// The scheduler: stores jobs and reminders, and hands them to sidecars when they are due
 #[derive(Parser, Clone, Debug)]
 #[command(name = "scheduler", version)]
@@ -56,9 +58,9 @@ pub struct Flags {
     /// Jobs whose progress is stored at once
     #[arg(long, default_value_t = 2048)]
     pub workers: u32,
-    /// Most bytes that the jobs of a namespace take
-    #[arg(long, default_value = "1Gi")]
-    pub namespace_space_quota: Quantity,
+    /// The limits for each namespace
+    #[command(flatten)]
+    pub limits: LimitFlags,
     /// The store
     #[command(flatten)]
     pub etcd: EtcdFlags,
@@ -109,16 +111,16 @@ pub struct EtcdFlags {
     #[arg(long, default_value = "revision")]
     pub etcd_compaction_mode: String,
     /// How many old revisions are kept, or for how long
-    #[arg(long, default_value = "1000000")]
+    #[arg(long, default_value = "10000")]
     pub etcd_compaction_retention: String,
     /// Transactions from one snapshot to the next
-    #[arg(long, default_value_t = 100_000)]
+    #[arg(long, default_value_t = 5_000)]
     pub etcd_snapshot_count: u64,
     /// Snapshots that are kept; 0 for all
     #[arg(long, default_value_t = 10)]
     pub etcd_max_snapshots: u32,
     /// Log files that are kept; 0 for all
-    #[arg(long, default_value_t = 10)]
+    #[arg(long, default_value_t = 5)]
     pub etcd_max_wals: u32,
     /// Most operations from one write to the disk to the next
     #[arg(long, default_value_t = 10_000)]

@@ -18,8 +18,11 @@ mod address;
 mod api;
 mod dispatcher;
 mod etcd;
+mod events;
 mod flags;
+mod job_store;
 mod jobs;
+mod limits;
 mod membership;
 mod metrics;
 mod migration;
@@ -33,6 +36,7 @@ mod writer;
 
 pub use etcd::launch;
 pub use flags::{EtcdFlags, Flags, Mode};
+pub use limits::LimitFlags;
 pub use start::start;
 
 /// Runs the service with the command line of this process, until it is asked to end.

@@ -2,8 +2,7 @@
 
 use std::{convert::Infallible, time::Duration};
 
-use futures::StreamExt;
-use process::{Backoff, now};
+use process::{Backoff, Health, chain, kubernetes::PodEvents, now};
 use prost::DecodeError;
 use proto::etcd::{TxnRequest, compare::TargetUnion};
 use scheduler_core::{Event, Quorum, Replica, Step, membership::LeadershipKey, name::LEADERSHIP};
@@ -18,9 +17,10 @@ use crate::{
     Flags,
     dispatcher::Events,
     etcd::{
-        Client, Lease,
-        request::{expect, put},
+        Client, Lease, Watch,
+        request::{expect, put_despite_alarm},
     },
+    events,
 };
 
 /// Between attempts, if etcd can't be reached.
@@ -29,6 +29,8 @@ const RETRY_INTERVALS: [Duration; 2] = [Duration::from_millis(100), Duration::fr
 /// After the death of a replica the others fire its jobs for this long, even if it is back at once:
 /// sidecars are connected to them, and come back to this one only within seconds.
 const TAKEOVER: Duration = Duration::from_secs(2);
+/// The time between two checks that no task of this process is stalled.
+const LIVENESS_INTERVAL: Duration = Duration::from_secs(2);
 
 /// This replica among the others.
 #[derive(Debug)]
@@ -40,6 +42,8 @@ pub(crate) struct Membership {
     etcd: Client,
     events: Events,
     quorum: watch::Sender<Option<Quorum>>,
+    health: Health,
+    pod_events: PodEvents,
 }
 
 /// Why a replica has to begin anew.
@@ -47,6 +51,8 @@ pub(crate) struct Membership {
 enum Failure {
     #[error("the lease was lost")]
     Lease,
+    #[error("a task is stalled, so the other replicas take over the jobs: {0}")]
+    Stalled(String),
     #[error("etcd: {0}")]
     Etcd(String),
     #[error("a key below {LEADERSHIP} is not of a scheduler; remove it")]
@@ -63,7 +69,14 @@ impl From<Status> for Failure {
 
 impl Membership {
     /// A replica whose rpcs are served at this address.
-    pub(crate) fn new(flags: &Flags, address: String, etcd: Client, events: &Events) -> Self {
+    pub(crate) fn new(
+        flags: &Flags,
+        address: String,
+        etcd: Client,
+        events: &Events,
+        health: Health,
+        pod_events: PodEvents,
+    ) -> Self {
         Self {
             id: flags.id.clone(),
             is_unique: flags.etcd.etcd_embed,
@@ -71,6 +84,8 @@ impl Membership {
             etcd,
             events: events.source(),
             quorum: watch::Sender::new(None),
+            health,
+            pod_events,
         }
     }
 
@@ -86,7 +101,7 @@ impl Membership {
             let begun = Instant::now();
             if let Err(failure) = self.join(&stopping).await {
                 self.stop_firing();
-                report(&failure);
+                events::membership_lost(&self.pod_events, &chain(&failure));
                 if begun.elapsed() > RETRY_INTERVALS[1] {
                     backoff.reset();
                 }
@@ -97,22 +112,33 @@ impl Membership {
 
     /// Ends without an error only when it is `stopping`.
     async fn join(&self, stopping: &CancellationToken) -> Result<(), Failure> {
-        let granted = stopping.run_until_cancelled(Lease::grant(&self.etcd)).await;
+        let granted = stopping.run_until_cancelled(async {
+            self.wait_for_liveness(true).await;
+            Lease::grant(&self.etcd).await
+        });
+        let granted = granted.await;
         let Some(lease) = granted.transpose()? else {
             return Ok(());
         };
-        let renewed = |left| {
-            let until = now() + left;
-            self.events.send_now(Event::Leased { until });
-        };
+        let renewed = |left| self.events.leased(now() + left);
         let result = tokio::select! {
             () = lease.lost(renewed) => return Err(Failure::Lease),
             result = self.run_membership(lease.id()) => result.map(|never| match never {}),
+            () = self.wait_for_liveness(false) => {
+                Err(Failure::Stalled(self.health.stalled().join(", ")))
+            }
             () = stopping.cancelled() => Ok(()),
         };
         self.stop_firing();
         lease.revoke().await;
         result
+    }
+
+    /// A replica that is not live must not hold a lease: it would own jobs and fire none of them.
+    async fn wait_for_liveness(&self, is_live: bool) {
+        while self.health.is_live() != is_live {
+            sleep(LIVENESS_INTERVAL).await;
+        }
     }
 
     async fn run_membership(&self, lease: i64) -> Result<Infallible, Failure> {
@@ -121,7 +147,7 @@ impl Membership {
             self.end_predecessor(&replica).await?;
         }
         let (mut keys, revision) = self.keys().await?;
-        let mut changes = self.etcd.watch(LEADERSHIP.to_owned(), revision + 1).await?;
+        let mut changes = Watch::open(&self.etcd, LEADERSHIP, revision).await?;
         loop {
             let step = replica.next_step(&keys)?;
             self.take_step(&replica, lease, step).await?;
@@ -165,7 +191,7 @@ impl Membership {
             Step::Update { previous, value } => {
                 let transaction = TxnRequest {
                     compare: vec![expect(key.clone(), TargetUnion::Value(previous.into()))],
-                    success: vec![put(key, value, lease)],
+                    success: vec![put_despite_alarm(key, value, lease)],
                     failure: Vec::new(),
                 };
                 self.etcd.transact(transaction).await?;
@@ -182,24 +208,61 @@ impl Membership {
     }
 
     async fn keys(&self) -> Result<(Vec<LeadershipKey>, i64), Status> {
-        let mut pages = std::pin::pin!(self.etcd.list(LEADERSHIP.to_owned()));
-        let (mut keys, mut revision) = (Vec::new(), 0);
-        while let Some(page) = pages.next().await.transpose()? {
-            revision = page.revision;
-            keys.extend(page.keys.into_iter().map(|found| LeadershipKey {
-                key: String::from_utf8_lossy(&found.key).into_owned(),
-                value: found.value.into(),
-            }));
-        }
-        Ok((keys, revision))
+        let (keys, revision) = self.etcd.snapshot(LEADERSHIP).await?;
+        let keys = keys.into_iter().map(|found| LeadershipKey {
+            key: String::from_utf8_lossy(&found.key).into_owned(),
+            value: found.value.into(),
+        });
+        Ok((keys.collect(), revision))
     }
 }
 
-/// Apart, because a borrowed error held over an await would pin the task to its thread.
-fn report(failure: &Failure) {
-    let error: &(dyn std::error::Error + 'static) = failure;
-    tracing::warn!(
-        error,
-        "this replica takes no part; joining the others again"
-    );
+#[cfg(test)]
+mod tests {
+    use process::LoopMonitor;
+    use tokio::time::{advance, pause, resume};
+
+    use super::*;
+    use crate::{dispatcher::Dispatcher, etcd::with_test_store, metrics::Metrics};
+
+    #[tokio::test]
+    async fn a_replica_gives_up_its_jobs_while_its_dispatcher_is_stalled() {
+        with_test_store(async |etcd| {
+            let flags: Flags = config::args::parse_from(["scheduler".into()]).unwrap();
+            let (_, events, _) = Dispatcher::new(0, Metrics::default(), PodEvents::default());
+            let (health, address) = (Health::default(), "localhost:50006".to_owned());
+            let membership = Membership::new(
+                &flags,
+                address,
+                etcd.clone(),
+                &events,
+                health.clone(),
+                PodEvents::default(),
+            );
+            let (mut quorum, stopping) = (membership.quorum(), CancellationToken::new());
+            let test = async {
+                let iteration = health.monitor("dispatcher").iteration();
+                quorum.wait_for(Option::is_some).await.unwrap();
+                let lease = etcd.snapshot(LEADERSHIP).await.unwrap().0[0].lease;
+                // Small steps let the replica renew its lease, so that it does not simply expire.
+                for _ in 0..LoopMonitor::STALL_TIMEOUT.as_secs() {
+                    pause();
+                    advance(Duration::from_secs(1)).await;
+                    resume();
+                    etcd.revision().await.unwrap();
+                }
+                quorum.wait_for(Option::is_none).await.unwrap();
+                while !etcd.snapshot(LEADERSHIP).await.unwrap().0.is_empty() {}
+                drop(iteration);
+                quorum.wait_for(Option::is_some).await.unwrap();
+                assert_ne!(etcd.snapshot(LEADERSHIP).await.unwrap().0[0].lease, lease);
+                stopping.cancel();
+            };
+            let both = Box::pin(async { tokio::join!(membership.run(stopping.clone()), test) });
+            tokio::time::timeout(Duration::from_mins(1), both)
+                .await
+                .unwrap();
+        })
+        .await;
+    }
 }

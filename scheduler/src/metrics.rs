@@ -31,6 +31,7 @@ pub(crate) struct Metrics {
     undelivered: Family<ByTarget, Counter>,
     deleted: Family<ByTarget, Counter>,
     bulk_deleted: Counter,
+    invalid: Counter,
     errors: Family<ByReason, Counter>,
     latency: Latency,
     in_flight: Family<ByGate, Gauge>,
@@ -79,6 +80,8 @@ impl Metrics {
     /// Registers all of them.
     pub(crate) fn register(&self, registry: &mut Registry) {
         registry.register_collector(Box::new(self.stored.clone()));
+        let help = "Times that a stored job was skipped because it cannot be scheduled";
+        registry.register("trilby_scheduler_invalid_jobs", help, self.invalid.clone());
         let to = registry;
         add(
             to,
@@ -153,6 +156,10 @@ impl Metrics {
 
     pub(crate) fn bulk_deleted(&self) {
         self.bulk_deleted.inc();
+    }
+
+    pub(crate) fn invalid_job(&self) {
+        self.invalid.inc();
     }
 
     pub(crate) fn error(&self, error: SidecarError) {

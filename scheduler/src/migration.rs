@@ -7,6 +7,10 @@ use std::{
     io,
     net::Ipv4Addr,
     path::{Path, PathBuf},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
@@ -17,13 +21,13 @@ use process::chain;
 use proto::etcd::{KeyValue, TxnRequest, compare::TargetUnion};
 use scheduler_core::name::JOBS;
 use scheduler_store::{Store, serve};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
 use crate::{
     etcd::{
-        Client, Credentials,
+        Client, Credentials, Lease, Pages,
         data_dir::STORE,
         request::{delete, expect, put},
     },
@@ -32,20 +36,65 @@ use crate::{
 
 /// Jobs that are moved at once. If the process dies, so many may come twice.
 const AT_ONCE: usize = 64;
+const PAGE_KEYS: usize = 1000;
 const RETRY_INTERVAL: Duration = Duration::from_mins(1);
+/// The prefix of the leased key by which a replica announces that it is moving jobs.
+const ANNOUNCEMENTS: &str = "trilby/migration/";
+/// The longest that a delete waits for a migration, and the time between its checks.
+const DELETE_TIMEOUT: Duration = Duration::from_secs(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Empties and removes the stores below this `--etcd-data-dir`, if there are any.
-pub(crate) async fn migrate(root: PathBuf, etcd: Client) -> Infallible {
-    while let Err(error) = move_stores(&root, &etcd).await {
-        let (error, path) = (chain(&*error), root.display().to_string());
-        tracing::error!(
-            error,
-            path,
-            "cannot move jobs to etcd, so they are not delivered; retrying"
-        );
-        sleep(RETRY_INTERVAL).await;
+/// The migration of this replica, and a view of those of the others. Clones share their state.
+#[derive(Clone, Debug)]
+pub(crate) struct Migration {
+    etcd: Client,
+    /// Covers the time before this replica has announced its migration.
+    is_pending: Arc<AtomicBool>,
+}
+
+// === impl Migration ===
+
+impl Migration {
+    pub(crate) fn new(etcd: Client) -> Self {
+        let is_pending = Arc::new(AtomicBool::new(true));
+        Self { etcd, is_pending }
     }
-    pending().await
+
+    /// Empties and removes the stores below this `--etcd-data-dir`, if there are any.
+    pub(crate) async fn run(self, root: PathBuf) -> Infallible {
+        loop {
+            let moved = move_stores(&root, &self.etcd).await;
+            // A file that cannot be read must not block deletes forever.
+            self.is_pending.store(false, Ordering::Relaxed);
+            let Err(error) = moved else {
+                return pending().await;
+            };
+            let (error, path) = (chain(&*error), root.display().to_string());
+            tracing::error!(
+                error,
+                path,
+                "cannot move jobs to etcd, so they are not delivered; retrying"
+            );
+            sleep(RETRY_INTERVAL).await;
+        }
+    }
+
+    /// Waits until no replica is moving jobs. A job that is deleted earlier would come back.
+    ///
+    /// # Errors
+    /// `UNAVAILABLE` if the migration takes longer than a request can wait.
+    pub(crate) async fn finished(&self) -> Result<(), Status> {
+        let finished = timeout(DELETE_TIMEOUT, async {
+            while self.is_pending.load(Ordering::Relaxed)
+                || !self.etcd.snapshot(ANNOUNCEMENTS).await?.0.is_empty()
+            {
+                sleep(POLL_INTERVAL).await;
+            }
+            Ok(())
+        });
+        let late = "jobs cannot be deleted while they are moved to etcd; retry later";
+        finished.await.map_err(|_| Status::unavailable(late))?
+    }
 }
 
 /// Each ID that a scheduler had there has a directory.
@@ -66,34 +115,44 @@ async fn move_stores(root: &Path, etcd: &Client) -> Result<()> {
 }
 
 async fn move_store(directory: &Path, etcd: &Client) -> Result<()> {
-    let store = Store::open(directory, u64::MAX)?;
-    let listener = Listener::bind(&[(Ipv4Addr::LOCALHOST, 0).into()], None).await?;
-    let source = Client::new(
-        &[listener.address()?.to_string()],
-        Credentials::default(),
-        None,
-    )?;
-    let done = CancellationToken::new();
-    let moved = async {
-        let _done = done.drop_guard_ref();
-        Ok(move_jobs(&source, etcd).await)
-    };
-    let ((), moved) = tokio::try_join!(serve(store, listener, done.clone()), moved)?;
-    Ok(moved?)
+    let moved = Lease::scope(etcd, |lease| async move {
+        let announcement = format!("{ANNOUNCEMENTS}{lease}");
+        etcd.create(announcement, Vec::new(), lease).await?;
+        let moved = with_store(
+            directory,
+            |source| async move { move_jobs(&source, etcd).await },
+        );
+        Ok(moved.await??)
+    });
+    moved.await?
 }
 
-/// Always the first page, since the store keeps no old revision for as long as etcd may take.
+/// Opens the store in a directory, and runs `work` with a client of it.
+pub(crate) async fn with_store<F: Future>(
+    directory: &Path,
+    work: impl FnOnce(Client) -> F,
+) -> Result<F::Output> {
+    let store = Store::open(directory, u64::MAX)?;
+    let listener = Listener::bind(&[(Ipv4Addr::LOCALHOST, 0).into()], None).await?;
+    let address = listener.address()?.to_string();
+    let client = Client::new(&[address], Credentials::default(), None)?;
+    let done = CancellationToken::new();
+    let worked = async {
+        let _done = done.drop_guard_ref();
+        Ok(work(client).await)
+    };
+    let ((), output) = tokio::try_join!(serve(store, listener, done.clone()), worked)?;
+    Ok(output)
+}
+
 async fn move_jobs(source: &Client, etcd: &Client) -> Result<(), Status> {
-    loop {
-        let page = source.list(JOBS.to_owned()).boxed().try_next().await?;
-        let jobs = page.unwrap_or_default().keys;
-        if jobs.is_empty() {
-            return Ok(());
-        }
-        let jobs = stream::iter(jobs).map(Ok);
+    let mut pages = Pages::new(source, JOBS, PAGE_KEYS);
+    while let Some(page) = pages.next().await? {
+        let jobs = stream::iter(page.keys).map(Ok);
         jobs.try_for_each_concurrent(AT_ONCE, |job| move_job(job, source, etcd))
             .await?;
     }
+    Ok(())
 }
 
 /// With how far it has come, unless its app has scheduled it anew.

@@ -1,27 +1,37 @@
 //! Deletes the jobs of deleted namespaces.
 
-use std::{collections::BTreeSet, convert::Infallible, pin::pin};
+use std::{collections::BTreeSet, convert::Infallible, pin::pin, time::Duration};
 
+use anyhow::Result;
 use futures::StreamExt;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::{Api, Client, ResourceExt, api::ListParams};
 use process::{
-    Backoff, Target,
-    kubernetes::{Event, watch_reduced},
+    Backoff, Target, chain,
+    kubernetes::{Event, PodEvents, is_missing, watch_reduced},
 };
 use scheduler_core::name;
-use std::time::Duration;
 
-use crate::{api::delete_jobs, etcd};
+use crate::{events, job_store::JobStore};
 
 /// Between the attempts at a deletion.
 const RETRY_INTERVALS: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(30)];
 
 /// Follows the namespaces of the cluster. What is deleted while no scheduler runs is not noticed.
-pub(crate) async fn follow(client: Client, etcd: etcd::Client, synced: Target) -> Infallible {
+pub(crate) async fn follow(
+    client: Client,
+    store: JobStore,
+    synced: Target,
+    pod_events: PodEvents,
+) -> Infallible {
     let name = |namespace: Namespace| Some(namespace.name_any());
     let api = Api::all(client);
-    let mut events = pin!(watch_reduced(api, "Namespace", ListParams::default(), name));
+    let mut events = pin!(watch_reduced(
+        api.clone(),
+        "Namespace",
+        ListParams::default(),
+        name
+    ));
     let mut known = BTreeSet::new();
     loop {
         let deleted = match events.next().await {
@@ -41,18 +51,112 @@ pub(crate) async fn follow(client: Client, etcd: etcd::Client, synced: Target) -
             None => std::future::pending().await,
         };
         for namespace in deleted {
-            delete(&etcd, &namespace).await;
+            clean_up(&api, &store, &namespace, &pod_events).await;
         }
     }
 }
 
-async fn delete(etcd: &etcd::Client, namespace: &str) {
+async fn clean_up(api: &Api<Namespace>, store: &JobStore, namespace: &str, pod_events: &PodEvents) {
     let mut backoff = Backoff::new(RETRY_INTERVALS[0], RETRY_INTERVALS[1]);
-    let prefixes = name::of_namespace(namespace);
-    let keys: Vec<_> = prefixes.iter().flat_map(|it| delete_jobs(it)).collect();
-    while let Err(status) = etcd.apply(keys.clone()).await {
-        tracing::warn!(%status, namespace, "the jobs of a deleted namespace are still there");
+    loop {
+        let exists = async {
+            match api.get_metadata(namespace).await {
+                Err(error) if is_missing(&error) => Ok(false),
+                found => Ok(found.map(|_| true)?),
+            }
+        };
+        match delete_jobs(store, namespace, exists)
+            .await
+            .map_err(|error| chain(&*error))
+        {
+            Ok(0) => return,
+            Ok(jobs) => return events::namespace_jobs_deleted(pod_events, namespace, jobs),
+            Err(error) => {
+                tracing::warn!(
+                    error,
+                    namespace,
+                    "failed to delete jobs of deleted namespace"
+                );
+            }
+        }
         backoff.wait().await;
     }
-    tracing::info!(namespace, "deleted the jobs of a deleted namespace");
+}
+
+/// Deletes the jobs of a namespace unless it `exists`, and returns their number.
+///
+/// This can run long after the deletion, when a namespace with the same name has been created.
+/// The revision is read before the namespace is found absent, so all jobs of a new namespace have
+/// a later revision and are kept.
+async fn delete_jobs(
+    store: &JobStore,
+    namespace: &str,
+    exists: impl Future<Output = Result<bool>>,
+) -> Result<usize> {
+    let revision = store.revision().await?;
+    if exists.await? {
+        return Ok(0);
+    }
+    let mut deleted = 0;
+    for prefix in name::of_namespace(namespace) {
+        deleted += store
+            .delete_all(&prefix, usize::MAX, Some(revision))
+            .await?;
+    }
+    Ok(deleted)
+}
+
+#[cfg(test)]
+mod tests {
+    use process::kubernetes::testing::answers;
+    use rstest::rstest;
+    use serde_json::json;
+
+    use super::*;
+    use crate::etcd::with_test_store;
+
+    const OLD: &str = "app||staging||shop||old";
+    const NEW: &str = "actorreminder||staging||cart||1||new";
+
+    #[rstest]
+    #[case::deleted(404, false)]
+    #[case::created_again(200, true)]
+    #[tokio::test]
+    async fn jobs_are_deleted_only_if_the_namespace_is_still_absent(
+        #[case] code: u16,
+        #[case] survives: bool,
+    ) {
+        with_test_store(async |etcd| {
+            let store = JobStore::new(etcd, None, None);
+            store.create(OLD, Vec::new()).await.unwrap();
+            let server = answers(move |_, _| (code, json!({"code": code, "metadata": {}})));
+            clean_up(
+                &Api::all(server.client()),
+                &store,
+                "staging",
+                &PodEvents::default(),
+            )
+            .await;
+            assert_eq!(store.get(OLD).await.unwrap().is_some(), survives);
+        })
+        .await;
+    }
+
+    #[tokio::test]
+    async fn a_job_stored_after_the_namespace_was_found_absent_survives() {
+        with_test_store(async |etcd| {
+            let store = JobStore::new(etcd, None, None);
+            store.create(OLD, Vec::new()).await.unwrap();
+            let absent_then_created = async {
+                store.create(NEW, Vec::new()).await?;
+                Ok(false)
+            };
+            delete_jobs(&store, "staging", absent_then_created)
+                .await
+                .unwrap();
+            assert!(store.get(OLD).await.unwrap().is_none());
+            assert!(store.get(NEW).await.unwrap().is_some());
+        })
+        .await;
+    }
 }

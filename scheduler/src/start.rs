@@ -3,21 +3,22 @@
 use std::{convert::Infallible, time::Duration};
 
 use anyhow::{Context as _, Result};
-use process::{Process, Target};
+use process::{Process, Target, kubernetes::PodEvents};
 use scheduler_core::Write;
 use tokio::{sync::mpsc::UnboundedReceiver, time::sleep};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
     address,
-    api::{Api, Space},
-    dispatcher::Dispatcher,
-    etcd::{self, Client, InProcess, Server, defragment},
+    api::{Api, Budgets},
+    dispatcher::{Dispatcher, Events},
+    etcd::{self, Capacity, Client, InProcess, Maintenance, Server},
     flags::Flags,
+    job_store::JobStore,
     jobs::Jobs,
     membership::Membership,
     metrics::Metrics,
-    migration::migrate,
+    migration::Migration,
     namespaces,
     peer_certificate::PeerCertificate,
     replicas::{ReplicasApi, Topology},
@@ -37,6 +38,7 @@ struct Scheduler {
     client: Option<kube::Client>,
     security: Option<Security>,
     metrics: Metrics,
+    pod_events: PodEvents,
     address: String,
 }
 
@@ -74,6 +76,7 @@ pub async fn start(process: Process, flags: Flags) -> Result<()> {
     process.metrics(|registry| metrics.register(registry));
     let scheduler = Scheduler {
         address: address::broadcast(&flags)?,
+        pod_events: PodEvents::start(&process, client.clone(), "dapr-scheduler"),
         process,
         flags,
         client,
@@ -138,43 +141,31 @@ impl Scheduler {
         let (security, client) = (self.security.as_ref(), self.client.as_ref());
         let topology = Topology::new(&self.process, &self.flags, security, client)?;
         let etcd = self.start_etcd(&stops, topology.clone()).await?;
-        if let Some(root) = self.flags.etcd.etcd_migrate_from.clone() {
-            self.spawn("migration", migrate(root, etcd.clone()));
-        }
-        let (dispatcher, events, progress) = Dispatcher::new(self.metrics.clone());
+        let store = JobStore::new(etcd.clone(), self.maintain(&etcd), self.migrate(&etcd));
+        let limits = self.flags.limits.limits(self.security.is_some());
+        let (dispatcher, events, progress) = Dispatcher::new(
+            limits.in_flight,
+            self.metrics.clone(),
+            self.pod_events.clone(),
+        );
         self.spawn("dispatcher", dispatcher.run());
         let writer = Writer::new(etcd.clone(), &events, self.flags.workers);
         self.write(writer, progress, &stops);
 
-        let address = self.address.clone();
-        let membership = Membership::new(&self.flags, address, etcd.clone(), &events);
-        let jobs = Jobs::new(etcd.clone(), &events, membership.quorum());
+        let jobs = self.join(&etcd, &events, &stops);
         let hosts = jobs.hosts();
-        let space = Space {
-            usage: jobs.usage(),
-            quota: self.flags.namespace_space_quota,
-        };
+        let budgets = Budgets::new(limits, jobs.usage(), jobs.hosts(), self.pod_events.clone());
         let left = stops.left.clone();
         self.process.spawn::<Infallible>("jobs", async move {
             jobs.run(left).await;
             Ok(())
         });
-        let delay = self.flags.process().shutdown_delay();
-        let membership = run_membership(membership, stops.clone(), delay);
-        self.process.spawn("membership", membership);
-        let client = self.client.clone();
-        if let Some(client) = client.filter(|_| self.flags.follow_namespaces) {
-            let synced = self.process.health().target(NAMESPACES);
-            self.spawn(
-                "namespaces",
-                namespaces::follow(client, etcd.clone(), synced),
-            );
-        }
+        self.follow_namespaces(&store);
         let (metrics, stopping) = (self.metrics.clone(), self.process.stopping());
         let replicas =
             topology.map(|topology| ReplicasApi::server(etcd.clone(), topology, &self.flags));
         let has_tls = self.security.is_some();
-        let api = Api::new(etcd, space, events, hosts, has_tls, metrics, stopping);
+        let api = Api::new(store, budgets, events, hosts, has_tls, metrics, stopping);
         let served = server::serve(listener, api, replicas, stops.left);
         self.process.spawn("server", served);
         serving.ready();
@@ -214,13 +205,60 @@ impl Scheduler {
         let (client, address) = (server.client(), server.address());
         self.process
             .append_metrics(move || etcd::metrics(address.clone()));
-        let running = server.run(ready, stops.left.clone());
+        let running = server.run(ready, self.pod_events.clone(), stops.left.clone());
         self.process.spawn::<Infallible>("etcd", async move {
             running.await;
             Ok(())
         });
-        self.spawn("defragment", defragment(client.clone()));
         Ok(client)
+    }
+
+    /// Starts the maintenance of this replica's etcd member, if it runs one.
+    fn maintain(&self, etcd: &Client) -> Option<Capacity> {
+        let flags = Some(&self.flags.etcd).filter(|flags| flags.has_members())?;
+        let has_space = self.process.health().target("scheduler-etcd-space");
+        let maintenance = Maintenance::new(etcd.clone(), flags, has_space, self.pod_events.clone());
+        let capacity = maintenance.capacity();
+        self.spawn("maintenance", maintenance.run());
+        Some(capacity)
+    }
+
+    fn migrate(&self, etcd: &Client) -> Option<Migration> {
+        let root = self.flags.etcd.etcd_migrate_from.clone()?;
+        let migration = Migration::new(etcd.clone());
+        self.spawn("migration", migration.clone().run(root));
+        Some(migration)
+    }
+
+    /// Joins the other replicas, and returns the task that follows this replica's share of jobs.
+    fn join(&self, etcd: &Client, events: &Events, stops: &ShutdownTokens) -> Jobs {
+        let membership = Membership::new(
+            &self.flags,
+            self.address.clone(),
+            etcd.clone(),
+            events,
+            self.process.health().clone(),
+            self.pod_events.clone(),
+        );
+        let jobs = Jobs::new(
+            etcd.clone(),
+            events,
+            membership.quorum(),
+            self.pod_events.clone(),
+        );
+        let delay = self.flags.process().shutdown_delay();
+        let membership = run_membership(membership, stops.clone(), delay);
+        self.process.spawn("membership", membership);
+        jobs
+    }
+
+    fn follow_namespaces(&self, store: &JobStore) {
+        let client = self.client.clone();
+        if let Some(client) = client.filter(|_| self.flags.follow_namespaces) {
+            let synced = self.process.health().target(NAMESPACES);
+            let follow = namespaces::follow(client, store.clone(), synced, self.pod_events.clone());
+            self.spawn("namespaces", follow);
+        }
     }
 
     fn write(&self, writer: Writer, progress: UnboundedReceiver<Write>, stops: &ShutdownTokens) {

@@ -1,13 +1,13 @@
-//! Stores how far jobs have come: many jobs in a transaction, and several transactions at once.
+//! Stores the progress of jobs: many jobs per transaction, and several transactions at once.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::time::Duration;
 
-use futures::{StreamExt, stream};
+use futures::{StreamExt, stream::FuturesUnordered};
 use process::Backoff;
 use prost::Message;
-use proto::etcd::{TxnRequest, TxnResponse, compare::TargetUnion, response_op::Response};
+use proto::etcd::{RequestOp, ResponseOp, TxnRequest, TxnResponse, compare::TargetUnion};
 use scheduler_core::{
-    Event, Write,
+    Event, Write, WriteQueue, WriteResult,
     engine::Change,
     name::{COUNTERS, JOBS},
 };
@@ -17,18 +17,19 @@ use crate::{
     dispatcher::Events,
     etcd::{
         Client,
-        request::{delete, expect, nested, put},
+        request::{delete, expect, first_key, get, nested, nested_response, put},
     },
+    jobs::stored_counter,
 };
 
-/// Jobs in a transaction. An etcd of others allows 128 operations, counted with those within.
+/// The number of jobs per transaction. An external etcd allows 128 operations by default.
 const BATCH: usize = 100;
-/// Most transactions under way. With more, each would hold fewer jobs.
+/// The most concurrent transactions. With more, each would hold fewer jobs.
 const MAX_TRANSACTIONS: usize = 4;
-/// Between the attempts at what etcd refuses.
+/// The shortest and the longest pause before a rejected transaction is retried.
 const RETRY_INTERVALS: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(10)];
 
-/// Stores what the dispatcher wants stored, and tells it so.
+/// Executes the writes of the dispatcher and reports their results to it.
 #[derive(Debug)]
 pub(crate) struct Writer {
     etcd: Client,
@@ -39,7 +40,7 @@ pub(crate) struct Writer {
 // === impl Writer ===
 
 impl Writer {
-    /// Stores the progress of about so many jobs at once.
+    /// Creates a writer that stores the progress of about `jobs` jobs at once.
     pub(crate) fn new(etcd: Client, events: &Events, jobs: u32) -> Self {
         Self {
             etcd,
@@ -48,102 +49,135 @@ impl Writer {
         }
     }
 
-    /// Ends with the dispatcher.
-    pub(crate) async fn run(self, writes: UnboundedReceiver<Write>) {
-        let writes = stream::unfold(writes, async |mut writes| {
-            let write = writes.recv().await?;
-            Some((write, writes))
-        });
-        let batches = writes.ready_chunks(BATCH);
-        batches
-            .for_each_concurrent(self.transactions, |batch| self.store(batch))
-            .await;
-    }
-
-    async fn store(&self, batch: Vec<Write>) {
-        let writes = latest(batch);
-        let success = writes.values().map(transaction).map(nested).collect();
-        let answer = self.transact(TxnRequest {
-            success,
-            ..TxnRequest::default()
-        });
-        let applied = applied(answer.await);
-        for (Write { version, .. }, applied) in writes.into_values().zip(applied) {
-            self.events.send(Event::Written { version, applied }).await;
+    /// Runs until the dispatcher has stopped and all of its writes are stored.
+    pub(crate) async fn run(self, mut writes: UnboundedReceiver<Write>) {
+        let (mut queue, mut received) = (WriteQueue::default(), Vec::new());
+        let mut running = FuturesUnordered::new();
+        loop {
+            while running.len() < self.transactions && !queue.is_empty() {
+                running.push(self.store(queue.batch(BATCH)));
+            }
+            tokio::select! {
+                1.. = writes.recv_many(&mut received, BATCH * MAX_TRANSACTIONS) => {
+                    received.drain(..).for_each(|write| queue.push(write));
+                }
+                Some(()) = running.next() => {}
+                else => return,
+            }
         }
     }
 
-    /// A job waits until its progress is stored, so this never gives up.
+    async fn store(&self, batch: Vec<Write>) {
+        let response = self.transact(TxnRequest {
+            success: batch.iter().map(operation).collect(),
+            ..TxnRequest::default()
+        });
+        let response = response.await;
+        let revision = response.header.unwrap_or_default().revision;
+        for (write, response) in batch.into_iter().zip(response.responses) {
+            let result = result(response, revision);
+            self.events.send(Event::Written { write, result }).await;
+        }
+    }
+
+    /// Retries without limit, because a job waits until its progress is stored. Each operation is
+    /// conditional, so a late attempt has no effect.
     async fn transact(&self, transaction: TxnRequest) -> TxnResponse {
         let mut backoff = Backoff::new(RETRY_INTERVALS[0], RETRY_INTERVALS[1]);
         loop {
             match self.etcd.transact(transaction.clone()).await {
-                Ok(answer) => return answer,
-                Err(status) => {
-                    tracing::error!(%status, "the progress of jobs was not stored; trying again");
-                }
+                Ok(response) => return response,
+                Err(status) => tracing::error!(%status, "failed to store job progress; retrying"),
             }
             backoff.wait().await;
         }
     }
 }
 
-/// The last write of each job, by name. There are two where the job went to another replica and came back
-/// before the first was stored; etcd refuses a transaction that writes a key twice.
-fn latest(batch: Vec<Write>) -> BTreeMap<Arc<str>, Write> {
-    let named = batch
-        .into_iter()
-        .map(|it| (Arc::clone(&it.version.name), it));
-    named.collect()
-}
-
-/// Nothing is written for a job that has changed, but its old counter may go.
-fn transaction(write: &Write) -> TxnRequest {
+fn operation(write: &Write) -> RequestOp {
     let name = &write.version.name;
-    let (job, counter) = (format!("{JOBS}{name}"), format!("{COUNTERS}{name}"));
-    let is_same = expect(
+    let (job, counter_key) = (format!("{JOBS}{name}"), format!("{COUNTERS}{name}"));
+    let job_is_unmodified = expect(
         job.clone(),
         TargetUnion::ModRevision(write.version.revision),
     );
-    let (success, failure) = match &write.change {
-        Change::Count(progress) => (vec![put(counter, progress.encode_to_vec(), 0)], Vec::new()),
-        Change::Finish => (
-            vec![delete(counter.clone()), delete(job)],
-            vec![delete(counter)],
-        ),
+    let success = match write.change {
+        Change::Count { counter, replaces } => vec![nested(TxnRequest {
+            compare: vec![expect(
+                counter_key.clone(),
+                TargetUnion::ModRevision(replaces),
+            )],
+            success: vec![put(counter_key.clone(), counter.encode_to_vec(), 0)],
+            failure: vec![get(counter_key)],
+        })],
+        Change::Finish => vec![delete(counter_key), delete(job)],
     };
-    TxnRequest {
-        compare: vec![is_same],
+    nested(TxnRequest {
+        compare: vec![job_is_unmodified],
         success,
-        failure,
-    }
+        failure: Vec::new(),
+    })
 }
 
-fn applied(answer: TxnResponse) -> impl Iterator<Item = bool> {
-    let answers = answer.responses.into_iter().map(|answer| answer.response);
-    answers.map(|answer| matches!(answer, Some(Response::ResponseTxn(inner)) if inner.succeeded))
+/// Interprets the response to an [`operation`].
+fn result(response: ResponseOp, revision: i64) -> WriteResult {
+    let Some(job) = nested_response(response).filter(|job| job.succeeded) else {
+        return WriteResult::JobModified;
+    };
+    match job.responses.into_iter().find_map(nested_response) {
+        Some(counter) if !counter.succeeded => {
+            WriteResult::CounterModified(first_key(counter).map(stored_counter))
+        }
+        _ => WriteResult::Applied { revision },
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use scheduler_core::{engine::Version, record::Counter};
+    use scheduler_core::{Version, record::Counter};
 
     use super::*;
+    use crate::etcd::with_test_store;
 
-    #[test]
-    fn a_transaction_has_a_job_once_and_the_last_of_its_writes() {
-        let write = |name: &str, count| Write {
-            version: Version {
-                revision: 1,
-                name: name.into(),
-            },
-            change: Change::Count(Counter {
-                count,
-                ..Counter::default()
-            }),
+    async fn execute(etcd: &Client, revision: i64, change: Change) -> WriteResult {
+        let name = "a".into();
+        let version = Version { revision, name };
+        let transaction = TxnRequest {
+            success: vec![operation(&Write { version, change })],
+            ..TxnRequest::default()
         };
-        let writes = latest(vec![write("b", 1), write("a", 1), write("b", 2)]);
-        let writes: Vec<_> = writes.into_values().collect();
-        assert_eq!(writes, [write("a", 1), write("b", 2)]);
+        let mut response = etcd.transact(transaction).await.unwrap();
+        result(
+            response.responses.remove(0),
+            response.header.unwrap().revision,
+        )
+    }
+
+    #[tokio::test]
+    async fn late_writes_change_nothing() {
+        with_test_store(async |etcd| {
+            etcd.apply(vec![put("dapr/jobs/a", "job", 0)])
+                .await
+                .unwrap();
+            let job = etcd.revision().await.unwrap();
+            let count = |count| Change::Count {
+                counter: Counter {
+                    count,
+                    ..Counter::default()
+                },
+                replaces: 0,
+            };
+            let applied = WriteResult::Applied { revision: job + 1 };
+            assert_eq!(execute(&etcd, job, count(9)).await, applied);
+            let counter = async || etcd.get("dapr/counters/a".into()).await.unwrap();
+            let stored = counter().await;
+
+            let conflict = WriteResult::CounterModified(stored.clone().map(stored_counter));
+            assert_eq!(execute(&etcd, job, count(1)).await, conflict);
+            let older_version = execute(&etcd, job - 1, Change::Finish).await;
+            assert_eq!(older_version, WriteResult::JobModified);
+            assert_eq!(counter().await, stored);
+        })
+        .await;
     }
 }

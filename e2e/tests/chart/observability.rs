@@ -210,6 +210,7 @@ const MAKERS: [&str; 16] = [
     "operator/src/watchdog/mod.rs",
     "placement/src/events.rs",
     "scheduler/src/etcd/members.rs",
+    "scheduler/src/events.rs",
     "sentry/core/src/rotation/event.rs",
     "sentry/src/kubernetes/expiry.rs",
     "sentry/src/kubernetes/restart.rs",

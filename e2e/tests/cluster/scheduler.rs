@@ -6,7 +6,7 @@ use cluster::until;
 use e2e::{Apps, Install, steps};
 use serde_json::{Value, json};
 
-use crate::stage::with_own_control_plane;
+use crate::stage::{stage, with_own_control_plane};
 
 const LOST: &str = "dapr-scheduler-server-1";
 
@@ -28,6 +28,28 @@ fn a_replica_that_lost_its_disk_gets_the_data_from_the_others() {
         install.kube.control_plane().run(&other).unwrap();
         told_once(apps, &name);
         install.ready().unwrap();
+    });
+}
+
+/// Only a real API server shows whether the scheduler has the permissions that this needs.
+#[test]
+fn the_jobs_of_a_deleted_namespace_are_deleted() {
+    stage(|install, apps| {
+        let job = json!({"dueTime": "24h", "data": {"a": "b"}});
+        steps::post(apps, "front", "/v1.0-alpha1/jobs/tomorrow", &job).unwrap();
+        apps.down().unwrap();
+        let command = [
+            "get",
+            "events",
+            "--field-selector=reason=NamespaceJobsDeleted",
+            "--output=jsonpath={.items[*].message}",
+        ];
+        until("the deletion is reported", Duration::from_mins(2), || {
+            let messages = install.kube.control_plane().run(&command)?;
+            let mut words = messages.split_whitespace();
+            Ok(words.find(|word| *word == apps.kube.namespace()).map(drop))
+        })
+        .unwrap();
     });
 }
 

@@ -5,19 +5,24 @@
 //! ```text
 //!            due                    ack                   written
 //!   queued ───────► in flight ─────────────► writing ──────────────► queued, or gone
-//!     ▲                 │ no stream
-//!     └──── staged ◄────┘
-//!      a stream for it
+//!     ▲              │  │ ▲
+//!     │    no stream │  │ │ the window has room
+//!     └──── staged ◄─┘  ▼ │
+//!  a stream opens     deferred
 //! ```
 //!
 //! So a job never overlaps with itself, has at most one write under way, and repeats one tick at
 //! most if the replica dies. The next tick is queued only when the last one is stored.
+//!
+//! A counter is written with compare-and-swap. A write that was delayed, for example by a network
+//! partition, therefore cannot undo the progress that another replica has stored since.
 //!
 //! The engine outlives a change of replicas. [`Engine::stop`] ends deliveries, [`Engine::load`]
 //! takes the jobs that are owned from now on, and [`Engine::start`] drops those that are no more.
 //! What was in flight and is still owned waits for its acknowledgement, where Dapr's scheduler
 //! would deliver it again.
 
+mod deferred;
 mod entry;
 mod summary;
 
@@ -29,9 +34,12 @@ use std::{
 
 use jiff::Timestamp;
 
-pub use self::entry::{Delivery, JobError, StoredJob, Trigger, Version};
-use self::entry::{Entry, State};
+pub use self::entry::{Delivery, JobError, StoredCounter, StoredJob, Trigger, Version};
 pub use self::summary::{JobState, Summary};
+use self::{
+    deferred::Deferred,
+    entry::{Entry, State},
+};
 use crate::{job::Outcome, membership::Partition, record::Counter};
 
 /// What must be written to the store, by one transaction. [`Engine::written`] has to follow, or
@@ -47,10 +55,29 @@ pub struct Write {
 /// See [`Write`].
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Change {
-    /// If the job's key still has the revision: put its counter.
-    Count(Counter),
-    /// If the job's key still has the revision: delete it and its counter; else the counter alone.
+    /// Puts the counter, if neither the job nor its counter has been modified.
+    Count {
+        /// The new counter.
+        counter: Counter,
+        /// The modification revision that the counter's key must have; 0 if it must not exist.
+        replaces: i64,
+    },
+    /// Deletes the job and its counter, if the job has not been modified.
     Finish,
+}
+
+/// The result of a [`Write`].
+#[derive(Clone, Debug, PartialEq)]
+pub enum WriteResult {
+    /// The change was stored.
+    Applied {
+        /// The revision of the transaction.
+        revision: i64,
+    },
+    /// Nothing was stored, because the job was overwritten or deleted.
+    JobModified,
+    /// Nothing was stored, because the counter was modified. Contains the current counter, if any.
+    CounterModified(Option<StoredCounter>),
 }
 
 /// See the module's text.
@@ -66,6 +93,7 @@ pub struct Engine {
     queue: BTreeSet<(Timestamp, Version)>,
     /// Jobs that no stream takes.
     staged: BTreeSet<Arc<str>>,
+    deferred: Deferred,
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -137,6 +165,10 @@ impl Engine {
             match entry.state {
                 State::Queued => drop(self.queue.remove(&(entry.due, entry.version(&name)))),
                 State::Staged => drop(self.staged.remove(&name)),
+                State::Deferred => {
+                    let job = (entry.due, entry.version(&name));
+                    self.deferred.remove(entry.consumer(&name), &job);
+                }
                 _ => {}
             }
         }
@@ -146,15 +178,41 @@ impl Engine {
     pub fn next_due(&mut self, now: Timestamp) -> Option<Trigger> {
         self.deadline().filter(|due| *due <= now)?;
         let (_, version) = self.queue.pop_first()?;
-        let entry = self.jobs.get_mut(&version.name)?;
-        self.deliveries += 1;
-        entry.state = State::InFlight(self.deliveries);
-        Some(entry.trigger(version, self.deliveries))
+        self.hand_over(version)
+    }
+
+    /// Takes back a job that was just handed over, until [`Engine::next_deferred`] returns it.
+    pub fn defer(&mut self, trigger: &Trigger) {
+        if let Some(entry) = self.jobs.get_mut(&trigger.version.name) {
+            entry.state = State::Deferred;
+            let job = (entry.due, trigger.version.clone());
+            self.deferred.insert(trigger.consumer(), job);
+        }
+    }
+
+    /// Returns true if any job is deferred.
+    pub fn has_deferred(&self) -> bool {
+        !self.deferred.is_empty()
+    }
+
+    /// Hands over a deferred job of a namespace, for a consumer that `has_room` accepts.
+    pub fn next_deferred(
+        &mut self,
+        namespace: &str,
+        has_room: impl Fn(&str) -> bool,
+    ) -> Option<Trigger> {
+        let version = self.deferred.pop(namespace, has_room)?;
+        self.hand_over(version)
+    }
+
+    /// Returns true if all jobs are loaded and no other replica can own them.
+    pub fn is_running(&self) -> bool {
+        self.phase == Phase::Running
     }
 
     /// When the next job is due.
     pub fn deadline(&self) -> Option<Timestamp> {
-        let first = self.queue.first().filter(|_| self.phase == Phase::Running);
+        let first = self.queue.first().filter(|_| self.is_running());
         first.map(|(due, _)| *due)
     }
 
@@ -162,15 +220,20 @@ impl Engine {
     /// changed, and no other replica may own it.
     pub fn is_deliverable(&self, trigger: &Trigger) -> bool {
         let entry = self.jobs.get(&trigger.version.name);
-        self.phase == Phase::Running && entry.is_some_and(|entry| entry.has_delivered(trigger))
+        self.is_running() && entry.is_some_and(|entry| entry.has_delivered(trigger))
     }
 
     /// Ends a delivery. An undeliverable job is staged until [`Engine::release`]. Ignored if the
     /// delivery does not matter any more.
-    pub fn resolve(&mut self, trigger: &Trigger, outcome: Outcome) -> Option<Write> {
+    pub fn resolve(
+        &mut self,
+        now: Timestamp,
+        trigger: &Trigger,
+        outcome: Outcome,
+    ) -> Option<Write> {
         let entry = self.jobs.get_mut(&trigger.version.name);
         let entry = entry.filter(|entry| entry.has_delivered(trigger))?;
-        let change = entry.resolve(outcome);
+        let change = entry.resolve(now, outcome);
         if entry.state == State::Staged {
             self.staged.insert(trigger.version.name.clone());
         }
@@ -180,17 +243,29 @@ impl Engine {
         })
     }
 
-    /// Ends a write. `applied` tells whether the key still had the revision; if not, the job's new
-    /// version comes by [`Engine::put`], or has come.
-    pub fn written(&mut self, version: &Version, applied: bool) {
-        let Some(entry) = self.jobs.get(&version.name) else {
-            return;
+    /// Completes a write. Returns another write if the first one lost a race and is still needed.
+    ///
+    /// The result is ignored unless the job is waiting for exactly this write.
+    pub fn written(&mut self, write: Write, result: WriteResult) -> Option<Write> {
+        let entry = self.jobs.get_mut(&write.version.name);
+        let entry = entry.filter(|entry| entry.is_waiting_for(&write))?;
+        let version = write.version;
+        let change = match (write.change, result) {
+            // A new version of the job arrives by `put`.
+            (Change::Finish, _) | (_, WriteResult::JobModified) => {
+                self.delete(&version.name);
+                return None;
+            }
+            (_, WriteResult::Applied { revision }) => {
+                entry.counter_revision = revision;
+                None
+            }
+            (_, WriteResult::CounterModified(stored)) => entry.reconcile(stored.as_ref()),
         };
-        if entry.is(version, State::Finishing) || (entry.is(version, State::Writing) && !applied) {
-            self.delete(&version.name);
-        } else if entry.is(version, State::Writing) {
+        if change.is_none() {
             self.enqueue(&version.name);
         }
+        change.map(|change| Write { version, change })
     }
 
     /// Queues the staged jobs whose names start with this, since there is a stream for them.
@@ -207,6 +282,13 @@ impl Engine {
     /// Counts all jobs, by [`crate::name::consumer`].
     pub fn summaries(&self, now: Timestamp) -> BTreeMap<&str, Summary> {
         summary::summaries(self.jobs.iter().map(|(name, entry)| (&**name, entry)), now)
+    }
+
+    fn hand_over(&mut self, version: Version) -> Option<Trigger> {
+        let entry = self.jobs.get_mut(&version.name)?;
+        self.deliveries += 1;
+        entry.state = State::InFlight(self.deliveries);
+        Some(entry.trigger(version, self.deliveries))
     }
 
     fn enqueue(&mut self, name: &Arc<str>) {

@@ -16,7 +16,7 @@ use crate::{
 pub enum Outcome {
     /// The stream acknowledged it.
     Success,
-    /// The stream refused it, or too many wait for the same gate: the failure policy applies.
+    /// The stream refused it: the failure policy applies.
     Failed,
     /// No stream took it, or the stream ended: nothing is counted, and it waits for another.
     Undeliverable,
@@ -82,9 +82,11 @@ impl Ticks {
         self.next(counter)
     }
 
-    /// Counts a delivery that failed, and was due at this time. When the job is due next, for the
-    /// same tick or, if that is given up, for another; `None` if it is finished.
-    pub fn fail(&self, counter: &mut Counter, due: Timestamp) -> Option<Timestamp> {
+    /// Counts a delivery that failed at `failed_at`.
+    ///
+    /// Returns the time of the retry. If the tick has no retries left, returns the time of the next
+    /// tick, or `None` if the job is finished.
+    pub fn fail(&self, counter: &mut Counter, failed_at: Timestamp) -> Option<Timestamp> {
         counter.attempts = counter.attempts.saturating_add(1);
         match self.retries {
             Some(Constant {
@@ -94,7 +96,7 @@ impl Ticks {
                 let interval = interval.unwrap_or_default();
                 let interval = SignedDuration::from_secs(interval.seconds.max(0))
                     .saturating_add(SignedDuration::from_nanos(interval.nanos.max(0).into()));
-                Some(due.checked_add(interval).unwrap_or(Timestamp::MAX))
+                Some(failed_at.checked_add(interval).unwrap_or(Timestamp::MAX))
             }
             _ => self.succeed(counter),
         }

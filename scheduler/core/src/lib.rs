@@ -16,18 +16,25 @@
 
 pub mod engine;
 pub mod job;
+pub mod maintenance;
 pub mod membership;
 pub mod name;
+pub mod pagination;
+mod rate;
 pub mod record;
 pub mod schedule;
 pub mod scheduler;
 pub mod streams;
-mod usage;
+pub mod usage;
+mod windows;
+mod write_queue;
 
-pub use engine::{Engine, StoredJob, Trigger, Version, Write};
+pub use engine::{Engine, StoredCounter, StoredJob, Trigger, Version, Write, WriteResult};
 pub use job::Outcome;
 pub use membership::{Partition, Quorum, Replica, Step};
+pub use rate::RateLimiter;
 pub use record::{JobMetadata, Spec};
 pub use scheduler::{Command, Event, Scheduler};
 pub use streams::{StreamId, Streams, Subscription};
 pub use usage::Usage;
+pub use write_queue::WriteQueue;

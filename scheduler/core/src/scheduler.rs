@@ -1,14 +1,15 @@
 //! One replica of the scheduler: its jobs and its streams.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::{SignedDuration, Timestamp};
 
 use crate::{
-    engine::{Engine, JobError, StoredJob, Summary, Trigger, Version, Write},
+    engine::{Engine, JobError, StoredJob, Summary, Trigger, Write, WriteResult},
     job::Outcome,
     membership::Quorum,
     streams::{GateMetric, Output, StreamId, Streams, Subscription, SubscriptionError, TargetType},
+    windows::{self, Windows},
 };
 
 /// How many due jobs are fired at most before other events are heard, so that acknowledgements are not
@@ -41,10 +42,10 @@ pub enum Event {
     },
     /// A [`Command::Write`] has been carried out.
     Written {
-        /// That of the write.
-        version: Version,
-        /// Whether the job's key still had the revision.
-        applied: bool,
+        /// The write.
+        write: Write,
+        /// Its result.
+        result: WriteResult,
     },
     /// A stream was opened; its first message was authorised.
     Opened {
@@ -59,7 +60,7 @@ pub enum Event {
         stream: StreamId,
         /// The delivery.
         id: u64,
-        /// [`Outcome::Success`] or [`Outcome::Failed`].
+        /// The stream's response, or [`Outcome::Undeliverable`] if the shell did not send the job.
         outcome: Outcome,
     },
     /// A stream has ended, whatever the reason.
@@ -91,7 +92,7 @@ pub enum Command {
         /// Why.
         error: SubscriptionError,
     },
-    /// Log that a stored job can't be fired.
+    /// Report a stored job that cannot be scheduled. It stays in the store and is not fired.
     Skip {
         /// The composed name.
         name: String,
@@ -112,10 +113,13 @@ pub enum Command {
 }
 
 /// See the module's text.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Scheduler {
     engine: Engine,
     streams: Streams,
+    windows: Windows,
+    /// Namespaces whose windows may have room for deferred jobs.
+    refunded: BTreeSet<String>,
     leased_until: Timestamp,
     commands: Vec<Command>,
 }
@@ -123,6 +127,19 @@ pub struct Scheduler {
 // === impl Scheduler ===
 
 impl Scheduler {
+    /// Creates a replica that keeps at most about `in_flight_quota` bytes of unacknowledged jobs in
+    /// flight per namespace. Further due jobs wait and are not counted as failed.
+    pub fn new(in_flight_quota: u64) -> Self {
+        Self {
+            engine: Engine::default(),
+            streams: Streams::default(),
+            windows: Windows::new(in_flight_quota),
+            refunded: BTreeSet::new(),
+            leased_until: Timestamp::default(),
+            commands: Vec::new(),
+        }
+    }
+
     /// Handles one event.
     pub fn handle(&mut self, now: Timestamp, event: Event) -> Vec<Command> {
         match event {
@@ -135,7 +152,10 @@ impl Scheduler {
             Event::Loaded => self.engine.start(),
             Event::Put(job) => self.put(job),
             Event::Deleted { name } => self.engine.delete(&name),
-            Event::Written { version, applied } => self.engine.written(&version, applied),
+            Event::Written { write, result } => {
+                let next = self.engine.written(write, result);
+                self.commands.extend(next.map(Command::Write));
+            }
             Event::Opened {
                 stream,
                 subscription,
@@ -154,12 +174,9 @@ impl Scheduler {
     /// Hands over jobs that are due. To be called after [`Scheduler::wait`], also if that is zero
     /// again at once; harmless at any other time.
     pub fn fire_due(&mut self, now: Timestamp) -> Vec<Command> {
-        for _ in 0..MAX_FIRED_AT_ONCE {
-            let due = self.is_leased(now).then(|| self.engine.next_due(now));
-            let Some(trigger) = due.flatten() else {
-                break;
-            };
-            self.streams.deliver(now, trigger);
+        if self.can_fire(now) {
+            self.fire_deferred(now);
+            self.fire_queued(now);
         }
         self.settle(now);
         std::mem::take(&mut self.commands)
@@ -167,7 +184,9 @@ impl Scheduler {
 
     /// How long to wait for an event before the next [`Scheduler::fire_due`].
     pub fn wait(&self, now: Timestamp) -> std::time::Duration {
-        let due = self.engine.deadline().filter(|_| self.is_leased(now));
+        let deferred = (!self.refunded.is_empty()).then_some(now);
+        let due = deferred.or(self.engine.deadline());
+        let due = due.filter(|_| self.can_fire(now));
         let wait = due.map_or(MAX_WAIT, |due| now.duration_until(due).min(MAX_WAIT));
         wait.try_into().unwrap_or_default()
     }
@@ -182,8 +201,39 @@ impl Scheduler {
         self.engine.summaries(now)
     }
 
-    fn is_leased(&self, now: Timestamp) -> bool {
-        now < self.leased_until
+    fn can_fire(&self, now: Timestamp) -> bool {
+        now < self.leased_until && self.engine.is_running()
+    }
+
+    fn fire_deferred(&mut self, now: Timestamp) {
+        for namespace in std::mem::take(&mut self.refunded) {
+            while self.windows.namespace_has_room(&namespace) {
+                let has_room = |consumer: &str| self.windows.consumer_has_room(consumer);
+                let Some(trigger) = self.engine.next_deferred(&namespace, has_room) else {
+                    break;
+                };
+                self.fire(now, trigger);
+            }
+        }
+    }
+
+    fn fire_queued(&mut self, now: Timestamp) {
+        for _ in 0..MAX_FIRED_AT_ONCE {
+            match self.engine.next_due(now) {
+                Some(trigger) if self.windows.admits(&trigger) => self.fire(now, trigger),
+                Some(trigger) => self.engine.defer(&trigger),
+                None => break,
+            }
+        }
+    }
+
+    fn fire(&mut self, now: Timestamp, mut trigger: Trigger) {
+        // A backlog behind one concurrency limit must not fill the window of the whole actor type.
+        if self.streams.is_throttled(&trigger) {
+            trigger.exempt_payload();
+        }
+        self.windows.charge(&trigger);
+        self.streams.deliver(now, trigger);
     }
 
     fn put(&mut self, job: StoredJob) {
@@ -221,7 +271,7 @@ impl Scheduler {
                 stream,
                 id,
                 trigger,
-            } if !(self.is_leased(now) && self.engine.is_deliverable(&trigger)) => {
+            } if !(self.can_fire(now) && self.engine.is_deliverable(&trigger)) => {
                 self.streams
                     .acknowledge(now, stream, id, Outcome::Undeliverable);
             }
@@ -238,13 +288,23 @@ impl Scheduler {
                 trigger,
                 outcome,
                 latency,
-            } => self.resolve(&trigger, outcome, latency),
+            } => self.resolve(now, &trigger, outcome, latency),
             Output::Gate(metric) => self.commands.push(Command::Gate(metric)),
         }
     }
 
-    fn resolve(&mut self, trigger: &Trigger, outcome: Outcome, latency: SignedDuration) {
-        let write = self.engine.resolve(trigger, outcome);
+    fn resolve(
+        &mut self,
+        now: Timestamp,
+        trigger: &Trigger,
+        outcome: Outcome,
+        latency: SignedDuration,
+    ) {
+        self.windows.refund(trigger);
+        if self.engine.has_deferred() {
+            self.refunded.insert(windows::namespace(trigger).to_owned());
+        }
+        let write = self.engine.resolve(now, trigger, outcome);
         self.commands.extend(write.map(Command::Write));
         if outcome == Outcome::Undeliverable && self.streams.is_served(trigger.consumer()) {
             self.engine.release(trigger.consumer());

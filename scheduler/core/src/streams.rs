@@ -130,6 +130,12 @@ impl Streams {
         self.routes.contains_key(consumer)
     }
 
+    /// Returns true if a concurrency limit would make this job wait.
+    pub fn is_throttled(&self, trigger: &Trigger) -> bool {
+        let gates = self.gates.get(trigger.consumer());
+        gates.is_some_and(|gates| !gates.are_open(&trigger.concurrency_key(), self.share))
+    }
+
     /// What has come of the calls since the last time.
     pub fn take_outputs(&mut self) -> Vec<Output> {
         std::mem::take(&mut self.outputs)
@@ -152,8 +158,8 @@ impl Streams {
         let key = handover.trigger.concurrency_key();
         if let Some(permit) = gates.enter(&key, self.share) {
             self.send(now, handover, permit);
-        } else if let Err(handover) = gates.wait(key, handover) {
-            self.resolve(now, handover, Outcome::Failed);
+        } else {
+            gates.wait(key, handover);
         }
         self.report(&consumer);
     }

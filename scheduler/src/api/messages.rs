@@ -8,8 +8,8 @@ use proto::scheduler::v1::{
     WatchJobsResponse, concurrency_limit::Target, job_target_metadata::Type,
 };
 use scheduler_core::{
-    Spec, Subscription, Trigger,
-    engine::JobError,
+    Spec, Subscription,
+    engine::{Delivery, JobError},
     name, record,
     streams::{Limit, TargetType},
 };
@@ -73,8 +73,7 @@ pub(super) fn named_job(composed: &str, value: &[u8]) -> Result<NamedJob, JobErr
 }
 
 /// A due job for a sidecar.
-pub(super) fn delivery(id: u64, trigger: &Trigger) -> Result<WatchJobsResponse, JobError> {
-    let delivery = trigger.delivery()?;
+pub(super) fn delivery(id: u64, delivery: Delivery) -> Result<WatchJobsResponse, DecodeError> {
     Ok(WatchJobsResponse {
         name: delivery.name,
         id,

@@ -1,6 +1,7 @@
 //! The rpcs of sidecars. Codes and texts are those of Dapr's `pkg/scheduler/server`, since daprd tells
 //! apart by them what can be tried again.
 
+mod budgets;
 mod caller;
 mod messages;
 mod watch_jobs;
@@ -8,26 +9,19 @@ mod watch_jobs;
 use std::{sync::Arc, time::Duration};
 
 use async_stream::stream;
-use config::Quantity;
 use futures::{StreamExt, stream::BoxStream};
 use identity::holding;
-use inbound::{Quota, Share};
 use jiff::Timestamp;
-use parking_lot::Mutex;
 use prost::Message;
-use proto::{
-    etcd::RequestOp,
-    scheduler::v1::{
-        DeleteByMetadataRequest, DeleteByMetadataResponse, DeleteByNamePrefixRequest,
-        DeleteByNamePrefixResponse, DeleteJobRequest, DeleteJobResponse, GetJobRequest,
-        GetJobResponse, Host, JobMetadata, ListJobsRequest, ListJobsResponse, ScheduleJobRequest,
-        ScheduleJobResponse, WatchHostsRequest, WatchHostsResponse, WatchJobsRequest,
-        WatchJobsResponse, scheduler_server::Scheduler,
-    },
+use proto::scheduler::v1::{
+    DeleteByMetadataRequest, DeleteByMetadataResponse, DeleteByNamePrefixRequest,
+    DeleteByNamePrefixResponse, DeleteJobRequest, DeleteJobResponse, GetJobRequest, GetJobResponse,
+    Host, JobMetadata, ListJobsRequest, ListJobsResponse, ScheduleJobRequest, ScheduleJobResponse,
+    WatchHostsRequest, WatchHostsResponse, WatchJobsRequest, WatchJobsResponse,
+    scheduler_server::Scheduler,
 };
 use scheduler_core::{
-    Usage,
-    name::{self, COUNTERS, JOBS},
+    name::{self, JOBS},
     record,
     streams::TargetType,
 };
@@ -35,17 +29,16 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
+pub(crate) use self::budgets::Budgets;
 use self::{
+    budgets::Refusal,
     caller::Caller,
     messages::{convert, job, named_job, spec, target, unknown},
     watch_jobs::Watcher,
 };
 use crate::{
     dispatcher::Events,
-    etcd::{
-        Client,
-        request::{delete, delete_prefix, put},
-    },
+    job_store::JobStore,
     jobs::{Hosts, size},
     metrics::{Metrics, SidecarError},
 };
@@ -54,31 +47,33 @@ use crate::{
 /// or one takes over, they agree sooner.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Lists of jobs that the sidecars of a namespace may have asked for and not read yet; more wait.
-const MAX_UNREAD_LISTS: usize = 4;
-/// The same for single jobs.
-const MAX_UNREAD_JOBS: usize = 16;
-const UNREAD_TIMEOUT: Duration = Duration::from_secs(30);
-
 /// The service.
 #[derive(Clone, Debug)]
 pub(crate) struct Api {
-    etcd: Client,
-    lists: Quota<String>,
-    jobs: Quota<String>,
-    space: Space,
+    store: JobStore,
+    budgets: Arc<Budgets>,
     hosts: Hosts,
     has_tls: bool,
     watcher: Watcher,
 }
 
-/// What the jobs of each namespace take, and may take.
-#[derive(Clone, Debug)]
-pub(crate) struct Space {
-    /// By this replica's last news.
-    pub(crate) usage: Arc<Mutex<Usage>>,
-    /// For each namespace.
-    pub(crate) quota: Quantity,
+/// Why a request failed.
+#[derive(Debug)]
+enum Failure {
+    Refused(Refusal),
+    Status(Status),
+}
+
+impl From<Refusal> for Failure {
+    fn from(refusal: Refusal) -> Self {
+        Self::Refused(refusal)
+    }
+}
+
+impl From<Status> for Failure {
+    fn from(status: Status) -> Self {
+        Self::Status(status)
+    }
 }
 
 type Answer<T> = Result<Response<T>, Status>;
@@ -88,8 +83,8 @@ type Answer<T> = Result<Response<T>, Status>;
 impl Api {
     /// Calls wait until there are `hosts`. With TLS, callers are known by their certificates.
     pub(crate) fn new(
-        etcd: Client,
-        space: Space,
+        store: JobStore,
+        budgets: Budgets,
         events: Events,
         hosts: Hosts,
         has_tls: bool,
@@ -97,10 +92,8 @@ impl Api {
         stopping: CancellationToken,
     ) -> Self {
         Self {
-            etcd,
-            lists: Quota::new(MAX_UNREAD_LISTS),
-            jobs: Quota::new(MAX_UNREAD_JOBS),
-            space,
+            store,
+            budgets: Arc::new(budgets),
             hosts,
             has_tls,
             watcher: Watcher::new(events, metrics, stopping),
@@ -116,6 +109,43 @@ impl Api {
             Some(None) => Err(Status::cancelled("this replica can't reach the others")),
             None => Err(Status::cancelled("server is closing")),
         }
+    }
+
+    /// Runs a delete, even if this replica is not a member: a full store can keep replicas from
+    /// joining, and deletes are the way out. If etcd does not respond either, this fails like
+    /// [`Self::ready`].
+    async fn unless_isolated(
+        &self,
+        delete: impl Future<Output = Result<(), Failure>>,
+    ) -> Result<(), Status> {
+        if self.watcher.stopping.is_cancelled() {
+            return self.ready().await;
+        }
+        let isolated = async {
+            let mut hosts = self.hosts.clone();
+            while hosts.wait_for(Option::is_none).await.is_ok() {
+                self.ready().await?;
+            }
+            Err(Status::cancelled("server is closing"))
+        };
+        tokio::select! {
+            biased;
+            result = self.within_budget(delete) => result,
+            result = isolated => result,
+        }
+    }
+
+    /// Runs a request. Its memory is released before the delay of a refusal begins.
+    async fn within_budget<T>(
+        &self,
+        request: impl Future<Output = Result<T, Failure>>,
+    ) -> Result<T, Status> {
+        let refusal = match request.await {
+            Ok(response) => return Ok(response),
+            Err(Failure::Status(status)) => return Err(status),
+            Err(Failure::Refused(refusal)) => refusal,
+        };
+        Err(self.budgets.refuse(refusal).await)
     }
 
     fn authorize<T>(
@@ -134,72 +164,70 @@ impl Api {
 
     /// By a transaction of its own, though batches would be cheaper: Dapr's scheduler tells jobs apart by
     /// their revisions (`go-etcd-cron`, `internal/engine/queue`), and may get these disks back.
-    async fn store(
+    async fn schedule(
         &self,
         request: ScheduleJobRequest,
         metadata: &record::JobMetadata,
-    ) -> Result<(), Status> {
+    ) -> Result<(), Failure> {
         let composed = name::compose(metadata, &request.name).map_err(unknown)?;
         let asked = request.job.ok_or_else(|| unknown("job is required"))?;
-        let spec = spec(asked, metadata)?;
-        let record = record::Job::new(spec, Timestamp::now(), rand::random()).map_err(unknown)?;
-        let (key, value) = (format!("{JOBS}{composed}"), record.encode_to_vec());
-        self.space.check(&metadata.namespace, &composed, &value)?;
+        let job = record::Job::new(spec(asked, metadata)?, Timestamp::now(), rand::random());
+        let record = job.map_err(unknown)?.encode_to_vec();
+        let _permit = self
+            .budgets
+            .schedule(&composed, size(&composed, &record))
+            .await?;
         if request.overwrite {
-            // The counter was that of the job before.
-            let counter = delete(format!("{COUNTERS}{composed}"));
-            return self.etcd.apply(vec![put(key, value, 0), counter]).await;
+            self.store.overwrite(&composed, record).await?;
+        } else if !self.store.create(&composed, record).await? {
+            return Err(Status::already_exists(format!("job already exists: '{composed}'")).into());
         }
-        if self.etcd.create(key, value, 0).await? {
-            Ok(())
-        } else {
-            Err(Status::already_exists(format!(
-                "job already exists: '{composed}'"
-            )))
-        }
+        Ok(())
     }
 
-    /// Deletes all jobs whose composed names begin so.
-    async fn delete_all(&self, prefix: &str) -> Result<(), Status> {
+    async fn get(&self, composed: &str, name: &str) -> Result<Response<GetJobResponse>, Failure> {
+        let permits = self.budgets.get(composed).await?;
+        let found = self.store.get(composed).await?;
+        let found = found.ok_or_else(|| Status::not_found(format!("job not found: {name}")))?;
+        let record = record::Job::decode(found).map_err(unknown)?;
+        let job = job(record.spec.unwrap_or_default()).map_err(unknown)?;
+        Ok(holding(GetJobResponse { job: Some(job) }, permits))
+    }
+
+    async fn list(
+        &self,
+        namespace: &str,
+        prefix: &str,
+    ) -> Result<Response<ListJobsResponse>, Failure> {
+        let mut permits = vec![self.budgets.list(namespace).await?];
+        let mut pages = self.store.list(prefix, self.budgets.page_keys(prefix));
+        let mut jobs = Vec::new();
+        while let Some(page) = pages.next().await? {
+            let bytes = page.keys.iter().map(Message::encoded_len).sum();
+            permits.push(self.budgets.page(namespace, bytes).await?);
+            for found in page.keys {
+                let key = str::from_utf8(&found.key).map_err(unknown)?;
+                let composed = key.strip_prefix(JOBS).unwrap_or_default();
+                jobs.push(named_job(composed, &found.value).map_err(unknown)?);
+            }
+        }
+        Ok(holding(ListJobsResponse { jobs }, permits))
+    }
+
+    /// Deletes all jobs whose composed names have a prefix.
+    async fn delete_all(&self, namespace: &str, prefix: &str) -> Result<(), Status> {
         name::validate_prefix(prefix).map_err(unknown)?;
-        self.ready().await?;
-        self.etcd.apply(delete_jobs(prefix)).await?;
+        self.unless_isolated(async {
+            let _permit = self.budgets.delete_all(namespace).await?;
+            self.store
+                .delete_all(prefix, self.budgets.page_keys(prefix), None)
+                .await?;
+            Ok(())
+        })
+        .await?;
         self.watcher.metrics.bulk_deleted();
         Ok(())
     }
-}
-
-// === impl Space ===
-
-impl Space {
-    /// Refuses a job for which its namespace has no space.
-    fn check(&self, namespace: &str, composed: &str, value: &[u8]) -> Result<(), Status> {
-        let (size, quota) = (size(composed, value), self.quota.units());
-        let quota = quota.map_or(u64::MAX, i64::cast_unsigned);
-        if !self.usage.lock().exceeds(composed, size, quota) {
-            return Ok(());
-        }
-        Err(Status::resource_exhausted(format!(
-            "the jobs of namespace {namespace} have taken the space of --namespace-space-quota={}",
-            self.quota
-        )))
-    }
-}
-
-/// What deletes all jobs whose composed names begin so, and their counters.
-pub(crate) fn delete_jobs(prefix: &str) -> Vec<RequestOp> {
-    let keys = [JOBS, COUNTERS].map(|of| format!("{of}{prefix}"));
-    keys.map(delete_prefix).into()
-}
-
-/// Waits until a namespace may have one more response that it has not read.
-async fn share(unread: &Quota<String>, namespace: &str) -> Result<Share<String>, Status> {
-    let share = timeout(UNREAD_TIMEOUT, unread.take(namespace.to_owned())).await;
-    share.map_err(|_| {
-        Status::resource_exhausted(format!(
-            "sidecars of namespace {namespace} do not read the jobs that they asked for"
-        ))
-    })
 }
 
 /// Whether an ID stands for all that begin with it. Not an app's where apps are authenticated: `shop` would
@@ -235,7 +263,9 @@ impl Scheduler for Api {
         let target = metadata.as_ref().and_then(target);
         let new = Some(&**name).filter(|_| !overwrite);
         let metadata = self.authorize(&request, metadata.as_ref(), new)?;
-        let stored = self.store(request.into_inner(), &metadata).await;
+        let stored = self
+            .within_budget(self.schedule(request.into_inner(), &metadata))
+            .await;
         self.watcher.metrics.scheduled(target, stored.is_ok());
         stored.map(|()| Response::new(ScheduleJobResponse {}))
     }
@@ -245,22 +275,19 @@ impl Scheduler for Api {
         let GetJobRequest { metadata, name } = request.get_ref();
         let metadata = self.authorize(&request, metadata.as_ref(), None)?;
         let composed = name::compose(&metadata, name).map_err(unknown)?;
-        let share = share(&self.jobs, &metadata.namespace).await?;
-        let found = self.etcd.get(format!("{JOBS}{composed}")).await?;
-        let found = found.ok_or_else(|| Status::not_found(format!("job not found: {name}")))?;
-        let record = record::Job::decode(found.value).map_err(unknown)?;
-        let job = job(record.spec.unwrap_or_default()).map_err(unknown)?;
-        Ok(holding(GetJobResponse { job: Some(job) }, share))
+        self.within_budget(self.get(&composed, name)).await
     }
 
     async fn delete_job(&self, request: Request<DeleteJobRequest>) -> Answer<DeleteJobResponse> {
-        self.ready().await?;
         let DeleteJobRequest { metadata, name } = request.get_ref();
         let target = metadata.as_ref().and_then(target);
         let metadata = self.authorize(&request, metadata.as_ref(), None)?;
         let composed = name::compose(&metadata, name).map_err(unknown)?;
-        let keys = [JOBS, COUNTERS].map(|of| format!("{of}{composed}"));
-        self.etcd.apply(keys.map(delete).into()).await?;
+        self.unless_isolated(async {
+            let _permit = self.budgets.delete(&metadata.namespace).await?;
+            Ok(self.store.delete(&composed).await?)
+        })
+        .await?;
         self.watcher.metrics.deleted(target);
         Ok(Response::new(DeleteJobResponse {}))
     }
@@ -269,17 +296,8 @@ impl Scheduler for Api {
         self.ready().await?;
         let metadata = self.authorize(&request, request.get_ref().metadata.as_ref(), None)?;
         let prefix = name::selection(&metadata, false).map_err(unknown)?;
-        let share = share(&self.lists, &metadata.namespace).await?;
-        let mut pages = std::pin::pin!(self.etcd.list(format!("{JOBS}{prefix}")));
-        let mut jobs = Vec::new();
-        while let Some(page) = pages.next().await.transpose()? {
-            for found in page.keys {
-                let key = str::from_utf8(&found.key).map_err(unknown)?;
-                let composed = key.strip_prefix(JOBS).unwrap_or_default();
-                jobs.push(named_job(composed, &found.value).map_err(unknown)?);
-            }
-        }
-        Ok(holding(ListJobsResponse { jobs }, share))
+        self.within_budget(self.list(&metadata.namespace, &prefix))
+            .await
     }
 
     async fn delete_by_metadata(
@@ -290,7 +308,7 @@ impl Scheduler for Api {
         let metadata = metadata.map_err(|status| refusal(&status))?;
         let by_prefix = is_prefix(request.get_ref(), self.has_tls);
         let prefix = name::selection(&metadata, by_prefix).map_err(unknown)?;
-        self.delete_all(&prefix).await?;
+        self.delete_all(&metadata.namespace, &prefix).await?;
         Ok(Response::new(DeleteByMetadataResponse {}))
     }
 
@@ -301,8 +319,11 @@ impl Scheduler for Api {
         let metadata = self.authorize(&request, request.get_ref().metadata.as_ref(), None);
         let metadata = metadata.map_err(|status| refusal(&status))?;
         let prefix = name::selection(&metadata, false).map_err(unknown)?;
-        self.delete_all(&(prefix + &request.get_ref().name_prefix))
-            .await?;
+        self.delete_all(
+            &metadata.namespace,
+            &(prefix + &request.get_ref().name_prefix),
+        )
+        .await?;
         Ok(Response::new(DeleteByNamePrefixResponse {}))
     }
 

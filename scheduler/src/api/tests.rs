@@ -2,6 +2,7 @@
 
 use bytes::{BufMut, BytesMut};
 use identity::Peer;
+use process::kubernetes::PodEvents;
 use proto::scheduler::v1::{
     ConcurrencyLimit, ConcurrencyLimitActor, DeleteByMetadataRequest, DeleteByNamePrefixRequest,
     DeleteJobRequest, GetJobRequest, Job, JobMetadata, JobTargetMetadata, ListJobsRequest,
@@ -15,7 +16,11 @@ use tonic::{Code, body::Body};
 use tower::ServiceExt;
 
 use super::*;
-use crate::{dispatcher::Dispatcher, etcd::Credentials};
+use crate::{
+    Flags,
+    dispatcher::Dispatcher,
+    etcd::{Client, Credentials},
+};
 
 const OWN: &str = "spiffe://elsewhere/ns/default/app";
 
@@ -68,16 +73,20 @@ fn request(rpc: &str, namespace: String, app_id: String) -> Vec<u8> {
 /// A scheduler whose etcd does not answer.
 fn api(hosts: &watch::Sender<Option<Vec<String>>>) -> Api {
     let metrics = Metrics::default();
-    let (_dispatcher, events, _writes) = Dispatcher::new(metrics.clone());
+    let (_dispatcher, events, _writes) = Dispatcher::new(0, metrics.clone(), PodEvents::default());
     let etcd = Client::new(&["127.0.0.1:1".to_owned()], Credentials::default(), None).unwrap();
     let stopping = CancellationToken::new();
-    let space = Space {
-        usage: Arc::default(),
-        quota: "1Ki".parse().unwrap(),
-    };
+    let arguments = ["scheduler", "--namespace-space-quota=1Ki"].map(Into::into);
+    let flags: Flags = config::args::parse_from(arguments).unwrap();
+    let limits = flags.limits.limits(true);
     Api::new(
-        etcd,
-        space,
+        JobStore::new(etcd, None, None),
+        Budgets::new(
+            limits,
+            Arc::default(),
+            hosts.subscribe(),
+            PodEvents::default(),
+        ),
         events,
         hosts.subscribe(),
         true,
@@ -221,7 +230,7 @@ async fn a_replica_without_the_others_sends_sidecars_to_them() {
     assert_eq!(refused.unwrap_err().code(), Code::Cancelled);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_namespace_that_has_taken_its_space_gets_no_more() {
     let hosts = watch::Sender::new(Some(Vec::new()));
     let data = Some(prost_types::Any {

@@ -79,8 +79,8 @@ impl Watcher {
                     acknowledge(jobs, request?).await?;
                 }
                 job = jobs.next() => {
-                    let (id, trigger) = job.map_err(unknown)?.ok_or_else(closing)?;
-                    return delivery(id, &trigger).map_err(unknown);
+                    let (id, job) = job.map_err(unknown)?.ok_or_else(closing)?;
+                    return delivery(id, job).map_err(unknown);
                 }
             }
         }

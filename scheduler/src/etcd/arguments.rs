@@ -96,6 +96,8 @@ pub(super) fn arguments(
         format!("--metrics={}", etcd.etcd_metrics),
         format!("--max-request-bytes={}", i32::MAX),
         "--experimental-warning-apply-duration=5s".to_owned(),
+        // A compaction visits every key, and pauses for 10 ms after each batch.
+        "--experimental-compaction-batch-limit=5000".to_owned(),
         "--log-level=warn".to_owned(),
     ];
     if let Some(identity) = identity {

@@ -1,27 +1,31 @@
 //! The operations on etcd that jobs and replicas need.
 
-use std::{convert::Infallible, error::Error as _, time::Duration};
+use std::{
+    error::Error as _,
+    sync::{
+        Arc,
+        atomic::{AtomicI64, Ordering},
+    },
+    time::Duration,
+};
 
-use async_stream::try_stream;
 use bytes::Bytes;
-use futures::{FutureExt, Stream, StreamExt, stream};
+use futures::FutureExt;
 use process::Backoff;
 use proto::etcd::{
-    Event, KeyValue, RangeRequest, RangeResponse, RequestOp, TxnRequest, TxnResponse,
-    WatchCreateRequest, WatchRequest, WatchResponse, compare::TargetUnion, kv_client::KvClient,
-    maintenance_client::MaintenanceClient, response_op::Response, watch_client::WatchClient,
-    watch_request::RequestUnion,
+    KeyValue, RangeRequest, RangeResponse, RequestOp, ResponseHeader, TxnRequest, TxnResponse,
+    compare::TargetUnion, kv_client::KvClient, maintenance_client::MaintenanceClient,
 };
-use tokio::{sync::oneshot, time::timeout};
+use tokio::time::timeout;
 use tonic::{
-    Code, Status, Streaming,
+    Code, Status,
     service::interceptor::InterceptedService,
     transport::{Channel, ClientTlsConfig, Endpoint},
 };
 
 use super::{
     credentials::{Authenticated, Credentials},
-    request::{end, expect, get, put},
+    request::{end, expect, first_key, get, put},
 };
 
 /// Until etcd begins to answer. It gives up by itself after 7 s without a quorum.
@@ -36,10 +40,10 @@ const PING_INTERVAL: Duration = Duration::from_secs(10);
 const PING_TIMEOUT: Duration = Duration::from_secs(5);
 /// Between the attempts at what etcd can't do just now.
 const RETRY_INTERVALS: [Duration; 2] = [Duration::from_millis(100), Duration::from_secs(5)];
-/// Keys that are read at once.
-const PAGE: i64 = 1000;
-/// A page may be a thousand jobs of 2 MB.
-const MAX_MESSAGE: usize = i32::MAX as usize;
+/// The largest response to a read or a transaction, in bytes. A page that is larger is split.
+const MAX_RESPONSE: usize = 64 * 1024 * 1024;
+/// A key that does not exist. Reading it returns only the current revision.
+const REVISION_KEY: &str = "trilby/revision";
 
 /// A client of one etcd cluster. Clones share its connections.
 ///
@@ -49,44 +53,7 @@ const MAX_MESSAGE: usize = i32::MAX as usize;
 pub(crate) struct Client {
     pub(super) channel: Authenticated,
     credentials: Credentials,
-}
-
-/// Some keys in order, of one revision of all.
-#[derive(Debug, Default)]
-pub(crate) struct Page {
-    /// With their values.
-    pub(crate) keys: Vec<KeyValue>,
-    /// Of the whole store.
-    pub(crate) revision: i64,
-}
-
-/// Changes of keys.
-#[derive(Debug)]
-pub(crate) struct Watch {
-    answers: Streaming<WatchResponse>,
-    /// etcd goes on until this end is closed, whether anybody reads or not.
-    _open: oneshot::Sender<Infallible>,
-}
-
-// === impl Watch ===
-
-impl Watch {
-    /// The next changes, at least one.
-    ///
-    /// # Errors
-    /// When the watch has ended: with its connection, or because old changes are compacted.
-    pub(crate) async fn next(&mut self) -> Result<Vec<Event>, Status> {
-        loop {
-            match self.answers.message().await? {
-                Some(answer) if answer.canceled => {
-                    return Err(Status::aborted(answer.cancel_reason));
-                }
-                Some(answer) if !answer.events.is_empty() => return Ok(answer.events),
-                Some(_) => {}
-                None => return Err(Status::aborted("the watch ended")),
-            }
-        }
-    }
+    last_seen_revision: Arc<AtomicI64>,
 }
 
 // === impl Client ===
@@ -111,6 +78,7 @@ impl Client {
         Ok(Self {
             channel: InterceptedService::new(channel, credentials.clone()),
             credentials,
+            last_seen_revision: Arc::default(),
         })
     }
 
@@ -145,7 +113,7 @@ impl Client {
         });
         let created = created.await?;
         // An attempt whose answer was lost may have written it.
-        Ok(created.succeeded || found(created).is_some_and(|found| found.value == value))
+        Ok(created.succeeded || first_key(created).is_some_and(|found| found.value == value))
     }
 
     /// Does all of this at once.
@@ -161,105 +129,104 @@ impl Client {
         self.transact(transaction).await.map(drop)
     }
 
-    /// The keys that begin so, in order, as they are at one revision. There is a page even if there are
-    /// no keys.
-    pub(crate) fn list(&self, prefix: String) -> impl Stream<Item = Result<Page, Status>> + Send {
-        let client = self.clone();
-        try_stream! {
-            let mut next = RangeRequest {
-                range_end: end(&prefix),
-                key: prefix.into(),
-                limit: PAGE,
-                ..RangeRequest::default()
-            };
-            loop {
-                let answer = client.range(next.clone()).await?;
-                let keys = answer.kvs;
-                if next.revision == 0 {
-                    next.revision = answer.header.unwrap_or_default().revision;
-                }
-                let last = keys.last().map(|last| last.key.clone()).filter(|_| answer.more);
-                yield Page { keys, revision: next.revision };
-                let Some(last) = last else { break };
-                next.key = after(&last);
-            }
-        }
-    }
-
-    /// The keys from the first to the last one, as they were at a revision.
+    /// Returns the current revision, confirmed by a quorum.
     ///
     /// # Errors
-    /// As etcd says.
-    pub(crate) async fn between(
-        &self,
-        first: String,
-        last: &str,
-        revision: i64,
-    ) -> Result<Vec<KeyValue>, Status> {
+    /// If etcd rejects the request.
+    pub(crate) async fn revision(&self) -> Result<i64, Status> {
+        let response = self.range(RangeRequest {
+            key: REVISION_KEY.into(),
+            ..RangeRequest::default()
+        });
+        Ok(response.await?.header.unwrap_or_default().revision)
+    }
+
+    /// Returns the highest revision in any response so far. The current revision may be higher.
+    pub(crate) fn last_seen_revision(&self) -> i64 {
+        self.last_seen_revision.load(Ordering::Relaxed)
+    }
+
+    /// Returns all keys with a prefix and the revision at which they were read, in one request.
+    /// Use [`super::Pages`] for keys whose number is not known to be small.
+    ///
+    /// # Errors
+    /// If etcd rejects the request.
+    pub(crate) async fn snapshot(&self, prefix: &str) -> Result<(Vec<KeyValue>, i64), Status> {
+        let response = self.range(RangeRequest {
+            key: prefix.to_owned().into(),
+            range_end: end(prefix),
+            ..RangeRequest::default()
+        });
+        let response = response.await?;
+        Ok((response.kvs, response.header.unwrap_or_default().revision))
+    }
+
+    /// Returns the keys from `first` to `last`, both inclusive.
+    ///
+    /// # Errors
+    /// If etcd rejects the request.
+    pub(crate) async fn between(&self, first: String, last: &str) -> Result<Vec<KeyValue>, Status> {
         let request = RangeRequest {
             key: first.into(),
-            range_end: after(last.as_bytes()),
-            revision,
+            range_end: [last.as_bytes(), &[0]].concat().into(),
             ..RangeRequest::default()
         };
         Ok(self.range(request).await?.kvs)
     }
 
-    /// The changes of keys that begin so, from a revision on.
+    /// Executes a transaction. It can be applied more than once, so it must be idempotent.
     ///
     /// # Errors
-    /// As etcd says.
-    pub(crate) async fn watch(&self, prefix: String, from: i64) -> Result<Watch, Status> {
-        let create = WatchCreateRequest {
-            range_end: end(&prefix),
-            key: prefix.into(),
-            start_revision: from,
-            progress_notify: true,
-            ..WatchCreateRequest::default()
-        };
-        let request_union = Some(RequestUnion::CreateRequest(create));
-        let (open, closed) = oneshot::channel::<Infallible>();
-        let until_closed = stream::once(closed).filter_map(async |_| None);
-        let requests = stream::iter([WatchRequest { request_union }]).chain(until_closed);
-        let mut client =
-            WatchClient::new(self.channel.clone()).max_decoding_message_size(MAX_MESSAGE);
-        Ok(Watch {
-            answers: client.watch(requests).await?.into_inner(),
-            _open: open,
-        })
+    /// If etcd rejects the transaction.
+    pub(crate) async fn transact(&self, transaction: TxnRequest) -> Result<TxnResponse, Status> {
+        Ok(self.transact_with_retries(transaction).await?.0)
     }
 
-    /// What happens in one transaction.
+    /// Executes a transaction, and also returns whether it was sent more than once. In that case
+    /// an earlier attempt may have been applied.
     ///
     /// # Errors
-    /// As etcd says.
-    pub(crate) async fn transact(&self, transaction: TxnRequest) -> Result<TxnResponse, Status> {
-        let mut wait = FIRST_TRANSACTION_TIMEOUT;
-        self.retry(|| {
+    /// If etcd rejects the transaction.
+    pub(crate) async fn transact_with_retries(
+        &self,
+        transaction: TxnRequest,
+    ) -> Result<(TxnResponse, bool), Status> {
+        let (mut wait, mut attempts) = (FIRST_TRANSACTION_TIMEOUT, 0_u64);
+        let response = self.retry(|| {
             let (mut kv, transaction) = (self.kv(), transaction.clone());
-            let answer = timeout(wait, async move { kv.txn(transaction).await });
-            wait = REQUEST_TIMEOUT.min(wait * 2);
-            answer.map(|answer| {
-                answer.unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer in time")))
+            let response = timeout(wait, async move { kv.txn(transaction).await });
+            (wait, attempts) = (REQUEST_TIMEOUT.min(wait * 2), attempts + 1);
+            response.map(|response| {
+                response.unwrap_or_else(|_| Err(Status::deadline_exceeded("etcd timed out")))
             })
-        })
-        .await
+        });
+        let response = response.await?;
+        self.observe(response.header);
+        Ok((response, attempts > 1))
+    }
+
+    pub(super) fn observe(&self, header: Option<ResponseHeader>) {
+        let revision = header.unwrap_or_default().revision;
+        self.last_seen_revision
+            .fetch_max(revision, Ordering::Relaxed);
     }
 
     pub(super) fn maintenance(&self) -> MaintenanceClient<Authenticated> {
         MaintenanceClient::new(self.channel.clone())
     }
 
-    async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Status> {
-        self.retry(|| {
+    pub(super) async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Status> {
+        let response = self.retry(|| {
             let (mut kv, request) = (self.kv(), request.clone());
             async move { kv.range(request).await }
-        })
-        .await
+        });
+        let response = response.await?;
+        self.observe(response.header);
+        Ok(response)
     }
 
-    fn kv(&self) -> KvClient<Authenticated> {
-        KvClient::new(self.channel.clone()).max_decoding_message_size(MAX_MESSAGE)
+    pub(super) fn kv(&self) -> KvClient<Authenticated> {
+        KvClient::new(self.channel.clone()).max_decoding_message_size(MAX_RESPONSE)
     }
 
     pub(super) async fn retry<T, F>(&self, mut call: impl FnMut() -> F) -> Result<T, Status>
@@ -307,19 +274,6 @@ fn endpoint(url: &str, tls: Option<ClientTlsConfig>) -> Result<Endpoint, tonic::
     match tls {
         Some(tls) => endpoint.tls_config(tls),
         None => Ok(endpoint),
-    }
-}
-
-/// The key after this one.
-fn after(key: &[u8]) -> Bytes {
-    [key, &[0]].concat().into()
-}
-
-/// What a transaction read.
-fn found(answer: TxnResponse) -> Option<KeyValue> {
-    match answer.responses.into_iter().next()?.response? {
-        Response::ResponseRange(range) => range.kvs.into_iter().next(),
-        _ => None,
     }
 }
 

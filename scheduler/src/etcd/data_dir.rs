@@ -44,6 +44,19 @@ pub(super) fn prepare(root: &Path, data: &Path) -> io::Result<()> {
     Ok(())
 }
 
+/// Returns the size of the copy that etcd writes while it defragments, or 0 if there is none.
+///
+/// The copy is `member/snap/db.tmp.*` (`defrag` in `server/mvcc/backend/backend.go`).
+pub(super) fn defragmented_bytes(data: &Path) -> u64 {
+    let files = fs::read_dir(data.join("member/snap")).into_iter().flatten();
+    let is_copy = |file: &fs::DirEntry| file.file_name().as_encoded_bytes().starts_with(b"db.tmp");
+    let copies = files.flatten().filter(is_copy);
+    copies
+        .flat_map(|file| file.metadata())
+        .map(|file| file.len())
+        .sum()
+}
+
 /// Puts the data of a member aside that is in no cluster: it is of no use to etcd any more.
 ///
 /// # Errors

@@ -1,31 +1,78 @@
-//! Gives the disk back what deleted jobs took.
+//! Returns the free pages of etcd's database file to the file system.
+//!
+//! A member serves no requests while it defragments, so members take turns under a lock.
 
-use std::{convert::Infallible, time::Duration};
+use std::time::Duration;
 
-use proto::etcd::{DefragmentRequest, StatusRequest};
-use tokio::time::sleep;
-use tonic::Status;
+use proto::etcd::{
+    DefragmentRequest, MemberListRequest, MoveLeaderRequest, StatusRequest, StatusResponse,
+    cluster_client::ClusterClient,
+};
+use tokio::time::timeout;
+use tonic::{Code, Status};
 
-use super::Client;
+use super::{Client, Lease};
 
-const INTERVAL: Duration = Duration::from_mins(10);
+const LOCK: &str = "trilby/defragmentation";
+/// The longest time for which a member waits for the lock, defragments and holds the lock.
+const TIMEOUT: Duration = Duration::from_mins(15);
 
-/// Defragments this replica's etcd whenever at least half of its file is free. It answers nobody
-/// meanwhile.
-pub(crate) async fn defragment(etcd: Client) -> Infallible {
-    loop {
-        sleep(INTERVAL).await;
-        if let Err(status) = defragment_once(&etcd).await {
-            tracing::warn!(%status, "etcd was not defragmented");
+/// Defragments the local member, unless another member is doing so.
+///
+/// With `has_alarm` the lock is skipped. etcd grants no lease for it then, and the cluster accepts
+/// no jobs until every member is below its quota.
+///
+/// # Errors
+/// If etcd has no quorum for the lock, or if the defragmentation fails, for example on a full disk.
+pub(super) async fn defragment(etcd: &Client, has_alarm: bool) -> Result<(), Status> {
+    let attempt = async {
+        if has_alarm {
+            return rewrite(etcd).await;
         }
+        Lease::scope(etcd, |lease| async move {
+            let is_locked = etcd.create(LOCK.into(), lease.to_string().into(), lease);
+            if is_locked.await? {
+                resign_leadership(etcd).await?;
+                rewrite(etcd).await?;
+            }
+            Ok(())
+        })
+        .await?
+    };
+    let finished = timeout(TIMEOUT, attempt).await;
+    finished.map_err(|_| Status::deadline_exceeded("the defragmentation timed out"))?
+}
+
+async fn rewrite(etcd: &Client) -> Result<(), Status> {
+    tracing::info!("defragmenting etcd");
+    match etcd.maintenance().defragment(DefragmentRequest {}).await {
+        // etcd continues after the request times out, and responds again when it is done.
+        Err(error) if error.code() == Code::Cancelled => status(etcd).await.map(drop),
+        result => result.map(drop),
     }
 }
 
-async fn defragment_once(etcd: &Client) -> Result<(), Status> {
-    let mut client = etcd.maintenance();
-    let status = client.status(StatusRequest {}).await?.into_inner();
-    if status.db_size >= status.db_size_in_use.saturating_mul(2) {
-        client.defragment(DefragmentRequest {}).await?;
+/// A leader that defragments cannot renew the leases of any replica.
+async fn resign_leadership(etcd: &Client) -> Result<(), Status> {
+    let status = status(etcd).await?;
+    let own = status.header.unwrap_or_default().member_id;
+    if status.leader != own {
+        return Ok(());
+    }
+    let mut cluster = ClusterClient::new(etcd.channel.clone());
+    let members = cluster.member_list(MemberListRequest::default()).await?;
+    for member in members.into_inner().members {
+        let request = MoveLeaderRequest {
+            target_id: member.id,
+        };
+        if member.id != own && etcd.maintenance().move_leader(request).await.is_ok() {
+            break;
+        }
     }
     Ok(())
+}
+
+async fn status(etcd: &Client) -> Result<StatusResponse, Status> {
+    etcd.retry(|| async { etcd.maintenance().status(StatusRequest {}).await })
+        .await
 }

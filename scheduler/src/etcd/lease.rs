@@ -1,6 +1,6 @@
 //! The lease that says that a replica lives: what is attached to it goes when the replica does.
 
-use std::time::Duration;
+use std::{pin::pin, time::Duration};
 
 use futures::stream;
 use proto::etcd::{
@@ -47,6 +47,25 @@ impl Lease {
             client,
             id: lease.id,
         })
+    }
+
+    /// Runs `work` with the ID of a new lease, renews the lease meanwhile, and then revokes it.
+    /// The work continues if the lease is lost.
+    ///
+    /// # Errors
+    /// If etcd refuses to grant a lease, for example under its `NOSPACE` alarm.
+    pub(crate) async fn scope<F: Future>(
+        etcd: &Client,
+        work: impl FnOnce(i64) -> F,
+    ) -> Result<F::Output, Status> {
+        let lease = Self::grant(etcd).await?;
+        let mut work = pin!(work(lease.id));
+        let output = tokio::select! {
+            output = &mut work => output,
+            () = lease.lost(|_| {}) => return Ok(work.await),
+        };
+        lease.revoke().await;
+        Ok(output)
     }
 
     /// The one that a key goes with.

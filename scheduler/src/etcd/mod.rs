@@ -1,6 +1,7 @@
 //! etcd: a client of it, the one that each replica starts for itself, and what stands in for it.
 
 mod arguments;
+mod capacity;
 mod client;
 mod credentials;
 pub(crate) mod data_dir;
@@ -9,20 +10,34 @@ mod external;
 mod in_process;
 mod launcher;
 mod lease;
+mod maintenance;
 mod members;
 mod metrics;
+mod pages;
 pub(crate) mod request;
 mod server;
 pub(crate) mod socket;
+mod watch;
 
 pub(crate) use arguments::{ClusterError, Peer, peers};
-pub(crate) use client::{Client, Page};
+pub(crate) use capacity::Capacity;
+pub(crate) use client::Client;
 pub(crate) use credentials::Credentials;
-pub(crate) use defragment::defragment;
 pub(crate) use external::external;
 pub(crate) use in_process::InProcess;
 pub use launcher::launch;
 pub(crate) use lease::Lease;
+pub(crate) use maintenance::Maintenance;
 pub(crate) use members::{Members, has_started, is_at, label, report_failure};
 pub(crate) use metrics::metrics;
+pub(crate) use pages::{Page, Pages};
 pub(crate) use server::Server;
+pub(crate) use watch::Watch;
+
+/// Runs a test with a client of an empty in-process store.
+#[cfg(test)]
+pub(crate) async fn with_test_store(test: impl AsyncFnOnce(Client)) {
+    let directory = tempfile::tempdir().unwrap();
+    let tested = crate::migration::with_store(directory.path(), |client| test(client));
+    tested.await.unwrap();
+}

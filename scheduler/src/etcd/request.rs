@@ -2,10 +2,13 @@
 
 use bytes::Bytes;
 use proto::etcd::{
-    Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,
-    compare::{CompareTarget, TargetUnion},
+    Compare, DeleteRangeRequest, KeyValue, PutRequest, RangeRequest, RequestOp, ResponseOp,
+    TxnRequest, TxnResponse,
+    compare::{CompareResult, CompareTarget, TargetUnion},
     request_op::Request,
+    response_op::Response,
 };
+use scheduler_core::pagination::prefix_end;
 
 /// What a key must be like for a transaction to happen.
 pub(crate) fn expect(key: impl Into<Bytes>, is: TargetUnion) -> Compare {
@@ -24,6 +27,27 @@ pub(crate) fn expect(key: impl Into<Bytes>, is: TargetUnion) -> Compare {
     }
 }
 
+/// Returns the condition that a key does not exist or was last modified at or before a revision.
+pub(crate) fn unmodified_since(key: impl Into<Bytes>, revision: i64) -> Compare {
+    Compare {
+        result: CompareResult::Less.into(),
+        ..expect(key, TargetUnion::ModRevision(revision + 1))
+    }
+}
+
+/// Writes a key even under the `NOSPACE` alarm. etcd applies its quota only to the puts at the top
+/// level of a transaction (`costTxn` in `server/etcdserver/quota.go`).
+pub(crate) fn put_despite_alarm(
+    key: impl Into<Bytes>,
+    value: impl Into<Bytes>,
+    lease: i64,
+) -> RequestOp {
+    nested(TxnRequest {
+        success: vec![put(key, value, lease)],
+        ..TxnRequest::default()
+    })
+}
+
 /// Writes a key. It goes with its lease; 0 for none.
 pub(crate) fn put(key: impl Into<Bytes>, value: impl Into<Bytes>, lease: i64) -> RequestOp {
     let (key, value) = (key.into(), value.into());
@@ -34,15 +58,6 @@ pub(crate) fn put(key: impl Into<Bytes>, value: impl Into<Bytes>, lease: i64) ->
 pub(crate) fn delete(key: impl Into<Bytes>) -> RequestOp {
     operation(Request::RequestDeleteRange(DeleteRangeRequest {
         key: key.into(),
-        ..DeleteRangeRequest::default()
-    }))
-}
-
-/// Deletes all keys that begin so.
-pub(crate) fn delete_prefix(prefix: String) -> RequestOp {
-    operation(Request::RequestDeleteRange(DeleteRangeRequest {
-        range_end: end(&prefix),
-        key: prefix.into(),
         ..DeleteRangeRequest::default()
     }))
 }
@@ -66,11 +81,23 @@ fn operation(request: Request) -> RequestOp {
     }
 }
 
-/// The first key after all that begin so. No text ends with the highest byte, so there is one.
+/// Returns the first key after all keys with a prefix.
 pub(crate) fn end(prefix: &str) -> Bytes {
-    let mut end = prefix.as_bytes().to_vec();
-    if let Some(last) = end.last_mut() {
-        *last += 1;
+    prefix_end(prefix.as_bytes()).into()
+}
+
+/// Returns the key that the first operation of a transaction read, if it is a read and found one.
+pub(crate) fn first_key(response: TxnResponse) -> Option<KeyValue> {
+    match response.responses.into_iter().next()?.response? {
+        Response::ResponseRange(range) => range.kvs.into_iter().next(),
+        _ => None,
     }
-    end.into()
+}
+
+/// Returns the response to a [`nested`] transaction.
+pub(crate) fn nested_response(response: ResponseOp) -> Option<TxnResponse> {
+    match response.response? {
+        Response::ResponseTxn(nested) => Some(nested),
+        _ => None,
+    }
 }

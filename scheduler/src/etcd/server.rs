@@ -9,10 +9,8 @@ use std::{
     time::Duration,
 };
 
-use process::{Backoff, Target};
-use proto::etcd::{
-    AlarmMember, AlarmRequest, AlarmType, StatusRequest, StatusResponse, alarm_request::AlarmAction,
-};
+use process::{Backoff, Target, kubernetes::PodEvents};
+use proto::etcd::{StatusRequest, StatusResponse};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::{
     process::{Child, Command},
@@ -26,6 +24,7 @@ use super::{
     data_dir, launcher, members, socket,
 };
 use crate::{
+    events,
     flags::Flags,
     replicas::{Scaler, Topology},
 };
@@ -43,8 +42,6 @@ const START_INTERVAL: Duration = Duration::from_millis(50);
 const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 /// It answers without a quorum too, but not while it defragments.
 const LIVENESS_TIMEOUT: Duration = Duration::from_mins(1);
-/// Bytes, without a quota that etcd can count (`DefaultQuotaBytes`).
-const DEFAULT_QUOTA: i64 = 2 * 1024 * 1024 * 1024;
 /// How long it may take to end, before it is killed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -78,8 +75,6 @@ pub(crate) struct Server {
     address: String,
     socket: Option<PathBuf>,
     client: Client,
-    /// Bytes that its data may have.
-    quota: i64,
     /// Without TLS anybody could ask the others to forget a member.
     topology: Option<Topology>,
 }
@@ -104,10 +99,6 @@ impl Server {
             client: Client::new(slice::from_ref(&address), Credentials::default(), None)?,
             address,
             socket: flags.etcd.etcd_client_socket.clone(),
-            quota: match flags.etcd.etcd_space_quota.units() {
-                None | Some(0) => DEFAULT_QUOTA,
-                Some(quota) => quota,
-            },
             topology,
         })
     }
@@ -125,9 +116,14 @@ impl Server {
     /// Runs it until `stopping`; if it ends before, it is started again. `ready` is met while it answers
     /// and has space, with or without a quorum.
     /// After a scale-down it keeps running beyond `stopping`, until the surplus members are removed.
-    pub(crate) async fn run(self, ready: Target, stopping: CancellationToken) {
+    pub(crate) async fn run(
+        self,
+        ready: Target,
+        pod_events: PodEvents,
+        stopping: CancellationToken,
+    ) {
         let Some(topology) = self.topology.clone() else {
-            return self.supervise(ready, stopping).await;
+            return self.supervise(ready, pod_events, stopping).await;
         };
         let (scaler, drained) = (
             Scaler::new(self.client(), topology),
@@ -137,10 +133,10 @@ impl Server {
             scaler.run(&stopping).await;
             drained.cancel();
         };
-        tokio::join!(self.supervise(ready, drained.clone()), scaling);
+        tokio::join!(self.supervise(ready, pod_events, drained.clone()), scaling);
     }
 
-    async fn supervise(&self, ready: Target, stopping: CancellationToken) {
+    async fn supervise(&self, ready: Target, pod_events: PodEvents, stopping: CancellationToken) {
         let mut backoff = Backoff::new(RESTART_INTERVALS[0], RESTART_INTERVALS[1]);
         while !stopping.is_cancelled() {
             let ended = self.run_once(&ready, &mut backoff, &stopping).await;
@@ -151,6 +147,7 @@ impl Server {
             let (wait, ended) = (backoff.next_wait(), describe(ended));
             // Dapr's integration suite looks for this line.
             tracing::error!("Scheduler server failed, recreating in {wait:?}: {ended}");
+            events::etcd_restarted(&pod_events, &ended);
             stopping.run_until_cancelled(sleep(wait)).await;
         }
     }
@@ -233,15 +230,29 @@ impl Server {
             if let Some(alarm) = status.errors.iter().find(|it| it.contains("alarm:")) {
                 tracing::error!(alarm, "etcd takes no new jobs");
                 ready.unready();
-                self.end_alarms(&status).await;
             } else {
                 ready.ready();
                 backoff.reset();
             }
             sleep(CHECK_INTERVAL).await;
-            let answer = timeout(LIVENESS_TIMEOUT, self.status(ready, CHECK_INTERVAL)).await;
-            let hangs = |_| format!("it did not answer for {LIVENESS_TIMEOUT:?}, and was killed");
-            status = answer.map_err(hangs).map_err(io::Error::other)?;
+            status = self.status_unless_hung(ready).await?;
+        }
+    }
+
+    /// Waits for a status. A member that is defragmenting gets more time while its copy grows,
+    /// because a restart would only begin the same defragmentation again.
+    async fn status_unless_hung(&self, ready: &Target) -> io::Result<StatusResponse> {
+        let mut copied = 0;
+        loop {
+            if let Ok(status) = timeout(LIVENESS_TIMEOUT, self.status(ready, CHECK_INTERVAL)).await
+            {
+                return Ok(status);
+            }
+            let before = std::mem::replace(&mut copied, data_dir::defragmented_bytes(&self.data));
+            if copied <= before {
+                let hung = format!("it did not answer for {LIVENESS_TIMEOUT:?}, and was killed");
+                return Err(io::Error::other(hung));
+            }
         }
     }
 
@@ -253,28 +264,6 @@ impl Server {
                 Err(_) => ready.unready(),
             }
             sleep(interval).await;
-        }
-    }
-
-    /// Ends alarms about space if a tenth of it is free here: etcd itself never does. A member that has less
-    /// raises its own again when it is written to.
-    async fn end_alarms(&self, status: &StatusResponse) {
-        if status.db_size > self.quota / 10 * 9 {
-            return;
-        }
-        let mut client = self.client.maintenance();
-        let alarms = client.alarm(AlarmRequest::default()).await;
-        let alarms = alarms.map_or_else(|_| Vec::new(), |it| it.into_inner().alarms);
-        let no_space = |it: &AlarmMember| it.alarm() == AlarmType::Nospace;
-        for alarm in alarms.into_iter().filter(no_space) {
-            let request = AlarmRequest {
-                action: AlarmAction::Deactivate.into(),
-                member_id: alarm.member_id,
-                alarm: alarm.alarm,
-            };
-            if let Err(status) = client.alarm(request).await {
-                tracing::warn!(%status, "an alarm of etcd was not ended; trying again");
-            }
         }
     }
 }

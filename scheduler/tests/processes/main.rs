@@ -7,6 +7,7 @@
     reason = "a test may fail loudly"
 )]
 
+mod capacity;
 mod cli;
 mod client_api;
 mod deaths;
@@ -18,14 +19,12 @@ mod sidecar;
 
 use std::{collections::BTreeSet, time::Duration};
 
-use proto::scheduler::v1::{
-    DeleteJobRequest, GetJobRequest, Job, ListJobsRequest, scheduler_client::SchedulerClient,
-};
+use proto::scheduler::v1::{DeleteJobRequest, GetJobRequest, Job, ListJobsRequest};
 use replica::{DEADLINE, Replica};
 use rstest::rstest;
 use sidecar::{Jobs, job, later, metadata};
 use tokio::time::{sleep, timeout};
-use tonic::{Code, transport::Channel};
+use tonic::Code;
 
 #[rstest]
 #[case::etcd(&[])]
@@ -176,61 +175,4 @@ async fn a_replica_that_has_left_sends_sidecars_to_the_others() {
         Code::Cancelled,
         "daprd asks another replica"
     );
-}
-
-/// Those that are there go on, and somebody learns of it.
-#[rstest]
-#[case::etcd(&["--etcd-space-quota=16Mi"])]
-#[case::in_process(&["--etcd-space-quota=16Mi", "--etcd-in-process"])]
-#[tokio::test]
-async fn a_full_store_refuses_jobs_and_is_not_healthy(#[case] flags: &[&str]) {
-    let [replica] = Replica::cluster(flags);
-    let mut client = replica.client().await;
-    let mut often = job("often");
-    often.job = Some(Job {
-        schedule: Some("@every 100ms".into()),
-        ..Job::default()
-    });
-    client.schedule_job(often).await.unwrap();
-    replica.answers(200).await;
-    fill(&mut client).await;
-    replica.answers(503).await;
-    let mut jobs = Jobs::open(&replica).await;
-    for _ in 0..3 {
-        assert_eq!(jobs.succeed().await, "often");
-    }
-}
-
-/// Schedules large jobs until there is no space.
-async fn fill(client: &mut SchedulerClient<Channel>) {
-    let refused = async {
-        for number in 0.. {
-            let mut large = later(&format!("large-{number}"));
-            let data = &mut large.job.as_mut().unwrap().data;
-            data.as_mut().unwrap().value = vec![0; 2_000_000];
-            if let Err(status) = client.schedule_job(large).await {
-                return status;
-            }
-        }
-        unreachable!()
-    };
-    let refused = timeout(DEADLINE, refused)
-        .await
-        .expect("a full store in time");
-    assert!(
-        refused.message().contains("database space exceeded"),
-        "{refused}"
-    );
-}
-
-/// etcd remembers that it was full until somebody tells it otherwise.
-#[tokio::test]
-async fn a_full_etcd_takes_jobs_again_with_a_larger_quota() {
-    let [mut replica] = Replica::cluster(&["--etcd-space-quota=16Mi"]);
-    fill(&mut replica.client().await).await;
-    replica.answers(503).await;
-    replica.restart_with("--etcd-space-quota=64Mi");
-    replica.answers(200).await;
-    let mut client = replica.client().await;
-    client.schedule_job(later("after")).await.unwrap();
 }

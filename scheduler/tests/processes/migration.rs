@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use futures::future::try_join_all;
-use proto::scheduler::v1::{GetJobRequest, ListJobsRequest};
+use proto::scheduler::v1::{DeleteJobRequest, GetJobRequest, ListJobsRequest};
 use tokio::time::{sleep, timeout};
+use tonic::Code;
 
 use crate::{
     replica::{DEADLINE, Replica},
@@ -15,7 +16,7 @@ use crate::{
 const JOBS: usize = 1100;
 
 #[tokio::test]
-async fn all_jobs_move_to_etcd_and_replace_none() {
+async fn migration_neither_replaces_newer_jobs_nor_restores_deleted_ones() {
     let ([mut alone], [mut replica]) = (
         Replica::cluster(&["--etcd-in-process"]),
         Replica::cluster(&[]),
@@ -33,6 +34,15 @@ async fn all_jobs_move_to_etcd_and_replace_none() {
         "--etcd-migrate-from={}",
         alone.data_dir().display()
     ));
+    // This name sorts last, so the job has not been moved yet.
+    let delete = DeleteJobRequest {
+        name: "999".into(),
+        metadata: Some(metadata("app")),
+    };
+    let mut client = replica.client().await;
+    while let Err(status) = client.delete_job(delete.clone()).await {
+        assert_eq!(status.code(), Code::Cancelled, "{status}");
+    }
     let moved = async {
         while store.exists() {
             sleep(Duration::from_millis(20)).await;
@@ -58,5 +68,5 @@ async fn all_jobs_move_to_etcd_and_replace_none() {
         .list_jobs(ListJobsRequest { metadata })
         .await
         .unwrap();
-    assert_eq!(listed.into_inner().jobs.len(), JOBS);
+    assert_eq!(listed.into_inner().jobs.len(), JOBS - 1);
 }

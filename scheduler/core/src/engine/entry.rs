@@ -1,12 +1,12 @@
 //! One version of a job, as the engine keeps it: little more than what is stored.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use jiff::Timestamp;
 use prost::{DecodeError, Message};
 use prost_types::Any;
 
-use super::Change;
+use super::{Change, Write};
 use crate::{
     job::{Outcome, Ticks},
     membership::Partition,
@@ -24,10 +24,22 @@ pub struct StoredJob {
     pub revision: i64,
     /// A [`Job`], encoded.
     pub value: Vec<u8>,
-    /// The [`Counter`] of the same name, if there is one, encoded. It may belong to an older
-    /// version of the job.
-    pub counter: Option<Vec<u8>>,
+    /// The counter of the same name, if there is one. It may belong to an older version of the job.
+    pub counter: Option<StoredCounter>,
 }
+
+/// A counter as it was read from the store.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct StoredCounter {
+    /// The key's modification revision.
+    pub revision: i64,
+    /// A [`Counter`], encoded.
+    pub value: Vec<u8>,
+}
+
+/// An encoded [`Job`]. The bytes are a separate allocation, so a [`Weak`] does not keep them.
+#[derive(Debug)]
+struct Record(Box<[u8]>);
 
 /// One version of a job. Several jobs may have the same revision, if one transaction wrote them.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -38,7 +50,9 @@ pub struct Version {
     pub name: Arc<str>,
 }
 
-/// A due job on its way to a stream. Cheap to keep: it shares the stored record.
+/// A due job on its way to a stream.
+///
+/// A trigger does not keep the job's payload in memory after the job is overwritten or deleted.
 #[derive(Clone, Debug)]
 pub struct Trigger {
     /// The job.
@@ -48,7 +62,8 @@ pub struct Trigger {
     /// Tells it from other deliveries of the same tick.
     delivery: u64,
     consumer: usize,
-    value: Arc<[u8]>,
+    size: usize,
+    record: Weak<Record>,
 }
 
 /// What a stream is sent.
@@ -86,9 +101,11 @@ pub(super) struct Entry {
     pub(super) due: Timestamp,
     revision: i64,
     counter: Counter,
+    /// The last known modification revision of the counter's key; 0 if the key does not exist.
+    pub(super) counter_revision: i64,
     /// How much of the name says which streams take the job.
     consumer: usize,
-    value: Arc<[u8]>,
+    record: Arc<Record>,
 }
 
 /// Where a job is.
@@ -96,6 +113,7 @@ pub(super) struct Entry {
 pub(super) enum State {
     Queued,
     Staged,
+    Deferred,
     /// With the number of the delivery.
     InFlight(u64),
     Writing,
@@ -110,26 +128,38 @@ impl Trigger {
         &self.version.name[..self.consumer]
     }
 
+    /// Returns the bytes that count toward the in-flight windows.
+    pub(crate) fn size(&self) -> usize {
+        self.size
+    }
+
+    /// Exempts the payload from the in-flight windows.
+    pub(crate) fn exempt_payload(&mut self) {
+        self.size = 0;
+    }
+
     /// The named limit of concurrency that the job is under.
     pub(crate) fn concurrency_key(&self) -> Option<String> {
-        let spec = Job::decode(&*self.value).ok()?.spec?;
-        let key = metadata(&spec).ok()?.concurrency_key;
+        let key = metadata(&self.spec()?).ok()?.concurrency_key;
         key.filter(|key| !key.is_empty())
     }
 
-    /// Reads the record; to be called only when the message is about to be sent, since many may
-    /// wait for a slow stream.
+    /// Returns the message for the stream. Call this only when the message is about to be sent.
     ///
-    /// # Errors
-    /// None that [`super::Engine::put`] has not returned before.
-    pub fn delivery(&self) -> Result<Delivery, JobError> {
-        let spec = Job::decode(&*self.value)?.spec.unwrap_or_default();
-        let metadata = metadata(&spec)?;
-        Ok(Delivery {
-            name: name::plain(&metadata, &self.version.name)?.to_owned(),
+    /// Returns `None` if the job has been overwritten, deleted or moved to another replica.
+    pub fn delivery(&self) -> Option<Delivery> {
+        let spec = self.spec()?;
+        let name = name::plain(&metadata(&spec).ok()?, &self.version.name).ok()?;
+        Some(Delivery {
+            name: name.to_owned(),
             metadata: spec.metadata.unwrap_or_default(),
             data: spec.payload,
         })
+    }
+
+    /// The engine has validated the record, so this fails only if the job is gone.
+    fn spec(&self) -> Option<Spec> {
+        Job::decode(&*self.record.upgrade()?.0).ok()?.spec
     }
 }
 
@@ -149,19 +179,20 @@ impl Entry {
         let job = Job::decode(&*stored.value)?;
         let metadata = metadata(job.spec.as_ref().unwrap_or(&Spec::default()))?;
         name::plain(&metadata, &stored.name)?;
-        let found = stored.counter.as_deref().map(Counter::decode).transpose()?;
+        let found = stored.counter.as_ref();
+        let found = found
+            .map(|found| Counter::decode(&*found.value))
+            .transpose()?;
         let current = found.filter(|counter| counter.job_partition_id == job.partition_id);
         let counter = current.unwrap_or(Counter {
             job_partition_id: job.partition_id,
             ..Counter::default()
         });
         let due = Ticks::new(&job)?.next(&counter);
-        let (state, change) = match due {
-            None => (State::Finishing, Some(Change::Finish)),
-            Some(_) if found.is_some() && current.is_none() => {
-                (State::Writing, Some(Change::Count(counter)))
-            }
-            Some(_) => (State::Queued, None),
+        let state = match due {
+            None => State::Finishing,
+            Some(_) if found.is_some() && current.is_none() => State::Writing,
+            Some(_) => State::Queued,
         };
         let entry = Self {
             generation,
@@ -169,17 +200,18 @@ impl Entry {
             due: due.unwrap_or_default(),
             revision: stored.revision,
             counter,
+            counter_revision: stored.counter.map_or(0, |counter| counter.revision),
             consumer: name::consumer(&metadata)?.len(),
-            value: stored.value.into(),
+            record: Arc::new(Record(stored.value.into())),
         };
+        let change = entry.pending_change();
         Ok(Some((entry, change)))
     }
 
     /// Whether nothing has happened to the job that this replica does not know. Its own progress
     /// may be ahead of what is stored.
     pub(super) fn is_as_recent_as(&self, stored: &Self) -> bool {
-        let progress = |entry: &Self| (entry.counter.count, entry.counter.attempts);
-        self.revision == stored.revision && progress(self) >= progress(stored)
+        self.revision == stored.revision && progress(&self.counter) >= progress(&stored.counter)
     }
 
     /// The part of its composed name that says which streams take it.
@@ -199,14 +231,14 @@ impl Entry {
         }
     }
 
-    pub(super) fn is(&self, version: &Version, state: State) -> bool {
-        self.revision == version.revision && self.state == state
+    pub(super) fn is_waiting_for(&self, write: &Write) -> bool {
+        self.revision == write.version.revision && self.pending_change() == Some(write.change)
     }
 
     /// Whether this is what is in flight. The same version may have been delivered before, if
     /// another replica owned it meanwhile.
     pub(super) fn has_delivered(&self, trigger: &Trigger) -> bool {
-        self.is(&trigger.version, State::InFlight(trigger.delivery))
+        self.revision == trigger.version.revision && self.state == State::InFlight(trigger.delivery)
     }
 
     pub(super) fn trigger(&self, version: Version, delivery: u64) -> Trigger {
@@ -215,30 +247,74 @@ impl Entry {
             due: self.due,
             delivery,
             consumer: self.consumer,
-            value: self.value.clone(),
+            size: self.record.0.len(),
+            record: Arc::downgrade(&self.record),
         }
     }
 
     /// Counts a delivery; what to write, unless nothing is counted.
-    pub(super) fn resolve(&mut self, outcome: Outcome) -> Option<Change> {
-        let ticks = Job::decode(&*self.value)
-            .ok()
-            .and_then(|job| Ticks::new(&job).ok());
-        let next = match (outcome, ticks) {
+    pub(super) fn resolve(&mut self, now: Timestamp, outcome: Outcome) -> Option<Change> {
+        let next = match (outcome, self.ticks()) {
             (Outcome::Success, Some(ticks)) => ticks.succeed(&mut self.counter),
-            (Outcome::Failed, Some(ticks)) => ticks.fail(&mut self.counter, self.due),
+            // Counted from the due time, a late job would use all of its retries at once.
+            (Outcome::Failed, Some(ticks)) => ticks.fail(&mut self.counter, self.due.max(now)),
             (Outcome::Undeliverable, _) | (_, None) => {
                 self.state = State::Staged;
                 return None;
             }
         };
-        let Some(due) = next else {
-            self.state = State::Finishing;
-            return Some(Change::Finish);
-        };
-        (self.state, self.due) = (State::Writing, due);
-        Some(Change::Count(self.counter))
+        match next {
+            Some(due) => (self.state, self.due) = (State::Writing, due),
+            None => self.state = State::Finishing,
+        }
+        self.pending_change()
     }
+
+    /// Keeps the more advanced of this entry's counter and the stored one.
+    ///
+    /// Returns the change to write, or `None` if the job can be queued.
+    pub(super) fn reconcile(&mut self, stored: Option<&StoredCounter>) -> Option<Change> {
+        self.counter_revision = stored.map_or(0, |stored| stored.revision);
+        let stored = stored.and_then(|stored| Counter::decode(&*stored.value).ok());
+        let stored = stored.filter(|stored| {
+            stored.job_partition_id == self.counter.job_partition_id
+                && progress(stored) >= progress(&self.counter)
+        });
+        let Some(stored) = stored else {
+            return self.pending_change();
+        };
+        // An equal counter is usually this entry's own write, whose response was lost.
+        if stored == self.counter {
+            return None;
+        }
+        self.counter = stored;
+        if let Some(due) = self.ticks().and_then(|ticks| ticks.next(&stored)) {
+            self.due = due;
+            return None;
+        }
+        self.state = State::Finishing;
+        self.pending_change()
+    }
+
+    fn pending_change(&self) -> Option<Change> {
+        match self.state {
+            State::Writing => Some(Change::Count {
+                counter: self.counter,
+                replaces: self.counter_revision,
+            }),
+            State::Finishing => Some(Change::Finish),
+            _ => None,
+        }
+    }
+
+    fn ticks(&self) -> Option<Ticks> {
+        Ticks::new(&Job::decode(&*self.record.0).ok()?).ok()
+    }
+}
+
+/// Orders the counters of one version of a job.
+fn progress(counter: &Counter) -> (u32, u32) {
+    (counter.count, counter.attempts)
 }
 
 fn metadata(spec: &Spec) -> Result<JobMetadata, DecodeError> {

@@ -8,9 +8,6 @@ use std::collections::{BTreeMap, VecDeque};
 use super::Limit;
 use crate::membership::Partition;
 
-/// How many may wait at the gates of an actor type.
-const MAX_WAITING: usize = 100_000;
-
 /// The gates of one actor type; `T` is what waits.
 #[derive(Debug)]
 pub(super) struct Gates<T> {
@@ -109,6 +106,11 @@ impl<T> Gates<T> {
         Some(Permit(keys))
     }
 
+    /// Returns true if the gate of the type and the gate of this concurrency key are both open.
+    pub(super) fn are_open(&self, key: &Key, share: Partition) -> bool {
+        self.is_open(&None, share) && self.is_open(key, share)
+    }
+
     /// Gives back a permit.
     pub(super) fn leave(&mut self, permit: &Permit) {
         self.count(&permit.0, -1);
@@ -117,24 +119,22 @@ impl<T> Gates<T> {
         }
     }
 
-    /// Lets a reminder wait; gives it back if too many do already.
-    pub(super) fn wait(&mut self, key: Key, reminder: T) -> Result<(), T> {
-        if self.waiting.values().map(VecDeque::len).sum::<usize>() >= MAX_WAITING {
-            return Err(reminder);
-        }
+    /// Lets a reminder wait. The in-flight window of the actor type bounds how many do.
+    pub(super) fn wait(&mut self, key: Key, reminder: T) {
         // Without a gate of its own, a key would only be one more queue to look at.
         let key = self.by_key.contains_key(&key).then_some(key).flatten();
         self.arrivals += 1;
         let queue = self.waiting.entry(key.clone()).or_default();
         queue.push_back((self.arrivals, reminder));
         self.report_waiting(&key);
-        Ok(())
     }
 
     /// The one that has waited longest of those that may pass now.
     pub(super) fn next(&mut self, share: Partition) -> Option<(T, Permit)> {
-        let open = |key: &Key| self.is_open(&None, share) && self.is_open(key, share);
-        let queues = self.waiting.iter().filter(|(key, _)| open(key));
+        let queues = self
+            .waiting
+            .iter()
+            .filter(|(key, _)| self.are_open(key, share));
         let first = queues.min_by_key(|(_, queue)| queue.front().map(|(arrival, _)| *arrival));
         let key = first?.0.clone();
         let permit = self.enter(&key, share)?;
@@ -195,21 +195,5 @@ impl<T> Gates<T> {
             Some(key) => format!("{}:{key}", self.actor_type),
             None => self.actor_type.clone(),
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_full_queue_gives_back_what_comes() {
-        let mut gates = Gates::new("type".into());
-        for number in 0..MAX_WAITING {
-            assert_eq!(gates.wait(None, number), Ok(()));
-        }
-        assert_eq!(gates.wait(None, MAX_WAITING), Err(MAX_WAITING));
-        assert_eq!(gates.evict(), Some(0));
-        assert_eq!(gates.wait(None, MAX_WAITING), Ok(()));
     }
 }

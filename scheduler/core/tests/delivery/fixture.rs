@@ -5,7 +5,7 @@ use prost::Message;
 use prost_types::Any;
 use scheduler_core::{
     Command, Event, JobMetadata, Outcome, Quorum, Scheduler, Spec, StoredJob, StreamId,
-    Subscription, Trigger, Write,
+    Subscription, Trigger, Write, WriteResult,
     membership::Partition,
     name,
     record::{Job, JobTargetMetadata, Target, TargetActorReminder, TargetJob},
@@ -28,6 +28,13 @@ pub(crate) struct Fixture {
 /// A job of an app, due at once.
 pub(crate) fn job(app_id: &str) -> (JobMetadata, Spec) {
     due(metadata(app_id, Target::Job(TargetJob {}), None))
+}
+
+/// A job of an app, due at once and then every second.
+pub(crate) fn every_second(app_id: &str) -> (JobMetadata, Spec) {
+    let (metadata, spec) = job(app_id);
+    let schedule = Some("@every 1s".into());
+    (metadata, Spec { schedule, ..spec })
 }
 
 /// A reminder of an actor type, due at once.
@@ -83,8 +90,12 @@ pub(crate) fn limited(limits: &[(Option<&str>, u32)]) -> Subscription {
 
 impl Fixture {
     pub(crate) fn new() -> Self {
+        Self::with_in_flight_quota(u64::MAX)
+    }
+
+    pub(crate) fn with_in_flight_quota(bytes: u64) -> Self {
         let mut fixture = Self {
-            scheduler: Scheduler::default(),
+            scheduler: Scheduler::new(bytes),
             now: "2026-01-01T00:00:00Z".parse().unwrap(),
             revision: 0,
             streams: 0,
@@ -146,11 +157,10 @@ impl Fixture {
     /// All writes succeed.
     pub(crate) fn write(&mut self) {
         for write in std::mem::take(&mut self.writes) {
-            let version = write.version;
-            self.handle(Event::Written {
-                version,
-                applied: true,
-            });
+            self.revision += 1;
+            let revision = self.revision;
+            let result = WriteResult::Applied { revision };
+            self.handle(Event::Written { write, result });
         }
     }
 
@@ -169,10 +179,11 @@ impl Fixture {
         }
     }
 
-    /// The plain names of what was sent since the last call, with their streams.
+    /// Returns the plain names of the jobs sent since the last call, with their streams.
     pub(crate) fn names(&mut self) -> Vec<(StreamId, String)> {
         let sent = std::mem::take(&mut self.sent).into_iter();
-        sent.map(|(stream, _, trigger)| (stream, trigger.delivery().unwrap().name))
+        let name = |trigger: Trigger| trigger.version.name.rsplit("||").next().unwrap().into();
+        sent.map(|(stream, _, trigger)| (stream, name(trigger)))
             .collect()
     }
 

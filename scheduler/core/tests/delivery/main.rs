@@ -4,24 +4,20 @@
 
 mod fixture;
 mod gates;
+mod isolation;
+mod progress;
 
-use fixture::{Fixture, job, limited, reminder, subscription};
+use fixture::{Fixture, every_second, job, limited, reminder, subscription};
 use jiff::SignedDuration;
 use prost::Message;
 use prost_types::Any;
 use scheduler_core::{
-    Command, Event, Outcome, Spec, StoredJob,
+    Command, Event, Outcome, Spec, StoredCounter, StoredJob,
     engine::{Change, JobState},
     membership::Partition,
     record::Counter,
     streams::{SubscriptionError, TargetType},
 };
-
-fn every_second(app_id: &str) -> (scheduler_core::JobMetadata, Spec) {
-    let (metadata, spec) = job(app_id);
-    let schedule = Some("@every 1s".into());
-    (metadata, Spec { schedule, ..spec })
-}
 
 #[test]
 fn a_job_without_a_stream_waits_for_one_of_its_app() {
@@ -194,7 +190,10 @@ fn goes_on_from_the_counter_of_the_same_version() {
             count: 1,
             ..Counter::default()
         };
-        Some(counter.encode_to_vec())
+        Some(StoredCounter {
+            revision: 3,
+            value: counter.encode_to_vec(),
+        })
     };
     let mut replica = Fixture::new();
     let stored = replica.put("a", job("app"));
@@ -205,10 +204,13 @@ fn goes_on_from_the_counter_of_the_same_version() {
         (7, Change::Finish),
         (
             8,
-            Change::Count(Counter {
-                job_partition_id: 7,
-                ..Counter::default()
-            }),
+            Change::Count {
+                counter: Counter {
+                    job_partition_id: 7,
+                    ..Counter::default()
+                },
+                replaces: 3,
+            },
         ),
     ] {
         let counter = counter(id);

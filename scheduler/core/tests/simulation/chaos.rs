@@ -16,6 +16,7 @@ use scheduler_core::{
 use crate::{
     jobs::RETRY,
     simulator::{CLIENTS, REPLICAS, Simulation, Task},
+    store::LEASE,
 };
 
 impl Simulation {
@@ -25,7 +26,7 @@ impl Simulation {
         self.at(self.now + wait, Task::Fail);
         let replica = usize::try_from(self.draw(REPLICAS as u64)).unwrap_or_default();
         let client = usize::try_from(self.draw(CLIENTS as u64)).unwrap_or_default();
-        match self.draw(40) {
+        match self.draw(42) {
             0..24 => self.put_job(replica),
             24..26 => self.delete_job(),
             26..28 => {
@@ -43,6 +44,8 @@ impl Simulation {
             33 => self.replicas[replica].frozen_until = self.now + self.draw(15_000),
             34..36 => self.replicas[replica].skew = self.draw(10_000).cast_signed() - 5_000,
             36..38 => self.store_fails_until = self.now + self.draw(5_000),
+            // For up to three times as long as a lease lasts.
+            38..40 => self.replicas[replica].partitioned_until = self.now + self.draw(3 * LEASE),
             _ => self.load(replica),
         }
     }

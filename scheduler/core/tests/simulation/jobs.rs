@@ -7,8 +7,9 @@ use scheduler_core::{Outcome, StreamId, Trigger, Version};
 
 use crate::Millis;
 
-/// Between the attempts at a tick, which are four at most; ticks are further apart.
-pub(crate) const RETRY: SignedDuration = SignedDuration::from_millis(10);
+/// The interval between the attempts at a tick. Ticks fall on whole milliseconds, so the extra
+/// nanosecond tells a retry from a tick.
+pub(crate) const RETRY: SignedDuration = SignedDuration::from_nanos(10_000_001);
 const ATTEMPTS: u32 = 4;
 
 /// All versions of all jobs.
@@ -20,8 +21,10 @@ pub(crate) struct Jobs {
 #[derive(Default)]
 struct Job {
     ticks: BTreeSet<Timestamp>,
-    /// Deliveries by the time they were due at.
-    deliveries: BTreeMap<Timestamp, Delivery>,
+    /// The tick that a replica retries at a time.
+    retries: BTreeMap<(usize, Timestamp), Timestamp>,
+    /// Deliveries by their tick and the time they were due at.
+    deliveries: BTreeMap<(Timestamp, Timestamp), Delivery>,
     failures: BTreeMap<Timestamp, u32>,
     done: BTreeSet<Timestamp>,
     /// Overwritten or deleted, so that it need not be done.
@@ -32,6 +35,7 @@ struct Job {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Delivery {
     pub(crate) at: Millis,
+    pub(crate) replica: usize,
     pub(crate) stream: StreamId,
     pub(crate) is_answered: bool,
 }
@@ -55,20 +59,26 @@ impl Jobs {
 
     /// Returns the delivery of the same attempt before.
     pub(crate) fn deliver(&mut self, trigger: &Trigger, delivery: Delivery) -> Option<Delivery> {
-        let (version, due) = (&trigger.version, trigger.due);
-        let job = self.job(version);
-        let late = due.duration_since(job.tick(due));
-        assert!(
-            late <= RETRY * ATTEMPTS.cast_signed(),
-            "{version:?} at {due}"
-        );
-        job.deliveries.insert(due, delivery)
+        let job = self.job(&trigger.version);
+        let tick = job.tick(delivery.replica, trigger.due);
+        job.deliveries.insert((tick, trigger.due), delivery)
     }
 
-    pub(crate) fn answer(&mut self, trigger: &Trigger, stream: StreamId, outcome: Outcome) {
+    /// Records a response that reached a replica when its clock showed `clock`.
+    pub(crate) fn answer(
+        &mut self,
+        trigger: &Trigger,
+        (replica, clock): (usize, Timestamp),
+        stream: StreamId,
+        outcome: Outcome,
+    ) {
         let job = self.job(&trigger.version);
-        let tick = job.tick(trigger.due);
-        let delivery = job.deliveries.get_mut(&trigger.due);
+        let tick = job.tick(replica, trigger.due);
+        if outcome == Outcome::Failed {
+            let retry = trigger.due.max(clock) + RETRY;
+            job.retries.insert((replica, retry), tick);
+        }
+        let delivery = job.deliveries.get_mut(&(tick, trigger.due));
         if let Some(delivery) = delivery.filter(|delivery| delivery.stream == stream) {
             delivery.is_answered = true;
         }
@@ -95,8 +105,8 @@ impl Jobs {
 
 impl Job {
     /// The tick that an attempt is for.
-    fn tick(&self, due: Timestamp) -> Timestamp {
-        let tick = self.ticks.range(..=due).next_back();
-        *tick.expect("no job is due before its first tick")
+    fn tick(&self, replica: usize, due: Timestamp) -> Timestamp {
+        let tick = self.ticks.get(&due).or(self.retries.get(&(replica, due)));
+        *tick.expect("a job is due at a tick, or one interval after a failure")
     }
 }

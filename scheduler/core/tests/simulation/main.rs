@@ -1,5 +1,5 @@
-//! Replicas, streams and a store that fail in every way: no tick is lost, none is early, and none
-//! comes twice but for a change of replicas or a stream that ended.
+//! Replicas, streams and a store that fail in every way: no tick is lost, none is early, no stored
+//! counter goes back, and no tick comes twice but for a change of replicas or a stream that ended.
 //!
 //! A failure names its seeds; `SIMULATION_SEED` runs one of them alone.
 

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use jiff::Timestamp;
 use scheduler_core::{
     Command, Event, Outcome, Quorum, Replica, Scheduler, Step, StoredJob, StreamId, Subscription,
-    Trigger, Version, Write,
+    Trigger, Write, WriteResult,
     streams::{Limit, TargetType},
 };
 
@@ -20,6 +20,8 @@ pub(crate) const CLIENTS: usize = 3;
 /// When the failures end, and by when all jobs must be done.
 const HEALED: Millis = 20_000;
 const END: Millis = 90_000;
+/// The in-flight quota, in bytes. It admits two jobs per consumer, so jobs are often deferred.
+const IN_FLIGHT_QUOTA: u64 = 1_024;
 
 pub(crate) struct Simulation {
     random: u64,
@@ -42,6 +44,8 @@ pub(crate) struct SimulatedReplica {
     pub(crate) incarnation: u32,
     pub(crate) is_up: bool,
     pub(crate) frozen_until: Millis,
+    /// Until then it runs and serves its streams, but cannot reach the store.
+    pub(crate) partitioned_until: Millis,
     /// How far its clock is ahead, in milliseconds.
     pub(crate) skew: i64,
     scheduler: Scheduler,
@@ -80,7 +84,7 @@ pub(crate) enum ReplicaTask {
     Loaded(u32, Vec<StoredJob>, usize),
     Watch,
     Write(Write),
-    Written(Version, bool),
+    Written(Write, WriteResult),
     Open(usize, u32),
     Close(StreamId),
     Answer(StreamId, u64, Trigger, Outcome),
@@ -92,8 +96,9 @@ impl SimulatedReplica {
             incarnation,
             is_up: true,
             frozen_until: 0,
+            partitioned_until: 0,
             skew: 0,
-            scheduler: Scheduler::default(),
+            scheduler: Scheduler::new(IN_FLIGHT_QUOTA),
             replica: Replica::new(&id.to_string(), uid, format!("host-{id}")),
             quorum: None,
             loads: 0,
@@ -205,8 +210,10 @@ impl Simulation {
                 | ReplicaTask::Watch
                 | ReplicaTask::Write(_)
         );
-        if needs_store && self.store_fails_until > self.now {
-            let wait = self.store_fails_until - self.now + self.draw(1_000);
+        let partitioned_until = self.replicas[replica].partitioned_until;
+        let reachable_at = self.store_fails_until.max(partitioned_until);
+        if needs_store && reachable_at > self.now {
+            let wait = reachable_at - self.now + self.draw(1_000);
             return self.after(wait, replica, task);
         }
         match task {
@@ -233,8 +240,8 @@ impl Simulation {
             ReplicaTask::Loaded(load, jobs, log) => self.loaded(replica, load, jobs, log),
             ReplicaTask::Watch => self.watch(replica),
             ReplicaTask::Write(write) => self.write(replica, write),
-            ReplicaTask::Written(version, applied) => {
-                self.handle(replica, Event::Written { version, applied });
+            ReplicaTask::Written(write, result) => {
+                self.handle(replica, Event::Written { write, result });
             }
             ReplicaTask::Open(client, start) => self.open(replica, client, start),
             ReplicaTask::Close(stream) => self.handle(replica, Event::Closed { stream }),
@@ -288,15 +295,15 @@ impl Simulation {
 
     fn write(&mut self, replica: usize, write: Write) {
         let changes = self.store.log.len();
-        let applied = self.store.write(&write);
+        let result = self.store.write(&write);
         if self.store.log.len() > changes {
             self.jobs_changed();
         }
         match self.draw(20) {
             // The answer is lost, and the shell writes again.
             0 => self.after(1_000, replica, ReplicaTask::Write(write)),
-            1 => self.after(3_000, replica, ReplicaTask::Written(write.version, applied)),
-            _ => self.soon(replica, ReplicaTask::Written(write.version, applied)),
+            1 => self.after(3_000, replica, ReplicaTask::Written(write, result)),
+            _ => self.soon(replica, ReplicaTask::Written(write, result)),
         }
     }
 }
@@ -398,7 +405,7 @@ impl Simulation {
         up().count() as u64 == keys
             && up().all(|replica| {
                 let quorum = replica.quorum.as_ref();
-                replica.frozen_until <= self.now
+                replica.frozen_until.max(replica.partitioned_until) <= self.now
                     && replica.watched.is_some()
                     && quorum.is_some_and(|quorum| quorum.partition.count == keys)
             })
@@ -467,6 +474,7 @@ impl Simulation {
         }
         let delivery = Delivery {
             at: self.now,
+            replica,
             stream,
             is_answered: false,
         };
@@ -498,7 +506,8 @@ impl Simulation {
         outcome: Outcome,
     ) {
         if self.is_open(stream) {
-            self.jobs.answer(trigger, stream, outcome);
+            let receiver = (replica, self.clock(replica));
+            self.jobs.answer(trigger, receiver, stream, outcome);
             let event = Event::Acknowledged {
                 stream,
                 id,

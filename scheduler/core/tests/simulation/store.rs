@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use prost::Message;
 use scheduler_core::{
-    Step, StoredJob, Write, engine::Change, membership::LeadershipKey, name::LEADERSHIP,
+    Step, StoredCounter, StoredJob, Write, WriteResult, engine::Change, membership::LeadershipKey,
+    name::LEADERSHIP, record::Counter,
 };
 
 use crate::Millis;
@@ -16,7 +17,7 @@ pub(crate) const LEASE: Millis = 10_000;
 pub(crate) struct Store {
     revision: i64,
     jobs: BTreeMap<String, (i64, Vec<u8>)>,
-    counters: BTreeMap<String, Vec<u8>>,
+    counters: BTreeMap<String, StoredCounter>,
     /// The names of changed jobs, for watches.
     pub(crate) log: Vec<(String, Option<StoredJob>)>,
     /// With the incarnation that has the lease, and the time at which that ends.
@@ -62,21 +63,41 @@ impl Store {
         })
     }
 
-    /// Whether the job still had the revision.
-    pub(crate) fn write(&mut self, write: &Write) -> bool {
+    pub(crate) fn write(&mut self, write: &Write) -> WriteResult {
         let name = &*write.version.name;
         let found = self.jobs.get(name).map(|(revision, _)| *revision);
-        let applied = found == Some(write.version.revision);
-        match write.change {
-            Change::Count(counter) if applied => {
-                self.counters
-                    .insert(name.to_owned(), counter.encode_to_vec());
-            }
-            Change::Count(_) => {}
-            Change::Finish if applied => self.delete(name),
-            Change::Finish => drop(self.counters.remove(name)),
+        if found != Some(write.version.revision) {
+            return WriteResult::JobModified;
         }
-        applied
+        match write.change {
+            Change::Count { counter, replaces } => {
+                let stored = self.counters.get(name);
+                if stored.map_or(0, |stored| stored.revision) != replaces {
+                    return WriteResult::CounterModified(stored.cloned());
+                }
+                self.put_counter(name, counter);
+            }
+            Change::Finish => self.delete(name),
+        }
+        let revision = self.revision;
+        WriteResult::Applied { revision }
+    }
+
+    fn put_counter(&mut self, name: &str, new: Counter) {
+        self.revision += 1;
+        let stored = StoredCounter {
+            revision: self.revision,
+            value: new.encode_to_vec(),
+        };
+        let old = self.counters.insert(name.to_owned(), stored);
+        let old = old.map(|old| Counter::decode(&*old.value).expect("a counter"));
+        if let Some(old) = old.filter(|old| old.job_partition_id == new.job_partition_id) {
+            let is_forward = (new.count, new.attempts) >= (old.count, old.attempts);
+            assert!(
+                is_forward,
+                "the counter of {name} goes from {old:?} to {new:?}"
+            );
+        }
     }
 
     pub(crate) fn replicas(&self) -> Vec<LeadershipKey> {

@@ -2,7 +2,8 @@
 
 use proto::etcd::{
     AlarmMember, AlarmRequest, AlarmResponse, AlarmType, DefragmentRequest, DefragmentResponse,
-    StatusRequest, StatusResponse, alarm_request::AlarmAction, maintenance_server::Maintenance,
+    MoveLeaderRequest, MoveLeaderResponse, StatusRequest, StatusResponse,
+    alarm_request::AlarmAction, maintenance_server::Maintenance,
 };
 use tonic::{Request, Response};
 
@@ -32,6 +33,10 @@ impl Maintenance for Api {
         self.requests.read(Shared::defragment).await?;
         let header = Some(self.requests.shared.header());
         Ok(Response::new(DefragmentResponse { header }))
+    }
+
+    async fn move_leader(&self, _: Request<MoveLeaderRequest>) -> Answer<MoveLeaderResponse> {
+        Err(Error::Unknown("moving the leader").into())
     }
 
     /// Lists the active alarms. NOSPACE reflects the free space and clears by itself, so a request

@@ -2,7 +2,7 @@
 {{- define "rbac.schedulerRules" -}}
 - apiGroups: [""]
   resources: [namespaces]
-  verbs: [list, watch]
+  verbs: [get, list, watch]
 {{- end }}
 
 {{- /* A replica reads the desired replica count before it adds or removes an etcd member. */}}

@@ -1,0 +1,57 @@
+//! Due jobs that wait for room in the in-flight window of their consumer.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Bound,
+};
+
+use jiff::Timestamp;
+
+use super::Version;
+use crate::name;
+
+/// One queue per [`name::consumer`], ordered by due time. Empty queues are removed.
+#[derive(Debug, Default)]
+pub(super) struct Deferred {
+    queues: BTreeMap<String, BTreeSet<(Timestamp, Version)>>,
+}
+
+// === impl Deferred ===
+
+impl Deferred {
+    pub(super) fn insert(&mut self, consumer: &str, job: (Timestamp, Version)) {
+        let queue = self.queues.entry(consumer.to_owned()).or_default();
+        queue.insert(job);
+    }
+
+    pub(super) fn remove(&mut self, consumer: &str, job: &(Timestamp, Version)) {
+        if let Some(queue) = self.queues.get_mut(consumer) {
+            queue.remove(job);
+            if queue.is_empty() {
+                self.queues.remove(consumer);
+            }
+        }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.queues.is_empty()
+    }
+
+    /// Removes and returns the oldest job of the first consumer in a namespace that has room.
+    pub(super) fn pop(
+        &mut self,
+        namespace: &str,
+        has_room: impl Fn(&str) -> bool,
+    ) -> Option<Version> {
+        let prefixes = name::of_namespace(namespace);
+        let mut queues = prefixes.iter().flat_map(|prefix| {
+            let from = (Bound::Included(prefix.as_str()), Bound::Unbounded);
+            let queues = self.queues.range::<str, _>(from);
+            queues.take_while(move |(consumer, _)| consumer.starts_with(prefix))
+        });
+        let (consumer, queue) = queues.find(|(consumer, _)| has_room(consumer))?;
+        let (consumer, job) = (consumer.clone(), queue.first()?.clone());
+        self.remove(&consumer, &job);
+        Some(job.1)
+    }
+}

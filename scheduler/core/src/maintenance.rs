@@ -1,0 +1,233 @@
+//! When etcd is compacted and defragmented, and when it is too full for new jobs.
+//!
+//! etcd's own compactor counts revisions and runs every five minutes, so a few thousand large
+//! writes can fill a disk before it acts. These rules count bytes instead.
+
+const MIB: u64 = 1024 * 1024;
+/// The smallest growth of the used space that triggers a compaction.
+const MIN_COMPACTION_BYTES: u64 = 32 * MIB;
+/// The smallest gain for which a member that has space left is paused to defragment.
+const MIN_DEFRAGMENTATION_BYTES: u64 = 256 * MIB;
+/// A Raft log entry stands for at most this many bytes of jobs. See [`padding`].
+const BYTES_PER_LOG_ENTRY: usize = 8 * 1024;
+
+/// One measurement of the local etcd member.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Sample {
+    /// The current revision.
+    pub revision: i64,
+    /// The size of the database file, in bytes.
+    pub file_size: u64,
+    /// The bytes of the file that hold live data or history.
+    pub used: u64,
+    /// Whether any member has raised etcd's `NOSPACE` alarm.
+    pub has_alarm: bool,
+}
+
+/// The space available to one etcd member, in bytes.
+#[derive(Clone, Copy, Debug)]
+pub struct Limits {
+    /// The file size at which etcd raises its alarm.
+    pub quota: u64,
+    /// The size of the volume that holds the data.
+    pub volume: u64,
+}
+
+/// What to do after a [`Sample`], in the order of the fields.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Plan {
+    /// The revision up to which to discard the history.
+    pub compact: Option<i64>,
+    /// Whether to rewrite the database file without its free pages.
+    pub defragment: bool,
+    /// Whether to disarm the `NOSPACE` alarm, which etcd never does by itself.
+    pub disarm: bool,
+}
+
+/// Decides on maintenance from a series of samples.
+#[derive(Debug, Default)]
+pub struct Planner {
+    /// The revision of the previous sample. Compaction stays this far behind, so that it does not
+    /// cancel a watch that lags slightly.
+    previous_revision: i64,
+    compacted_revision: i64,
+    /// The lowest used space since the last compaction.
+    baseline: u64,
+}
+
+/// Estimates the used space between samples, which lag behind the writes.
+#[derive(Debug, Default)]
+pub struct Estimate {
+    /// The last two samples of the used space, each increased by the bytes admitted since.
+    /// A sample can miss the writes just before it, but the older estimate includes them.
+    estimates: [u64; 2],
+    measured: u64,
+}
+
+// === impl Limits ===
+
+impl Limits {
+    /// Returns the used space at which new jobs are refused.
+    ///
+    /// Under its alarm etcd grants no leases, so no replica could start to fire jobs. The soft
+    /// limit keeps etcd below the alarm. It also leaves room on the volume for the write-ahead log
+    /// and for the copy that defragmentation makes.
+    pub fn soft_limit(self) -> u64 {
+        (self.quota / 5 * 4).min(self.volume / 5 * 2)
+    }
+
+    /// Returns true if the member accepts no new jobs.
+    pub fn is_full(self, sample: Sample) -> bool {
+        sample.has_alarm || sample.used >= self.soft_limit()
+    }
+
+    fn is_near_quota(self, file_size: u64) -> bool {
+        file_size > self.quota / 10 * 9
+    }
+}
+
+// === impl Planner ===
+
+impl Planner {
+    /// Returns the maintenance that is due.
+    pub fn plan(&mut self, sample: Sample, limits: Limits) -> Plan {
+        Plan {
+            compact: self.compaction(sample, limits),
+            defragment: needs_defragmentation(sample, limits),
+            disarm: sample.has_alarm && !limits.is_near_quota(sample.file_size),
+        }
+    }
+
+    fn compaction(&mut self, sample: Sample, limits: Limits) -> Option<i64> {
+        let revision = std::mem::replace(&mut self.previous_revision, sample.revision);
+        self.baseline = self.baseline.min(sample.used);
+        // A compaction scans all live keys, so a larger store is compacted less often.
+        let threshold = MIN_COMPACTION_BYTES.max(self.baseline / 4);
+        let has_grown = sample.used - self.baseline >= threshold.min(limits.soft_limit() / 8);
+        if revision <= self.compacted_revision || !(has_grown || limits.is_full(sample)) {
+            return None;
+        }
+        (self.compacted_revision, self.baseline) = (revision, sample.used);
+        Some(revision)
+    }
+}
+
+fn needs_defragmentation(sample: Sample, limits: Limits) -> bool {
+    let free = sample.file_size.saturating_sub(sample.used);
+    let is_mostly_free = free >= MIN_DEFRAGMENTATION_BYTES.max(sample.used);
+    // etcd raises the alarm by the size of the file, even if the file has free pages.
+    let avoids_alarm = limits.is_near_quota(sample.file_size)
+        && !limits.is_near_quota(sample.used)
+        && free >= limits.quota / 20;
+    is_mostly_free || avoids_alarm
+}
+
+// === impl Estimate ===
+
+impl Estimate {
+    /// Returns the estimated used space, in bytes.
+    pub fn used(&self) -> u64 {
+        self.estimates[0].max(self.estimates[1])
+    }
+
+    /// Records that a write of `bytes` was admitted.
+    pub fn admit(&mut self, bytes: u64) {
+        self.estimates = self.estimates.map(|used| used.saturating_add(bytes));
+    }
+
+    /// Records a new sample of the used space.
+    pub fn measure(&mut self, used: u64) {
+        let has_shrunk = used < self.measured;
+        let older = if has_shrunk { used } else { self.estimates[1] };
+        (self.estimates, self.measured) = ([older, used], used);
+    }
+}
+
+/// Returns the number of empty Raft log entries to append after a write of `bytes`.
+///
+/// etcd keeps the latest 5,000 entries, and all entries since its last snapshot, in memory and in
+/// the write-ahead log, whatever their size. The empty entries turn that limit on the number of
+/// entries into a limit on bytes.
+pub fn padding(bytes: usize) -> usize {
+    bytes.saturating_sub(1) / BYTES_PER_LOG_ENTRY
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+
+    use super::*;
+
+    const LIMITS: Limits = Limits {
+        quota: 1000 * MIB,
+        volume: u64::MAX,
+    };
+
+    fn sample(revision: i64, file_mib: u64, used_mib: u64, has_alarm: bool) -> Sample {
+        Sample {
+            revision,
+            file_size: file_mib * MIB,
+            used: used_mib * MIB,
+            has_alarm,
+        }
+    }
+
+    #[test]
+    fn compacts_by_bytes_and_stays_one_sample_behind() {
+        let mut planner = Planner::default();
+        let mut compact = |revision, used| {
+            let plan = planner.plan(sample(revision, used, used, false), LIMITS);
+            plan.compact
+        };
+        assert_eq!(compact(100_000, 31), None, "many small revisions");
+        assert_eq!(compact(100_001, 35), Some(100_000));
+        assert_eq!(compact(100_002, 8), None);
+        assert_eq!(compact(100_010, 40), Some(100_002));
+    }
+
+    #[test]
+    fn a_store_with_an_alarm_recovers_after_deletes() {
+        let mut planner = Planner::default();
+        let mut plan = |sample| {
+            let plan = planner.plan(sample, LIMITS);
+            (plan.compact, plan.defragment, plan.disarm)
+        };
+        assert_eq!(plan(sample(7, 1000, 1000, true)), (None, false, false));
+        assert_eq!(plan(sample(8, 1000, 1000, true)), (Some(7), false, false));
+        assert_eq!(plan(sample(8, 1000, 1000, true)), (Some(8), false, false));
+        assert_eq!(plan(sample(8, 1000, 790, true)), (None, true, false));
+        assert_eq!(plan(sample(8, 790, 790, true)), (None, false, true));
+    }
+
+    #[rstest]
+    #[case::small_gain(200, 1, false)]
+    #[case::mostly_free(600, 300, true)]
+    #[case::mostly_used(800, 500, false)]
+    #[case::near_the_alarm(901, 700, true)]
+    #[case::full(1000, 950, false)]
+    fn defragments_only_for_a_reason(#[case] file: u64, #[case] used: u64, #[case] due: bool) {
+        let sample = sample(1, file, used, false);
+        assert_eq!(needs_defragmentation(sample, LIMITS), due);
+    }
+
+    #[test]
+    fn the_volume_limits_a_store_without_a_quota() {
+        let limits = Limits {
+            quota: u64::MAX,
+            volume: 1000,
+        };
+        assert_eq!(limits.soft_limit(), 400);
+    }
+
+    #[test]
+    fn the_estimate_includes_writes_that_a_sample_missed() {
+        let mut estimate = Estimate::default();
+        estimate.admit(100);
+        estimate.measure(60);
+        assert_eq!(estimate.used(), 100);
+        estimate.measure(100);
+        assert_eq!(estimate.used(), 100, "nothing is counted twice");
+        estimate.measure(10);
+        assert_eq!(estimate.used(), 10, "freed space counts at once");
+    }
+}

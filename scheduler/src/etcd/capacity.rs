@@ -1,0 +1,119 @@
+//! Admission of new jobs to the etcd member that this replica runs.
+
+use std::{path::PathBuf, sync::Arc};
+
+use parking_lot::Mutex;
+use proto::etcd::StatusRequest;
+use scheduler_core::maintenance::{Estimate, Limits, Sample, padding};
+use tokio::{sync::mpsc, time::Instant};
+use tonic::Status;
+
+use super::Client;
+use crate::flags::EtcdFlags;
+
+/// The quota that etcd applies if it is given none, in bytes (`DefaultQuotaBytes`).
+const DEFAULT_QUOTA: u64 = 2 * 1024 * 1024 * 1024;
+
+/// Tracks how full the member is. Clones share their state.
+#[derive(Clone, Debug)]
+pub(crate) struct Capacity {
+    etcd: Client,
+    data_dir: PathBuf,
+    state: Arc<Mutex<State>>,
+    /// The start of the last measurement on behalf of a refused job. Locked while it runs.
+    remeasured: Arc<tokio::sync::Mutex<Instant>>,
+    padding: mpsc::Sender<()>,
+}
+
+#[derive(Debug)]
+struct State {
+    limits: Limits,
+    estimate: Estimate,
+}
+
+// === impl Capacity ===
+
+impl Capacity {
+    /// `padding` receives one message for each empty entry to append to the Raft log.
+    pub(super) fn new(etcd: Client, flags: &EtcdFlags, padding: mpsc::Sender<()>) -> Self {
+        let quota = flags.etcd_space_quota.units().filter(|quota| *quota > 0);
+        let limits = Limits {
+            quota: quota.map_or(DEFAULT_QUOTA, i64::unsigned_abs),
+            volume: u64::MAX,
+        };
+        let estimate = Estimate::default();
+        Self {
+            etcd,
+            data_dir: flags.etcd_data_dir.clone(),
+            state: Arc::new(Mutex::new(State { limits, estimate })),
+            remeasured: Arc::new(Instant::now().into()),
+            padding,
+        }
+    }
+
+    /// Accounts for a job of `bytes` that is about to be written.
+    ///
+    /// # Errors
+    /// `RESOURCE_EXHAUSTED` if the member has reached its soft limit.
+    pub(crate) async fn admit(&self, bytes: usize) -> Result<(), Status> {
+        if self.is_full() {
+            self.remeasure().await;
+            if self.is_full() {
+                return Err(Status::resource_exhausted(self.explanation()));
+            }
+        }
+        self.state.lock().estimate.admit(bytes as u64);
+        for () in std::iter::repeat_n((), padding(bytes)) {
+            // A full queue already holds enough entries to replace the whole log.
+            let _ = self.padding.try_send(());
+        }
+        Ok(())
+    }
+
+    /// Describes the full store. It starts with etcd's own error text, which clients match on.
+    pub(super) fn explanation(&self) -> String {
+        let limit = self.state.lock().limits.soft_limit() / (1024 * 1024);
+        format!(
+            "etcdserver: mvcc: database space exceeded: the scheduler refuses new jobs above \
+             {limit} MiB, which is the lower of 80% of --etcd-space-quota and 40% of the volume; \
+             delete jobs, or increase the quota or the volume"
+        )
+    }
+
+    /// Measures the member and its volume.
+    ///
+    /// # Errors
+    /// If the member does not respond.
+    pub(super) async fn measure(&self) -> Result<(Sample, Limits), Status> {
+        let status = self.etcd.maintenance().status(StatusRequest {}).await?;
+        let status = status.into_inner();
+        let sample = Sample {
+            revision: status.header.unwrap_or_default().revision,
+            file_size: status.db_size.unsigned_abs(),
+            used: status.db_size_in_use.unsigned_abs(),
+            has_alarm: status.errors.iter().any(|error| error.contains("NOSPACE")),
+        };
+        let volume = rustix::fs::statvfs(&self.data_dir).ok();
+        let volume = volume.map(|volume| volume.f_blocks.saturating_mul(volume.f_frsize));
+        let mut state = self.state.lock();
+        // Some file systems, such as ramfs, report a size of 0.
+        state.limits.volume = volume.filter(|size| *size > 0).unwrap_or(u64::MAX);
+        state.estimate.measure(sample.used);
+        Ok((sample, state.limits))
+    }
+
+    fn is_full(&self) -> bool {
+        let state = self.state.lock();
+        state.estimate.used() >= state.limits.soft_limit()
+    }
+
+    /// Notices at once that space was freed. Concurrent callers share one measurement.
+    async fn remeasure(&self) {
+        let called = Instant::now();
+        let mut started = self.remeasured.lock().await;
+        if *started <= called {
+            *started = Instant::now();
+            let _ = self.measure().await;
+        }
+    }
+}

@@ -1,0 +1,184 @@
+//! Keeps the disk and the memory of this replica's etcd member bounded.
+
+use std::{convert::Infallible, future::pending, time::Duration};
+
+use futures::{StreamExt, stream};
+use process::{Target, kubernetes::PodEvents};
+use proto::etcd::{AlarmRequest, AlarmType, CompactionRequest, alarm_request::AlarmAction};
+use scheduler_core::maintenance::Planner;
+use tokio::{sync::mpsc, time::sleep};
+use tonic::{Code, Status};
+
+use super::{
+    Capacity, Client,
+    defragment::defragment,
+    request::{delete, put_despite_alarm},
+};
+use crate::{events, flags::EtcdFlags};
+
+/// The time between two measurements.
+const INTERVAL: Duration = Duration::from_secs(2);
+/// The additional pause after a failure. A failed defragmentation also pauses the member.
+const RETRY_INTERVAL: Duration = Duration::from_secs(8);
+/// The most empty Raft log entries that can be pending: the length of etcd's log by default.
+const MAX_PADDING: usize = 10_000;
+/// The number of empty entries that are appended concurrently, so that they share an fsync.
+const PADDING_CONCURRENCY: usize = 64;
+/// A key that does not exist. Deleting it appends a log entry and creates no revision.
+const PADDING_KEY: &str = "trilby/padding";
+/// A key that is written while the store is full.
+const HEARTBEAT_KEY: &str = "trilby/maintenance";
+
+/// The task that compacts and defragments the member and disarms its alarm.
+#[derive(Debug)]
+pub(crate) struct Maintenance {
+    etcd: Client,
+    capacity: Capacity,
+    has_space: Target,
+    pod_events: PodEvents,
+    padding: mpsc::Receiver<()>,
+}
+
+/// The state of the maintenance loop.
+#[derive(Debug)]
+struct Caretaker {
+    etcd: Client,
+    capacity: Capacity,
+    has_space: Target,
+    pod_events: PodEvents,
+    planner: Planner,
+    is_full: bool,
+}
+
+// === impl Maintenance ===
+
+impl Maintenance {
+    /// `has_space` is met while the member accepts new jobs.
+    pub(crate) fn new(
+        etcd: Client,
+        flags: &EtcdFlags,
+        has_space: Target,
+        pod_events: PodEvents,
+    ) -> Self {
+        let (sender, padding) = mpsc::channel(MAX_PADDING);
+        has_space.ready();
+        Self {
+            capacity: Capacity::new(etcd.clone(), flags, sender),
+            etcd,
+            has_space,
+            pod_events,
+            padding,
+        }
+    }
+
+    /// Returns the handle through which new jobs are admitted.
+    pub(crate) fn capacity(&self) -> Capacity {
+        self.capacity.clone()
+    }
+
+    pub(crate) async fn run(self) -> Infallible {
+        let caretaker = Caretaker {
+            etcd: self.etcd.clone(),
+            capacity: self.capacity,
+            has_space: self.has_space,
+            pod_events: self.pod_events,
+            planner: Planner::default(),
+            is_full: false,
+        };
+        tokio::select! {
+            never = caretaker.run() => never,
+            never = pad_log(&self.etcd, self.padding) => never,
+        }
+    }
+}
+
+// === impl Caretaker ===
+
+impl Caretaker {
+    async fn run(mut self) -> Infallible {
+        loop {
+            sleep(INTERVAL).await;
+            if let Err(status) = self.maintain().await {
+                tracing::warn!(%status, "failed to compact or defragment etcd; retrying");
+                sleep(RETRY_INTERVAL).await;
+            }
+        }
+    }
+
+    async fn maintain(&mut self) -> Result<(), Status> {
+        // The supervisor of the etcd process reports a member that does not respond.
+        let Ok((sample, limits)) = self.capacity.measure().await else {
+            return Ok(());
+        };
+        self.report(limits.is_full(sample));
+        let plan = self.planner.plan(sample, limits);
+        if let Some(revision) = plan.compact {
+            self.compact(revision).await?;
+        }
+        if plan.defragment {
+            defragment(&self.etcd, sample.has_alarm).await?;
+        }
+        if plan.disarm {
+            self.disarm().await?;
+        }
+        if self.is_full {
+            // etcd counts compacted pages as free only after its next commit.
+            let heartbeat = put_despite_alarm(HEARTBEAT_KEY, "", 0);
+            self.etcd.apply(vec![heartbeat]).await?;
+        }
+        Ok(())
+    }
+
+    fn report(&mut self, is_full: bool) {
+        self.has_space.set(!is_full);
+        match (std::mem::replace(&mut self.is_full, is_full), is_full) {
+            (false, true) => events::store_full(&self.pod_events, &self.capacity.explanation()),
+            (true, false) => events::store_recovered(&self.pod_events),
+            _ => {}
+        }
+    }
+
+    /// Returns when the compaction has finished, so that compactions cannot pile up in etcd.
+    /// A request that is repeated after a timeout waits for the first one.
+    async fn compact(&self, revision: i64) -> Result<(), Status> {
+        let request = CompactionRequest {
+            revision,
+            physical: true,
+        };
+        let compact = || async { self.etcd.kv().compact(request).await };
+        match self.etcd.retry(compact).await {
+            // Another replica or an earlier attempt has compacted this revision.
+            Err(status) if status.code() == Code::OutOfRange => Ok(()),
+            result => result.map(drop),
+        }
+    }
+
+    /// A member that is still above its quota raises its alarm again on the next write.
+    async fn disarm(&self) -> Result<(), Status> {
+        let mut client = self.etcd.maintenance();
+        let alarms = client.alarm(AlarmRequest::default()).await?.into_inner();
+        for alarm in alarms.alarms {
+            if alarm.alarm() == AlarmType::Nospace {
+                let request = AlarmRequest {
+                    action: AlarmAction::Deactivate.into(),
+                    member_id: alarm.member_id,
+                    alarm: alarm.alarm,
+                };
+                client.alarm(request).await?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Appends one empty Raft log entry per message. See [`scheduler_core::maintenance::padding`].
+async fn pad_log(etcd: &Client, mut padding: mpsc::Receiver<()>) -> Infallible {
+    let entries = stream::poll_fn(|context| padding.poll_recv(context));
+    let append = |()| async {
+        let _ = etcd.apply(vec![delete(PADDING_KEY)]).await;
+    };
+    entries
+        .for_each_concurrent(PADDING_CONCURRENCY, append)
+        .await;
+    pending().await
+}

@@ -1,0 +1,85 @@
+//! Reads all keys with a prefix, one page at a time.
+
+use bytes::Bytes;
+use proto::etcd::{KeyValue, RangeRequest, RangeResponse};
+use scheduler_core::pagination::{PageSummary, Paginator};
+use tonic::{Code, Status};
+
+use super::Client;
+
+/// A paginated read.
+///
+/// Each page is read at the revision that is current at that time, so a compaction cannot
+/// interrupt the read. A key that exists throughout is returned exactly once.
+#[derive(Debug)]
+pub(crate) struct Pages {
+    etcd: Client,
+    paginator: Paginator,
+}
+
+/// Consecutive keys with their values.
+#[derive(Debug)]
+pub(crate) struct Page {
+    /// In ascending order; may be empty.
+    pub(crate) keys: Vec<KeyValue>,
+    /// The revision at which the page was read.
+    pub(crate) revision: i64,
+    /// This page and the earlier ones cover all keys before this key.
+    pub(crate) end: Bytes,
+}
+
+// === impl Pages ===
+
+impl Pages {
+    /// Starts to read the keys with a prefix, at most `max_keys` per page.
+    pub(crate) fn new(etcd: &Client, prefix: &str, max_keys: usize) -> Self {
+        Self {
+            etcd: etcd.clone(),
+            paginator: Paginator::new(prefix, max_keys),
+        }
+    }
+
+    /// Returns the next page, or `None` after the last one. There is always a first page.
+    ///
+    /// # Errors
+    /// If etcd rejects the request, or if a single value exceeds the message size limit.
+    pub(crate) async fn next(&mut self) -> Result<Option<Page>, Status> {
+        while let Some(request) = self.paginator.request() {
+            let end = Bytes::from(request.end);
+            let response = self.etcd.range(RangeRequest {
+                key: request.start.into(),
+                range_end: end.clone(),
+                limit: request.limit.try_into().unwrap_or(i64::MAX),
+                ..RangeRequest::default()
+            });
+            match response.await {
+                Ok(response) => return Ok(Some(self.advance(response, end))),
+                Err(status) if is_too_large(&status) && self.paginator.shrink() => {}
+                Err(status) => return Err(status),
+            }
+        }
+        Ok(None)
+    }
+
+    fn advance(&mut self, response: RangeResponse, range_end: Bytes) -> Page {
+        let keys = response.kvs;
+        let bounds = keys.first().zip(keys.last()).filter(|_| response.more);
+        let sizes = keys.iter().map(|found| found.key.len() + found.value.len());
+        self.paginator.advance(PageSummary {
+            truncated: bounds.map(|(first, last)| (&*first.key, &*last.key)),
+            count: response.count.try_into().unwrap_or_default(),
+            largest: sizes.max().unwrap_or_default(),
+        });
+        let next = self.paginator.request();
+        Page {
+            keys,
+            revision: response.header.unwrap_or_default().revision,
+            end: next.map_or(range_end, |request| request.start.into()),
+        }
+    }
+}
+
+/// tonic reports its own size limit as `OUT_OF_RANGE`, and etcd as `RESOURCE_EXHAUSTED`.
+fn is_too_large(status: &Status) -> bool {
+    matches!(status.code(), Code::OutOfRange | Code::ResourceExhausted)
+}

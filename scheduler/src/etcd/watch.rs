@@ -1,0 +1,89 @@
+//! A stream of the changes to the keys with a prefix.
+
+use std::convert::Infallible;
+
+use futures::{FutureExt, StreamExt, stream};
+use proto::etcd::{
+    Event, WatchCreateRequest, WatchRequest, WatchResponse, watch_client::WatchClient,
+    watch_request::RequestUnion,
+};
+use tokio::sync::oneshot;
+use tonic::{Status, Streaming};
+
+use super::{Client, request::end};
+
+/// One response contains all changes of a revision, so its size has no useful limit.
+const MAX_RESPONSE: usize = i32::MAX as usize;
+/// No further responses are added to a batch that has this many changes.
+const BATCH: usize = 100;
+
+/// An open watch. Each method fails when the connection is lost or the revision is compacted.
+#[derive(Debug)]
+pub(crate) struct Watch {
+    etcd: Client,
+    responses: Streaming<WatchResponse>,
+    /// etcd keeps sending until the request stream is closed.
+    _open: oneshot::Sender<Infallible>,
+}
+
+// === impl Watch ===
+
+impl Watch {
+    /// Watches the keys with a prefix, starting after a revision.
+    pub(crate) async fn open(etcd: &Client, prefix: &str, after: i64) -> Result<Self, Status> {
+        let create = WatchCreateRequest {
+            key: prefix.to_owned().into(),
+            range_end: end(prefix),
+            start_revision: after + 1,
+            progress_notify: true,
+            ..WatchCreateRequest::default()
+        };
+        let request_union = Some(RequestUnion::CreateRequest(create));
+        let (open, closed) = oneshot::channel::<Infallible>();
+        let until_closed = stream::once(closed).filter_map(async |_| None);
+        let requests = stream::iter([WatchRequest { request_union }]).chain(until_closed);
+        let mut client =
+            WatchClient::new(etcd.channel.clone()).max_decoding_message_size(MAX_RESPONSE);
+        Ok(Self {
+            etcd: etcd.clone(),
+            responses: client.watch(requests).await?.into_inner(),
+            _open: open,
+        })
+    }
+
+    /// Waits for at least one change, and returns it with those that have already arrived.
+    pub(crate) async fn next(&mut self) -> Result<Vec<Event>, Status> {
+        let mut changes = self.receive().await?;
+        changes.append(&mut self.ready()?);
+        Ok(changes)
+    }
+
+    /// Returns a batch of the changes that have already arrived, without waiting.
+    pub(crate) fn ready(&mut self) -> Result<Vec<Event>, Status> {
+        let mut changes = Vec::new();
+        while changes.len() < BATCH
+            && let Some(received) = self.receive().now_or_never()
+        {
+            changes.append(&mut received?);
+        }
+        Ok(changes)
+    }
+
+    async fn receive(&mut self) -> Result<Vec<Event>, Status> {
+        loop {
+            let response = self.responses.message().await?;
+            let response = response.ok_or_else(|| Status::aborted("etcd closed the watch"))?;
+            if response.canceled {
+                let reason = match response.compact_revision {
+                    0 => response.cancel_reason,
+                    revision => format!("the history before revision {revision} was compacted"),
+                };
+                return Err(Status::aborted(reason));
+            }
+            if !response.events.is_empty() {
+                self.etcd.observe(response.header);
+                return Ok(response.events);
+            }
+        }
+    }
+}

@@ -1,0 +1,51 @@
+//! The conditions that an operator must know about. Each is logged and published as an Event.
+//!
+//! `docs/events.md` lists the reasons.
+
+use process::kubernetes::PodEvents;
+
+pub(crate) fn store_full(events: &PodEvents, explanation: &str) {
+    tracing::error!(explanation, "the store is full; refusing new jobs");
+    events.warning("Store", "StoreFull", explanation);
+}
+
+pub(crate) fn store_recovered(events: &PodEvents) {
+    let note = "the store has space again and accepts new jobs";
+    tracing::info!("{note}");
+    events.normal("Store", "StoreRecovered", note);
+}
+
+/// The caller logs this condition, in the words that Dapr's integration suite expects.
+pub(crate) fn etcd_restarted(events: &PodEvents, cause: &str) {
+    let note = format!("restarting the etcd member of this replica: {cause}");
+    events.warning("Store", "EtcdRestarted", note);
+}
+
+/// Not logged, because a tenant can cause this at any rate. The caller receives the same text.
+pub(crate) fn namespace_limit_reached(events: &PodEvents, explanation: &str) {
+    events.warning("Admit", "NamespaceLimitReached", explanation);
+}
+
+pub(crate) fn namespace_jobs_deleted(events: &PodEvents, namespace: &str, jobs: usize) {
+    tracing::info!(namespace, jobs, "deleted the jobs of a deleted namespace");
+    let note = format!("deleted {jobs} jobs and reminders of the deleted namespace {namespace}");
+    events.normal("Delete", "NamespaceJobsDeleted", note);
+}
+
+pub(crate) fn job_invalid(events: &PodEvents, name: &str, error: &str) {
+    tracing::error!(name, error, "failed to schedule a stored job; skipping it");
+    let note = format!("job {name} never fires: {error}; delete it or schedule it again");
+    events.warning("Load", "JobInvalid", note);
+}
+
+pub(crate) fn jobs_load_failed(events: &PodEvents, error: &str) {
+    tracing::warn!(error, "failed to watch the stored jobs; reloading them");
+    let note = format!("this replica fires no jobs until it has reloaded them: {error}");
+    events.warning("Load", "JobsLoadFailed", note);
+}
+
+pub(crate) fn membership_lost(events: &PodEvents, error: &str) {
+    tracing::warn!(error, "this replica left the cluster; rejoining");
+    let note = format!("this replica fires no jobs until it has rejoined the others: {error}");
+    events.warning("Join", "MembershipLost", note);
+}

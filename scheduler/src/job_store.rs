@@ -1,0 +1,217 @@
+//! Writes and deletes of jobs in etcd.
+//!
+//! A transaction that times out is sent again, although the first attempt may have been applied or
+//! may still be applied later. Every transaction here is therefore conditional on a revision, so
+//! that no attempt can undo a later write by another client. A deleted key has no revision, so a
+//! late attempt can still store a job again that was deleted or has finished (ADR 17).
+
+use bytes::Bytes;
+use proto::etcd::{KeyValue, RequestOp, TxnRequest, compare::TargetUnion};
+use scheduler_core::{
+    name::{COUNTERS, JOBS},
+    usage::LARGE_JOB,
+};
+use tonic::Status;
+
+use crate::{
+    etcd::{
+        Capacity, Client, Pages,
+        request::{delete, expect, first_key, get, nested, put, unmodified_since},
+    },
+    jobs::counter_key,
+    migration::Migration,
+};
+
+/// The most jobs that one transaction deletes. An external etcd allows 128 operations by default.
+const MAX_DELETES: usize = 100;
+/// The number of times that a write can lose a race before it fails.
+const MAX_CONFLICTS: usize = 5;
+
+/// The stored jobs. All names are composed names. Methods fail with the status that etcd returned.
+#[derive(Clone, Debug)]
+pub(crate) struct JobStore {
+    etcd: Client,
+    /// Set if this replica runs an etcd member.
+    capacity: Option<Capacity>,
+    /// Set if jobs can be moved to etcd from the file of an in-process store.
+    migration: Option<Migration>,
+}
+
+// === impl JobStore ===
+
+impl JobStore {
+    pub(crate) fn new(
+        etcd: Client,
+        capacity: Option<Capacity>,
+        migration: Option<Migration>,
+    ) -> Self {
+        Self {
+            etcd,
+            capacity,
+            migration,
+        }
+    }
+
+    /// Returns the current revision of the store.
+    pub(crate) async fn revision(&self) -> Result<i64, Status> {
+        self.etcd.revision().await
+    }
+
+    /// Returns the record of a job, if it exists.
+    pub(crate) async fn get(&self, name: &str) -> Result<Option<Bytes>, Status> {
+        let found = self.etcd.get(format!("{JOBS}{name}")).await?;
+        Ok(found.map(|found| found.value))
+    }
+
+    /// Starts to read the jobs whose names have a prefix.
+    pub(crate) fn list(&self, prefix: &str, page_keys: usize) -> Pages {
+        Pages::new(&self.etcd, &format!("{JOBS}{prefix}"), page_keys)
+    }
+
+    /// Stores a job unless its name is taken. Returns whether it was stored.
+    pub(crate) async fn create(&self, name: &str, record: Vec<u8>) -> Result<bool, Status> {
+        self.admit(&record).await?;
+        self.etcd.create(format!("{JOBS}{name}"), record, 0).await
+    }
+
+    /// Stores a job, and deletes the counter of the job that it replaces.
+    pub(crate) async fn overwrite(&self, name: &str, record: Vec<u8>) -> Result<(), Status> {
+        self.admit(&record).await?;
+        self.replace(name, Some(record.into())).await
+    }
+
+    /// Deletes a job and its counter, if they exist.
+    pub(crate) async fn delete(&self, name: &str) -> Result<(), Status> {
+        self.wait_for_migration().await?;
+        self.replace(name, None).await
+    }
+
+    /// Deletes the jobs whose names have a prefix, and returns their number.
+    ///
+    /// Jobs written after the revision `up_to` are kept; by default, those written after the start
+    /// of this call. The deletion takes one transaction per page, so that it cannot block etcd.
+    pub(crate) async fn delete_all(
+        &self,
+        prefix: &str,
+        page_keys: usize,
+        mut up_to: Option<i64>,
+    ) -> Result<usize, Status> {
+        self.wait_for_migration().await?;
+        let (mut pages, mut deleted) = (self.list(prefix, page_keys.min(MAX_DELETES)), 0);
+        while let Some(page) = pages.next().await? {
+            let up_to = *up_to.get_or_insert(page.revision);
+            let jobs = page.keys.into_iter();
+            let old = jobs.filter(|job| job.mod_revision <= up_to);
+            let operations: Vec<_> = old.map(delete_unless_modified).collect();
+            if !operations.is_empty() {
+                deleted += operations.len();
+                self.etcd.apply(operations).await?;
+            }
+        }
+        Ok(deleted)
+    }
+
+    /// Puts or deletes a job, on the condition that its key is older than this call.
+    ///
+    /// The last revision that this replica has seen usually proves that without another request.
+    async fn replace(&self, name: &str, record: Option<Bytes>) -> Result<(), Status> {
+        // A conflict would send a large record through Raft twice, so it is worth a read.
+        let mut is_current = record
+            .as_ref()
+            .is_some_and(|record| record.len() > LARGE_JOB);
+        let mut revision = if is_current {
+            self.etcd.revision().await?
+        } else {
+            self.etcd.last_seen_revision()
+        };
+        for _ in 0..MAX_CONFLICTS {
+            let transaction = replacement(name, record.clone(), revision);
+            let (response, was_resent) = self.etcd.transact_with_retries(transaction).await?;
+            let next_revision = response.header.unwrap_or_default().revision;
+            let Some(found) = first_key(response) else {
+                return Ok(());
+            };
+            // A write during this call can be ordered after it, unless that write required the
+            // name to be free.
+            let is_superseded = is_current && (record.is_none() || found.version > 1);
+            if is_superseded || Some(found.value) == record {
+                return Ok(());
+            }
+            if was_resent {
+                break;
+            }
+            (revision, is_current) = (next_revision, true);
+        }
+        Err(Status::unavailable(format!(
+            "job {name} was modified concurrently, and this request may or may not have been applied"
+        )))
+    }
+
+    async fn admit(&self, record: &[u8]) -> Result<(), Status> {
+        match &self.capacity {
+            Some(capacity) => capacity.admit(record.len()).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn wait_for_migration(&self) -> Result<(), Status> {
+        match &self.migration {
+            Some(migration) => migration.finished().await,
+            None => Ok(()),
+        }
+    }
+}
+
+/// Returns a transaction that reads the job instead if it was modified after `revision`.
+fn replacement(name: &str, record: Option<Bytes>, revision: i64) -> TxnRequest {
+    let key = Bytes::from(format!("{JOBS}{name}"));
+    let job = match record {
+        Some(record) => put(key.clone(), record, 0),
+        None => delete(key.clone()),
+    };
+    TxnRequest {
+        compare: vec![unmodified_since(key.clone(), revision)],
+        success: vec![job, delete(format!("{COUNTERS}{name}"))],
+        failure: vec![get(key)],
+    }
+}
+
+fn delete_unless_modified(job: KeyValue) -> RequestOp {
+    let counter = delete(counter_key(&job));
+    nested(TxnRequest {
+        compare: vec![expect(
+            job.key.clone(),
+            TargetUnion::ModRevision(job.mod_revision),
+        )],
+        success: vec![delete(job.key), counter],
+        failure: Vec::new(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+
+    use super::*;
+    use crate::etcd::with_test_store;
+
+    #[rstest]
+    #[case::overwrite(Some("first"))]
+    #[case::delete(None)]
+    #[tokio::test]
+    async fn a_resent_transaction_does_not_undo_a_later_write(
+        #[case] record: Option<&'static str>,
+    ) {
+        with_test_store(async |etcd| {
+            let store = JobStore::new(etcd.clone(), None, None);
+            let revision = store.revision().await.unwrap();
+            let transaction = replacement("a", record.map(Bytes::from), revision);
+            assert!(etcd.transact(transaction.clone()).await.unwrap().succeeded);
+            store.overwrite("a", "second".into()).await.unwrap();
+
+            etcd.transact(transaction).await.unwrap();
+            assert_eq!(store.get("a").await.unwrap().unwrap(), "second");
+        })
+        .await;
+    }
+}

@@ -1,0 +1,84 @@
+//! The limits that keep one namespace from affecting another.
+
+use clap::Args;
+use config::Quantity;
+use scheduler_core::usage::Space;
+
+const MIB: u64 = 1024 * 1024;
+
+/// The limits for each namespace.
+#[derive(Args, Clone, Debug)]
+#[expect(
+    clippy::struct_field_names,
+    reason = "the fields are the names of flags"
+)]
+pub struct LimitFlags {
+    /// Limit the bytes that the jobs of a namespace occupy
+    #[arg(long, default_value = "1Gi")]
+    namespace_space_quota: Quantity,
+    /// Limit the bytes that the jobs of a namespace larger than 64 KiB occupy [default: 128Mi with mTLS, otherwise unlimited]
+    #[arg(long)]
+    namespace_large_job_quota: Option<Quantity>,
+    /// Limit the bytes per second that a namespace writes, not counting the first KiB of each job [default: 4Mi with mTLS, otherwise unlimited]
+    #[arg(long)]
+    namespace_write_rate: Option<Quantity>,
+    /// Limit the bytes per second that a namespace gets or lists [default: 16Mi with mTLS, otherwise unlimited]
+    #[arg(long)]
+    namespace_read_rate: Option<Quantity>,
+    /// Limit the bytes of responses that a replica holds for a namespace [default: 32Mi with mTLS, otherwise unlimited]
+    #[arg(long)]
+    namespace_response_quota: Option<Quantity>,
+    /// Limit the bytes of unacknowledged jobs that a replica has sent to a namespace
+    #[arg(long, default_value = "64Mi")]
+    namespace_in_flight_quota: Quantity,
+}
+
+/// The effective limits, in bytes or bytes per second. `u64::MAX` means unlimited.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Limits {
+    pub(crate) space: Space,
+    /// For all replicas together.
+    pub(crate) write_rate: u64,
+    /// For all replicas together.
+    pub(crate) read_rate: u64,
+    pub(crate) responses: u64,
+    pub(crate) in_flight: u64,
+}
+
+// === impl LimitFlags ===
+
+impl LimitFlags {
+    /// Without mTLS a client can claim any namespace, so the limits that only separate tenants
+    /// apply only if their flags are set.
+    pub(crate) fn limits(&self, has_mtls: bool) -> Limits {
+        let or_default = |flag: Option<Quantity>, mib: u64| {
+            flag.map_or(if has_mtls { mib * MIB } else { u64::MAX }, bytes)
+        };
+        Limits {
+            space: Space {
+                total: bytes(self.namespace_space_quota),
+                large: or_default(self.namespace_large_job_quota, 128),
+            },
+            write_rate: or_default(self.namespace_write_rate, 4),
+            read_rate: or_default(self.namespace_read_rate, 16),
+            responses: or_default(self.namespace_response_quota, 32),
+            in_flight: bytes(self.namespace_in_flight_quota),
+        }
+    }
+}
+
+/// As for etcd's quota, 0 does not mean that nothing is allowed.
+fn bytes(quantity: Quantity) -> u64 {
+    let positive = quantity.units().filter(|bytes| *bytes > 0);
+    positive.map_or(u64::MAX, i64::unsigned_abs)
+}
+
+/// Formats a limit as a flag accepts it.
+pub(crate) fn quantity(bytes: u64) -> String {
+    let units = [("Gi", 1024 * MIB), ("Mi", MIB), ("Ki", 1024)];
+    let unit = units
+        .into_iter()
+        .find(|(_, size)| bytes.is_multiple_of(*size));
+    let (suffix, size) = unit.unwrap_or(("", 1));
+    format!("{}{suffix}", bytes / size)
+}

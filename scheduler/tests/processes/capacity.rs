@@ -1,0 +1,148 @@
+//! A store that fills up with jobs or with their history.
+
+use std::time::Duration;
+
+use proto::scheduler::v1::{
+    DeleteByNamePrefixRequest, Job, ScheduleJobRequest, scheduler_client::SchedulerClient,
+};
+use rstest::rstest;
+use tokio::time::{sleep, timeout};
+use tonic::{Code, transport::Channel};
+
+use crate::{
+    replica::{DEADLINE, Replica},
+    sidecar::{Jobs, job, later, metadata},
+};
+
+type Client = SchedulerClient<Channel>;
+
+#[rstest]
+#[case::etcd(&["--etcd-space-quota=16Mi"])]
+#[case::in_process(&["--etcd-space-quota=16Mi", "--etcd-in-process"])]
+#[tokio::test]
+async fn a_full_store_fires_jobs_after_a_restart_and_recovers_after_deletes(
+    #[case] flags: &[&str],
+) {
+    let [mut replica] = Replica::cluster(flags);
+    let mut client = replica.client().await;
+    client.schedule_job(frequent()).await.unwrap();
+    replica.answers(200).await;
+    fill(&mut client).await;
+    replica.answers(503).await;
+    assert_fires(&replica).await;
+
+    replica.restart();
+    assert_fires(&replica).await;
+    assert_recovers_after_deletes(&replica).await;
+}
+
+/// A lowered quota raises etcd's alarm, which the soft limit otherwise prevents.
+#[tokio::test]
+async fn an_etcd_with_an_alarm_accepts_deletes_and_recovers() {
+    let [mut replica] = Replica::cluster(&["--etcd-space-quota=32Mi"]);
+    let mut client = replica.client().await;
+    client.schedule_job(frequent()).await.unwrap();
+    fill(&mut client).await;
+    replica.restart_with("--etcd-space-quota=16Mi");
+    assert_recovers_after_deletes(&replica).await;
+    assert_fires(&replica).await;
+}
+
+#[tokio::test]
+async fn a_full_etcd_takes_jobs_again_with_a_larger_quota() {
+    let [mut replica] = Replica::cluster(&["--etcd-space-quota=16Mi"]);
+    fill(&mut replica.client().await).await;
+    replica.answers(503).await;
+    replica.restart_with("--etcd-space-quota=64Mi");
+    replica.answers(200).await;
+    let mut client = replica.client().await;
+    client.schedule_job(later("after")).await.unwrap();
+}
+
+#[tokio::test]
+async fn overwritten_versions_do_not_fill_the_store() {
+    let [replica] = Replica::cluster(&["--etcd-space-quota=32Mi"]);
+    let mut client = replica.client().await;
+    for _ in 0..40 {
+        let mut request = large("overwritten");
+        request.overwrite = true;
+        schedule_once_there_is_space(&mut client, request).await;
+    }
+}
+
+/// Together the jobs exceed the largest response that the scheduler accepts from etcd.
+#[tokio::test]
+async fn many_large_jobs_are_loaded_after_a_restart() {
+    let [mut replica] = Replica::cluster(&[]);
+    let mut client = replica.client().await;
+    for number in 0..40 {
+        let request = large(&format!("large-{number}"));
+        client.schedule_job(request).await.unwrap();
+    }
+    client.schedule_job(job("small")).await.unwrap();
+    replica.restart();
+    assert_eq!(Jobs::open(&replica).await.succeed().await, "small");
+}
+
+fn frequent() -> ScheduleJobRequest {
+    let mut request = job("frequent");
+    request.job = Some(Job {
+        schedule: Some("@every 100ms".into()),
+        ..Job::default()
+    });
+    request
+}
+
+/// Returns a job of 2 MB that is due tomorrow.
+fn large(name: &str) -> ScheduleJobRequest {
+    let mut request = later(name);
+    let data = &mut request.job.as_mut().unwrap().data;
+    data.as_mut().unwrap().value = vec![0; 2_000_000];
+    request
+}
+
+/// Schedules large jobs until one is refused.
+async fn fill(client: &mut Client) {
+    let refused = async {
+        for number in 0.. {
+            if let Err(status) = client.schedule_job(large(&format!("large-{number}"))).await {
+                return status;
+            }
+        }
+        unreachable!()
+    };
+    let refused = timeout(DEADLINE, refused).await.expect("a full store");
+    assert!(
+        refused.message().contains("database space exceeded"),
+        "{refused}"
+    );
+}
+
+async fn assert_fires(replica: &Replica) {
+    let mut jobs = Jobs::open(replica).await;
+    for _ in 0..3 {
+        assert_eq!(jobs.succeed().await, "frequent");
+    }
+}
+
+async fn assert_recovers_after_deletes(replica: &Replica) {
+    let mut client = replica.client().await;
+    let request = DeleteByNamePrefixRequest {
+        name_prefix: "large-".into(),
+        metadata: Some(metadata("app")),
+    };
+    client.delete_by_name_prefix(request).await.unwrap();
+    schedule_once_there_is_space(&mut client, large("after")).await;
+    replica.answers(200).await;
+}
+
+async fn schedule_once_there_is_space(client: &mut Client, request: ScheduleJobRequest) {
+    let accepted = async {
+        while let Err(status) = client.schedule_job(request.clone()).await {
+            let retryable = [Code::ResourceExhausted, Code::Cancelled];
+            assert!(retryable.contains(&status.code()), "{status}");
+            sleep(Duration::from_millis(200)).await;
+        }
+    };
+    timeout(DEADLINE, accepted).await.expect("free space");
+}
