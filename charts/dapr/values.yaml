@@ -323,16 +323,27 @@ dapr_scheduler:
     # Of a disk claim. Kubernetes refuses another size, class or kind of storage for a StatefulSet that exists: take over what it has.
     storageClassName: ""
     storageSize: 16Gi
-    # Keep jobs in memory instead of on volumes. All jobs are lost if a majority of the pods is deleted at once.
+    # Keep jobs in memory, up to storageSize, instead of on volumes. All jobs are lost if a majority of the pods is deleted at once.
     inMemoryStorage: false
   etcdSpaceQuota: 9.2E
   # Most bytes that the jobs and reminders of a namespace take, such as 4Gi; 1Gi when empty.
   namespaceSpaceQuota: ""
+  # Maximum size of all jobs above 64 KiB in one namespace; 128Mi when empty.
+  namespaceLargeJobQuota: ""
+  # Maximum bytes per second that one namespace writes; 4Mi when empty.
+  namespaceWriteRate: ""
+  # Maximum bytes per second that one namespace gets or lists; 16Mi when empty.
+  namespaceReadRate: ""
+  # Maximum size of the responses that a replica holds for one namespace; 32Mi when empty.
+  namespaceResponseQuota: ""
+  # Maximum size of the unacknowledged jobs of one namespace on a replica; 64Mi when empty.
+  namespaceInFlightQuota: ""
   etcdCompactionMode: revision
   etcdCompactionRetention: "10000"
-  etcdSnapshotCount: 100000
+  # etcd keeps this many writes in memory, plus 5,000. A higher value weakens the limit on its memory.
+  etcdSnapshotCount: 5000
   etcdMaxSnapshots: 10
-  etcdMaxWals: 10
+  etcdMaxWals: 5
   etcdBackendBatchLimit: 10000
   etcdBackendBatchInterval: 100ms
   etcdMaxTxnOps: 10000

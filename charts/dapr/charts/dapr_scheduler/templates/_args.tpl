@@ -44,9 +44,6 @@
 
 {{- define "scheduler.etcdArgs" -}}
 - --etcd-space-quota={{ .etcdSpaceQuota }}
-{{- with .namespaceSpaceQuota }}
-- --namespace-space-quota={{ . }}
-{{- end }}
 - --etcd-compaction-mode={{ .etcdCompactionMode }}
 - --etcd-compaction-retention={{ .etcdCompactionRetention }}
 - --etcd-snapshot-count={{ .etcdSnapshotCount | int64 }}
@@ -58,4 +55,14 @@
 - --etcd-experimental-bootstrap-defrag-threshold-megabytes={{ .etcdDefragThresholdMB | int64 }}
 - --etcd-initial-election-tick-advance={{ .etcdInitialElectionTickAdvance }}
 - --etcd-metrics={{ .etcdMetrics }}
+{{- end }}
+
+{{- /* An empty value leaves the scheduler's default; 0 removes the limit. */}}
+{{- define "scheduler.limitArgs" -}}
+{{- range $limit := list "SpaceQuota" "LargeJobQuota" "WriteRate" "ReadRate" "ResponseQuota" "InFlightQuota" }}
+{{- $value := index $ (print "namespace" $limit) }}
+{{- if not (or (kindIs "invalid" $value) (eq (toString $value) "")) }}
+- --namespace-{{ kebabcase $limit }}={{ kindIs "string" $value | ternary $value (int64 $value) }}
+{{- end }}
+{{- end }}
 {{- end }}

@@ -61,6 +61,7 @@ spec:
             - "2379"
             - --etcd-data-dir={{ .Values.cluster.etcdDataDirPath }}/{{ .Release.Namespace }}/$(SCHEDULER_ID)
             {{- include "scheduler.etcdArgs" .Values | nindent 12 }}
+            {{- include "trilby.put" (list "scheduler.limitArgs" .Values 12) }}
             - --tls-enabled
             - --trust-domain={{ .Values.global.mtls.controlPlaneTrustDomain }}
             - --trust-anchors-file=/var/run/secrets/dapr.io/tls/ca.crt
@@ -117,6 +118,7 @@ spec:
         - name: dapr-scheduler-data-dir
           emptyDir:
             medium: Memory
+            sizeLimit: {{ .Values.cluster.storageSize }}
         {{- end }}
         - name: dapr-scheduler-writeable-identity
           emptyDir: {}
