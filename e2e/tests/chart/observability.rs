@@ -200,7 +200,7 @@ fn the_board_of_the_original_shows_what_it_knows() {
 }
 
 /// Where reasons are made, of Events and of conditions.
-const MAKERS: [&str; 16] = [
+const MAKERS: [&str; 17] = [
     "injector/src/events.rs",
     "operator/core/src/status/conditions.rs",
     "operator/core/src/status/references.rs",
