@@ -19,6 +19,7 @@ mod pods;
 mod reports;
 mod routes;
 mod sessions;
+mod tenant;
 
 #[cfg(test)]
 mod tests;

@@ -1,6 +1,7 @@
 //! Who is logged in: a token is reviewed once and forgotten, and a cookie stands for who it was of.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,13 +20,14 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use crate::access;
+use crate::tenant::Tenant;
 
 /// Nobody stays longer, however long their token is valid.
 const LONGEST: Duration = Duration::from_hours(1);
 /// How long the API server's word on rights holds, and on a token that comes with each request.
 const KEPT: Duration = Duration::from_mins(1);
-/// People at once.
-const MOST: usize = 1000;
+/// Maximum number of sessions.
+const MAX_SESSIONS: usize = 1000;
 /// Tokens that are reviewed at once: anybody may send some.
 const REVIEWS: usize = 8;
 
@@ -37,6 +39,7 @@ type Known = (Instant, Arc<Rights>);
 pub(crate) struct Session {
     pub(crate) id: String,
     pub(crate) user: UserInfo,
+    pub(crate) tenant: Tenant,
     /// When the token ends, one hour from the login at most.
     until: Timestamp,
     rights: Arc<Mutex<Option<Known>>>,
@@ -128,18 +131,17 @@ impl Sessions {
     fn insert(&self, id: String, user: UserInfo, until: Timestamp) -> Session {
         let session = Session {
             id: id.clone(),
+            tenant: Tenant::of(&user),
             user,
             until,
             rights: Arc::default(),
         };
         let mut known = self.known.lock();
         known.retain(|_, it| it.until > now());
-        if known.len() == MOST {
-            let first = known
-                .values()
-                .min_by_key(|it| it.until)
-                .map(|it| it.id.clone());
-            first.and_then(|it| known.remove(&it));
+        if known.len() >= MAX_SESSIONS
+            && let Some(evicted) = eviction_candidate(&known)
+        {
+            known.remove(&evicted);
         }
         known.insert(id, session.clone());
         session
@@ -154,6 +156,17 @@ impl Sessions {
     pub(crate) fn end(&self, id: &str) {
         self.known.lock().remove(id);
     }
+}
+
+/// Returns the ID of the session that expires first among those of the tenant with the most
+/// sessions. A flood of logins therefore evicts only its own sessions.
+fn eviction_candidate(sessions: &BTreeMap<String, Session>) -> Option<String> {
+    let mut counts = HashMap::<&Tenant, usize>::new();
+    for session in sessions.values() {
+        *counts.entry(&session.tenant).or_default() += 1;
+    }
+    let priority = |session: &&Session| (counts[&session.tenant], Reverse(session.until));
+    Some(sessions.values().max_by_key(priority)?.id.clone())
 }
 
 /// When a token ends, which the API server has found to be genuine; some don't say it.

@@ -1,5 +1,7 @@
 //! The shell in memory: watches of an API server, routes, and who sees what.
 
+mod fairness;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,6 +22,9 @@ use crate::cluster::{Cluster, objects};
 use crate::pages::Console;
 use crate::pods::{PodAccess, Pods};
 use crate::routes;
+
+const TOKEN_REVIEWS: &str = "/apis/authentication.k8s.io/v1/tokenreviews";
+const ACCESS_REVIEWS: &str = "/apis/authorization.k8s.io/v1/subjectaccessreviews";
 
 /// One of each kind.
 const PAGES: [&str; 17] = [
@@ -50,6 +55,7 @@ struct Fixture {
 
 impl Fixture {
     /// Shop and bank have an app and a component each, with a fault. The token `t` is of somebody who may see shop.
+    /// The name of any service account is a valid token of that account, which has no rights.
     async fn new() -> Self {
         let server = ApiServer::new();
         for (namespace, app, store) in [
@@ -69,10 +75,13 @@ impl Fixture {
         server.react(|request| {
             let spec = &request.body["spec"];
             let status = match &*request.path {
-                "/apis/authentication.k8s.io/v1/tokenreviews" => {
+                TOKEN_REVIEWS if spec["token"].as_str()?.starts_with("system:serviceaccount:") => {
+                    json!({"authenticated": true, "user": {"username": spec["token"]}})
+                }
+                TOKEN_REVIEWS => {
                     json!({"authenticated": spec["token"] == "t", "user": {"username": "ann", "groups": ["team"]}})
                 }
-                "/apis/authorization.k8s.io/v1/subjectaccessreviews" => {
+                ACCESS_REVIEWS => {
                     let is_ann = spec["user"] == "ann" && spec["groups"][0] == "team";
                     json!({"allowed": is_ann && spec["resourceAttributes"]["namespace"] == "shop"})
                 }
