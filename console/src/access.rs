@@ -1,6 +1,8 @@
 //! What somebody may see, as the API server says: it is asked, and nobody is impersonated.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
 
 use console_core::{Permission, Rights};
 use futures::{StreamExt, TryStreamExt, stream};
@@ -10,13 +12,91 @@ use k8s_openapi::api::authorization::v1::{
 };
 use kube::api::PostParams;
 use kube::{Api, Client, Error};
+use parking_lot::Mutex;
+use process::chain;
+use tokio::time::{Instant, timeout};
 
-/// Reviews that are asked for at once.
-const AT_ONCE: usize = 50;
+use crate::error::Unavailable;
+use crate::limits::FairLimiter;
+use crate::sessions::{Session, sha256};
+use crate::tenant::Tenant;
+
+/// How long the result of a lookup is used.
+const CACHE_TTL: Duration = Duration::from_mins(1);
+const REVIEW_TIMEOUT: Duration = Duration::from_secs(20);
+/// Maximum number of concurrent lookups. Each tenant can run one of them.
+const MAX_LOOKUPS: usize = 4;
+/// Maximum number of concurrent `SubjectAccessReview` requests of one lookup.
+const AT_ONCE: usize = 25;
+
+/// Looks up and caches the rights of users.
+pub(crate) struct Authorizer {
+    client: Client,
+    lookups: FairLimiter<Tenant>,
+    /// Rights and the time of their lookup, by [`cache_key`].
+    cache: Mutex<BTreeMap<String, (Instant, Arc<Rights>)>>,
+}
+
+impl Authorizer {
+    pub(crate) fn new(client: Client) -> Self {
+        Self {
+            client,
+            lookups: FairLimiter::new(MAX_LOOKUPS, 1),
+            cache: Mutex::default(),
+        }
+    }
+
+    /// Returns the rights of the session's user in `namespaces`, at most [`CACHE_TTL`] old.
+    pub(crate) async fn rights(
+        &self,
+        session: &Session,
+        namespaces: impl FnOnce() -> BTreeSet<String>,
+    ) -> Result<Arc<Rights>, Unavailable> {
+        let key = cache_key(&session.user);
+        if let Some(rights) = self.cached(&key) {
+            return Ok(rights);
+        }
+        let _permit = self.lookups.acquire(session.tenant.clone(), 1).await?;
+        // A concurrent request of the same user may have completed the lookup.
+        if let Some(rights) = self.cached(&key) {
+            return Ok(rights);
+        }
+        let lookup = rights(&self.client, &session.user, namespaces());
+        let rights = Arc::new(await_review("SubjectAccessReview", lookup).await?);
+        let mut cache = self.cache.lock();
+        cache.retain(|_, (since, _)| since.elapsed() < CACHE_TTL);
+        cache.insert(key, (Instant::now(), Arc::clone(&rights)));
+        Ok(rights)
+    }
+
+    fn cached(&self, key: &str) -> Option<Arc<Rights>> {
+        let (since, rights) = self.cache.lock().get(key).cloned()?;
+        (since.elapsed() < CACHE_TTL).then_some(rights)
+    }
+}
+
+/// Waits up to [`REVIEW_TIMEOUT`] for reviews of this kind, and logs a failure.
+pub(crate) async fn await_review<T>(
+    kind: &str,
+    review: impl Future<Output = Result<T, Error>>,
+) -> Result<T, Unavailable> {
+    let error = match timeout(REVIEW_TIMEOUT, review).await {
+        Ok(Ok(result)) => return Ok(result),
+        Ok(Err(error)) => chain(&error),
+        Err(elapsed) => elapsed.to_string(),
+    };
+    tracing::warn!(kind, error, "failed to create review");
+    Err(Unavailable::ReviewFailed)
+}
+
+/// Covers all attributes of the user, because an authorizer can base its decision on any of them.
+fn cache_key(user: &UserInfo) -> String {
+    sha256(&format!("{user:?}"))
+}
 
 /// Somebody's rights in these namespaces. Most may see everything or little, so a review without a
 /// namespace comes first.
-pub(crate) async fn rights(
+async fn rights(
     client: &Client,
     user: &UserInfo,
     namespaces: BTreeSet<String>,

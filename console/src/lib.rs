@@ -12,6 +12,8 @@ mod access;
 mod assets;
 mod cluster;
 mod credentials;
+mod error;
+mod limits;
 mod login;
 mod oidc;
 mod pages;

@@ -9,6 +9,8 @@ use axum::response::{Html, IntoResponse, Response};
 use console_core::{Frame, login as login_page};
 use process::{BoxError, chain};
 
+use crate::error::Unavailable;
+use crate::limits::ClientAddress;
 use crate::pages::{Caller, Console};
 use crate::sessions::{random, sha256};
 
@@ -19,21 +21,22 @@ const VERIFIER: &str = "__Host-trilby-verifier";
 /// Lets in who is logged in, and shows others where to do that.
 pub(crate) async fn is_known(
     State(console): State<Console>,
+    client: ClientAddress,
     mut request: Request,
     next: Next,
 ) -> Response {
     let session = match bearer(request.headers()) {
-        Some(token) => console.sessions.of_token(token).await,
+        Some(token) => console.sessions.of_token(client, token).await,
         None => Ok(cookie(request.headers(), SESSION).and_then(|id| console.sessions.get(id))),
     };
-    let refuse = |(status, cause)| ask(&console, request.uri().path(), status, cause);
+    let path = request.uri().path();
     match session {
         Ok(Some(session)) => {
             request.extensions_mut().insert(Caller::LoggedIn(session));
             next.run(request).await
         }
-        Ok(None) => refuse((StatusCode::UNAUTHORIZED, None)),
-        Err(error) => refuse(review_failed(&error)),
+        Ok(None) => ask(&console, path, StatusCode::UNAUTHORIZED, None),
+        Err(error) => unavailable(&console, path, &error),
     }
 }
 
@@ -43,11 +46,10 @@ pub(crate) fn bearer(headers: &HeaderMap) -> Option<&str> {
     header.strip_prefix("Bearer ")
 }
 
-/// What is said if a token could not be reviewed.
-fn review_failed(error: &kube::Error) -> (StatusCode, Option<&'static str>) {
-    tracing::warn!(error = chain(error), "cannot review a token");
-    let text = "The API server does not answer. Try again.";
-    (StatusCode::SERVICE_UNAVAILABLE, Some(text))
+/// Returns the login page with the reason why the client has to retry.
+fn unavailable(console: &Console, path: &str, error: &Unavailable) -> Response {
+    let (status, text) = error.describe();
+    ask(console, path, status, Some(text))
 }
 
 fn cookie<'h>(headers: &'h HeaderMap, name: &str) -> Option<&'h str> {
@@ -75,15 +77,18 @@ fn ask(console: &Console, path: &str, status: StatusCode, refused: Option<&str>)
         .into_response()
 }
 
-pub(crate) async fn login(State(console): State<Console>, body: Bytes) -> Response {
-    let refuse = |(status, cause)| ask(&console, "/login", status, cause);
-    match console.sessions.begin(&field(&body, "token")).await {
+pub(crate) async fn login(
+    State(console): State<Console>,
+    client: ClientAddress,
+    body: Bytes,
+) -> Response {
+    match console.sessions.begin(client, &field(&body, "token")).await {
         Ok(Some(session)) => enter(&session.id),
         Ok(None) => {
             let text = "The API server does not accept this token.";
-            refuse((StatusCode::UNAUTHORIZED, Some(text)))
+            ask(&console, "/login", StatusCode::UNAUTHORIZED, Some(text))
         }
-        Err(error) => refuse(review_failed(&error)),
+        Err(error) => unavailable(&console, "/login", &error),
     }
 }
 
@@ -109,6 +114,7 @@ pub(crate) async fn oidc_login(State(console): State<Console>) -> Response {
 /// Takes the browser back from the provider, if it is the one that went there.
 pub(crate) async fn oidc_callback(
     State(console): State<Console>,
+    client: ClientAddress,
     RawQuery(query): RawQuery,
     headers: HeaderMap,
 ) -> Response {
@@ -126,8 +132,9 @@ pub(crate) async fn oidc_callback(
             &format!("the provider answered {error:.64}").into(),
         );
     }
-    match provider.user(&code, verifier).await {
-        Ok(user) => {
+    let exchange = provider.user(&code, verifier);
+    match provider.limiter.run(client, exchange).await {
+        Ok(Ok(user)) => {
             tracing::info!(user = ?user.username, groups = ?user.groups, "logged in by OIDC");
             let cookie = session_cookie(&console.sessions.begin_as(user).id);
             // No redirect: after one that began at another site, browsers send no strict cookie.
@@ -137,7 +144,8 @@ pub(crate) async fn oidc_callback(
             )
                 .into_response()
         }
-        Err(error) => oidc_failed(&console, &error),
+        Ok(Err(error)) => oidc_failed(&console, &error),
+        Err(error) => unavailable(&console, "/login", &error),
     }
 }
 

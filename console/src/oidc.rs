@@ -17,15 +17,14 @@ use k8s_openapi::api::authentication::v1::UserInfo;
 use process::{BoxError, chain, now};
 use serde::Deserialize;
 use serde_json::Value;
-use tokio::sync::{OnceCell, Semaphore};
+use tokio::sync::OnceCell;
 use tokio::time::timeout;
 
 use crate::credentials;
+use crate::limits::LoginLimiter;
 use crate::sessions::{claims, sha256};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// Requests to the provider at once: anybody may cause some.
-const MAX_REQUESTS: usize = 8;
 /// Of an answer of the provider, in bytes.
 const MAX_BODY: usize = 1 << 20;
 
@@ -47,7 +46,8 @@ pub struct Oidc {
 pub(crate) struct Provider {
     oidc: Oidc,
     metadata: OnceCell<Metadata>,
-    permits: Semaphore,
+    /// Limits the code exchanges, which any client can cause with a made-up cookie and state.
+    pub(crate) limiter: LoginLimiter,
 }
 
 /// OIDC Discovery 1.0, section 3.
@@ -65,7 +65,7 @@ impl Provider {
         Self {
             oidc,
             metadata: OnceCell::new(),
-            permits: Semaphore::new(MAX_REQUESTS),
+            limiter: LoginLimiter::default(),
         }
     }
 
@@ -137,7 +137,6 @@ impl Provider {
         if url.scheme_str() != Some("https") {
             return Err(format!("{url} is no https:// URL").into());
         }
-        let _permit = self.permits.acquire().await?;
         let client = credentials::client(&self.oidc.credentials).await?;
         let answer = client.request(request.map(Into::into)).await;
         let answer = answer.map_err(|error| format!("{url}: {}", chain(&error)))?;

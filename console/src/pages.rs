@@ -5,25 +5,30 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_stream::stream;
+use axum::Extension;
+use axum::body::Body;
 use axum::extract::{RawQuery, State};
-use axum::http::header::ACCEPT;
+use axum::http::header::{ACCEPT, CONTENT_TYPE};
 use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::sse::{Event, KeepAlive, Sse};
-use axum::response::{Html, IntoResponse, Response};
-use axum::{Extension, Json};
+use axum::response::{IntoResponse, Response};
 use console_core::{Content, Frame, Page, Query, Rights, document, fragment};
 use futures::StreamExt;
-use kube::{Client, Error};
-use process::chain;
+use inbound::{Quota, Share};
+use kube::Client;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
 
+use crate::access::Authorizer;
 use crate::cluster::Cluster;
+use crate::error::Unavailable;
+use crate::limits::FairLimiter;
 use crate::oidc::Provider;
-use crate::pods::{PodAccess, Pods};
+use crate::pods::{LARGEST_SUM, PodAccess, Pods, max_bytes};
 use crate::reports::Tokens;
-use crate::sessions::{Session, Sessions};
+use crate::sessions::{Session, Sessions, sha256};
+use crate::tenant::Tenant;
 
 /// What pods say is asked for this often.
 const ASK_AGAIN: Duration = Duration::from_secs(3);
@@ -31,6 +36,13 @@ const ASK_AGAIN: Duration = Duration::from_secs(3);
 const ASK_TIMEOUT: Duration = Duration::from_secs(15);
 /// Browsers come back at once after this, and are let in anew.
 const LONGEST_STREAM: Duration = Duration::from_mins(4);
+/// Memory for the pod responses of all pages, in bytes. Each tenant can use [`LARGEST_SUM`] of it.
+const POD_RESPONSE_BYTES: usize = 3 * LARGEST_SUM;
+/// Maximum size of the pages that the clients of one tenant have not read yet, in bytes.
+const UNREAD_BYTES: usize = 16 << 20;
+
+const HTML: &str = "text/html; charset=utf-8";
+const JSON: &str = "application/json";
 
 /// What answers take.
 #[derive(Clone)]
@@ -38,7 +50,9 @@ pub(crate) struct Console {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) report_tokens: Tokens,
     pods: Pods,
-    client: Client,
+    pod_response_bytes: FairLimiter<Tenant>,
+    unread_bytes: Quota<Tenant>,
+    authorizer: Arc<Authorizer>,
     pub(crate) sessions: Sessions,
     pub(crate) oidc: Option<Arc<Provider>>,
     stopping: CancellationToken,
@@ -69,7 +83,7 @@ pub(crate) async fn page(
     uri: Uri,
     RawQuery(query): RawQuery,
     headers: HeaderMap,
-) -> Response {
+) -> Result<Response, Unavailable> {
     let page = Page::parse(uri.path());
     let (path, query) = (
         uri.path().to_owned(),
@@ -85,25 +99,22 @@ pub(crate) async fn page(
     let accepts = |kind| accept.is_some_and(|it| it.contains(kind));
     // Before the content is made, so that no change is missed.
     let changes = console.cluster.changes();
-    let content = match console.content(&request).await {
-        Ok(Some(content)) => content,
-        Ok(None) if accepts("text/html") => {
+    let tenant = request.caller.tenant();
+    match console.content(&request).await? {
+        Some(content) if accepts("text/event-stream") => {
+            Ok(console.stream(request, content, changes).into_response())
+        }
+        Some(content) if accepts(JSON) => {
+            console.respond(tenant, JSON, content.to_json().to_string())
+        }
+        Some(content) => {
+            console.respond(tenant, HTML, console.render(&request, &content, document))
+        }
+        None if accepts("text/html") => {
             let page = console.render(&request, &Content::not_found(), plain_document);
-            return (StatusCode::NOT_FOUND, Html(page)).into_response();
+            Ok((StatusCode::NOT_FOUND, console.respond(tenant, HTML, page)?).into_response())
         }
-        Ok(None) => return missing(),
-        Err(error) => {
-            tracing::warn!(error = chain(&error), "cannot ask for somebody's rights");
-            let text = "The API server does not say what you may see. Try again.\n";
-            return (StatusCode::SERVICE_UNAVAILABLE, text).into_response();
-        }
-    };
-    if accepts("text/event-stream") {
-        console.stream(request, content, changes).into_response()
-    } else if accepts("application/json") {
-        Json(content.to_json()).into_response()
-    } else {
-        Html(console.render(&request, &content, document)).into_response()
+        None => Ok(missing()),
     }
 }
 
@@ -115,6 +126,17 @@ fn plain_document(frame: Frame<'_>, content: &Content, _: &Query) -> String {
 fn missing() -> Response {
     let text = "There is no such page, or you have no right to see it.\n";
     (StatusCode::NOT_FOUND, text).into_response()
+}
+
+// === impl Caller ===
+
+impl Caller {
+    fn tenant(&self) -> Tenant {
+        match self {
+            Self::Local => Tenant::Local,
+            Self::LoggedIn(session) => session.tenant.clone(),
+        }
+    }
 }
 
 // === impl Console ===
@@ -132,30 +154,40 @@ impl Console {
             pods: Pods::new(client.clone(), pod_access),
             sessions: Sessions::new(client.clone()),
             oidc: None,
-            client,
+            pod_response_bytes: FairLimiter::new(POD_RESPONSE_BYTES, LARGEST_SUM),
+            unread_bytes: Quota::new(UNREAD_BYTES),
+            authorizer: Arc::new(Authorizer::new(client)),
             stopping,
         }
     }
 
     /// What a page says to whoever looks at it: the one place where rights meet facts. Nothing is left of
     /// it when a session ends.
-    async fn content(&self, request: &PageRequest) -> Result<Option<Content>, Error> {
+    async fn content(&self, request: &PageRequest) -> Result<Option<Content>, Unavailable> {
         let Some(page) = request.page.as_ref().filter(|_| self.is_logged_in(request)) else {
             return Ok(None);
         };
         let rights = match &request.caller {
             Caller::Local => Arc::new(Rights::all()),
             Caller::LoggedIn(session) => {
-                let namespaces = self.cluster.with(|known| known.facts.namespaces());
-                session.rights(&self.client, namespaces).await?
+                let namespaces = || self.cluster.with(|known| known.facts.namespaces());
+                self.authorizer.rights(session, namespaces).await?
             }
         };
         let requests = self.cluster.with(|known| {
             let view = known.view(&rights);
             page.requests(view, &request.query)
         });
-        let answers = self.pods.ask(requests, ASK_TIMEOUT);
-        let answers: Vec<_> = answers.collect().await;
+        let _memory = match max_bytes(&requests) {
+            // A page that needs no pod must not queue behind the pages that do.
+            0 => None,
+            bytes => Some(
+                self.pod_response_bytes
+                    .acquire(request.caller.tenant(), bytes)
+                    .await?,
+            ),
+        };
+        let answers = self.pods.collect(requests, ASK_TIMEOUT).await;
         Ok(self.cluster.with(|known| {
             let view = known.view(&rights);
             let content = page.content(view, &request.query, &answers)?;
@@ -165,6 +197,29 @@ impl Console {
                     .with_caveat(known.caveat()),
             )
         }))
+    }
+
+    /// Charges a rendered page to its tenant until the returned share is dropped.
+    fn charge(&self, tenant: Tenant, page: &str) -> Result<Share<Tenant>, Unavailable> {
+        let bytes = page.len().min(UNREAD_BYTES);
+        let share = self.unread_bytes.try_take_many(tenant, bytes);
+        share.ok_or(Unavailable::Overloaded)
+    }
+
+    /// Returns a response that stays charged to its tenant until the client has read it.
+    fn respond(
+        &self,
+        tenant: Tenant,
+        content_type: &'static str,
+        page: String,
+    ) -> Result<Response, Unavailable> {
+        let share = self.charge(tenant, &page)?;
+        // The server polls a body again only after it has flushed the previous chunk.
+        let body = Body::from_stream(stream! {
+            yield Ok::<_, Infallible>(page);
+            drop(share);
+        });
+        Ok(([(CONTENT_TYPE, content_type)], body).into_response())
     }
 
     fn is_logged_in(&self, request: &PageRequest) -> bool {
@@ -197,6 +252,27 @@ impl Console {
         how(frame, content, &request.query)
     }
 
+    /// Returns the event for `content` and its charge, or `None` if the page has not changed.
+    #[expect(
+        clippy::needless_pass_by_value,
+        reason = "an idle stream must not keep the content in memory"
+    )]
+    fn update(
+        &self,
+        request: &PageRequest,
+        content: Content,
+        last_digest: &mut String,
+    ) -> Result<Option<(Event, Share<Tenant>)>, Unavailable> {
+        let text = self.render(request, &content, fragment);
+        let digest = sha256(&text);
+        if digest == *last_digest {
+            return Ok(None);
+        }
+        *last_digest = digest;
+        let share = self.charge(request.caller.tenant(), &text)?;
+        Ok(Some((Event::default().data(text), share)))
+    }
+
     /// The page whenever it differs from what was sent last.
     fn stream(
         self,
@@ -206,13 +282,14 @@ impl Console {
     ) -> impl IntoResponse {
         let stopping = self.stopping.clone();
         let changes = stream! {
-            let mut last = String::new();
+            let mut last_digest = String::new();
             let (end, mut content) = (Instant::now() + LONGEST_STREAM, Some(first));
             while let Some(current) = content.filter(|_| Instant::now() < end) {
-                let text = self.render(&request, &current, fragment);
-                if text != last {
-                    yield Ok::<_, Infallible>(Event::default().data(&text));
-                    last = text;
+                let Ok(update) = self.update(&request, current, &mut last_digest) else {
+                    break;
+                };
+                if let Some((event, _share)) = update {
+                    yield Ok::<_, Infallible>(event);
                 }
                 if request.page.as_ref().is_some_and(Page::asks_pods) {
                     sleep(ASK_AGAIN).await;

@@ -28,9 +28,9 @@ const AT_ONCE: usize = 20;
 const ANSWER: Duration = Duration::from_secs(5);
 /// What is read of an answer, and of all that are asked for together, in bytes. Tenants write them.
 const LARGEST: usize = 4 << 20;
-const LARGEST_SUM: usize = 32 << 20;
-/// No page has more answers, and checks keep none.
-const KEPT_AT_ONCE: usize = 128;
+pub(crate) const LARGEST_SUM: usize = 32 << 20;
+/// The lowest size limit of a response that the caller processes and drops at once, in bytes.
+const SMALLEST_STREAMED: usize = 256 << 10;
 /// What a sidecar's metadata may take once it is parsed, in bytes: some thousand entries.
 const LARGEST_TREE: usize = 2 << 20;
 /// Lines of each container.
@@ -66,8 +66,27 @@ impl Pods {
         requests: Vec<PodRequest>,
         deadline: Duration,
     ) -> impl Stream<Item = PodResponse> {
+        let limit = size_limit(&requests).max(SMALLEST_STREAMED);
+        self.responses(requests, limit, deadline)
+    }
+
+    /// Returns all responses together. They take at most [`max_bytes`] of memory.
+    pub(crate) async fn collect(
+        &self,
+        requests: Vec<PodRequest>,
+        deadline: Duration,
+    ) -> Vec<PodResponse> {
+        let limit = size_limit(&requests);
+        self.responses(requests, limit, deadline).collect().await
+    }
+
+    fn responses(
+        &self,
+        requests: Vec<PodRequest>,
+        limit: usize,
+        deadline: Duration,
+    ) -> impl Stream<Item = PodResponse> {
         let deadline = Instant::now() + deadline;
-        let limit = LARGEST.min(LARGEST_SUM / requests.len().clamp(1, KEPT_AT_ONCE));
         let answers = stream::iter(requests).map(move |request| async move {
             let end = deadline.min(Instant::now() + ANSWER);
             let answer = timeout_at(end, self.get(&request, limit)).await;
@@ -122,6 +141,15 @@ impl Pods {
         };
         Ok(pods.logs(&request.pod, &params).await?)
     }
+}
+
+/// Returns the maximum total size of the responses that [`Pods::collect`] returns, in bytes.
+pub(crate) fn max_bytes(requests: &[PodRequest]) -> usize {
+    size_limit(requests) * requests.len()
+}
+
+fn size_limit(requests: &[PodRequest]) -> usize {
+    LARGEST.min(LARGEST_SUM / requests.len().max(1))
 }
 
 /// The API server says why in a `Status`; a pod may have written it, too.

@@ -1,38 +1,32 @@
 //! Who is logged in: a token is reviewed once and forgotten, and a cookie stands for who it was of.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
 use aws_lc_rs::digest::{SHA256, digest};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use console_core::Rights;
 use jiff::Timestamp;
 use k8s_openapi::api::authentication::v1::{TokenReview, TokenReviewSpec, UserInfo};
 use kube::api::PostParams;
-use kube::{Api, Client, Error};
+use kube::{Api, Client};
 use parking_lot::Mutex;
 use process::now;
 use serde_json::Value;
-use tokio::sync::Semaphore;
-use tokio::time::Instant;
 
-use crate::access;
+use crate::access::await_review;
+use crate::error::Unavailable;
+use crate::limits::{ClientAddress, LoginLimiter};
 use crate::tenant::Tenant;
 
 /// Nobody stays longer, however long their token is valid.
 const LONGEST: Duration = Duration::from_hours(1);
-/// How long the API server's word on rights holds, and on a token that comes with each request.
+/// How long the review of a bearer token is used.
 const KEPT: Duration = Duration::from_mins(1);
 /// Maximum number of sessions.
 const MAX_SESSIONS: usize = 1000;
-/// Tokens that are reviewed at once: anybody may send some.
-const REVIEWS: usize = 8;
-
-/// Since when, and what somebody may see.
-type Known = (Instant, Arc<Rights>);
 
 /// Somebody who is logged in.
 #[derive(Clone, Debug)]
@@ -42,7 +36,6 @@ pub(crate) struct Session {
     pub(crate) tenant: Tenant,
     /// When the token ends, one hour from the login at most.
     until: Timestamp,
-    rights: Arc<Mutex<Option<Known>>>,
 }
 
 /// All of them. They end with the process.
@@ -50,26 +43,7 @@ pub(crate) struct Session {
 pub(crate) struct Sessions {
     reviews: Api<TokenReview>,
     known: Arc<Mutex<BTreeMap<String, Session>>>,
-    room: Arc<Semaphore>,
-}
-
-// === impl Session ===
-
-impl Session {
-    /// What they may see in these namespaces, as of the last minute.
-    pub(crate) async fn rights(
-        &self,
-        client: &Client,
-        namespaces: BTreeSet<String>,
-    ) -> Result<Arc<Rights>, Error> {
-        let known = self.rights.lock().clone();
-        if let Some((_, rights)) = known.filter(|it| it.0.elapsed() < KEPT) {
-            return Ok(rights);
-        }
-        let rights = Arc::new(access::rights(client, &self.user, namespaces).await?);
-        *self.rights.lock() = Some((Instant::now(), Arc::clone(&rights)));
-        Ok(rights)
-    }
+    limiter: LoginLimiter,
 }
 
 // === impl Sessions ===
@@ -79,13 +53,17 @@ impl Sessions {
         Self {
             reviews: Api::all(client),
             known: Arc::default(),
-            room: Arc::new(Semaphore::new(REVIEWS)),
+            limiter: LoginLimiter::default(),
         }
     }
 
     /// A new session of whoever this token is of; none if it is not valid.
-    pub(crate) async fn begin(&self, token: &str) -> Result<Option<Session>, Error> {
-        self.review(random(), token, LONGEST).await
+    pub(crate) async fn begin(
+        &self,
+        client: ClientAddress,
+        token: &str,
+    ) -> Result<Option<Session>, Unavailable> {
+        self.review(client, random(), token, LONGEST).await
     }
 
     /// A new session of somebody whom an OIDC provider has authenticated.
@@ -95,20 +73,33 @@ impl Sessions {
 
     /// The session of somebody who shows their token each time, as programs do, and proxies that log
     /// people in.
-    pub(crate) async fn of_token(&self, token: &str) -> Result<Option<Session>, Error> {
+    pub(crate) async fn of_token(
+        &self,
+        client: ClientAddress,
+        token: &str,
+    ) -> Result<Option<Session>, Unavailable> {
         let id = sha256(token);
         match self.get(&id) {
             Some(session) => Ok(Some(session)),
-            None => self.review(id, token, KEPT).await,
+            None => self.review(client, id, token, KEPT).await,
         }
     }
 
     async fn review(
         &self,
+        client: ClientAddress,
         id: String,
         token: &str,
         longest: Duration,
-    ) -> Result<Option<Session>, Error> {
+    ) -> Result<Option<Session>, Unavailable> {
+        let user = self.limiter.run(client, self.authenticate(token)).await??;
+        let latest = now() + longest;
+        let until = expiry(token).map_or(latest, |end| end.min(latest));
+        Ok(user.map(|user| self.insert(id, user, until)))
+    }
+
+    /// Returns the user of a token, or `None` if the API server rejects the token.
+    async fn authenticate(&self, token: &str) -> Result<Option<UserInfo>, Unavailable> {
         let spec = TokenReviewSpec {
             token: Some(token.to_owned()),
             audiences: None,
@@ -117,15 +108,10 @@ impl Sessions {
             spec,
             ..TokenReview::default()
         };
-        let _room = self.room.acquire().await;
-        let review = self.reviews.create(&PostParams::default(), &review).await?;
+        let params = PostParams::default();
+        let review = await_review("TokenReview", self.reviews.create(&params, &review)).await?;
         let status = review.status.filter(|it| it.authenticated == Some(true));
-        let Some(user) = status.and_then(|it| it.user) else {
-            return Ok(None);
-        };
-        let latest = now() + longest;
-        let until = expiry(token).map_or(latest, |end| end.min(latest));
-        Ok(Some(self.insert(id, user, until)))
+        Ok(status.and_then(|status| status.user))
     }
 
     fn insert(&self, id: String, user: UserInfo, until: Timestamp) -> Session {
@@ -134,7 +120,6 @@ impl Sessions {
             tenant: Tenant::of(&user),
             user,
             until,
-            rights: Arc::default(),
         };
         let mut known = self.known.lock();
         known.retain(|_, it| it.until > now());

@@ -72,23 +72,7 @@ impl Fixture {
             server.put(&format!("/apis/dapr.io/v1alpha1/namespaces/{namespace}/components"),
                 json!({"metadata": {"name": store}, "spec": {"type": "state.in-memory", "version": "v1"}}));
         }
-        server.react(|request| {
-            let spec = &request.body["spec"];
-            let status = match &*request.path {
-                TOKEN_REVIEWS if spec["token"].as_str()?.starts_with("system:serviceaccount:") => {
-                    json!({"authenticated": true, "user": {"username": spec["token"]}})
-                }
-                TOKEN_REVIEWS => {
-                    json!({"authenticated": spec["token"] == "t", "user": {"username": "ann", "groups": ["team"]}})
-                }
-                ACCESS_REVIEWS => {
-                    let is_ann = spec["user"] == "ann" && spec["groups"][0] == "team";
-                    json!({"allowed": is_ann && spec["resourceAttributes"]["namespace"] == "shop"})
-                }
-                _ => return None,
-            };
-            Some(Reaction::Answer(201, json!({"metadata": {}, "spec": spec, "status": status})))
-        });
+        server.react(review);
         let sources: Vec<Source> = Source::all().collect();
         let health = Health::default();
         let cluster = Arc::new(Cluster::new("prod", &sources, health.target("lists")));
@@ -113,6 +97,32 @@ impl Fixture {
             cluster,
         }
     }
+}
+
+/// Responds to the reviews of tokens and of access.
+fn review(request: &faults::Request) -> Option<Reaction> {
+    let spec = &request.body["spec"];
+    let status = match &*request.path {
+        TOKEN_REVIEWS
+            if spec["token"]
+                .as_str()?
+                .starts_with("system:serviceaccount:") =>
+        {
+            json!({"authenticated": true, "user": {"username": spec["token"]}})
+        }
+        TOKEN_REVIEWS => {
+            json!({"authenticated": spec["token"] == "t", "user": {"username": "ann", "groups": ["team"]}})
+        }
+        ACCESS_REVIEWS => {
+            let is_ann = spec["user"] == "ann" && spec["groups"][0] == "team";
+            json!({"allowed": is_ann && spec["resourceAttributes"]["namespace"] == "shop"})
+        }
+        _ => return None,
+    };
+    Some(Reaction::Answer(
+        201,
+        json!({"metadata": {}, "spec": spec, "status": status}),
+    ))
 }
 
 #[expect(clippy::disallowed_methods, reason = "they end with the test")]
