@@ -356,6 +356,21 @@ fn logs_of_all_containers_are_in_order_of_time() {
     assert_eq!(lines("/apps/shop/checkout/logs?q=IR"), "third first");
 }
 
+#[rstest]
+#[case::many_components("/apps/shop/checkout/calls",
+    (0..20_000).map(|name| format!("dapr_component_state_count{{component=\"{name}\"}} 1\n")).collect::<Vec<_>>().concat())]
+#[case::long_workflow_name("/apps/shop/checkout/calls",
+    format!("dapr_runtime_workflow_execution_count{{workflow_name=\"{}\"}} 1", "<".repeat(100_000)))]
+#[case::long_log_line("/apps/shop/checkout/logs", format!("2026-01-01T00:00:00Z {}", "<".repeat(100_000)))]
+#[case::long_app_id("/actors",
+    json!({"id": "<".repeat(100_000), "actorRuntime": {"activeActors": [{"type": "a"}]}}).to_string())]
+fn a_pod_cannot_inflate_a_page(#[case] page: &str, #[case] response: String) {
+    let console = Console::new(&two_teams(), Rights::all());
+    let (html, _) = console.get(page, |_| Ok(response.clone())).unwrap();
+    assert!(html.contains('…') || html.contains("all others"));
+    assert!(html.len() < 100_000, "{}", html.len());
+}
+
 /// Settings in which somebody wrote a secret.
 #[rstest]
 #[case::password(json!({"name": "redisPassword", "value": "s3cret"}))]

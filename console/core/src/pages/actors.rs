@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use config::prometheus::series;
 use serde_json::Value;
 
-use super::runtime::{items, pod_errors, text};
+use super::runtime::{MAX_NAME, items, pod_errors, text, truncate};
 use crate::content::{Cell, Choice, Content, Part, Table, Tone};
 use crate::{PodEndpoint, PodRequest, PodResponse, Query, View, app};
 
@@ -77,7 +77,7 @@ fn types(answers: &[PodResponse]) -> Table {
         let types = items(&said["actorRuntime"]["activeActors"]).take(TYPES);
         hosts.extend(types.map(|it| {
             let parts = [text(&it["type"]), &request.namespace, text(&said["id"])];
-            parts.map(str::to_owned)
+            parts.map(|part| truncate(part, MAX_NAME).into_owned())
         }));
     }
     let rows = hosts.into_iter().map(|[name, namespace, id]| {

@@ -1,12 +1,14 @@
 //! What do the pods of this app say?
 
-use super::runtime::pod_errors;
+use super::runtime::{pod_errors, truncate};
 use crate::app::Name;
 use crate::content::{Cell, Choice, Content, Part, Table, Tone};
 use crate::{Permission, PodEndpoint, PodResponse, Query, View};
 
 /// More lines than this nobody reads, and browsers get slow.
 const LINES: usize = 500;
+/// Maximum number of characters that are shown of a line.
+const MAX_LINE: usize = 4096;
 
 /// The last lines of all containers, the newest first: so they are in sight.
 pub(crate) fn logs(
@@ -52,7 +54,7 @@ pub(crate) fn logs(
                 Cell::code(time),
                 Cell::of(pod),
                 Cell::of(container),
-                Cell::code(text),
+                Cell::code(truncate(text, MAX_LINE)),
             ]
         });
     let table = Table::new(

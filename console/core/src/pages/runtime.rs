@@ -1,5 +1,6 @@
 //! What did the sidecars of this app load?
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use operator_core::kind::Kind;
@@ -17,6 +18,9 @@ const LISTS: [(Kind, &str); 5] = [
     (Kind::Resiliency, "resiliencies"),
     (Kind::WorkflowAccessPolicy, "workflowAccessPolicies"),
 ];
+
+/// Maximum number of characters that are shown of a name that a pod reported.
+pub(super) const MAX_NAME: usize = 253;
 
 /// What a pod said: its name, and the metadata of its sidecar.
 type Said<'a> = (&'a str, Value);
@@ -63,6 +67,14 @@ pub(super) fn pod_errors(view: View<'_>, answers: &[PodResponse]) -> Vec<Part> {
         Part::Note(Tone::Warning, text)
     });
     notes.collect()
+}
+
+/// Shortens untrusted text to `max` characters and an ellipsis.
+pub(super) fn truncate(text: &str, max: usize) -> Cow<'_, str> {
+    match text.char_indices().nth(max) {
+        Some((end, _)) => format!("{}…", &text[..end]).into(),
+        None => text.into(),
+    }
 }
 
 pub(super) fn items(value: &Value) -> impl Iterator<Item = &Value> {
