@@ -377,6 +377,9 @@ fn a_pod_cannot_inflate_a_page(#[case] page: &str, #[case] response: String) {
 #[case::token(json!({"name": "vaultToken", "value": "s3cret"}))]
 #[case::unknown(json!({"name": "anything", "value": "s3cret"}))]
 #[case::in_address(json!({"name": "redisHost", "value": "redis://user:s3cret@redis:6379"}))]
+#[case::with_slash(json!({"name": "host", "value": "amqp://u:s3cret/x@h"}))]
+#[case::without_scheme(json!({"name": "host", "value": "u:s3cret@h"}))]
+#[case::in_path(json!({"name": "endpoint", "value": "https://x/s3cret"}))]
 #[case::in_string(json!({"name": "host", "value": "host=pg password=s3cret"}))]
 #[case::shared_key(json!({"name": "address", "value": "Endpoint=sb://x;SharedAccessKey=s3cret"}))]
 #[case::query(json!({"name": "address", "value": "https://x/?sig=s3cret"}))]
@@ -404,6 +407,27 @@ fn secrets_are_shown_nowhere(#[case] entry: Value) {
     let (html, _) = console.silent("/resources/components/shop/broker").unwrap();
     assert!(
         html.contains("picks") && html.contains("(hidden)"),
+        "{html}"
+    );
+}
+
+#[rstest]
+#[case::flag("Deployment dapr-system/dapr-operator", "/control-plane",
+    json!({"spec": {"template": {"spec": {"containers": [{"name": "dapr-operator", "args": ["--etcd-client-password=s3cret"]}]}}}}))]
+#[case::environment("Deployment shop/checkout", "/apps/shop/checkout",
+    json!({"spec": {"template": {"metadata": {"annotations": {"dapr.io/env": "DB_PASS=s3cret"}}}}}))]
+#[case::base_url("HTTPEndpoint shop/out", "/resources/httpendpoints/shop/out",
+    json!({"spec": {"baseUrl": "https://hooks.example/s3cret"}}))]
+fn secrets_outside_of_components_are_hidden(
+    #[case] object: &str,
+    #[case] page: &str,
+    #[case] patch: Value,
+) {
+    let mut cluster = two_teams();
+    cluster.patch(object, &patch);
+    let (html, _) = Console::new(&cluster, Rights::all()).silent(page).unwrap();
+    assert!(
+        html.contains("(hidden)") && !html.contains("s3cret"),
         "{html}"
     );
 }

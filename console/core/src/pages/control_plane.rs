@@ -4,8 +4,8 @@ use advisor_core::Service;
 
 use super::app::pods;
 use super::{found, urgent};
-use crate::View;
 use crate::content::{Cell, Content, Part, Table, Tone};
+use crate::{View, mask};
 
 pub(crate) fn control_plane(view: View<'_>) -> Content {
     let services_: Vec<Service<'_>> = view.services().collect();
@@ -49,8 +49,8 @@ pub(super) fn services(view: View<'_>) -> Table {
 fn flags(services: &[Service<'_>]) -> Table {
     let rows = services.iter().map(|service| {
         let args = service.container()["args"].as_array().into_iter().flatten();
-        let args: Vec<&str> = args.filter_map(serde_json::Value::as_str).collect();
-        vec![Cell::of(service.name), Cell::code(args.join(" "))]
+        let args = mask::arguments(args.filter_map(serde_json::Value::as_str));
+        vec![Cell::of(service.name), Cell::code(args)]
     });
     Table::new("Flags", &["Service", "Flags"], "", rows)
 }
