@@ -1,6 +1,6 @@
 //! Pods, reduced to what checks look at: there may be tens of thousands.
 
-use config::name::{is_label, is_subdomain};
+use config::name::is_subdomain;
 use injector_core::APP_ID;
 use injector_core::DAPRD;
 use jiff::Timestamp;
@@ -17,10 +17,22 @@ use crate::ObjectKey;
 /// In it, the roots that the sidecar knows.
 const ROOTS: &str = "DAPR_TRUST_ANCHORS";
 
+/// The kinds that are accepted as the owner of a pod. All of them are namespaced, so a command that
+/// names an owner affects only the namespace of the pod.
+const OWNER_KINDS: [&str; 6] = [
+    "DaemonSet",
+    "Deployment",
+    "Job",
+    "ReplicaSet",
+    "ReplicationController",
+    "StatefulSet",
+];
+
 /// A pod that should run, and has to do with Dapr.
 #[derive(Debug)]
 pub struct Pod {
-    /// What made it, a Deployment rather than its `ReplicaSet`; the pod itself if nothing did.
+    /// The workload that created the pod: a Deployment rather than its `ReplicaSet`. The pod itself
+    /// if no built-in workload owns it.
     pub owner: ObjectKey,
     /// The service of the control plane that it is of.
     pub service: Option<&'static str>,
@@ -140,9 +152,9 @@ fn pending(status: &PodStatus) -> Option<SmolStr> {
 /// Of a `ReplicaSet` only the hash distinguishes the name from that of its Deployment.
 fn owner(key: &ObjectKey, pod: &core::Pod) -> ObjectKey {
     let mut owners = pod.metadata.owner_references.iter().flatten();
-    // Remedies name it in commands, and the API server takes any text there.
+    // Remedies name the owner in commands, and the API server accepts any kind and name here.
     let is_valid =
-        |it: &OwnerReference| is_subdomain(&it.name) && is_label(&it.kind.to_lowercase());
+        |owner: &OwnerReference| is_subdomain(&owner.name) && OWNER_KINDS.contains(&&*owner.kind);
     let Some(owner) = owners.find(|it| it.controller == Some(true) && is_valid(it)) else {
         return key.clone();
     };

@@ -9,6 +9,8 @@ use crate::{APP, BUNDLE, INJECTOR, POD, image};
 #[rstest]
 #[case("Deployment", "x;touch /tmp/x;#")]
 #[case("node;id", "x")]
+#[case("Namespace", "bank")]
+#[case("ClusterRoleBinding", "cluster-admin")]
 #[case("Deployment", "x\n\nCRITICAL")]
 fn no_owner_gets_into_a_command(#[case] kind: &str, #[case] name: &str) {
     let mut cluster = Cluster::sound();
