@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use crate::checks::{BY_ASKING_PODS, Rule, roots_expire, rules};
 use crate::facts::{Coverage, OPERATOR};
-use crate::finding::Findings;
+use crate::finding::{Findings, printable};
 use crate::{Facts, Finding, ObjectKey, Source};
 
 /// What was found out about a cluster, or about files.
@@ -130,7 +130,7 @@ fn gap(source: &str, cause: &str, rules: impl Iterator<Item = &'static Rule>) ->
     let reasons: BTreeSet<_> = rules.flat_map(|rule| rule.finds).copied().collect();
     UnreadSource {
         source: source.to_owned(),
-        cause: cause.to_owned(),
+        cause: printable(cause),
         not_checked: reasons.into_iter().collect(),
     }
 }
@@ -161,7 +161,7 @@ impl Overview {
         let version = facts.kubernetes;
         Self {
             kubernetes: version.map(|(major, minor)| format!("{major}.{minor}")),
-            control_plane: operators.next().map(|it| it.tag().to_owned()),
+            control_plane: operators.next().map(|it| printable(it.tag())),
             apps: facts.apps().len(),
             roots_expire: roots_expire(facts),
         }

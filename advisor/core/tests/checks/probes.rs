@@ -162,3 +162,13 @@ fn where_no_pod_answers_that_is_said_once() {
     let unchecked = report.not_read[0].not_checked.iter();
     assert!(unchecked.map(|it| it.name()).any(|it| it == "NotLoaded"));
 }
+
+#[test]
+fn the_error_of_a_pod_has_no_terminal_escape_sequences() {
+    let mut facts = cluster().facts();
+    for request in facts.probes(facts.time()) {
+        let text = Err("a\u{1b}]52;c;eA==\u{7}\nb".to_owned());
+        facts.record(&PodResponse { request, text }, facts.time());
+    }
+    assert_eq!(check("c", &facts, &[]).not_read[0].cause, "a ]52;c;eA==  b");
+}
