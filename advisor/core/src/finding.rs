@@ -32,6 +32,9 @@ pub struct Finding {
     /// Where the object is written, if it came from a file.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub place: Option<FileLocation>,
+    /// True if the finding reveals what exists in namespaces other than that of its object.
+    #[serde(skip)]
+    pub reveals_other_namespaces: bool,
 }
 
 /// A line of a file.
@@ -85,6 +88,7 @@ impl Findings {
             message: printable(message.as_ref()),
             remedy: reason.remedy().into(),
             place: None,
+            reveals_other_namespaces: false,
         });
         let last = self.0.len() - 1;
         &mut self.0[last]

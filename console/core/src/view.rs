@@ -77,6 +77,10 @@ impl<'a> View<'a> {
         }
     }
 
+    fn shows_finding(self, finding: &Finding) -> bool {
+        self.shows(&finding.object) && (!finding.reveals_other_namespaces || self.is_cluster_wide())
+    }
+
     pub(crate) fn allows(self, permission: Permission, namespace: &str) -> bool {
         self.rights.allow(permission, namespace)
     }
@@ -167,12 +171,12 @@ impl<'a> View<'a> {
 
     pub(crate) fn findings(self) -> impl Iterator<Item = &'a Finding> {
         let all = self.report.findings.iter();
-        all.filter(move |it| self.shows(&it.object))
+        all.filter(move |it| self.shows_finding(it))
     }
 
     pub(crate) fn ignored(self) -> impl Iterator<Item = &'a Ignored> {
         let all = self.report.ignored.iter();
-        all.filter(move |it| self.shows(&it.finding.object))
+        all.filter(move |it| self.shows_finding(&it.finding))
     }
 
     /// Where the console says more of an object.

@@ -159,6 +159,27 @@ fn every_page_shows_the_team_its_own_and_nothing_of_others() {
     assert_eq!(all.silent("/").unwrap().1["summary"]["apps"], 2);
 }
 
+#[rstest]
+#[case::reported(json!({}))]
+#[case::ignored(json!({"trilby.dev/ignore": "PolicyWithoutTarget: later"}))]
+fn a_resiliency_does_not_reveal_the_apps_of_other_namespaces(#[case] annotations: Value) {
+    // One cluster for all cases, because each cluster has a new root certificate.
+    let mut cluster = two_teams();
+    let mut pages = |target: &str, rights| {
+        let mut apps = json!({"bank-ledger": null, "unknown": null});
+        apps[target] = json!({});
+        let patch =
+            json!({"metadata": {"annotations": annotations}, "spec": {"targets": {"apps": apps}}});
+        cluster.patch("Resiliency shop/usual", &patch);
+        let console = Console::new(&cluster, rights);
+        PAGES.map(|page| console.silent(page).unwrap().1)
+    };
+    let mut differs =
+        |rights: Rights| pages("bank-ledger", rights.clone()) != pages("unknown", rights);
+    assert!(differs(Rights::all()));
+    assert!(!differs(of_shop()));
+}
+
 #[test]
 fn each_right_shows_its_part() {
     let mut rights = of_shop();

@@ -127,13 +127,18 @@ fn is_plain_secret(entry: &Value) -> bool {
 /// Callers name the app alone, in whichever namespace it is, and `HTTPEndpoint`s in the same way.
 pub(super) fn targets(facts: &Facts, found: &mut Findings) {
     let apps: BTreeSet<&str> = facts.apps().into_iter().map(|(_, id)| id).collect();
+    // Collected separately, so that they cannot displace findings that tenants see.
+    let mut missing = Findings::default();
     for (key, spec) in facts.specs(Kind::Resiliency) {
         let endpoint = |name: &str| facts.resource(Kind::HttpEndpoint, &key.namespace, name);
         let exists = |name: &str| apps.contains(name) || endpoint(name).is_some();
         let names = spec["targets"]["apps"].as_object().into_iter().flatten();
         for (name, _) in names.filter(|(name, _)| !exists(name)) {
             let message = format!("spec.targets.apps: there is no app {name:?}");
-            found.add(PolicyWithoutTarget, key, message);
+            missing
+                .add(PolicyWithoutTarget, key, message)
+                .reveals_other_namespaces = true;
         }
     }
+    found.0.append(&mut missing.0);
 }
