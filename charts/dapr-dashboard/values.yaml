@@ -37,15 +37,18 @@ login:
 
 # The same for browsers outside of the cluster. Needs login.tlsSecret
 ingress:
-  # Such as tools.example.com; there is no Ingress without it
+  # Host name, such as dapr.example.com. No Ingress is created if it is empty.
+  # Use a dedicated host: scripts of other apps on the same host can read the pages of a logged-in user.
   host: ""
   # The pages are below it
   path: /
   className: ""
   # The pages speak HTTPS. Some controllers have to be told, such as nginx by nginx.ingress.kubernetes.io/backend-protocol: HTTPS
   annotations: {}
-  # Name of a Secret with the certificate of the host
+  # Name of a Secret with the certificate of the host. Required unless tlsTerminatedElsewhere is true.
   tlsSecret: ""
+  # Set to true if a load balancer or the default certificate of the ingress controller provides TLS.
+  tlsTerminatedElsewhere: false
 
 # Several clusters on one page: the others send a report every minute to one console
 reports:

@@ -11,6 +11,7 @@
 mod access;
 mod assets;
 mod cluster;
+mod cookies;
 mod credentials;
 mod error;
 mod limits;

@@ -2,32 +2,32 @@
 
 use axum::body::Bytes;
 use axum::extract::{RawQuery, Request, State};
-use axum::http::header::{AUTHORIZATION, COOKIE, LOCATION, REFRESH, SET_COOKIE};
+use axum::http::header::{AUTHORIZATION, LOCATION, REFRESH, SET_COOKIE};
 use axum::http::{HeaderMap, StatusCode};
 use axum::middleware::Next;
 use axum::response::{Html, IntoResponse, Response};
 use console_core::{Frame, login as login_page};
 use process::{BoxError, chain};
 
+use crate::cookies::{BasePath, SESSION, VERIFIER};
 use crate::error::Unavailable;
 use crate::limits::ClientAddress;
 use crate::pages::{Caller, Console};
 use crate::sessions::{random, sha256};
 
-/// Names of cookies. Browsers take one that begins so only over TLS, and from this very host.
-const SESSION: &str = "__Host-trilby";
-const VERIFIER: &str = "__Host-trilby-verifier";
-
 /// Lets in who is logged in, and shows others where to do that.
 pub(crate) async fn is_known(
     State(console): State<Console>,
     client: ClientAddress,
+    base: BasePath,
     mut request: Request,
     next: Next,
 ) -> Response {
     let session = match bearer(request.headers()) {
         Some(token) => console.sessions.of_token(client, token).await,
-        None => Ok(cookie(request.headers(), SESSION).and_then(|id| console.sessions.get(id))),
+        None => Ok(SESSION
+            .get(&base, request.headers())
+            .and_then(|id| console.sessions.get(id))),
     };
     let path = request.uri().path();
     match session {
@@ -52,17 +52,6 @@ fn unavailable(console: &Console, path: &str, error: &Unavailable) -> Response {
     ask(console, path, status, Some(text))
 }
 
-fn cookie<'h>(headers: &'h HeaderMap, name: &str) -> Option<&'h str> {
-    let cookies = headers
-        .get_all(COOKIE)
-        .iter()
-        .filter_map(|it| it.to_str().ok());
-    let mut cookies = cookies
-        .flat_map(|it| it.split("; "))
-        .filter_map(|it| it.split_once('='));
-    cookies.find(|it| it.0 == name).map(|it| it.1)
-}
-
 fn ask(console: &Console, path: &str, status: StatusCode, refused: Option<&str>) -> Response {
     let cluster = console.cluster_name();
     let frame = Frame {
@@ -80,10 +69,11 @@ fn ask(console: &Console, path: &str, status: StatusCode, refused: Option<&str>)
 pub(crate) async fn login(
     State(console): State<Console>,
     client: ClientAddress,
+    base: BasePath,
     body: Bytes,
 ) -> Response {
     match console.sessions.begin(client, &field(&body, "token")).await {
-        Ok(Some(session)) => enter(&session.id),
+        Ok(Some(session)) => enter(&base, &session.id),
         Ok(None) => {
             let text = "The API server does not accept this token.";
             ask(&console, "/login", StatusCode::UNAUTHORIZED, Some(text))
@@ -93,14 +83,12 @@ pub(crate) async fn login(
 }
 
 /// Sends the browser to the provider.
-pub(crate) async fn oidc_login(State(console): State<Console>) -> Response {
+pub(crate) async fn oidc_login(State(console): State<Console>, base: BasePath) -> Response {
     let Some(provider) = &console.oidc else {
         return StatusCode::NOT_FOUND.into_response();
     };
     let verifier = random();
-    // Lax, since the way back begins at the provider's site.
-    let cookie =
-        format!("{VERIFIER}={verifier}; Path=/; HttpOnly; Secure; SameSite=Lax; Max-Age=600");
+    let cookie = VERIFIER.set(&base, &verifier);
     match provider.authorization_url(&verifier).await {
         Ok(url) => (
             StatusCode::SEE_OTHER,
@@ -115,12 +103,15 @@ pub(crate) async fn oidc_login(State(console): State<Console>) -> Response {
 pub(crate) async fn oidc_callback(
     State(console): State<Console>,
     client: ClientAddress,
+    base: BasePath,
     RawQuery(query): RawQuery,
     headers: HeaderMap,
 ) -> Response {
     let query = query.unwrap_or_default();
     let [state, code, error] = ["state", "code", "error"].map(|it| field(query.as_bytes(), it));
-    let verifier = cookie(&headers, VERIFIER).filter(|it| sha256(it) == state);
+    let verifier = VERIFIER
+        .get(&base, &headers)
+        .filter(|it| sha256(it) == state);
     let Some((provider, verifier)) = console.oidc.as_ref().zip(verifier) else {
         let text =
             "This login has expired, or began in another browser or at another address. Try again.";
@@ -136,7 +127,7 @@ pub(crate) async fn oidc_callback(
     match provider.limiter.run(client, exchange).await {
         Ok(Ok(user)) => {
             tracing::info!(user = ?user.username, groups = ?user.groups, "logged in by OIDC");
-            let cookie = session_cookie(&console.sessions.begin_as(user).id);
+            let cookie = SESSION.set(&base, &console.sessions.begin_as(user).id);
             // No redirect: after one that began at another site, browsers send no strict cookie.
             (
                 [(SET_COOKIE, &*cookie), (REFRESH, "0; url=./")],
@@ -154,22 +145,22 @@ fn oidc_failed(console: &Console, error: &BoxError) -> Response {
     ask(console, "/login", StatusCode::UNAUTHORIZED, Some(&text))
 }
 
-pub(crate) async fn logout(State(console): State<Console>, headers: HeaderMap) -> Response {
-    if let Some(id) = cookie(&headers, SESSION) {
+pub(crate) async fn logout(
+    State(console): State<Console>,
+    base: BasePath,
+    headers: HeaderMap,
+) -> Response {
+    if let Some(id) = SESSION.get(&base, &headers) {
         console.sessions.end(id);
     }
-    enter("")
+    enter(&base, "")
 }
 
 /// To the first page, with this session.
-fn enter(id: &str) -> Response {
-    let cookie = session_cookie(id);
+fn enter(base: &BasePath, id: &str) -> Response {
+    let cookie = SESSION.set(base, id);
     let headers = [(SET_COOKIE, &*cookie), (LOCATION, "./")];
     (StatusCode::SEE_OTHER, headers).into_response()
-}
-
-fn session_cookie(id: &str) -> String {
-    format!("{SESSION}={id}; Path=/; HttpOnly; Secure; SameSite=Strict")
 }
 
 /// Of a form or a query; empty if it is missing.

@@ -14,6 +14,7 @@ use axum::{Extension, Router};
 use tower::ServiceExt;
 
 use crate::assets::asset;
+use crate::cookies::BasePath;
 use crate::login::{bearer, is_known, login, logout, oidc_callback, oidc_login};
 use crate::pages::{Caller, Console, page};
 
@@ -72,6 +73,7 @@ pub(crate) fn below(base: &str, pages: Router) -> Router {
             Ok(uri) if rest.starts_with('/') => *request.uri_mut() = uri,
             _ => return StatusCode::NOT_FOUND.into_response(),
         }
+        request.extensions_mut().insert(BasePath(base));
         pages.clone().oneshot(request).await.into_response()
     })
 }

@@ -338,6 +338,25 @@ async fn the_local_listener_is_for_this_machine(
     }
 }
 
+#[rstest]
+#[case("/", "__Host-trilby")]
+#[case("/tools/dapr/", "__Secure-trilby")]
+#[tokio::test(start_paused = true)]
+async fn the_session_cookie_is_scoped_to_the_base_path(#[case] base: &str, #[case] name: &str) {
+    let router = routes::below(base, routes::with_login(Fixture::new().await.console));
+    let login = Request::post(format!("{base}login")).body(Body::from("token=t"));
+    let response = router.clone().oneshot(login.unwrap()).await.unwrap();
+    let header = response.headers()[header::SET_COOKIE].to_str().unwrap();
+    let (cookie, attributes) = header.split_once("; ").unwrap();
+    assert_eq!(cookie.split_once('=').unwrap().0, name);
+    assert_eq!(
+        attributes,
+        format!("Path={base}; HttpOnly; Secure; SameSite=Strict")
+    );
+    let page = get(&router, base, &[("cookie", cookie)]).await;
+    assert_eq!(page.status(), StatusCode::OK);
+}
+
 /// As programs do, and proxies that log people in.
 #[tokio::test(start_paused = true)]
 async fn a_token_may_come_with_each_request() {

@@ -3,6 +3,9 @@
 {{- if not $.Values.login.tlsSecret }}
 {{- fail "ingress.host opens the pages to the network, so people have to log in: set login.tlsSecret" }}
 {{- end }}
+{{- if not (or .tlsSecret .tlsTerminatedElsewhere) }}
+{{- fail "ingress.host without TLS would receive Kubernetes tokens in plain text: set ingress.tlsSecret, or set ingress.tlsTerminatedElsewhere=true if a load balancer or the controller's default certificate provides TLS" }}
+{{- end }}
 apiVersion: networking.k8s.io/v1
 kind: Ingress
 metadata:

@@ -124,10 +124,11 @@ fn nobody_reaches_it_from_other_pods_without_a_login() {
 
 #[test]
 fn an_ingress_leads_to_the_login_alone() {
-    assert!(render(&["ingress.host=tools.example.com"]).is_err());
+    assert!(render(&["ingress.host=tools.example.com", "ingress.tlsSecret=host"]).is_err());
     let values = [
         "ingress.host=tools.example.com",
         "ingress.path=/tools/dapr",
+        "ingress.tlsSecret=host",
         "login.tlsSecret=tls",
     ];
     let objects = objects(&values);
@@ -144,16 +145,32 @@ fn an_ingress_leads_to_the_login_alone() {
 }
 
 #[test]
+fn an_ingress_requires_tls() {
+    let with = |value| {
+        render(&[
+            "ingress.host=dapr.example.com",
+            "login.tlsSecret=tls",
+            value,
+        ])
+    };
+    let error = format!("{:#}", with("ingress.tlsSecret=").unwrap_err());
+    assert!(error.contains("set ingress.tlsSecret"), "{error}");
+    with("ingress.tlsSecret=host").unwrap();
+    with("ingress.tlsTerminatedElsewhere=true").unwrap();
+}
+
+#[test]
 fn single_sign_on_returns_to_the_ingress() {
     let values = [
         "ingress.path=/dapr/",
+        "ingress.tlsSecret=host",
         "login.oidc.issuerUrl=https://id.example",
         "login.oidc.clientId=console",
         "login.oidc.secret=oidc",
         "login.tlsSecret=tls",
         "ingress.host=tools.example",
     ];
-    for given in 2..values.len() {
+    for given in 3..values.len() {
         assert!(render(&values[..given]).is_err(), "{given}");
     }
     let deployment = named(&objects(&values), "Deployment", "dapr-dashboard").to_string();
