@@ -8,7 +8,7 @@ use std::{env, io};
 use anyhow::{Context, anyhow};
 use axum::Router;
 use process::{BoxError, Process, Service};
-use trilby_console::{ClaimRules, Oidc, PodAccess, Reporter, Settings};
+use trilby_console::{ClaimRules, LocalListener, Oidc, PodAccess, Reporter, Settings};
 
 use crate::cluster;
 use crate::flags::{Console, OidcFlags};
@@ -47,6 +47,11 @@ async fn start(process: Process, wanted: Console) -> Result<(), BoxError> {
     let clusters = cluster::clusters(wanted.kubeconfig.as_deref(), &contexts).await?;
     let cluster = clusters.into_iter().next().context("no cluster")?;
     let reporter = wanted.report_to.zip(wanted.report_credentials);
+    let local = LocalListener {
+        address: SocketAddr::from((Ipv4Addr::LOCALHOST, wanted.port)),
+        // A pod has no other users, and `dapr dashboard -k` opens the root path.
+        secret_path: !wanted.in_cluster,
+    };
     let settings = Settings {
         name: wanted.name.unwrap_or(cluster.name),
         namespace: wanted.namespace,
@@ -55,7 +60,7 @@ async fn start(process: Process, wanted: Console) -> Result<(), BoxError> {
         } else {
             PodAccess::Proxy
         },
-        address: SocketAddr::from((Ipv4Addr::LOCALHOST, wanted.port)),
+        local: (!wanted.login_only).then_some(local),
         certificate: wanted.tls_certificate.zip(wanted.tls_key),
         base_path: wanted.base_path,
         oidc: oidc(wanted.oidc),
@@ -63,8 +68,9 @@ async fn start(process: Process, wanted: Console) -> Result<(), BoxError> {
         report_tokens: wanted.accept_reports,
     };
     let client = cluster.client.map_err(|cause| anyhow!(cause))?;
-    let address = trilby_console::start(&process, client, settings).await?;
-    let url = format!("http://{address}/");
+    let Some(url) = trilby_console::start(&process, client, settings).await? else {
+        return Ok(());
+    };
     writeln!(stdout(), "{url}")?;
     if !wanted.no_browser {
         open(&url);

@@ -139,6 +139,9 @@ pub(crate) struct Console {
     /// Its key
     #[arg(long, value_name = "PATH", requires = "tls_certificate")]
     pub(crate) tls_key: Option<PathBuf>,
+    /// Serve the pages only on port 8443, which requires a login, and not on loopback
+    #[arg(long, requires = "tls_certificate", conflicts_with = "port")]
+    pub(crate) login_only: bool,
     /// Path of an ingress at which the pages of port 8443 are
     #[arg(long, value_name = "PATH", default_value = "/")]
     pub(crate) base_path: String,

@@ -15,6 +15,11 @@ logs:
   # Show what apps write. Whoever may forward a port in this namespace can then read the logs of all apps
   enabled: false
 
+portForward:
+  # Serve the pages without a login on the pod's loopback, for `dapr dashboard -k` and `kubectl port-forward`.
+  # Any user who can forward a port in this namespace then sees all namespaces. false requires login.tlsSecret.
+  enabled: true
+
 login:
   # Name of a Secret with tls.crt and tls.key. With it the pages are also at Service dapr-dashboard, port 443, for people who
   # log in by a token of Kubernetes; each sees what Kubernetes lets them see

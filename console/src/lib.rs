@@ -64,8 +64,8 @@ pub struct Settings {
     pub namespace: Option<String>,
     /// How pods are reached.
     pub pod_access: PodAccess,
-    /// Where the pages are for whoever gets there: nobody is asked for a name, so it has to be loopback.
-    pub address: SocketAddr,
+    /// The listener that requires no login. `None` disables it.
+    pub local: Option<LocalListener>,
     /// With a certificate and its key, the pages are also at port 8443 for those who log in.
     pub certificate: Option<(PathBuf, PathBuf)>,
     /// Below which path they are there, such as `/tools/dapr`.
@@ -78,7 +78,18 @@ pub struct Settings {
     pub report_tokens: Option<PathBuf>,
 }
 
-/// Starts the console, and says where its pages are.
+/// The listener that requires no login. Its callers see everything that the console can read.
+#[derive(Clone, Copy, Debug)]
+pub struct LocalListener {
+    /// A loopback address.
+    pub address: SocketAddr,
+    /// Serve the pages below a random path, which other users of the host cannot guess.
+    ///
+    /// A cookie would not do: browsers send it to all ports of the host.
+    pub secret_path: bool,
+}
+
+/// Starts the console and returns the URL of the local listener, if that is enabled.
 ///
 /// # Errors
 /// If an address can't be listened on, or the certificate can't be used.
@@ -86,13 +97,7 @@ pub async fn start(
     process: &Process,
     client: Client,
     settings: Settings,
-) -> Result<SocketAddr, BoxError> {
-    let address = settings.address;
-    let listener = Listener::bind(&[address], MAX_WAITING);
-    let listener = listener.map_err(|error| {
-        format!("could not listen on {address}: {error}; choose another port with --port")
-    })?;
-    let address = listener.address()?;
+) -> Result<Option<String>, BoxError> {
     let cluster = follow(process, &client, &settings);
     let mut console = Console::new(cluster, client, settings.pod_access, process.stopping());
     console.oidc = settings.oidc.map(|it| Arc::new(Provider::new(it)));
@@ -113,8 +118,31 @@ pub async fn start(
         let pages = routes::below(&settings.base_path, pages);
         serve(process, "login", listener, pages);
     }
-    serve(process, "pages", listener, routes::local(console));
-    Ok(address)
+    let local = settings
+        .local
+        .map(|local| serve_local(process, console, local));
+    local.transpose()
+}
+
+/// Starts the local listener and returns its URL.
+fn serve_local(
+    process: &Process,
+    console: Console,
+    local: LocalListener,
+) -> Result<String, BoxError> {
+    let address = local.address;
+    let listener = Listener::bind(&[address], MAX_WAITING).map_err(|error| {
+        format!("could not listen on {address}: {error}; choose another port with --port")
+    })?;
+    let mut url = format!("http://{}/", listener.address()?);
+    let mut pages = routes::local(console);
+    if local.secret_path {
+        let secret = sessions::random();
+        pages = routes::below_secret(&secret, pages);
+        url = format!("{url}{secret}/");
+    }
+    serve(process, "pages", listener, pages);
+    Ok(url)
 }
 
 /// Keeps up with all that may be read.

@@ -1,5 +1,6 @@
 //! The routes of both listeners. Whether somebody has to log in follows from the listener, never from a header.
 
+use aws_lc_rs::constant_time::verify_slices_are_equal;
 use axum::body::Bytes;
 use axum::extract::{Request, State};
 use axum::http::header::{
@@ -76,6 +77,21 @@ pub(crate) fn below(base: &str, pages: Router) -> Router {
         request.extensions_mut().insert(BasePath(base));
         pages.clone().oneshot(request).await.into_response()
     })
+}
+
+/// Serves `pages` below the path `/<secret>`, and rejects all other requests.
+pub(crate) fn below_secret(secret: &str, pages: Router) -> Router {
+    let pages = below(&format!("/{secret}"), pages);
+    pages.layer(from_fn_with_state(secret.to_owned(), require_secret))
+}
+
+async fn require_secret(State(secret): State<String>, request: Request, next: Next) -> Response {
+    let given = request.uri().path().split('/').nth(1).unwrap_or_default();
+    if verify_slices_are_equal(given.as_bytes(), secret.as_bytes()).is_ok() {
+        return next.run(request).await;
+    }
+    let text = "Open the full URL that `trilby console` printed. It changes with every start.\n";
+    (StatusCode::FORBIDDEN, text).into_response()
 }
 
 /// Refuses what a page of another site asks for, and tells browsers what pages may do. Links from

@@ -200,7 +200,7 @@ fn prove(apps: &Apps<'_>) -> Vec<(&'static str, Result<String>)> {
 }
 
 const NEXT: &str = "
-  trilby console                                       all of it as web pages, at http://127.0.0.1:8080/
+  trilby console                                       all of it as web pages, at the URL that it prints
   trilby check --all                                   what could be better
   kubectl get pods -A                                  everything that runs
   kubectl -n dapr-system logs deploy/dapr-operator     what a service says

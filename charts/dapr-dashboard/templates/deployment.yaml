@@ -9,6 +9,10 @@
 {{- if and (or $oidc.issuerUrl $oidc.clientId $oidc.secret) (not (and (hasPrefix "https://" ($oidc.issuerUrl | default "")) $oidc.clientId $oidc.secret .Values.login.tlsSecret (or $oidc.redirectUrl .Values.ingress.host))) }}
 {{- fail "for single sign-on, set login.oidc.issuerUrl (https://...), .clientId and .secret, login.tlsSecret, and either ingress.host or login.oidc.redirectUrl" }}
 {{- end }}
+{{- $portForward := dig "portForward" "enabled" true .Values.AsMap }}
+{{- if not (or $portForward .Values.login.tlsSecret) }}
+{{- fail "portForward.enabled=false leaves no way to open the console: set login.tlsSecret" }}
+{{- end }}
 {{- $secrets := dict }}
 {{- range $volume, $secret := dict "tls" .Values.login.tlsSecret "oidc" $oidc.secret "report-credentials" $reports.secret "report-tokens" $reports.acceptSecret }}
 {{- if $secret }}{{ $_ := set $secrets $volume $secret }}{{ end }}
@@ -62,6 +66,9 @@ spec:
             - --tls-certificate=/tls/tls.crt
             - --tls-key=/tls/tls.key
             - --base-path={{ .Values.ingress.path }}
+            {{- end }}
+            {{- if not $portForward }}
+            - --login-only
             {{- end }}
             {{- if $oidc.issuerUrl }}
             - --oidc-credentials=/oidc

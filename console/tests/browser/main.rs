@@ -19,10 +19,10 @@ use tempfile::TempDir;
 use tokio::sync::oneshot;
 use tokio::task::spawn_blocking;
 use tokio::time::Instant;
-use trilby_console::{ClaimRules, Oidc, PodAccess, Settings, start};
+use trilby_console::{ClaimRules, LocalListener, Oidc, PodAccess, Settings, start};
 
 /// Starts the console, which ends with the test, and says where its pages are.
-async fn console(server: &ApiServer, certificate: Option<(PathBuf, PathBuf)>) -> SocketAddr {
+async fn console(server: &ApiServer, certificate: Option<(PathBuf, PathBuf)>) -> String {
     let service = Service {
         name: "console",
         flags: Flags::personal(),
@@ -32,7 +32,10 @@ async fn console(server: &ApiServer, certificate: Option<(PathBuf, PathBuf)>) ->
         name: "production".to_owned(),
         namespace: None,
         pod_access: PodAccess::Proxy,
-        address: SocketAddr::from((Ipv4Addr::LOCALHOST, 0)),
+        local: Some(LocalListener {
+            address: SocketAddr::from((Ipv4Addr::LOCALHOST, 0)),
+            secret_path: true,
+        }),
         oidc: certificate.as_ref().map(|(chain, _)| oidc(chain)),
         certificate,
         base_path: "/tools/dapr".to_owned(),
@@ -47,7 +50,7 @@ async fn console(server: &ApiServer, certificate: Option<(PathBuf, PathBuf)>) ->
         });
         started.await.unwrap();
     });
-    address.await.unwrap()
+    address.await.unwrap().unwrap()
 }
 
 /// The provider of `provider.js`, which has this certificate too.
@@ -82,6 +85,26 @@ fn certificate(folder: &Path) -> (PathBuf, PathBuf) {
     files
 }
 
+#[tokio::test]
+async fn other_users_of_the_host_cannot_guess_the_url() {
+    let server = ApiServer::new();
+    let (url, other_url) = (console(&server, None).await, console(&server, None).await);
+    let split = |url: &str| {
+        let (origin, secret) = url.trim_end_matches('/').rsplit_once('/').unwrap();
+        (origin.to_owned(), secret.to_owned())
+    };
+    let ((origin, _), (_, other_secret)) = (split(&url), split(&other_url));
+    for (url, status) in [
+        (format!("{url}apps"), 200),
+        (format!("{origin}/"), 403),
+        (format!("{origin}/apps"), 403),
+        (format!("{origin}/{other_secret}/apps"), 403),
+    ] {
+        let response = identity::http_get(&url, 1 << 20).await.unwrap();
+        assert_eq!(response.status(), status, "{url}");
+    }
+}
+
 #[rstest]
 #[tokio::test(flavor = "multi_thread")]
 async fn pages(
@@ -102,7 +125,7 @@ async fn pages(
     let mut node = Command::new("node");
     node.arg("--test")
         .arg(Path::new(env!("CARGO_MANIFEST_DIR")).join(file));
-    node.env("CONSOLE", format!("http://{address}/"));
+    node.env("CONSOLE", address);
     node.env("CERTIFICATE", files.0).env("KEY", files.1);
     let ended = spawn_blocking(move || node.status().unwrap()).await;
     assert!(ended.unwrap().success(), "what failed is above");

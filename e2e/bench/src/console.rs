@@ -1,10 +1,10 @@
 //! The console of a big cluster, with people who look at it. Dapr has nothing to compare it with.
 
-use std::{path::Path, time::Duration};
+use std::{fs, path::Path, time::Duration};
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
-use cluster::{ApiServer, Progress, free_ports};
+use cluster::{ApiServer, Progress};
 use futures::{StreamExt, TryStreamExt, stream};
 use http::{Request, header::ACCEPT};
 use http_body_util::{BodyExt, Empty};
@@ -53,7 +53,7 @@ pub(crate) async fn run(workspace: &Path, rest: Duration) -> Result<()> {
     let client = process::kubernetes::client(Some(server.kubeconfig())).await?;
     Progress.note(&format!("make {APPS} apps with {PODS} pods each"));
     fill(&server, &client).await?;
-    let console = Console::start(workspace, folder.path(), server.kubeconfig())?;
+    let console = Console::start(workspace, folder.path(), server.kubeconfig()).await?;
     let begun = Instant::now();
     console.is_complete().await?;
     say("all lists read", begun.elapsed().as_secs_f64(), "s");
@@ -152,17 +152,17 @@ fn status(id: &str) -> Value {
 struct Console {
     running: Running,
     http: Http<HttpConnector, Empty<Bytes>>,
-    port: u16,
+    /// The URL that the console printed, without the trailing slash.
+    url: String,
 }
 
 // === impl Console ===
 
 impl Console {
-    fn start(workspace: &Path, folder: &Path, kubeconfig: &Path) -> Result<Self> {
-        let [port] = free_ports()?;
+    async fn start(workspace: &Path, folder: &Path, kubeconfig: &Path) -> Result<Self> {
         let arguments = ["console", "--no-browser"].map(str::to_owned).into_iter();
         let more = [
-            format!("--port={port}"),
+            "--port=0".to_owned(),
             format!("--kubeconfig={}", kubeconfig.display()),
         ];
         let launch = Launch {
@@ -171,15 +171,30 @@ impl Console {
             environment: Vec::new(),
             log: folder.join("console.log"),
         };
+        let running = launch.start()?;
+        let printed_url = || -> Result<_> {
+            let log = fs::read_to_string(&launch.log)?;
+            let mut urls = log.lines().filter(|line| line.starts_with("http://"));
+            Ok(urls
+                .find_map(|url| url.strip_suffix('/'))
+                .map(str::to_owned))
+        };
+        let is_printed = async || Ok(printed_url()?.is_some());
+        poll::until(
+            "the console prints its URL",
+            Duration::from_millis(10),
+            is_printed,
+        )
+        .await?;
         Ok(Self {
-            running: launch.start()?,
+            running,
             http: Http::builder(TokioExecutor::new()).build_http(),
-            port,
+            url: printed_url()?.context("the log has no URL")?,
         })
     }
 
     async fn get(&self, page: &str, accept: &str) -> Result<Incoming> {
-        let url = format!("http://127.0.0.1:{}{page}", self.port);
+        let url = format!("{}{page}", self.url);
         let request = Request::get(url).header(ACCEPT, accept);
         let answer = self.http.request(request.body(Empty::new())?).await?;
         ensure!(answer.status().is_success(), "{page}: {}", answer.status());

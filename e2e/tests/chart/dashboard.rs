@@ -122,6 +122,27 @@ fn nobody_reaches_it_from_other_pods_without_a_login() {
     assert_eq!(ports(&["login.tlsSecret=tls"]), (vec![8081, 9090, 8443], 1));
 }
 
+fn container(values: &[&str]) -> Value {
+    let objects = objects(values);
+    let deployment = named(&objects, "Deployment", "dapr-dashboard");
+    deployment["spec"]["template"]["spec"]["containers"][0].clone()
+}
+
+#[test]
+fn the_port_without_a_login_can_be_closed() {
+    let is_closed = |values: &[&str]| {
+        container(values)["args"]
+            .to_string()
+            .contains("--login-only")
+    };
+    assert!(!is_closed(&["login.tlsSecret=tls"]));
+    assert!(is_closed(&[
+        "login.tlsSecret=tls",
+        "portForward.enabled=false"
+    ]));
+    assert!(render(&["portForward.enabled=false"]).is_err());
+}
+
 #[test]
 fn an_ingress_leads_to_the_login_alone() {
     assert!(render(&["ingress.host=tools.example.com", "ingress.tlsSecret=host"]).is_err());
