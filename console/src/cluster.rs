@@ -16,7 +16,7 @@ use kube::runtime::watcher::{Config, Error, Event};
 use kube::{Api, Client};
 use parking_lot::RwLock;
 use process::kubernetes::{events, is_missing};
-use process::{Target, chain, now};
+use process::{Health, LoopMonitor, Target, chain, now};
 use serde_json::Value;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, timeout};
@@ -48,6 +48,9 @@ pub(crate) struct Cluster {
     checked: watch::Sender<()>,
     /// All lists were read, or can't be.
     complete: Target,
+    /// Monitors the readers of `known`. Pages are built outside of the supervised tasks, and one
+    /// that does not finish blocks all updates.
+    readers: LoopMonitor,
 }
 
 /// Facts, and what follows from them.
@@ -79,7 +82,7 @@ pub fn objects(client: Client, source: Source, namespace: Option<&str>) -> Api<D
 
 impl Cluster {
     /// Nothing is known yet; these sources will be followed.
-    pub(crate) fn new(name: &str, sources: &[Source], complete: Target) -> Self {
+    pub(crate) fn new(name: &str, sources: &[Source], health: &Health) -> Self {
         let known = ClusterState {
             facts: Facts::new(now()),
             report: Report {
@@ -96,12 +99,14 @@ impl Cluster {
             known: RwLock::new(known),
             changed: Notify::new(),
             checked: watch::Sender::new(()),
-            complete,
+            complete: health.target("lists"),
+            readers: health.monitor("cluster-state"),
         }
     }
 
     /// What is known now. Nothing may wait while it is held.
     pub(crate) fn with<T>(&self, read: impl FnOnce(&ClusterState) -> T) -> T {
+        let _iteration = self.readers.iteration();
         read(&self.known.read())
     }
 

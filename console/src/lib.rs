@@ -151,8 +151,7 @@ fn follow(process: &Process, client: &Client, settings: &Settings) -> Arc<Cluste
         Some(_) => Source::of_apps().collect(),
         None => Source::all().collect(),
     };
-    let complete = process.health().target("lists");
-    let cluster = Arc::new(Cluster::new(&settings.name, &sources, complete));
+    let cluster = Arc::new(Cluster::new(&settings.name, &sources, process.health()));
     for source in sources {
         let objects = objects(client.clone(), source, settings.namespace.as_deref());
         process.spawn_until_stopping("watch", cluster.clone().follow(source, objects));

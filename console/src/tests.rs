@@ -10,9 +10,9 @@ use axum::Router;
 use axum::body::Body;
 use axum::http::{Request, Response, StatusCode, header};
 use faults::{ApiServer, Reaction};
-use futures::StreamExt;
+use futures::{FutureExt, StreamExt};
 use http_body_util::BodyExt;
-use process::Health;
+use process::{Health, LoopMonitor};
 use rstest::rstest;
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
@@ -75,7 +75,7 @@ impl Fixture {
         server.react(review);
         let sources: Vec<Source> = Source::all().collect();
         let health = Health::default();
-        let cluster = Arc::new(Cluster::new("prod", &sources, health.target("lists")));
+        let cluster = Arc::new(Cluster::new("prod", &sources, &health));
         for source in sources {
             let objects = objects(server.client(), source, None);
             spawn(cluster.clone().follow(source, objects));
@@ -216,6 +216,18 @@ async fn the_open_page_of_an_app_says_when_that_is_gone() {
     let page = get(&router, path, &[("accept", "text/html")]).await;
     assert_eq!(page.status(), StatusCode::NOT_FOUND);
     assert!(text(page).await.contains("Overview"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_page_that_blocks_the_cluster_state_fails_liveness() {
+    let health = Health::default();
+    let cluster = Cluster::new("prod", &[], &health);
+    cluster.with(|_| {
+        // Moves the clock without yielding, as a busy loop does.
+        tokio::time::advance(LoopMonitor::STALL_TIMEOUT).now_or_never();
+        assert!(!health.is_live());
+    });
+    assert!(health.is_live());
 }
 
 /// In page, JSON, count, stream and error.

@@ -98,6 +98,11 @@ spec:
             httpGet:
               path: /livez
               port: healthz
+            # /livez fails 10 s after a stall begins, so the kubelet restarts the container within 30 s.
+            periodSeconds: 5
+            timeoutSeconds: 5
+            failureThreshold: 3
+            terminationGracePeriodSeconds: 2
           readinessProbe:
             httpGet:
               path: /healthz
