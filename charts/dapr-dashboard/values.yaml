@@ -64,9 +64,21 @@ reports:
   # In the one that shows all: name of a Secret with a key for each cluster, whose value is its token. Needs login.tlsSecret
   acceptSecret: ""
 
+networkPolicy:
+  # Create a NetworkPolicy that denies all inbound traffic except from the peers below. Outbound traffic is not restricted.
+  enabled: false
+  # Peers that can reach the login port (8443), such as the ingress controller. An empty list allows none.
+  login:
+    - namespaceSelector: {}
+  # Peers that can read the metrics (9090), which name the findings of all namespaces. An empty list allows none.
+  monitoring: []
+
 resources:
   requests:
     cpu: 10m
     memory: 32Mi
+  limits:
+    # 5,000 apps take about 60 MiB. The rest is headroom for pages that are built from the responses of pods.
+    memory: 1Gi
 nodeSelector: {}
 tolerations: []

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, fs, process::Command};
 
 use anyhow::Result;
 use cluster::output;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::{named, of_kind, parsed, workspace};
 
@@ -202,4 +202,28 @@ fn single_sign_on_returns_to_the_ingress() {
     ] {
         assert!(deployment.contains(&format!("\"--oidc-{flag}\"")), "{flag}");
     }
+}
+
+#[test]
+fn the_network_policy_opens_only_ports_that_have_peers() {
+    let rules = |values: &[&str]| {
+        named(&objects(values), "NetworkPolicy", "dapr-dashboard")["spec"]["ingress"].clone()
+    };
+    assert_eq!(rules(&[]), Value::Null);
+    assert_eq!(rules(&["networkPolicy.enabled=true"]), json!([]));
+    let values = [
+        "networkPolicy.enabled=true",
+        "networkPolicy.monitoring[0].podSelector.matchLabels.app=prometheus",
+        "login.tlsSecret=tls",
+    ];
+    let expected = json!([
+        {"from": [{"namespaceSelector": {}}], "ports": [{"port": 8443}]},
+        {"from": [{"podSelector": {"matchLabels": {"app": "prometheus"}}}], "ports": [{"port": 9090}]},
+    ]);
+    assert_eq!(rules(&values), expected);
+}
+
+#[test]
+fn its_memory_is_limited() {
+    assert_eq!(container(&[])["resources"]["limits"]["memory"], "1Gi");
 }

@@ -39,7 +39,12 @@ fn an_api_server_takes_every_set_of_values() {
         let said = said.unwrap_or_else(|error| panic!("{}: {error:#}", values.display()));
         println!("{}: {} objects", values.display(), said.lines().count());
     }
-    let dashboard = dashboard::render(&["login.tlsSecret=tls", "logs.enabled=true"]).unwrap();
+    let values = [
+        "login.tlsSecret=tls",
+        "logs.enabled=true",
+        "networkPolicy.enabled=true",
+    ];
+    let dashboard = dashboard::render(&values).unwrap();
     api.judge("dashboard", &dashboard).unwrap();
 }
 
