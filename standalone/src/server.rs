@@ -50,6 +50,9 @@ pub struct TokenFlags {
     /// Where the files `token` and `environment` are written
     #[arg(long, value_name = "FOLDER")]
     folder: PathBuf,
+    /// Write the environment file to this path instead of FOLDER/environment
+    #[arg(long, value_name = "FILE")]
+    environment_file: Option<PathBuf>,
     /// For how long the app may ask for certificates
     #[arg(long, default_value = "8760h", value_name = "DURATION")]
     ttl: GoDuration,
@@ -137,10 +140,8 @@ pub fn token(flags: &TokenFlags) -> Result<()> {
         .with_context(|| format!("read {}; trilby server makes it", anchors.display()))?;
     // Their key is older than the anchors, so this does not make another one.
     let tokens = Tokens::open(&config.data_dir, &config.trust_domain, flags.ttl)?;
-    fs::create_dir_all(&flags.folder)
-        .with_context(|| format!("create {}", flags.folder.display()))?;
     let file = std::path::absolute(flags.folder.join("token"))?;
-    private::write(&file, tokens.issue(&workload)?.as_bytes())?;
+    write_with_parents(&file, &tokens.issue(&workload)?)?;
     let peers = config.peers()?;
     let environment = format!(
         "NAMESPACE={}\nDAPR_CONTROLPLANE_TRUST_DOMAIN={}\nDAPR_SENTRY_TOKEN_FILE='{}'\n\
@@ -150,7 +151,17 @@ pub fn token(flags: &TokenFlags) -> Result<()> {
         file.display(),
         config.settings(peers.as_ref()).sidecar_flags(),
     );
-    private::write(&file.with_file_name("environment"), environment.as_bytes())
+    let default = file.with_file_name("environment");
+    write_with_parents(
+        flags.environment_file.as_ref().unwrap_or(&default),
+        &environment,
+    )
+}
+
+fn write_with_parents(file: &Path, text: &str) -> Result<()> {
+    let folder = file.parent().unwrap_or(file);
+    fs::create_dir_all(folder).with_context(|| format!("failed to create {}", folder.display()))?;
+    private::write(file, text.as_bytes())
 }
 
 /// Prints a token for [`join`](fn@join).
