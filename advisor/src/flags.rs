@@ -33,6 +33,8 @@ pub(crate) enum Command {
     Server(standalone::server::Flags),
     /// Write what the daprd of an app needs to get certificates of trilby server
     Token(Box<standalone::server::TokenFlags>),
+    /// Revoke all existing tokens of an app on this host
+    RevokeTokens(standalone::server::RevokeFlags),
     /// Print a token with which other machines may join this one for a day
     JoinToken(standalone::server::Flags),
     /// Take the keys of another machine with trilby server, by its token on standard input

@@ -44,6 +44,9 @@ fn main() -> ExitCode {
         Command::Dev(wanted) => standalone::dev::run(*wanted),
         Command::Server(wanted) => standalone::server::run(&wanted),
         Command::Token(wanted) => standalone::server::token(&wanted).map(|()| ExitCode::SUCCESS),
+        Command::RevokeTokens(flags) => {
+            standalone::server::revoke_tokens(&flags).map(|()| ExitCode::SUCCESS)
+        }
         Command::JoinToken(wanted) => {
             standalone::server::join_token(&wanted).map(|()| ExitCode::SUCCESS)
         }

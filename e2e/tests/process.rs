@@ -64,6 +64,7 @@ fn the_list_of_flags_is_what_the_programs_say() {
         "trilby dev",
         "trilby server",
         "trilby token",
+        "trilby revoke-tokens",
         "trilby status",
     ] {
         let (program_name, command) = name.split_once(' ').unwrap_or((name, ""));

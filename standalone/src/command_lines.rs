@@ -220,6 +220,11 @@ pub(crate) fn configuration(data: &Path) -> PathBuf {
     credentials(data).join("configuration.json")
 }
 
+/// Path of the JSON Web Key Set with which sentry validates tokens. It also lists the revocations.
+pub(crate) fn token_key_set(data: &Path) -> PathBuf {
+    credentials(data).join("tokens.jwks")
+}
+
 /// The token of a part.
 pub(crate) fn token_file(data: &Path, part: &str) -> PathBuf {
     credentials(data).join(part).with_extension("token")

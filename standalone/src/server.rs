@@ -38,23 +38,39 @@ pub struct Flags {
     config: PathBuf,
 }
 
+/// Flags that identify an app.
+#[derive(Args, Clone, Debug)]
+struct AppFlags {
+    /// Dapr app ID
+    #[arg(long)]
+    app_id: String,
+    /// Namespace of the app
+    #[arg(long, default_value = "default")]
+    namespace: String,
+}
+
+/// Flags of `trilby revoke-tokens`.
+#[derive(Args, Clone, Debug)]
+pub struct RevokeFlags {
+    #[command(flatten)]
+    app: AppFlags,
+    #[command(flatten)]
+    server: Flags,
+}
+
 /// What `trilby token` may be told.
 #[derive(Args, Clone, Debug)]
 pub struct TokenFlags {
-    /// The app
-    #[arg(long)]
-    app_id: String,
-    /// Its namespace
-    #[arg(long, default_value = "default")]
-    namespace: String,
+    #[command(flatten)]
+    app: AppFlags,
     /// Where the files `token` and `environment` are written
     #[arg(long, value_name = "FOLDER")]
     folder: PathBuf,
     /// Write the environment file to this path instead of FOLDER/environment
     #[arg(long, value_name = "FILE")]
     environment_file: Option<PathBuf>,
-    /// For how long the app may ask for certificates
-    #[arg(long, default_value = "8760h", value_name = "DURATION")]
+    /// Set the token's lifetime; run this command again before the token expires
+    #[arg(long, default_value = "24h", value_name = "DURATION")]
     ttl: GoDuration,
     #[command(flatten)]
     server: Flags,
@@ -134,10 +150,8 @@ pub fn run(flags: &Flags) -> Result<ExitCode> {
 /// If a folder can't be read or written, or there is no SPIFFE ID for the app.
 pub fn token(flags: &TokenFlags) -> Result<()> {
     let config = Config::read(&flags.server.config)?;
-    let workload = Workload::new(APPS.parse()?, &*flags.namespace, &*flags.app_id);
-    let anchors = trust_anchors(&config.data_dir);
-    let anchors = fs::read_to_string(&anchors)
-        .with_context(|| format!("read {}; trilby server makes it", anchors.display()))?;
+    let workload = flags.app.workload()?;
+    let anchors = config.read_trust_anchors()?;
     // Their key is older than the anchors, so this does not make another one.
     let tokens = Tokens::open(&config.data_dir, &config.trust_domain, flags.ttl)?;
     let file = std::path::absolute(flags.folder.join("token"))?;
@@ -146,7 +160,7 @@ pub fn token(flags: &TokenFlags) -> Result<()> {
     let environment = format!(
         "NAMESPACE={}\nDAPR_CONTROLPLANE_TRUST_DOMAIN={}\nDAPR_SENTRY_TOKEN_FILE='{}'\n\
          DAPR_TRUST_ANCHORS='{anchors}'\nDAPRD_CONTROL_PLANE='{}'\n",
-        flags.namespace,
+        flags.app.namespace,
         config.trust_domain,
         file.display(),
         config.settings(peers.as_ref()).sidecar_flags(),
@@ -162,6 +176,38 @@ fn write_with_parents(file: &Path, text: &str) -> Result<()> {
     let folder = file.parent().unwrap_or(file);
     fs::create_dir_all(folder).with_context(|| format!("failed to create {}", folder.display()))?;
     private::write(file, text.as_bytes())
+}
+
+/// Revokes all existing tokens of an app on this host.
+///
+/// # Errors
+/// Fails if the server has never run, does not require tokens, or its data cannot be written.
+pub fn revoke_tokens(flags: &RevokeFlags) -> Result<()> {
+    let config = Config::read(&flags.server.config)?;
+    ensure!(
+        !config.insecure_any_identity,
+        "revoking tokens has no effect with insecure-any-identity; remove that setting"
+    );
+    // Fails for a wrong data-dir, where a revocation would have no effect.
+    config.read_trust_anchors()?;
+    let mut tokens = Tokens::open(
+        &config.data_dir,
+        &config.trust_domain,
+        GoDuration::from_secs(0),
+    )?;
+    tokens.revoke(&flags.app.workload()?)?;
+    let AppFlags { app_id, namespace } = &flags.app;
+    writeln!(
+        io::stdout(),
+        "revoked all tokens of {namespace}/{app_id} on this host"
+    )?;
+    if !config.peers.is_empty() {
+        writeln!(
+            io::stdout(),
+            "run this command on the other peers too: they still accept the tokens"
+        )?;
+    }
+    Ok(())
 }
 
 /// Prints a token for [`join`](fn@join).
@@ -200,6 +246,18 @@ pub fn join(flags: &JoinFlags) -> Result<()> {
     )?)
 }
 
+// === impl AppFlags ===
+
+impl AppFlags {
+    fn workload(&self) -> Result<Workload> {
+        Ok(Workload::new(
+            APPS.parse()?,
+            &*self.namespace,
+            &*self.app_id,
+        ))
+    }
+}
+
 // === impl Config ===
 
 impl Config {
@@ -230,6 +288,20 @@ impl Config {
         });
         let words = std::iter::once(String::new()).chain(words);
         config::args::parse_from(words.map(OsString::from)).map_err(|error| refusal(&error, text))
+    }
+
+    fn read_trust_anchors(&self) -> Result<String> {
+        let file = trust_anchors(&self.data_dir);
+        let anchors = fs::read_to_string(&file)
+            .with_context(|| format!("read {}; trilby server makes it", file.display()))?;
+        // The server's user owns this file. A quote would let it add variables such as LD_PRELOAD
+        // to the environment file, which daprd@ also loads for a command that runs as root.
+        ensure!(
+            !anchors.contains('\''),
+            "{} contains a single quote; remove all text outside of the certificates",
+            file.display()
+        );
+        Ok(anchors)
     }
 
     /// The machines of this control plane, if there are several.
@@ -304,6 +376,17 @@ mod tests {
         assert!(config.settings(None).certificates.unwrap().needs_token);
         let config = Config::parse_file("name: b\npeers: {a: 10.0.0.1, b: x, c: y}\n").unwrap();
         assert_eq!(config.peers().unwrap().unwrap().hosts(), "10.0.0.1,x,y");
+    }
+
+    #[test]
+    fn trust_anchors_cannot_add_variables_to_the_environment_file() {
+        let data = tempfile::tempdir().unwrap();
+        let config = Config::parse_file(&format!("data-dir: {}", data.path().display())).unwrap();
+        let file = trust_anchors(data.path());
+        fs::create_dir(file.parent().unwrap()).unwrap();
+        fs::write(&file, "PEM'\nLD_PRELOAD='/tmp/evil.so").unwrap();
+        let error = config.read_trust_anchors().unwrap_err().to_string();
+        assert!(error.contains("single quote"), "{error}");
     }
 
     #[rstest::rstest]

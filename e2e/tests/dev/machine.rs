@@ -76,6 +76,12 @@ impl Machine {
         output(self.command(&self.dapr).args(words)).unwrap()
     }
 
+    /// Runs a `trilby` command with the settings of [`Self::server`].
+    pub(crate) fn trilby(&self, words: &[&str]) {
+        let mut trilby = self.command(&self.bundle().join("trilby"));
+        output(trilby.args(words).args(["--config", "config.yaml"])).unwrap();
+    }
+
     /// Starts `trilby dev`, and waits until it greets.
     pub(crate) fn dev(&self, flags: &[&str]) -> Running {
         let trilby = self.bundle().join("trilby");
@@ -165,9 +171,14 @@ impl Machine {
 impl Running {
     /// Waits until it has written this, and returns everything until then.
     pub(crate) fn says(&self, text: &str) -> String {
-        let said = until(text, DEADLINE, || {
+        self.says_any(&[text])
+    }
+
+    /// Waits until the process has written one of these texts, and returns its output so far.
+    pub(crate) fn says_any(&self, texts: &[&str]) -> String {
+        let said = until(&texts.join(" or "), DEADLINE, || {
             let said = self.log();
-            Ok(said.contains(text).then_some(said))
+            Ok(texts.iter().any(|text| said.contains(text)).then_some(said))
         });
         said.unwrap_or_else(|error| panic!("{error}: {}", self.log()))
     }

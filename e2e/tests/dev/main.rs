@@ -131,6 +131,35 @@ fn a_server_gives_certificates_for_tokens_alone() {
 }
 
 #[test]
+fn a_revoked_token_gets_no_certificate_and_a_renewed_one_does() {
+    let test = "a_revoked_token_gets_no_certificate_and_a_renewed_one_does";
+    let Some(machine) = alone(test, &SLIM) else {
+        return;
+    };
+    let _server = machine.server();
+    machine.enable_mtls();
+    let renew = [
+        "token",
+        "--app-id=travel",
+        "--folder=travel",
+        "--environment-file=env/travel",
+    ];
+    machine.trilby(&renew);
+    machine.trilby(&["revoke-tokens", "--app-id=travel"]);
+    // Sentry polls for revocations, so the first sidecars may still get a certificate.
+    let start = || machine.app("set -a; . env/travel", "Fetching initial identity");
+    let is_rejected = || {
+        let app = start();
+        let log = app.says_any(&["the token was revoked", UP]);
+        app.stop();
+        Ok(log.contains("the token was revoked").then_some(()))
+    };
+    until("the token is rejected", DEADLINE, is_rejected).unwrap();
+    machine.trilby(&renew);
+    start().says(UP);
+}
+
+#[test]
 fn the_containers_of_dapr_init_do_the_same() {
     let test = "the_containers_of_dapr_init_do_the_same";
     let Some(machine) = alone(test, &["--container-runtime", "podman"]) else {

@@ -24,7 +24,7 @@ exec chroot copy/root sh -exc "$0"
 /// What people do with them, in the copy.
 const LIFE: &str = r#"
 dpkg --install /packages/*.deb
-systemd-analyze verify trilby.service daprd@orders.service
+systemd-analyze verify trilby.service daprd@orders.service daprd-token@orders.service daprd-token@orders.timer
 systemd-analyze security --offline=true --threshold=20 trilby.service
 systemctl is-enabled trilby
 test "$(id --name --user trilby)" = trilby

@@ -105,6 +105,8 @@ pub enum Error {
     Unverified,
     #[error("token validation failed: \"{0}\" not satisfied")]
     Claim(&'static str),
+    #[error("token validation failed: the token was revoked")]
+    Revoked,
     #[error("app-id mismatch. expected: {0}, received: {1}")]
     AppId(String, String),
     #[error("control plane service in namespace '{0}' is not allowed")]

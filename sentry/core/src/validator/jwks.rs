@@ -2,12 +2,15 @@
 //!
 //! The shell brings the key set; what it says, and what a token says, is checked here.
 
+use std::collections::BTreeMap;
+
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use base64::{Engine, alphabet::STANDARD};
 use identity_core::{SpiffeId, Workload};
 use jiff::Timestamp;
 use jsonwebtoken::jwk::{Jwk, JwkSet, KeyAlgorithm, PublicKeyUse};
 use jsonwebtoken::{DecodingKey, Header, Validation, errors::ErrorKind};
+use serde::{Deserialize, Serialize};
 
 use super::{Claims, Grant, MAX_SKEW, SigningCaller, seconds};
 use crate::{Error, Result, jwt::key_set};
@@ -20,7 +23,18 @@ const PASTED: GeneralPurpose = GeneralPurpose::new(
 
 /// The keys of trusted issuers.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct KeySet(JwkSet);
+pub struct KeySet {
+    keys: JwkSet,
+    revocations: Revocations,
+}
+
+/// Revoked tokens, as an additional member of a JSON Web Key Set (RFC 7517, section 5).
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize, Serialize)]
+pub struct Revocations {
+    /// The earliest accepted `iat` claim for each subject, in seconds since the Unix epoch.
+    #[serde(rename = "trilby.dev/not-before", default)]
+    not_before: BTreeMap<String, i64>,
+}
 
 /// Grants what was asked for, if a token of the key set was made for this caller and for the
 /// sentry of the id `sentry`.
@@ -41,9 +55,10 @@ pub fn validate(
     }
     let (trust_domain, images) = (caller.check()?, Vec::new());
     let subject = Workload::new(trust_domain.clone(), caller.namespace, caller.app_id);
-    let subject = subject.spiffe_id()?;
+    let subject = subject.spiffe_id()?.to_string();
     let claims = keys.verify(token)?;
-    claims.check(&subject.to_string(), &sentry.to_string(), now)?;
+    claims.check(&subject, &sentry.to_string(), now)?;
+    keys.revocations.check(&subject, &claims)?;
     Ok(Grant {
         trust_domain,
         images,
@@ -60,7 +75,10 @@ impl KeySet {
     pub fn parse(json: &[u8]) -> Result<Self> {
         let keys = key_set::read(json).and_then(|keys| serde_json::from_value(keys.into()));
         let keys = keys.map_err(Error::NoKeySet)?;
-        Ok(Self(JwkSet { keys }))
+        Ok(Self {
+            keys: JwkSet { keys },
+            revocations: serde_json::from_slice(json).map_err(Error::NoKeySet)?,
+        })
     }
 
     /// Reads a set that stands in the Configuration itself, as JSON or as base64 of it.
@@ -93,7 +111,7 @@ impl KeySet {
     /// id, or with extensions that must be understood, has none.
     fn key(&self, header: &Header) -> Option<&Jwk> {
         let id = header.kid.as_deref().filter(|_| header.crit.is_none())?;
-        let key = self.0.keys.iter().find(|key| {
+        let key = self.keys.keys.iter().find(|key| {
             let common = &key.common;
             let signs = common.public_key_use.as_ref();
             common.key_id.as_deref() == Some(id)
@@ -112,6 +130,39 @@ fn signature_only(header: &Header) -> Validation {
     validation.validate_exp = false;
     validation.validate_aud = false;
     validation
+}
+
+// === impl Revocations ===
+
+impl Revocations {
+    /// Revokes all tokens that have been issued to `subject` until `now`.
+    pub fn revoke(&mut self, subject: &str, now: Timestamp) {
+        let latest_issued = self.issue_time(subject, now).as_second();
+        self.not_before
+            .insert(subject.to_owned(), latest_issued + 1);
+    }
+
+    /// Returns the `iat` claim for a new token of `subject`. Claims have a resolution of one
+    /// second, so a token that directly follows a revocation is dated slightly after `now`.
+    pub fn issue_time(&self, subject: &str, now: Timestamp) -> Timestamp {
+        self.earliest(subject)
+            .map_or(now, |earliest| earliest.max(now))
+    }
+
+    fn earliest(&self, subject: &str) -> Option<Timestamp> {
+        let second = *self.not_before.get(subject)?;
+        Some(Timestamp::from_second(second).unwrap_or(Timestamp::MAX))
+    }
+
+    /// A token without an `iat` claim could predate the revocation, so it is rejected too.
+    fn check(&self, subject: &str, claims: &Claims) -> Result<()> {
+        match self.earliest(subject) {
+            Some(earliest) if claims.iat.is_none_or(|at| at < seconds(earliest)) => {
+                Err(Error::Revoked)
+            }
+            _ => Ok(()),
+        }
+    }
 }
 
 // === impl Claims ===

@@ -100,6 +100,21 @@ fn judges_claims(#[case] name: &str, #[case] value: Value, #[case] refused: Opti
     }
 }
 
+#[rstest]
+#[case::before(SUBJECT, json!(now().as_second() - 1), true)]
+#[case::undated(SUBJECT, json!(null), true)]
+#[case::after(SUBJECT, json!(now().as_second()), false)]
+#[case::other_app("spiffe://public/ns/default/other", json!(0), false)]
+fn rejects_revoked_tokens(#[case] revoked: &str, #[case] iat: Value, #[case] is_rejected: bool) {
+    let (mut set, mut claims) = (set(|_| ()), claims());
+    set["trilby.dev/not-before"] = json!({revoked: now().as_second()});
+    claims["iat"] = iat;
+    let keys = KeySet::parse(set.to_string().as_bytes()).unwrap();
+    let error = ask(&myapp(), &token(&header(), &claims, 1), &keys).err();
+    let expected = is_rejected.then_some("token validation failed: the token was revoked");
+    assert_eq!(error.map(|error| error.to_string()).as_deref(), expected);
+}
+
 fn assert_unverified(refused: &Result<Grant>) {
     let expected = "token validation failed: could not verify message using any of the signatures \
                     or keys";
