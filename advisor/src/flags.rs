@@ -35,7 +35,7 @@ pub(crate) enum Command {
     Token(Box<standalone::server::TokenFlags>),
     /// Revoke all existing tokens of an app on this host
     RevokeTokens(standalone::server::RevokeFlags),
-    /// Print a token with which other machines may join this one for a day
+    /// Print a single-use token with which another host can join this one within a day
     JoinToken(standalone::server::Flags),
     /// Take the keys of another machine with trilby server, by its token on standard input
     Join(standalone::server::JoinFlags),

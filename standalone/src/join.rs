@@ -1,7 +1,9 @@
-//! How the keys of one machine get to another, in the way of `kubeadm init --upload-certs`.
+//! Copies the keys of one host to a host that joins it.
 //!
-//! A join token is a key of AES-GCM. The first machine keeps its own keys encrypted by it, under the token's
-//! digest, and serves them for a day. The token is neither stored nor sent.
+//! The first host stores each join token until it is used or expires. The token is never sent: it
+//! authenticates the [`exchange`] in which the keys are encrypted.
+
+mod exchange;
 
 use std::{
     fs,
@@ -10,8 +12,7 @@ use std::{
     time::Duration,
 };
 
-use anyhow::{Context, Result, anyhow, ensure};
-use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
+use anyhow::{Context, Result, ensure};
 use axum::{
     Router,
     extract::{self, ConnectInfo},
@@ -19,67 +20,92 @@ use axum::{
     routing::get,
 };
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
-use sha2::{Digest, Sha256};
 use zeroize::Zeroizing;
 
 use crate::{command_lines::credentials, private, probe};
+use exchange::{Client, Token};
 
 /// All others in the folder of certificates are made of these.
-const FILES: [&str; 4] = ["tokens.key", "issuer.key", "issuer.crt", "ca.crt"];
-/// Of the files that are served.
+const FILES: [&str; 5] = [
+    "tokens.key",
+    "tokens.jwks",
+    "issuer.key",
+    "issuer.crt",
+    "ca.crt",
+];
+/// Extension of the files that hold unused tokens.
 const EXTENSION: &str = "join";
 const LIFETIME: Duration = Duration::from_hours(24);
 
 /// The contents of [`FILES`].
 type Keys = Zeroizing<[Vec<u8>; FILES.len()]>;
 
-/// Makes a token for the keys of this machine.
+/// Creates a token with which one host can fetch the keys of this host.
 pub(crate) fn create_token(data: &Path) -> Result<String> {
-    let token = URL_SAFE_NO_PAD.encode(rand::random::<[u8; 32]>());
-    let encrypted = encrypt(&token, &read(&credentials(data))?)?;
-    let files = fs::read_dir(data)?.flatten().map(|it| it.path());
-    let served = files.filter(|it| it.extension().is_some_and(|it| it == EXTENSION));
-    served
-        .filter(|it| !is_current(it))
+    // Reports missing keys here, and not later on the joining host.
+    read(&credentials(data))?;
+    let files = fs::read_dir(data)?.flatten().map(|entry| entry.path());
+    let tokens = files.filter(|file| file.extension().is_some_and(|found| found == EXTENSION));
+    tokens
+        .filter(|file| !is_current(file))
         .try_for_each(fs::remove_file)?;
-    private::write(&file(data, &digest(&token)), &encrypted)?;
-    Ok(token)
+    let token = Token::generate();
+    private::write(&file(data, &token.id()), token.encode().as_bytes())?;
+    Ok(token.encode())
 }
 
-/// For the port of health.
+/// Returns the join endpoint, which is served on the health port.
 pub(crate) fn routes(data: PathBuf) -> Router {
-    let serve = async move |ConnectInfo::<SocketAddr>(caller), extract::Path::<String>(digest)| {
-        let keys = encrypted(&data, &digest).ok_or(StatusCode::NOT_FOUND);
-        keys.inspect(|_| tracing::info!(%caller, "a machine that joins has fetched the keys"))
+    let serve = async move |ConnectInfo::<SocketAddr>(caller),
+                            extract::Path::<(String, String)>((id, request))| {
+        let request = URL_SAFE_NO_PAD.decode(request).unwrap_or_default();
+        redeem(&data, &id, &request)
+            .inspect(|_| tracing::info!(%caller, "a machine that joins has fetched the keys"))
+            .inspect_err(|error| tracing::debug!(%caller, "rejected a join request: {error:#}"))
+            .map_err(|_| StatusCode::NOT_FOUND)
     };
-    Router::new().route("/join/{digest}", get(serve))
+    Router::new().route("/join/{id}/{request}", get(serve))
 }
 
 /// Replaces the keys of this machine by those of another.
 pub(crate) async fn join(data: &Path, host: &str, port: u16, token: &str) -> Result<()> {
-    let key = key(token)?;
-    let answer = probe::get(host, port, &format!("/join/{}", digest(token))).await?;
+    let token = Token::decode(token);
+    let token = token.context("standard input has no token as `trilby join-token` prints it")?;
+    let client = Client::new(&token)?;
+    let request = URL_SAFE_NO_PAD.encode(client.request());
+    let response = probe::get(host, port, &format!("/join/{}/{request}", token.id())).await?;
     ensure!(
-        answer.status().is_success(),
-        "{host} does not know this token, or it is older than a day: `trilby join-token` there prints a new one"
+        response.status().is_success(),
+        "{host} rejected the token: it is unknown, already used or older than a day, or the hosts \
+         run different versions; run `trilby join-token` on {host} for a new one"
     );
-    let keys = decrypt(&key, answer.into_body().into());
-    let keys = keys.with_context(|| format!("the answer of {host} does not fit this token"))?;
-    replace(&credentials(data), &keys)
+    let keys = client.finish(response.body());
+    let keys = keys.with_context(|| format!("failed to authenticate the response of {host}"))?;
+    replace(
+        &credentials(data),
+        &Keys::new(serde_json::from_slice(&keys)?),
+    )
 }
 
-fn encrypted(data: &Path, digest: &str) -> Option<Vec<u8>> {
-    let is_digest = digest.bytes().all(|it| it.is_ascii_hexdigit());
-    let file = is_digest.then(|| file(data, digest));
-    fs::read(file.filter(|it| is_current(it))?).ok()
+/// Consumes the token with this ID and returns the encrypted keys. A request that does not prove
+/// knowledge of the token leaves it unused.
+fn redeem(data: &Path, id: &str, request: &[u8]) -> Result<Vec<u8>> {
+    ensure!(
+        id.bytes().all(|byte| byte.is_ascii_hexdigit()),
+        "invalid token ID"
+    );
+    let file = file(data, id);
+    ensure!(is_current(&file), "unknown or expired token");
+    let token = Token::decode(&fs::read_to_string(&file)?).context("invalid token file")?;
+    let keys = Zeroizing::new(serde_json::to_vec(&*read(&credentials(data))?)?);
+    let response = token.respond(request, &keys)?;
+    // Of concurrent requests, only one succeeds in removing the file.
+    fs::remove_file(&file)?;
+    Ok(response)
 }
 
-fn file(data: &Path, digest: &str) -> PathBuf {
-    data.join(format!("{digest}.{EXTENSION}"))
-}
-
-fn digest(token: &str) -> String {
-    format!("{:x}", Sha256::digest(token))
+fn file(data: &Path, id: &str) -> PathBuf {
+    data.join(format!("{id}.{EXTENSION}"))
 }
 
 fn is_current(file: &Path) -> bool {
@@ -115,54 +141,60 @@ fn replace(folder: &Path, keys: &Keys) -> Result<()> {
     Ok(())
 }
 
-fn key(token: &str) -> Result<LessSafeKey> {
-    let bytes = URL_SAFE_NO_PAD.decode(token).unwrap_or_default();
-    let key = UnboundKey::new(&AES_256_GCM, &bytes).map(LessSafeKey::new);
-    key.map_err(|_| anyhow!("standard input has no token as `trilby join-token` prints it"))
-}
-
-/// Each key encrypts once.
-fn nonce() -> Nonce {
-    Nonce::assume_unique_for_key([0; 12])
-}
-
-fn encrypt(token: &str, keys: &Keys) -> Result<Vec<u8>> {
-    let mut text = serde_json::to_vec(&**keys)?;
-    key(token)?.seal_in_place_append_tag(nonce(), Aad::empty(), &mut text)?;
-    Ok(text)
-}
-
-fn decrypt(key: &LessSafeKey, text: Vec<u8>) -> Option<Keys> {
-    let mut text = Zeroizing::new(text);
-    let text = key.open_in_place(nonce(), Aad::empty(), &mut text).ok()?;
-    serde_json::from_slice(text).ok().map(Zeroizing::new)
-}
-
 #[cfg(test)]
 mod tests {
     use std::time::SystemTime;
 
+    use tempfile::TempDir;
+
     use super::*;
 
-    #[test]
-    fn keys_are_for_who_has_the_token_and_for_a_day() {
-        let (data, keys) = (
-            tempfile::tempdir().unwrap(),
-            Keys::new(FILES.map(Vec::from)),
-        );
-        let data = data.path();
-        replace(&credentials(data), &keys).unwrap();
-        let [token, other] = [(); 2].map(|()| create_token(data).unwrap());
-        let digest = digest(&token);
-        let served = encrypted(data, &digest).unwrap();
-        assert_eq!(decrypt(&key(&other).unwrap(), served.clone()), None);
-        assert_eq!(decrypt(&key(&token).unwrap(), served), Some(keys));
-        assert_eq!(encrypted(&credentials(data), &format!("../{digest}")), None);
+    /// Returns the data directory of a host with keys, and a join token for it.
+    fn host() -> (TempDir, Token) {
+        let data = tempfile::tempdir().unwrap();
+        replace(&credentials(data.path()), &Keys::new(FILES.map(Vec::from))).unwrap();
+        let token = Token::decode(&create_token(data.path()).unwrap()).unwrap();
+        (data, token)
+    }
 
-        let stored = fs::File::open(file(data, &digest)).unwrap();
+    fn fetch(data: &Path, id: &str, token: &Token) -> Option<[Vec<u8>; FILES.len()]> {
+        let client = Client::new(token).unwrap();
+        let response = redeem(data, id, &client.request()).ok()?;
+        Some(serde_json::from_slice(&client.finish(&response).unwrap()).unwrap())
+    }
+
+    #[test]
+    fn a_token_works_once() {
+        let (data, token) = host();
+        assert_eq!(
+            fetch(data.path(), &token.id(), &token),
+            Some(FILES.map(Vec::from))
+        );
+        assert_eq!(fetch(data.path(), &token.id(), &token), None);
+    }
+
+    #[test]
+    fn the_id_alone_neither_fetches_keys_nor_consumes_the_token() {
+        let (data, token) = host();
+        assert_eq!(fetch(data.path(), &token.id(), &Token::generate()), None);
+        assert!(fetch(data.path(), &token.id(), &token).is_some());
+    }
+
+    #[test]
+    fn the_id_cannot_be_a_path() {
+        let (data, token) = host();
+        let path = format!("certificates/../{}", token.id());
+        assert_eq!(fetch(data.path(), &path, &token), None);
+    }
+
+    #[test]
+    fn a_token_expires_after_a_day() {
+        let (data, token) = host();
+        let file = file(data.path(), &token.id());
+        let stored = fs::File::open(&file).unwrap();
         stored.set_modified(SystemTime::now() - LIFETIME).unwrap();
-        assert_eq!(encrypted(data, &digest), None);
-        create_token(data).unwrap();
-        assert!(!file(data, &digest).exists());
+        assert_eq!(fetch(data.path(), &token.id(), &token), None);
+        create_token(data.path()).unwrap();
+        assert!(!file.exists());
     }
 }

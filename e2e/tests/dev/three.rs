@@ -44,8 +44,10 @@ done
 "#;
 
 const JOIN: &str = "
-token=$(cd vm1; ../bundle/trilby join-token --config config.yaml)
-for name in vm2 vm3; do (cd $name; echo $token | ../bundle/trilby join 10.7.0.1 --config config.yaml); done
+for name in vm2 vm3; do
+    token=$(cd vm1; ../bundle/trilby join-token --config config.yaml)
+    (cd $name; echo $token | ../bundle/trilby join 10.7.0.1 --config config.yaml)
+done
 ";
 
 /// For `nft`: the replicas still hear each other, so the leader does not step down.
