@@ -29,6 +29,7 @@ systemd-analyze security --offline=true --threshold=20 trilby.service
 systemctl is-enabled trilby
 test "$(id --name --user trilby)" = trilby
 test -x /usr/lib/trilby/etcd
+grep --line-regexp User=daprd-%i /lib/systemd/system/daprd@.service
 test "$(stat --format %U:%a /etc/dapr/apps)" = root:700
 grep 50006 /usr/lib/sysctl.d/10-trilby.conf
 /usr/lib/trilby/placement --help | grep initial-cluster
