@@ -50,11 +50,11 @@ fn patch(
     path: &str,
     value: &Value,
 ) -> Result<String> {
-    let patch = json!([{"op": "add", "path": format!("/webhooks/{path}"), "value": value}]);
+    let operations = json!([{"op": "add", "path": format!("/webhooks/{path}"), "value": value}]);
     let mut kubectl = api.kubectl();
     kubectl.arg(format!("--as=system:serviceaccount:dapr-system:{account}"));
     kubectl.args(["patch", object, "--type=json", "--dry-run=server"]);
-    output(kubectl.args(["--patch", &patch.to_string()]))
+    output(kubectl.args(["--patch", &operations.to_string()]))
 }
 
 fn is_denied(response: &Result<String>) -> bool {
