@@ -7,15 +7,41 @@ pub type Sample<'a> = (&'a str, BTreeMap<&'a str, &'a str>, f64);
 
 /// The samples of a text; what is none is passed over. Escapes in the values of labels stay as they are.
 pub fn samples(text: &str) -> impl Iterator<Item = Sample<'_>> {
-    text.lines().filter_map(|line| {
-        let end = line.rfind('}').map(|at| at + 1);
-        let (series, value) = line.split_at(end.or_else(|| line.find(' '))?);
-        let (name, labels) = series.split_once('{').unwrap_or((series, ""));
-        let labels = labels.trim_end_matches('}').split("\",");
-        let labels = labels.filter_map(|it| it.split_once("=\""));
-        let labels = labels.map(|(name, value)| (name, value.trim_end_matches('"')));
-        let value = value.split_whitespace().next()?.parse().ok()?;
-        Some((name, labels.collect(), value))
+    text.lines().filter_map(sample)
+}
+
+fn sample(line: &str) -> Option<Sample<'_>> {
+    let is_in_name = |c: char| c.is_ascii_alphanumeric() || c == '_' || c == ':';
+    let (name, rest) = line.split_at(line.find(|c| !is_in_name(c)).filter(|end| *end > 0)?);
+    let (labels, rest) = match rest.strip_prefix('{') {
+        Some(rest) => labels(rest)?,
+        None => (BTreeMap::new(), rest.strip_prefix([' ', '\t'])?),
+    };
+    Some((name, labels, rest.split_whitespace().next()?.parse().ok()?))
+}
+
+/// Reads labels up to the closing brace, and returns them with the text after it.
+fn labels(mut text: &str) -> Option<(BTreeMap<&str, &str>, &str)> {
+    let mut labels = BTreeMap::new();
+    loop {
+        text = text.trim_start_matches([',', ' ']);
+        if let Some(rest) = text.strip_prefix('}') {
+            return Some((labels, rest));
+        }
+        let (name, rest) = text.split_once("=\"")?;
+        let end = closing_quote(rest)?;
+        labels.insert(name, &rest[..end]);
+        text = &rest[end + 1..];
+    }
+}
+
+/// Returns the position of the first quote that is not escaped.
+fn closing_quote(text: &str) -> Option<usize> {
+    let mut is_escaped = false;
+    text.bytes().position(|byte| {
+        let is_closing = byte == b'"' && !is_escaped;
+        is_escaped = byte == b'\\' && !is_escaped;
+        is_closing
     })
 }
 
@@ -40,5 +66,19 @@ mod tests {
         let labels = BTreeMap::from([("x", "1"), ("y", "a/b")]);
         let expected = [("a_total", labels, 3.0), ("plain", BTreeMap::new(), 1.0)];
         assert_eq!(found, expected);
+    }
+
+    #[test]
+    fn a_label_value_cannot_alter_other_labels() {
+        for value in [r#"a\",namespace="#, r#"\""#, r"a\\", "} 1"] {
+            let text = format!("jobs{{namespace=\"shop\",type=\"{value}\"}} 7");
+            let labels = BTreeMap::from([("namespace", "shop"), ("type", value)]);
+            assert_eq!(samples(&text).collect::<Vec<_>>(), [("jobs", labels, 7.0)]);
+        }
+    }
+
+    #[test]
+    fn a_comment_is_not_a_sample() {
+        assert_eq!(samples("# 1\n# HELP a {b} 2").next(), None);
     }
 }
