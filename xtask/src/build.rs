@@ -68,6 +68,11 @@ pub(crate) fn programs(
     cargo.current_dir(workspace).arg("build").args(ALIKE);
     cargo.arg(profile.flag());
     cargo.args(names.iter().flat_map(|name| ["--bin", name]));
+    compile(&mut cargo, what, progress)
+}
+
+/// Runs a Cargo command and shows its progress; `what` names the programs in messages.
+pub(crate) fn compile(cargo: &mut Command, what: &str, progress: Progress) -> Result<()> {
     // What would speed up a second build makes the first a tenth longer.
     cargo.env("CARGO_INCREMENTAL", "0");
     // Its bar says how much is left, but only to those who insist.
@@ -75,7 +80,7 @@ pub(crate) fn programs(
     cargo.env("CARGO_TERM_PROGRESS_WIDTH", "80");
     progress.counted(&format!("compile {what}"), |count| {
         let see = |line: &str| bar(line).map(|(done, all)| count.set(done, all));
-        followed(&mut cargo, |line| see(line).unwrap_or_default())
+        followed(cargo, |line| see(line).unwrap_or_default())
             .with_context(|| format!("{what} do not compile"))
     })
 }

@@ -8,6 +8,7 @@ mod chaos;
 mod cluster;
 mod conformance;
 mod demo;
+mod fuzz;
 mod generate;
 mod graph;
 mod helpers;
@@ -56,6 +57,8 @@ enum Command {
     Soak(soak::Soak),
     /// Inject faults into real replicas, or run a hostile tenant, and check the recorded history
     Chaos(chaos::Chaos),
+    /// Fuzz the code that reads untrusted input, guided by coverage
+    Fuzz(fuzz::Fuzz),
     /// Write all generated files anew
     Generate,
     /// Check the rules of the dependency graph
@@ -90,6 +93,7 @@ fn run() -> Result<()> {
         Command::Compare => bench::compare(&workspace),
         Command::Soak(wanted) => soak::run(&workspace, &wanted),
         Command::Chaos(chaos) => chaos::run(&workspace, &chaos),
+        Command::Fuzz(args) => fuzz::run(&workspace, &args),
         Command::Generate => generate::run(&workspace),
         Command::Graph => graph::check(&workspace),
         Command::Release(wanted) => release::run(&workspace, &wanted),

@@ -1,0 +1,31 @@
+//! Runs the target named by `TRILBY_FUZZ_TARGET` under libFuzzer, which provides `main`.
+
+#![no_main]
+
+use std::{env, sync::LazyLock};
+
+use peak_alloc::PeakAlloc;
+
+/// The most heap memory that one input may use, in bytes. libFuzzer's own limit on allocations
+/// needs a sanitizer, which the stable toolchain does not have.
+const MAX_HEAP_BYTES: usize = 64 * 1024 * 1024;
+
+#[global_allocator]
+static HEAP: PeakAlloc = PeakAlloc;
+
+#[expect(clippy::expect_used, reason = "libFuzzer's `main` accepts no error")]
+static TARGET: LazyLock<fuzz::Target> = LazyLock::new(|| {
+    let name = env::var("TRILBY_FUZZ_TARGET").unwrap_or_default();
+    fuzz::target(&name).expect("TRILBY_FUZZ_TARGET must name a fuzz target")
+});
+
+libfuzzer_sys::fuzz_target!(|input: &[u8]| {
+    HEAP.reset_peak_usage();
+    let before = HEAP.current_usage();
+    TARGET(input);
+    let used = HEAP.peak_usage().saturating_sub(before);
+    assert!(
+        used <= MAX_HEAP_BYTES,
+        "the input used {used} bytes of heap"
+    );
+});

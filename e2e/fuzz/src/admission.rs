@@ -1,0 +1,128 @@
+//! Admission reviews, as the injector and the operator's validating webhook read them.
+//!
+//! The input is the body of an `AdmissionReview` request.
+
+use std::sync::LazyLock;
+
+use injector_core::{
+    Actors, Callers, DAPRD, Defaults, Injection, InjectionInputs, InjectionPlan, Native,
+    PullPolicy, Review, SecurityDefaults, SidecarConfig, TerminationMessagePolicy, admit,
+};
+use operator_core::validation;
+use serde_json::Value;
+
+static CONFIG: LazyLock<SidecarConfig> = LazyLock::new(|| SidecarConfig {
+    image: "daprd".into(),
+    pull_policy: PullPolicy::Always,
+    termination_message_policy: TerminationMessagePolicy::File,
+    namespace: "dapr-system".into(),
+    domain: "cluster.local".into(),
+    trust_domain: "cluster.local".into(),
+    actors: Some(Actors::Placement("placement:50005".into())),
+    reminders: None,
+    shared_instances: true,
+    scheduler: true,
+    host_ip: true,
+    native: Native::OfJobs,
+    shutdown_delay: Some(5),
+    entrypoint_tolerations: Vec::new(),
+    sockets_folder: "/sockets".into(),
+    defaults: Defaults::default(),
+    security: SecurityDefaults {
+        run_as_non_root: true,
+        read_only_root: true,
+        drop_all_capabilities: true,
+        runtime_seccomp: true,
+        run_as_user: None,
+        run_as_group: None,
+    },
+});
+
+pub(crate) fn check(input: &[u8]) {
+    injection(input);
+    // The API server sends no duplicate keys, and a `Value` has none.
+    if let Ok(review) = serde_json::from_slice::<Value>(input) {
+        check_injection(review.clone());
+        check_validation(review);
+    }
+}
+
+/// Returns the injector's changes to the pod, if it makes any.
+fn injection(body: &[u8]) -> Option<Injection> {
+    let review = Review::read(body).ok()?;
+    let inputs = InjectionInputs {
+        trust_anchors: "PEM".into(),
+        mtls: true,
+        identity_token: true,
+    };
+    let admission = admit(
+        &review.request,
+        &Callers::default(),
+        &CONFIG,
+        &Defaults::default(),
+    );
+    let injection = match admission.plan {
+        InjectionPlan::Inject(candidate) => candidate.inject(&CONFIG, &inputs, &[]),
+        InjectionPlan::Bind(binding) => binding.bind(&CONFIG),
+        InjectionPlan::Skip(..) | InjectionPlan::Deny(_) => return None,
+    };
+    injection
+        .ok()
+        .filter(|injection| !injection.patch.is_empty())
+}
+
+/// The patch applies, keeps every container, adds at most one daprd, and is idempotent.
+fn check_injection(mut review: Value) {
+    let Some(first) = injection(review.to_string().as_bytes()) else {
+        return;
+    };
+    for warning in &first.warnings {
+        assert!(!warning.as_str().contains(char::is_control), "{warning:?}");
+    }
+    let Some(pod) = review
+        .pointer_mut("/request/object")
+        .filter(|pod| is_pod(pod))
+    else {
+        return;
+    };
+    let before = container_names(pod);
+    json_patch::patch(pod, &first.patch).expect("the patch applies to the pod");
+    let mut after = container_names(pod);
+    if let Some(sidecar) = after.iter().position(|name| name == DAPRD) {
+        after.remove(sidecar);
+    }
+    assert_eq!(after, before);
+    let second = injection(review.to_string().as_bytes());
+    assert_eq!(second.map(|injection| injection.patch), None);
+}
+
+/// Whether the structs that the injector patches are JSON objects, as they are when the API server
+/// encodes a pod.
+fn is_pod(pod: &Value) -> bool {
+    pod["metadata"].is_object() && pod["spec"].is_object() && containers(pod).all(Value::is_object)
+}
+
+fn containers(pod: &Value) -> impl Iterator<Item = &Value> {
+    let lists = ["initContainers", "containers"].map(|list| pod["spec"][list].as_array());
+    lists.into_iter().flatten().flatten()
+}
+
+fn container_names(pod: &Value) -> Vec<Value> {
+    let names = containers(pod).map(|container| container["name"].clone());
+    names.collect()
+}
+
+/// A denial has a message, and an update that changes nothing is never denied.
+fn check_validation(mut review: Value) {
+    let respond = |review: &Value| {
+        let answered = validation::answer(review.clone(), |_| Vec::new());
+        answered.map(|mut answered| answered["response"].take())
+    };
+    let Some(response) = respond(&review) else {
+        return;
+    };
+    assert_eq!(response["uid"], review["request"]["uid"]);
+    assert_eq!(response["allowed"], response["status"]["message"].is_null());
+    review["request"]["oldObject"] = review["request"]["object"].clone();
+    assert_eq!(respond(&review).unwrap()["allowed"], true);
+}

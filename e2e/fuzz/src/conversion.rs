@@ -1,0 +1,81 @@
+//! Conversion of Subscriptions between `v1alpha1` and `v2alpha1`.
+//!
+//! The input is the body of a `ConversionReview` request.
+
+use crds::{
+    conversion::{answer, convert},
+    subscription::{SubscriptionSpec, SubscriptionV1Spec},
+};
+use serde_json::Value;
+
+const V1: &str = "dapr.io/v1alpha1";
+const V2: &str = "dapr.io/v2alpha1";
+
+pub(crate) fn check(input: &[u8]) {
+    let Ok(review) = serde_json::from_slice::<Value>(input) else {
+        return;
+    };
+    let Some(answered) = answer(review.clone()) else {
+        return;
+    };
+    let objects = |list: &Value| list.as_array().cloned().unwrap_or_default();
+    let sent = objects(&review["request"]["objects"]);
+    let converted = objects(&answered["response"]["convertedObjects"]);
+    assert!(converted.is_empty() || converted.len() == sent.len());
+    for (before, after) in sent.iter().zip(&converted) {
+        assert_eq!(after["apiVersion"], review["request"]["desiredAPIVersion"]);
+        if is_valid(before) {
+            check_conversion(before, after);
+        }
+    }
+}
+
+/// A valid object stays valid, and a round trip loses nothing. The API server does not validate the
+/// result of a conversion before it stores it.
+fn check_conversion(before: &Value, after: &Value) {
+    assert!(is_valid(after), "{after} does not match its schema");
+    assert_eq!(unversioned(before), unversioned(after));
+    let back = convert(after.clone(), before["apiVersion"].as_str().unwrap()).unwrap();
+    assert_eq!(routes(before), routes(&back));
+}
+
+/// Whether the object has metadata and the types that its version's schema requires.
+fn is_valid(object: &Value) -> bool {
+    let spec = object["spec"].clone();
+    let routes = &spec["routes"];
+    let mut rules = routes["rules"].as_array().into_iter().flatten();
+    // Serde also reads a struct from an array, which no schema allows.
+    let has_objects = spec.is_object() && !routes.is_array() && rules.all(Value::is_object);
+    let has_types = match object["apiVersion"].as_str() {
+        Some(V1) => routes.is_null() && serde_json::from_value::<SubscriptionV1Spec>(spec).is_ok(),
+        Some(V2) => {
+            spec["route"].is_null() && serde_json::from_value::<SubscriptionSpec>(spec).is_ok()
+        }
+        _ => false,
+    };
+    object["metadata"].is_object() && has_objects && has_types
+}
+
+/// Returns the path of `v1alpha1`, and the default path, conditions and paths of `v2alpha1`.
+fn routes(object: &Value) -> Vec<&str> {
+    let spec = &object["spec"];
+    let rules = spec["routes"]["rules"].as_array().into_iter().flatten();
+    let rules = rules.flat_map(|rule| [&rule["match"], &rule["path"]]);
+    let all = [&spec["route"], &spec["routes"]["default"]]
+        .into_iter()
+        .chain(rules);
+    all.map(|text| text.as_str().unwrap_or_default()).collect()
+}
+
+/// Returns the object without the fields that a conversion may change.
+fn unversioned(object: &Value) -> Value {
+    let mut object = object.clone();
+    let annotations = object["metadata"]["annotations"].take();
+    let mut annotations = annotations.as_object().cloned().unwrap_or_default();
+    annotations.remove("trilby.dev/routes");
+    object["metadata"]["annotations"] = annotations.into();
+    object["apiVersion"] = Value::Null;
+    object["spec"]["route"] = Value::Null;
+    object["spec"]["routes"] = Value::Null;
+    object
+}

@@ -1,0 +1,23 @@
+//! A fixed time, key and identity, so that every input behaves the same in each run.
+
+use std::sync::LazyLock;
+
+use aws_lc_rs::signature::Ed25519KeyPair;
+use identity_core::{TrustDomain, Workload};
+use jiff::Timestamp;
+
+/// 2026-02-03T04:05:06Z.
+pub(crate) const NOW: Timestamp = Timestamp::constant(1_770_091_506, 0);
+
+/// Every byte of the seed of [`KEY`].
+pub(crate) const SEED_BYTE: u8 = 1;
+
+/// Signs inputs. A mutation cannot produce a valid signature, so unsigned inputs would never reach
+/// the code that follows the signature check.
+pub(crate) static KEY: LazyLock<Ed25519KeyPair> =
+    LazyLock::new(|| Ed25519KeyPair::from_seed_unchecked(&[SEED_BYTE; 32]).unwrap());
+
+/// Returns the identity that requests a certificate.
+pub(crate) fn workload() -> Workload {
+    Workload::new(TrustDomain::new("public").unwrap(), "shop", "cart")
+}

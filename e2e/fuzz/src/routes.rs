@@ -1,0 +1,78 @@
+//! Classification of requests by the proxy of a shared instance.
+//!
+//! The input is an HTTP method, a space and a path.
+
+use proxy_core::{
+    actors::Turn,
+    route::{ActorCall, ApiCall, AppCall, api_call, app_call},
+};
+
+pub(crate) fn check(input: &[u8]) {
+    let text = String::from_utf8_lossy(input);
+    let Some((method, path)) = text.split_once(' ') else {
+        return;
+    };
+    check_api_call(method, path);
+    if let Some(call) = actor_call(method, path) {
+        check_deactivation(&call);
+    }
+    if let ["", "actors", kind, id, ..] = path.split('/').collect::<Vec<_>>()[..]
+        && !kind.is_empty()
+        && !id.is_empty()
+    {
+        check_actor(kind, id);
+    }
+}
+
+/// Only health checks bypass authentication, and no spelling of the shutdown path reaches daprd.
+fn check_api_call(method: &str, path: &str) {
+    let call = api_call(method, path);
+    if call == ApiCall::Health {
+        let segments: Vec<_> = path.split('/').filter(|name| !name.is_empty()).collect();
+        let is_health = matches!(
+            segments[..],
+            ["v1.0", "healthz"] | ["v1.0", "healthz", "outbound"]
+        );
+        assert!(method == "GET" && is_health);
+    }
+    let is_grpc = path.starts_with("/dapr.proto.");
+    if call == ApiCall::Shutdown && !is_grpc {
+        let spellings = [
+            path.replace('/', "//"),
+            path.replace('/', "/./"),
+            path.replace('/', "%2F"),
+            path.replace('s', "%73"),
+            format!("/other/../{path}/"),
+        ];
+        for spelling in spellings {
+            assert_eq!(api_call(method, &spelling), call, "{spelling}");
+        }
+    }
+}
+
+/// A method call of an actor is routed to the pod that has this actor, whatever its type and ID.
+fn check_actor(kind: &str, id: &str) {
+    let path = format!("/actors/{kind}/{id}/method/run");
+    let call = actor_call("PUT", &path).expect("a method call is an actor call");
+    assert_eq!(
+        (call.path, call.turn),
+        (&*format!("{kind}/{id}"), Turn::New)
+    );
+}
+
+/// The path that deactivates an actor identifies the same actor.
+fn check_deactivation(call: &ActorCall<'_>) {
+    let path = call.deactivation();
+    let expected = ActorCall {
+        turn: Turn::Deactivation,
+        ..call.clone()
+    };
+    assert_eq!(actor_call("DELETE", &path), Some(expected));
+}
+
+fn actor_call<'a>(method: &str, path: &'a str) -> Option<ActorCall<'a>> {
+    match app_call(method, path, Some("/healthz"), false) {
+        AppCall::Actor(call) => Some(call),
+        _ => None,
+    }
+}

@@ -1,0 +1,133 @@
+//! Transactions of the scheduler's embedded store, compared with a model in memory.
+//!
+//! The input is a sequence of transactions in the encoding of [`requests`]. All inputs share one
+//! store, because opening one takes much longer than an input does. Each input starts without keys.
+
+mod model;
+mod requests;
+
+use std::sync::LazyLock;
+
+use futures::stream;
+use identity::Listener;
+use proto::etcd::{
+    DeleteRangeRequest, KeyValue, RangeRequest, ResponseOp, TxnRequest, WatchCreateRequest,
+    WatchRequest, kv_client::KvClient, response_op::Response, watch_client::WatchClient,
+    watch_request::RequestUnion,
+};
+use scheduler_store::{Store, serve};
+use tokio::runtime::{Builder, Runtime};
+use tokio_util::sync::CancellationToken;
+use tonic::transport::{Channel, Endpoint};
+
+use self::{model::Model, requests::Requests};
+
+/// The most transactions in one input.
+const MAX_TRANSACTIONS: usize = 8;
+/// Selects all keys when it is both the start and the end of a range.
+const ALL: &str = "\0";
+
+static CLIENT: LazyLock<(Runtime, Channel)> = LazyLock::new(|| {
+    let runtime = Builder::new_current_thread().enable_all().build().unwrap();
+    let channel = runtime.block_on(start());
+    (runtime, channel)
+});
+
+pub(crate) fn check(input: &[u8]) {
+    let (runtime, channel) = &*CLIENT;
+    runtime.block_on(async {
+        let mut client = KvClient::new(channel.clone());
+        let start = clear(&mut client).await;
+        let mut model = Model::new(start);
+        for request in Requests::new(input, start).take(MAX_TRANSACTIONS) {
+            check_transaction(&mut client, &mut model, request).await;
+        }
+        for (revision, expected) in model.snapshots() {
+            assert_eq!(read(&mut client, revision).await, expected, "at {revision}");
+        }
+        check_watch(channel.clone(), &model, start).await;
+    });
+}
+
+/// Starts a store on loopback and connects to it.
+async fn start() -> Channel {
+    // In memory if possible, where fsync is free. The files stay open after they are removed.
+    let directory = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir());
+    let store = Store::open(directory.unwrap().path(), u64::MAX).unwrap();
+    let listener = Listener::bind(&[([127, 0, 0, 1], 0).into()], None).await;
+    let listener = listener.unwrap();
+    let url = format!("http://{}", listener.address().unwrap());
+    let runtime = tokio::runtime::Handle::current();
+    runtime.spawn(async {
+        serve(store, listener, CancellationToken::new())
+            .await
+            .unwrap();
+    });
+    Endpoint::from_shared(url).unwrap().connect().await.unwrap()
+}
+
+/// Deletes all keys, and returns the current revision.
+async fn clear(client: &mut KvClient<Channel>) -> i64 {
+    let request = DeleteRangeRequest {
+        key: ALL.into(),
+        range_end: ALL.into(),
+        prev_kv: false,
+    };
+    let response = client.delete_range(request).await.unwrap().into_inner();
+    response.header.unwrap().revision
+}
+
+async fn read(client: &mut KvClient<Channel>, revision: i64) -> Vec<KeyValue> {
+    let request = RangeRequest {
+        key: ALL.into(),
+        range_end: ALL.into(),
+        revision,
+        ..RangeRequest::default()
+    };
+    client.range(request).await.unwrap().into_inner().kvs
+}
+
+/// The store rejects what the model rejects, and otherwise returns the same response and revision.
+async fn check_transaction(client: &mut KvClient<Channel>, model: &mut Model, request: TxnRequest) {
+    let expected = model.transact(&request);
+    let response = client.txn(request.clone()).await;
+    let response = response.map_err(|status| status.code()).map(|response| {
+        let mut response = response.into_inner();
+        assert_eq!(response.header.take().unwrap().revision, model.revision());
+        forget_partial_counts(&mut response.responses);
+        response
+    });
+    assert_eq!(response, expected, "{request:#?}");
+}
+
+/// The store stops counting keys when a range reaches its limit.
+fn forget_partial_counts(responses: &mut [ResponseOp]) {
+    for operation in responses {
+        match &mut operation.response {
+            Some(Response::ResponseRange(range)) if range.more => range.count = 0,
+            Some(Response::ResponseTxn(nested)) => forget_partial_counts(&mut nested.responses),
+            _ => {}
+        }
+    }
+}
+
+/// A watch reports every committed change in order, and no change of a rejected transaction.
+async fn check_watch(channel: Channel, model: &Model, start: i64) {
+    let create = RequestUnion::CreateRequest(WatchCreateRequest {
+        key: ALL.into(),
+        range_end: ALL.into(),
+        start_revision: start + 1,
+        prev_kv: true,
+        ..WatchCreateRequest::default()
+    });
+    let request = WatchRequest {
+        request_union: Some(create),
+    };
+    let requests = stream::iter([request]);
+    let responses = WatchClient::new(channel).watch(requests).await;
+    let (mut responses, mut events) = (responses.unwrap().into_inner(), Vec::new());
+    while events.len() < model.events().len() {
+        events.extend(responses.message().await.unwrap().unwrap().events);
+    }
+    assert_eq!(events, model.events());
+}
