@@ -98,13 +98,15 @@ fn is_asked_once(method: &str, path: &str) -> bool {
 /// (`pkg/actors/targets/app/transport/http/http.go`). An id may hold slashes.
 fn actor_call<'a>(method: &str, path: &'a str, reentrant: bool) -> Option<ActorCall<'a>> {
     let rest = path.strip_prefix(ACTORS)?;
-    let (path, turn) = match (rest.split_once(METHOD), method) {
-        (Some((actor, _)), _) if reentrant => (actor, Turn::Reentrant),
-        (Some((actor, _)), _) => (actor, Turn::New),
-        (None, "DELETE") => (rest, Turn::Deactivation),
+    // The type is split off first, because the ID itself may be `method`.
+    let (kind, after_kind) = rest.split_once('/')?;
+    let (id, turn) = match (after_kind.split_once(METHOD), method) {
+        (Some((id, _)), _) if reentrant => (id, Turn::Reentrant),
+        (Some((id, _)), _) => (id, Turn::New),
+        (None, "DELETE") => (after_kind, Turn::Deactivation),
         (None, _) => return None,
     };
-    let (kind, id) = path.split_once('/')?;
+    let path = &rest[..kind.len() + "/".len() + id.len()];
     let actor = rendezvous::hash(&[kind, id]);
     (!kind.is_empty() && !id.is_empty()).then_some(ActorCall { path, actor, turn })
 }

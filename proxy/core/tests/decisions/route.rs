@@ -74,6 +74,13 @@ fn health_is_the_apps_unless_it_is_answered_here() {
     "Counter/a/b",
     Turn::New
 )]
+#[case::id_is_method(
+    "PUT",
+    "/actors/Counter/method/method/add",
+    false,
+    "Counter/method",
+    Turn::New
+)]
 #[case::end("DELETE", "/actors/Counter/1", false, "Counter/1", Turn::Deactivation)]
 fn reads_actor_calls(
     #[case] method: &str,
