@@ -17,6 +17,7 @@ mod revisions;
 mod rolling_restart;
 mod rotation;
 mod scheduler;
+mod scheduler_scaling;
 mod shared;
 mod silent_api_server;
 mod stage;
