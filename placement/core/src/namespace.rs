@@ -369,7 +369,10 @@ impl Namespace {
     }
 
     fn close(&mut self, stream: StreamId) {
-        self.waiting.remove(&stream);
+        if let Some(host) = self.waiting.remove(&stream) {
+            // The sidecar deactivated its actors before it opened this stream, and got no table.
+            self.release(&host.name, Release::Reconnected);
+        }
         self.members.remove(stream);
         if self.hosts.contains(stream) {
             self.closed_streams.push(stream);

@@ -156,6 +156,16 @@ fn a_new_leader_serves_the_old_ring_until_the_missing_host_is_gone() {
     assert_eq!(ring(&script, "x"), [1, 3]);
 }
 
+#[test]
+fn a_host_that_reconnects_and_exits_during_the_warm_up_is_released() {
+    let mut script = Script::new_leader(&[&name(1), &name(2)], WARM_UP);
+    connect(&mut script, 2, 2, &["x"]);
+    assert_eq!(script.close(2), "Reconnected 10.0.0.2:1");
+    connect(&mut script, 1, 1, &["x"]);
+    assert_eq!(ring(&script, "x"), [1]);
+    assert!(!script.namespace.awaits_hosts());
+}
+
 fn replicating() -> Script {
     let mut script = Script::of(Namespace::new(Settings {
         replicated: true,
