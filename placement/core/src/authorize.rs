@@ -8,6 +8,9 @@ use crate::{
     table::MESSAGE_LIMIT,
 };
 
+/// The maximum length in bytes of each name in a message. A DNS name has at most 253.
+const MAX_NAME_BYTES: usize = 512;
+
 /// What is known of the client behind a stream.
 #[derive(Clone, Debug)]
 pub enum Client {
@@ -32,6 +35,9 @@ pub enum Refusal {
     /// The client has no identity.
     #[error("a host message needs an app ID and a namespace")]
     Anonymous,
+    /// A name exceeds the limit. Names are kept as long as the stream, and count for no quota.
+    #[error("field {0} of the host message must have at most {MAX_NAME_BYTES} bytes")]
+    TooLong(&'static str),
     /// The app ID is another's.
     #[error("app ID {claimed} is not that of the client's SPIFFE ID ({own})")]
     AppId {
@@ -77,6 +83,7 @@ pub fn authorize(client: &Client, host: &Host) -> Result<(), Refusal> {
     if host.id.is_empty() || host.namespace.is_empty() {
         return Err(Refusal::Anonymous);
     }
+    check_lengths(host)?;
     if let Client::Workload(workload) = client {
         own_name(workload, host)?;
     }
@@ -85,6 +92,17 @@ pub fn authorize(client: &Client, host: &Host) -> Result<(), Refusal> {
         return Err(Refusal::Types);
     }
     Ok(())
+}
+
+fn check_lengths(host: &Host) -> Result<(), Refusal> {
+    let fields = [
+        ("name", &host.name),
+        ("id", &host.id),
+        ("pod", &host.pod),
+        ("namespace", &host.namespace),
+    ];
+    let long = fields.iter().find(|(_, text)| text.len() > MAX_NAME_BYTES);
+    long.map_or(Ok(()), |(field, _)| Err(Refusal::TooLong(field)))
 }
 
 /// What a table has to hold for this host alone, in bytes: its name, twice, and its app ID for
@@ -229,6 +247,23 @@ mod tests {
     fn asks_for_an_identity_before_anything_else() {
         let answer = authorize(&Client::Unidentified, &Host::default());
         assert_eq!(answer, Err(Refusal::Unidentified));
+    }
+
+    #[rstest]
+    #[case("name", |host: &mut Host, text| host.name = text)]
+    #[case("id", |host: &mut Host, text| host.id = text)]
+    #[case("pod", |host: &mut Host, text| host.pod = text)]
+    #[case("namespace", |host: &mut Host, text| host.namespace = text)]
+    fn a_name_beyond_the_limit_is_refused(
+        #[case] field: &'static str,
+        #[case] set: fn(&mut Host, String),
+    ) {
+        let mut host = host("app", "default", &[]);
+        set(&mut host, "x".repeat(MAX_NAME_BYTES));
+        assert_eq!(authorize(&Client::Plain, &host), Ok(()));
+        set(&mut host, "x".repeat(MAX_NAME_BYTES + 1));
+        let refusal = Refusal::TooLong(field);
+        assert_eq!(authorize(&Client::Plain, &host), Err(refusal));
     }
 
     #[test]
