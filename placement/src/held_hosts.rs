@@ -62,12 +62,12 @@ impl HeldHosts {
     }
 
     /// Starts to watch a host. Clients choose their names, so DNS names are not resolved.
-    pub(crate) fn hold(&mut self, name: String) {
+    pub(crate) fn hold(&mut self, name: String, is_verified: bool) {
         self.newly_held.push(name.clone());
         let Ok(address) = name.parse() else { return };
         let (probe, result) = (Arc::clone(&self.probe), name.clone());
         let (watch, handle) = abortable::<BoxFuture<_>>(Box::pin(async move {
-            probe.wait_until_gone(address).await;
+            probe.wait_until_gone(address, is_verified).await;
             result
         }));
         self.watches.push(watch);
@@ -122,10 +122,10 @@ fn take_summary(names: &mut Vec<String>) -> Option<String> {
 // === impl Probe ===
 
 impl Probe {
-    async fn wait_until_gone(&self, address: SocketAddr) {
+    async fn wait_until_gone(&self, address: SocketAddr, is_verified: bool) {
         tokio::select! {
             () = self.wait_until_pod_stopped(address) => {}
-            () = self.wait_until_refused(address) => {}
+            () = self.wait_until_refused(address, is_verified) => {}
         }
     }
 
@@ -137,7 +137,14 @@ impl Probe {
     }
 
     /// Only a refusal is proof. A timeout or an unreachable network can be a partition.
-    async fn wait_until_refused(&self, address: SocketAddr) {
+    ///
+    /// Connects only to an address that the tenant is known to have. Otherwise a tenant could scan
+    /// ports from placement's position in the network.
+    async fn wait_until_refused(&self, address: SocketAddr, is_verified: bool) {
+        let pods = &self.shared.pods;
+        while !is_verified && !pods.lock().is_in_use(&self.namespace, address.ip()) {
+            sleep(PROBE_INTERVAL).await;
+        }
         loop {
             // The semaphore is never closed.
             let _permit = self.permits.acquire().await;
@@ -166,7 +173,7 @@ mod tests {
         let port = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let name = port.local_addr().unwrap().to_string();
         let mut held = HeldHosts::new("shop".into(), namespaces.shared());
-        held.hold(name.clone());
+        held.hold(name.clone(), true);
 
         namespaces.handle_pod_event(Event::Apply(pod("cart", "127.0.0.1", true)));
         assert!(timeout(PROBE_INTERVAL * 5, held.next_gone()).await.is_err());
@@ -175,6 +182,20 @@ mod tests {
             timeout(PROBE_INTERVAL * 5, held.next_gone()).await,
             Ok(name)
         );
+    }
+
+    #[tokio::test]
+    async fn an_unverified_address_is_probed_only_if_a_pod_of_the_namespace_has_it() {
+        let (namespaces, _supervisor) = Namespaces::new(test_config(LeaderLease::unlimited()));
+        let mut held = HeldHosts::new("shop".into(), namespaces.shared());
+        // Nothing listens on this port, so a probe is refused at once.
+        let name = "127.0.0.1:1".to_owned();
+        held.hold(name.clone(), false);
+        assert!(timeout(PROBE_INTERVAL, held.next_gone()).await.is_err());
+
+        namespaces.handle_pod_event(Event::Apply(pod("cart", "127.0.0.1", false)));
+        let gone = timeout(PROBE_INTERVAL * 60, held.next_gone()).await;
+        assert_eq!(gone, Ok(name));
     }
 
     #[test]

@@ -182,7 +182,7 @@ impl Task {
                         queue.end(Status::deadline_exceeded(timeout.to_string()));
                     }
                 }
-                Command::Hold { name } => self.held.hold(name),
+                Command::Hold { name, is_verified } => self.held.hold(name, is_verified),
                 Command::Release { name, cause } => self.held.release(name, cause),
                 Command::Replicate { version } => {
                     let rings = Arc::clone(self.core.settled());

@@ -50,6 +50,8 @@ pub(crate) struct Membership {
     mailbox: mpsc::UnboundedSender<Message>,
     permits: Arc<Semaphore>,
     types: ActorTypes,
+    /// The name in the first message, if it is verified.
+    verified_name: Option<String>,
     is_lost: bool,
 }
 
@@ -95,6 +97,7 @@ impl Namespaces {
     /// Registers a stream in the namespace of its first message.
     pub(crate) fn join(&self, host: Host, queue: Arc<SendQueue>) -> Result<Membership, Status> {
         let (namespace, types) = (host.namespace.clone(), self.0.types.take(&host)?);
+        let verified_name = host.is_verified.then(|| host.name.clone());
         let mut registry = self.0.registry.lock();
         if registry.stopped {
             return Err(shutting_down());
@@ -123,6 +126,7 @@ impl Namespaces {
             mailbox,
             permits,
             types,
+            verified_name,
             is_lost: false,
         })
     }
@@ -299,7 +303,8 @@ impl Supervisor {
 impl Membership {
     /// Forwards a message; waits while too many of this stream are pending. Refuses one with more actor
     /// types than there is room for.
-    pub(crate) async fn send(&mut self, host: Host) -> Result<(), Status> {
+    pub(crate) async fn send(&mut self, mut host: Host) -> Result<(), Status> {
+        host.is_verified = self.verified_name.as_ref() == Some(&host.name);
         if !self.types.covers(&host) {
             self.types = self.namespaces.0.types.take(&host)?;
         }

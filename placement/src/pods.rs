@@ -113,6 +113,11 @@ impl PodAddresses {
         self.stopped.contains_key(&(namespace.into(), address))
     }
 
+    /// Returns true if a pod of the namespace has this address and may be running.
+    pub(crate) fn is_in_use(&self, namespace: &str, address: IpAddr) -> bool {
+        self.users.contains_key(&(namespace.into(), address))
+    }
+
     /// Returns the addresses of the pods that are being deleted, by namespace.
     pub(crate) fn terminating(&self) -> HashMap<String, Arc<BTreeSet<IpAddr>>> {
         let mut namespaces: HashMap<String, BTreeSet<IpAddr>> = HashMap::new();

@@ -1,6 +1,11 @@
 //! Serves one stream: reads and authorises the client's messages.
 
-use std::{future::poll_fn, sync::Arc, time::Duration};
+use std::{
+    future::poll_fn,
+    net::{SocketAddr, UdpSocket},
+    sync::Arc,
+    time::Duration,
+};
 
 use identity::Peer;
 use placement_core::{Client, Host, Refusal, authorize};
@@ -66,7 +71,10 @@ impl Sessions {
         mut inbound: Streaming<v1::Host>,
         queue: Arc<SendQueue>,
     ) -> Status {
-        let mut session = match self.join(&client, &mut inbound, &queue).await {
+        let mut session = match self
+            .join(&client, peer.as_ref(), &mut inbound, &queue)
+            .await
+        {
             Ok(membership) => Session {
                 membership,
                 peer,
@@ -84,12 +92,14 @@ impl Sessions {
     async fn join(
         &self,
         client: &Client,
+        peer: Option<&Peer>,
         inbound: &mut Streaming<v1::Host>,
         queue: &Arc<SendQueue>,
     ) -> Result<Membership, Status> {
         self.refuse_unless_leading()?;
         let first = timeout(self.first_message_timeout, next(client, inbound)).await;
-        let host = first.map_err(|_| no_first_message())??;
+        let mut host = first.map_err(|_| no_first_message())??;
+        host.is_verified = peer.is_some_and(|peer| is_name_of(&host.name, peer.address()));
         // Operators and Dapr's tests look for this line.
         tracing::info!(
             "Received status report connection from new namespace={} id={} host={}",
@@ -143,6 +153,16 @@ async fn next(client: &Client, inbound: &mut Streaming<v1::Host>) -> Result<Host
     Ok(host)
 }
 
+/// Returns true if the name is an address of the machine that `source` belongs to. A sidecar on
+/// placement's own machine connects over loopback, but names the address of another interface.
+fn is_name_of(name: &str, source: SocketAddr) -> bool {
+    let Ok(named) = name.parse::<SocketAddr>() else {
+        return false;
+    };
+    let (named, source) = (named.ip().to_canonical(), source.ip().to_canonical());
+    named == source || (source.is_loopback() && UdpSocket::bind((named, 0)).is_ok())
+}
+
 fn refused(refusal: &Refusal) -> Status {
     let text = refusal.to_string();
     match refusal {
@@ -157,4 +177,26 @@ fn refused(refusal: &Refusal) -> Status {
 
 fn no_first_message() -> Status {
     Status::deadline_exceeded("the stream was opened, but no host was reported")
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+
+    use super::*;
+
+    #[rstest]
+    #[case::own("192.0.2.1:50002", "192.0.2.1:9", true)]
+    #[case::dual_stack_listener("192.0.2.1:50002", "[::ffff:192.0.2.1]:9", true)]
+    #[case::same_machine("127.0.0.1:50002", "[::1]:9", true)]
+    #[case::other_machine("192.0.2.2:22", "192.0.2.1:9", false)]
+    #[case::loopback_of_placement("127.0.0.1:22", "192.0.2.1:9", false)]
+    #[case::through_a_local_proxy("203.0.113.77:22", "127.0.0.1:9", false)]
+    fn only_an_address_of_the_client_is_verified(
+        #[case] name: &str,
+        #[case] source: SocketAddr,
+        #[case] expected: bool,
+    ) {
+        assert_eq!(is_name_of(name, source), expected);
+    }
 }

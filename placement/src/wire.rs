@@ -26,6 +26,7 @@ pub(crate) fn host(message: v1::Host) -> Result<Host, Status> {
         namespace: message.namespace,
         operation,
         version: message.version,
+        is_verified: false,
     })
 }
 

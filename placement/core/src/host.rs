@@ -38,6 +38,9 @@ pub struct Host {
     /// The version it acknowledges. Absent and 0 differ.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<u64>,
+    /// Whether the stream comes from the IP address in `name`. The server determines this.
+    #[serde(skip)]
+    pub is_verified: bool,
 }
 
 /// What a message is for (`HostOperation` of the protobuf contract).
@@ -66,6 +69,7 @@ impl Host {
             || self.namespace != other.namespace
             || self.name != other.name
             || self.port != other.port
+            || self.is_verified != other.is_verified
     }
 }
 

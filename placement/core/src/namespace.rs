@@ -133,6 +133,8 @@ pub enum Command {
     Hold {
         /// The name of the host.
         name: String,
+        /// Whether the host connected from the IP address in its name.
+        is_verified: bool,
     },
     /// Stop watching a host. A host that a new leader expected may not have been watched yet.
     Release {

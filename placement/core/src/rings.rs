@@ -60,14 +60,24 @@ impl Rings {
 
     /// Returns the actor types in whose rings a host with this name is.
     pub(crate) fn types_of(&self, name: &str) -> Vec<Arc<str>> {
+        let named = self.named(name);
+        named.flat_map(|(_, types)| types).cloned().collect()
+    }
+
+    /// Returns true if a host with this name connected from the IP address in the name.
+    pub(crate) fn is_verified(&self, name: &str) -> bool {
+        self.named(name).any(|(address, _)| address.is_verified)
+    }
+
+    fn named(&self, name: &str) -> impl Iterator<Item = (&Arc<Address>, &Vec<Arc<str>>)> {
         let first = Address {
             name: name.into(),
             id: String::new(),
             port: i64::MIN,
+            is_verified: false,
         };
         let hosts = self.hosts().range::<Address, _>(first..);
-        let named = hosts.take_while(|(address, _)| address.name == name);
-        named.flat_map(|(_, types)| types).cloned().collect()
+        hosts.take_while(move |(address, _)| address.name == name)
     }
 }
 

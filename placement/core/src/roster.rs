@@ -1,6 +1,7 @@
 //! The tables of a leader as they are replicated to its followers.
 //!
-//! Each host is one string, its *record*: a JSON array of name, app ID, port and actor types.
+//! Each host is one string, its *record*: a JSON array of name, app ID, port, actor types
+//! and whether the name is verified.
 //! Release 1.18.2-trilby.2 replicates bare names in the same messages, so replicas of both
 //! releases accept each other's log during a rolling update.
 
@@ -127,8 +128,13 @@ impl Update {
 fn encode(namespace: &str, rings: &Rings, room: usize) -> Option<BTreeSet<String>> {
     let records = rings.hosts().iter().map(|(address, types)| {
         let types: Vec<&str> = types.iter().map(AsRef::as_ref).collect();
-        let record = serde_json::to_string(&(&address.name, &address.id, address.port, types));
-        record
+        let Address {
+            name,
+            id,
+            port,
+            is_verified,
+        } = &**address;
+        serde_json::to_string(&(name, id, port, types, is_verified))
             .ok()
             .filter(|record| entry_bytes(namespace, record) <= MAX_ENTRY_BYTES)
     });
@@ -137,8 +143,14 @@ fn encode(namespace: &str, rings: &Rings, room: usize) -> Option<BTreeSet<String
 }
 
 fn decode(record: &str) -> Option<(Address, Vec<String>)> {
-    let (name, id, port, types) = serde_json::from_str(record).ok()?;
-    Some((Address { name, id, port }, types))
+    let (name, id, port, types, is_verified) = serde_json::from_str(record).ok()?;
+    let address = Address {
+        name,
+        id,
+        port,
+        is_verified,
+    };
+    Some((address, types))
 }
 
 /// Returns the size of a namespace in a snapshot, in bytes.
@@ -171,7 +183,8 @@ mod tests {
     use super::*;
 
     fn rings(hosts: impl IntoIterator<Item = (String, Vec<String>)>) -> Rings {
-        let address = |name| Address {
+        let address = |name: String| Address {
+            is_verified: name == "a",
             name,
             id: "app".into(),
             port: 7,

@@ -21,6 +21,8 @@ pub struct Address {
     pub id: String,
     /// `Host.port`.
     pub port: i64,
+    /// `Host.is_verified`. It is replicated with the table, but not sent to sidecars.
+    pub is_verified: bool,
 }
 
 /// The hosts of each actor type, ordered by name, kept up to date host by host.
@@ -214,6 +216,7 @@ impl Address {
             name: host.name.clone(),
             id: host.id.clone(),
             port: host.port,
+            is_verified: host.is_verified,
         }
     }
 }

@@ -55,9 +55,15 @@ impl Namespace {
         let name = name.to_owned();
         let is_held = self.hold(&name, now);
         if is_held {
-            self.commands.push(Command::Hold { name });
+            self.watch(name);
         }
         is_held
+    }
+
+    /// Asks the shell to watch a held host.
+    pub(super) fn watch(&mut self, name: String) {
+        let is_verified = self.settled.is_verified(&name);
+        self.commands.push(Command::Hold { name, is_verified });
     }
 
     /// Freezes the rings that contain the host in the settled table. Returns true if a hold began.

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use super::{Command, Namespace, Now};
+use super::{Namespace, Now};
 use crate::host::Host;
 
 /// How long the warm-up continues after a host has arrived. This is the longest pause between two
@@ -51,9 +51,10 @@ impl Namespace {
     pub(super) fn end_warm_up_if_due(&mut self, now: Now) {
         let ended = self.warm_up.take_if(|warm_up| warm_up.ends <= now);
         let missing = ended.and_then(|warm_up| warm_up.missing);
-        let held = missing.into_iter().flatten();
-        let held = held.filter(|name| self.holds.contains(name));
-        self.commands
-            .extend(held.map(|name| Command::Hold { name }));
+        for name in missing.into_iter().flatten() {
+            if self.holds.contains(&name) {
+                self.watch(name);
+            }
+        }
     }
 }

@@ -50,6 +50,7 @@ impl Script {
             name: name.into(),
             id: "app".into(),
             port: 0,
+            is_verified: false,
         };
         let table = names.iter().map(|name| (address(name), vec!["x".into()]));
         Self::of(Namespace::with_table(
@@ -187,7 +188,7 @@ pub(crate) fn sent(commands: &[Command]) -> String {
             format!("{}:{step} {}", stream.0, order.version)
         }
         Command::Close { stream, timeout } => format!("{}:{timeout}", stream.0),
-        Command::Hold { name } => format!("hold {name}"),
+        Command::Hold { name, .. } => format!("hold {name}"),
         Command::Release { name, cause } => format!("{cause:?} {name}"),
         Command::Replicate { version } => format!("replicate {version}"),
     });
