@@ -5,7 +5,7 @@
 //! Release 1.18.2-trilby.2 replicates bare names in the same messages, so replicas of both
 //! releases accept each other's log during a rolling update.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
 use serde::{Deserialize, Serialize};
 
@@ -19,6 +19,9 @@ const MAX_NAMESPACE_BYTES: usize = 1_500_000;
 const MAX_ENTRY_BYTES: usize = 256 << 10;
 /// The bytes of JSON around the namespace and the records of a [`Change`].
 const CHANGE_OVERHEAD: usize = 40;
+/// The only record of a namespace whose table does not fit. It decodes to no host, so a new leader
+/// knows that the namespace has unknown hosts.
+const OVERSIZED: &str = "oversized";
 
 /// The records of the hosts by namespace. A namespace without hosts is not listed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,10 +40,11 @@ pub struct Change {
 pub struct Update {
     /// The entries in the order in which they must be written. Each has at most 256 KiB.
     ///
+    /// Namespaces are ordered by their new size, so evictions come first and large tables last.
     /// New records precede the removal of old ones. If only some entries are applied, a host whose
     /// record changed therefore stays in the rings of the types that it kept.
     pub entries: Vec<Vec<Change>>,
-    /// The namespaces whose tables exceed a size limit. The entries remove them from the roster,
+    /// The namespaces whose tables exceed a size limit. The entries replace them by a marker,
     /// because a partial ring is not one that sidecars have.
     pub oversized: Vec<String>,
     /// The bytes left in the last entry.
@@ -60,33 +64,55 @@ impl Roster {
 
     /// Returns the number of hosts in all namespaces.
     pub fn count(&self) -> usize {
-        self.0.values().map(BTreeSet::len).sum()
+        let records = self.0.values().flatten();
+        records.filter(|record| *record != OVERSIZED).count()
     }
 
-    /// Returns the entries that replace the tables of these namespaces.
+    /// Returns the entries that replace the tables of these namespaces. If the roster is full, they
+    /// evict the largest namespaces, so that a large tenant cannot displace a small one.
     pub fn update<'t>(&self, tables: impl IntoIterator<Item = (&'t str, &'t Rings)>) -> Update {
-        let sizes = self.0.iter().map(|(name, records)| size(name, records));
-        let (mut used, mut update) = (sizes.sum::<usize>(), Update::default());
-        let none = BTreeSet::new();
+        let (mut update, mut wanted) = (Update::default(), BTreeMap::new());
         for (namespace, rings) in tables {
-            let known = self.0.get(namespace).unwrap_or(&none);
-            used = used.saturating_sub(size(namespace, known));
-            let room = MAX_BYTES.saturating_sub(used).min(MAX_NAMESPACE_BYTES);
-            let wanted = encode(namespace, rings, room).unwrap_or_else(|| {
-                update.oversized.push(namespace.into());
-                BTreeSet::new()
-            });
-            used += size(namespace, &wanted);
-            for record in wanted.difference(known) {
-                let change = update.change_for(namespace, record);
-                change.joined.push(record.clone());
-            }
-            for record in known.difference(&wanted) {
-                let change = update.change_for(namespace, record);
-                change.left.push(record.clone());
-            }
+            let records = encode(namespace, rings).unwrap_or_else(|| update.evict(namespace));
+            wanted.insert(namespace, records);
+        }
+        self.make_room(&mut wanted, &mut update);
+        let mut wanted = Vec::from_iter(wanted);
+        wanted.sort_by_cached_key(|(namespace, records)| size(namespace, records));
+        let none = BTreeSet::new();
+        for (namespace, records) in wanted {
+            update.replace(namespace, self.0.get(namespace).unwrap_or(&none), &records);
         }
         update
+    }
+
+    /// Adds evictions to `wanted` until the roster with these records is within its limit.
+    fn make_room<'n>(
+        &'n self,
+        wanted: &mut BTreeMap<&'n str, BTreeSet<String>>,
+        update: &mut Update,
+    ) {
+        let known = self
+            .0
+            .iter()
+            .map(|(name, records)| (name.as_str(), records));
+        let kept = known.filter(|(name, _)| !wanted.contains_key(name));
+        let all = kept.chain(wanted.iter().map(|(name, records)| (*name, records)));
+        let mut sizes: BinaryHeap<_> = all.map(|(name, it)| (size(name, it), name)).collect();
+        let mut used: usize = sizes.iter().map(|(bytes, _)| bytes).sum();
+        while used > MAX_BYTES
+            && let Some((bytes, namespace)) = sizes.pop()
+        {
+            let mut marker = update.evict(namespace);
+            // A roster that is full of markers has to drop some of them.
+            if size(namespace, &marker) >= bytes {
+                marker.clear();
+            }
+            let remaining = size(namespace, &marker);
+            used -= bytes - remaining;
+            sizes.push((remaining, namespace));
+            wanted.insert(namespace, marker);
+        }
     }
 
     /// Applies one change.
@@ -105,6 +131,34 @@ impl Roster {
 // === impl Update ===
 
 impl Update {
+    /// Returns for each changed namespace how many entries must be written to complete its change.
+    pub fn entries_needed(&self) -> BTreeMap<String, usize> {
+        let entries = self.entries.iter().zip(1..);
+        let changes = entries.flat_map(|(entry, count)| {
+            entry
+                .iter()
+                .map(move |change| (change.namespace.clone(), count))
+        });
+        changes.collect()
+    }
+
+    /// Lists the namespace as oversized, and returns the records that replace its table.
+    fn evict(&mut self, namespace: &str) -> BTreeSet<String> {
+        self.oversized.push(namespace.into());
+        [OVERSIZED.into()].into()
+    }
+
+    fn replace(&mut self, namespace: &str, known: &BTreeSet<String>, wanted: &BTreeSet<String>) {
+        for record in wanted.difference(known) {
+            let change = self.change_for(namespace, record);
+            change.joined.push(record.clone());
+        }
+        for record in known.difference(wanted) {
+            let change = self.change_for(namespace, record);
+            change.left.push(record.clone());
+        }
+    }
+
     /// Returns a change of the namespace in an entry that has room for the record.
     fn change_for(&mut self, namespace: &str, record: &str) -> &mut Change {
         let bytes = entry_bytes(namespace, record);
@@ -124,8 +178,8 @@ impl Update {
     }
 }
 
-/// Returns the records of a table, or `None` if they exceed `room` bytes or the size of an entry.
-fn encode(namespace: &str, rings: &Rings, room: usize) -> Option<BTreeSet<String>> {
+/// Returns the records of a table, or `None` if they exceed the size of a namespace or an entry.
+fn encode(namespace: &str, rings: &Rings) -> Option<BTreeSet<String>> {
     let records = rings.hosts().iter().map(|(address, types)| {
         let types: Vec<&str> = types.iter().map(AsRef::as_ref).collect();
         let Address {
@@ -139,7 +193,7 @@ fn encode(namespace: &str, rings: &Rings, room: usize) -> Option<BTreeSet<String
             .filter(|record| entry_bytes(namespace, record) <= MAX_ENTRY_BYTES)
     });
     let records = records.collect::<Option<_>>()?;
-    (size(namespace, &records) <= room).then_some(records)
+    (size(namespace, &records) <= MAX_NAMESPACE_BYTES).then_some(records)
 }
 
 fn decode(record: &str) -> Option<(Address, Vec<String>)> {
@@ -226,8 +280,32 @@ mod tests {
             let mut roster = Roster::default();
             write(&mut roster, "shop", &large(1));
             assert_eq!(write(&mut roster, "shop", &table).oversized, ["shop"]);
-            assert_eq!(roster, Roster::default());
+            assert_eq!(roster.count(), 0);
+            assert!(matches!(roster.tables().next(), Some(("shop", None))));
         }
+    }
+
+    #[test]
+    fn a_full_roster_evicts_its_largest_namespace() {
+        let mut roster = Roster::default();
+        for (namespace, kilobytes) in [("a", 1_200), ("b", 1_400), ("c", 1_100), ("small", 1)] {
+            let update = write(&mut roster, namespace, &large(kilobytes));
+            assert!(update.oversized.is_empty(), "{namespace}");
+        }
+        assert_eq!(write(&mut roster, "small", &large(400)).oversized, ["b"]);
+        let unknown = roster.tables().filter(|(_, table)| table.is_none());
+        assert_eq!(unknown.map(|(name, _)| name).collect::<Vec<_>>(), ["b"]);
+        assert_eq!(roster.count(), 2_700);
+        assert!(serde_json::to_vec(&roster).unwrap().len() <= MAX_BYTES);
+    }
+
+    #[test]
+    fn a_small_table_is_complete_before_a_large_one() {
+        let (big, small) = (large(1_000), large(1));
+        let update = Roster::default().update([("big", &big), ("small", &small)]);
+        let needed = update.entries_needed();
+        assert!(update.entries.len() > 1);
+        assert_eq!((needed["small"], needed["big"]), (1, update.entries.len()));
     }
 
     #[test]

@@ -21,17 +21,17 @@ pub(super) async fn replicate_tables<W: Future<Output = Result<(), E>>, E: Displ
     write: impl Fn(Changes) -> W,
 ) -> Infallible {
     loop {
-        let tables = namespaces.unreplicated_tables().await;
-        while let Err(error) = write_tables(&tables, state_machine, &write).await {
+        let mut tables = namespaces.unreplicated_tables().await;
+        while let Err(error) = write_tables(&mut tables, state_machine, &write).await {
             tracing::debug!(%error, "failed to replicate actor tables; retrying");
             sleep(RETRY_INTERVAL).await;
         }
-        tables.into_values().for_each(SettledTable::confirm);
     }
 }
 
+/// Confirms and removes each table as soon as its entries are written.
 async fn write_tables<W: Future<Output = Result<(), E>>, E>(
-    tables: &HashMap<String, SettledTable>,
+    tables: &mut HashMap<String, SettledTable>,
     state_machine: &StateMachine,
     write: impl Fn(Changes) -> W,
 ) -> Result<(), E> {
@@ -39,14 +39,22 @@ async fn write_tables<W: Future<Output = Result<(), E>>, E>(
         let tables = tables.iter();
         roster.update(tables.map(|(namespace, table)| (namespace.as_str(), &*table.rings)))
     });
+    let needed = update.entries_needed();
+    let mut confirm = |written: usize| {
+        let is_written = |name: &String| needed.get(name).is_none_or(|count| *count <= written);
+        let complete = tables.extract_if(|namespace, _| is_written(namespace));
+        complete.for_each(|(_, table)| table.confirm());
+    };
     for namespace in update.oversized {
         tracing::warn!(
             namespace,
             "the actor table is too large to replicate; its actors can run twice if the leader hangs"
         );
     }
-    for changes in update.entries {
+    confirm(0);
+    for (changes, written) in update.entries.into_iter().zip(1..) {
         write(Changes(changes)).await?;
+        confirm(written);
     }
     Ok(())
 }
