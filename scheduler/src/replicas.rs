@@ -84,14 +84,14 @@ impl Topology {
     }
 
     /// Connects to another replica. Fails with `UNAVAILABLE` if it is unreachable.
-    async fn connect(&self, peer: &Peer) -> Result<ReplicasClient<Channel>, Status> {
+    async fn connect(&self, host: &str) -> Result<ReplicasClient<Channel>, Status> {
         let Security { identity, anchors } = &self.security;
         let own = identity
             .current()
             .ok_or_else(|| Status::unavailable("no certificate"))?;
         let tls = tls::client(Some(identity), anchors, own.spiffe_id().clone());
         let tls = tls.map_err(|error| Status::internal(error.to_string()))?;
-        let address = format!("{}:{}", peer.host, self.port);
+        let address = format!("{host}:{}", self.port);
         let channel = channel(&address, Some(tls), CONNECT_TIMEOUT).await;
         let unreachable = |_| Status::unavailable(format!("failed to connect to {address}"));
         Ok(ReplicasClient::new(channel.map_err(unreachable)?))

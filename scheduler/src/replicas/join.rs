@@ -80,7 +80,7 @@ impl Topology {
             peer_url: self.own.url.clone(),
             name: self.own.name.clone(),
         };
-        let response = self.connect(peer).await?.join(request).await?;
+        let response = self.connect(&peer.host).await?.join(request).await?;
         Ok(response.into_inner())
     }
 }

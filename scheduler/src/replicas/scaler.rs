@@ -7,6 +7,7 @@ use std::{convert::Infallible, time::Duration};
 
 use anyhow::{Context, Result};
 use futures::future::join_all;
+use http::Uri;
 use process::chain;
 use proto::{etcd::Member, replicas::v1::ListPeersRequest};
 use tokio::time::{Instant, sleep, timeout};
@@ -83,14 +84,33 @@ impl Scaler {
         };
         seen.take_if(|(id, _)| *id != learner.id);
         let (_, since) = *seen.get_or_insert((learner.id, Instant::now()));
-        if has_started(learner) && self.members.promote(learner).await.is_ok() {
+        if self.may_vote(learner).await && self.members.promote(learner).await.is_ok() {
             return;
         }
-        let why = "it did not catch up with the leader in time";
+        let why = "it did not catch up with the leader or did not respond in time";
         if since.elapsed() > LEARNER_TIMEOUT && self.members.remove(learner, why).await.is_ok() {
             let note = format!("failed to promote etcd learner {}: {why}", label(learner));
             report_failure(&self.topology.events, note);
         }
+    }
+
+    /// Returns true if the learner is meant to be a member and is running. etcd checks only that it
+    /// has caught up, and a voter that is down can cost the quorum.
+    async fn may_vote(&self, learner: &Member) -> bool {
+        has_started(learner) && self.is_desired(learner).await && self.responds(learner).await
+    }
+
+    async fn is_desired(&self, member: &Member) -> bool {
+        if let Some(stateful_set) = &self.topology.stateful_set
+            && let Ok(Some(pods)) = stateful_set.desired_pods().await
+        {
+            return pods.contains(&member.name);
+        }
+        self.is_listed(member)
+    }
+
+    fn is_listed(&self, member: &Member) -> bool {
+        self.topology.peers().any(|peer| is_member_of(member, peer))
     }
 
     /// Tries every surplus member, because etcd may refuse to remove a running member before one
@@ -143,11 +163,7 @@ impl Scaler {
     /// Returns the members that are not configured, if all configured replicas have the same list.
     /// While the lists differ, this replica's list may be the outdated one.
     async fn unlisted<'m>(&self, members: &'m [Member]) -> Vec<&'m Member> {
-        let is_unlisted = |member: &&Member| {
-            let mut peers = self.topology.peers();
-            !peers.any(|peer| peer.name == member.name || is_at(member, &peer.url))
-        };
-        let unlisted: Vec<_> = members.iter().filter(is_unlisted).collect();
+        let unlisted: Vec<_> = members.iter().filter(|it| !self.is_listed(it)).collect();
         if unlisted.is_empty() {
             return unlisted;
         }
@@ -160,11 +176,25 @@ impl Scaler {
     }
 
     async fn has_same_peers(&self, peer: &Peer) -> bool {
+        self.list_peers(&peer.host).await == Some(self.topology.entries())
+    }
+
+    /// Returns true if the replica of this member is running.
+    async fn responds(&self, member: &Member) -> bool {
+        let url = member.peer_ur_ls.first();
+        let url = url.and_then(|url| url.parse::<Uri>().ok());
+        match url.as_ref().and_then(Uri::host) {
+            Some(host) => self.list_peers(host).await.is_some(),
+            None => false,
+        }
+    }
+
+    async fn list_peers(&self, host: &str) -> Option<Vec<String>> {
         let listed = timeout(PEER_TIMEOUT, async {
-            let mut replica = self.topology.connect(peer).await?;
+            let mut replica = self.topology.connect(host).await?;
             replica.list_peers(ListPeersRequest {}).await
         });
-        matches!(listed.await, Ok(Ok(listed)) if listed.get_ref().peers == self.topology.entries())
+        Some(listed.await.ok()?.ok()?.into_inner().peers)
     }
 
     /// Keeps the local etcd running until no surplus member is left. On a scale-down, Kubernetes
@@ -198,4 +228,8 @@ impl Scaler {
             ),
         }
     }
+}
+
+fn is_member_of(member: &Member, replica: &Peer) -> bool {
+    member.name == replica.name || is_at(member, &replica.url)
 }

@@ -6,7 +6,7 @@ use cluster::free_ports;
 use faults::{ApiServer, Authority, Sentry};
 use identity::{Identity, tls};
 use proto::{
-    etcd::{MemberListRequest, cluster_client::ClusterClient},
+    etcd::{Member, MemberListRequest, cluster_client::ClusterClient},
     replicas::v1::{JoinRequest, ListPeersRequest, replicas_client::ReplicasClient},
     scheduler::v1::{ListJobsRequest, scheduler_client::SchedulerClient},
 };
@@ -21,6 +21,8 @@ use crate::{
 };
 
 const MAX: usize = 5;
+/// Leaves the replicas time for a wrong change of the members.
+const SEVERAL_CHECKS: Duration = Duration::from_secs(4);
 const STATEFUL_SETS: &str = "/apis/apps/v1/namespaces/default/statefulsets";
 
 /// Up to five replicas. All have the same gRPC port, so replica N listens on `127.0.0.N+1`.
@@ -158,8 +160,8 @@ impl Deployment {
         }
     }
 
-    /// Returns the sorted names of the voting members, according to the first replica.
-    async fn voters(&self) -> Vec<String> {
+    /// Returns etcd's members, according to the first replica.
+    async fn members(&self) -> Vec<Member> {
         let url = format!("http://localhost:{}", self.client_ports[0]);
         let list = async || {
             let channel = Channel::from_shared(url.clone()).unwrap().connect_lazy();
@@ -167,7 +169,12 @@ impl Deployment {
             ClusterClient::new(channel).member_list(request).await.ok()
         };
         let members = eventually("etcd has a quorum", list).await;
-        let members = members.into_inner().members.into_iter();
+        members.into_inner().members
+    }
+
+    /// Returns the sorted names of the voting members.
+    async fn voters(&self) -> Vec<String> {
+        let members = self.members().await.into_iter();
         let voters = members.filter(|member| !member.is_learner);
         let mut names: Vec<_> = voters.map(|member| member.name).collect();
         names.sort();
@@ -326,6 +333,29 @@ async fn a_replica_joins_again_after_losing_its_data_or_its_membership() {
     scale(&api, 3);
     pods.add(2..3, 3).await;
     pods.check(3).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_learner_is_promoted_only_while_its_replica_responds() {
+    let api = ApiServer::new();
+    let mut pods = Deployment::new().await.in_kubernetes(&api).await;
+    scale(&api, 1);
+    pods.add(0..1, 1).await;
+    pods.start(1, 2);
+    // Its etcd catches up, but the first replica cannot reach its gRPC port.
+    pods.replica(1).restart_with("--listen-address=127.0.0.9");
+    scale(&api, 2);
+    let has_started = async || {
+        let mut members = pods.members().await.into_iter();
+        members.find(|member| member.name == "scheduler-1")
+    };
+    eventually("the learner starts", has_started).await;
+    sleep(SEVERAL_CHECKS).await;
+    pods.check(1).await;
+
+    pods.stop(1..2).await;
+    pods.replica(1).restart_with("--listen-address=127.0.0.2");
+    pods.wait_for_voters(2).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
