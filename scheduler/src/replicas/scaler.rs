@@ -5,7 +5,7 @@
 
 use std::{convert::Infallible, time::Duration};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use futures::future::join_all;
 use http::Uri;
 use process::chain;
@@ -118,7 +118,7 @@ impl Scaler {
     async fn shrink(&self, members: &[Member]) -> Result<()> {
         let mut surplus = match &self.topology.stateful_set {
             Some(stateful_set) => self.scaled_away(stateful_set, members).await?,
-            None => self.unlisted(members).await,
+            None => self.unlisted(members).await?,
         };
         if surplus.len() > 1 {
             // The leader goes last. A request that is sent during the election after its removal is
@@ -162,17 +162,29 @@ impl Scaler {
 
     /// Returns the members that are not configured, if all configured replicas have the same list.
     /// While the lists differ, this replica's list may be the outdated one.
-    async fn unlisted<'m>(&self, members: &'m [Member]) -> Vec<&'m Member> {
+    ///
+    /// # Errors
+    /// If a majority of the members is unlisted and running. A list with one entry always agrees
+    /// with itself, so only this shows that it is outdated.
+    async fn unlisted<'m>(&self, members: &'m [Member]) -> Result<Vec<&'m Member>> {
         let unlisted: Vec<_> = members.iter().filter(|it| !self.is_listed(it)).collect();
         if unlisted.is_empty() {
-            return unlisted;
+            return Ok(unlisted);
         }
         let others = self.topology.others.iter();
         let agreed = join_all(others.map(|peer| self.has_same_peers(peer))).await;
         if agreed.contains(&false) {
-            return Vec::new();
+            return Ok(Vec::new());
         }
-        unlisted
+        let responses = join_all(unlisted.iter().map(|member| self.responds(member))).await;
+        let running = responses.into_iter().filter(|responds| *responds).count();
+        ensure!(
+            running <= members.len() / 2,
+            "failed to remove etcd members: {running} of {} are running but are not among this \
+             replica's peers; correct its peers, or stop a surplus replica to scale down",
+            members.len()
+        );
+        Ok(unlisted)
     }
 
     async fn has_same_peers(&self, peer: &Peer) -> bool {

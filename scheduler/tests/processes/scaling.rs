@@ -359,6 +359,16 @@ async fn a_learner_is_promoted_only_while_its_replica_responds() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_outdated_list_with_one_entry_removes_no_running_majority() {
+    let mut hosts = Deployment::new().await;
+    hosts.add(0..3, 3).await;
+    hosts.roll(0..1, 1).await;
+    // etcd itself refuses removals for 5 s after a restart.
+    sleep(Duration::from_secs(5) + SEVERAL_CHECKS).await;
+    hosts.check(3).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_app_cannot_call_the_rpcs_of_replicas() {
     let mut hosts = Deployment::new().await;
     hosts.start(0, 1);
