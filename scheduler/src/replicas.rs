@@ -16,10 +16,10 @@ use process::{Process, kubernetes::PodEvents};
 use proto::replicas::v1::replicas_client::ReplicasClient;
 use tonic::{Status, transport::Channel};
 
-use self::stateful_set::StatefulSet;
 pub(crate) use self::{api::ReplicasApi, scaler::Scaler};
+use self::{scaler::is_member_of, stateful_set::StatefulSet};
 use crate::{
-    etcd::{ClusterError, Peer, peers},
+    etcd::{Client, ClusterError, Members, Peer, peers},
     flags::Flags,
     security::Security,
 };
@@ -68,6 +68,18 @@ impl Topology {
             security: security.clone(),
             events: PodEvents::start_until_dropped(process, client.cloned(), "dapr-scheduler"),
         }))
+    }
+
+    /// Returns true if a scale-down of the StatefulSet has removed the member of the local etcd.
+    ///
+    /// # Errors
+    /// If the local etcd does not respond or is a learner.
+    pub(crate) async fn is_scaled_away(&self, etcd: Client) -> Result<bool, Status> {
+        if self.stateful_set.is_none() {
+            return Ok(false);
+        }
+        let members = Members::new(etcd, self.events.clone()).list().await?;
+        Ok(!members.iter().any(|member| is_member_of(member, &self.own)))
     }
 
     /// Returns all configured replicas, including this one.

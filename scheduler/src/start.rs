@@ -207,7 +207,7 @@ impl Scheduler {
             .append_metrics(move || etcd::metrics(address.clone()));
         let running = server.run(ready, self.pod_events.clone(), stops.left.clone());
         self.process.spawn::<Infallible>("etcd", async move {
-            running.await;
+            Box::pin(running).await;
             Ok(())
         });
         Ok(client)

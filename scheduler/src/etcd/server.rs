@@ -42,6 +42,8 @@ const START_INTERVAL: Duration = Duration::from_millis(50);
 const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 /// It answers without a quorum too, but not while it defragments.
 const LIVENESS_TIMEOUT: Duration = Duration::from_mins(1);
+/// How long a shutdown waits to learn whether the member was removed.
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long it may take to end, before it is killed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -186,16 +188,40 @@ impl Server {
             Err(failed) = reporting => return Err(failed),
             () = stopping.cancelled() => {}
         }
-        stop(child).await
+        self.shut_down(child).await
+    }
+
+    /// Stops etcd. A member that was removed during the drain may not have exited yet, and its data
+    /// must not be used by a later scale-up.
+    async fn shut_down(&self, mut child: Child) -> io::Result<ExitStatus> {
+        let Some(topology) = &self.topology else {
+            return stop(child).await;
+        };
+        let is_removed = timeout(REMOVAL_TIMEOUT, async {
+            match topology.is_scaled_away(self.client()).await {
+                Ok(is_removed) => is_removed,
+                Err(_) => child.wait().await.is_ok_and(|status| status.success()),
+            }
+        });
+        let is_removed = is_removed.await.unwrap_or(false);
+        let status = stop(child).await?;
+        if is_removed {
+            self.set_removed_data_aside()?;
+        }
+        Ok(status)
     }
 
     /// etcd ends by itself without an error for one reason: the others have removed it.
     fn ended(&self, status: ExitStatus) -> io::Result<ExitStatus> {
         if status.success() {
-            tracing::warn!("the other members have removed this one; its data is put aside");
-            data_dir::set_aside(&self.data)?;
+            self.set_removed_data_aside()?;
         }
         Ok(status)
+    }
+
+    fn set_removed_data_aside(&self) -> io::Result<()> {
+        tracing::warn!("the other members have removed this one; its data is put aside");
+        data_dir::set_aside(&self.data)
     }
 
     /// Returns the members of the cluster to join, if the others have data and this replica has none.

@@ -242,6 +242,6 @@ impl Scaler {
     }
 }
 
-fn is_member_of(member: &Member, replica: &Peer) -> bool {
+pub(super) fn is_member_of(member: &Member, replica: &Peer) -> bool {
     member.name == replica.name || is_at(member, &replica.url)
 }

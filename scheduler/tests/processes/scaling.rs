@@ -261,6 +261,11 @@ async fn a_stateful_set_scales_from_one_to_five_replicas_and_back() {
 
     scale(&api, 1);
     pods.stop(0..3).await;
+    let has_data = |index| pods.replica(index).data_dir().join("dapr-0.1").exists();
+    assert_eq!(
+        [0, 1, 2, 3, 4].map(has_data),
+        [true, false, false, false, false]
+    );
     pods.add(0..1, 1).await;
     pods.check(1).await;
     let mut client = SchedulerClient::new(pods.connect(0).await);
