@@ -379,6 +379,9 @@ reasons! {
     SchedulerWillStop Critical
         "the values turn off the scheduler that is there: jobs, reminders and workflows would stop",
         "set `global.scheduler.enabled=true`";
+    SchedulerCannotScale Critical
+        "the upgrade changes the number of scheduler replicas, but the running or the new release cannot scale: etcd would lose its quorum or split into two clusters",
+        "keep the current number of replicas in this upgrade, and scale in a separate one: docs/migrate.md, point 4";
     ResourceWillBeIgnored Critical
         "the release does not know the kind of a resource, so it would have no effect any more",
         "do without the resource first, or choose another release";

@@ -169,7 +169,7 @@ rules! {
 rules! {
     BEFORE_UPGRADES:
 
-    upgrade::services finds [ReleaseSkipped, SchedulerWillStop, DisksDiffer]
+    upgrade::services finds [ReleaseSkipped, SchedulerWillStop, SchedulerCannotScale, DisksDiffer]
         checks [Deployments, StatefulSets] needs [];
     upgrade::sidecars finds [SidecarsTooOld] checks [Pods] needs [];
     upgrade::resources finds [ResourceWillBeIgnored]

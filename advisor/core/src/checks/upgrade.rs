@@ -4,7 +4,7 @@ use injector_core::Release;
 use operator_core::kind::Kind;
 use reason::Reason::{
     BundleWillBeEmptied, DisksDiffer, NoWayBack, ReleaseSkipped, ResourceWillBeIgnored,
-    SchedulerWillStop, SidecarsTooOld,
+    SchedulerCannotScale, SchedulerWillStop, SidecarsTooOld,
 };
 use serde_json::Value;
 
@@ -16,6 +16,9 @@ use crate::{Facts, Source};
 
 /// What both charts ask for unless a value says otherwise.
 const DISK: &str = "16Gi";
+
+/// The default of our chart, and the only count of Dapr's.
+const SCHEDULER_REPLICAS: i64 = 3;
 
 /// Algorithm `id-Ed25519` in a certificate (RFC 8410).
 const ED25519: [u8; 5] = [6, 3, 0x2b, 0x65, 0x70];
@@ -52,6 +55,7 @@ fn scheduler(target: &Target, scheduler: Service<'_>, found: &mut Findings) {
         found.add(SchedulerWillStop, scheduler.key, message);
         return;
     }
+    scheduler_replicas(target, scheduler, found);
     let claim = &scheduler.claim_template()["spec"];
     let there = claim["resources"]["requests"]["storage"].as_str();
     let in_memory = *target.value("/dapr_scheduler/cluster/inMemoryStorage") == true;
@@ -74,6 +78,21 @@ fn scheduler(target: &Target, scheduler: Service<'_>, found: &mut Findings) {
                 |size| format!("dapr_scheduler.cluster.storageSize={size}"),
             )
             .into();
+    }
+}
+
+/// The replica count of an embedded etcd can change only if both releases manage its members.
+fn scheduler_replicas(target: &Target, scheduler: Service<'_>, found: &mut Findings) {
+    let count = target.value("/dapr_scheduler/replicaCount").as_i64();
+    let wanted = count
+        .filter(|_| target.is_ours())
+        .unwrap_or(SCHEDULER_REPLICAS);
+    let current = scheduler.replicas();
+    let can_scale = target.is_ours() && scheduler.flag("etcd-stateful-set").is_some();
+    let is_external = scheduler.switch("etcd-embed") == Some(false);
+    if ![0, wanted].contains(&current) && !can_scale && !is_external {
+        let message = format!("the upgrade changes its replicas from {current} to {wanted}");
+        found.add(SchedulerCannotScale, scheduler.key, message);
     }
 }
 

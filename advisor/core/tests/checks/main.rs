@@ -439,6 +439,32 @@ fn the_nearer_the_end_of_trust_the_worse(
     assert!(cluster.names().contains("TrustAnchorsEnd"));
 }
 
+#[rstest]
+#[case::stale_value(3, "--etcd-embed=true", "1.19.0-trilby.1", 1, true)]
+#[case::same_count(3, "--etcd-embed=true", "1.19.0-trilby.1", 3, false)]
+#[case::external_etcd(3, "--etcd-embed=false", "1.19.0-trilby.1", 1, false)]
+#[case::both_can_scale(3, "--etcd-stateful-set=s", "1.19.0-trilby.1", 1, false)]
+#[case::dapr_ignores_the_value(3, "--etcd-embed=true", "1.19.0", 1, false)]
+#[case::back_to_dapr(1, "--etcd-stateful-set=s", "1.19.0", 1, true)]
+fn the_scheduler_is_scaled_only_between_releases_that_can_scale(
+    #[case] replicas: i64,
+    #[case] argument: &str,
+    #[case] version: &str,
+    #[case] count: i64,
+    #[case] is_found: bool,
+) {
+    let mut cluster = Cluster::sound();
+    cluster.edit("StatefulSet dapr-system/dapr-scheduler-server", |set| {
+        set["spec"]["replicas"] = json!(replicas);
+        set["spec"]["template"]["spec"]["containers"][0]["args"] = json!([argument]);
+    });
+    let mut facts = cluster.facts();
+    let values = json!({"dapr_scheduler": {"replicaCount": count}});
+    facts.set_target(version.to_owned(), values);
+    let found = names(&check("c", &facts, &[]));
+    assert_eq!(found.contains("SchedulerCannotScale"), is_found);
+}
+
 /// From 1.18 with disks of 16Gi.
 #[rstest]
 #[case::next("1.19.0-trilby.1", json!({}), &[])]
