@@ -224,6 +224,19 @@ mod tests {
     }
 
     #[test]
+    fn rejects_an_issuer_with_a_malformed_name() {
+        let root_name = directory_name("root");
+        let name = der::sequence(&[&primitive(TAG_IA5STRING, b"not a set of attributes")]);
+        let parts = Parts {
+            anchors: authority(&root_name, 1, &root_name, 1),
+            issuer_chain: authority(&name, 2, &root_name, 1),
+            issuer_key: key::ed25519_pem(&[2; 32]),
+        };
+        let error = Bundle::load(&parts, Timestamp::UNIX_EPOCH).unwrap_err();
+        assert!(matches!(error, Error::NoX509(1, "issuer chain")), "{error}");
+    }
+
+    #[test]
     fn keeps_a_name_that_repeats_its_parts() {
         let (root_name, name) = (directory_name("root"), directory_name("issuer"));
         let parts = Parts {

@@ -3,7 +3,8 @@
 use jiff::Timestamp;
 use rustls_pki_types::CertificateDer;
 use x509_parser::extensions::{KeyUsage, ParsedExtension};
-use x509_parser::{certificate::X509Certificate, prelude::FromDer as _, x509::X509Version};
+use x509_parser::x509::{X509Name, X509Version};
+use x509_parser::{certificate::X509Certificate, prelude::FromDer as _};
 
 use super::{der::sequence, signature, template};
 use crate::{Error, Result};
@@ -16,7 +17,17 @@ pub(crate) fn parse<'a>(der: &'a CertificateDer<'_>) -> Option<X509Certificate<'
     let algorithm = sequence(&[&signature::identifier(&signed.signature)?]);
     let signature = &certificate.signature_value.data;
     let written = template::certificate(signed.as_ref(), &algorithm, signature);
-    (*written == **der).then_some(certificate)
+    let has_names = is_complete(signed.subject()) && is_complete(signed.issuer());
+    (has_names && *written == **der).then_some(certificate)
+}
+
+/// Returns true if the parser read the whole name. It stops silently at a malformed part, and the
+/// truncated name would corrupt every certificate that it is copied into.
+fn is_complete(name: &X509Name<'_>) -> bool {
+    let parsed = yasna::parse_der(name.as_raw(), |reader| {
+        reader.read_sequence_of(|part| part.read_der().map(drop))
+    });
+    parsed.is_ok()
 }
 
 /// Whether the certificate was signed with its own key. The name alone does not tell: some
