@@ -14,6 +14,7 @@ use std::{
 };
 
 use anyhow::{Context, Result};
+use cluster::usage;
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use tokio::time::{Instant, sleep};
 
@@ -115,6 +116,16 @@ impl<'f> Testbed<'f> {
         member
             .ok()
             .with_context(|| format!("{node} is not running"))
+    }
+
+    /// Returns the process ID of the etcd child of a scheduler.
+    pub(crate) fn etcd_pid(&self, node: Node) -> Result<u32> {
+        let family = usage::family(self.member(node)?.pid()?)?;
+        let is_etcd = |pid: &u32| {
+            fs::read_to_string(format!("/proc/{pid}/comm")).is_ok_and(|name| name.trim() == "etcd")
+        };
+        let etcd = family.into_iter().find(is_etcd);
+        etcd.with_context(|| format!("{node} has no etcd process"))
     }
 
     /// Returns the directory in which a node stores its data.

@@ -10,7 +10,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
-use cluster::{output, usage};
+use cluster::output;
 use rustix::{
     io::Errno,
     process::{Pid, Signal, kill_process},
@@ -61,7 +61,7 @@ impl Fault {
                 freeze(pid, duration).await
             }
             Self::KillEtcd(node) => keep_killing_etcd(testbed, node, duration).await,
-            Self::FreezeEtcd(node) => freeze(etcd_pid(testbed, node)?, duration).await,
+            Self::FreezeEtcd(node) => freeze(testbed.etcd_pid(node)?, duration).await,
             Self::FillDisk(node) => fill(&testbed.volume(node), duration).await,
             Self::Isolate(node) => cut(node, &all_except(node), duration).await,
             Self::Cut(node, ref others) => cut(node, others, duration).await,
@@ -101,23 +101,14 @@ async fn freeze(pid: u32, duration: Duration) -> Result<()> {
 
 async fn keep_killing_etcd(testbed: &Testbed<'_>, node: Node, duration: Duration) -> Result<()> {
     let end = Instant::now() + duration;
-    signal(etcd_pid(testbed, node)?, Signal::KILL)?;
+    signal(testbed.etcd_pid(node)?, Signal::KILL)?;
     while Instant::now() < end {
         sleep(KILL_INTERVAL).await;
-        if let Ok(pid) = etcd_pid(testbed, node) {
+        if let Ok(pid) = testbed.etcd_pid(node) {
             signal(pid, Signal::KILL)?;
         }
     }
     Ok(())
-}
-
-fn etcd_pid(testbed: &Testbed, node: Node) -> Result<u32> {
-    let family = usage::family(testbed.member(node)?.pid()?)?;
-    let is_etcd = |pid: &u32| {
-        fs::read_to_string(format!("/proc/{pid}/comm")).is_ok_and(|name| name.trim() == "etcd")
-    };
-    let etcd = family.into_iter().find(is_etcd);
-    etcd.with_context(|| format!("{node} has no etcd process"))
 }
 
 /// Succeeds if the process is gone, because a watchdog may kill a frozen process.

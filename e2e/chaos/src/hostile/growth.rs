@@ -26,6 +26,8 @@ struct Usage {
     resident: u64,
     /// The part of the resident set that the kernel cannot reclaim.
     anonymous: u64,
+    /// The part of the resident set that belongs to etcd.
+    etcd: u64,
     disk: u64,
 }
 
@@ -122,9 +124,11 @@ impl fmt::Display for Growth {
 impl Usage {
     fn measure(testbed: &Testbed, node: Node) -> Result<Self> {
         let memory = usage::memory(testbed.member(node)?.pid()?)?;
+        let etcd = usage::memory(testbed.etcd_pid(node)?)?;
         Ok(Self {
             resident: memory.resident >> 10,
             anonymous: memory.anonymous >> 10,
+            etcd: etcd.resident >> 10,
             disk: allocated_bytes(&testbed.volume(node)) >> 20,
         })
     }
@@ -133,6 +137,7 @@ impl Usage {
         Self {
             resident: combine(self.resident, other.resident),
             anonymous: combine(self.anonymous, other.anonymous),
+            etcd: combine(self.etcd, other.etcd),
             disk: combine(self.disk, other.disk),
         }
     }
@@ -140,10 +145,10 @@ impl Usage {
 
 impl fmt::Display for Usage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (resident, anonymous, disk) = (self.resident, self.anonymous, self.disk);
         write!(
             f,
-            "memory +{resident} MiB (anonymous +{anonymous} MiB), disk +{disk} MiB"
+            "memory +{} MiB (anonymous +{}, etcd +{}), disk +{} MiB",
+            self.resident, self.anonymous, self.etcd, self.disk
         )
     }
 }
