@@ -24,6 +24,9 @@ struct Job<'h> {
     name: &'h str,
     ticks: Ticks,
     is_acknowledged: bool,
+    /// daprd retries such a request on another replica. TCP can still deliver the first attempt
+    /// after the recovery, which creates a finished job again.
+    was_requested_during_fault: bool,
     /// Deliveries that were neither early nor repeats.
     delivered: u64,
     /// Repeats, by the number of faults that had been injected.
@@ -39,7 +42,8 @@ impl<'h> Jobs<'h> {
         match event {
             Event::Requested { job, ticks } => {
                 report.counts.requested += 1;
-                self.jobs.insert(job, Job::new(job, *ticks));
+                self.jobs
+                    .insert(job, Job::new(job, *ticks, report.fault.is_some()));
             }
             Event::Acknowledged { job } => self.update(job, |job| job.acknowledge(report)),
             Event::Delivered { job, .. } => self.update(job, |job| job.deliver(report)),
@@ -71,11 +75,12 @@ impl<'h> Jobs<'h> {
 // === impl Job ===
 
 impl<'h> Job<'h> {
-    fn new(name: &'h str, ticks: Ticks) -> Self {
+    fn new(name: &'h str, ticks: Ticks, was_requested_during_fault: bool) -> Self {
         Self {
             name,
             ticks,
             is_acknowledged: false,
+            was_requested_during_fault,
             delivered: 0,
             repeats: BTreeMap::new(),
             counts: BTreeMap::new(),
@@ -105,7 +110,7 @@ impl<'h> Job<'h> {
         report.counts.repeats += 1;
         let repeats = self.repeats.entry(report.counts.faults).or_default();
         *repeats += 1;
-        if report.fault.is_none() {
+        if report.fault.is_none() && !self.was_requested_during_fault {
             let detail = "was repeated, or came early, without a fault";
             self.violate(report, Rule::BoundedRepeats, detail);
         } else if *repeats == REPEATS_PER_FAULT + 1 {
