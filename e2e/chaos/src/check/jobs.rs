@@ -24,8 +24,8 @@ struct Job<'h> {
     name: &'h str,
     ticks: Ticks,
     is_acknowledged: bool,
-    /// daprd retries such a request on another replica. TCP can still deliver the first attempt
-    /// after the recovery, which creates a finished job again.
+    /// The scheduler resends a write that times out. etcd can still apply the first attempt after
+    /// the recovery, which creates a finished job again (ADR 17).
     was_requested_during_fault: bool,
     /// Deliveries that were neither early nor repeats.
     delivered: u64,
