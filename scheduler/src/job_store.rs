@@ -2,8 +2,7 @@
 //!
 //! A transaction that times out is sent again, although the first attempt may have been applied or
 //! may still be applied later. Every transaction here is therefore conditional on a revision, so
-//! that no attempt can undo a later write by another client. A deleted key has no revision, so a
-//! late attempt can still store a job again that was deleted or has finished (ADR 17).
+//! that no attempt can undo a later write by another client.
 
 use bytes::Bytes;
 use proto::etcd::{KeyValue, RequestOp, TxnRequest, compare::TargetUnion};
@@ -126,7 +125,7 @@ impl JobStore {
         };
         for _ in 0..MAX_CONFLICTS {
             let transaction = replacement(name, record.clone(), revision);
-            let (response, was_resent) = self.etcd.transact_with_retries(transaction).await?;
+            let (response, was_resent) = self.etcd.transact_fenced(transaction).await?;
             let next_revision = response.header.unwrap_or_default().revision;
             let Some(found) = first_key(response) else {
                 return Ok(());

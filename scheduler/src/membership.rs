@@ -17,7 +17,7 @@ use crate::{
     Flags,
     dispatcher::Events,
     etcd::{
-        Client, Lease, Watch,
+        Client, Lease, Watch, fence,
         request::{expect, put_despite_alarm},
     },
     events,
@@ -191,7 +191,8 @@ impl Membership {
             Step::Update { previous, value } => {
                 let transaction = TxnRequest {
                     compare: vec![expect(key.clone(), TargetUnion::Value(previous.into()))],
-                    success: vec![put_despite_alarm(key, value, lease)],
+                    // A replica that was cut off cannot raise the fence behind its own writes.
+                    success: vec![put_despite_alarm(key, value, lease), fence::raise()],
                     failure: Vec::new(),
                 };
                 self.etcd.transact(transaction).await?;

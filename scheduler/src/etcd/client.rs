@@ -25,6 +25,7 @@ use tonic::{
 
 use super::{
     credentials::{Authenticated, Credentials},
+    fence,
     request::{end, expect, first_key, get, put},
 };
 
@@ -34,6 +35,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 /// is on its way to a leader that dies is lost, and etcd says so after 7 s; the next attempt finds the new
 /// leader.
 const FIRST_TRANSACTION_TIMEOUT: Duration = Duration::from_secs(2);
+/// The number of times that the fence can stop a transaction before it fails.
+const MAX_FENCED_ATTEMPTS: usize = 20;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// A connection is dead if a ping has no answer. etcd allows one every 5 s.
 const PING_INTERVAL: Duration = Duration::from_secs(10);
@@ -106,12 +109,12 @@ impl Client {
     ) -> Result<bool, Status> {
         let (key, value) = (Bytes::from(key), Bytes::from(value));
         let is_new = expect(key.clone(), TargetUnion::CreateRevision(0));
-        let created = self.transact(TxnRequest {
+        let created = self.transact_fenced(TxnRequest {
             compare: vec![is_new],
             success: vec![put(key.clone(), value.clone(), lease)],
             failure: vec![get(key)],
         });
-        let created = created.await?;
+        let (created, _) = created.await?;
         // An attempt whose answer was lost may have written it.
         Ok(created.succeeded || first_key(created).is_some_and(|found| found.value == value))
     }
@@ -179,30 +182,51 @@ impl Client {
     /// # Errors
     /// If etcd rejects the transaction.
     pub(crate) async fn transact(&self, transaction: TxnRequest) -> Result<TxnResponse, Status> {
-        Ok(self.transact_with_retries(transaction).await?.0)
+        self.send(|_| transaction.clone()).await
     }
 
-    /// Executes a transaction, and also returns whether it was sent more than once. In that case
-    /// an earlier attempt may have been applied.
+    /// Executes a transaction such that no attempt is applied after this call has returned `Ok`.
+    /// Also returns whether an attempt timed out, in which case it may have been applied.
     ///
     /// # Errors
-    /// If etcd rejects the transaction.
-    pub(crate) async fn transact_with_retries(
+    /// If etcd rejects the transaction, and `UNAVAILABLE` if the [`fence`] keeps stopping it.
+    pub(crate) async fn transact_fenced(
         &self,
         transaction: TxnRequest,
     ) -> Result<(TxnResponse, bool), Status> {
-        let (mut wait, mut attempts) = (FIRST_TRANSACTION_TIMEOUT, 0_u64);
+        let mut was_resent = false;
+        for _ in 0..MAX_FENCED_ATTEMPTS {
+            let mut revision = 0;
+            let response = self.send(|is_resend| {
+                was_resent |= is_resend;
+                revision = self.last_seen_revision();
+                fence::attempt(transaction.clone(), revision, is_resend)
+            });
+            let response = response.await?;
+            if let Some(response) = fence::response(&transaction, revision, response) {
+                return Ok((response, was_resent));
+            }
+        }
+        Err(Status::unavailable("etcd is recovering from timeouts"))
+    }
+
+    /// Sends attempts until one gets a response. `attempt` receives whether it is a resend.
+    async fn send(
+        &self,
+        mut attempt: impl FnMut(bool) -> TxnRequest,
+    ) -> Result<TxnResponse, Status> {
+        let (mut wait, mut is_resend) = (FIRST_TRANSACTION_TIMEOUT, false);
         let response = self.retry(|| {
-            let (mut kv, transaction) = (self.kv(), transaction.clone());
+            let (mut kv, transaction) = (self.kv(), attempt(is_resend));
             let response = timeout(wait, async move { kv.txn(transaction).await });
-            (wait, attempts) = (REQUEST_TIMEOUT.min(wait * 2), attempts + 1);
+            (wait, is_resend) = (REQUEST_TIMEOUT.min(wait * 2), true);
             response.map(|response| {
                 response.unwrap_or_else(|_| Err(Status::deadline_exceeded("etcd timed out")))
             })
         });
         let response = response.await?;
         self.observe(response.header);
-        Ok((response, attempts > 1))
+        Ok(response)
     }
 
     pub(super) fn observe(&self, header: Option<ResponseHeader>) {

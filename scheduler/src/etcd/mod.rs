@@ -7,6 +7,7 @@ mod credentials;
 pub(crate) mod data_dir;
 mod defragment;
 mod external;
+pub(crate) mod fence;
 mod in_process;
 mod launcher;
 mod lease;

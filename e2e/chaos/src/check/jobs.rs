@@ -24,9 +24,6 @@ struct Job<'h> {
     name: &'h str,
     ticks: Ticks,
     is_acknowledged: bool,
-    /// The scheduler resends a write that times out. etcd can still apply the first attempt after
-    /// the recovery, which creates a finished job again (ADR 17).
-    was_requested_during_fault: bool,
     /// Deliveries that were neither early nor repeats.
     delivered: u64,
     /// Repeats, by the number of faults that had been injected.
@@ -42,8 +39,7 @@ impl<'h> Jobs<'h> {
         match event {
             Event::Requested { job, ticks } => {
                 report.counts.requested += 1;
-                self.jobs
-                    .insert(job, Job::new(job, *ticks, report.fault.is_some()));
+                self.jobs.insert(job, Job::new(job, *ticks));
             }
             Event::Acknowledged { job } => self.update(job, |job| job.acknowledge(report)),
             Event::Delivered { job, .. } => self.update(job, |job| job.deliver(report)),
@@ -75,12 +71,11 @@ impl<'h> Jobs<'h> {
 // === impl Job ===
 
 impl<'h> Job<'h> {
-    fn new(name: &'h str, ticks: Ticks, was_requested_during_fault: bool) -> Self {
+    fn new(name: &'h str, ticks: Ticks) -> Self {
         Self {
             name,
             ticks,
             is_acknowledged: false,
-            was_requested_during_fault,
             delivered: 0,
             repeats: BTreeMap::new(),
             counts: BTreeMap::new(),
@@ -110,7 +105,7 @@ impl<'h> Job<'h> {
         report.counts.repeats += 1;
         let repeats = self.repeats.entry(report.counts.faults).or_default();
         *repeats += 1;
-        if report.fault.is_none() && !self.was_requested_during_fault {
+        if report.fault.is_none() {
             let detail = "was repeated, or came early, without a fault";
             self.violate(report, Rule::BoundedRepeats, detail);
         } else if *repeats == REPEATS_PER_FAULT + 1 {

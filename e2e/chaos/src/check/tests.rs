@@ -138,13 +138,6 @@ fn a_repeat_needs_a_fault() {
 }
 
 #[test]
-fn a_request_during_a_fault_may_arrive_again_after_the_recovery() {
-    let fault = [injected(0), (1, requested(None)), delivered(10)];
-    let recovery = [(20, Event::Recovered), delivered(30)];
-    assert_eq!(rules(&report(fault.into_iter().chain(recovery))), []);
-}
-
-#[test]
 fn each_fault_allows_two_repeats() {
     let fault = |repeats| std::iter::once(injected(10)).chain(vec![delivered(10); repeats]);
     let with = |first, second| {
