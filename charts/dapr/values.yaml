@@ -328,9 +328,9 @@ dapr_scheduler:
   etcdSpaceQuota: 9.2E
   # Most bytes that the jobs and reminders of a namespace take, such as 4Gi; 1Gi when empty.
   namespaceSpaceQuota: ""
-  # Maximum size of all jobs above 64 KiB in one namespace; 128Mi when empty.
+  # Maximum size of all jobs above 64 KiB in one namespace; 64Mi when empty.
   namespaceLargeJobQuota: ""
-  # Maximum bytes per second that one namespace writes; 4Mi when empty.
+  # Maximum bytes per second that one namespace writes; 2Mi when empty.
   namespaceWriteRate: ""
   # Maximum bytes per second that one namespace gets or lists; 16Mi when empty.
   namespaceReadRate: ""

@@ -16,10 +16,10 @@ pub struct LimitFlags {
     /// Limit the bytes that the jobs of a namespace occupy
     #[arg(long, default_value = "1Gi")]
     namespace_space_quota: Quantity,
-    /// Limit the bytes that the jobs of a namespace larger than 64 KiB occupy [default: 128Mi with mTLS, otherwise unlimited]
+    /// Limit the bytes that the jobs of a namespace larger than 64 KiB occupy [default: 64Mi with mTLS, otherwise unlimited]
     #[arg(long)]
     namespace_large_job_quota: Option<Quantity>,
-    /// Limit the bytes per second that a namespace writes, not counting the first KiB of each job [default: 4Mi with mTLS, otherwise unlimited]
+    /// Limit the bytes per second that a namespace writes, not counting the first KiB of each job [default: 2Mi with mTLS, otherwise unlimited]
     #[arg(long)]
     namespace_write_rate: Option<Quantity>,
     /// Limit the bytes per second that a namespace gets or lists [default: 16Mi with mTLS, otherwise unlimited]
@@ -57,9 +57,9 @@ impl LimitFlags {
         Limits {
             space: Space {
                 total: bytes(self.namespace_space_quota),
-                large: or_default(self.namespace_large_job_quota, 128),
+                large: or_default(self.namespace_large_job_quota, 64),
             },
-            write_rate: or_default(self.namespace_write_rate, 4),
+            write_rate: or_default(self.namespace_write_rate, 2),
             read_rate: or_default(self.namespace_read_rate, 16),
             responses: or_default(self.namespace_response_quota, 32),
             in_flight: bytes(self.namespace_in_flight_quota),

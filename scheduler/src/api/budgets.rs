@@ -277,7 +277,7 @@ mod tests {
                 .unwrap();
             written += 3;
         }
-        assert!((400..420).contains(&written), "{written} MiB in 300 s");
+        assert!((200..215).contains(&written), "{written} MiB in 300 s");
     }
 
     #[tokio::test(start_paused = true)]
@@ -287,7 +287,7 @@ mod tests {
         let mut flood = futures::future::join_all(flood).await;
         let Refusal(status) = flood.pop().unwrap().unwrap_err();
         assert_eq!(status.code(), Code::Unavailable, "workflows retry");
-        assert!(status.message().ends_with("--namespace-write-rate=4Mi"));
+        assert!(status.message().ends_with("--namespace-write-rate=2Mi"));
 
         let start = Instant::now();
         budgets

@@ -51,7 +51,8 @@ impl Capacity {
         }
     }
 
-    /// Accounts for a job of `bytes` that is about to be written.
+    /// Accounts for a job of `bytes` that is about to be written. Waits while the padding of the
+    /// Raft log lags behind the writes.
     ///
     /// # Errors
     /// `RESOURCE_EXHAUSTED` if the member has reached its soft limit.
@@ -63,9 +64,9 @@ impl Capacity {
             }
         }
         self.state.lock().estimate.admit(bytes as u64);
-        for () in std::iter::repeat_n((), padding(bytes)) {
-            // A full queue already holds enough entries to replace the whole log.
-            let _ = self.padding.try_send(());
+        for _ in 0..padding(bytes) {
+            // The queue is closed only while the process exits.
+            let _ = self.padding.send(()).await;
         }
         Ok(())
     }

@@ -20,8 +20,8 @@ use crate::{events, flags::EtcdFlags};
 const INTERVAL: Duration = Duration::from_secs(2);
 /// The additional pause after a failure. A failed defragmentation also pauses the member.
 const RETRY_INTERVAL: Duration = Duration::from_secs(8);
-/// The most empty Raft log entries that can be pending: the length of etcd's log by default.
-const MAX_PADDING: usize = 10_000;
+/// The most empty Raft log entries that can be pending: those of one job of 4 MiB.
+const MAX_PADDING: usize = 512;
 /// The number of empty entries that are appended concurrently, so that they share an fsync.
 const PADDING_CONCURRENCY: usize = 64;
 /// A key that does not exist. Deleting it appends a log entry and creates no revision.

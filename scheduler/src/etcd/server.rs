@@ -241,6 +241,8 @@ impl Server {
             .args(joining.into_iter().flatten())
             // Variables are flags to etcd.
             .env_clear()
+            // By default the heap grows to twice the live data, which includes the Raft log.
+            .env("GOGC", "50")
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .kill_on_drop(true);
