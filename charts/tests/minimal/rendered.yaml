@@ -222,7 +222,7 @@ metadata:
 rules:
   - apiGroups: [""]
     resources: [namespaces]
-    verbs: [list, watch]
+    verbs: [get, list, watch]
 ---
 # Source: dapr/charts/dapr_rbac/templates/sentry.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -397,6 +397,13 @@ rules:
   - apiGroups: [""]
     resources: [configmaps]
     resourceNames: [dapr-trust-bundle]
+    verbs: [get]
+  - apiGroups: [events.k8s.io]
+    resources: [events]
+    verbs: [create]
+  - apiGroups: [apps]
+    resources: [statefulsets]
+    resourceNames: [dapr-scheduler-server]
     verbs: [get]
 ---
 # Source: dapr/charts/dapr_rbac/templates/sentry.yaml
@@ -728,9 +735,9 @@ spec:
             httpGet:
               path: /livez
               port: 8080
-            failureThreshold: 5
-            initialDelaySeconds: 1
-            periodSeconds: 10
+            failureThreshold: 3
+            initialDelaySeconds: 10
+            periodSeconds: 5
             terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
           readinessProbe:
@@ -833,9 +840,9 @@ spec:
             httpGet:
               path: /livez
               port: 8080
-            failureThreshold: 5
-            initialDelaySeconds: 1
-            periodSeconds: 10
+            failureThreshold: 3
+            initialDelaySeconds: 10
+            periodSeconds: 5
             terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
           readinessProbe:
@@ -938,9 +945,9 @@ spec:
             - --etcd-space-quota=9.2E
             - --etcd-compaction-mode=revision
             - --etcd-compaction-retention=10000
-            - --etcd-snapshot-count=100000
+            - --etcd-snapshot-count=5000
             - --etcd-max-snapshots=10
-            - --etcd-max-wals=10
+            - --etcd-max-wals=5
             - --etcd-backend-batch-limit=10000
             - --etcd-backend-batch-interval=100ms
             - --etcd-max-txn-ops=10000
@@ -952,12 +959,21 @@ spec:
             - --trust-anchors-file=/var/run/secrets/dapr.io/tls/ca.crt
             - --sentry-address=sentry.example:443
             - --mode=kubernetes
+            - --etcd-stateful-set=dapr-scheduler-server
             - --workers=2048
           env:
             - name: SCHEDULER_ID
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
+            - name: POD_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.name
+            - name: POD_UID
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.uid
             - name: NAMESPACE
               valueFrom:
                 fieldRef:
@@ -987,9 +1003,9 @@ spec:
             httpGet:
               path: /livez
               port: 8080
-            failureThreshold: 5
-            initialDelaySeconds: 1
-            periodSeconds: 10
+            failureThreshold: 3
+            initialDelaySeconds: 10
+            periodSeconds: 5
             terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
           readinessProbe:
@@ -1044,3 +1060,63 @@ webhooks:
     timeoutSeconds: 2
     sideEffects: None
     admissionReviewVersions: [v1]
+---
+# Source: dapr/charts/dapr_rbac/templates/webhook_policy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: dapr-webhook-configurations
+  labels:
+    app.kubernetes.io/component: 'rbac'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.2-trilby.2'
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [admissionregistration.k8s.io]
+        apiVersions: [v1]
+        resources: [mutatingwebhookconfigurations, validatingwebhookconfigurations]
+        operations: [UPDATE]
+  matchConditions:
+    - name: by-the-control-plane
+      expression: >-
+        request.userInfo.username in ['system:serviceaccount:dapr-system:dapr-injector', 'system:serviceaccount:dapr-system:dapr-operator']
+  variables:
+    - {name: new, expression: "object.webhooks[0]"}
+    - {name: old, expression: "oldObject.webhooks[0]"}
+  validations:
+    - expression: >-
+        size(object.webhooks) == 1 && size(oldObject.webhooks) == 1
+        && variables.new.?name == variables.old.?name
+        && variables.new.?clientConfig.?url == variables.old.?clientConfig.?url
+        && variables.new.?clientConfig.?service == variables.old.?clientConfig.?service
+        && variables.new.?rules == variables.old.?rules
+        && variables.new.?namespaceSelector == variables.old.?namespaceSelector
+        && variables.new.?objectSelector == variables.old.?objectSelector
+        && variables.new.?matchConditions == variables.old.?matchConditions
+        && variables.new.?matchPolicy == variables.old.?matchPolicy
+        && variables.new.?failurePolicy == variables.old.?failurePolicy
+        && variables.new.?reinvocationPolicy == variables.old.?reinvocationPolicy
+        && variables.new.?sideEffects == variables.old.?sideEffects
+        && variables.new.?timeoutSeconds == variables.old.?timeoutSeconds
+        && variables.new.?admissionReviewVersions == variables.old.?admissionReviewVersions
+      message: the Dapr control plane may change only clientConfig.caBundle of its webhook
+      reason: Forbidden
+---
+# Source: dapr/charts/dapr_rbac/templates/webhook_policy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: dapr-webhook-configurations
+  labels:
+    app.kubernetes.io/component: 'rbac'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.2-trilby.2'
+spec:
+  policyName: dapr-webhook-configurations
+  validationActions: [Deny]

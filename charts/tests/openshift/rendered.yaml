@@ -251,7 +251,7 @@ metadata:
 rules:
   - apiGroups: [""]
     resources: [namespaces]
-    verbs: [list, watch]
+    verbs: [get, list, watch]
 ---
 # Source: dapr/charts/dapr_rbac/templates/sentry.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -447,6 +447,9 @@ rules:
     resources: [configmaps]
     resourceNames: [dapr-trust-bundle]
     verbs: [get]
+  - apiGroups: [events.k8s.io]
+    resources: [events]
+    verbs: [create]
 ---
 # Source: dapr/charts/dapr_rbac/templates/scheduler.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -464,6 +467,13 @@ rules:
   - apiGroups: [""]
     resources: [configmaps]
     resourceNames: [dapr-trust-bundle]
+    verbs: [get]
+  - apiGroups: [events.k8s.io]
+    resources: [events]
+    verbs: [create]
+  - apiGroups: [apps]
+    resources: [statefulsets]
+    resourceNames: [dapr-scheduler-server]
     verbs: [get]
 ---
 # Source: dapr/charts/dapr_rbac/templates/sentry.yaml
@@ -978,9 +988,9 @@ spec:
             httpGet:
               path: /livez
               port: 8080
-            failureThreshold: 5
-            initialDelaySeconds: 1
-            periodSeconds: 10
+            failureThreshold: 3
+            initialDelaySeconds: 10
+            periodSeconds: 5
             terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
           readinessProbe:
@@ -1102,9 +1112,9 @@ spec:
             httpGet:
               path: /livez
               port: 8080
-            failureThreshold: 5
-            initialDelaySeconds: 1
-            periodSeconds: 10
+            failureThreshold: 3
+            initialDelaySeconds: 10
+            periodSeconds: 5
             terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
           readinessProbe:
@@ -1224,6 +1234,8 @@ spec:
               value: "true"
             - name: SIDECAR_RUN_AS_NON_ROOT
               value: "true"
+            - name: SIDECAR_TERMINATION_MESSAGE_POLICY
+              value: "FallbackToLogsOnError"
           ports:
             - name: https
               containerPort: 4000
@@ -1245,9 +1257,9 @@ spec:
             httpGet:
               path: /livez
               port: 8080
-            failureThreshold: 5
-            initialDelaySeconds: 1
-            periodSeconds: 10
+            failureThreshold: 3
+            initialDelaySeconds: 10
+            periodSeconds: 5
             terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
           readinessProbe:
@@ -1337,6 +1349,7 @@ spec:
             - --keepalive-timeout=3s
             - --disseminate-timeout=8s
             - --disseminate-coalesce-window=0s
+            - --unreachable-host-timeout=2m
             - --shutdown-delay-duration=6s
             - --enable-metrics
             - --metrics-port
@@ -1352,6 +1365,14 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
+            - name: POD_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.name
+            - name: POD_UID
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.uid
             - name: NAMESPACE
               valueFrom:
                 fieldRef:
@@ -1380,9 +1401,9 @@ spec:
             httpGet:
               path: /livez
               port: 8080
-            failureThreshold: 5
-            initialDelaySeconds: 1
-            periodSeconds: 10
+            failureThreshold: 3
+            initialDelaySeconds: 10
+            periodSeconds: 5
             terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
           readinessProbe:
@@ -1502,9 +1523,9 @@ spec:
             - --etcd-space-quota=9.2E
             - --etcd-compaction-mode=revision
             - --etcd-compaction-retention=10000
-            - --etcd-snapshot-count=100000
+            - --etcd-snapshot-count=5000
             - --etcd-max-snapshots=10
-            - --etcd-max-wals=10
+            - --etcd-max-wals=5
             - --etcd-backend-batch-limit=10000
             - --etcd-backend-batch-interval=100ms
             - --etcd-max-txn-ops=10000
@@ -1516,12 +1537,21 @@ spec:
             - --trust-anchors-file=/var/run/secrets/dapr.io/tls/ca.crt
             - --sentry-address=dapr-sentry.dapr-system.svc.cluster.local:443
             - --mode=kubernetes
+            - --etcd-stateful-set=dapr-scheduler-server
             - --workers=2048
           env:
             - name: SCHEDULER_ID
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
+            - name: POD_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.name
+            - name: POD_UID
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.uid
             - name: NAMESPACE
               valueFrom:
                 fieldRef:
@@ -1552,9 +1582,9 @@ spec:
             httpGet:
               path: /livez
               port: 8080
-            failureThreshold: 5
-            initialDelaySeconds: 1
-            periodSeconds: 10
+            failureThreshold: 3
+            initialDelaySeconds: 10
+            periodSeconds: 5
             terminationGracePeriodSeconds: 2
             timeoutSeconds: 10
           readinessProbe:
@@ -1690,3 +1720,63 @@ spec:
     allowedClockSkew: "15m"
     controlPlaneTrustDomain: "cluster.local"
     sentryAddress: "dapr-sentry.dapr-system.svc.cluster.local:443"
+---
+# Source: dapr/charts/dapr_rbac/templates/webhook_policy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: dapr-webhook-configurations
+  labels:
+    app.kubernetes.io/component: 'rbac'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.2-trilby.2'
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [admissionregistration.k8s.io]
+        apiVersions: [v1]
+        resources: [mutatingwebhookconfigurations, validatingwebhookconfigurations]
+        operations: [UPDATE]
+  matchConditions:
+    - name: by-the-control-plane
+      expression: >-
+        request.userInfo.username in ['system:serviceaccount:dapr-system:dapr-injector', 'system:serviceaccount:dapr-system:dapr-operator']
+  variables:
+    - {name: new, expression: "object.webhooks[0]"}
+    - {name: old, expression: "oldObject.webhooks[0]"}
+  validations:
+    - expression: >-
+        size(object.webhooks) == 1 && size(oldObject.webhooks) == 1
+        && variables.new.?name == variables.old.?name
+        && variables.new.?clientConfig.?url == variables.old.?clientConfig.?url
+        && variables.new.?clientConfig.?service == variables.old.?clientConfig.?service
+        && variables.new.?rules == variables.old.?rules
+        && variables.new.?namespaceSelector == variables.old.?namespaceSelector
+        && variables.new.?objectSelector == variables.old.?objectSelector
+        && variables.new.?matchConditions == variables.old.?matchConditions
+        && variables.new.?matchPolicy == variables.old.?matchPolicy
+        && variables.new.?failurePolicy == variables.old.?failurePolicy
+        && variables.new.?reinvocationPolicy == variables.old.?reinvocationPolicy
+        && variables.new.?sideEffects == variables.old.?sideEffects
+        && variables.new.?timeoutSeconds == variables.old.?timeoutSeconds
+        && variables.new.?admissionReviewVersions == variables.old.?admissionReviewVersions
+      message: the Dapr control plane may change only clientConfig.caBundle of its webhook
+      reason: Forbidden
+---
+# Source: dapr/charts/dapr_rbac/templates/webhook_policy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: dapr-webhook-configurations
+  labels:
+    app.kubernetes.io/component: 'rbac'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.2-trilby.2'
+spec:
+  policyName: dapr-webhook-configurations
+  validationActions: [Deny]
