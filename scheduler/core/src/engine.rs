@@ -198,11 +198,18 @@ impl Engine {
     /// Hands over a deferred job of a namespace, for a consumer that `has_room` accepts.
     pub fn next_deferred(
         &mut self,
+        now: Timestamp,
         namespace: &str,
         has_room: impl Fn(&str) -> bool,
     ) -> Option<Trigger> {
-        let version = self.deferred.pop(namespace, has_room)?;
-        self.hand_over(version)
+        loop {
+            let (due, version) = self.deferred.pop(namespace, &has_room)?;
+            if due <= now {
+                return self.hand_over(version);
+            }
+            // The clock was set back while the job was deferred.
+            self.enqueue(&version.name);
+        }
     }
 
     /// Returns true if all jobs are loaded and no other replica can own them.

@@ -209,7 +209,7 @@ impl Scheduler {
         for namespace in std::mem::take(&mut self.refunded) {
             while self.windows.namespace_has_room(&namespace) {
                 let has_room = |consumer: &str| self.windows.consumer_has_room(consumer);
-                let Some(trigger) = self.engine.next_deferred(&namespace, has_room) else {
+                let Some(trigger) = self.engine.next_deferred(now, &namespace, has_room) else {
                     break;
                 };
                 self.fire(now, trigger);

@@ -42,7 +42,7 @@ impl Deferred {
         &mut self,
         namespace: &str,
         has_room: impl Fn(&str) -> bool,
-    ) -> Option<Version> {
+    ) -> Option<(Timestamp, Version)> {
         let prefixes = name::of_namespace(namespace);
         let mut queues = prefixes.iter().flat_map(|prefix| {
             let from = (Bound::Included(prefix.as_str()), Bound::Unbounded);
@@ -52,6 +52,6 @@ impl Deferred {
         let (consumer, queue) = queues.find(|(consumer, _)| has_room(consumer))?;
         let (consumer, job) = (consumer.clone(), queue.first()?.clone());
         self.remove(&consumer, &job);
-        Some(job.1)
+        Some(job)
     }
 }

@@ -282,7 +282,9 @@ impl Simulation {
             }
         }
         let clock = self.clock(replica);
-        let wait = self.replicas[replica].scheduler.wait(clock).as_millis();
+        // Rounded up, as Tokio's timer does. The virtual clock would otherwise stand still.
+        let wait = self.replicas[replica].scheduler.wait(clock);
+        let wait = wait.as_nanos().div_ceil(1_000_000);
         let wake = self.now + Millis::try_from(wait).expect("a second at most");
         let found = &mut self.replicas[replica];
         if found.wake.is_none_or(|earlier| wake < earlier) {
