@@ -21,8 +21,11 @@ pub(crate) fn etcd_restarted(events: &PodEvents, cause: &str) {
     events.warning("Store", "EtcdRestarted", note);
 }
 
-/// Not logged, because a tenant can cause this at any rate. The caller receives the same text.
-pub(crate) fn namespace_limit_reached(events: &PodEvents, explanation: &str) {
+/// A tenant can cause this at any rate, so the caller decides whether it is logged.
+pub(crate) fn namespace_limit_reached(events: &PodEvents, explanation: &str, is_logged: bool) {
+    if is_logged {
+        tracing::warn!(explanation, "a namespace has reached a limit");
+    }
     events.warning("Admit", "NamespaceLimitReached", explanation);
 }
 

@@ -48,6 +48,21 @@ pub(crate) struct Limits {
 // === impl LimitFlags ===
 
 impl LimitFlags {
+    /// Returns the command-line arguments that set these limits.
+    pub fn arguments(&self) -> impl Iterator<Item = String> {
+        let flags = [
+            ("space-quota", Some(self.namespace_space_quota)),
+            ("large-job-quota", self.namespace_large_job_quota),
+            ("write-rate", self.namespace_write_rate),
+            ("read-rate", self.namespace_read_rate),
+            ("response-quota", self.namespace_response_quota),
+            ("in-flight-quota", Some(self.namespace_in_flight_quota)),
+        ];
+        let argument =
+            |(name, value): (_, Option<_>)| Some(format!("--namespace-{name}={}", value?));
+        flags.into_iter().filter_map(argument)
+    }
+
     /// Without mTLS a client can claim any namespace, so the limits that only separate tenants
     /// apply only if their flags are set.
     pub(crate) fn limits(&self, has_mtls: bool) -> Limits {

@@ -7,6 +7,7 @@ use std::{
 
 use clap::Args;
 use config::GoDuration;
+use scheduler::LimitFlags;
 
 use crate::peers::{Peers, address};
 
@@ -49,6 +50,8 @@ pub(crate) struct Settings<'s> {
     pub(crate) peers: Option<&'s Peers>,
     /// Overrides placement's default of `--unreachable-host-timeout`.
     pub(crate) unreachable_host_timeout: Option<GoDuration>,
+    /// Overrides the scheduler's limits for each namespace.
+    pub(crate) limits: Option<&'s LimitFlags>,
 }
 
 /// Who gets certificates.
@@ -142,6 +145,8 @@ impl Settings<'_> {
                 ),
             ],
         });
+        let limits = self.limits.into_iter().flat_map(LimitFlags::arguments);
+        line.extend(limits.map(OsString::from));
         line
     }
 

@@ -12,6 +12,7 @@ use anyhow::{Context, Result, anyhow, ensure};
 use clap::{Args, Parser, error::ContextKind};
 use config::GoDuration;
 use identity_core::Workload;
+use scheduler::LimitFlags;
 use serde_json::{Map, Value};
 use tokio::runtime::Builder;
 
@@ -112,6 +113,8 @@ struct Config {
     insecure_any_identity: bool,
     #[command(flatten)]
     ports: Ports,
+    #[command(flatten)]
+    limits: LimitFlags,
     /// Least severe level to log on standard error
     #[arg(long, default_value = "info")]
     log_level: String,
@@ -321,6 +324,7 @@ impl Config {
             }),
             peers,
             unreachable_host_timeout: self.unreachable_host_timeout,
+            limits: Some(&self.limits),
         }
     }
 }
@@ -364,6 +368,13 @@ fn text_of(value: &Value) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_limits_of_a_namespace_reach_the_scheduler() {
+        let config = Config::parse_file("namespace-write-rate: 8Mi\n").unwrap();
+        let line = config.settings(None).command_lines().scheduler;
+        assert!(line.contains(&"--namespace-write-rate=8Mi".into()));
+    }
 
     #[test]
     fn settings_have_the_names_of_flags() {

@@ -25,6 +25,8 @@ const MAX_DELAY: Duration = Duration::from_secs(5);
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The delay before a request is refused, so that a client that retries at once uses little CPU.
 const REFUSAL_DELAY: Duration = Duration::from_secs(1);
+/// The shortest time between two log lines about refusals.
+const LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// The number of writes that one namespace can have in etcd's queue. The writes of other
 /// namespaces wait behind at most this many.
 const MAX_WRITES: usize = 128;
@@ -50,6 +52,8 @@ pub(crate) struct Budgets {
     usage: Arc<Mutex<Usage>>,
     hosts: Hosts,
     pod_events: PodEvents,
+    /// The earliest time at which another refusal is logged.
+    next_log: Mutex<Instant>,
     write_rate: Rate,
     read_rate: Rate,
     writes: Quota<String>,
@@ -85,6 +89,7 @@ impl Budgets {
             usage,
             hosts,
             pod_events,
+            next_log: Mutex::new(Instant::now()),
             write_rate: Rate::new("namespace-write-rate", limits.write_rate),
             read_rate: Rate::new("namespace-read-rate", limits.read_rate),
             writes: Quota::new(MAX_WRITES),
@@ -161,9 +166,18 @@ impl Budgets {
 
     /// Reports a refusal and returns the status for the client, after [`REFUSAL_DELAY`].
     pub(super) async fn refuse(&self, Refusal(status): Refusal) -> Status {
-        events::namespace_limit_reached(&self.pod_events, status.message());
+        events::namespace_limit_reached(&self.pod_events, status.message(), self.may_log());
         sleep(REFUSAL_DELAY).await;
         status
+    }
+
+    fn may_log(&self) -> bool {
+        let (mut next_log, now) = (self.next_log.lock(), Instant::now());
+        let is_due = *next_log <= now;
+        if is_due {
+            *next_log = now + LOG_INTERVAL;
+        }
+        is_due
     }
 
     fn check_space(&self, name: &str, size: usize) -> Result<(), Refusal> {

@@ -94,6 +94,7 @@ impl Flags {
             }),
             peers: None,
             unreachable_host_timeout: None,
+            limits: None,
         }
     }
 }
