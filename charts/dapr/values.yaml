@@ -354,9 +354,9 @@ dapr_scheduler:
   etcdEmbed: true
   etcdClientEndpoints: []
   etcdClientUsername: ""
-  # The chart stores this password in the Secret dapr-scheduler-etcd-client. Restart the scheduler after changing it.
+  # As in Dapr's chart, every user who can read the scheduler's pods can read this password. Prefer etcdClientPasswordSecret.
   etcdClientPassword: ""
-  # Name of an existing Secret with the key password. Takes precedence over etcdClientPassword, and keeps the password out of Helm's values.
+  # Name of an existing Secret with the key password. Takes precedence over etcdClientPassword. Restart the scheduler after changing the Secret.
   etcdClientPasswordSecret: ""
   # A Secret with ca.crt, tls.crt and tls.key, for endpoints that are https.
   etcdClientTLSSecret: ""

@@ -24,6 +24,11 @@
 - --etcd-client-username
 - {{ . | quote }}
 {{- end }}
+{{- /* Dapr's integration suite requires this value to become an argument. */}}
+{{- if and .etcdClientPassword (not .etcdClientPasswordSecret) }}
+- --etcd-client-password
+- {{ .etcdClientPassword | quote }}
+{{- end }}
 {{- if .etcdClientTLSSecret }}
 - --etcd-client-ca-file=/var/run/secrets/dapr.io/etcd/ca.crt
 - --etcd-client-cert-file=/var/run/secrets/dapr.io/etcd/tls.crt
@@ -31,13 +36,13 @@
 {{- end }}
 {{- end }}
 
-{{- /* The password comes from a Secret, because every user who can read pods can read their arguments. */}}
+{{- /* The password should come from a Secret, because every user who can read pods can read their arguments. */}}
 {{- define "scheduler.passwordEnv" -}}
-{{- if or .etcdClientPasswordSecret .etcdClientPassword }}
+{{- with .etcdClientPasswordSecret }}
 - name: ETCD_CLIENT_PASSWORD
   valueFrom:
     secretKeyRef:
-      name: {{ .etcdClientPasswordSecret | default "dapr-scheduler-etcd-client" | quote }}
+      name: {{ . | quote }}
       key: password
 {{- end }}
 {{- end }}
