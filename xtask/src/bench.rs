@@ -11,7 +11,7 @@ use crate::build::{self, Profile};
 /// How long to look, and at what.
 #[derive(Debug, Args)]
 pub(crate) struct Bench {
-    /// How many seconds each service rests before its memory is read
+    /// How many seconds each service rests before its memory is read, or each load of workflows lasts
     #[arg(long, default_value_t = 20)]
     seconds: u64,
     /// Only these services; all if none is named. `proxy` and `console` are measured alone, for Dapr has
@@ -21,12 +21,19 @@ pub(crate) struct Bench {
     /// Measure instead what silent connections to each port take from honest clients
     #[arg(long)]
     flood: bool,
+    /// Measure whole workflows through daprd instead
+    #[arg(long, conflicts_with = "flood")]
+    workflows: bool,
 }
 
 /// Measures.
 pub(crate) fn run(workspace: &Path, bench: &Bench) -> Result<()> {
     if bench.flood {
         return start(workspace, &["flood".into()]);
+    }
+    if bench.workflows {
+        let seconds = format!("--load-seconds={}", bench.seconds);
+        return start(workspace, &[seconds, "workflows".into()]);
     }
     let mut arguments = vec![format!("--seconds={}", bench.seconds)];
     let alone = |service: &&String| ["proxy", "console", "standalone"].contains(&service.as_str());

@@ -39,6 +39,8 @@ pub(crate) enum Mode {
     Standalone,
     /// Measure the console of a big cluster
     Console,
+    /// Measure whole workflows through daprd on each control plane
+    Workflows,
     /// Measure what silent connections take from honest clients
     Flood(Flood),
 }

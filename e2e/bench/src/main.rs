@@ -29,6 +29,7 @@ mod service;
 mod stage;
 mod standalone;
 mod webhook;
+mod workflows;
 
 use anyhow::{Result, bail};
 use clap::Parser;
@@ -57,6 +58,7 @@ async fn run(flags: &flags::Flags) -> Result<()> {
         Some(flags::Mode::Proxy) => proxy::run(&flags.workspace, flags.load().as_secs()).await,
         Some(flags::Mode::Standalone) => standalone::run(&flags.workspace, flags.rest()).await,
         Some(flags::Mode::Console) => console::run(&flags.workspace, flags.rest()).await,
+        Some(flags::Mode::Workflows) => workflows::run(&flags.workspace, flags.load()).await,
         Some(flags::Mode::Flood(flood)) => flood::run(&flags.workspace, flood).await,
         None => report::run(flags).await,
     }

@@ -2,7 +2,7 @@
 
 use std::{
     fs::{self, File},
-    path::PathBuf,
+    path::{Path, PathBuf},
     process::{Child, Command, Stdio},
     time::{Duration, Instant},
 };
@@ -38,6 +38,21 @@ pub(crate) struct Running {
 // === impl Launch ===
 
 impl Launch {
+    /// Describes a program outside Kubernetes, with `directory` as its home and for its log.
+    /// `arguments` are separated by whitespace.
+    pub(crate) fn in_directory(program: &Path, directory: &Path, arguments: &str) -> Self {
+        let name = program.file_name().unwrap_or_default();
+        Self {
+            program: program.to_owned(),
+            arguments: arguments.split_whitespace().map(str::to_owned).collect(),
+            environment: vec![
+                ("HOME".into(), directory.display().to_string()),
+                ("NAMESPACE".into(), "default".into()),
+            ],
+            log: directory.join(name).with_extension("log"),
+        }
+    }
+
     pub(crate) fn start(&self) -> Result<Running> {
         let name = self.program.display().to_string();
         let log = File::create(&self.log).with_context(|| format!("write the log of {name}"))?;

@@ -110,14 +110,9 @@ fn dapr(workspace: &Path, folder: &Path) -> Result<Vec<Process>> {
 fn launch(program: &Path, folder: &Path, arguments: &str, healthz: u16) -> Process {
     let name = program.file_name().unwrap_or_default();
     let launch = Launch {
-        program: program.to_owned(),
-        arguments: arguments.split_whitespace().map(str::to_owned).collect(),
-        environment: vec![
-            ("HOME".into(), folder.display().to_string()),
-            ("NAMESPACE".into(), "default".into()),
-        ],
         // Beside the folder of keys, for the original's sentry starts anew at each write in it.
         log: folder.with_extension(name),
+        ..Launch::in_directory(program, folder, arguments)
     };
     (launch, healthz)
 }
