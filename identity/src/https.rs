@@ -32,7 +32,10 @@ pub fn https_client(ca: Option<&[u8]>) -> io::Result<HttpsClient> {
         None => tls.with_native_roots()?,
     };
     let connector = HttpsConnectorBuilder::new().with_tls_config(tls.with_no_client_auth());
-    let connector = connector.https_or_http().enable_http1().build();
+    let mut tcp = HttpConnector::new();
+    tcp.enforce_http(false);
+    tcp.set_nodelay(true);
+    let connector = connector.https_or_http().enable_http1().wrap_connector(tcp);
     Ok(Client::builder(TokioExecutor::new()).build(connector))
 }
 

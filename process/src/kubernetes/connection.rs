@@ -58,6 +58,8 @@ type ResponseBody = UnsyncBoxBody<Bytes, BoxError>;
 pub(super) fn tcp() -> HttpConnector {
     let mut connector = HttpConnector::new();
     connector.enforce_http(false);
+    // A body would otherwise wait for the delayed acknowledgement of its headers, for 40 ms.
+    connector.set_nodelay(true);
     connector.set_connect_timeout(Some(PING_TIMEOUT));
     connector.set_keepalive(Some(PING_AFTER));
     connector.set_keepalive_interval(Some(PING_TIMEOUT / 3));
@@ -177,4 +179,19 @@ fn tls<C>(config: &Config, connector: C) -> Result<HttpsConnector<C>, ClientErro
         }
     };
     Ok(HttpsConnector::new(connector, tls, false, resolver))
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn connections_send_small_writes_at_once() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let uri = format!("https://{}", listener.local_addr().unwrap());
+        let connection = tcp().call(uri.parse().unwrap()).await.unwrap();
+        assert!(connection.inner().nodelay().unwrap());
+    }
 }
