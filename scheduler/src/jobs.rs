@@ -9,7 +9,7 @@ use proto::etcd::{Event as Change, KeyValue, TxnRequest, event::EventType, respo
 use scheduler_core::{
     Event, Partition, Quorum, StoredCounter, StoredJob, Usage,
     name::{COUNTERS, JOBS},
-    record::partition_id,
+    record::{has_schedule, partition_id},
 };
 use tokio::{sync::watch, time::sleep};
 use tokio_util::sync::CancellationToken;
@@ -213,7 +213,10 @@ impl Jobs {
         Ok(())
     }
 
-    /// The counters of own jobs that were written: an import brings them along.
+    /// Reads the counters of this replica's repeating jobs, which an import brings along.
+    ///
+    /// The counter of a job that fires once holds only its failed attempts. Every step of a
+    /// workflow is such a job, so it is not delayed by this read.
     async fn counters_of(&self, changes: &[Change], own: Partition) -> Result<Counters, Status> {
         let written = changes
             .iter()
@@ -222,6 +225,7 @@ impl Jobs {
         let is_own = |job: &&KeyValue| partition_id(&job.value).is_ok_and(|id| own.owns(id));
         let success: Vec<_> = written
             .filter(is_own)
+            .filter(|job| has_schedule(&job.value))
             .map(|job| get(counter_key(job)))
             .collect();
         if success.is_empty() {

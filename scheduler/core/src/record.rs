@@ -36,6 +36,19 @@ struct Owned {
     partition_id: u64,
 }
 
+/// The part of a [`Job`] that decides whether it repeats.
+#[derive(Clone, PartialEq, Eq, Message)]
+struct ScheduledJob {
+    #[prost(message, optional, tag = "5")]
+    spec: Option<ScheduledSpec>,
+}
+
+#[derive(Clone, PartialEq, Eq, Message)]
+struct ScheduledSpec {
+    #[prost(string, optional, tag = "1")]
+    schedule: Option<String>,
+}
+
 /// What the first tick is reckoned from.
 #[derive(Clone, Copy, PartialEq, Eq, Oneof)]
 pub enum Begin {
@@ -205,6 +218,13 @@ pub fn partition_id(job: &[u8]) -> Result<u64, DecodeError> {
     Owned::decode(job).map(|job| job.partition_id)
 }
 
+/// Returns true if an encoded [`Job`] has a schedule, and can therefore fire more than once.
+/// The payload is not copied.
+pub fn has_schedule(job: &[u8]) -> bool {
+    let spec = ScheduledJob::decode(job).ok().and_then(|job| job.spec);
+    spec.is_some_and(|spec| spec.schedule.is_some())
+}
+
 impl Name for JobMetadata {
     const NAME: &'static str = "JobMetadata";
     const PACKAGE: &'static str = "dapr.proto.scheduler.v1";
@@ -233,6 +253,16 @@ mod tests {
         b"\x0a\x06@daily\x12\x021s\x1a\x022s\x20\x03\x2a\x03\x0a\x01m\x32\x03\x12\x01p",
         b"\x3a\x08\x12\x06\x0a\x02\x08\x01\x10\x03",
     ];
+
+    #[test]
+    fn only_a_job_with_a_schedule_repeats() {
+        assert!(has_schedule(&STORED.concat()));
+        let once = Job {
+            spec: Some(Spec::default()),
+            ..Job::default()
+        };
+        assert!(!has_schedule(&once.encode_to_vec()));
+    }
 
     #[test]
     fn is_stored_byte_for_byte_as_dapr_does() {
