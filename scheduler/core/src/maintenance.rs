@@ -9,7 +9,7 @@ const MIN_COMPACTION_BYTES: u64 = 32 * MIB;
 /// The smallest gain for which a member that has space left is paused to defragment.
 const MIN_DEFRAGMENTATION_BYTES: u64 = 256 * MIB;
 /// A Raft log entry stands for at most this many bytes of jobs. See [`padding`].
-const BYTES_PER_LOG_ENTRY: usize = 8 * 1024;
+pub(crate) const BYTES_PER_LOG_ENTRY: usize = 8 * 1024;
 
 /// One measurement of the local etcd member.
 #[derive(Clone, Copy, Debug, Default)]
@@ -91,10 +91,17 @@ impl Limits {
 impl Planner {
     /// Returns the maintenance that is due.
     pub fn plan(&mut self, sample: Sample, limits: Limits) -> Plan {
+        let defragment = needs_defragmentation(sample, limits);
+        // The next write can grow a defragmented file again, so the alarm must end before it.
+        let file_size = if defragment {
+            sample.used
+        } else {
+            sample.file_size
+        };
         Plan {
             compact: self.compaction(sample, limits),
-            defragment: needs_defragmentation(sample, limits),
-            disarm: sample.has_alarm && !limits.is_near_quota(sample.file_size),
+            defragment,
+            disarm: sample.has_alarm && !limits.is_near_quota(file_size),
         }
     }
 
@@ -195,7 +202,7 @@ mod tests {
         assert_eq!(plan(sample(7, 1000, 1000, true)), (None, false, false));
         assert_eq!(plan(sample(8, 1000, 1000, true)), (Some(7), false, false));
         assert_eq!(plan(sample(8, 1000, 1000, true)), (Some(8), false, false));
-        assert_eq!(plan(sample(8, 1000, 790, true)), (None, true, false));
+        assert_eq!(plan(sample(8, 1000, 790, true)), (None, true, true));
         assert_eq!(plan(sample(8, 790, 790, true)), (None, false, true));
     }
 

@@ -121,7 +121,7 @@ impl Caretaker {
         if plan.disarm {
             self.disarm().await?;
         }
-        if self.is_full {
+        if self.is_full && !plan.defragment {
             // etcd counts compacted pages as free only after its next commit.
             let heartbeat = put_despite_alarm(HEARTBEAT_KEY, "", 0);
             self.etcd.apply(vec![heartbeat]).await?;
