@@ -1,5 +1,6 @@
 //! Has one sidecar of each app take up a changed resource before the others.
 
+use std::borrow::Borrow;
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -46,32 +47,41 @@ impl Canaries {
         }
     }
 
-    /// Whether the sidecar at an address may take up a resource now. People are told if one of the app's failed
-    /// by it.
-    pub(crate) async fn may_take(
+    /// Returns the first of the resources that the sidecar at an address may not load yet.
+    ///
+    /// Publishes an Event if one of the resources has made a sidecar of the app fail.
+    pub(crate) async fn first_withheld<'r, R: Borrow<Resource>>(
         &self,
         app: &Workload,
         address: IpAddr,
-        resource: &Resource,
-    ) -> bool {
+        resources: &'r [R],
+    ) -> Option<&'r Resource> {
         let namespace = self.namespace(&app.namespace);
-        let mut namespace = namespace.lock().await;
-        if namespace.has_loaded(&app.app_id, resource) {
-            return true;
+        let (mut namespace, now) = (namespace.lock().await, now());
+        let (mut withheld, mut failures) = (None, Vec::new());
+        for resource in resources {
+            let resource = resource.borrow();
+            if namespace.has_loaded(&app.app_id, resource) {
+                continue;
+            }
+            if namespace.is_outdated(resource, now) {
+                // Boxed, so that the thousands of streams that never come here are small.
+                Box::pin(self.read(&app.namespace, &mut namespace)).await;
+            }
+            let failure = namespace.failure(&app.app_id, resource);
+            failures.extend(failure.map(|failure| (resource, failure)));
+            if !namespace.may_take(&app.app_id, address, resource) {
+                withheld = Some(resource);
+                break;
+            }
         }
-        if namespace.is_outdated(resource, now()) {
-            // Boxed, so that the thousands of streams that never come here are small.
-            Box::pin(self.read(&app.namespace, &mut namespace)).await;
-        }
-        let failure = namespace.failure(&app.app_id, resource);
-        let may_take = namespace.may_take(&app.app_id, address, resource);
         drop(namespace);
-        if let Some((reason, note)) = failure {
+        for (resource, (reason, note)) in failures {
             tracing::warn!("{resource:?} is not sent to all sidecars: {note}");
             let about = resource.object_ref();
             Box::pin(self.events.warn(&about, "Rollout", reason, &note)).await;
         }
-        may_take
+        withheld
     }
 
     /// A namespace. Others are forgotten before the map would grow.

@@ -54,11 +54,14 @@ impl Api {
             self.await_canaries(caller, &resources).await?;
         }
         let mut shares = vec![self.share(&app.namespace, &resources).await?];
-        let mut documents = Vec::new();
+        let mut documents = Vec::with_capacity(resources.len());
         for resource in resources {
+            if resource.secrets().is_empty() {
+                documents.push(resource.typed_json());
+                continue;
+            }
             let reading = response(&resource, &self.secrets);
             match self.disconnect_if_slow(caller, reading).await {
-                Ok(json) if resource.secrets().is_empty() => documents.push(json),
                 Ok(json) => {
                     let secrets = json.len().saturating_sub(resource.json().len());
                     shares.push(self.count(&app.namespace, secrets)?);
@@ -117,15 +120,13 @@ impl Api {
     ) -> Result<(), Status> {
         let (app, address) = (&caller.app, caller.address.ip());
         let deadline = Instant::now() + ROLLOUT_TIME.unsigned_abs();
-        for component in components {
-            while !self.canaries.may_take(app, address, component).await {
-                let is_running = self.streams.is_used_by(&(caller.address, Kind::Component));
-                if is_running || self.stopping.is_cancelled() || Instant::now() >= deadline {
-                    let text = format!("{component:?} is not for all sidecars of the app yet");
-                    return Err(Status::unavailable(text));
-                }
-                sleep(CANARY_POLL_INTERVAL).await;
+        while let Some(component) = self.canaries.first_withheld(app, address, components).await {
+            let is_running = self.streams.is_used_by(&(caller.address, Kind::Component));
+            if is_running || self.stopping.is_cancelled() || Instant::now() >= deadline {
+                let text = format!("{component:?} is not for all sidecars of the app yet");
+                return Err(Status::unavailable(text));
             }
+            sleep(CANARY_POLL_INTERVAL).await;
         }
         Ok(())
     }

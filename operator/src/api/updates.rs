@@ -180,7 +180,9 @@ impl Subscriber {
             return true;
         };
         let canaries = &self.api.canaries;
-        canaries.may_take(&self.app, self.address, resource).await
+        let withheld =
+            canaries.first_withheld(&self.app, self.address, std::slice::from_ref(resource));
+        withheld.await.is_none()
     }
 
     async fn may_restart(&self, change: &Change) -> bool {
