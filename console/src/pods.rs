@@ -8,7 +8,7 @@ use axum::body::Bytes;
 use futures::{Stream, StreamExt, stream};
 use http::{Request, Response};
 use identity::{http_get, read_body};
-use inbound::tree_size;
+use inbound::tree_exceeds;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::LogParams;
 use kube::client::Body;
@@ -116,7 +116,7 @@ impl Pods {
             }
         };
         let is_json = request.endpoint == PodEndpoint::Metadata || !answer.status().is_success();
-        if is_json && tree_size(answer.body()) > LARGEST_TREE {
+        if is_json && tree_exceeds(answer.body(), LARGEST_TREE) {
             return Err("its answer is too large".into());
         }
         if !answer.status().is_success() {

@@ -25,9 +25,16 @@ impl JsonScanner {
     }
 }
 
-/// About how many bytes a JSON text takes once it is a tree. A megabyte of `{}` takes hundreds, so
-/// it has to be refused before it is read. Malformed text has a size, too.
-pub fn tree_size(json: &[u8]) -> usize {
+/// Returns true if a JSON text would take more than about `limit` bytes once it is parsed.
+///
+/// A megabyte of `{}` takes hundreds of megabytes, so it must be refused before it is parsed. The
+/// text does not have to be valid.
+pub fn tree_exceeds(json: &[u8], limit: usize) -> bool {
+    // Most texts are too short to exceed the limit, and are not scanned.
+    json.len().saturating_mul(NESTED + 1) > limit && tree_size(json) > limit
+}
+
+fn tree_size(json: &[u8]) -> usize {
     let mut scanner = JsonScanner::default();
     let sizes = json.iter().map(|it| match scanner.outside_strings(*it) {
         Some(b'{' | b'[') => NESTED,
@@ -40,6 +47,12 @@ pub fn tree_size(json: &[u8]) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_densest_text_is_not_too_short_for_the_scan() {
+        assert!(tree_exceeds(b"[[", 2 * NESTED + 1));
+        assert!(!tree_exceeds(b"[[", 2 * NESTED + 2));
+    }
 
     #[test]
     fn what_strings_hold_counts_as_text() {

@@ -27,7 +27,7 @@ mod socket;
 mod source;
 mod waiting;
 
-pub use json::{JsonScanner, tree_size};
+pub use json::{JsonScanner, tree_exceeds};
 pub use listener::{Accept, Listener};
 pub use quota::{Quota, Share};
 pub use socket::{Call, Client, Socket};

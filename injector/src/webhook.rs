@@ -84,7 +84,7 @@ fn json_body(headers: &HeaderMap, body: Result<Bytes, BytesRejection>) -> Result
     if body.is_empty() {
         return Err((StatusCode::BAD_REQUEST, "the body is empty").into_response());
     }
-    if inbound::tree_size(&body) > LARGEST_TREE {
+    if inbound::tree_exceeds(&body, LARGEST_TREE) {
         let text = "the review has too many fields";
         return Err((StatusCode::PAYLOAD_TOO_LARGE, text).into_response());
     }

@@ -66,7 +66,7 @@ fn router(components: Option<Arc<Store>>) -> Router {
 
 fn answer(body: &[u8], decide: impl FnOnce(Value) -> Option<Value>) -> Response {
     let body = Sanitizer::default().sanitize(body);
-    if inbound::tree_size(&body) > MAX_TREE_BYTES {
+    if inbound::tree_exceeds(&body, MAX_TREE_BYTES) {
         return StatusCode::PAYLOAD_TOO_LARGE.into_response();
     }
     match serde_json::from_slice(&body).ok().and_then(decide) {
