@@ -180,7 +180,8 @@ impl Replicas {
             health: self.health.clone(),
         };
         let log = Log::new(self.peers.ids().map(ToOwned::to_owned).collect());
-        Ok(Raft::new(own, config, clients, log, state_machine).await?)
+        let raft = Raft::new(own, config, clients, log, state_machine).await;
+        raft.map_err(|error| ReplicasError::Broken(error.to_string()))
     }
 }
 
@@ -212,7 +213,7 @@ fn config() -> Result<Config, ConfigError> {
         api_channel_size: Some(64),
         notification_channel_size: Some(256),
         state_machine_channel_size: Some(64),
-        api_batch_capacity: 16,
+        api_batch_capacity: Some(16),
         max_append_entries: Some(16),
         ..Config::default()
     };

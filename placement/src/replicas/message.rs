@@ -6,10 +6,9 @@
 use std::{fmt, io};
 
 use openraft::{
-    EmptyNode, SnapshotMeta,
-    alias::{CommittedLeaderIdOf, VoteOf},
+    alias::{LogIdOf, SnapshotMetaOf, VoteOf},
     raft::{
-        AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+        AppendEntriesRequest, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
         TransferLeaderResponse, VoteRequest, VoteResponse,
     },
 };
@@ -35,7 +34,7 @@ pub(super) enum Request {
     PreVote(VoteRequest<Types>),
     Snapshot {
         vote: VoteOf<Types>,
-        meta: SnapshotMeta<CommittedLeaderIdOf<Types>, String, EmptyNode>,
+        meta: SnapshotMetaOf<Types>,
         roster: Roster,
     },
     Transfer(TransferLeaderRequest<Types>),
@@ -44,7 +43,7 @@ pub(super) enum Request {
 /// Its response.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Reply {
-    Append(AppendEntriesResponse<Types>),
+    Append(StreamAppendResult<Types>),
     Vote(VoteResponse<Types>),
     Snapshot(SnapshotResponse<Types>),
     Transfer(TransferLeaderResponse<Types>),
@@ -54,6 +53,18 @@ pub(super) enum Reply {
 
 /// A connection that carries messages.
 pub(super) type MessageStream<S> = Framed<S, LengthDelimitedCodec>;
+
+// === impl Request ===
+
+impl Request {
+    /// Returns the last log ID that a replica has after it has accepted this request to append.
+    pub(super) fn last_log_id(&self) -> Option<LogIdOf<Types>> {
+        match self {
+            Self::Append(request) => request.last_log_id(),
+            _ => None,
+        }
+    }
+}
 
 // === impl Changes ===
 

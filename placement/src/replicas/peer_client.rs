@@ -10,7 +10,7 @@ use openraft::{
     error::{RPCError, ReplicationClosed, StreamingError, Unreachable},
     network::{Backoff, RPCOption},
     raft::{
-        AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+        AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
         TransferLeaderResponse, VoteRequest, VoteResponse,
     },
 };
@@ -152,7 +152,7 @@ impl Connection {
             }
             // It stores no entries, like a replica of ours that restarts.
             Self::Dapr(dapr) => Ok(if dapr.heartbeat(peers.own_address()).await? {
-                Reply::Append(AppendEntriesResponse::Success)
+                Reply::Append(Ok(request.last_log_id()))
             } else {
                 Reply::Failed("this replica of Dapr's has voted for one of its own".into())
             }),
@@ -167,9 +167,9 @@ impl RaftNetworkV2<Types> for PeerClient {
         &mut self,
         request: AppendEntriesRequest<Types>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
+    ) -> Result<AppendResult<Types>, RPCError<Types>> {
         match self.request(Request::Append(request), &option).await? {
-            Reply::Append(reply) => Ok(reply),
+            Reply::Append(reply) => Ok(reply.map_err(Into::into)),
             other => Err(unexpected(&other).into()),
         }
     }

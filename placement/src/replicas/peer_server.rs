@@ -7,7 +7,7 @@ use identity::{Connection, Listener};
 use identity_core::SpiffeId;
 use openraft::{
     Snapshot,
-    raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest},
+    raft::{AppendEntriesRequest, AppendError, VoteRequest},
 };
 use parking_lot::Mutex;
 use tokio::{
@@ -134,13 +134,13 @@ impl PeerServer {
     async fn append(&self, request: AppendEntriesRequest<Types>) -> Reply {
         let answer = self.raft.append_entries(request).await;
         // A higher vote means that the sender no longer leads.
-        if !matches!(answer, Err(_) | Ok(AppendEntriesResponse::HigherVote(_))) {
+        if !matches!(answer, Err(_) | Ok(Err(AppendError::HigherVote(_)))) {
             self.contact.record();
             if !self.migration.leave_dapr() {
                 return Reply::Failed("Dapr's leader has not stepped down yet".into());
             }
         }
-        reply(answer, Reply::Append)
+        reply(answer, |result| Reply::Append(result.map_err(Into::into)))
     }
 }
 
