@@ -362,6 +362,8 @@ dapr_scheduler:
   etcdClientTLSSecret: ""
   # How many jobs each replica hands out at a time.
   workers: 2048
+  # Store concurrent jobs in one etcd transaction. Set this to false before you go back to Dapr (docs/scheduler.md).
+  groupCommit: true
   # Address and port at which sidecars reach the replicas from outside of the cluster.
   overrideBroadcastHostPort: ""
   extraEnvVars: {}

@@ -38,5 +38,5 @@ pub use labels::LabelValues;
 pub use log::chain;
 pub use loop_monitor::{Iteration, LoopMonitor, monitored};
 pub use root::{RootRefused, refuse_root};
-pub use run::{Process, Service, run, supervise};
+pub use run::{Process, Service, cores, run, run_on, supervise};
 pub use tasks::BoxError;

@@ -63,13 +63,23 @@ where
     Fut: Future<Output = Result<(), E>> + Send + 'static,
     E: Into<BoxError>,
 {
+    run_on(cores(), service, start)
+}
+
+/// Runs a service like [`run`], with worker threads for only this many cores (at least 1).
+pub fn run_on<F, Fut, E>(cores: usize, service: Service, start: F) -> ExitCode
+where
+    F: FnOnce(Process) -> Fut,
+    Fut: Future<Output = Result<(), E>> + Send + 'static,
+    E: Into<BoxError>,
+{
     if let Err(error) = log::init(service.name, &service.flags) {
         eprintln!("{}: {}", service.name, chain(&error));
         return ExitCode::FAILURE;
     }
     raise_open_files();
     memory::bound_heaps();
-    match runtime().map_err(BoxError::from).and_then(|runtime| {
+    match runtime(cores).map_err(BoxError::from).and_then(|runtime| {
         let result = runtime.block_on(supervise(service, start));
         // Whatever outlived its drain is not waited for a second time.
         runtime.shutdown_background();
@@ -83,10 +93,14 @@ where
     }
 }
 
-fn runtime() -> std::io::Result<Runtime> {
-    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+/// Returns the number of cores that this process can use, taking its CPU limit into account.
+pub fn cores() -> usize {
+    std::thread::available_parallelism().map_or(1, usize::from)
+}
+
+fn runtime(cores: usize) -> std::io::Result<Runtime> {
     Builder::new_multi_thread()
-        .worker_threads(cores.min(MAX_WORKERS))
+        .worker_threads(cores.clamp(1, MAX_WORKERS))
         .enable_all()
         .build()
 }

@@ -58,6 +58,10 @@ pub struct Flags {
     /// Jobs whose progress is stored at once
     #[arg(long, default_value_t = 2048)]
     pub workers: u32,
+    /// Store concurrent jobs in one transaction; disable this before you go back to Dapr's scheduler
+    #[arg(long, default_value_t = true, action = ArgAction::Set, num_args = 0..=1,
+          require_equals = true, default_missing_value = "true", value_parser = boolean)]
+    pub group_commit: bool,
     /// The limits for each namespace
     #[command(flatten)]
     pub limits: LimitFlags,

@@ -15,10 +15,14 @@ use tonic::Status;
 use crate::{
     etcd::{
         Capacity, Client, Pages,
-        request::{delete, expect, first_key, get, nested, put, unmodified_since},
+        request::{
+            creation, delete, expect, first_key, get, is_created, nested, put, unmodified_since,
+        },
     },
+    group_commit::has_rewritten_since,
     jobs::counter_key,
     migration::Migration,
+    writer::{Commit, JobWriter},
 };
 
 /// The most jobs that one transaction deletes. An external etcd allows 128 operations by default.
@@ -30,6 +34,7 @@ const MAX_CONFLICTS: usize = 5;
 #[derive(Clone, Debug)]
 pub(crate) struct JobStore {
     etcd: Client,
+    writer: JobWriter,
     /// Set if this replica runs an etcd member.
     capacity: Option<Capacity>,
     /// Set if jobs can be moved to etcd from the file of an in-process store.
@@ -41,11 +46,13 @@ pub(crate) struct JobStore {
 impl JobStore {
     pub(crate) fn new(
         etcd: Client,
+        writer: JobWriter,
         capacity: Option<Capacity>,
         migration: Option<Migration>,
     ) -> Self {
         Self {
             etcd,
+            writer,
             capacity,
             migration,
         }
@@ -68,21 +75,34 @@ impl JobStore {
     }
 
     /// Stores a job unless its name is taken. Returns whether it was stored.
-    pub(crate) async fn create(&self, name: &str, record: Vec<u8>) -> Result<bool, Status> {
+    pub(crate) async fn create(
+        &self,
+        name: &str,
+        record: Vec<u8>,
+        commit: Commit,
+    ) -> Result<bool, Status> {
         self.admit(&record).await?;
-        self.etcd.create(format!("{JOBS}{name}"), record, 0).await
+        let record = Bytes::from(record);
+        let transaction = creation(format!("{JOBS}{name}").into(), record.clone(), 0);
+        let (response, _) = self.writer.transact(name, transaction, commit).await?;
+        Ok(is_created(response, &record))
     }
 
     /// Stores a job, and deletes the counter of the job that it replaces.
-    pub(crate) async fn overwrite(&self, name: &str, record: Vec<u8>) -> Result<(), Status> {
+    pub(crate) async fn overwrite(
+        &self,
+        name: &str,
+        record: Vec<u8>,
+        commit: Commit,
+    ) -> Result<(), Status> {
         self.admit(&record).await?;
-        self.replace(name, Some(record.into())).await
+        self.replace(name, Some(record.into()), commit).await
     }
 
     /// Deletes a job and its counter, if they exist.
     pub(crate) async fn delete(&self, name: &str) -> Result<(), Status> {
         self.wait_for_migration().await?;
-        self.replace(name, None).await
+        self.replace(name, None, Commit::Grouped).await
     }
 
     /// Deletes the jobs whose names have a prefix, and returns their number.
@@ -107,13 +127,23 @@ impl JobStore {
                 self.etcd.apply(operations).await?;
             }
         }
+        if has_rewritten_since(&self.etcd, up_to.unwrap_or_default()).await? {
+            return Err(Status::unavailable(
+                "some jobs were not deleted because group commit is being disabled; retry later",
+            ));
+        }
         Ok(deleted)
     }
 
     /// Puts or deletes a job, on the condition that its key is older than this call.
     ///
     /// The last revision that this replica has seen usually proves that without another request.
-    async fn replace(&self, name: &str, record: Option<Bytes>) -> Result<(), Status> {
+    async fn replace(
+        &self,
+        name: &str,
+        record: Option<Bytes>,
+        commit: Commit,
+    ) -> Result<(), Status> {
         // A conflict would send a large record through Raft twice, so it is worth a read.
         let mut is_current = record
             .as_ref()
@@ -125,18 +155,21 @@ impl JobStore {
         };
         for _ in 0..MAX_CONFLICTS {
             let transaction = replacement(name, record.clone(), revision);
-            let (response, was_resent) = self.etcd.transact_fenced(transaction).await?;
+            let (response, is_in_doubt) = self.writer.transact(name, transaction, commit).await?;
             let next_revision = response.header.unwrap_or_default().revision;
             let Some(found) = first_key(response) else {
                 return Ok(());
             };
+            if Some(found.value) == record {
+                return Ok(());
+            }
             // A write during this call can be ordered after it, unless that write required the
             // name to be free.
             let is_superseded = is_current && (record.is_none() || found.version > 1);
-            if is_superseded || Some(found.value) == record {
+            if is_superseded && !has_rewritten_since(&self.etcd, revision).await? {
                 return Ok(());
             }
-            if was_resent {
+            if is_in_doubt {
                 break;
             }
             (revision, is_current) = (next_revision, true);
@@ -192,7 +225,7 @@ mod tests {
     use rstest::rstest;
 
     use super::*;
-    use crate::etcd::with_test_store;
+    use crate::{etcd::with_test_store, writer::tests::Fixture};
 
     #[rstest]
     #[case::overwrite(Some("first"))]
@@ -202,11 +235,14 @@ mod tests {
         #[case] record: Option<&'static str>,
     ) {
         with_test_store(async |etcd| {
-            let store = JobStore::new(etcd.clone(), None, None);
+            let store = Fixture::start(&etcd).await.store;
             let revision = store.revision().await.unwrap();
             let transaction = replacement("a", record.map(Bytes::from), revision);
             assert!(etcd.transact(transaction.clone()).await.unwrap().succeeded);
-            store.overwrite("a", "second".into()).await.unwrap();
+            store
+                .overwrite("a", "second".into(), Commit::Alone)
+                .await
+                .unwrap();
 
             etcd.transact(transaction).await.unwrap();
             assert_eq!(store.get("a").await.unwrap().unwrap(), "second");

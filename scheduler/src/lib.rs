@@ -1,14 +1,14 @@
 //! The scheduler: stores jobs and reminders, and hands them to sidecars when they are due.
 //!
 //! ```text
-//!  sidecar ── rpcs ──► [api] ── schedule, get, delete, list ──────────► etcd
-//!     ▲                 │ ▲                                              │ ▲
-//!     │            acks │ │ due jobs               jobs, and how far     │ │ how far jobs
-//!     │                 ▼ │                        they have come        │ │ have come
-//!     │           [dispatcher]: the core's state ◄────── [jobs] ◄────────┘ │
-//!     │                 │                                  ▲               │
-//!     │                 └──────────────────────────────────│── [writer] ───┤
-//!     └── the replicas ◄── [membership]: which part of the jobs is whose ──┘
+//!  sidecar ── RPCs ──► [api] ── schedule, delete ──► [writer] ── groups ──► etcd
+//!     ▲                 │ ▲                             ▲                    │
+//!     │            acks │ │ due jobs           progress │                    │ watch
+//!     │                 ▼ │                             │                    ▼
+//!     │           [dispatcher]: the core's state ───────┘                  [jobs]
+//!     │                 ▲                                                    │ ▲
+//!     │                 └──────────── jobs and their counters ───────────────┘ │
+//!     └── the replicas ◄── [membership]: which replica owns which jobs ────────┘
 //! ```
 //!
 //! The rules are in `scheduler-core`. What the dispatcher is told of a job comes from etcd alone, so it
@@ -20,6 +20,7 @@ mod dispatcher;
 mod etcd;
 mod events;
 mod flags;
+mod group_commit;
 mod job_store;
 mod jobs;
 mod limits;
@@ -47,5 +48,12 @@ pub fn run() -> std::process::ExitCode {
         flags: flags.process(),
         routes: axum::Router::new(),
     };
-    process::run(service, async move |process| start(process, flags).await)
+    let cores = if flags.etcd.has_members() {
+        etcd::half_of_cores()
+    } else {
+        process::cores()
+    };
+    process::run_on(cores, service, async move |process| {
+        start(process, flags).await
+    })
 }

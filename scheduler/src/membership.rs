@@ -21,6 +21,7 @@ use crate::{
         request::{expect, put_despite_alarm},
     },
     events,
+    group_commit::GroupCommit,
 };
 
 /// Between attempts, if etcd can't be reached.
@@ -38,8 +39,10 @@ pub(crate) struct Membership {
     id: String,
     /// Whether no other process can have the ID, since this one runs its replica of etcd.
     is_unique: bool,
+    allows_group_commit: bool,
     address: String,
     etcd: Client,
+    group_commit: GroupCommit,
     events: Events,
     quorum: watch::Sender<Option<Quorum>>,
     health: Health,
@@ -73,6 +76,7 @@ impl Membership {
         flags: &Flags,
         address: String,
         etcd: Client,
+        group_commit: GroupCommit,
         events: &Events,
         health: Health,
         pod_events: PodEvents,
@@ -80,8 +84,10 @@ impl Membership {
         Self {
             id: flags.id.clone(),
             is_unique: flags.etcd.etcd_embed,
+            allows_group_commit: flags.group_commit,
             address,
             etcd,
+            group_commit,
             events: events.source(),
             quorum: watch::Sender::new(None),
             health,
@@ -142,18 +148,48 @@ impl Membership {
     }
 
     async fn run_membership(&self, lease: i64) -> Result<Infallible, Failure> {
-        let replica = Replica::new(&self.id, rand::random(), self.address.clone());
+        let replica = Replica::new(&self.id, rand::random(), self.address.clone())
+            .with_group_commit(self.allows_group_commit);
         if self.is_unique {
             self.end_predecessor(&replica).await?;
         }
-        let (mut keys, revision) = self.keys().await?;
+        let (mut keys, mut revision) = leadership_keys(&self.etcd).await?;
         let mut changes = Watch::open(&self.etcd, LEADERSHIP, revision).await?;
         loop {
-            let step = replica.next_step(&keys)?;
-            self.take_step(&replica, lease, step).await?;
-            changes.next().await?;
-            (keys, _) = self.keys().await?;
+            if self.react(&replica, lease, &keys, revision).await? {
+                changes.next().await?;
+            }
+            (keys, revision) = leadership_keys(&self.etcd).await?;
         }
+    }
+
+    /// Acts on the leadership keys of a revision. Returns true if nothing is left to do until they
+    /// change.
+    async fn react(
+        &self,
+        replica: &Replica,
+        lease: i64,
+        keys: &[LeadershipKey],
+        revision: i64,
+    ) -> Result<bool, Failure> {
+        let (step, may_group) = (replica.next_step(keys)?, replica.may_group_commit(keys));
+        if !may_group {
+            self.group_commit.disable();
+            // A replica of Dapr must not load the jobs while they share revisions.
+            if let Some(veto) = replica.veto(keys)
+                && !self.group_commit.is_off().await?
+            {
+                self.take_step(replica, lease, veto).await?;
+                self.group_commit.separate().await?;
+                return Ok(false);
+            }
+        }
+        let has_quorum = matches!(step, Step::Quorum(_));
+        self.take_step(replica, lease, step).await?;
+        if may_group && has_quorum {
+            return Ok(self.group_commit.enable(revision).await?);
+        }
+        Ok(true)
     }
 
     /// Whoever had the ID before was killed, and would be waited for until its lease ends.
@@ -162,7 +198,7 @@ impl Membership {
             return Ok(());
         };
         Lease::of(&self.etcd, &key).revoke().await;
-        let (others, _) = self.keys().await?;
+        let (others, _) = leadership_keys(&self.etcd).await?;
         if !others.is_empty() {
             sleep(TAKEOVER).await;
         }
@@ -207,39 +243,82 @@ impl Membership {
             self.events.send_now(Event::QuorumLost);
         }
     }
+}
 
-    async fn keys(&self) -> Result<(Vec<LeadershipKey>, i64), Status> {
-        let (keys, revision) = self.etcd.snapshot(LEADERSHIP).await?;
-        let keys = keys.into_iter().map(|found| LeadershipKey {
-            key: String::from_utf8_lossy(&found.key).into_owned(),
-            value: found.value.into(),
-        });
-        Ok((keys.collect(), revision))
-    }
+/// Returns the leadership keys and the revision at which they were read.
+async fn leadership_keys(etcd: &Client) -> Result<(Vec<LeadershipKey>, i64), Status> {
+    let (keys, revision) = etcd.snapshot(LEADERSHIP).await?;
+    let keys = keys.into_iter().map(|found| LeadershipKey {
+        key: String::from_utf8_lossy(&found.key).into_owned(),
+        value: found.value.into(),
+    });
+    Ok((keys.collect(), revision))
 }
 
 #[cfg(test)]
 mod tests {
     use process::LoopMonitor;
-    use tokio::time::{advance, pause, resume};
+    use scheduler_core::name::JOBS;
+    use tokio::time::{advance, pause, resume, timeout};
 
     use super::*;
-    use crate::{dispatcher::Dispatcher, etcd::with_test_store, metrics::Metrics};
+    use crate::{
+        dispatcher::Dispatcher,
+        etcd::with_test_store,
+        metrics::Metrics,
+        writer::tests::{Fixture, revisions},
+    };
+
+    fn membership(etcd: &Client, health: &Health) -> Membership {
+        let flags: Flags = config::args::parse_from(["scheduler".into()]).unwrap();
+        let (_, events, _) = Dispatcher::new(0, Metrics::default(), PodEvents::default());
+        Membership::new(
+            &flags,
+            "localhost:50006".to_owned(),
+            etcd.clone(),
+            GroupCommit::new(etcd.clone(), PodEvents::default()),
+            &events,
+            health.clone(),
+            PodEvents::default(),
+        )
+    }
+
+    #[tokio::test]
+    async fn a_replica_of_dapr_gets_its_quorum_only_when_no_jobs_share_a_revision() {
+        with_test_store(async |etcd| {
+            let membership = membership(&etcd, &Health::default());
+            let (mut quorum, stopping) = (membership.quorum(), CancellationToken::new());
+            let test = async {
+                quorum.wait_for(Option::is_some).await.unwrap();
+                Fixture::start(&etcd).await.create(&["a", "b", "c"]).await;
+                assert_eq!(revisions(&etcd).await, 1);
+
+                let dapr = Replica::new("dapr", 1, "localhost:50007".to_owned());
+                let (keys, _) = leadership_keys(&etcd).await.unwrap();
+                let Ok(Step::Join(value)) = dapr.next_step(&keys) else {
+                    unreachable!("a new replica joins");
+                };
+                etcd.create(dapr.key().into(), value, 0).await.unwrap();
+                let agreed = |quorum: &Option<Quorum>| quorum.iter().any(|it| it.hosts.len() == 2);
+                quorum.wait_for(agreed).await.unwrap();
+                let agreement = etcd.snapshot(LEADERSHIP).await.unwrap().0;
+                let agreed_at = agreement.iter().map(|key| key.mod_revision).max().unwrap();
+                let jobs = etcd.snapshot(JOBS).await.unwrap().0;
+                assert_eq!(revisions(&etcd).await, 3);
+                assert!(jobs.iter().all(|job| job.mod_revision < agreed_at));
+                stopping.cancel();
+            };
+            let both = Box::pin(async { tokio::join!(membership.run(stopping.clone()), test) });
+            timeout(Duration::from_mins(1), both).await.unwrap();
+        })
+        .await;
+    }
 
     #[tokio::test]
     async fn a_replica_gives_up_its_jobs_while_its_dispatcher_is_stalled() {
         with_test_store(async |etcd| {
-            let flags: Flags = config::args::parse_from(["scheduler".into()]).unwrap();
-            let (_, events, _) = Dispatcher::new(0, Metrics::default(), PodEvents::default());
-            let (health, address) = (Health::default(), "localhost:50006".to_owned());
-            let membership = Membership::new(
-                &flags,
-                address,
-                etcd.clone(),
-                &events,
-                health.clone(),
-                PodEvents::default(),
-            );
+            let health = Health::default();
+            let membership = membership(&etcd, &health);
             let (mut quorum, stopping) = (membership.quorum(), CancellationToken::new());
             let test = async {
                 let iteration = health.monitor("dispatcher").iteration();
@@ -260,9 +339,7 @@ mod tests {
                 stopping.cancel();
             };
             let both = Box::pin(async { tokio::join!(membership.run(stopping.clone()), test) });
-            tokio::time::timeout(Duration::from_mins(1), both)
-                .await
-                .unwrap();
+            timeout(Duration::from_mins(1), both).await.unwrap();
         })
         .await;
     }

@@ -27,7 +27,7 @@ use tonic::Status;
 
 use crate::{
     etcd::{
-        Client, Credentials, Lease, Pages,
+        Client, Lease, Pages,
         data_dir::STORE,
         request::{delete, expect, put},
     },
@@ -135,7 +135,7 @@ pub(crate) async fn with_store<F: Future>(
     let store = Store::open(directory, u64::MAX)?;
     let listener = Listener::bind(&[(Ipv4Addr::LOCALHOST, 0).into()], None).await?;
     let address = listener.address()?.to_string();
-    let client = Client::new(&[address], Credentials::default(), None)?;
+    let client = Client::in_process(store.handle(), address)?;
     let done = CancellationToken::new();
     let worked = async {
         let _done = done.drop_guard_ref();

@@ -113,7 +113,10 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::etcd::with_test_store;
+    use crate::{
+        etcd::with_test_store,
+        writer::{Commit, tests::Fixture},
+    };
 
     const OLD: &str = "app||staging||shop||old";
     const NEW: &str = "actorreminder||staging||cart||1||new";
@@ -127,8 +130,8 @@ mod tests {
         #[case] survives: bool,
     ) {
         with_test_store(async |etcd| {
-            let store = JobStore::new(etcd, None, None);
-            store.create(OLD, Vec::new()).await.unwrap();
+            let store = Fixture::start(&etcd).await.store;
+            store.create(OLD, Vec::new(), Commit::Alone).await.unwrap();
             let server = answers(move |_, _| (code, json!({"code": code, "metadata": {}})));
             clean_up(
                 &Api::all(server.client()),
@@ -145,10 +148,10 @@ mod tests {
     #[tokio::test]
     async fn a_job_stored_after_the_namespace_was_found_absent_survives() {
         with_test_store(async |etcd| {
-            let store = JobStore::new(etcd, None, None);
-            store.create(OLD, Vec::new()).await.unwrap();
+            let store = Fixture::start(&etcd).await.store;
+            store.create(OLD, Vec::new(), Commit::Alone).await.unwrap();
             let absent_then_created = async {
-                store.create(NEW, Vec::new()).await?;
+                store.create(NEW, Vec::new(), Commit::Alone).await?;
                 Ok(false)
             };
             delete_jobs(&store, "staging", absent_then_created)

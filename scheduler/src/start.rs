@@ -14,6 +14,7 @@ use crate::{
     dispatcher::{Dispatcher, Events},
     etcd::{self, Capacity, Client, InProcess, Maintenance, Server},
     flags::Flags,
+    group_commit::GroupCommit,
     job_store::JobStore,
     jobs::Jobs,
     membership::Membership,
@@ -141,7 +142,6 @@ impl Scheduler {
         let (security, client) = (self.security.as_ref(), self.client.as_ref());
         let topology = Topology::new(&self.process, &self.flags, security, client)?;
         let etcd = self.start_etcd(&stops, topology.clone()).await?;
-        let store = JobStore::new(etcd.clone(), self.maintain(&etcd), self.migrate(&etcd));
         let limits = self.flags.limits.limits(self.security.is_some());
         let (dispatcher, events, progress) = Dispatcher::new(
             limits.in_flight,
@@ -149,10 +149,22 @@ impl Scheduler {
             self.pod_events.clone(),
         );
         self.spawn("dispatcher", dispatcher.run());
-        let writer = Writer::new(etcd.clone(), &events, self.flags.workers);
+        let group_commit = GroupCommit::new(etcd.clone(), self.pod_events.clone());
+        let (writer, job_writer) = Writer::new(
+            etcd.clone(),
+            group_commit.clone(),
+            &events,
+            self.flags.workers,
+        );
         self.write(writer, progress, &stops);
+        let store = JobStore::new(
+            etcd.clone(),
+            job_writer,
+            self.maintain(&etcd),
+            self.migrate(&etcd),
+        );
 
-        let jobs = self.join(&etcd, &events, &stops);
+        let jobs = self.join(&etcd, group_commit, &events, &stops);
         let hosts = jobs.hosts();
         let budgets = Budgets::new(limits, jobs.usage(), jobs.hosts(), self.pod_events.clone());
         let left = stops.left.clone();
@@ -231,11 +243,18 @@ impl Scheduler {
     }
 
     /// Joins the other replicas, and returns the task that follows this replica's share of jobs.
-    fn join(&self, etcd: &Client, events: &Events, stops: &ShutdownTokens) -> Jobs {
+    fn join(
+        &self,
+        etcd: &Client,
+        group_commit: GroupCommit,
+        events: &Events,
+        stops: &ShutdownTokens,
+    ) -> Jobs {
         let membership = Membership::new(
             &self.flags,
             self.address.clone(),
             etcd.clone(),
+            group_commit,
             events,
             self.process.health().clone(),
             self.pod_events.clone(),

@@ -1,91 +1,255 @@
-//! Stores the progress of jobs: many jobs per transaction, and several transactions at once.
+//! Writes jobs and their progress to etcd, with many writes per transaction.
+//!
+//! [`CommitQueue`] forms the groups. Each write is a nested transaction with its own conditions, so
+//! it succeeds or fails as it would alone. If etcd rejects a whole group, each client sends its
+//! write again by itself and receives its own error.
 
-use std::time::Duration;
+mod progress;
+
+use std::{sync::Arc, time::Duration};
 
 use futures::{StreamExt, stream::FuturesUnordered};
 use process::Backoff;
 use prost::Message;
-use proto::etcd::{RequestOp, ResponseOp, TxnRequest, TxnResponse, compare::TargetUnion};
+use proto::etcd::{RequestOp, ResponseOp, TxnRequest, TxnResponse};
 use scheduler_core::{
-    Event, Write, WriteQueue, WriteResult,
-    engine::Change,
-    name::{COUNTERS, JOBS},
+    Event, Write,
+    commit_queue::{CommitQueue, Group, MAX_WRITES, Ticket},
 };
-use tokio::sync::mpsc::UnboundedReceiver;
+use tokio::{
+    sync::{mpsc, oneshot},
+    time::{Instant, sleep_until},
+};
+use tonic::{Code, Status};
 
 use crate::{
     dispatcher::Events,
     etcd::{
         Client,
-        request::{delete, expect, first_key, get, nested, nested_response, put},
+        request::{has_put, nested, nested_response},
     },
-    jobs::stored_counter,
+    group_commit::{self, GroupCommit},
 };
 
-/// The number of jobs per transaction. An external etcd allows 128 operations by default.
-const BATCH: usize = 100;
-/// The most concurrent transactions. With more, each would hold fewer jobs.
-const MAX_TRANSACTIONS: usize = 4;
-/// The shortest and the longest pause before a rejected transaction is retried.
+/// The most concurrent transactions with progress. With more, each would hold fewer jobs.
+const MAX_PROGRESS_TRANSACTIONS: usize = 4;
+/// The most job writes that wait for room in the [`CommitQueue`]. Further clients wait to send.
+const MAX_WAITING: usize = 256;
+/// The shortest and the longest pause before rejected progress is retried.
 const RETRY_INTERVALS: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(10)];
 
-/// Executes the writes of the dispatcher and reports their results to it.
+/// The task that sends the transactions.
 #[derive(Debug)]
 pub(crate) struct Writer {
+    transactions: Transactions,
+    queue: CommitQueue<JobWrite>,
+    jobs: mpsc::Receiver<JobWrite>,
+}
+
+/// Submits writes of single jobs to the [`Writer`].
+#[derive(Clone, Debug)]
+pub(crate) struct JobWriter {
+    etcd: Client,
+    group_commit: GroupCommit,
+    jobs: mpsc::Sender<JobWrite>,
+}
+
+/// Whether a write may share its transaction with others.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Commit {
+    Grouped,
+    Alone,
+}
+
+#[derive(Debug)]
+struct JobWrite {
+    name: Arc<str>,
+    transaction: TxnRequest,
+    reply: oneshot::Sender<Reply>,
+}
+
+#[derive(Debug)]
+struct Reply {
+    /// `None` if etcd rejected the group.
+    response: Option<TxnResponse>,
+    /// Whether an attempt got no response, and may therefore have been applied.
+    is_in_doubt: bool,
+}
+
+/// Executes groups, and reports the results to the clients and to the dispatcher.
+#[derive(Debug)]
+struct Transactions {
     etcd: Client,
     events: Events,
-    transactions: usize,
 }
 
 // === impl Writer ===
 
 impl Writer {
-    /// Creates a writer that stores the progress of about `jobs` jobs at once.
-    pub(crate) fn new(etcd: Client, events: &Events, jobs: u32) -> Self {
-        Self {
+    /// Creates a writer that stores the progress of about `workers` jobs at once.
+    pub(crate) fn new(
+        etcd: Client,
+        group_commit: GroupCommit,
+        events: &Events,
+        workers: u32,
+    ) -> (Self, JobWriter) {
+        let (sender, jobs) = mpsc::channel(MAX_WAITING);
+        let slots = (workers as usize / MAX_WRITES).clamp(1, MAX_PROGRESS_TRANSACTIONS);
+        let writer = Self {
+            transactions: Transactions {
+                etcd: etcd.clone(),
+                events: events.source(),
+            },
+            queue: CommitQueue::new(slots),
+            jobs,
+        };
+        let job_writer = JobWriter {
             etcd,
-            events: events.source(),
-            transactions: (jobs as usize / BATCH).clamp(1, MAX_TRANSACTIONS),
-        }
+            group_commit,
+            jobs: sender,
+        };
+        (writer, job_writer)
     }
 
     /// Runs until the dispatcher has stopped and all of its writes are stored.
-    pub(crate) async fn run(self, mut writes: UnboundedReceiver<Write>) {
-        let (mut queue, mut received) = (WriteQueue::default(), Vec::new());
-        let mut running = FuturesUnordered::new();
+    pub(crate) async fn run(mut self, mut progress: mpsc::UnboundedReceiver<Write>) {
+        let (mut jobs, mut writes, start) = (Vec::new(), Vec::new(), Instant::now());
+        let (mut running, mut is_open) = (FuturesUnordered::new(), true);
         loop {
-            while running.len() < self.transactions && !queue.is_empty() {
-                running.push(self.store(queue.batch(BATCH)));
+            let now = start.elapsed();
+            for write in writes.drain(..) {
+                self.queue.push_progress(now, write);
             }
+            for job in jobs.drain(..) {
+                let JobWrite { name, .. } = &job;
+                self.queue
+                    .push_job(now, Arc::clone(name), job.transaction.encoded_len(), job);
+            }
+            while let Some(group) = self.queue.pop(now) {
+                running.push(self.transactions.commit(group));
+            }
+            let (deadline, room) = (self.queue.deadline(), self.queue.room());
             tokio::select! {
-                1.. = writes.recv_many(&mut received, BATCH * MAX_TRANSACTIONS) => {
-                    received.drain(..).for_each(|write| queue.push(write));
-                }
-                Some(()) = running.next() => {}
+                count = progress.recv_many(&mut writes, MAX_WRITES), if is_open => is_open = count > 0,
+                1.. = self.jobs.recv_many(&mut jobs, room), if is_open => {}
+                Some(ticket) = running.next() => self.queue.complete(start.elapsed(), ticket),
+                () = sleep_until(start + deadline.unwrap_or_default()), if deadline.is_some() => {}
                 else => return,
             }
         }
     }
+}
 
-    async fn store(&self, batch: Vec<Write>) {
-        let response = self.transact(TxnRequest {
-            success: batch.iter().map(operation).collect(),
-            ..TxnRequest::default()
-        });
-        let response = response.await;
+// === impl JobWriter ===
+
+impl JobWriter {
+    /// Executes a transaction that concerns only the job with this composed name, with the
+    /// guarantees of [`Client::transact_fenced`]. Also returns whether an attempt got no response.
+    ///
+    /// # Errors
+    /// If etcd rejects the transaction.
+    pub(crate) async fn transact(
+        &self,
+        name: &str,
+        transaction: TxnRequest,
+        commit: Commit,
+    ) -> Result<(TxnResponse, bool), Status> {
+        let mut is_in_doubt = false;
+        let is_small = transaction.encoded_len() <= CommitQueue::<JobWrite>::MAX_JOB_BYTES;
+        if commit == Commit::Grouped && is_small && self.group_commit.is_enabled() {
+            let reply = self.submit(name, transaction.clone()).await;
+            is_in_doubt = reply.is_in_doubt;
+            if let Some(response) = reply.response {
+                return Ok((response, is_in_doubt));
+            }
+        }
+        let attempt = || transaction.clone();
+        let response = self.etcd.transact_fenced(attempt, &mut is_in_doubt).await?;
+        Ok((response, is_in_doubt))
+    }
+
+    async fn submit(&self, name: &str, transaction: TxnRequest) -> Reply {
+        let (reply, receiver) = oneshot::channel();
+        let write = JobWrite {
+            name: name.into(),
+            transaction,
+            reply,
+        };
+        // The writer stops before the API does, possibly with this write in flight.
+        let is_in_doubt = self.jobs.send(write).await.is_ok();
+        receiver.await.unwrap_or(Reply {
+            response: None,
+            is_in_doubt,
+        })
+    }
+}
+
+// === impl JobWrite ===
+
+impl JobWrite {
+    /// Returns an empty operation once the client has given up. The client may have repeated the
+    /// write on another replica, and a late resend would restore a job that has finished since.
+    fn operation(&self) -> RequestOp {
+        if self.reply.is_closed() {
+            return nested(TxnRequest::default());
+        }
+        nested(self.transaction.clone())
+    }
+}
+
+// === impl Transactions ===
+
+impl Transactions {
+    async fn commit(&self, group: Group<JobWrite>) -> Ticket {
+        let with_jobs = self.commit_jobs(group.jobs, &group.progress).await;
+        if group.progress.is_empty() {
+            return group.ticket;
+        }
+        let response = match with_jobs {
+            Some(response) => response,
+            None => self.commit_progress(&group.progress).await,
+        };
         let revision = response.header.unwrap_or_default().revision;
-        for (write, response) in batch.into_iter().zip(response.responses) {
-            let result = result(response, revision);
+        for (write, response) in group.progress.into_iter().zip(response.responses) {
+            let result = progress::result(response, revision);
             self.events.send(Event::Written { write, result }).await;
         }
+        group.ticket
+    }
+
+    /// Writes the jobs together with the progress, and replies to their clients. Returns the
+    /// response for the progress, or `None` if the progress is still to be written.
+    async fn commit_jobs(&self, jobs: Vec<JobWrite>, progress: &[Write]) -> Option<TxnResponse> {
+        if jobs.is_empty() {
+            return None;
+        }
+        let mut is_in_doubt = false;
+        let attempt = || transaction(&jobs, progress);
+        let response = self.etcd.transact_fenced(attempt, &mut is_in_doubt).await;
+        // tonic reports this for a response that is too large, after etcd has applied the group.
+        is_in_doubt |= response
+            .as_ref()
+            .is_err_and(|status| status.code() == Code::OutOfRange);
+        let mut response = response.ok().filter(|response| response.succeeded);
+        let header = response.as_ref().and_then(|response| response.header);
+        let mut responses = take_first(response.as_mut(), jobs.len()).into_iter();
+        for job in jobs {
+            let response = responses.next().and_then(nested_response);
+            // The client may have given up.
+            let _ = job.reply.send(Reply {
+                response: response.map(|response| TxnResponse { header, ..response }),
+                is_in_doubt,
+            });
+        }
+        response
     }
 
     /// Retries without limit, because a job waits until its progress is stored. Each operation is
     /// conditional, so a late attempt has no effect.
-    async fn transact(&self, transaction: TxnRequest) -> TxnResponse {
+    async fn commit_progress(&self, progress: &[Write]) -> TxnResponse {
         let mut backoff = Backoff::new(RETRY_INTERVALS[0], RETRY_INTERVALS[1]);
         loop {
-            match self.etcd.transact(transaction.clone()).await {
+            match self.etcd.transact(transaction(&[], progress)).await {
                 Ok(response) => return response,
                 Err(status) => tracing::error!(%status, "failed to store job progress; retrying"),
             }
@@ -94,90 +258,26 @@ impl Writer {
     }
 }
 
-fn operation(write: &Write) -> RequestOp {
-    let name = &write.version.name;
-    let (job, counter_key) = (format!("{JOBS}{name}"), format!("{COUNTERS}{name}"));
-    let job_is_unmodified = expect(
-        job.clone(),
-        TargetUnion::ModRevision(write.version.revision),
-    );
-    let success = match write.change {
-        Change::Count { counter, replaces } => vec![nested(TxnRequest {
-            compare: vec![expect(
-                counter_key.clone(),
-                TargetUnion::ModRevision(replaces),
-            )],
-            success: vec![put(counter_key.clone(), counter.encode_to_vec(), 0)],
-            failure: vec![get(counter_key)],
-        })],
-        Change::Finish => vec![delete(counter_key), delete(job)],
+/// Returns a transaction whose responses are those of the jobs, followed by those of the progress.
+fn transaction(jobs: &[JobWrite], progress: &[Write]) -> TxnRequest {
+    let operations = jobs.iter().map(JobWrite::operation);
+    let operations = operations.chain(progress.iter().map(progress::operation));
+    let transaction = TxnRequest {
+        success: operations.collect(),
+        ..TxnRequest::default()
     };
-    nested(TxnRequest {
-        compare: vec![job_is_unmodified],
-        success,
-        failure: Vec::new(),
+    if jobs.iter().any(|job| has_put(&job.transaction)) {
+        return group_commit::guard(transaction);
+    }
+    transaction
+}
+
+/// Removes the responses to the first `count` operations.
+fn take_first(response: Option<&mut TxnResponse>, count: usize) -> Vec<ResponseOp> {
+    response.map_or_else(Vec::new, |TxnResponse { responses, .. }| {
+        responses.drain(..count.min(responses.len())).collect()
     })
 }
 
-/// Interprets the response to an [`operation`].
-fn result(response: ResponseOp, revision: i64) -> WriteResult {
-    let Some(job) = nested_response(response).filter(|job| job.succeeded) else {
-        return WriteResult::JobModified;
-    };
-    match job.responses.into_iter().find_map(nested_response) {
-        Some(counter) if !counter.succeeded => {
-            WriteResult::CounterModified(first_key(counter).map(stored_counter))
-        }
-        _ => WriteResult::Applied { revision },
-    }
-}
-
 #[cfg(test)]
-mod tests {
-    use scheduler_core::{Version, record::Counter};
-
-    use super::*;
-    use crate::etcd::with_test_store;
-
-    async fn execute(etcd: &Client, revision: i64, change: Change) -> WriteResult {
-        let name = "a".into();
-        let version = Version { revision, name };
-        let transaction = TxnRequest {
-            success: vec![operation(&Write { version, change })],
-            ..TxnRequest::default()
-        };
-        let mut response = etcd.transact(transaction).await.unwrap();
-        result(
-            response.responses.remove(0),
-            response.header.unwrap().revision,
-        )
-    }
-
-    #[tokio::test]
-    async fn late_writes_change_nothing() {
-        with_test_store(async |etcd| {
-            etcd.apply(vec![put("dapr/jobs/a", "job", 0)])
-                .await
-                .unwrap();
-            let job = etcd.revision().await.unwrap();
-            let count = |count| Change::Count {
-                counter: Counter {
-                    count,
-                    ..Counter::default()
-                },
-                replaces: 0,
-            };
-            let applied = WriteResult::Applied { revision: job + 1 };
-            assert_eq!(execute(&etcd, job, count(9)).await, applied);
-            let counter = async || etcd.get("dapr/counters/a".into()).await.unwrap();
-            let stored = counter().await;
-
-            let conflict = WriteResult::CounterModified(stored.clone().map(stored_counter));
-            assert_eq!(execute(&etcd, job, count(1)).await, conflict);
-            let older_version = execute(&etcd, job - 1, Change::Finish).await;
-            assert_eq!(older_version, WriteResult::JobModified);
-            assert_eq!(counter().await, stored);
-        })
-        .await;
-    }
-}
+pub(crate) mod tests;

@@ -1649,6 +1649,7 @@ spec:
             - --mode=kubernetes
             - --etcd-stateful-set=dapr-scheduler-server
             - --workers=2048
+            - --group-commit=false
           env:
             - name: SCHEDULER_ID
               valueFrom:

@@ -6,6 +6,7 @@ pub(crate) mod etcd;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use futures::future::join_all;
 use serde_json::json;
 use tokio::{task::JoinSet, time::sleep};
 
@@ -19,8 +20,11 @@ use crate::{
 
 /// Jobs are assigned to replicas at random. With 24, a replica has none in one of 5,000 runs.
 const REPEATING_JOBS: u64 = 24;
-/// Each sidecar schedules a one-shot job at this interval.
-const ONE_SHOT_INTERVAL: Duration = Duration::from_millis(500);
+/// Each sidecar schedules a burst of one-shot jobs at this interval.
+const ONE_SHOT_INTERVAL: Duration = Duration::from_secs(1);
+/// The number of concurrent requests in a burst. daprd spreads them over three replicas, and each
+/// replica then commits several jobs in one transaction.
+const BURST: usize = 9;
 /// One-shot jobs are due after these delays, in turn. Jobs that are due at once race with the
 /// response to their own request; the others must survive a change of owner.
 const ONE_SHOT_DELAYS: [u64; 4] = [0, 1, 5, 15];
@@ -133,15 +137,17 @@ impl Client {
     }
 
     async fn schedule_one_shot_jobs(self, sidecar: Node) {
-        for (index, delay) in ONE_SHOT_DELAYS.into_iter().cycle().enumerate() {
-            let ticks = Ticks {
-                first: self.history.now() + Duration::from_secs(delay),
-                period: None,
-            };
+        let mut jobs = ONE_SHOT_DELAYS.into_iter().cycle().enumerate();
+        loop {
+            let requests = jobs.by_ref().take(BURST).map(|(index, delay)| {
+                let ticks = Ticks {
+                    first: self.history.now() + Duration::from_secs(delay),
+                    period: None,
+                };
+                self.schedule(sidecar, format!("once-{sidecar}-{index}"), ticks)
+            });
             // The history shows a failure as a request without an acknowledgement.
-            let _ = self
-                .schedule(sidecar, format!("once-{sidecar}-{index}"), ticks)
-                .await;
+            join_all(requests).await;
             sleep(ONE_SHOT_INTERVAL).await;
         }
     }

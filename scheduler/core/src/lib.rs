@@ -14,12 +14,14 @@
 //! them. Nothing here performs I/O, reads a clock or draws a random number. Stored messages are
 //! byte for byte those of Dapr's scheduler ([`record`]).
 
+pub mod commit_queue;
 pub mod engine;
 pub mod job;
 pub mod maintenance;
 pub mod membership;
 pub mod name;
 pub mod pagination;
+mod progress_queue;
 mod rate;
 pub mod record;
 pub mod schedule;
@@ -27,7 +29,6 @@ pub mod scheduler;
 pub mod streams;
 pub mod usage;
 mod windows;
-mod write_queue;
 
 pub use engine::{Engine, StoredCounter, StoredJob, Trigger, Version, Write, WriteResult};
 pub use job::Outcome;
@@ -37,4 +38,3 @@ pub use record::{JobMetadata, Spec};
 pub use scheduler::{Command, Event, Scheduler};
 pub use streams::{StreamId, Streams, Subscription};
 pub use usage::Usage;
-pub use write_queue::WriteQueue;

@@ -18,6 +18,7 @@ pub struct Replica {
     key: String,
     uid: u64,
     address: String,
+    group_commit: bool,
 }
 
 /// A leadership key as read.
@@ -104,7 +105,29 @@ impl Replica {
     /// random for each incarnation.
     pub fn new(id: &str, uid: u64, address: String) -> Self {
         let key = format!("{}{id}", name::LEADERSHIP);
-        Self { key, uid, address }
+        Self {
+            key,
+            uid,
+            address,
+            group_commit: false,
+        }
+    }
+
+    /// Sets whether this replica allows jobs to share a revision. By default it does not.
+    #[must_use]
+    pub fn with_group_commit(self, group_commit: bool) -> Self {
+        Self {
+            group_commit,
+            ..self
+        }
+    }
+
+    /// Returns true if this replica and all replicas in `keys` allow jobs to share a revision.
+    pub fn may_group_commit(&self, keys: &[LeadershipKey]) -> bool {
+        let allows = |key: &LeadershipKey| {
+            Leadership::decode(&*key.value).is_ok_and(|replica| replica.group_commit)
+        };
+        self.group_commit && keys.iter().all(allows)
     }
 
     /// The own leadership key.
@@ -139,6 +162,17 @@ impl Replica {
         self.quorum(keys).map(Step::Quorum)
     }
 
+    /// Returns the step that keeps all replicas from a quorum until the next regular step: a total
+    /// of zero, which matches no number of keys. Returns `None` if this replica has not joined.
+    pub fn veto(&self, keys: &[LeadershipKey]) -> Option<Step> {
+        let own = keys.iter().find(|found| found.key == self.key)?;
+        let is_own = Leadership::decode(&*own.value).is_ok_and(|found| found.uid == self.uid);
+        is_own.then(|| Step::Update {
+            previous: own.value.clone(),
+            value: self.value(0),
+        })
+    }
+
     fn value(&self, total: usize) -> Vec<u8> {
         let host = Host {
             address: self.address.clone(),
@@ -147,6 +181,7 @@ impl Replica {
             total: total as u64,
             uid: self.uid,
             replica_data: Any::from_msg(&host).ok(),
+            group_commit: self.group_commit,
         };
         leadership.encode_to_vec()
     }
@@ -249,6 +284,21 @@ mod tests {
         put(&mut keys, &two, value);
         assert_eq!(two.next_step(&keys), Ok(Step::Wait));
         assert!(matches!(one.next_step(&keys), Ok(Step::Update { .. })));
+    }
+
+    #[test]
+    fn a_veto_holds_even_if_the_number_of_replicas_returns_to_the_old_total() {
+        let (mut keys, [one, two, three]) = (Vec::new(), [replica(0), replica(1), replica(2)]);
+        settle(&mut keys, &[one.clone(), two.clone()]);
+        assert_eq!(three.veto(&keys), None);
+        let Some(Step::Update { value, .. }) = one.veto(&keys) else {
+            panic!("a member can veto");
+        };
+        put(&mut keys, &one, value);
+        keys.retain(|found| found.key != two.key);
+        put(&mut keys, &three, three.value(2));
+        assert_eq!(three.next_step(&keys), Ok(Step::Wait));
+        assert_eq!(settle(&mut keys, &[one, three]).len(), 2);
     }
 
     /// Also after a crash, until the lease of the predecessor has expired.

@@ -149,6 +149,10 @@ pub struct Leadership {
     /// A [`Host`].
     #[prost(message, optional, tag = "3")]
     pub replica_data: Option<Any>,
+    /// Whether the replica allows jobs to share a revision. Dapr's scheduler ignores this field and
+    /// never sets it.
+    #[prost(bool, tag = "1000")]
+    pub group_commit: bool,
 }
 
 /// Where a replica's rpcs are served; `dapr.proto.scheduler.v1.Host` on the wire.

@@ -59,6 +59,11 @@ impl Usage {
         self.replace(name, old, None);
     }
 
+    /// Returns the number of jobs in all namespaces.
+    pub fn job_count(&self) -> usize {
+        self.jobs.len()
+    }
+
     /// Returns the size of a job in bytes, or 0 if it does not exist.
     pub fn size(&self, name: &str) -> usize {
         let size = self.jobs.get(&self.hasher.hash_one(name));

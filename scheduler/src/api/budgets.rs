@@ -155,6 +155,11 @@ impl Budgets {
         })
     }
 
+    /// Returns the number of stored jobs in all namespaces.
+    pub(super) fn stored_jobs(&self) -> usize {
+        self.usage.lock().job_count()
+    }
+
     /// Returns the number of keys per page that keeps the pages of a range below about 10 MiB.
     pub(super) fn page_keys(&self, prefix: &str) -> usize {
         if self.usage.lock().large_bytes(prefix) > MAX_LARGE_PAGE_BYTES {

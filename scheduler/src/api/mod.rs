@@ -21,6 +21,7 @@ use proto::scheduler::v1::{
     scheduler_server::Scheduler,
 };
 use scheduler_core::{
+    commit_queue::may_share_revision,
     name::{self, JOBS},
     record,
     streams::TargetType,
@@ -41,6 +42,7 @@ use crate::{
     job_store::JobStore,
     jobs::{Hosts, size},
     metrics::{Metrics, SidecarError},
+    writer::Commit,
 };
 
 /// A replica that has been without the others for so long sends sidecars to them. When all start,
@@ -162,8 +164,6 @@ impl Api {
         convert(metadata).map_err(unknown)
     }
 
-    /// By a transaction of its own, though batches would be cheaper: Dapr's scheduler tells jobs apart by
-    /// their revisions (`go-etcd-cron`, `internal/engine/queue`), and may get these disks back.
     async fn schedule(
         &self,
         request: ScheduleJobRequest,
@@ -171,15 +171,22 @@ impl Api {
     ) -> Result<(), Failure> {
         let composed = name::compose(metadata, &request.name).map_err(unknown)?;
         let asked = request.job.ok_or_else(|| unknown("job is required"))?;
-        let job = record::Job::new(spec(asked, metadata)?, Timestamp::now(), rand::random());
-        let record = job.map_err(unknown)?.encode_to_vec();
+        let now = Timestamp::now();
+        let job = record::Job::new(spec(asked, metadata)?, now, rand::random()).map_err(unknown)?;
+        let commit = if may_share_revision(&job, now, self.budgets.stored_jobs()) {
+            Commit::Grouped
+        } else {
+            Commit::Alone
+        };
+        let record = job.encode_to_vec();
+        drop(job);
         let _permit = self
             .budgets
             .schedule(&composed, size(&composed, &record))
             .await?;
         if request.overwrite {
-            self.store.overwrite(&composed, record).await?;
-        } else if !self.store.create(&composed, record).await? {
+            self.store.overwrite(&composed, record, commit).await?;
+        } else if !self.store.create(&composed, record, commit).await? {
             return Err(Status::already_exists(format!("job already exists: '{composed}'")).into());
         }
         Ok(())

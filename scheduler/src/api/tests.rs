@@ -20,6 +20,8 @@ use crate::{
     Flags,
     dispatcher::Dispatcher,
     etcd::{Client, Credentials},
+    group_commit::GroupCommit,
+    writer::Writer,
 };
 
 const OWN: &str = "spiffe://elsewhere/ns/default/app";
@@ -75,12 +77,14 @@ fn api(hosts: &watch::Sender<Option<Vec<String>>>) -> Api {
     let metrics = Metrics::default();
     let (_dispatcher, events, _writes) = Dispatcher::new(0, metrics.clone(), PodEvents::default());
     let etcd = Client::new(&["127.0.0.1:1".to_owned()], Credentials::default(), None).unwrap();
+    let group_commit = GroupCommit::new(etcd.clone(), PodEvents::default());
+    let (_, writer) = Writer::new(etcd.clone(), group_commit, &events, 1);
     let stopping = CancellationToken::new();
     let arguments = ["scheduler", "--namespace-space-quota=1Ki"].map(Into::into);
     let flags: Flags = config::args::parse_from(arguments).unwrap();
     let limits = flags.limits.limits(true);
     Api::new(
-        JobStore::new(etcd, None, None),
+        JobStore::new(etcd, writer, None, None),
         Budgets::new(
             limits,
             Arc::default(),

@@ -2,6 +2,7 @@
 
 use std::{
     error::Error as _,
+    mem,
     sync::{
         Arc,
         atomic::{AtomicI64, Ordering},
@@ -14,19 +15,20 @@ use futures::FutureExt;
 use process::Backoff;
 use proto::etcd::{
     KeyValue, RangeRequest, RangeResponse, RequestOp, ResponseHeader, TxnRequest, TxnResponse,
-    compare::TargetUnion, kv_client::KvClient, maintenance_client::MaintenanceClient,
+    kv_client::KvClient, maintenance_client::MaintenanceClient,
 };
+use scheduler_store::Handle;
 use tokio::time::timeout;
 use tonic::{
-    Code, Status,
+    Code, Response, Status,
     service::interceptor::InterceptedService,
     transport::{Channel, ClientTlsConfig, Endpoint},
 };
 
 use super::{
     credentials::{Authenticated, Credentials},
-    fence,
-    request::{end, expect, first_key, get, put},
+    fence::Attempt,
+    request::{creation, end, is_created},
 };
 
 /// Until etcd begins to answer. It gives up by itself after 7 s without a quorum.
@@ -55,6 +57,8 @@ const REVISION_KEY: &str = "trilby/revision";
 #[derive(Clone, Debug)]
 pub(crate) struct Client {
     pub(super) channel: Authenticated,
+    /// Set if the store runs in this process. Transactions and watches then bypass gRPC.
+    pub(super) in_process: Option<Handle>,
     credentials: Credentials,
     last_seen_revision: Arc<AtomicI64>,
 }
@@ -80,8 +84,23 @@ impl Client {
         };
         Ok(Self {
             channel: InterceptedService::new(channel, credentials.clone()),
+            in_process: None,
             credentials,
             last_seen_revision: Arc::default(),
+        })
+    }
+
+    /// Creates a client of a store in this process, which also serves gRPC at `address`.
+    ///
+    /// # Errors
+    /// If the address is not a valid URL.
+    pub(crate) fn in_process(
+        store: Handle,
+        address: String,
+    ) -> Result<Self, tonic::transport::Error> {
+        Ok(Self {
+            in_process: Some(store),
+            ..Self::new(&[address], Credentials::default(), None)?
         })
     }
 
@@ -107,16 +126,12 @@ impl Client {
         value: Vec<u8>,
         lease: i64,
     ) -> Result<bool, Status> {
-        let (key, value) = (Bytes::from(key), Bytes::from(value));
-        let is_new = expect(key.clone(), TargetUnion::CreateRevision(0));
-        let created = self.transact_fenced(TxnRequest {
-            compare: vec![is_new],
-            success: vec![put(key.clone(), value.clone(), lease)],
-            failure: vec![get(key)],
-        });
-        let (created, _) = created.await?;
-        // An attempt whose answer was lost may have written it.
-        Ok(created.succeeded || first_key(created).is_some_and(|found| found.value == value))
+        let value = Bytes::from(value);
+        let transaction = creation(key.into(), value.clone(), lease);
+        let response = self
+            .transact_fenced(|| transaction.clone(), &mut false)
+            .await?;
+        Ok(is_created(response, &value))
     }
 
     /// Does all of this at once.
@@ -186,25 +201,31 @@ impl Client {
     }
 
     /// Executes a transaction such that no attempt is applied after this call has returned `Ok`.
-    /// Also returns whether an attempt timed out, in which case it may have been applied.
+    /// `transaction` is called for each attempt.
+    ///
+    /// `is_in_doubt` is set if an attempt gets no response, in which case it may have been applied. If it
+    /// is set already, this call also invalidates the attempts of earlier calls.
     ///
     /// # Errors
-    /// If etcd rejects the transaction, and `UNAVAILABLE` if the [`fence`] keeps stopping it.
+    /// If etcd rejects the transaction, and `UNAVAILABLE` if the fence keeps stopping it.
     pub(crate) async fn transact_fenced(
         &self,
-        transaction: TxnRequest,
-    ) -> Result<(TxnResponse, bool), Status> {
-        let mut was_resent = false;
+        mut transaction: impl FnMut() -> TxnRequest,
+        is_in_doubt: &mut bool,
+    ) -> Result<TxnResponse, Status> {
+        let mut follows_timeout = *is_in_doubt;
         for _ in 0..MAX_FENCED_ATTEMPTS {
-            let mut revision = 0;
+            let mut attempt = Attempt::default();
             let response = self.send(|is_resend| {
-                was_resent |= is_resend;
-                revision = self.last_seen_revision();
-                fence::attempt(transaction.clone(), revision, is_resend)
+                let is_resend = mem::take(&mut follows_timeout) || is_resend;
+                *is_in_doubt |= is_resend;
+                let mut transaction = transaction();
+                attempt = Attempt::new(&mut transaction, self.last_seen_revision(), is_resend);
+                transaction
             });
             let response = response.await?;
-            if let Some(response) = fence::response(&transaction, revision, response) {
-                return Ok((response, was_resent));
+            if let Some(response) = attempt.response(response) {
+                return Ok(response);
             }
         }
         Err(Status::unavailable("etcd is recovering from timeouts"))
@@ -217,8 +238,7 @@ impl Client {
     ) -> Result<TxnResponse, Status> {
         let (mut wait, mut is_resend) = (FIRST_TRANSACTION_TIMEOUT, false);
         let response = self.retry(|| {
-            let (mut kv, transaction) = (self.kv(), attempt(is_resend));
-            let response = timeout(wait, async move { kv.txn(transaction).await });
+            let response = timeout(wait, self.send_once(attempt(is_resend)));
             (wait, is_resend) = (REQUEST_TIMEOUT.min(wait * 2), true);
             response.map(|response| {
                 response.unwrap_or_else(|_| Err(Status::deadline_exceeded("etcd timed out")))
@@ -227,6 +247,13 @@ impl Client {
         let response = response.await?;
         self.observe(response.header);
         Ok(response)
+    }
+
+    async fn send_once(&self, transaction: TxnRequest) -> Result<Response<TxnResponse>, Status> {
+        match &self.in_process {
+            Some(store) => store.transact(transaction).await.map(Response::new),
+            None => self.kv().txn(transaction).await,
+        }
     }
 
     pub(super) fn observe(&self, header: Option<ResponseHeader>) {
@@ -255,7 +282,7 @@ impl Client {
 
     pub(super) async fn retry<T, F>(&self, mut call: impl FnMut() -> F) -> Result<T, Status>
     where
-        F: Future<Output = Result<tonic::Response<T>, Status>>,
+        F: Future<Output = Result<Response<T>, Status>>,
     {
         let mut backoff = Backoff::new(RETRY_INTERVALS[0], RETRY_INTERVALS[1]);
         loop {
@@ -320,7 +347,7 @@ mod tests {
     #[derive(Default)]
     struct Election(AtomicU32);
 
-    type Answer<T> = Result<tonic::Response<T>, Status>;
+    type Answer<T> = Result<Response<T>, Status>;
 
     #[tonic::async_trait]
     impl Kv for Election {
@@ -347,7 +374,7 @@ mod tests {
             if self.0.fetch_add(1, Ordering::Relaxed) == 0 {
                 std::future::pending::<()>().await;
             }
-            Ok(tonic::Response::new(TxnResponse::default()))
+            Ok(Response::new(TxnResponse::default()))
         }
     }
 

@@ -5,7 +5,7 @@
 //! that has finished or was deleted. Every write of a job therefore also requires that the fence
 //! key is unmodified. A resend and a change of replicas modify it.
 
-use proto::etcd::{RequestOp, TxnRequest, TxnResponse, response_op::Response};
+use proto::etcd::{Compare, RequestOp, TxnRequest, TxnResponse, response_op::Response};
 
 use super::request::{get, put_despite_alarm, unmodified_since};
 
@@ -16,35 +16,58 @@ pub(crate) fn raise() -> RequestOp {
     put_despite_alarm(KEY, "", 0)
 }
 
-/// Returns an attempt at a transaction that fails if the fence was raised after `revision`.
-pub(super) fn attempt(mut transaction: TxnRequest, revision: i64, is_resend: bool) -> TxnRequest {
-    transaction.compare.push(unmodified_since(KEY, revision));
-    transaction.failure.push(get(KEY));
-    if is_resend {
-        transaction.success.push(raise());
-        transaction.failure.push(raise());
-    }
-    transaction
+/// Returns the condition that the fence was not raised after `revision`.
+pub(crate) fn not_raised_since(revision: i64) -> Compare {
+    unmodified_since(KEY, revision)
 }
 
-/// Returns the response to `transaction`, or `None` if the fence stopped the [`attempt`].
-pub(super) fn response(
-    transaction: &TxnRequest,
+/// The information that is needed to interpret the response to one attempt.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Attempt {
     revision: i64,
-    mut response: TxnResponse,
-) -> Option<TxnResponse> {
-    if response.succeeded {
-        response.responses.truncate(transaction.success.len());
-        return Some(response);
+    /// The number of operations in each branch of the original transaction.
+    success: usize,
+    failure: usize,
+}
+
+// === impl Attempt ===
+
+impl Attempt {
+    /// Makes a transaction fail if the fence was raised after `revision`.
+    pub(super) fn new(transaction: &mut TxnRequest, revision: i64, is_resend: bool) -> Self {
+        let attempt = Self {
+            revision,
+            success: transaction.success.len(),
+            failure: transaction.failure.len(),
+        };
+        transaction.compare.push(not_raised_since(revision));
+        transaction.failure.push(get(KEY));
+        if is_resend {
+            transaction.success.push(raise());
+            transaction.failure.push(raise());
+        }
+        attempt
     }
-    let fence = response.responses.get(transaction.failure.len());
-    if let Some(Response::ResponseRange(fence)) = fence.and_then(|fence| fence.response.as_ref())
-        && fence.kvs.iter().any(|fence| fence.mod_revision > revision)
-    {
-        return None;
+
+    /// Returns the response to the original transaction, or `None` if the fence stopped it.
+    pub(super) fn response(self, mut response: TxnResponse) -> Option<TxnResponse> {
+        if response.succeeded {
+            response.responses.truncate(self.success);
+            return Some(response);
+        }
+        let fence = response.responses.get(self.failure);
+        if let Some(Response::ResponseRange(fence)) =
+            fence.and_then(|fence| fence.response.as_ref())
+            && fence
+                .kvs
+                .iter()
+                .any(|fence| fence.mod_revision > self.revision)
+        {
+            return None;
+        }
+        response.responses.truncate(self.failure);
+        Some(response)
     }
-    response.responses.truncate(transaction.failure.len());
-    Some(response)
 }
 
 #[cfg(test)]
@@ -63,13 +86,15 @@ mod tests {
                 ..TxnRequest::default()
             };
             let revision = etcd.revision().await.unwrap();
-            let send = |is_resend| etcd.transact(attempt(write.clone(), revision, is_resend));
-            let resent = response(&write, revision, send(true).await.unwrap());
-            assert!(resent.unwrap().succeeded);
+            let send = async |is_resend| {
+                let mut write = write.clone();
+                let attempt = Attempt::new(&mut write, revision, is_resend);
+                attempt.response(etcd.transact(write).await.unwrap())
+            };
+            assert!(send(true).await.unwrap().succeeded);
             etcd.apply(vec![delete("job")]).await.unwrap();
 
-            let late = send(false).await.unwrap();
-            assert_eq!(response(&write, revision, late), None);
+            assert_eq!(send(false).await, None);
             assert_eq!(etcd.get("job".into()).await.unwrap(), None);
         })
         .await;

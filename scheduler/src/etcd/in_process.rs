@@ -1,6 +1,6 @@
 //! The store of a scheduler that is alone: in this process, behind the API of an etcd.
 
-use std::{convert::Infallible, future::pending, io, slice};
+use std::{convert::Infallible, future::pending, io};
 
 use anyhow::{Context, Result, ensure};
 use identity::Listener;
@@ -9,7 +9,7 @@ use scheduler_store::{ServeError, Store, serve, serve_unix};
 use tokio::{net::UnixListener, sync::watch};
 use tokio_util::sync::CancellationToken;
 
-use super::{Client, Credentials, data_dir, socket};
+use super::{Client, data_dir, socket};
 use crate::flags::{EtcdFlags, Flags};
 
 /// An open store.
@@ -62,10 +62,9 @@ impl InProcess {
     /// # Errors
     /// If its address is not a valid URL.
     pub(crate) fn client(&self) -> Result<Client> {
-        Ok(Client::new(
-            slice::from_ref(&self.address),
-            Credentials::default(),
-            None,
+        Ok(Client::in_process(
+            self.store.handle(),
+            self.address.clone(),
         )?)
     }
 

@@ -32,7 +32,7 @@ pub(crate) use maintenance::Maintenance;
 pub(crate) use members::{Members, has_started, is_at, label, report_failure};
 pub(crate) use metrics::metrics;
 pub(crate) use pages::{Page, Pages};
-pub(crate) use server::Server;
+pub(crate) use server::{Server, half_of_cores};
 pub(crate) use watch::Watch;
 
 /// Runs a test with a client of an empty in-process store.

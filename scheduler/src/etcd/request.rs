@@ -81,6 +81,26 @@ fn operation(request: Request) -> RequestOp {
     }
 }
 
+/// Returns true if a transaction writes a key when its conditions hold.
+pub(crate) fn has_put(transaction: &TxnRequest) -> bool {
+    let mut operations = transaction.success.iter();
+    operations.any(|operation| matches!(operation.request, Some(Request::RequestPut(_))))
+}
+
+/// Returns a transaction that writes a key unless it exists. A `lease` of 0 means none.
+pub(crate) fn creation(key: Bytes, value: Bytes, lease: i64) -> TxnRequest {
+    TxnRequest {
+        compare: vec![expect(key.clone(), TargetUnion::CreateRevision(0))],
+        success: vec![put(key.clone(), value, lease)],
+        failure: vec![get(key)],
+    }
+}
+
+/// Returns true if a [`creation`] wrote `value`, possibly in an attempt whose response was lost.
+pub(crate) fn is_created(response: TxnResponse, value: &[u8]) -> bool {
+    response.succeeded || first_key(response).is_some_and(|found| found.value == value)
+}
+
 /// Returns the first key after all keys with a prefix.
 pub(crate) fn end(prefix: &str) -> Bytes {
     prefix_end(prefix.as_bytes()).into()

@@ -243,6 +243,7 @@ impl Server {
             .env_clear()
             // By default the heap grows to twice the live data, which includes the Raft log.
             .env("GOGC", "50")
+            .env("GOMAXPROCS", half_of_cores().to_string())
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .kill_on_drop(true);
@@ -294,6 +295,14 @@ impl Server {
             sleep(interval).await;
         }
     }
+}
+
+/// Returns the number of cores for etcd, and for the scheduler that runs it.
+///
+/// The two processes share one container. If each used all cores, much of their CPU time would go
+/// into waking idle threads (docs/adr/0018).
+pub(crate) fn half_of_cores() -> usize {
+    process::cores().div_ceil(2)
 }
 
 fn program() -> Result<PathBuf, ServerError> {

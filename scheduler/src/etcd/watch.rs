@@ -2,13 +2,13 @@
 
 use std::convert::Infallible;
 
-use futures::{FutureExt, StreamExt, stream};
+use futures::{FutureExt, StreamExt, stream, stream::BoxStream};
 use proto::etcd::{
     Event, WatchCreateRequest, WatchRequest, WatchResponse, watch_client::WatchClient,
     watch_request::RequestUnion,
 };
 use tokio::sync::oneshot;
-use tonic::{Status, Streaming};
+use tonic::Status;
 
 use super::{Client, request::end};
 
@@ -18,12 +18,9 @@ const MAX_RESPONSE: usize = i32::MAX as usize;
 const BATCH: usize = 100;
 
 /// An open watch. Each method fails when the connection is lost or the revision is compacted.
-#[derive(Debug)]
 pub(crate) struct Watch {
     etcd: Client,
-    responses: Streaming<WatchResponse>,
-    /// etcd keeps sending until the request stream is closed.
-    _open: oneshot::Sender<Infallible>,
+    responses: BoxStream<'static, Result<WatchResponse, Status>>,
 }
 
 // === impl Watch ===
@@ -38,17 +35,12 @@ impl Watch {
             progress_notify: true,
             ..WatchCreateRequest::default()
         };
-        let request_union = Some(RequestUnion::CreateRequest(create));
-        let (open, closed) = oneshot::channel::<Infallible>();
-        let until_closed = stream::once(closed).filter_map(async |_| None);
-        let requests = stream::iter([WatchRequest { request_union }]).chain(until_closed);
-        let mut client =
-            WatchClient::new(etcd.channel.clone()).max_decoding_message_size(MAX_RESPONSE);
-        Ok(Self {
-            etcd: etcd.clone(),
-            responses: client.watch(requests).await?.into_inner(),
-            _open: open,
-        })
+        let responses = match &etcd.in_process {
+            Some(store) => store.watch(create).map(Ok).boxed(),
+            None => open_stream(etcd, create).await?,
+        };
+        let etcd = etcd.clone();
+        Ok(Self { etcd, responses })
     }
 
     /// Waits for at least one change, and returns it with those that have already arrived.
@@ -71,7 +63,7 @@ impl Watch {
 
     async fn receive(&mut self) -> Result<Vec<Event>, Status> {
         loop {
-            let response = self.responses.message().await?;
+            let response = self.responses.next().await.transpose()?;
             let response = response.ok_or_else(|| Status::aborted("etcd closed the watch"))?;
             if response.canceled {
                 let reason = match response.compact_revision {
@@ -86,4 +78,21 @@ impl Watch {
             }
         }
     }
+}
+
+async fn open_stream(
+    etcd: &Client,
+    create: WatchCreateRequest,
+) -> Result<BoxStream<'static, Result<WatchResponse, Status>>, Status> {
+    let request_union = Some(RequestUnion::CreateRequest(create));
+    // etcd keeps sending until the request stream is closed.
+    let (open, closed) = oneshot::channel::<Infallible>();
+    let until_closed = stream::once(closed).filter_map(async |_| None);
+    let requests = stream::iter([WatchRequest { request_union }]).chain(until_closed);
+    let mut client = WatchClient::new(etcd.channel.clone()).max_decoding_message_size(MAX_RESPONSE);
+    let responses = client.watch(requests).await?.into_inner();
+    let keep_open = move |_: &_| {
+        let _ = &open;
+    };
+    Ok(responses.inspect(keep_open).boxed())
 }

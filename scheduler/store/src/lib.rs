@@ -13,6 +13,7 @@
 
 mod api;
 mod error;
+mod handle;
 mod header;
 mod history;
 mod keys;
@@ -23,8 +24,10 @@ mod shared;
 mod space;
 mod store;
 mod transaction;
+mod watch;
 mod writer;
 
 pub use error::{OpenError, ServeError};
+pub use handle::Handle;
 pub use serve::{serve, serve_unix};
 pub use store::Store;

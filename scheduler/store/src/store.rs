@@ -19,6 +19,7 @@ use tokio::{
 
 use crate::{
     error::{Error, OpenError},
+    handle::Handle,
     keys::{self, KEYS},
     request::{check, takes_space},
     shared::{NUMBERS, Shared},
@@ -111,6 +112,11 @@ impl Store {
     /// Whether new jobs are refused because there is no space for them. What is stored goes on.
     pub fn is_full(&self) -> watch::Receiver<bool> {
         self.requests.shared.is_full.subscribe()
+    }
+
+    /// Returns a handle for clients in this process. It works until [`serve`](crate::serve) returns.
+    pub fn handle(&self) -> Handle {
+        Handle(self.requests.clone())
     }
 
     fn start(database: Database, space: Arc<Space>, revision: i64) -> Self {

@@ -1,10 +1,13 @@
 //! Jobs, reminders and workflows go on, from Dapr's scheduler to ours and back on the same disks.
 
-use std::time::{Duration, Instant};
+use std::{
+    collections::HashSet,
+    time::{Duration, Instant},
+};
 
 use cluster::until;
 use e2e::{
-    Apps,
+    Apps, load,
     steps::{pod, post, told},
 };
 use serde_json::{Value, json};
@@ -16,6 +19,8 @@ const JOB: &str = "/v1.0-alpha1/jobs/steady";
 const REMINDER: &str = "/v1.0/actors/counter/reminded/reminders/steady";
 /// A switch takes less.
 const TIMER_SECONDS: u32 = 90;
+/// The number of jobs that are scheduled within one second, so that many share a transaction.
+const BURST: usize = 1000;
 
 #[test]
 fn jobs_and_workflows_go_on_to_ours_and_back() {
@@ -39,15 +44,42 @@ fn jobs_and_workflows_go_on_to_ours_and_back() {
         {
             let workflow = format!("switched-{number}");
             start(apps, &workflow);
+            let is_rollback = matches!(maker, Maker::Original);
+            if is_rollback {
+                schedule_burst(apps);
+            }
             releases.switch(*maker);
             every_second(apps, "front", &json!({"job": "steady"}), begun);
             let reminder = json!({"actor": "reminded", "reminder": "steady"});
             every_second(apps, "back", &reminder, begun);
             ends(apps, &workflow);
+            if is_rollback {
+                wait_for_burst(apps);
+            }
         }
         apps.down().unwrap();
         install.down().unwrap();
     });
+}
+
+/// The jobs are due after the switch. Dapr's scheduler would fire only one job per transaction.
+fn schedule_burst(apps: &Apps<'_>) {
+    let urls = (0..BURST).map(|number| format!("/v1.0-alpha1/jobs/burst-{number}"));
+    let job = json!({"dueTime": format!("{TIMER_SECONDS}s"), "data": "burst"});
+    let urls: Vec<_> = urls.collect();
+    let calls = json!({"urls": urls, "body": job.to_string(), "rate": BURST, "seconds": 1});
+    let outcome = load::run(apps, "front", &calls).unwrap();
+    assert_eq!(outcome["failed"], 0, "{outcome}");
+}
+
+fn wait_for_burst(apps: &Apps<'_>) {
+    until("all jobs of the burst fire", Duration::from_mins(1), || {
+        let events = received(apps, "front");
+        let jobs = events.iter().filter_map(|event| event["job"].as_str());
+        let jobs: HashSet<_> = jobs.filter(|job| job.starts_with("burst-")).collect();
+        Ok((jobs.len() == BURST).then_some(()))
+    })
+    .unwrap();
 }
 
 fn start(apps: &Apps<'_>, workflow: &str) {
@@ -88,8 +120,12 @@ fn every_second(apps: &Apps<'_>, app: &str, event: &Value, begun: Instant) {
 }
 
 fn times(apps: &Apps<'_>, app: &str, event: &Value) -> u64 {
+    let received = received(apps, app);
+    received.iter().map(|one| u64::from(one == event)).sum()
+}
+
+fn received(apps: &Apps<'_>, app: &str) -> Vec<Value> {
     let pod = pod(apps.kube, app).unwrap();
     let received = apps.kube.call(&pod, "received", None).unwrap();
-    let received: Vec<Value> = serde_json::from_str(&received).unwrap();
-    received.iter().map(|one| u64::from(one == event)).sum()
+    serde_json::from_str(&received).unwrap()
 }

@@ -1,20 +1,12 @@
-//! Watches: each reads the history from where it is, so a slow one costs no memory.
+//! The `Watch` RPC, with one watch per stream.
 
 use async_stream::stream;
 use futures::{StreamExt, stream::BoxStream};
-use proto::etcd::{
-    Event, WatchCreateRequest, WatchRequest, WatchResponse, watch_request::RequestUnion,
-    watch_server::Watch,
-};
+use proto::etcd::{WatchRequest, WatchResponse, watch_request::RequestUnion, watch_server::Watch};
 use tonic::{Request, Response, Status, Streaming};
 
 use super::{Answer, Api};
-use crate::{
-    error::Error,
-    header::header,
-    history::History,
-    keys::{bounds, contain},
-};
+use crate::{error::Error, watch::responses};
 
 #[tonic::async_trait]
 impl Watch for Api {
@@ -23,66 +15,28 @@ impl Watch for Api {
     async fn watch(&self, request: Request<Streaming<WatchRequest>>) -> Answer<Self::WatchStream> {
         let mut requests = request.into_inner();
         let first = requests.message().await?.and_then(|it| it.request_union);
-        let Some(RequestUnion::CreateRequest(mut watch)) = first else {
+        let Some(RequestUnion::CreateRequest(watch)) = first else {
             return Err(Error::Unknown("a stream that begins without a watch").into());
         };
-        let (shared, stopping) = (self.requests.shared.clone(), self.stopping.clone());
-        let mut revision = shared.revision.subscribe();
-        if watch.start_revision <= 0 {
-            watch.start_revision = *revision.borrow() + 1;
-        }
-        let answers = stream! {
-            yield Ok(WatchResponse {
-                header: Some(shared.header()),
-                created: true,
-                ..WatchResponse::default()
-            });
+        let mut responses = responses(self.requests.shared.clone(), watch).boxed();
+        let stopping = self.stopping.clone();
+        let responses = stream! {
             loop {
-                let now = *revision.borrow_and_update();
-                let changes = changes(&mut watch, &shared.history.lock(), now);
-                let is_over = changes.canceled;
-                if is_over || !changes.events.is_empty() {
-                    yield Ok(changes);
-                }
-                if is_over {
-                    break;
-                }
-                let more = tokio::select! {
-                    more = requests.message() => more,
-                    _ = revision.changed() => continue,
+                let response = tokio::select! {
+                    biased;
                     () = stopping.cancelled() => break,
+                    response = responses.next() => response,
+                    more = requests.message() => {
+                        if let Ok(Some(WatchRequest { request_union: Some(_) })) = more {
+                            yield Err(Error::Unknown("a second watch on a stream").into());
+                        }
+                        break;
+                    }
                 };
-                if let Ok(Some(WatchRequest { request_union: Some(_) })) = more {
-                    yield Err(Error::Unknown("a second watch on a stream").into());
-                }
-                break;
+                let Some(response) = response else { break };
+                yield Ok(response);
             }
         };
-        Ok(Response::new(answers.boxed()))
+        Ok(Response::new(responses.boxed()))
     }
-}
-
-/// What is new up to `now`; `watch` then begins after that. It is over if some is gone already.
-fn changes(watch: &mut WatchCreateRequest, history: &History, now: i64) -> WatchResponse {
-    let mut answer = WatchResponse {
-        header: Some(header(now)),
-        ..WatchResponse::default()
-    };
-    match history.between(watch.start_revision, now, watch.prev_kv) {
-        Ok(changes) => {
-            let bounds = bounds(&watch.key, &watch.range_end);
-            let key = |event: &Event| event.kv.as_ref().map(|kv| kv.key.clone());
-            let is_watched = |event: &&Event| key(event).is_some_and(|key| contain(bounds, &key));
-            answer.events = changes.filter(is_watched).cloned().collect();
-            if !watch.prev_kv {
-                answer.events.iter_mut().for_each(|it| it.prev_kv = None);
-            }
-            watch.start_revision = watch.start_revision.max(now + 1);
-        }
-        Err(oldest) => {
-            answer.canceled = true;
-            answer.compact_revision = oldest;
-        }
-    }
-    answer
 }

@@ -73,6 +73,9 @@ spec:
             - --follow-namespaces=false
             {{- end }}
             - --workers={{ .Values.workers | int64 }}
+            {{- if eq (toString .Values.groupCommit) "false" }}
+            - --group-commit=false
+            {{- end }}
             {{- with .Values.overrideBroadcastHostPort }}
             - --override-broadcast-host-port={{ . }}
             {{- end }}

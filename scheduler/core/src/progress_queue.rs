@@ -12,17 +12,19 @@ use crate::{Write, name::namespace_and_target};
 /// A job fires again only after its progress is stored. With a single queue, a namespace with
 /// many due jobs would delay the jobs of every other namespace.
 #[derive(Debug, Default)]
-pub struct WriteQueue {
+pub(crate) struct ProgressQueue {
     queues: HashMap<String, VecDeque<Write>>,
     /// The keys of `queues`, in the order in which they are served.
     turns: VecDeque<String>,
+    len: usize,
 }
 
-// === impl WriteQueue ===
+// === impl ProgressQueue ===
 
-impl WriteQueue {
+impl ProgressQueue {
     /// Appends a write to the queue of its namespace.
-    pub fn push(&mut self, write: Write) {
+    pub(crate) fn push(&mut self, write: Write) {
+        self.len += 1;
         let namespace = namespace_and_target(&write.version.name).0;
         if let Some(queue) = self.queues.get_mut(namespace) {
             return queue.push_back(write);
@@ -31,16 +33,16 @@ impl WriteQueue {
         self.queues.insert(namespace.to_owned(), [write].into());
     }
 
-    /// Returns true if no write is pending.
-    pub fn is_empty(&self) -> bool {
-        self.turns.is_empty()
+    /// Returns the number of pending writes.
+    pub(crate) fn len(&self) -> usize {
+        self.len
     }
 
     /// Removes and returns the writes of up to `jobs` jobs, for one transaction.
     ///
     /// A job has two writes if it moved to another replica and back before the first was stored.
     /// Only the later one is returned, because etcd rejects a transaction that writes a key twice.
-    pub fn batch(&mut self, jobs: usize) -> Vec<Write> {
+    pub(crate) fn batch(&mut self, jobs: usize) -> Vec<Write> {
         let mut batch = BTreeMap::new();
         while batch.len() < jobs
             && let Some(write) = self.pop()
@@ -54,6 +56,7 @@ impl WriteQueue {
         let namespace = self.turns.pop_front()?;
         let queue = self.queues.get_mut(&namespace)?;
         let write = queue.pop_front();
+        self.len -= 1;
         if queue.is_empty() {
             self.queues.remove(&namespace);
         } else {
@@ -78,17 +81,17 @@ mod tests {
 
     #[test]
     fn a_backlog_in_one_namespace_does_not_delay_another() {
-        let mut queue = WriteQueue::default();
+        let mut queue = ProgressQueue::default();
         (0..1000).for_each(|job| queue.push(write("busy", job, 1)));
         queue.push(write("quiet", 0, 1));
         assert_eq!(queue.batch(2), [write("busy", 0, 1), write("quiet", 0, 1)]);
         assert_eq!(queue.batch(usize::MAX).len(), 999);
-        assert!(queue.is_empty());
+        assert_eq!(queue.len(), 0);
     }
 
     #[test]
     fn a_batch_has_only_the_last_write_of_a_job() {
-        let mut queue = WriteQueue::default();
+        let mut queue = ProgressQueue::default();
         for (job, revision) in [(2, 1), (1, 1), (2, 2)] {
             queue.push(write("shop", job, revision));
         }

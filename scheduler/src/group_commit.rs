@@ -1,0 +1,180 @@
+//! Controls whether several jobs may be written in one transaction.
+//!
+//! The jobs of one transaction have the same revision. Dapr's scheduler identifies a job by its
+//! revision, and would fire only one of them (`go-etcd-cron`, `internal/engine/queue`). Before it
+//! gets the store back, each job must be given its own revision again. One key holds the state for
+//! all replicas (docs/adr/0018):
+//!
+//! ```text
+//!  off, or absent ──► on ◄──► separating ──► off
+//! ```
+//!
+//! etcd applies a group only in the state `on`, so a replica that lags cannot add another one.
+
+use std::{
+    collections::HashSet,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+};
+
+use futures::{StreamExt, TryStreamExt, stream};
+use process::kubernetes::PodEvents;
+use proto::etcd::{KeyValue, TxnRequest, compare::TargetUnion};
+use scheduler_core::name::JOBS;
+use tonic::Status;
+
+use crate::{
+    etcd::{
+        Client, Pages, fence,
+        request::{expect, put, put_despite_alarm},
+    },
+    events,
+};
+
+const KEY: &str = "trilby/group-commit";
+/// Jobs may share revisions, and replicas may write more such jobs.
+const ON: &str = "on";
+/// Jobs may still share revisions, but replicas write each job alone.
+const SEPARATING: &str = "separating";
+/// No jobs share a revision.
+const OFF: &str = "off";
+/// A key that is written together with each job that gets a new revision.
+const REWRITE_KEY: &str = "trilby/last-rewrite";
+const PAGE_KEYS: usize = 1000;
+/// The number of jobs that are rewritten concurrently, so that they share an `fsync`.
+const CONCURRENCY: usize = 64;
+
+/// Reads and changes the state. Clones share this replica's view of it.
+#[derive(Clone, Debug)]
+pub(crate) struct GroupCommit {
+    etcd: Client,
+    is_enabled: Arc<AtomicBool>,
+    pod_events: PodEvents,
+}
+
+/// Makes a transaction with nested job writes conditional on the state `on`.
+///
+/// It also adds a put at the top level, without which etcd would ignore its space quota.
+pub(crate) fn guard(mut transaction: TxnRequest) -> TxnRequest {
+    let is_on = expect(KEY, TargetUnion::Value(ON.into()));
+    transaction.compare.push(is_on);
+    transaction.success.push(put(KEY, ON, 0));
+    transaction
+}
+
+/// Returns true if jobs were given new revisions after `revision`. A newer revision then
+/// does not prove that a client has written the job.
+///
+/// # Errors
+/// If etcd rejects the request.
+pub(crate) async fn has_rewritten_since(etcd: &Client, revision: i64) -> Result<bool, Status> {
+    let last = etcd.get(REWRITE_KEY.to_owned()).await?;
+    Ok(last.is_some_and(|last| last.mod_revision > revision))
+}
+
+// === impl GroupCommit ===
+
+impl GroupCommit {
+    /// Creates a view in which group commit is disabled.
+    pub(crate) fn new(etcd: Client, pod_events: PodEvents) -> Self {
+        Self {
+            etcd,
+            is_enabled: Arc::default(),
+            pod_events,
+        }
+    }
+
+    /// Returns true if this replica expects etcd to accept groups.
+    pub(crate) fn is_enabled(&self) -> bool {
+        self.is_enabled.load(Ordering::Relaxed)
+    }
+
+    /// Enables group commit, which all replicas allowed at `revision`. Returns false, and changes
+    /// nothing, if the replicas may have changed since.
+    ///
+    /// # Errors
+    /// If etcd rejects the request.
+    pub(crate) async fn enable(&self, revision: i64) -> Result<bool, Status> {
+        let response = self.etcd.transact(TxnRequest {
+            compare: vec![fence::not_raised_since(revision)],
+            success: vec![put_despite_alarm(KEY, ON, 0)],
+            failure: Vec::new(),
+        });
+        let is_enabled = response.await?.succeeded;
+        self.is_enabled.store(is_enabled, Ordering::Relaxed);
+        Ok(is_enabled)
+    }
+
+    /// Stops this replica from sending groups.
+    pub(crate) fn disable(&self) {
+        self.is_enabled.store(false, Ordering::Relaxed);
+    }
+
+    /// Returns true if no jobs share a revision.
+    ///
+    /// # Errors
+    /// If etcd rejects the request.
+    pub(crate) async fn is_off(&self) -> Result<bool, Status> {
+        let state = self.etcd.get(KEY.to_owned()).await?;
+        Ok(state.is_none_or(|state| state.value == OFF))
+    }
+
+    /// Stops the groups of all replicas, and returns when no jobs share a revision. Several
+    /// replicas can run this at once. If it is canceled, the next call finishes the work.
+    ///
+    /// # Errors
+    /// If etcd rejects a request.
+    pub(crate) async fn separate(&self) -> Result<(), Status> {
+        tracing::info!("disabling group commit; rewriting the jobs that share a revision");
+        self.change_state(ON, SEPARATING).await?;
+        let rewritten_jobs = self.rewrite_all().await?;
+        self.change_state(SEPARATING, OFF).await?;
+        events::group_commit_disabled(&self.pod_events, rewritten_jobs);
+        Ok(())
+    }
+
+    /// Rewrites all but the first job of each revision, and returns their number.
+    async fn rewrite_all(&self) -> Result<usize, Status> {
+        let mut pages = Pages::new(&self.etcd, JOBS, PAGE_KEYS);
+        let (mut revisions, mut count) = (HashSet::new(), 0);
+        while let Some(mut page) = pages.next().await? {
+            page.keys.retain(|job| !revisions.insert(job.mod_revision));
+            count += page.keys.len();
+            let jobs = stream::iter(page.keys).map(Ok);
+            jobs.try_for_each_concurrent(CONCURRENCY, |job| self.rewrite(job))
+                .await?;
+        }
+        Ok(count)
+    }
+
+    /// The record is unchanged, so the counter of the job stays valid.
+    async fn rewrite(&self, job: KeyValue) -> Result<(), Status> {
+        let transaction = TxnRequest {
+            compare: vec![expect(
+                job.key.clone(),
+                TargetUnion::ModRevision(job.mod_revision),
+            )],
+            success: vec![
+                put_despite_alarm(job.key, job.value, 0),
+                put_despite_alarm(REWRITE_KEY, "", 0),
+            ],
+            failure: Vec::new(),
+        };
+        self.etcd.transact(transaction).await.map(drop)
+    }
+
+    /// Does nothing if the state is not `from`.
+    async fn change_state(&self, from: &'static str, to: &'static str) -> Result<(), Status> {
+        let attempt = || TxnRequest {
+            compare: vec![expect(KEY, TargetUnion::Value(from.into()))],
+            success: vec![put_despite_alarm(KEY, to, 0)],
+            failure: Vec::new(),
+        };
+        self.etcd
+            .transact_fenced(attempt, &mut false)
+            .await
+            .map(drop)
+    }
+}
