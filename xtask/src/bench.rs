@@ -8,41 +8,39 @@ use cluster::{Group, Progress, Tools};
 
 use crate::build::{self, Profile};
 
-/// How long to look, and at what.
+/// The options of `cargo xtask bench`.
 #[derive(Debug, Args)]
 pub(crate) struct Bench {
-    /// How many seconds each service rests before its memory is read, or each load of workflows lasts
-    #[arg(long, default_value_t = 20)]
-    seconds: u64,
-    /// Only these services; all if none is named. `proxy` and `console` are measured alone, for Dapr has
-    /// none, and `standalone` too: `trilby dev` beside the three processes of Dapr that do the same
+    /// Measure only these services; `proxy`, `console` and `standalone` are measured only if named alone
     #[arg(long = "service")]
     services: Vec<String>,
-    /// Measure instead what silent connections to each port take from honest clients
+    /// Measure only whole workloads through daprd, and any service that is named
     #[arg(long)]
+    workloads: bool,
+    /// Run a short benchmark, and fail unless it meets the limits in e2e/bench/limits.yaml
+    #[arg(long, conflicts_with_all = ["services", "workloads"])]
+    check: bool,
+    /// Measure the latency of clients during a flood of idle connections
+    #[arg(long, conflicts_with_all = ["services", "workloads", "check"])]
     flood: bool,
-    /// Measure whole workflows through daprd instead
-    #[arg(long, conflicts_with = "flood")]
-    workflows: bool,
 }
 
-/// Measures.
+/// Builds the programs and runs the benchmark.
 pub(crate) fn run(workspace: &Path, bench: &Bench) -> Result<()> {
-    if bench.flood {
-        return start(workspace, &["flood".into()]);
-    }
-    if bench.workflows {
-        let seconds = format!("--load-seconds={}", bench.seconds);
-        return start(workspace, &[seconds, "workflows".into()]);
-    }
-    let mut arguments = vec![format!("--seconds={}", bench.seconds)];
-    let alone = |service: &&String| ["proxy", "console", "standalone"].contains(&service.as_str());
-    if let Some(service) = bench.services.iter().find(alone) {
-        arguments.push(service.clone());
-        return start(workspace, &arguments);
-    }
-    let services = bench.services.iter();
-    arguments.extend(services.map(|service| format!("--service={service}")));
+    let is_separate = |service: &str| ["proxy", "console", "standalone"].contains(&service);
+    let arguments = match &*bench.services {
+        _ if bench.flood => vec!["flood".into()],
+        _ if bench.check => vec!["--quick".into(), "--check".into()],
+        [service] if is_separate(service) => vec![service.clone()],
+        services => {
+            let services = services
+                .iter()
+                .map(|service| format!("--service={service}"));
+            services
+                .chain(bench.workloads.then(|| "--workloads".into()))
+                .collect()
+        }
+    };
     start(workspace, &arguments)
 }
 
@@ -55,7 +53,12 @@ pub(crate) fn compare(workspace: &Path) -> Result<()> {
 fn start(workspace: &Path, arguments: &[String]) -> Result<()> {
     Tools::ensure(
         workspace,
-        &[Group::Kubernetes, Group::Originals, Group::Etcd],
+        &[
+            Group::Kubernetes,
+            Group::Originals,
+            Group::SuiteDaprd,
+            Group::Etcd,
+        ],
         Progress,
     )?;
     build::services(workspace, Profile::Release, Progress)?;

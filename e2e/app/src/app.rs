@@ -68,6 +68,10 @@ impl App {
         lock(&self.events).clone()
     }
 
+    pub(crate) fn received_count(&self) -> usize {
+        lock(&self.events).len()
+    }
+
     /// Adds one to an actor's counter and returns it.
     pub(crate) fn increment(&self, id: &str) -> u64 {
         let mut counters = lock(&self.counters);

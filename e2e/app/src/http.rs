@@ -90,6 +90,7 @@ fn driven() -> Router<Arc<App>> {
         .route("/call/{app}/{*method}", any(call))
         .route("/publish/{topic}", post(publish).put(publish))
         .route("/received", get(received))
+        .route("/received/count", get(received_count))
         .route("/received/data", get(received_data))
         .route("/count/{id}", any(count))
         .route("/binding/{name}/{*path}", get(binding))
@@ -156,6 +157,10 @@ async fn publish(State(app): Shared, Path(topic): Path<String>, body: Bytes) -> 
 
 async fn received(State(app): Shared) -> Json<Vec<Value>> {
     Json(app.received())
+}
+
+async fn received_count(State(app): Shared) -> Json<usize> {
+    Json(app.received_count())
 }
 
 /// What the publishers sent, without what brokers and daprd add.

@@ -1,6 +1,10 @@
-//! A workflow with a timer: activity `begin`, a wait of as many seconds as its input says, activity `end`.
+//! Two workflows, selected by name.
 //!
-//! Each of the three is recorded. An activity runs again if daprd is cut off before it has the result, so a
+//! - `chain` runs as many activities in sequence as its input says.
+//! - Any other name runs the activity `begin`, waits for as many seconds as its input says, and runs the
+//!   activity `end`.
+//!
+//! Each step is recorded. An activity runs again if daprd is cut off before it has the result, so a
 //! test that counts them waits for the timer before it ends a process.
 
 use crate::app::App;
@@ -112,10 +116,18 @@ fn advance(request: &WorkflowRequest, token: String) -> WorkflowResponse {
 }
 
 fn step(id: usize, events: &[&HistoryEvent]) -> WorkflowAction {
-    let action = match id {
-        0 => schedule("begin"),
-        1 => timer(events),
-        2 => schedule("end"),
+    let started = events.iter().find_map(|event| match &event.event_type {
+        Some(EventType::ExecutionStarted(started)) => Some(started),
+        _ => None,
+    });
+    let input = started.and_then(|started| started.input.as_deref()?.parse().ok());
+    let input: u32 = input.unwrap_or(1);
+    let is_chain = started.is_some_and(|started| started.name == "chain");
+    let action = match (is_chain, id) {
+        (true, _) if id < input as usize => schedule("step"),
+        (false, 0) => schedule("begin"),
+        (false, 1) => timer(input.into(), events),
+        (false, 2) => schedule("end"),
         _ => complete(),
     };
     WorkflowAction {
@@ -133,12 +145,7 @@ fn schedule(activity: &str) -> WorkflowActionType {
 }
 
 /// From when the workflow last went on, which is the same in every replay.
-fn timer(events: &[&HistoryEvent]) -> WorkflowActionType {
-    let input = events.iter().find_map(|event| match &event.event_type {
-        Some(EventType::ExecutionStarted(started)) => started.input.as_deref()?.parse().ok(),
-        _ => None,
-    });
-    let seconds: i64 = input.unwrap_or(1);
+fn timer(seconds: i64, events: &[&HistoryEvent]) -> WorkflowActionType {
     let last = events
         .iter()
         .filter(|event| matches!(event.event_type, Some(EventType::WorkflowStarted(_))))

@@ -45,6 +45,18 @@ impl Figure {
         Self::new(measure, "MiB", mebibytes)
     }
 
+    /// Returns the median of each figure over rounds that have the same figures in the same order.
+    pub(crate) fn medians(rounds: &[Vec<Self>]) -> Vec<Self> {
+        let median = |index: usize| {
+            let mut figures: Vec<_> = rounds.iter().map(|round| &round[index]).collect();
+            figures.sort_by(|one, other| one.value.total_cmp(&other.value));
+            figures[figures.len() / 2].clone()
+        };
+        (0..rounds.first().map_or(0, Vec::len))
+            .map(median)
+            .collect()
+    }
+
     /// Both sides of a memory reading.
     pub(crate) fn memory(when: &str, memory: Memory) -> [Self; 2] {
         [
@@ -96,6 +108,13 @@ mod tests {
         assert_eq!(rows[0].ratio(), Some(0.25));
         assert!(Row::pair("x", vec![figure("a", 1.0)], &[figure("b", 4.0)]).is_err());
         assert!(Row::pair("x", vec![figure("a", 1.0)], &[]).is_err());
+    }
+
+    #[test]
+    fn each_figure_has_its_own_median() {
+        let round = |[a, b]: [f64; 2]| vec![Figure::new("a", "ms", a), Figure::new("b", "ms", b)];
+        let rounds = [[1.0, 5.0], [2.0, 9.0], [3.0, 4.0]].map(round);
+        assert_eq!(Figure::medians(&rounds), round([2.0, 5.0]));
     }
 
     #[test]

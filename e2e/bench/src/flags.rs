@@ -11,17 +11,28 @@ use crate::{flood::Flood, service::Service};
 pub(crate) struct Flags {
     #[command(subcommand)]
     pub(crate) mode: Option<Mode>,
-    /// Only these services; all if none is named
+    /// Measure only these services
     #[arg(long = "service")]
     services: Vec<Service>,
-    /// How long each service rests before its memory is read
-    #[arg(long, default_value_t = 20)]
+    /// Measure only whole workloads through daprd, and any service that is named
+    #[arg(long)]
+    workloads: bool,
+    /// Skip the slowest loads and shorten the others
+    #[arg(long)]
+    pub(crate) quick: bool,
+    /// Fail unless the ratios to Dapr are within the limits in limits.yaml
+    #[arg(long, conflicts_with_all = ["services", "workloads"])]
+    pub(crate) check: bool,
+    /// Set the seconds that each service is idle before its memory is read
+    #[arg(long, default_value_t = 20, default_value_if("quick", "true", "5"))]
     seconds: u64,
-    /// How long each load lasts
-    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..))]
+    /// Set the seconds that each load on a single service lasts
+    #[arg(long, default_value_t = 5, default_value_if("quick", "true", "3"),
+          value_parser = clap::value_parser!(u64).range(1..))]
     load_seconds: u64,
-    /// How often each service is started for the median of its start
-    #[arg(long, default_value_t = 7, value_parser = clap::value_parser!(u8).range(1..))]
+    /// Set how often each service is started for the median of its start time
+    #[arg(long, default_value_t = 7, default_value_if("quick", "true", "1"),
+          value_parser = clap::value_parser!(u8).range(1..))]
     pub(crate) starts: u8,
     /// The checkout
     #[arg(long, default_value = concat!(env!("CARGO_MANIFEST_DIR"), "/../.."))]
@@ -39,8 +50,6 @@ pub(crate) enum Mode {
     Standalone,
     /// Measure the console of a big cluster
     Console,
-    /// Measure whole workflows through daprd on each control plane
-    Workflows,
     /// Measure what silent connections take from honest clients
     Flood(Flood),
 }
@@ -54,9 +63,17 @@ impl Flags {
 
     /// The services to measure, in the order of the report.
     pub(crate) fn services(&self) -> impl Iterator<Item = Service> {
-        let wanted =
-            |service: &Service| self.services.is_empty() || self.services.contains(service);
-        Service::ALL.into_iter().filter(wanted)
+        let is_selected = |service: &Service| self.selects_all() || self.services.contains(service);
+        Service::ALL.into_iter().filter(is_selected)
+    }
+
+    /// Returns true if whole workloads are measured.
+    pub(crate) fn has_workloads(&self) -> bool {
+        self.selects_all() || self.workloads
+    }
+
+    fn selects_all(&self) -> bool {
+        self.services.is_empty() && !self.workloads
     }
 
     pub(crate) fn load(&self) -> Duration {

@@ -1,20 +1,20 @@
 //! Load on a running service, and what it costs.
 
-mod callers;
+pub(crate) mod callers;
 mod disseminate;
 mod jobs;
+mod new_pods;
 mod resources;
 mod review;
 mod sign;
 mod vouch;
-
-use std::time::Duration;
 
 use anyhow::Result;
 
 pub(crate) use self::review::forge;
 use crate::{
     figures::Figure,
+    flags::Flags,
     running::Running,
     service::{Maker, Service, Site},
     stage::Stage,
@@ -27,8 +27,9 @@ pub(crate) async fn run(
     running: &Running,
     stage: &Stage,
     site: &Site,
-    time: Duration,
+    flags: &Flags,
 ) -> Result<Vec<Figure>> {
+    let time = flags.load();
     match service {
         Service::Injector => review::run(running.pid(), stage, site, time).await,
         Service::Sentry => {
@@ -36,8 +37,8 @@ pub(crate) async fn run(
             figures.extend(vouch::run(stage, maker, time).await?);
             Ok(figures)
         }
-        Service::Placement => disseminate::run(stage, maker).await,
-        Service::Operator => resources::run(running.pid(), stage, site, time).await,
-        Service::Scheduler => jobs::run(running, stage, maker, site, time).await,
+        Service::Placement => disseminate::run(stage, maker, flags.quick).await,
+        Service::Operator => resources::run(running.pid(), stage, site, flags).await,
+        Service::Scheduler => jobs::run(running, stage, maker, site, flags).await,
     }
 }

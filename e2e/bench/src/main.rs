@@ -3,7 +3,8 @@
 //! ```text
 //! Stage: etcd, API server, sentry, copies of all binaries   (a temporary folder)
 //!   for each Service, for each Maker: Launch -> Running -> usage, load -> Figures
-//! Report: a table for people, JSON for programs
+//! Workloads: each control plane with a real daprd and the test app -> Figures
+//! Report: a table, a chart and JSON; with --check, a comparison with limits.yaml
 //!
 //! compare: the same stage, both injectors, the pods of compare/cases.yaml -> what they made of them
 //! flood: ours alone, honest clients of each port beside silent ones
@@ -12,12 +13,14 @@
 //! Whatever was started ends with the value that holds it, so an error or a signal leaves nothing
 //! behind.
 
+mod chart;
 mod compare;
 mod console;
 mod dialer;
 mod figures;
 mod flags;
 mod flood;
+mod limits;
 mod load;
 mod manifests;
 mod measure;
@@ -29,7 +32,7 @@ mod service;
 mod stage;
 mod standalone;
 mod webhook;
-mod workflows;
+mod workloads;
 
 use anyhow::{Result, bail};
 use clap::Parser;
@@ -58,7 +61,6 @@ async fn run(flags: &flags::Flags) -> Result<()> {
         Some(flags::Mode::Proxy) => proxy::run(&flags.workspace, flags.load().as_secs()).await,
         Some(flags::Mode::Standalone) => standalone::run(&flags.workspace, flags.rest()).await,
         Some(flags::Mode::Console) => console::run(&flags.workspace, flags.rest()).await,
-        Some(flags::Mode::Workflows) => workflows::run(&flags.workspace, flags.load()).await,
         Some(flags::Mode::Flood(flood)) => flood::run(&flags.workspace, flood).await,
         None => report::run(flags).await,
     }

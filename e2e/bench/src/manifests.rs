@@ -31,6 +31,23 @@ pub(crate) fn webhook() -> String {
     .to_string()
 }
 
+/// The operator's validating webhook, without rules. An operator that cannot find it keeps retrying,
+/// and is therefore never idle.
+pub(crate) fn validation_webhook() -> String {
+    let service = json!({"namespace": NAMESPACE, "name": "dapr-webhook", "path": "/validate"});
+    json!({
+        "apiVersion": "admissionregistration.k8s.io/v1", "kind": "ValidatingWebhookConfiguration",
+        "metadata": {"name": "dapr-resource-validation"},
+        "webhooks": [{
+            "name": "resource-validation.dapr.io",
+            "clientConfig": {"service": service},
+            "sideEffects": "None",
+            "admissionReviewVersions": ["v1"],
+        }],
+    })
+    .to_string()
+}
+
 /// The committed definitions as one manifest.
 pub(crate) fn definitions(workspace: &Path) -> Result<String> {
     let folder = workspace.join("crds/yaml");

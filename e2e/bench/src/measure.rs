@@ -66,7 +66,7 @@ async fn run(stage: &Stage, service: Service, maker: Maker, flags: &Flags) -> Re
     let (launch, site) = stage.launch(service, maker)?;
     let (mut running, _) = launch.start_healthy(site.healthz).await?;
     let mut figures = rest(running.pid(), flags.rest()).await?;
-    let load = load::run(service, maker, &running, stage, &site, flags.load()).await?;
+    let load = load::run(service, maker, &running, stage, &site, flags).await?;
     if !load.is_empty() {
         figures.extend(load);
         figures.extend(Figure::memory("after load", usage::memory(running.pid())?));
@@ -82,8 +82,8 @@ async fn rest(pid: u32, time: Duration) -> Result<Vec<Figure>> {
     sleep(time).await;
     let used = usage::cpu(pid)?.saturating_sub(before);
     let mut figures = Vec::from(Figure::memory("at rest", usage::memory(pid)?));
-    let what = format!("CPU in {} s at rest", time.as_secs());
-    figures.push(Figure::millis(what, used));
+    let percent = 100.0 * used.as_secs_f64() / time.as_secs_f64();
+    figures.push(Figure::new("CPU at rest", "% core", percent));
     Ok(figures)
 }
 

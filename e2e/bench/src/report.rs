@@ -1,33 +1,54 @@
 //! The whole run, its table and its JSON.
 
-use std::{fmt::Write, fs};
+use std::{fmt::Write, fs, path::Path};
 
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
 
-use crate::{figures::Row, flags::Flags, measure, service::Maker, stage::Stage};
+use crate::{
+    chart, figures::Row, flags::Flags, limits, measure, service::Maker, stage::Stage, workloads,
+};
 
-/// Measures everything, prints the table and writes the JSON.
+/// Measures what the flags select, prints the table, and writes the JSON and the chart.
 pub(crate) async fn run(flags: &Flags) -> Result<()> {
     let workspace = fs::canonicalize(&flags.workspace).context("open the checkout")?;
-    let mut busy = vec![load_average()?];
-    let stage = Stage::set(&workspace, &Maker::BOTH).await?;
-    let mut rows = Vec::new();
-    for service in flags.services() {
-        rows.extend(measure::service(&stage, service, flags).await?);
+    let limits = limits::read(&workspace)?;
+    let (rows, busy) = measure_all(&workspace, flags).await?;
+    print!("{}", table(&rows));
+    println!("The ratio is Trilby's figure divided by Dapr's. For a rate, higher is better.");
+    println!("Load average at the start and after each part: {busy:?}");
+    let json = serde_json::to_string_pretty(&describe(&rows, flags, &busy))?;
+    let directory = workspace.join(".cache/bench");
+    write(&directory, "results.json", &json)?;
+    write(&directory, "benchmarks.svg", &chart::render(&limits, &rows))?;
+    if flags.check {
+        limits::check(&limits, &rows)?;
+    }
+    Ok(())
+}
+
+/// Returns the rows, and the load average at the start and after each part.
+async fn measure_all(workspace: &Path, flags: &Flags) -> Result<(Vec<Row>, Vec<f64>)> {
+    let (mut rows, mut busy) = (Vec::new(), vec![load_average()?]);
+    if flags.has_workloads() {
+        rows = workloads::run(workspace, flags).await?;
         busy.push(load_average()?);
     }
-    print!("{}", table(&rows));
-    println!("Ratio: ours to the original's; where the unit is a rate, more is better.");
-    println!("Load average before, and after each service: {busy:?}");
-    let file = workspace.join(".cache/bench/results.json");
-    file.parent().map_or(Ok(()), fs::create_dir_all)?;
-    fs::write(
-        &file,
-        serde_json::to_vec_pretty(&describe(&rows, flags, &busy))?,
-    )
-    .with_context(|| format!("write {}", file.display()))?;
-    println!("JSON: {}", file.display());
+    if flags.services().next().is_some() {
+        let stage = Stage::set(workspace, &Maker::BOTH).await?;
+        for service in flags.services() {
+            rows.extend(measure::service(&stage, service, flags).await?);
+            busy.push(load_average()?);
+        }
+    }
+    Ok((rows, busy))
+}
+
+fn write(directory: &Path, name: &str, content: &str) -> Result<()> {
+    let file = directory.join(name);
+    let written = fs::create_dir_all(directory).and_then(|()| fs::write(&file, content));
+    written.with_context(|| format!("failed to write {}", file.display()))?;
+    println!("Wrote {}", file.display());
     Ok(())
 }
 
@@ -39,7 +60,7 @@ fn load_average() -> Result<f64> {
 }
 
 fn table(rows: &[Row]) -> String {
-    let mut text = line("service", "measure", "unit", "ours", "original", "ratio");
+    let mut text = line("group", "measure", "unit", "Trilby", "Dapr", "ratio");
     let mut last = "";
     for row in rows {
         // A service is named once, on its first line.
@@ -66,13 +87,13 @@ fn line(
     // Writing to a string can't fail.
     let _ = writeln!(
         line,
-        "{service:<10} {measure:<50} {unit:<6} {ours:>9} {original:>9} {ratio:>6}"
+        "{service:<10} {measure:<70} {unit:<6} {ours:>9} {original:>9} {ratio:>6}"
     );
     line
 }
 
 /// Three digits or more, as far as they mean something.
-fn shown(value: f64) -> String {
+pub(crate) fn shown(value: f64) -> String {
     let decimals = match value {
         ..10.0 => 2,
         ..100.0 => 1,

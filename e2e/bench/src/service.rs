@@ -34,7 +34,7 @@ pub(crate) enum Service {
 pub(crate) struct Site {
     pub(crate) port: u16,
     pub(crate) healthz: u16,
-    metrics: u16,
+    pub(crate) metrics: u16,
     /// Of the webhook, or for peers.
     pub(crate) second: u16,
     etcd: u16,

@@ -21,6 +21,7 @@ pub(crate) struct Stage {
     _sentry: Running,
     api_server: ApiServer,
     site: Site,
+    daprd: PathBuf,
     folder: TempDir,
 }
 
@@ -44,6 +45,7 @@ impl Stage {
             _sentry: sentry,
             api_server,
             site,
+            daprd: workspace.join(".cache/bin/original/daprd"),
             folder,
         })
     }
@@ -73,6 +75,11 @@ impl Stage {
         let programs = service.programs(maker);
         let copied = programs.iter().filter_map(|program| program.file_name());
         copied.map(|name| beside.with_file_name(name)).collect()
+    }
+
+    /// Returns the path of the unmodified daprd.
+    pub(crate) fn daprd(&self) -> &Path {
+        &self.daprd
     }
 
     pub(crate) fn anchors(&self) -> PathBuf {
@@ -107,6 +114,7 @@ impl Stage {
 fn furnish(api_server: &ApiServer, workspace: &Path, sentry: &str) -> Result<()> {
     api_server.create("namespace", &manifests::namespace())?;
     api_server.create("webhook", &manifests::webhook())?;
+    api_server.create("validation", &manifests::validation_webhook())?;
     api_server.create("definitions", &manifests::definitions(workspace)?)?;
     api_server.await_definitions()?;
     api_server.create("configuration", &manifests::configuration(sentry))

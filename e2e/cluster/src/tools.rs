@@ -29,6 +29,8 @@ pub enum Group {
     /// Dapr's integration suite as one test binary, `dapr-integration`, and the sidecar with the
     /// components that it loads, `original/daprd`.
     Suite,
+    /// The sidecar of the suite alone, `original/daprd`, which has an in-memory state store.
+    SuiteDaprd,
     /// The `dapr` command.
     Cli,
     /// What our scheduler starts as its store, `scheduler/etcd`.
@@ -44,6 +46,7 @@ impl Group {
             Self::Originals => &build::ORIGINALS,
             Self::DaprPlacement => &build::DAPR_PLACEMENT,
             Self::Suite => &build::SUITE,
+            Self::SuiteDaprd => &build::SUITE[1..],
             Self::Cli => &build::CLI,
             Self::Etcd => &build::ETCD,
         }

@@ -12,7 +12,7 @@ use crate::{figures::Figure, usage};
 const WARM_UP: Duration = Duration::from_secs(1);
 
 /// Someone with a connection.
-pub(super) trait Caller {
+pub(crate) trait Caller {
     /// Asks once; an answer that is not the wanted one is an error.
     async fn call(&mut self) -> Result<()>;
 }
@@ -45,7 +45,11 @@ pub(super) async fn drive<C: Caller>(
     outcome.figures(&format!("{what}, {} at once", callers.len()))
 }
 
-async fn call_all<C: Caller>(callers: &mut [C], time: Duration) -> Result<Vec<Duration>> {
+/// Lets all callers call at the same time, and returns the sorted latencies.
+pub(crate) async fn call_all<C: Caller>(
+    callers: &mut [C],
+    time: Duration,
+) -> Result<Vec<Duration>> {
     let end = Instant::now() + time;
     let each = try_join_all(callers.iter_mut().map(|caller| call_until(caller, end)));
     let mut latencies = each.await?.concat();
@@ -74,21 +78,21 @@ impl Outcome {
         let rate = |time: Duration| f64::from(self.calls()) / time.as_secs_f64();
         Ok(vec![
             Figure::new(what, "/s", rate(self.taken)),
-            Figure::new(format!("{what}, per CPU second"), "/CPU s", rate(self.cpu)),
-            Figure::millis(format!("{what}, p50"), self.quantile(50)),
-            Figure::millis(format!("{what}, p99"), self.quantile(99)),
+            Figure::new(format!("{what}, CPU per call"), "µs", 1e6 / rate(self.cpu)),
+            Figure::millis(format!("{what}, p50"), quantile(&self.latencies, 50)),
+            Figure::millis(format!("{what}, p99"), quantile(&self.latencies, 99)),
         ])
     }
 
     fn calls(&self) -> u32 {
         u32::try_from(self.latencies.len()).unwrap_or(u32::MAX)
     }
+}
 
-    /// The latency that so many of a hundred calls did not exceed.
-    fn quantile(&self, percent: usize) -> Duration {
-        let rank = (self.latencies.len() * percent).div_ceil(100).max(1);
-        self.latencies.get(rank - 1).copied().unwrap_or_default()
-    }
+/// Returns the latency that `percent` of the sorted latencies do not exceed, or zero if there is none.
+pub(crate) fn quantile(sorted: &[Duration], percent: usize) -> Duration {
+    let rank = (sorted.len() * percent).div_ceil(100).max(1);
+    sorted.get(rank - 1).copied().unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -117,14 +121,20 @@ mod tests {
     fn figures_of_a_hundred_calls() {
         let figures = outcome(100).figures("x").unwrap();
         let values: Vec<f64> = figures.iter().map(|figure| figure.value).collect();
-        assert_eq!(values, [50.0, 200.0, 50.0, 99.0]);
+        assert_eq!(values, [50.0, 5000.0, 50.0, 99.0]);
         assert!(outcome(0).figures("x").is_err());
     }
 
     #[test]
     fn quantiles_of_one_call_are_that_call() {
-        assert_eq!(outcome(1).quantile(50), Duration::from_millis(1));
-        assert_eq!(outcome(1).quantile(99), Duration::from_millis(1));
+        assert_eq!(
+            quantile(&outcome(1).latencies, 50),
+            Duration::from_millis(1)
+        );
+        assert_eq!(
+            quantile(&outcome(1).latencies, 99),
+            Duration::from_millis(1)
+        );
     }
 
     #[tokio::test]

@@ -37,6 +37,8 @@ const SIZES: [Size; 6] = [
     Size::tls(500, 10),
     Size::tls(2_000, 3),
 ];
+/// The sizes of a quick run.
+const QUICK_SIZES: [Size; 1] = [Size::plain(500, 20)];
 /// Between two steps.
 const PAUSE: Duration = Duration::from_millis(20);
 /// The app that all sidecars belong to which have to prove it.
@@ -44,9 +46,10 @@ const APP: &str = "shop";
 
 /// The figures of all crowds, each with a placement of its own. What did not happen in time is
 /// infinite.
-pub(super) async fn run(stage: &Stage, maker: Maker) -> Result<Vec<Figure>> {
+pub(super) async fn run(stage: &Stage, maker: Maker, is_quick: bool) -> Result<Vec<Figure>> {
+    let sizes: &[Size] = if is_quick { &QUICK_SIZES } else { &SIZES };
     let mut figures = Vec::new();
-    for size in SIZES {
+    for &size in sizes {
         let site = Site::new(&stage.folder("placement-load")?)?;
         let program = stage.binary(Service::Placement, maker);
         let launch = Service::Placement.launch(program, &site, size.tls.then_some(stage));

@@ -14,6 +14,7 @@ use super::callers::{Outcome, drive};
 use crate::{
     dialer::Dialer,
     figures::Figure,
+    flags::Flags,
     poll,
     running::{Launch, Running},
     service::{Maker, Service, Site},
@@ -42,9 +43,9 @@ pub(super) async fn run(
     stage: &Stage,
     maker: Maker,
     site: &Site,
-    time: Duration,
+    flags: &Flags,
 ) -> Result<Vec<Figure>> {
-    let pid = running.pid();
+    let (pid, time) = (running.pid(), flags.load());
     let dialer = Dialer::of_app(stage, APP, "dapr-scheduler", site.port).await?;
     schedule(&dialer, LISTED, || LATER).await?;
     let listers = try_join_all((0..LISTERS).map(|_| Lister::connect(&dialer))).await?;
@@ -54,6 +55,9 @@ pub(super) async fn run(
             (0..count).map(|number| Sidecar::connect(&dialer, format!("{count}-{number}")));
         let sidecars = try_join_all(sidecars).await?;
         figures.extend(drive("jobs scheduled", pid, sidecars, time).await?);
+    }
+    if flags.quick {
+        return Ok(figures);
     }
     figures.extend(due(&[(pid, dialer.clone())], DUE, CONSUMERS).await?);
     figures.extend(killed(stage, maker, &dialer).await?);

@@ -22,6 +22,7 @@ use super::callers::{Caller, drive};
 use crate::{
     dialer::Dialer,
     figures::Figure,
+    flags::Flags,
     service::{NAMESPACE, Site},
     stage::Stage,
     usage,
@@ -42,7 +43,7 @@ pub(super) async fn run(
     pid: u32,
     stage: &Stage,
     site: &Site,
-    time: Duration,
+    flags: &Flags,
 ) -> Result<Vec<Figure>> {
     let components: Vec<_> = (0..COMPONENTS).map(|number| component(number, 0)).collect();
     stage.apply("components", &list(&components).to_string())?;
@@ -51,9 +52,11 @@ pub(super) async fn run(
     for _ in 0..CALLERS {
         callers.push(Lister(sidecars.connect().await?));
     }
-    let mut figures = drive("500 Components listed", pid, callers, time).await?;
+    let mut figures = drive("500 Components listed", pid, callers, flags.load()).await?;
     figures.extend(changes(pid, stage, &sidecars).await?);
-    figures.extend(pods::run(pid, stage).await?);
+    if !flags.quick {
+        figures.extend(pods::run(pid, stage).await?);
+    }
     Ok(figures)
 }
 

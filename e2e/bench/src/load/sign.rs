@@ -4,6 +4,7 @@ use std::{path::Path, process::Command, time::Duration};
 
 use anyhow::{Context, Result, ensure};
 use cluster::output;
+use futures::future::try_join_all;
 use proto::sentry::v1::{
     SignCertificateRequest, ca_client::CaClient, sign_certificate_request::TokenValidator,
 };
@@ -14,21 +15,25 @@ use crate::{dialer::Dialer, figures::Figure, service::Site};
 
 /// How many sidecars at once.
 const CALLERS: usize = 16;
+/// The arguments with which OpenSSL generates each type of key.
+const ED25519: &[&str] = &["-newkey", "ed25519"];
+const P256: &[&str] = &["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256"];
 
 /// First over kept connections, then as a starting sidecar does: dial, sign, hang up.
 ///
 /// Nobody proves who he is: a standalone sentry has only the validator that believes everybody.
 pub(super) async fn run(pid: u32, site: &Site, time: Duration) -> Result<Vec<Figure>> {
     let dialer = Dialer::new(&site.anchors(), "dapr-sentry", site.port)?;
-    let request = request("shop")?;
-    let starter = Starter { dialer, request };
-    let mut connected = Vec::new();
-    for _ in 0..CALLERS {
-        connected.push(starter.connect().await?);
+    let mut figures = Vec::new();
+    for (name, key) in [("Ed25519", ED25519), ("P-256", P256)] {
+        let (dialer, request) = (dialer.clone(), request("shop", key)?);
+        let starter = Starter { dialer, request };
+        let connected = try_join_all((0..CALLERS).map(|_| starter.connect())).await?;
+        figures.extend(drive(&format!("{name} certificates"), pid, connected, time).await?);
     }
-    let mut figures = drive("certificates", pid, connected, time).await?;
-    let starters = vec![starter; CALLERS];
-    figures.extend(drive("dial and certificate", pid, starters, time).await?);
+    let request = request("shop", ED25519)?;
+    let starters = vec![Starter { dialer, request }; CALLERS];
+    figures.extend(drive("certificates with a TLS handshake", pid, starters, time).await?);
     Ok(figures)
 }
 
@@ -50,7 +55,7 @@ pub(super) struct Connected {
 impl Starter {
     /// A sidecar that shows a token of its pod.
     pub(super) fn vouched(anchors: &Path, port: u16, app_id: &str, token: String) -> Result<Self> {
-        let mut request = request(app_id)?;
+        let mut request = request(app_id, ED25519)?;
         request.token = token;
         request.set_token_validator(TokenValidator::Kubernetes);
         Ok(Self {
@@ -98,9 +103,11 @@ impl Caller for Connected {
 }
 
 /// The same key each time: making keys is the sidecars' work, not sentry's.
-fn request(app_id: &str) -> Result<SignCertificateRequest> {
+fn request(app_id: &str, key: &[&str]) -> Result<SignCertificateRequest> {
     let mut openssl = Command::new("openssl");
-    openssl.args(["req", "-new", "-newkey", "ed25519", "-noenc", "-subj", "/"]);
+    openssl
+        .args(["req", "-new", "-noenc", "-subj", "/"])
+        .args(key);
     let csr = output(openssl.args(["-keyout", "/dev/null"]))?;
     Ok(SignCertificateRequest {
         id: app_id.into(),

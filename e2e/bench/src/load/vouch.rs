@@ -3,11 +3,10 @@
 use std::{fs, path::Path, time::Duration};
 
 use anyhow::{Context, Result};
-use futures::future::join_all;
+use futures::future::try_join_all;
 use serde_json::{Value, json};
-use tokio::time::Instant;
 
-use super::{callers::drive, sign::Starter};
+use super::{callers::drive, new_pods, sign::Starter};
 use crate::{
     figures::Figure,
     running::Launch,
@@ -15,9 +14,8 @@ use crate::{
     stage::Stage,
 };
 
-/// How many sidecars ask again and again, and how many start at the same moment.
-const CALLERS: usize = 16;
-const STARTERS: usize = 100;
+/// The numbers of concurrent clients.
+const CALLERS: [usize; 2] = [1, 16];
 const ACCOUNT: &str = "vouched";
 const FILES: [&str; 3] = ["ca.crt", "issuer.crt", "issuer.key"];
 
@@ -28,44 +26,38 @@ pub(super) async fn run(stage: &Stage, maker: Maker, time: Duration) -> Result<V
     let site = Site::new(&stage.folder(&name)?)?;
     let launch = launch(stage, maker, &site)?;
     let (mut running, _) = launch.start_healthy(site.healthz).await?;
-    let starters: Vec<_> = (0..STARTERS)
-        .map(|number| starter(stage, &site, number))
-        .collect::<Result<_>>()?;
-    let mut figures = at_once(&starters).await;
-    let mut connected = Vec::new();
-    for starter in starters.iter().take(CALLERS) {
-        connected.push(starter.connect().await?);
+    let mut figures = new_pods::run(stage, &site).await?;
+    for count in CALLERS {
+        let clients = (0..count).map(async |number| starter(stage, &site, number)?.connect().await);
+        let clients = try_join_all(clients).await?;
+        figures.extend(
+            drive(
+                "certificates with a TokenReview",
+                running.pid(),
+                clients,
+                time,
+            )
+            .await?,
+        );
     }
-    figures.extend(drive("certificates, vouched for", running.pid(), connected, time).await?);
     running.alive()?;
     running.interrupt().await?;
     Ok(figures)
 }
 
-/// All start at the same moment, and each asks once.
-async fn at_once(starters: &[Starter]) -> Vec<Figure> {
-    let begun = Instant::now();
-    let answers = join_all(starters.iter().map(async |starter| {
-        let mut connected = starter.connect().await?;
-        connected.ask().await
-    }));
-    let refused = answers
-        .await
-        .iter()
-        .filter(|answer| answer.is_err())
-        .count();
-    let refused = u32::try_from(refused).unwrap_or(u32::MAX);
-    let what = format!("{STARTERS} vouched for start at once");
-    vec![
-        Figure::new(format!("{what}, refused"), "", f64::from(refused)),
-        Figure::millis(format!("{what}, all answered"), begun.elapsed()),
-    ]
+fn starter(stage: &Stage, site: &Site, number: usize) -> Result<Starter> {
+    Starter::vouched(
+        &stage.anchors(),
+        site.port,
+        &app_id(number),
+        token(stage, number)?,
+    )
 }
 
-fn starter(stage: &Stage, site: &Site, number: usize) -> Result<Starter> {
+/// Returns the token with which the sidecar of a pod authenticates to sentry.
+pub(super) fn token(stage: &Stage, number: usize) -> Result<String> {
     let audience = format!("spiffe://{TRUST_DOMAIN}/ns/{NAMESPACE}/dapr-sentry");
-    let token = stage.token(ACCOUNT, &pod_name(number), &audience)?;
-    Starter::vouched(&stage.anchors(), site.port, &app_id(number), token)
+    stage.token(ACCOUNT, &pod_name(number), &audience)
 }
 
 fn launch(stage: &Stage, maker: Maker, site: &Site) -> Result<Launch> {
@@ -94,7 +86,7 @@ fn furnish(stage: &Stage) -> Result<()> {
     let mut objects = vec![json!({"apiVersion": "v1", "kind": "ServiceAccount",
         "metadata": {"name": ACCOUNT, "namespace": "default"}})];
     objects.extend(authority(&stage.anchors())?);
-    objects.extend((0..STARTERS).map(pod));
+    objects.extend((0..new_pods::PODS).map(pod));
     let list = json!({"apiVersion": "v1", "kind": "List", "items": objects});
     stage.apply("pods that ask for certificates", &list.to_string())
 }
@@ -128,6 +120,6 @@ fn pod_name(number: usize) -> String {
     format!("vouched-{number}")
 }
 
-fn app_id(number: usize) -> String {
+pub(super) fn app_id(number: usize) -> String {
     format!("app-{number}")
 }

@@ -1,0 +1,151 @@
+//! One daprd with an in-memory state store, and the test app behind it.
+
+use std::{cell::Cell, fs, path::Path, time::Duration};
+
+use anyhow::{Result, ensure};
+use bytes::Bytes;
+use cluster::free_ports;
+use dapr_durabletask_proto::task_hub_sidecar_service_client::TaskHubSidecarServiceClient;
+use http::{Method, Request, header::CONTENT_TYPE};
+use http_body_util::{BodyExt, Full};
+use hyper_util::{
+    client::legacy::{Client, connect::HttpConnector},
+    rt::TokioExecutor,
+};
+use tokio::time::timeout;
+use tonic::transport::{Channel, Endpoint};
+
+use super::control_plane::Started;
+use crate::{
+    poll,
+    running::{Launch, Running},
+    usage,
+};
+
+const STATE_STORE: &str = "\
+apiVersion: dapr.io/v1alpha1
+kind: Component
+metadata: {name: workflows}
+spec: {type: state.in-memory, version: v1, metadata: [{name: actorStateStore, value: 'true'}]}
+";
+const RETRY_INTERVAL: Duration = Duration::from_millis(20);
+
+/// The running processes. They are killed when this value is dropped.
+#[derive(Debug)]
+pub(super) struct Sidecar {
+    daprd: Running,
+    _app: Running,
+    app_port: u16,
+    http_port: u16,
+    http: Client<HttpConnector, Full<Bytes>>,
+    grpc: Channel,
+    next_id: Cell<u64>,
+}
+
+// === impl Sidecar ===
+
+impl Sidecar {
+    /// Starts both processes in a new subdirectory, and waits until daprd is healthy.
+    pub(super) async fn start(
+        workspace: &Path,
+        directory: &Path,
+        control_plane: &Started,
+        hosts_workflows: bool,
+    ) -> Result<Self> {
+        let [app_port, http_port, grpc, internal, metrics] = free_ports()?;
+        let directory = directory.join(format!("sidecar-{http_port}"));
+        let resources = directory.join("resources");
+        fs::create_dir_all(&resources)?;
+        fs::write(resources.join("store.yaml"), STATE_STORE)?;
+        let ports =
+            format!("--app-port={app_port} --dapr-http-port={http_port} --dapr-grpc-port={grpc}");
+        let daprd = format!(
+            "--app-id=travel --log-level=warn --resources-path={} {ports} {} \
+             --dapr-internal-grpc-port={internal} --metrics-port={metrics}",
+            resources.display(),
+            control_plane.daprd_arguments,
+        );
+        let app = format!("--host-workflows={hosts_workflows} {ports}");
+        let start = |program: &str, arguments: &str| {
+            let mut launch = Launch::in_directory(&workspace.join(program), &directory, arguments);
+            launch
+                .environment
+                .push(("DAPR_HOST_IP".into(), "127.0.0.1".into()));
+            launch.start()
+        };
+        let endpoint = Endpoint::from_shared(format!("http://127.0.0.1:{grpc}"))?;
+        let mut sidecar = Self {
+            _app: start("target/release/testapp", &app)?,
+            daprd: start(".cache/bin/original/daprd", &daprd)?,
+            app_port,
+            http_port,
+            http: Client::builder(TokioExecutor::new()).build_http(),
+            grpc: endpoint.timeout(poll::DEADLINE).connect_lazy(),
+            next_id: Cell::new(0),
+        };
+        let is_healthy = async || {
+            sidecar.daprd.alive()?;
+            Ok(sidecar
+                .send(Method::GET, http_port, "v1.0/healthz", "")
+                .await
+                .is_ok())
+        };
+        poll::until("daprd is healthy", RETRY_INTERVAL, is_healthy).await?;
+        Ok(sidecar)
+    }
+
+    /// Shuts daprd down gracefully, then kills the app.
+    pub(super) async fn stop(self) -> Result<()> {
+        self.daprd.interrupt().await
+    }
+
+    /// Returns an ID that this sidecar has not used yet.
+    pub(super) fn next_id(&self) -> String {
+        self.next_id.replace(self.next_id.get() + 1).to_string()
+    }
+
+    pub(super) fn workflows(&self) -> TaskHubSidecarServiceClient<Channel> {
+        TaskHubSidecarServiceClient::new(self.grpc.clone())
+    }
+
+    /// Posts JSON to a path below `/v1.0/` of daprd's HTTP API.
+    pub(super) async fn post(&self, path: &str, body: &'static str) -> Result<()> {
+        let path = format!("v1.0/{path}");
+        self.send(Method::POST, self.http_port, &path, body)
+            .await
+            .map(drop)
+    }
+
+    /// Returns the number of activities and reminders that the app has received.
+    pub(super) async fn received(&self) -> Result<usize> {
+        let count = self.send(Method::GET, self.app_port, "received/count", "");
+        Ok(serde_json::from_slice(&count.await?)?)
+    }
+
+    /// Returns the CPU time of daprd so far.
+    pub(super) fn cpu(&self) -> Result<Duration> {
+        usage::cpu(self.daprd.pid())
+    }
+
+    async fn send(
+        &self,
+        method: Method,
+        port: u16,
+        path: &str,
+        body: &'static str,
+    ) -> Result<Bytes> {
+        let request = Request::builder()
+            .method(method)
+            .uri(format!("http://127.0.0.1:{port}/{path}"));
+        let request = request
+            .header(CONTENT_TYPE, "application/json")
+            .body(body.into())?;
+        let response = timeout(poll::DEADLINE, self.http.request(request)).await??;
+        let status = response.status();
+        let body = timeout(poll::DEADLINE, response.collect())
+            .await??
+            .to_bytes();
+        ensure!(status.is_success(), "/{path} returned {status}: {body:?}");
+        Ok(body)
+    }
+}

@@ -1,0 +1,93 @@
+//! Workflows of the test app, from their start to their completion.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use dapr_durabletask_proto::{CreateInstanceRequest, GetInstanceRequest, OrchestrationStatus};
+
+use super::{CLIENTS, deployment::Deployment, sidecar::Sidecar};
+use crate::{
+    figures::Figure,
+    load::callers::{Caller, call_all, quantile},
+    poll,
+};
+
+const WARM_UP: Duration = Duration::from_secs(1);
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Runs one workflow at a time.
+#[derive(Clone, Copy)]
+struct Client<'s> {
+    sidecar: &'s Sidecar,
+    name: &'static str,
+    input: &'static str,
+}
+
+/// Waits until daprd runs workflows, and lets all processes fill their caches.
+pub(super) async fn warm_up(sidecar: &Sidecar) -> Result<()> {
+    let has_completed = async || Ok(Client::trip(sidecar).call().await.is_ok());
+    poll::until("a first workflow completes", RETRY_INTERVAL, has_completed).await?;
+    call_all(&mut [Client::trip(sidecar); CLIENTS], WARM_UP).await?;
+    Ok(())
+}
+
+/// Measures the throughput of short workflows, then the latency of a longer one that runs alone.
+pub(super) async fn run(deployment: &Deployment, duration: Duration) -> Result<Vec<Figure>> {
+    let mut clients = [Client::trip(&deployment.sidecar); CLIENTS];
+    let load = async { Ok(call_all(&mut clients, duration).await?.len()) };
+    let mut figures = deployment.measure("workflow", load).await?;
+    let mut client = [Client::ten_steps(&deployment.sidecar)];
+    let latencies = call_all(&mut client, duration / 2).await?;
+    let median = quantile(&latencies, 50);
+    figures.push(Figure::millis("latency of a ten-step workflow", median));
+    Ok(figures)
+}
+
+// === impl Client ===
+
+impl<'s> Client<'s> {
+    /// An activity, a timer of 0 s and another activity. This takes six jobs in the scheduler.
+    fn trip(sidecar: &'s Sidecar) -> Self {
+        let (name, input) = ("trip", "0");
+        Self {
+            sidecar,
+            name,
+            input,
+        }
+    }
+
+    /// Ten activities in sequence.
+    fn ten_steps(sidecar: &'s Sidecar) -> Self {
+        let (name, input) = ("chain", "10");
+        Self {
+            sidecar,
+            name,
+            input,
+        }
+    }
+}
+
+impl Caller for Client<'_> {
+    async fn call(&mut self) -> Result<()> {
+        let (mut client, instance_id) = (self.sidecar.workflows(), self.sidecar.next_id());
+        let started = client.start_instance(CreateInstanceRequest {
+            instance_id: instance_id.clone(),
+            name: self.name.into(),
+            input: Some(self.input.into()),
+            ..CreateInstanceRequest::default()
+        });
+        started.await.context("failed to start a workflow")?;
+        let ended = client.wait_for_instance_completion(GetInstanceRequest {
+            instance_id,
+            ..GetInstanceRequest::default()
+        });
+        let ended = ended.await.context("failed to wait for a workflow")?;
+        let state = ended.into_inner().workflow_state.unwrap_or_default();
+        let status = state.workflow_status();
+        ensure!(
+            status == OrchestrationStatus::Completed,
+            "a workflow ended as {status:?}"
+        );
+        Ok(())
+    }
+}
