@@ -8,7 +8,7 @@ use proto::etcd::{TxnRequest, compare::TargetUnion};
 use scheduler_core::{Event, Quorum, Replica, Step, membership::LeadershipKey, name::LEADERSHIP};
 use tokio::{
     sync::watch,
-    time::{Instant, sleep},
+    time::{Instant, sleep, timeout},
 };
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
@@ -32,6 +32,10 @@ const RETRY_INTERVALS: [Duration; 2] = [Duration::from_millis(100), Duration::fr
 const TAKEOVER: Duration = Duration::from_secs(2);
 /// The time between two checks that no task of this process is stalled.
 const LIVENESS_INTERVAL: Duration = Duration::from_secs(2);
+/// How long a shutdown waits to learn whether it must rewrite jobs. etcd may have no quorum by then.
+const EXIT_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a shutdown waits for that rewrite. The whole shutdown may take 20 s.
+const EXIT_REWRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// This replica among the others.
 #[derive(Debug)]
@@ -40,6 +44,8 @@ pub(crate) struct Membership {
     /// Whether no other process can have the ID, since this one runs its replica of etcd.
     is_unique: bool,
     allows_group_commit: bool,
+    /// Whether the store is an etcd, which Dapr's scheduler could take over.
+    has_etcd: bool,
     address: String,
     etcd: Client,
     group_commit: GroupCommit,
@@ -85,6 +91,7 @@ impl Membership {
             id: flags.id.clone(),
             is_unique: flags.etcd.etcd_embed,
             allows_group_commit: flags.group_commit,
+            has_etcd: !flags.etcd.etcd_in_process,
             address,
             etcd,
             group_commit,
@@ -129,11 +136,10 @@ impl Membership {
         let renewed = |left| self.events.leased(now() + left);
         let result = tokio::select! {
             () = lease.lost(renewed) => return Err(Failure::Lease),
-            result = self.run_membership(lease.id()) => result.map(|never| match never {}),
+            result = self.take_part(lease.id(), stopping) => result,
             () = self.wait_for_liveness(false) => {
                 Err(Failure::Stalled(self.health.stalled().join(", ")))
             }
-            () = stopping.cancelled() => Ok(()),
         };
         self.stop_firing();
         lease.revoke().await;
@@ -147,16 +153,47 @@ impl Membership {
         }
     }
 
-    async fn run_membership(&self, lease: i64) -> Result<Infallible, Failure> {
+    async fn take_part(&self, lease: i64, stopping: &CancellationToken) -> Result<(), Failure> {
         let replica = Replica::new(&self.id, rand::random(), self.address.clone())
             .with_group_commit(self.allows_group_commit);
+        let running = stopping.run_until_cancelled(self.run_membership(&replica, lease));
+        if let Some(Err(failure)) = running.await {
+            return Err(failure);
+        }
+        self.stop_firing();
+        if self.has_etcd {
+            self.separate_before_exit(&replica).await;
+        }
+        Ok(())
+    }
+
+    /// Leaves the store ready for Dapr's scheduler, unless another replica takes care of that.
+    async fn separate_before_exit(&self, replica: &Replica) {
+        let is_needed = timeout(EXIT_CHECK_TIMEOUT, async {
+            let (keys, _) = leadership_keys(&self.etcd).await?;
+            let must_separate = replica.must_separate_before_exit(&keys);
+            Ok::<_, Status>(must_separate && !self.group_commit.is_off().await?)
+        });
+        if !matches!(is_needed.await, Ok(Ok(true))) {
+            return;
+        }
+        let separated = timeout(EXIT_REWRITE_TIMEOUT, self.group_commit.separate());
+        if !matches!(separated.await, Ok(Ok(()))) {
+            tracing::warn!(
+                "failed to rewrite all jobs that share a revision before the shutdown; start \
+                 Trilby with --group-commit=false before you use Dapr's scheduler on this data"
+            );
+        }
+    }
+
+    async fn run_membership(&self, replica: &Replica, lease: i64) -> Result<Infallible, Failure> {
         if self.is_unique {
-            self.end_predecessor(&replica).await?;
+            self.end_predecessor(replica).await?;
         }
         let (mut keys, mut revision) = leadership_keys(&self.etcd).await?;
         let mut changes = Watch::open(&self.etcd, LEADERSHIP, revision).await?;
         loop {
-            if self.react(&replica, lease, &keys, revision).await? {
+            if self.react(replica, lease, &keys, revision).await? {
                 changes.next().await?;
             }
             (keys, revision) = leadership_keys(&self.etcd).await?;
@@ -259,7 +296,7 @@ async fn leadership_keys(etcd: &Client) -> Result<(Vec<LeadershipKey>, i64), Sta
 mod tests {
     use process::LoopMonitor;
     use scheduler_core::name::JOBS;
-    use tokio::time::{advance, pause, resume, timeout};
+    use tokio::time::{advance, pause, resume};
 
     use super::*;
     use crate::{

@@ -130,6 +130,12 @@ impl Replica {
         self.group_commit && keys.iter().all(allows)
     }
 
+    /// Returns true if no other replica in `keys` is certain to keep shared revisions from Dapr's
+    /// scheduler after this one has exited.
+    pub fn must_separate_before_exit(&self, keys: &[LeadershipKey]) -> bool {
+        !self.may_group_commit(keys) || keys.iter().all(|found| found.key == self.key)
+    }
+
     /// The own leadership key.
     pub fn key(&self) -> &str {
         &self.key
@@ -299,6 +305,19 @@ mod tests {
         put(&mut keys, &three, three.value(2));
         assert_eq!(three.next_step(&keys), Ok(Step::Wait));
         assert_eq!(settle(&mut keys, &[one, three]).len(), 2);
+    }
+
+    #[test]
+    fn only_a_replica_with_a_successor_of_its_kind_may_leave_shared_revisions() {
+        let [one, two] = [0, 1].map(|id| replica(id).with_group_commit(true));
+        let must_separate = |replicas: &[Replica]| {
+            let mut keys = Vec::new();
+            settle(&mut keys, replicas);
+            one.must_separate_before_exit(&keys)
+        };
+        assert!(must_separate(std::slice::from_ref(&one)));
+        assert!(!must_separate(&[one.clone(), two.clone()]));
+        assert!(must_separate(&[one.clone(), two.clone(), replica(2)]));
     }
 
     /// Also after a crash, until the lease of the predecessor has expired.

@@ -14,6 +14,7 @@ mod deaths;
 mod kills;
 mod migration;
 mod replica;
+mod rollback;
 mod scaling;
 mod sidecar;
 
