@@ -341,7 +341,7 @@ dapr_scheduler:
   etcdCompactionMode: revision
   etcdCompactionRetention: "10000"
   # etcd keeps this many writes in memory, plus 5,000. A higher value weakens the limit on its memory.
-  etcdSnapshotCount: 5000
+  etcdSnapshotCount: 1000
   etcdMaxSnapshots: 10
   etcdMaxWals: 5
   etcdBackendBatchLimit: 10000

@@ -118,7 +118,7 @@ pub struct EtcdFlags {
     #[arg(long, default_value = "10000")]
     pub etcd_compaction_retention: String,
     /// Transactions from one snapshot to the next
-    #[arg(long, default_value_t = 5_000)]
+    #[arg(long, default_value_t = 1_000)]
     pub etcd_snapshot_count: u64,
     /// Snapshots that are kept; 0 for all
     #[arg(long, default_value_t = 10)]

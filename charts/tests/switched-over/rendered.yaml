@@ -1524,7 +1524,7 @@ spec:
             - --etcd-space-quota=9.2E
             - --etcd-compaction-mode=revision
             - --etcd-compaction-retention=10000
-            - --etcd-snapshot-count=5000
+            - --etcd-snapshot-count=1000
             - --etcd-max-snapshots=10
             - --etcd-max-wals=5
             - --etcd-backend-batch-limit=10000

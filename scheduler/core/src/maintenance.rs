@@ -5,7 +5,7 @@
 
 const MIB: u64 = 1024 * 1024;
 /// The smallest growth of the used space that triggers a compaction.
-const MIN_COMPACTION_BYTES: u64 = 32 * MIB;
+const MIN_COMPACTION_BYTES: u64 = 16 * MIB;
 /// The smallest gain for which a member that has space left is paused to defragment.
 const MIN_DEFRAGMENTATION_BYTES: u64 = 256 * MIB;
 /// A Raft log entry stands for at most this many bytes of jobs. See [`padding`].
@@ -109,7 +109,7 @@ impl Planner {
         let revision = std::mem::replace(&mut self.previous_revision, sample.revision);
         self.baseline = self.baseline.min(sample.used);
         // A compaction scans all live keys, so a larger store is compacted less often.
-        let threshold = MIN_COMPACTION_BYTES.max(self.baseline / 4);
+        let threshold = MIN_COMPACTION_BYTES.max(self.baseline / 8);
         let has_grown = sample.used - self.baseline >= threshold.min(limits.soft_limit() / 8);
         if revision <= self.compacted_revision || !(has_grown || limits.is_full(sample)) {
             return None;
@@ -186,10 +186,10 @@ mod tests {
             let plan = planner.plan(sample(revision, used, used, false), LIMITS);
             plan.compact
         };
-        assert_eq!(compact(100_000, 31), None, "many small revisions");
-        assert_eq!(compact(100_001, 35), Some(100_000));
+        assert_eq!(compact(100_000, 15), None, "many small revisions");
+        assert_eq!(compact(100_001, 19), Some(100_000));
         assert_eq!(compact(100_002, 8), None);
-        assert_eq!(compact(100_010, 40), Some(100_002));
+        assert_eq!(compact(100_010, 24), Some(100_002));
     }
 
     #[test]

@@ -242,7 +242,7 @@ impl Server {
             // Variables are flags to etcd.
             .env_clear()
             // By default the heap grows to twice the live data, which includes the Raft log.
-            .env("GOGC", "50")
+            .env("GOGC", "30")
             .env("GOMAXPROCS", half_of_cores().to_string())
             .stdin(Stdio::null())
             .stdout(Stdio::null())
