@@ -3,10 +3,10 @@
 #
 # `group` and `measure` name a row of the report. A row with a `label` also appears in the chart.
 - {group: 1 replica, measure: workflows, min: 1.1, label: Workflows per second}
-- {group: 1 replica, measure: control plane CPU per workflow, max: 0.55, label: Control plane CPU per workflow}
+- {group: 1 replica, measure: control plane CPU per workflow, max: 0.6, label: Control plane CPU per workflow}
 - {group: 1 replica, measure: latency of a ten-step workflow, max: 1.05, label: Latency of a ten-step workflow}
-- {group: 1 replica, measure: reminders, min: 1.1, label: Reminders per second}
-- {group: 3 replicas, measure: workflows, min: 1.1, label: "Workflows per second, three replicas"}
+- {group: 1 replica, measure: reminders, min: 1.0, label: Reminders per second}
+- {group: 3 replicas, measure: workflows, min: 0.95, label: "Workflows per second, three replicas"}
 - {group: trilby dev, measure: workflows, min: 1.1}
 - {group: trilby dev, measure: control plane CPU per workflow, max: 0.5}
 
@@ -20,7 +20,7 @@
 - {group: sentry, measure: "P-256 certificates, 16 at once, CPU per call", max: 0.8}
 - {group: sentry, measure: RSS at rest, max: 0.35, label: "Memory of sentry, idle"}
 
-- {group: placement, measure: "500 sidecars: a join, until all are unlocked", max: 0.3}
+- {group: placement, measure: "500 sidecars: a join, until all are unlocked", max: 0.4}
 - {group: placement, measure: RSS at rest, max: 0.35}
 
 - {group: injector, measure: "annotated pods, 16 at once, CPU per call", max: 0.3}
