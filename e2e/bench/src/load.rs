@@ -7,7 +7,7 @@ mod new_pods;
 mod resources;
 mod review;
 mod sign;
-mod vouch;
+mod token_review;
 
 use anyhow::Result;
 
@@ -34,7 +34,7 @@ pub(crate) async fn run(
         Service::Injector => review::run(running.pid(), stage, site, time).await,
         Service::Sentry => {
             let mut figures = sign::run(running.pid(), site, time).await?;
-            figures.extend(vouch::run(stage, maker, time).await?);
+            figures.extend(token_review::run(stage, maker, time).await?);
             Ok(figures)
         }
         Service::Placement => disseminate::run(stage, maker, flags.quick).await,

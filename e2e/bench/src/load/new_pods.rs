@@ -5,7 +5,7 @@ use std::{fs, time::Duration};
 use anyhow::{Result, anyhow};
 use tokio::time::Instant;
 
-use super::vouch::{app_id, token};
+use super::token_review::{app_id, token};
 use crate::{
     figures::Figure,
     poll,

@@ -53,8 +53,13 @@ pub(super) struct Connected {
 // === impl Starter ===
 
 impl Starter {
-    /// A sidecar that shows a token of its pod.
-    pub(super) fn vouched(anchors: &Path, port: u16, app_id: &str, token: String) -> Result<Self> {
+    /// Creates a sidecar that authenticates with the token of its pod.
+    pub(super) fn with_token(
+        anchors: &Path,
+        port: u16,
+        app_id: &str,
+        token: String,
+    ) -> Result<Self> {
         let mut request = request(app_id, ED25519)?;
         request.token = token;
         request.set_token_validator(TokenValidator::Kubernetes);

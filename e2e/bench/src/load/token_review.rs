@@ -1,4 +1,4 @@
-//! Certificates for sidecars that the API server vouches for, as in a cluster.
+//! Certificates for sidecars whose tokens sentry validates with a `TokenReview`, as in a cluster.
 
 use std::{fs, path::Path, time::Duration};
 
@@ -16,13 +16,13 @@ use crate::{
 
 /// The numbers of concurrent clients.
 const CALLERS: [usize; 2] = [1, 16];
-const ACCOUNT: &str = "vouched";
+const ACCOUNT: &str = "sidecar";
 const FILES: [&str; 3] = ["ca.crt", "issuer.crt", "issuer.key"];
 
 /// A sentry of this maker, on the stage's authority, and sidecars with a pod and a token each.
 pub(super) async fn run(stage: &Stage, maker: Maker, time: Duration) -> Result<Vec<Figure>> {
     furnish(stage)?;
-    let name = format!("vouching-{}", maker.name());
+    let name = format!("token-review-{}", maker.name());
     let site = Site::new(&stage.folder(&name)?)?;
     let launch = launch(stage, maker, &site)?;
     let (mut running, _) = launch.start_healthy(site.healthz).await?;
@@ -46,7 +46,7 @@ pub(super) async fn run(stage: &Stage, maker: Maker, time: Duration) -> Result<V
 }
 
 fn starter(stage: &Stage, site: &Site, number: usize) -> Result<Starter> {
-    Starter::vouched(
+    Starter::with_token(
         &stage.anchors(),
         site.port,
         &app_id(number),
@@ -117,7 +117,7 @@ fn pod(number: usize) -> Value {
 }
 
 fn pod_name(number: usize) -> String {
-    format!("vouched-{number}")
+    format!("sidecar-{number}")
 }
 
 pub(super) fn app_id(number: usize) -> String {
