@@ -1,4 +1,4 @@
-//! Thirty days of the injector.
+//! Sixty days of the injector.
 
 #![expect(clippy::unwrap_used, reason = "a test may fail loudly")]
 
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use faults::{
     Sentry,
-    uptime::{assert_certified, command_line, free_port, thirty_days},
+    uptime::{assert_certified, command_line, free_port, sixty_days},
 };
 use injector::{Flags, Settings, start_with};
 use process::Service;
@@ -29,7 +29,7 @@ fn settings(sentry: &Sentry) -> Settings {
 }
 
 #[tokio::test(start_paused = true)]
-async fn thirty_days_cost_no_more_than_the_first() {
+async fn resource_usage_is_stable_for_sixty_days() {
     identity::install_crypto_provider();
     let (sentry, server) = Sentry::in_cluster(SENTRY, DAY).await;
     let webhook = json!({"name": "sidecar-injector.dapr.io", "clientConfig": {}});
@@ -48,7 +48,7 @@ async fn thirty_days_cost_no_more_than_the_first() {
     };
     let (settings, client) = (settings(&sentry), server.client());
     let start = |process| start_with(settings, client, flags, process);
-    thirty_days(&server, service, start, async || {
+    sixty_days(&server, service, start, async || {
         let name = format!("shop-{}", names.next().unwrap());
         server.replace(
             "/api/v1/namespaces",

@@ -1,4 +1,4 @@
-//! Thirty days of the operator.
+//! Sixty days of the operator.
 
 #![expect(clippy::unwrap_used, reason = "a test may fail loudly")]
 
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use faults::{
     ApiServer, Sentry,
-    uptime::{assert_certified, command_line, free_port, thirty_days},
+    uptime::{assert_certified, command_line, free_port, sixty_days},
 };
 use operator::{Flags, start_with};
 use process::Service;
@@ -51,7 +51,7 @@ fn deploy(server: &ApiServer, release: u32) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn thirty_days_cost_no_more_than_the_first() {
+async fn resource_usage_is_stable_for_sixty_days() {
     identity::install_crypto_provider();
     let (sentry, server) = Sentry::in_cluster(SENTRY, DAY).await;
     server.put(
@@ -73,7 +73,7 @@ async fn thirty_days_cost_no_more_than_the_first() {
     };
     let client = server.client();
     let start = |process| start_with("dapr-system".to_owned(), client, process, flags);
-    thirty_days(&server, service, start, async || {
+    sixty_days(&server, service, start, async || {
         deploy(&server, releases.next().unwrap());
         assert_certified(port, OWN, &anchors).await;
     })

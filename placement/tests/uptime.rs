@@ -1,4 +1,4 @@
-//! Thirty days of placement.
+//! Sixty days of placement.
 
 #![expect(clippy::unwrap_used, reason = "a test may fail loudly")]
 
@@ -9,7 +9,7 @@ use std::{sync::Arc, time::Duration};
 use common::{Client, host};
 use faults::{
     ApiServer, Authority, Sentry,
-    uptime::{command_line, free_port, hold_clock, thirty_days},
+    uptime::{command_line, free_port, hold_clock, sixty_days},
 };
 use identity::{Identity, channel, tls};
 use placement::{Flags, Placement};
@@ -36,7 +36,7 @@ async fn visit(port: u16, authority: &Authority, name: &str) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn thirty_days_cost_no_more_than_the_first() {
+async fn resource_usage_is_stable_for_sixty_days() {
     identity::install_crypto_provider();
     let authority = Arc::new(Authority::new());
     let sentry = Sentry::start(Arc::clone(&authority), SENTRY, DAY, 0).await;
@@ -59,7 +59,7 @@ async fn thirty_days_cost_no_more_than_the_first() {
     let placement = Placement::new(flags);
     let (service, mut names) = (placement.service(), 0..);
     let start = |process| placement.start(process);
-    thirty_days(&ApiServer::new(), service, start, async || {
+    sixty_days(&ApiServer::new(), service, start, async || {
         let name = format!("host-{}", names.next().unwrap());
         visit(port, &authority, &name).await;
     })

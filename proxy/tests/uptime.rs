@@ -1,4 +1,4 @@
-//! Thirty days of a proxy, whose certificate is replaced each day.
+//! Sixty days of a proxy, whose certificate is replaced each day.
 
 #![expect(clippy::unwrap_used, reason = "a test may fail loudly")]
 
@@ -6,7 +6,7 @@ use std::{fs, path::Path, time::Duration};
 
 use faults::{
     ApiServer, Authority,
-    uptime::{assert_certified, command_line, free_port, thirty_days},
+    uptime::{assert_certified, command_line, free_port, sixty_days},
 };
 use proxy::{Flags, Proxy};
 use rcgen::KeyPair;
@@ -36,7 +36,7 @@ fn deploy(server: &ApiServer, release: u8) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn thirty_days_cost_no_more_than_the_first() {
+async fn resource_usage_is_stable_for_sixty_days() {
     identity::install_crypto_provider();
     let (server, authority) = (ApiServer::new(), Authority::new());
     let (folder, port) = (tempfile::tempdir().unwrap(), free_port());
@@ -60,7 +60,7 @@ async fn thirty_days_cost_no_more_than_the_first() {
     let (service, client, mut releases) = (proxy.service(), server.client(), 1..);
     let mut handshakes = HANDSHAKES;
     let start = |process| proxy.start_with(Some(client), process);
-    thirty_days(&server, service, start, async || {
+    sixty_days(&server, service, start, async || {
         for _ in 0..std::mem::replace(&mut handshakes, 1) {
             assert_certified(port, OWN, &authority.anchors()).await;
         }

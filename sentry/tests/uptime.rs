@@ -1,4 +1,4 @@
-//! Thirty days of sentry, in which its authority is replaced twice.
+//! Sixty days of sentry, in which the CA is rotated several times.
 
 #![expect(clippy::unwrap_used, reason = "a test may fail loudly")]
 
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use faults::{
     ApiServer, Reaction,
-    uptime::{command_line, free_port, hold_clock, thirty_days},
+    uptime::{command_line, free_port, hold_clock, sixty_days},
 };
 use identity::{Svid, TrustAnchors, channel, tls};
 use identity_core::{TrustBundle, TrustDomain};
@@ -78,7 +78,7 @@ async fn sign(port: u16, roots: TrustBundle) -> Svid {
 }
 
 #[tokio::test(start_paused = true)]
-async fn thirty_days_cost_no_more_than_the_first() {
+async fn resource_usage_is_stable_for_sixty_days() {
     identity::install_crypto_provider();
     let (server, port) = (cluster(), free_port());
     let own = format!("--port={port}");
@@ -102,7 +102,7 @@ async fn thirty_days_cost_no_more_than_the_first() {
     let client = Some(server.client());
     let (mut roots, mut changes) = (None, 0);
     let start = |process| start_with(own, client, flags, process);
-    thirty_days(&server, service, start, async || {
+    sixty_days(&server, service, start, async || {
         let published = published(&server);
         let certificate = sign(port, published.clone()).await;
         let left = certificate

@@ -1,10 +1,10 @@
-//! Thirty days of a shared instance, whose tokens are replaced each day.
+//! Sixty days of a shared instance, whose tokens are replaced each day.
 
 #![expect(clippy::unwrap_used, reason = "a test may fail loudly")]
 
 use faults::{
     ApiServer, Authority,
-    uptime::{command_line, thirty_days},
+    uptime::{command_line, sixty_days},
 };
 use process::{BoxError, Process, Service};
 use serde_json::{Value, json};
@@ -28,7 +28,7 @@ fn token(server: &ApiServer) -> Value {
 }
 
 #[tokio::test(start_paused = true)]
-async fn thirty_days_cost_no_more_than_the_first() {
+async fn resource_usage_is_stable_for_sixty_days() {
     identity::install_crypto_provider();
     let server = ApiServer::new();
     server.put("/api/v1/namespaces", json!({"metadata": {"name": "shop"}}));
@@ -56,7 +56,7 @@ async fn thirty_days_cost_no_more_than_the_first() {
     };
     // A collection of all tokens would count as a leak.
     let (mut last, mut tokens) = (Value::Null, 0);
-    thirty_days(&server, service, start, async || {
+    sixty_days(&server, service, start, async || {
         let token = token(&server);
         tokens += usize::from(token != last);
         last = token;

@@ -232,6 +232,11 @@ impl ApiServer {
         self.store().forget();
     }
 
+    /// Deletes all Events, as kube-apiserver does an hour after they were written.
+    pub fn expire_events(&self) {
+        self.store().expire_events();
+    }
+
     /// What was asked since this was last called, up to ten thousand requests.
     pub fn take_requests(&self) -> Vec<Request> {
         std::mem::take(&mut *self.0.requests.lock()).into()

@@ -112,6 +112,11 @@ impl Store {
         }
     }
 
+    /// Deletes all Events, without notifying watches.
+    pub(crate) fn expire_events(&mut self) {
+        self.objects.retain(|key, _| key.plural != "events");
+    }
+
     /// Forgets how things came to be: every watch that is resumed is told to list anew.
     pub(crate) fn forget(&mut self) {
         self.history.clear();

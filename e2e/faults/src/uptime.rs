@@ -1,4 +1,4 @@
-//! Thirty days of a service, in seconds.
+//! Sixty days of a service, in seconds.
 //!
 //! Once a day the clock goes on by itself for two minutes, and each timer fires when it should. The rest
 //! of the day it jumps, as over a host that slept: connections end, and certificates have to be renewed.
@@ -29,7 +29,8 @@ use crate::ApiServer;
 #[global_allocator]
 static HEAP: PeakAlloc = PeakAlloc;
 
-const DAYS: usize = 30;
+const DAYS_PER_MONTH: usize = 30;
+const DAYS: usize = 2 * DAYS_PER_MONTH;
 /// How long the clock goes on by itself, and how far it jumps then.
 const AWAKE: Duration = Duration::from_mins(2);
 const ASLEEP: Duration = Duration::from_mins(24 * 60 - 2);
@@ -37,7 +38,7 @@ const ASLEEP: Duration = Duration::from_mins(24 * 60 - 2);
 const MOST_WAKEUPS: u64 = 20;
 /// The smallest rise of the heap that counts, in bytes. A number that gains a digit takes less.
 const MIN_RISE: usize = 8;
-/// Buffers grow now and then, and the API server stores the Events of a rotation on the same heap.
+/// Buffers grow now and then, and noise alone raises the floor on a few days.
 const MAX_FLOOR_RISES: usize = 8;
 /// For a day, by the real clock; the other one stands still while a task spins.
 const LONGEST: Duration = Duration::from_mins(1);
@@ -53,11 +54,11 @@ struct Usage {
     wakeups: usize,
 }
 
-/// Runs a service for 30 days, and calls `check` once a day.
+/// Runs a service for 60 days, and calls `check` once a day.
 ///
 /// # Panics
 /// If the service ends, is not healthy, doesn't sleep, or takes more from day to day.
-pub async fn thirty_days<F, Fut, E>(
+pub async fn sixty_days<F, Fut, E>(
     server: &ApiServer,
     service: Service,
     start: F,
@@ -80,12 +81,14 @@ pub async fn thirty_days<F, Fut, E>(
         ended = running => panic!("the service ended: {ended:?}"),
         usage = passing => usage,
     };
-    assert_steady("bytes", &usage, |usage| usage.bytes);
     let bytes: Vec<_> = usage.iter().map(|usage| usage.bytes).collect();
-    assert!(!floor_rises(&bytes), "the heap leaks: {bytes:?}");
-    assert_steady("tasks", &usage, |usage| usage.tasks);
-    assert_steady("requests", &usage, |usage| usage.requests);
-    assert_steady("wakeups", &usage, |usage| usage.wakeups);
+    assert!(!leaks(&bytes), "the heap leaks: {bytes:?}");
+    for month in usage.chunks(DAYS_PER_MONTH) {
+        assert_steady("bytes", month, |usage| usage.bytes);
+        assert_steady("tasks", month, |usage| usage.tasks);
+        assert_steady("requests", month, |usage| usage.requests);
+        assert_steady("wakeups", month, |usage| usage.wakeups);
+    }
 }
 
 async fn each_day(server: &ApiServer, health: &Health, mut check: impl AsyncFnMut()) -> Vec<Usage> {
@@ -98,8 +101,9 @@ async fn each_day(server: &ApiServer, health: &Health, mut check: impl AsyncFnMu
         let missing = health.waiting_for();
         assert!(missing.is_empty(), "not ready: {missing:?}");
         check().await;
-        // What changed is remembered for watches only.
+        // The API server shares the heap with the service, so its history and Events must not grow.
         server.compact();
+        server.expire_events();
         advance(ASLEEP).await;
     }
     usage
@@ -124,13 +128,21 @@ fn assert_steady(what: &str, usage: &[Usage], of: impl Fn(&Usage) -> usize) {
     assert!(!grows, "{what} grow from day to day: {figures:?}");
 }
 
+/// Returns true if the floor of the heap rises in every month.
+///
+/// Reconnects are jittered, so the heap varies by some hundred bytes from day to day. In about one
+/// month of fifty, that noise looks like a rising floor. A leak continues in the next month.
+fn leaks(daily_bytes: &[usize]) -> bool {
+    daily_bytes.chunks(DAYS_PER_MONTH).all(floor_rises)
+}
+
 /// Returns true if the floor of the heap has risen on more than [`MAX_FLOOR_RISES`] days.
 ///
 /// The floor on a day is the minimum from that day on. Temporary allocations only add to the heap, so the
 /// floor reveals a leak that is smaller than they are. The last days do not count, because memory that is
 /// allocated then may be freed after the test.
 fn floor_rises(daily_bytes: &[usize]) -> bool {
-    let floors = (0..DAYS - 4).filter_map(|day| daily_bytes[day..].iter().min());
+    let floors = (0..DAYS_PER_MONTH - 4).filter_map(|day| daily_bytes[day..].iter().min());
     let rises = floors.clone().zip(floors.skip(1));
     let rises = rises.filter(|(before, after)| *after - *before >= MIN_RISE);
     rises.count() > MAX_FLOOR_RISES
@@ -219,8 +231,9 @@ mod tests {
 
     #[test]
     fn a_leak_below_the_noise_is_detected_but_a_few_steps_are_not() {
-        assert!(floor_rises(&days(|day| 8 * day)));
-        assert!(!floor_rises(&days(|day| day / 7 * 100_000)));
-        assert!(!floor_rises(&days(|_| 0)));
+        assert!(leaks(&days(|day| 8 * day)));
+        assert!(!leaks(&days(|day| day / 7 * 100_000)));
+        assert!(!leaks(&days(|_| 0)));
+        assert!(!leaks(&days(|day| 8 * day.min(20))), "a buffer that fills");
     }
 }
