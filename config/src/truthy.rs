@@ -10,13 +10,6 @@ pub fn truthy(text: &str) -> bool {
     )
 }
 
-/// Whether this value of `dapr.io/enabled` has the injector give a pod its sidecar: `true` in any case.
-///
-/// Other spellings of true are none: for the injector, and for whoever checks what it would do.
-pub fn enables_sidecar(text: &str) -> bool {
-    text.eq_ignore_ascii_case("true")
-}
-
 #[cfg(test)]
 mod tests {
     use rstest::rstest;
@@ -30,17 +23,5 @@ mod tests {
     #[case::near("truee", false)]
     fn reads(#[case] text: &str, #[case] expected: bool) {
         assert_eq!(super::truthy(text), expected);
-    }
-
-    #[rstest]
-    fn only_true_enables_a_sidecar(
-        #[values("yes", "y", "on", "1", "t", " true", "false", "")] other: &str,
-    ) {
-        assert!(
-            ["true", "True", "TRUE"]
-                .into_iter()
-                .all(super::enables_sidecar)
-        );
-        assert!(!super::enables_sidecar(other));
     }
 }

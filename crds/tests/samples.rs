@@ -5,19 +5,16 @@
 use std::fs;
 use std::path::Path;
 
-use crds::component::Component;
-use crds::configuration::Configuration;
-use crds::http_endpoint::HttpEndpoint;
-use crds::mcp_server::McpServer;
-use crds::resiliency::Resiliency;
-use crds::shared_instance::SharedInstance;
-use crds::subscription::Subscription;
-use crds::workflow_access_policy::WorkflowAccessPolicy;
 use kube_core::Resource;
 use rstest::rstest;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+use trilby_crds::{
+    component::Component, configuration::Configuration, http_endpoint::HttpEndpoint,
+    mcp_server::McpServer, resiliency::Resiliency, shared_instance::SharedInstance,
+    subscription::Subscription, workflow_access_policy::WorkflowAccessPolicy,
+};
 
 fn sample<K: Resource<DynamicType = ()>>() -> Value {
     let file = format!("../config/samples/{}.yaml", K::kind(&()).to_lowercase());

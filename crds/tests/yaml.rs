@@ -10,7 +10,7 @@ fn folder() -> PathBuf {
 }
 
 fn wanted() -> Vec<(PathBuf, String)> {
-    crds::definitions(crds::CONVERSION_NAMESPACE)
+    trilby_crds::definitions(trilby_crds::CONVERSION_NAMESPACE)
         .unwrap()
         .into_iter()
         .map(|definition| {
@@ -54,7 +54,7 @@ fn no_other_files_are_committed() {
 
 #[test]
 fn subscriptions_are_stored_in_the_newer_version() {
-    let definitions = crds::definitions(crds::CONVERSION_NAMESPACE).unwrap();
+    let definitions = trilby_crds::definitions(trilby_crds::CONVERSION_NAMESPACE).unwrap();
     let subscriptions = definitions
         .iter()
         .find(|definition| definition.spec.names.kind == "Subscription")
@@ -70,7 +70,7 @@ fn subscriptions_are_stored_in_the_newer_version() {
 
 #[test]
 fn names_are_those_of_the_definitions() {
-    let definitions = crds::definitions(crds::CONVERSION_NAMESPACE).unwrap();
+    let definitions = trilby_crds::definitions(trilby_crds::CONVERSION_NAMESPACE).unwrap();
     let named = definitions.into_iter().map(|it| it.metadata.name.unwrap());
-    assert_eq!(named.collect::<Vec<_>>(), crds::names());
+    assert_eq!(named.collect::<Vec<_>>(), trilby_crds::names());
 }

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
-use cluster::output;
+use trilby_cluster::output;
 
 use crate::{Kube, disks};
 

@@ -8,8 +8,8 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail};
-use cluster::{Cluster, output};
 use serde_json::Value;
+use trilby_cluster::{Cluster, output};
 
 use crate::api_proxy::ApiProxy;
 

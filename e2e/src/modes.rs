@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use cluster::until;
 use serde_json::Value;
+use trilby_cluster::until;
 
 use crate::{Apps, Kube, steps::pod};
 

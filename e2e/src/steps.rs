@@ -7,8 +7,8 @@ mod modes;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use cluster::until;
 use serde_json::Value;
+use trilby_cluster::until;
 
 use crate::{Apps, Kube, apps::LATE_COMPONENT};
 

@@ -6,8 +6,9 @@ mod service;
 
 use std::{net::TcpStream, time::Duration};
 
-use cluster::free_ports;
 use rstest::rstest;
+use trilby_cluster::free_ports;
+
 use service::{Service, program};
 
 #[rstest]

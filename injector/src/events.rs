@@ -6,10 +6,9 @@ use std::{
     time::Duration,
 };
 
-use injector_core::{Notice, PodOwner};
-use process::kubernetes;
 use tokio::{sync::mpsc, time::sleep};
 use tokio_util::sync::CancellationToken;
+use trilby_injector_core::{Notice, PodOwner};
 
 use crate::Kubernetes;
 
@@ -68,7 +67,7 @@ fn by_namespace(
 
 async fn write(
     kubernetes: &Kubernetes,
-    events: &kubernetes::Events,
+    events: &trilby_k8s::Events,
     namespace: &str,
     owners: BTreeSet<String>,
 ) {
@@ -83,7 +82,7 @@ async fn write(
             }
         }
         Err(error) => {
-            let error = process::chain(&error);
+            let error = trilby_runtime::chain(&error);
             tracing::warn!(error, namespace, "cannot list the pods without a sidecar");
         }
     }

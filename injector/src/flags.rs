@@ -30,7 +30,7 @@ pub struct Flags {
     pub command: Option<Command>,
     /// Logs, health and metrics.
     #[command(flatten)]
-    pub process: process::Flags,
+    pub process: trilby_runtime::Flags,
 }
 
 /// What the program does instead of serving.

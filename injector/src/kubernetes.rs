@@ -2,16 +2,17 @@
 
 use std::time::Duration;
 
-use config::name::is_label;
 use futures::Stream;
 use http::{Request, header::ACCEPT};
-use injector_core::{Account, BarePod, Component, WITHOUT_DAPR};
 use kube::{
     Api, Client,
     api::{ApiResource, DynamicObject, GroupVersionKind, ListParams},
 };
-use process::kubernetes::{self, Event};
 use serde::{Deserialize, de::DeserializeOwned};
+use trilby_config::name::is_label;
+use trilby_injector_core::{Account, BarePod, WITHOUT_DAPR};
+use trilby_k8s::Event;
+use trilby_sidecar::Component;
 
 use crate::namespaces::Metadata;
 
@@ -135,13 +136,13 @@ impl Kubernetes {
     }
 
     /// A writer of Events.
-    pub fn events(&self) -> kubernetes::Events {
-        kubernetes::Events::new(self.0.clone(), "dapr.io/sidecar-injector")
+    pub fn events(&self) -> trilby_k8s::Events {
+        trilby_k8s::Events::new(self.0.clone(), "dapr.io/sidecar-injector")
     }
 
     /// All namespaces, and their changes, without end.
     pub fn namespaces(&self) -> impl Stream<Item = Event<Metadata>> + Send + use<> {
-        kubernetes::watch(Api::all(self.0.clone()), ListParams::default())
+        trilby_k8s::watch(Api::all(self.0.clone()), ListParams::default())
     }
 
     /// Major and minor version of the cluster.
@@ -206,7 +207,7 @@ impl Kubernetes {
         let api = Api::namespaced_with(self.0.clone(), namespace, &kind);
         let name = format!("metadata.name={CONFIGURATION}");
         let one = ListParams::default().fields(&name);
-        kubernetes::watch_reduced(api, "Configuration", one, Some)
+        trilby_k8s::watch_reduced(api, "Configuration", one, Some)
     }
 
     pub(crate) async fn get<T: DeserializeOwned>(

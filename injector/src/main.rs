@@ -2,20 +2,20 @@
 
 use std::process::ExitCode;
 
-use injector::{Command, Flags, preview};
+use trilby_injector::{Command, Flags, preview};
 
 fn main() -> ExitCode {
-    identity::install_crypto_provider();
-    let flags: Flags = config::args::parse();
+    trilby_identity::install_crypto_provider();
+    let flags: Flags = trilby_config::args::parse();
     if let Some(Command::Preview(wanted)) = flags.command {
         return preview::block_on(&wanted, flags.scheduler_enabled);
     }
-    let service = process::Service {
+    let service = trilby_runtime::Service {
         name: "injector",
         flags: flags.process.clone(),
         routes: axum::Router::new(),
     };
-    process::run(service, async move |process| {
-        injector::start(flags, process).await
+    trilby_runtime::run(service, async move |process| {
+        trilby_injector::start(flags, process).await
     })
 }

@@ -1,12 +1,12 @@
 //! What is counted, under the names that dashboards know (Dapr: `pkg/injector/service/metrics.go`).
 
-use injector_core::shared::Mode;
-use process::LabelValues;
 use prometheus_client::{
     encoding::{EncodeLabelSet, EncodeLabelValue, LabelValueEncoder},
     metrics::{counter::Counter, family::Family},
     registry::Registry,
 };
+use trilby_model::shared::Mode;
+use trilby_runtime::LabelValues;
 
 /// The injector's counters.
 #[derive(Clone, Debug, Default)]

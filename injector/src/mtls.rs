@@ -50,7 +50,7 @@ async fn refresh(kubernetes: &Kubernetes, namespace: &str, enabled: &watch::Send
             }
         }
         Err(error) => {
-            let error = process::chain(&error);
+            let error = trilby_runtime::chain(&error);
             tracing::warn!(error, "mTLS of new sidecars stays as it is");
         }
     }

@@ -3,13 +3,13 @@
 use std::{collections::HashMap, convert::Infallible, pin::pin, sync::Arc};
 
 use futures::{Stream, StreamExt};
-use injector_core::Defaults;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::{ResourceExt, api::PartialObjectMeta};
 use parking_lot::RwLock;
-use process::kubernetes::Event;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
+use trilby_k8s::Event;
+use trilby_sidecar::Defaults;
 
 /// A namespace without all that is not metadata.
 pub type Metadata = PartialObjectMeta<Namespace>;

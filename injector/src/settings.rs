@@ -2,8 +2,9 @@
 
 use std::path::PathBuf;
 
-use identity_core::TrustDomain;
-use injector_core::{Callers, EnvironmentError, PatternError, SidecarConfig};
+use trilby_identity_core::TrustDomain;
+use trilby_injector_core::{Callers, PatternError};
+use trilby_sidecar::{EnvironmentError, SidecarConfig};
 
 use crate::Kubernetes;
 

@@ -3,14 +3,12 @@
 use std::{convert::Infallible, env, fs, net::SocketAddr, path::Path, time::Duration};
 
 use axum::Router;
-use identity::{
-    Identity, KeyKind, Listener, Provider, TrustAnchors, keep_ca_bundle, tls::Clients,
-    webhook_patch,
-};
 use k8s_openapi::api::admissionregistration::v1::MutatingWebhookConfiguration;
 use kube::{Api, Client};
-use process::{Process, RootRefused};
 use tokio::{sync::watch, time::timeout};
+use trilby_identity::{Identity, KeyKind, Listener, Provider, TrustAnchors, tls::Clients};
+use trilby_k8s::{keep_ca_bundle, webhook_patch};
+use trilby_runtime::{Process, RootRefused};
 
 use crate::{
     Flags, Kubernetes, Metrics, Settings, SettingsError,
@@ -44,16 +42,16 @@ pub enum StartError {
     Root(#[from] RootRefused),
     /// There is no Kubernetes API.
     #[error("the Kubernetes API could not be reached")]
-    Client(#[from] process::kubernetes::ClientError),
+    Client(#[from] trilby_k8s::ClientError),
     /// The service accounts can't be listed.
     #[error("the service accounts that may have pods injected could not be resolved")]
     Accounts(#[from] CallError),
     /// No identity can be asked for.
     #[error("the identity could not be set up")]
-    Identity(#[from] identity::ProviderError),
+    Identity(#[from] trilby_identity::ProviderError),
     /// The listen address can't be read.
     #[error("--listen-address could not be used")]
-    Address(#[from] config::listen::ListenAddressError),
+    Address(#[from] trilby_config::listen::ListenAddressError),
     /// The port can't be had.
     #[error("the webhook could not listen on {addresses:?}")]
     Listen {
@@ -71,8 +69,8 @@ pub enum StartError {
 /// If a setting can't be used, or the API server is not there.
 pub async fn start(flags: Flags, process: Process) -> Result<(), StartError> {
     let settings = settings(&flags)?;
-    process::refuse_root()?;
-    let client = process::kubernetes::client(flags.kubeconfig.as_deref()).await?;
+    trilby_runtime::refuse_root()?;
+    let client = trilby_k8s::client(flags.kubeconfig.as_deref()).await?;
     start_with(settings, client, flags, process).await
 }
 
@@ -134,8 +132,8 @@ fn request_identity(
     process: &Process,
     settings: &Settings,
     anchors: TrustAnchors,
-) -> Result<Identity, identity::ProviderError> {
-    let request = identity::Request {
+) -> Result<Identity, trilby_identity::ProviderError> {
+    let request = trilby_identity::Request {
         app_id: APP_ID,
         namespace: settings.config.namespace.clone(),
         trust_domain: settings.trust_domain.clone(),
@@ -217,12 +215,12 @@ async fn serve(
     identity: &Identity,
     router: Router,
 ) -> Result<(), StartError> {
-    let addresses = config::listen::addresses(&flags.listen_address, flags.port)?;
+    let addresses = trilby_config::listen::addresses(&flags.listen_address, flags.port)?;
     let listener = Listener::bind_tls(&addresses, identity, Clients::Any, &[]).await;
     let listener = listener.map_err(|source| StartError::Listen { addresses, source })?;
     let stopping = process.stopping();
     process.spawn("webhook", async move {
-        inbound::http::serve(
+        trilby_net::http::serve(
             listener,
             router,
             webhook::LARGEST_BODY,

@@ -10,14 +10,15 @@ use axum::{
     response::{IntoResponse, Response},
     routing::any,
 };
-use identity::TrustAnchors;
-use injector_core::{
-    Callers, Candidate, Component, Denial, Injection, InjectionInputs, InjectionPlan, PodOwner,
-    Review, SidecarConfig, Skip, Warning, admit,
-    shared::{Binding, take_over},
-};
 use serde_json::{Value, value::RawValue};
 use tokio::sync::watch;
+use trilby_identity::TrustAnchors;
+use trilby_injector_core::{Callers, PodOwner, Review, admit};
+use trilby_sidecar::{
+    Candidate, Component, Denial, Injection, InjectionInputs, InjectionPlan, SidecarConfig, Skip,
+    Warning,
+    shared::{Binding, take_over},
+};
 
 use crate::{
     Kubernetes, Metrics, events::Events, kubernetes::CallError, metrics::Reason,
@@ -84,7 +85,7 @@ fn json_body(headers: &HeaderMap, body: Result<Bytes, BytesRejection>) -> Result
     if body.is_empty() {
         return Err((StatusCode::BAD_REQUEST, "the body is empty").into_response());
     }
-    if inbound::tree_exceeds(&body, LARGEST_TREE) {
+    if trilby_net::tree_exceeds(&body, LARGEST_TREE) {
         let text = "the review has too many fields";
         return Err((StatusCode::PAYLOAD_TOO_LARGE, text).into_response());
     }
@@ -105,9 +106,12 @@ impl Webhook {
         match Review::read(body) {
             Ok(review) => self.decide(review).await,
             Err(error) => {
-                tracing::error!(error = process::chain(&error), "cannot read a review");
+                tracing::error!(
+                    error = trilby_runtime::chain(&error),
+                    "cannot read a review"
+                );
                 self.metrics.failed(String::new(), Reason::Patch);
-                Json(injector_core::Response::unreadable(&error)).into_response()
+                Json(trilby_injector_core::Response::unreadable(&error)).into_response()
             }
         }
     }
@@ -149,7 +153,10 @@ impl Webhook {
             return Ok(Vec::new());
         }
         let denied = |error: CallError| {
-            tracing::error!(error = process::chain(&error), "cannot list Components");
+            tracing::error!(
+                error = trilby_runtime::chain(&error),
+                "cannot list Components"
+            );
             Denial::Components(error.to_string())
         };
         self.kubernetes

@@ -5,14 +5,15 @@
 mod common;
 
 use axum::body::Body;
-use common::{Call, kubernetes, review, webhook};
 use http::Request;
-use injector::{Metrics, events, webhook::router};
 use rstest::rstest;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt;
+use trilby_injector::{Metrics, events, webhook::router};
+
+use common::{Call, kubernetes, review, webhook};
 
 /// The calls that come of `reviews`, up to the first that begins with `last`, where the API server
 /// has `pods`.

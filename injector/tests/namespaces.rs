@@ -6,18 +6,19 @@ mod common;
 
 use axum::body::{Body, to_bytes};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use common::{Call, kubernetes, review, webhook};
 use futures::stream;
 use http::Request;
-use injector::{
+use serde_json::json;
+use tokio_util::sync::CancellationToken;
+use tower::ServiceExt;
+use trilby_injector::{
     Metrics,
     namespaces::{Metadata, Namespaces},
     webhook::router,
 };
-use process::kubernetes::Event;
-use serde_json::json;
-use tokio_util::sync::CancellationToken;
-use tower::ServiceExt;
+use trilby_k8s::Event;
+
+use common::{Call, kubernetes, review, webhook};
 
 fn namespace(name: &str, annotations: &[(&str, &str)]) -> Metadata {
     let annotations: std::collections::BTreeMap<_, _> = annotations.iter().copied().collect();

@@ -76,7 +76,7 @@ fn shows_the_pod_and_where_each_setting_comes_from() {
         let warning = format!("# warning: dapr.io/{warning}");
         assert!(text.contains(&warning), "{text}");
     }
-    let pod: Value = config::yaml::from_str(&text).unwrap();
+    let pod: Value = trilby_config::yaml::from_str(&text).unwrap();
     assert_eq!(pod["metadata"]["generateName"], "nightly-");
     assert_eq!(pod["metadata"].get("ownerReferences"), None);
     assert_eq!(pod["spec"]["initContainers"][0]["name"], "daprd");
@@ -102,7 +102,7 @@ fn shows_bound_pods() {
         "trilby.dev/mode", "pod"
     );
     assert!(text.contains(&mode), "{text}");
-    let pod: Value = config::yaml::from_str(&text).unwrap();
+    let pod: Value = trilby_config::yaml::from_str(&text).unwrap();
     assert_eq!(pod["spec"].get("initContainers"), None);
     assert_eq!(
         pod["spec"]["containers"][0]["env"][4]["value"],

@@ -9,11 +9,12 @@ use std::sync::{
     atomic::{AtomicUsize, Ordering},
 };
 
-use common::{Call, kubernetes};
-use injector::mtls;
 use rstest::rstest;
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
+use trilby_injector::mtls;
+
+use common::{Call, kubernetes};
 
 #[rstest]
 #[case::off(Some(json!({"spec": {"mtls": {"enabled": false}}})), false)]

@@ -4,13 +4,13 @@
 
 use std::time::Duration;
 
-use faults::{
+use serde_json::json;
+use trilby_faults::{
     Sentry,
     uptime::{assert_certified, command_line, free_port, sixty_days},
 };
-use injector::{Flags, Settings, start_with};
-use process::Service;
-use serde_json::json;
+use trilby_injector::{Flags, Settings, start_with};
+use trilby_runtime::Service;
 
 const SENTRY: &str = "spiffe://td/ns/dapr-system/dapr-sentry";
 const OWN: &str = "spiffe://td/ns/dapr-system/dapr-injector";
@@ -30,7 +30,7 @@ fn settings(sentry: &Sentry) -> Settings {
 
 #[tokio::test(start_paused = true)]
 async fn resource_usage_is_stable_for_sixty_days() {
-    identity::install_crypto_provider();
+    trilby_identity::install_crypto_provider();
     let (sentry, server) = Sentry::in_cluster(SENTRY, DAY).await;
     let webhook = json!({"name": "sidecar-injector.dapr.io", "clientConfig": {}});
     server.put(
@@ -40,7 +40,7 @@ async fn resource_usage_is_stable_for_sixty_days() {
     let (port, anchors, mut names) = (free_port(), sentry.anchors(), 0..);
     let own = format!("--port={port}");
     let flags = command_line(&[&own, "--listen-address=127.0.0.1"]);
-    let flags: Flags = config::args::parse_from(flags).unwrap();
+    let flags: Flags = trilby_config::args::parse_from(flags).unwrap();
     let service = Service {
         name: "injector",
         flags: flags.process.clone(),

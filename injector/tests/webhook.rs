@@ -9,13 +9,14 @@ use axum::{
     body::{Body, to_bytes},
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use common::{Call, kubernetes, review, webhook};
 use http::{Request, StatusCode};
-use injector::{Metrics, webhook::router};
 use prometheus_client::{encoding::text::encode, registry::Registry};
 use rstest::rstest;
 use serde_json::{Value, json};
 use tower::ServiceExt;
+use trilby_injector::{Metrics, webhook::router};
+
+use common::{Call, kubernetes, review, webhook};
 
 /// A router whose API server knows nothing, and must not be asked.
 fn unasked() -> Router {

@@ -7,16 +7,16 @@ use std::time::Duration;
 use futures::future::{BoxFuture, Shared};
 use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt, TryStreamExt};
-use identity_core::Workload;
-use injector_core::APP_ID;
 use k8s_openapi::api::core::v1::Pod;
 use kube::Client;
 use kube::api::{ListParams, PartialObjectMeta};
-use operator_core::configuration_refs::ConfigurationRefs;
 use parking_lot::Mutex;
-use process::BoxError;
-use process::kubernetes::{is_missing, list, scoped_api};
 use tokio::time::{Instant, timeout};
+use trilby_identity_core::Workload;
+use trilby_k8s::{is_missing, list, scoped_api};
+use trilby_model::APP_ID;
+use trilby_operator_core::configuration_refs::ConfigurationRefs;
+use trilby_runtime::BoxError;
 
 /// What a pod was seen to name is its app's for so long: sidecars that start together cost one read. A
 /// denial is never made of an old read.

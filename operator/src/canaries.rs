@@ -7,17 +7,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::TryStreamExt;
-use identity_core::Workload;
-use injector_core::APP_ID;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::ListParams;
 use kube::{Api, Client};
-use operator_core::canary::{Namespace, SidecarStatus};
-use operator_core::resource::Resource;
-use process::kubernetes::{Events, list};
-use process::{chain, now};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
+use trilby_identity_core::Workload;
+use trilby_k8s::{Events, list};
+use trilby_model::APP_ID;
+use trilby_operator_core::{
+    canary::{Namespace, SidecarStatus},
+    resource::Resource,
+};
+use trilby_runtime::{chain, now};
 
 /// A namespace is forgotten whose sidecars have not asked for so long: running ones do so each minute.
 const FORGET_TIME: Duration = Duration::from_hours(1);
@@ -116,8 +118,8 @@ impl Canaries {
 
 #[cfg(test)]
 mod tests {
-    use process::kubernetes::testing::answers;
     use serde_json::json;
+    use trilby_k8s::testing::answers;
 
     use super::*;
 

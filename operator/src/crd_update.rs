@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use crds::update::{CrdPlan, plan};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::api::{Patch, PatchParams};
 use kube::{Client, ResourceExt};
-use operator_core::service::FIELD_MANAGER;
-use process::{Backoff, chain};
 use serde_json::json;
+use trilby_crds::update::{CrdPlan, plan};
+use trilby_operator_core::service::FIELD_MANAGER;
+use trilby_runtime::{Backoff, chain};
 
 type Api = kube::Api<CustomResourceDefinition>;
 
@@ -23,7 +23,7 @@ pub(crate) async fn run(client: Client, namespace: String) {
     if are_current(&api).await {
         return;
     }
-    match crds::definitions(&namespace) {
+    match trilby_crds::definitions(&namespace) {
         Ok(ours) => update(&api, &ours).await,
         Err(error) => tracing::error!(error = chain(&error), "cannot generate the CRDs"),
     }
@@ -31,11 +31,11 @@ pub(crate) async fn run(client: Client, namespace: String) {
 
 /// Whether all are annotated with this release. What cannot be told is not so.
 async fn are_current(api: &Api) -> bool {
-    for name in crds::names() {
+    for name in trilby_crds::names() {
         let existing = api.get_metadata(&name).await;
         let version = existing.as_ref().ok().map(ResourceExt::annotations);
-        let version = version.and_then(|it| it.get(crds::VERSION_ANNOTATION));
-        if version.is_none_or(|version| version != crds::VERSION) {
+        let version = version.and_then(|it| it.get(trilby_crds::VERSION_ANNOTATION));
+        if version.is_none_or(|version| version != trilby_crds::VERSION) {
             return false;
         }
     }
@@ -86,7 +86,7 @@ async fn apply(api: &Api, ours: &CustomResourceDefinition) -> Result<(), kube::E
 mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
 
-    use faults::{ApiServer, Reaction};
+    use trilby_faults::{ApiServer, Reaction};
 
     use super::*;
 
@@ -105,7 +105,7 @@ mod tests {
     #[tokio::test]
     async fn what_is_missing_is_applied_with_conversions_at_home() {
         let server = ApiServer::new();
-        assert_eq!(applied(&server).await, crds::names());
+        assert_eq!(applied(&server).await, trilby_crds::names());
         let crd = server
             .get(&format!("{CRDS}/subscriptions.dapr.io"))
             .unwrap();
@@ -116,8 +116,11 @@ mod tests {
     #[tokio::test]
     async fn what_is_of_this_release_is_kept() {
         let server = ApiServer::new();
-        server.put(CRDS, json!(crds::definitions("elsewhere").unwrap()[0]));
-        assert_eq!(applied(&server).await, crds::names()[1..]);
+        server.put(
+            CRDS,
+            json!(trilby_crds::definitions("elsewhere").unwrap()[0]),
+        );
+        assert_eq!(applied(&server).await, trilby_crds::names()[1..]);
     }
 
     #[tokio::test(start_paused = true)]
@@ -128,6 +131,6 @@ mod tests {
                 request.method == "PATCH" && patches.fetch_add(1, Ordering::Relaxed) < 3;
             is_refused.then_some(Reaction::Answer(403, json!({"code": 403})))
         });
-        assert_eq!(applied(&server).await.len(), crds::names().len() + 3);
+        assert_eq!(applied(&server).await.len(), trilby_crds::names().len() + 3);
     }
 }

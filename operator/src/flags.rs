@@ -4,9 +4,9 @@ use std::num::ParseIntError;
 use std::path::PathBuf;
 
 use clap::Parser;
-use config::GoDuration;
-use injector_core::shared::Mode;
-use operator_core::watchdog::Schedule;
+use trilby_config::GoDuration;
+use trilby_model::shared::Mode;
+use trilby_operator_core::watchdog::Schedule;
 
 /// The operator of Dapr's control plane
 #[derive(Parser, Clone, Debug)]
@@ -75,7 +75,7 @@ pub struct Flags {
     pub kubeconfig: Option<PathBuf>,
     /// Logs, health and metrics
     #[command(flatten)]
-    pub process: process::Flags,
+    pub process: trilby_runtime::Flags,
 }
 
 // === impl Flags ===
@@ -105,7 +105,7 @@ mod tests {
 
     fn parse(args: &str) -> Result<Flags, clap::Error> {
         let args = args.split_whitespace();
-        config::args::parse_from(["operator"].into_iter().chain(args).map(OsString::from))
+        trilby_config::args::parse_from(["operator"].into_iter().chain(args).map(OsString::from))
     }
 
     /// Flags as Dapr's own tests, and its chart, write them.

@@ -2,15 +2,15 @@
 
 use std::process::ExitCode;
 
-use operator::{Flags, start};
+use trilby_operator::{Flags, start};
 
 fn main() -> ExitCode {
-    identity::install_crypto_provider();
-    let flags: Flags = config::args::parse();
-    let service = process::Service {
+    trilby_identity::install_crypto_provider();
+    let flags: Flags = trilby_config::args::parse();
+    let service = trilby_runtime::Service {
         name: "operator",
         flags: flags.process.clone(),
         routes: axum::Router::new(),
     };
-    process::run(service, async move |process| start(process, flags).await)
+    trilby_runtime::run(service, async move |process| start(process, flags).await)
 }

@@ -1,10 +1,10 @@
 //! What the operator counts. The names are those of Dapr's operator.
 
-use process::LabelValues;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
+use trilby_runtime::LabelValues;
 
 /// Label of all counters. Its values are those of Services in the cluster, not of requests.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]

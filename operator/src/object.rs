@@ -1,10 +1,10 @@
 //! Objects of the API server, of any kind.
 
-use crds::ResourceType;
 use k8s_openapi::api::core::v1::ObjectReference;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::{Api, Client};
-use process::kubernetes::Object;
+use trilby_crds::ResourceType;
+use trilby_k8s::Object;
 
 /// The objects of a kind, in all namespaces or in one.
 pub(crate) fn api<T>(

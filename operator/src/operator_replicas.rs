@@ -7,9 +7,9 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
-use operator_core::rolling_restart::TimeSlot;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
+use trilby_operator_core::rolling_restart::TimeSlot;
 
 /// What the chart labels the pods of the operator with.
 const LABEL: &str = "app=dapr-operator";
@@ -41,7 +41,7 @@ impl OperatorReplicas {
 
     /// Whether this one may now. Where the others can't be listed, there are none.
     pub(crate) async fn may_notify(&self) -> bool {
-        let since_epoch = process::now().as_duration().unsigned_abs();
+        let since_epoch = trilby_runtime::now().as_duration().unsigned_abs();
         self.slot().await.may_notify(since_epoch)
     }
 
@@ -72,8 +72,8 @@ impl OperatorReplicas {
 
 #[cfg(test)]
 mod tests {
-    use process::kubernetes::testing::answers;
     use serde_json::json;
+    use trilby_k8s::testing::answers;
 
     use super::*;
 

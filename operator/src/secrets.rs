@@ -4,15 +4,14 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use config::name::is_subdomain;
 use k8s_openapi::api::core::v1::Secret as KubernetesSecret;
 use kube::{Api, Client};
-use operator_core::secrets::Secret;
-use operator_core::status::Presence;
 use parking_lot::Mutex;
-use process::kubernetes::is_forbidden;
 use tokio::sync::OnceCell;
 use tokio::time::{Instant, sleep};
+use trilby_config::name::is_subdomain;
+use trilby_k8s::is_forbidden;
+use trilby_operator_core::{secrets::Secret, status::Presence};
 
 /// Many sidecars that start together share one read; a changed secret is seen soon after.
 const CACHE_TIME: Duration = Duration::from_secs(2);
@@ -113,9 +112,9 @@ impl Secrets {
 
 #[cfg(test)]
 mod tests {
-    use process::kubernetes::testing::answers;
     use rstest::rstest;
     use serde_json::json;
+    use trilby_k8s::testing::answers;
 
     use super::*;
 

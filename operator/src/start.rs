@@ -4,14 +4,13 @@ use std::env;
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
-use config::listen::addresses;
-use identity::{Identity, KeyKind, Provider, Request, TrustAnchors};
 use kube::Client;
-use operator_core::kind::Kind;
-use operator_core::service::WorkloadKind;
-use operator_core::watchdog::Schedule;
-use process::Process;
-use process::kubernetes::lease::Leadership;
+use trilby_config::listen::addresses;
+use trilby_identity::{Identity, KeyKind, Provider, Request, TrustAnchors};
+use trilby_k8s::lease::Leadership;
+use trilby_model::Kind;
+use trilby_operator_core::{service::WorkloadKind, watchdog::Schedule};
+use trilby_runtime::Process;
 
 use crate::api::Api;
 use crate::metrics::Metrics;
@@ -37,12 +36,12 @@ struct Operator {
 ///
 /// If a flag, the environment or the settings of the control plane make no sense.
 pub async fn start(process: Process, flags: Flags) -> Result<()> {
-    process::refuse_root()?;
+    trilby_runtime::refuse_root()?;
     let namespace = env::var("NAMESPACE").ok().filter(|it| !it.is_empty());
     let namespace = namespace.context(
         "the environment variable NAMESPACE must name the namespace of the control plane",
     )?;
-    let client = process::kubernetes::client(flags.kubeconfig.as_deref()).await;
+    let client = trilby_k8s::client(flags.kubeconfig.as_deref()).await;
     let client = client.context("connect to the API server")?;
     start_with(namespace, client, process, flags).await
 }
@@ -122,7 +121,7 @@ impl Operator {
         let targets = [PROVIDER, SECURITY].map(|name| self.process.health().target(name));
         self.spawn("identity-ready", async move {
             known.ready().await;
-            targets.iter().for_each(process::Target::ready);
+            targets.iter().for_each(trilby_runtime::Target::ready);
         });
         Ok(identity)
     }

@@ -4,16 +4,15 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
 
 use jiff::Timestamp;
-use operator_core::change::Change;
-use operator_core::change_queue::ChangeQueue;
-use operator_core::index::Index;
-use operator_core::kind::Kind;
-use operator_core::resource::Resource;
-use operator_core::rolling_restart::LONGEST_ROLLOUT;
 use parking_lot::Mutex;
-use process::now;
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::{Notify, watch};
+use trilby_model::Kind;
+use trilby_operator_core::{
+    change::Change, change_queue::ChangeQueue, index::Index, resource::Resource,
+    rolling_restart::LONGEST_ROLLOUT,
+};
+use trilby_runtime::now;
 
 /// How many deletions are remembered, and of up to how many bytes each.
 const MAX_DELETED: usize = 100;

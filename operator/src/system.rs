@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use crds::configuration::Configuration;
-use identity_core::TrustDomain;
 use kube::{Api, Client};
-use process::{Backoff, chain};
+use trilby_crds::configuration::Configuration;
+use trilby_identity_core::TrustDomain;
+use trilby_runtime::{Backoff, chain};
 
 /// Waits between attempts double from here.
 const FIRST_WAIT: Duration = Duration::from_millis(500);

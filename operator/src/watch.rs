@@ -6,8 +6,8 @@ use std::sync::Arc;
 use futures::StreamExt;
 use kube::Client;
 use kube::api::ListParams;
-use operator_core::resource::Resource;
-use process::kubernetes::{Event, Object, is_missing, watch_optional};
+use trilby_k8s::{Event, Object, is_missing, watch_optional};
+use trilby_operator_core::resource::Resource;
 
 use crate::object::api;
 use crate::store::Store;
@@ -38,9 +38,9 @@ pub(crate) async fn follow(client: Client, store: Arc<Store>, namespace: Option<
 
 #[cfg(test)]
 mod tests {
-    use operator_core::kind::Kind;
-    use process::kubernetes::testing::answers;
     use serde_json::json;
+    use trilby_k8s::testing::answers;
+    use trilby_model::Kind;
 
     use super::*;
 

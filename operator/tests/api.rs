@@ -8,21 +8,22 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::{Stream, StreamExt};
-use identity::Peer;
-use identity_core::SpiffeId;
-use operator::api::Api;
-use operator::store::{Store, Stores};
-use operator_core::kind::Kind;
-use operator_core::resource::Resource;
-use process::kubernetes::testing::answers;
 use prost::Message;
-use proto::operator::v1::operator_server::Operator;
-use proto::operator::v1::{self as v1, ResourceEventType};
 use rstest::rstest;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tonic::{Code, Request, Response, Status};
+use trilby_identity_core::SpiffeId;
+use trilby_k8s::testing::answers;
+use trilby_model::Kind;
+use trilby_net::Peer;
+use trilby_operator::{
+    api::Api,
+    store::{Store, Stores},
+};
+use trilby_operator_core::resource::Resource;
+use trilby_proto::operator::v1::{self as v1, ResourceEventType, operator_server::Operator};
 
 type Events<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
@@ -531,7 +532,7 @@ async fn a_component_written_while_the_operator_was_down_goes_to_the_canary_firs
     let fixture = Fixture::new(json!([pod(0), pod(1)]));
     let mut canary = fixture.watch(Kind::Component, 0).await.unwrap();
     let mut other = fixture.watch(Kind::Component, 1).await.unwrap();
-    let written = process::now() - Duration::from_hours(1);
+    let written = trilby_runtime::now() - Duration::from_hours(1);
     let metadata = json!({"creationTimestamp": written.to_string()});
     fixture.add(Kind::Component, "c", json!({"metadata": metadata}));
     next(&mut canary).await;
@@ -547,7 +548,7 @@ async fn no_replica_restarts_while_it_may_be_loading_a_component() {
     let fixture = Fixture::new(json!([]));
     let mut events = fixture.watch(Kind::Resiliency, 1).await.unwrap();
     fixture.add(Kind::Resiliency, "r", json!({}));
-    let written = json!({"metadata": {"creationTimestamp": process::now().to_string()}});
+    let written = json!({"metadata": {"creationTimestamp": trilby_runtime::now().to_string()}});
     fixture.add(Kind::Component, "c", written);
     assert!(is_quiet_for(&mut events, Duration::from_secs(20)).await);
     next(&mut events).await;

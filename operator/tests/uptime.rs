@@ -4,13 +4,13 @@
 
 use std::time::Duration;
 
-use faults::{
+use serde_json::{Value, json};
+use trilby_faults::{
     ApiServer, Sentry,
     uptime::{assert_certified, command_line, free_port, sixty_days},
 };
-use operator::{Flags, start_with};
-use process::Service;
-use serde_json::{Value, json};
+use trilby_operator::{Flags, start_with};
+use trilby_runtime::Service;
 
 const SENTRY: &str = "spiffe://td/ns/dapr-system/dapr-sentry";
 const OWN: &str = "spiffe://td/ns/dapr-system/dapr-operator";
@@ -27,7 +27,7 @@ fn flags(port: u16) -> Flags {
     ]);
     Flags {
         webhook_server_port: 0,
-        ..config::args::parse_from(flags).unwrap()
+        ..trilby_config::args::parse_from(flags).unwrap()
     }
 }
 
@@ -52,7 +52,7 @@ fn deploy(server: &ApiServer, release: u32) {
 
 #[tokio::test(start_paused = true)]
 async fn resource_usage_is_stable_for_sixty_days() {
-    identity::install_crypto_provider();
+    trilby_identity::install_crypto_provider();
     let (sentry, server) = Sentry::in_cluster(SENTRY, DAY).await;
     server.put(
         "/apis/apps/v1/namespaces/shop/deployments",

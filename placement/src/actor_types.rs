@@ -1,8 +1,8 @@
 //! The room that the actor types of a namespace take: whoever has an identity there may tell any number.
 
-use inbound::{Quota, Share};
-use placement_core::Host;
 use tonic::Status;
+use trilby_net::{Quota, Share};
+use trilby_placement_core::Host;
 
 /// What the actor types of a namespace may take, in KiB: those of 10,000 hosts with 30 types each.
 const MAX_KIB: usize = 32 << 10;

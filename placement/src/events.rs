@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use process::kubernetes::PodEvents;
 use tokio::{sync::watch, time::timeout};
+use trilby_k8s::PodEvents;
 
 use crate::election::Role;
 

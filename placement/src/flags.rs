@@ -3,14 +3,14 @@
 use std::{path::PathBuf, time::Duration};
 
 use clap::{ArgAction, Args, Parser, ValueEnum};
-use config::{GoDuration, args::boolean};
-use placement_core::{Peers, Settings};
+use trilby_config::{GoDuration, args::boolean};
+use trilby_placement_core::{Peers, Settings};
 
 use crate::{election::RECONNECT_TIME, state::Trusted};
 
 /// Placement: maps actor types to the sidecars that host them
 #[derive(Clone, Debug, Parser)]
-#[command(version)]
+#[command(name = "placement", version)]
 pub struct Flags {
     /// ID of this replica; must be in --initial-cluster
     #[arg(long, default_value = "dapr-placement-0")]
@@ -94,7 +94,7 @@ pub struct Flags {
     pub kubeconfig: Option<PathBuf>,
     /// Logs, health and metrics.
     #[command(flatten)]
-    process: process::Flags,
+    process: trilby_runtime::Flags,
     /// Accepted for compatibility.
     #[command(flatten)]
     pub retired: Retired,
@@ -147,8 +147,8 @@ pub struct InvalidFlag {
 
 impl Flags {
     /// The common flags; metrics are served on the address of the gRPC server, as Dapr does.
-    pub fn process(&self) -> process::Flags {
-        process::Flags {
+    pub fn process(&self) -> trilby_runtime::Flags {
+        trilby_runtime::Flags {
             metrics_listen_address: self.listen_address.clone(),
             ..self.process.clone()
         }
@@ -158,7 +158,7 @@ impl Flags {
     pub fn metadata_enabled(&self) -> bool {
         let variable = || std::env::var("DAPR_PLACEMENT_METADATA_ENABLED").unwrap_or_default();
         self.metadata_enabled
-            .unwrap_or_else(|| config::truthy(&variable()))
+            .unwrap_or_else(|| trilby_config::truthy(&variable()))
     }
 
     /// Which callers may see the state of several namespaces.
@@ -233,7 +233,7 @@ mod tests {
     use super::*;
 
     fn flags(args: &[&str]) -> Result<Flags, clap::Error> {
-        config::args::parse_from(["placement"].iter().chain(args).map(Into::into))
+        trilby_config::args::parse_from(["placement"].iter().chain(args).map(Into::into))
     }
 
     #[test]

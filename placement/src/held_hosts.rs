@@ -7,13 +7,13 @@ use futures::{
     future::{AbortHandle, Abortable, BoxFuture, abortable},
     stream::FuturesUnordered,
 };
-use placement_core::Release;
-use process::kubernetes::PodEvents;
 use tokio::{
     net::TcpStream,
     sync::Semaphore,
     time::{sleep, timeout},
 };
+use trilby_k8s::PodEvents;
+use trilby_placement_core::Release;
 
 use crate::{events, shared::Shared};
 
@@ -161,8 +161,8 @@ impl Probe {
 
 #[cfg(test)]
 mod tests {
-    use process::kubernetes::Event;
     use tokio::net::TcpListener;
+    use trilby_k8s::Event;
 
     use super::*;
     use crate::{LeaderLease, Namespaces, pods::tests::pod, shared::test_config};

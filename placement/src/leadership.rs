@@ -2,9 +2,9 @@
 
 mod single_replica;
 
-use placement_core::{Peers, PeersError};
-use process::Health;
 use tokio_util::sync::CancellationToken;
+use trilby_placement_core::{Peers, PeersError};
+use trilby_runtime::Health;
 
 use self::single_replica::SingleReplica;
 use crate::{

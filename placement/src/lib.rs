@@ -53,6 +53,6 @@ pub use state::{Trusted, routes};
 
 /// Runs the service with the command line of this process, until it is asked to end.
 pub fn run() -> std::process::ExitCode {
-    let placement = Placement::new(config::args::parse::<Flags>());
-    process::run(placement.service(), |process| placement.start(process))
+    let placement = Placement::new(trilby_config::args::parse::<Flags>());
+    trilby_runtime::run(placement.service(), |process| placement.start(process))
 }

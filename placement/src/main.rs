@@ -1,6 +1,6 @@
 //! Placement: maps actor types to the sidecars that host them.
 
 fn main() -> std::process::ExitCode {
-    identity::install_crypto_provider();
-    placement::run()
+    trilby_identity::install_crypto_provider();
+    trilby_placement::run()
 }

@@ -1,11 +1,11 @@
 //! The metrics, with the names and rules of Dapr's `pkg/placement/monitoring/metrics.go`.
 
-use placement_core::Counts;
 use prometheus_client::{
     encoding::EncodeLabelSet,
     metrics::{family::Family, gauge::Gauge},
     registry::Registry,
 };
+use trilby_placement_core::Counts;
 
 /// The gauges; clones show the same figures.
 #[derive(Clone, Debug, Default)]

@@ -3,15 +3,15 @@
 
 use std::{collections::HashMap, sync::Arc};
 
-use placement_core::{
-    Command, Event, MESSAGE_LIMIT, Namespace, Now, Order, StateTable, Step, StreamId,
-};
-use process::kubernetes::PodEvents;
 use tokio::{
     sync::mpsc,
     time::{Instant, timeout_at},
 };
 use tonic::Status;
+use trilby_k8s::PodEvents;
+use trilby_placement_core::{
+    Command, Event, MESSAGE_LIMIT, Namespace, Now, Order, StateTable, Step, StreamId,
+};
 
 use crate::{
     held_hosts::HeldHosts,
@@ -276,12 +276,12 @@ mod tests {
     use std::future::poll_fn;
 
     use futures::future::join_all;
-    use placement_core::Host;
     use tokio::{
         task::{JoinError, JoinSet, unconstrained},
         time::advance,
     };
     use tokio_util::sync::CancellationToken;
+    use trilby_placement_core::Host;
 
     use super::*;
     use crate::{LeaderLease, Namespaces, Supervisor, namespaces::Membership, shared::test_config};

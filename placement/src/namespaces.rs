@@ -8,8 +8,6 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use placement_core::{Counts, Event, Host, Namespace, Now, Roster, StateTables, StreamId};
-use process::{LoopMonitor, kubernetes::PodEvents};
 use tokio::{
     sync::{Notify, Semaphore, mpsc, oneshot},
     task::{JoinError, JoinSet},
@@ -17,6 +15,9 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
+use trilby_k8s::PodEvents;
+use trilby_placement_core::{Counts, Event, Host, Namespace, Now, Roster, StateTables, StreamId};
+use trilby_runtime::LoopMonitor;
 
 use crate::{
     actor_types::{ActorTypes, TypesQuota},

@@ -17,9 +17,9 @@ use std::{
 use futures::StreamExt as _;
 use k8s_openapi::{api::core::v1::Pod, apimachinery::pkg::apis::meta::v1::ObjectMeta};
 use kube::{Client, api::ListParams};
-use process::kubernetes::{self, Event, scoped_api};
 use serde::{Deserialize, Deserializer};
 use tokio::time::Instant;
+use trilby_k8s::{Event, scoped_api};
 
 use crate::namespaces::Namespaces;
 
@@ -78,7 +78,7 @@ struct RunningPod {
 pub(crate) async fn watch(client: Client, scope: String, namespaces: Namespaces) {
     let pods = scoped_api(client, Some(scope.as_str()).filter(|name| !name.is_empty()));
     let selector = ListParams::default().labels(SIDECAR_LABEL);
-    let mut events = pin!(kubernetes::watch(pods, selector));
+    let mut events = pin!(trilby_k8s::watch(pods, selector));
     while let Some(event) = events.next().await {
         namespaces.handle_pod_event(event);
     }

@@ -28,15 +28,15 @@ mod state_machine;
 
 use std::{convert::Infallible, sync::Arc, time::Duration};
 
-use identity::Listener;
 use openraft::{Config, ConfigError, EmptyNode, Raft, SnapshotPolicy, error::Fatal};
-use placement_core::Peers;
-use process::{Health, LoopMonitor};
 use tokio::{
     task::JoinSet,
     time::{Instant, sleep, sleep_until},
 };
 use tokio_util::sync::CancellationToken;
+use trilby_identity::Listener;
+use trilby_placement_core::Peers;
+use trilby_runtime::{Health, LoopMonitor};
 
 use self::{
     leader_loop::LeaderLoop,
@@ -270,7 +270,8 @@ mod tests {
     #[tokio::test]
     async fn a_leader_with_a_stalled_loop_is_replaced() {
         let ids = ["a", "b", "c"];
-        let entries = ids.map(|id| format!("{id}=127.0.0.1:{}", faults::uptime::free_port()));
+        let entries =
+            ids.map(|id| format!("{id}=127.0.0.1:{}", trilby_faults::uptime::free_port()));
         let (healths, mut tasks) = (ids.map(|_| Health::default()), JoinSet::new());
         let roles = [0, 1, 2].map(|replica| {
             let peers = Peers::parse(ids[replica], entries.iter().map(String::as_str)).unwrap();

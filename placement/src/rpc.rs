@@ -8,10 +8,6 @@ use std::{
 
 use futures::future::BoxFuture;
 use http::{HeaderMap, Request, Response};
-use identity::Peer;
-use identity_core::Workload;
-use placement_core::{Client, MESSAGE_LIMIT};
-use proto::placement::v1;
 use tonic::{
     Status, Streaming,
     body::Body,
@@ -19,6 +15,10 @@ use tonic::{
 };
 use tonic_prost::ProstCodec;
 use tower::Service;
+use trilby_identity_core::Workload;
+use trilby_net::Peer;
+use trilby_placement_core::{Client, MESSAGE_LIMIT};
+use trilby_proto::placement::v1;
 
 use crate::{send_queue::SendQueue, session::Sessions, stream_body::StreamBody};
 

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use identity::{
+use rustls::{ClientConfig, ServerConfig};
+use trilby_identity::{
     Identity, KeyKind, Provider, Request, TrustAnchors,
     tls::{self, Clients},
 };
-use identity_core::{SpiffeId, SpiffeIdError, TrustDomain, Workload, WorkloadError};
-use process::{Process, RootRefused};
-use rustls::{ClientConfig, ServerConfig};
+use trilby_identity_core::{SpiffeId, SpiffeIdError, TrustDomain, Workload, WorkloadError};
+use trilby_runtime::{Process, RootRefused};
 
 use crate::flags::{Flags, Mode};
 
@@ -24,7 +24,7 @@ pub enum SecurityError {
     Root(#[from] RootRefused),
     /// No API server is configured.
     #[error(transparent)]
-    Client(#[from] process::kubernetes::ClientError),
+    Client(#[from] trilby_k8s::ClientError),
     /// The trust domain is not valid.
     #[error("invalid value for trust-domain")]
     TrustDomain(#[from] SpiffeIdError),
@@ -33,7 +33,7 @@ pub enum SecurityError {
     Name(#[from] WorkloadError),
     /// Sentry cannot be asked.
     #[error("preparing to get an identity from sentry")]
-    Provider(#[from] identity::ProviderError),
+    Provider(#[from] trilby_identity::ProviderError),
     /// TLS cannot be served.
     #[error("setting up TLS")]
     Tls(#[from] rustls::Error),
@@ -72,7 +72,7 @@ pub(crate) struct Tls {
 pub(crate) async fn start(process: &Process, flags: &Flags) -> Result<Security, SecurityError> {
     let kubernetes = flags.mode == Mode::Kubernetes;
     if kubernetes {
-        process::refuse_root()?;
+        trilby_runtime::refuse_root()?;
     }
     let trust_domain: TrustDomain = flags.trust_domain.parse()?;
     if !kubernetes && !flags.tls_enabled {
@@ -81,7 +81,7 @@ pub(crate) async fn start(process: &Process, flags: &Flags) -> Result<Security, 
     let own = Workload::new(trust_domain.clone(), Flags::namespace(), APP_ID).spiffe_id()?;
     let mut anchors = TrustAnchors::follow(&flags.trust_anchors_file);
     if kubernetes {
-        let client = process::kubernetes::client(flags.kubeconfig.as_deref()).await?;
+        let client = trilby_k8s::client(flags.kubeconfig.as_deref()).await?;
         anchors = anchors.or_config_map(client, &Flags::namespace());
     }
     let request = Request {

@@ -5,8 +5,8 @@ use std::task::{Context, Poll};
 use bytes::Bytes;
 use futures::task::AtomicWaker;
 use parking_lot::Mutex;
-use placement_core::{Order, Outbox};
 use tonic::Status;
+use trilby_placement_core::{Order, Outbox};
 
 /// The frames that wait to be written to a stream, and the status that ends it.
 ///

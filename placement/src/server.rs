@@ -2,13 +2,14 @@
 
 use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 
-use config::listen::ListenAddressError;
 use futures::Stream;
-use identity::{CallLimit, Listener};
 use rustls::ServerConfig;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_util::sync::CancellationToken;
 use tonic::transport::server::Connected;
+use trilby_config::listen::ListenAddressError;
+use trilby_identity::Listener;
+use trilby_net::CallLimit;
 
 use crate::{flags::Keepalive, rpc::Rpc};
 
@@ -49,7 +50,7 @@ pub async fn listen(
     port: u16,
     tls: Option<Arc<ServerConfig>>,
 ) -> Result<Listener, ServerError> {
-    let addresses = config::listen::addresses(address, port)?;
+    let addresses = trilby_config::listen::addresses(address, port)?;
     let listener = Listener::bind(&addresses, tls).await;
     let listener = listener.map(Listener::with_reconnect_burst);
     listener.map_err(|source| ServerError::Listen { addresses, source })
@@ -68,7 +69,7 @@ pub async fn serve<C>(
 where
     C: AsyncRead + AsyncWrite + Connected + Unpin + Send + 'static,
 {
-    let server = identity::grpc(CallLimit::new(MAX_STREAMS_PER_APP, Duration::ZERO))
+    let server = trilby_net::grpc(CallLimit::new(MAX_STREAMS_PER_APP, Duration::ZERO))
         .http2_keepalive_interval(Some(keepalive.time))
         .http2_keepalive_timeout(Some(keepalive.timeout))
         .serve_with_incoming_shutdown(rpc, incoming, stopping.clone().cancelled_owned());

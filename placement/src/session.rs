@@ -7,11 +7,11 @@ use std::{
     time::Duration,
 };
 
-use identity::Peer;
-use placement_core::{Client, Host, Refusal, authorize};
-use proto::placement::v1;
 use tokio::{sync::watch, time::timeout};
 use tonic::{Status, Streaming};
+use trilby_net::Peer;
+use trilby_placement_core::{Client, Host, Refusal, authorize};
+use trilby_proto::placement::v1;
 
 use crate::{
     election::Role,

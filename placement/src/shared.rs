@@ -7,12 +7,12 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use placement_core::{Event, Host, Rings, Settings, StateTable, StreamId};
 use tokio::{
     sync::{Notify, OwnedSemaphorePermit, mpsc, oneshot},
     time::Instant,
 };
 use tonic::Status;
+use trilby_placement_core::{Event, Host, Rings, Settings, StateTable, StreamId};
 
 use crate::{
     actor_types::TypesQuota, leader_lease::LeaderLease, metrics::Gauges, namespace::Task,

@@ -2,13 +2,11 @@
 
 use std::{convert::Infallible, time::Duration};
 
-use placement_core::{Peers, PeersError};
-use process::{
-    Process, Service, Target,
-    kubernetes::{ClientError, PodEvents, client},
-};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
+use trilby_k8s::{ClientError, PodEvents, client};
+use trilby_placement_core::{Peers, PeersError};
+use trilby_runtime::{Process, Service, Target};
 
 use crate::{
     election::{ElectionHandle, Role},
@@ -246,7 +244,7 @@ async fn publish_role(
 #[cfg(test)]
 mod tests {
     use futures::poll;
-    use process::Health;
+    use trilby_runtime::Health;
 
     use super::*;
     use crate::metrics::tests::text;

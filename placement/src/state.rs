@@ -10,8 +10,8 @@ use axum::{
     response::{IntoResponse, Response},
     routing::any,
 };
-use placement_core::StateTables;
 use tokio::sync::watch;
+use trilby_placement_core::StateTables;
 
 use crate::{election::Role, namespaces::Namespaces};
 

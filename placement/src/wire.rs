@@ -4,10 +4,10 @@ use std::{cell::OnceCell, io::Write};
 
 use bytes::{BufMut, Bytes, BytesMut};
 use flate2::{Compression, write::GzEncoder};
-use placement_core::{Address, Host, Operation, Order, Step, Table};
 use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint, key_len};
-use proto::placement::v1;
 use tonic::Status;
+use trilby_placement_core::{Address, Host, Operation, Order, Step, Table};
+use trilby_proto::placement::v1;
 
 /// Reads a client's message.
 #[expect(deprecated, reason = "echoed by the state endpoint")]
@@ -177,9 +177,9 @@ fn number_len(number: u64) -> usize {
 mod tests {
     use std::io::Read;
 
-    use placement_core::{Event, Namespace, StreamId};
     use prost::Message;
     use rstest::rstest;
+    use trilby_placement_core::{Event, Namespace, StreamId};
 
     use super::*;
     use crate::{LeaderLease, shared::test_config};

@@ -11,11 +11,12 @@ mod common;
 
 use std::time::Duration;
 
-use common::{Client, Server, TEST_TIMEOUT, host, sample};
-use proto::placement::v1::{Host, HostOperation, PlacementOrder};
 use serde_json::json;
 use tokio::{io::AsyncReadExt, net::TcpStream, task::JoinSet, time::timeout};
 use tonic::Code;
+use trilby_proto::placement::v1::{Host, HostOperation, PlacementOrder};
+
+use common::{Client, Server, TEST_TIMEOUT, host, sample};
 
 const TIMEOUT: Duration = Duration::from_secs(8);
 
@@ -158,7 +159,7 @@ async fn many_idle_connections_delay_no_other() {
 /// All connections are open before the first client sends its request, as after a failover.
 #[tokio::test(start_paused = true)]
 async fn five_thousand_sidecars_that_connect_at_once_are_all_served() {
-    let _clock = faults::uptime::hold_clock();
+    let _clock = trilby_faults::uptime::hold_clock();
     let server = Server::start(TIMEOUT).await;
     let mut connections = Vec::new();
     for _ in 0..5_000 {

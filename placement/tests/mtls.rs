@@ -7,14 +7,15 @@ mod common;
 use std::time::Duration;
 
 use bytes::{BufMut, BytesMut};
-use common::{Server, host, sessions};
-use identity::Peer;
-use placement::Rpc;
 use prost::Message;
-use proto::placement::v1::Host;
 use rstest::rstest;
 use tonic::Code;
 use tower::ServiceExt;
+use trilby_net::Peer;
+use trilby_placement::Rpc;
+use trilby_proto::placement::v1::Host;
+
+use common::{Server, host, sessions};
 
 const OWN: &str = "spiffe://elsewhere/ns/default/app";
 

@@ -10,17 +10,18 @@ mod common;
 
 use std::time::Duration;
 
-use common::{Client, Server, TEST_TIMEOUT, host, sample};
 use futures::StreamExt;
 use http::StatusCode;
-use placement::Role;
 use prost::Message;
-use proto::placement::v1::{Host, HostOperation};
 use rstest::rstest;
 use serde_json::json;
 use tokio::time::timeout;
 use tonic::Code;
 use tower::ServiceExt;
+use trilby_placement::Role;
+use trilby_proto::placement::v1::{Host, HostOperation};
+
+use common::{Client, Server, TEST_TIMEOUT, host, sample};
 
 const TIMEOUT: Duration = Duration::from_secs(8);
 const SHORT: Duration = Duration::from_secs(1);

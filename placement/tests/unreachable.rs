@@ -10,8 +10,6 @@ mod common;
 
 use std::time::Duration;
 
-use common::{Client, Server, host};
-use proto::placement::v1::PlacementOrder;
 use rstest::rstest;
 use tokio::{
     io::copy_bidirectional,
@@ -20,6 +18,9 @@ use tokio::{
     task::JoinSet,
 };
 use tonic::transport::Endpoint;
+use trilby_proto::placement::v1::PlacementOrder;
+
+use common::{Client, Server, host};
 
 const TIMEOUT: Duration = Duration::from_secs(8);
 const STAYING: &str = "10.0.0.1:50002";

@@ -6,14 +6,15 @@ mod common;
 
 use std::{sync::Arc, time::Duration};
 
-use common::{Client, host};
-use faults::{
+use trilby_faults::{
     ApiServer, Authority, Sentry,
     uptime::{command_line, free_port, hold_clock, sixty_days},
 };
-use identity::{Identity, channel, tls};
-use placement::{Flags, Placement};
-use proto::placement::v1::placement_client::PlacementClient;
+use trilby_identity::{Identity, channel, tls};
+use trilby_placement::{Flags, Placement};
+use trilby_proto::placement::v1::placement_client::PlacementClient;
+
+use common::{Client, host};
 
 const SENTRY: &str = "spiffe://td/ns/default/dapr-sentry";
 const OWN: &str = "spiffe://td/ns/default/dapr-placement";
@@ -37,7 +38,7 @@ async fn visit(port: u16, authority: &Authority, name: &str) {
 
 #[tokio::test(start_paused = true)]
 async fn resource_usage_is_stable_for_sixty_days() {
-    identity::install_crypto_provider();
+    trilby_identity::install_crypto_provider();
     let authority = Arc::new(Authority::new());
     let sentry = Sentry::start(Arc::clone(&authority), SENTRY, DAY, 0).await;
     let roots = tempfile::NamedTempFile::new().unwrap();
@@ -55,7 +56,7 @@ async fn resource_usage_is_stable_for_sixty_days() {
         "--trust-domain=td",
         "--tls-enabled",
     ]);
-    let flags: Flags = config::args::parse_from(flags).unwrap();
+    let flags: Flags = trilby_config::args::parse_from(flags).unwrap();
     let placement = Placement::new(flags);
     let (service, mut names) = (placement.service(), 0..);
     let start = |process| placement.start(process);

@@ -73,7 +73,7 @@ mod tests {
     #[case(&["--override-broadcast-host-port=there:2", "--listen-address=::1"], "there:2")]
     fn the_only_address_is_told_as_it_is(#[case] args: &[&str], #[case] expected: &str) {
         let args = ["scheduler"].iter().chain(args).map(Into::into);
-        let flags = config::args::parse_from(args).unwrap();
+        let flags = trilby_config::args::parse_from(args).unwrap();
         assert_eq!(broadcast(&flags).unwrap(), expected);
     }
 }

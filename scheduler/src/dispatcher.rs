@@ -11,17 +11,18 @@ use std::{
 };
 
 use jiff::Timestamp;
-use process::{chain, kubernetes::PodEvents, now};
-use scheduler_core::{
-    Command, Event, Outcome, Scheduler, StreamId, Subscription, Trigger, Write, engine::Delivery,
-    streams::SubscriptionError,
-};
 use tokio::{
     sync::{
         OwnedSemaphorePermit, Semaphore,
         mpsc::{self, UnboundedReceiver, UnboundedSender},
     },
     time::{Instant, sleep},
+};
+use trilby_k8s::PodEvents;
+use trilby_runtime::{chain, now};
+use trilby_scheduler_core::{
+    Command, Event, Outcome, Scheduler, StreamId, Subscription, Trigger, Write, engine::Delivery,
+    streams::SubscriptionError,
 };
 
 use crate::{events, metrics::Metrics};

@@ -2,7 +2,7 @@
 //!
 //! `docs/events.md` lists the reasons.
 
-use process::kubernetes::PodEvents;
+use trilby_k8s::PodEvents;
 
 pub(crate) fn store_full(events: &PodEvents, explanation: &str) {
     tracing::error!(explanation, "the store is full; refusing new jobs");

@@ -4,7 +4,7 @@ use std::{env, path::PathBuf};
 
 use anyhow::{Result, ensure};
 use clap::{ArgAction, Args, Parser, ValueEnum};
-use config::{GoDuration, Quantity, args::boolean};
+use trilby_config::{GoDuration, Quantity, args::boolean};
 
 use crate::LimitFlags;
 
@@ -70,7 +70,7 @@ pub struct Flags {
     pub etcd: EtcdFlags,
     /// Logs, health and metrics
     #[command(flatten)]
-    process: process::Flags,
+    process: trilby_runtime::Flags,
 }
 
 /// The store: an etcd of its own for each replica, or one that is there.
@@ -178,8 +178,8 @@ pub enum Mode {
 
 impl Flags {
     /// The common flags; metrics are served on the address of the gRPC server, as Dapr does.
-    pub fn process(&self) -> process::Flags {
-        process::Flags {
+    pub fn process(&self) -> trilby_runtime::Flags {
+        trilby_runtime::Flags {
             metrics_listen_address: self.listen_address.clone(),
             ..self.process.clone()
         }
@@ -267,7 +267,7 @@ mod tests {
     use super::*;
 
     fn flags(args: &[&str]) -> Result<Flags, clap::Error> {
-        config::args::parse_from(["scheduler"].iter().chain(args).map(Into::into))
+        trilby_config::args::parse_from(["scheduler"].iter().chain(args).map(Into::into))
     }
 
     #[test]

@@ -20,10 +20,10 @@ use std::{
 };
 
 use futures::{StreamExt, TryStreamExt, stream};
-use process::kubernetes::PodEvents;
-use proto::etcd::{KeyValue, TxnRequest, compare::TargetUnion};
-use scheduler_core::name::JOBS;
 use tonic::Status;
+use trilby_k8s::PodEvents;
+use trilby_proto::etcd::{KeyValue, TxnRequest, compare::TargetUnion};
+use trilby_scheduler_core::name::JOBS;
 
 use crate::{
     etcd::{

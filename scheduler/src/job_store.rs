@@ -5,12 +5,12 @@
 //! that no attempt can undo a later write by another client.
 
 use bytes::Bytes;
-use proto::etcd::{KeyValue, RequestOp, TxnRequest, compare::TargetUnion};
-use scheduler_core::{
+use tonic::Status;
+use trilby_proto::etcd::{KeyValue, RequestOp, TxnRequest, compare::TargetUnion};
+use trilby_scheduler_core::{
     name::{COUNTERS, JOBS},
     usage::LARGE_JOB,
 };
-use tonic::Status;
 
 use crate::{
     etcd::{

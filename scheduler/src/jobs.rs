@@ -4,16 +4,18 @@ use std::{collections::HashMap, convert::Infallible, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use process::kubernetes::PodEvents;
-use proto::etcd::{Event as Change, KeyValue, TxnRequest, event::EventType, response_op::Response};
-use scheduler_core::{
+use tokio::{sync::watch, time::sleep};
+use tokio_util::sync::CancellationToken;
+use tonic::Status;
+use trilby_k8s::PodEvents;
+use trilby_proto::etcd::{
+    Event as Change, KeyValue, TxnRequest, event::EventType, response_op::Response,
+};
+use trilby_scheduler_core::{
     Event, Partition, Quorum, StoredCounter, StoredJob, Usage,
     name::{COUNTERS, JOBS},
     record::{has_schedule, partition_id},
 };
-use tokio::{sync::watch, time::sleep};
-use tokio_util::sync::CancellationToken;
-use tonic::Status;
 
 use crate::{
     dispatcher::Events,

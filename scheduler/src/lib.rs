@@ -42,8 +42,8 @@ pub use start::start;
 
 /// Runs the service with the command line of this process, until it is asked to end.
 pub fn run() -> std::process::ExitCode {
-    let flags: Flags = config::args::parse();
-    let service = process::Service {
+    let flags: Flags = trilby_config::args::parse();
+    let service = trilby_runtime::Service {
         name: "scheduler",
         flags: flags.process(),
         routes: axum::Router::new(),
@@ -51,9 +51,9 @@ pub fn run() -> std::process::ExitCode {
     let cores = if flags.etcd.has_members() {
         etcd::half_of_cores()
     } else {
-        process::cores()
+        trilby_runtime::cores()
     };
-    process::run_on(cores, service, async move |process| {
+    trilby_runtime::run_on(cores, service, async move |process| {
         start(process, flags).await
     })
 }

@@ -1,8 +1,8 @@
 //! The limits that keep one namespace from affecting another.
 
 use clap::Args;
-use config::Quantity;
-use scheduler_core::usage::Space;
+use trilby_config::Quantity;
+use trilby_scheduler_core::usage::Space;
 
 const MIB: u64 = 1024 * 1024;
 

@@ -3,10 +3,10 @@
 use std::{env, process::ExitCode};
 
 fn main() -> ExitCode {
-    if let Some(error) = scheduler::launch(env::args_os().skip(1)) {
+    if let Some(error) = trilby_scheduler::launch(env::args_os().skip(1)) {
         eprintln!("etcd could not be started: {error}");
         return ExitCode::FAILURE;
     }
-    identity::install_crypto_provider();
-    scheduler::run()
+    trilby_identity::install_crypto_provider();
+    trilby_scheduler::run()
 }

@@ -2,16 +2,19 @@
 
 use std::{convert::Infallible, time::Duration};
 
-use process::{Backoff, Health, chain, kubernetes::PodEvents, now};
 use prost::DecodeError;
-use proto::etcd::{TxnRequest, compare::TargetUnion};
-use scheduler_core::{Event, Quorum, Replica, Step, membership::LeadershipKey, name::LEADERSHIP};
 use tokio::{
     sync::watch,
     time::{Instant, sleep, timeout},
 };
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
+use trilby_k8s::PodEvents;
+use trilby_proto::etcd::{TxnRequest, compare::TargetUnion};
+use trilby_runtime::{Backoff, Health, chain, now};
+use trilby_scheduler_core::{
+    Event, Quorum, Replica, Step, membership::LeadershipKey, name::LEADERSHIP,
+};
 
 use crate::{
     Flags,
@@ -294,9 +297,9 @@ async fn leadership_keys(etcd: &Client) -> Result<(Vec<LeadershipKey>, i64), Sta
 
 #[cfg(test)]
 mod tests {
-    use process::LoopMonitor;
-    use scheduler_core::name::JOBS;
     use tokio::time::{advance, pause, resume};
+    use trilby_runtime::LoopMonitor;
+    use trilby_scheduler_core::name::JOBS;
 
     use super::*;
     use crate::{
@@ -307,7 +310,7 @@ mod tests {
     };
 
     fn membership(etcd: &Client, health: &Health) -> Membership {
-        let flags: Flags = config::args::parse_from(["scheduler".into()]).unwrap();
+        let flags: Flags = trilby_config::args::parse_from(["scheduler".into()]).unwrap();
         let (_, events, _) = Dispatcher::new(0, Metrics::default(), PodEvents::default());
         Membership::new(
             &flags,

@@ -3,13 +3,13 @@
 mod stored;
 
 use jiff::SignedDuration;
-use process::LabelValues;
 use prometheus_client::{
     encoding::EncodeLabelSet,
     metrics::{counter::Counter, family::Family, gauge::Gauge, histogram::Histogram},
     registry::{Metric, Registry},
 };
-use scheduler_core::{
+use trilby_runtime::LabelValues;
+use trilby_scheduler_core::{
     Outcome,
     streams::{GateMetric, TargetType},
 };

@@ -16,14 +16,14 @@ use std::{
 
 use anyhow::Result;
 use futures::{StreamExt, TryStreamExt, stream};
-use identity::Listener;
-use process::chain;
-use proto::etcd::{KeyValue, TxnRequest, compare::TargetUnion};
-use scheduler_core::name::JOBS;
-use scheduler_store::{Store, serve};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
+use trilby_identity::Listener;
+use trilby_proto::etcd::{KeyValue, TxnRequest, compare::TargetUnion};
+use trilby_runtime::chain;
+use trilby_scheduler_core::name::JOBS;
+use trilby_scheduler_store::{Store, serve};
 
 use crate::{
     etcd::{

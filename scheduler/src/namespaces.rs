@@ -6,11 +6,9 @@ use anyhow::Result;
 use futures::StreamExt;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::{Api, Client, ResourceExt, api::ListParams};
-use process::{
-    Backoff, Target, chain,
-    kubernetes::{Event, PodEvents, is_missing, watch_reduced},
-};
-use scheduler_core::name;
+use trilby_k8s::{Event, PodEvents, is_missing, watch_reduced};
+use trilby_runtime::{Backoff, Target, chain};
+use trilby_scheduler_core::name;
 
 use crate::{events, job_store::JobStore};
 
@@ -108,9 +106,9 @@ async fn delete_jobs(
 
 #[cfg(test)]
 mod tests {
-    use process::kubernetes::testing::answers;
     use rstest::rstest;
     use serde_json::json;
+    use trilby_k8s::testing::answers;
 
     use super::*;
     use crate::{

@@ -9,10 +9,10 @@ use std::{
     sync::Arc,
 };
 
-use identity::Svid;
-use identity_core::TrustBundle;
 use jiff::Timestamp;
 use pem::{EncodeConfig, LineEnding, Pem, encode_many_config};
+use trilby_identity::Svid;
+use trilby_identity_core::TrustBundle;
 
 use crate::security::Security;
 

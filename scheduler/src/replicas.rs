@@ -11,18 +11,20 @@ mod stateful_set;
 
 use std::time::Duration;
 
-use identity::{channel, tls};
-use process::{Process, kubernetes::PodEvents};
-use proto::replicas::v1::replicas_client::ReplicasClient;
 use tonic::{Status, transport::Channel};
+use trilby_identity::{channel, tls};
+use trilby_k8s::PodEvents;
+use trilby_proto::replicas::v1::replicas_client::ReplicasClient;
+use trilby_runtime::Process;
 
-pub(crate) use self::{api::ReplicasApi, scaler::Scaler};
 use self::{scaler::is_member_of, stateful_set::StatefulSet};
 use crate::{
     etcd::{Client, ClusterError, Members, Peer, peers},
     flags::Flags,
     security::Security,
 };
+
+pub(crate) use self::{api::ReplicasApi, scaler::Scaler};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 

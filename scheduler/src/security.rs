@@ -1,10 +1,10 @@
 //! This replica's identity, if it needs one.
 
 use anyhow::{Context, Result};
-use identity::{Identity, KeyKind, Provider, Request, TrustAnchors};
-use identity_core::TrustDomain;
 use kube::Client;
-use process::Process;
+use trilby_identity::{Identity, KeyKind, Provider, Request, TrustAnchors};
+use trilby_identity_core::TrustDomain;
+use trilby_runtime::Process;
 
 use crate::flags::Flags;
 

@@ -3,15 +3,16 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use identity::{
-    CallLimit, Listener,
-    tls::{self, Clients},
-};
-use proto::{
-    replicas::v1::replicas_server::ReplicasServer, scheduler::v1::scheduler_server::SchedulerServer,
-};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
+use trilby_identity::{
+    Listener,
+    tls::{self, Clients},
+};
+use trilby_net::CallLimit;
+use trilby_proto::{
+    replicas::v1::replicas_server::ReplicasServer, scheduler::v1::scheduler_server::SchedulerServer,
+};
 
 use crate::{api::Api, flags::Flags, replicas::ReplicasApi, security::Security};
 
@@ -33,7 +34,7 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) async fn listen(flags: &Flags, security: Option<&Security>) -> Result<Listener> {
     let tls = security.map(|it| tls::server(&it.identity, Clients::Mtls(&it.anchors), &[b"h2"]));
     let tls = tls.transpose().context("set up TLS")?;
-    let addresses = config::listen::addresses(&flags.listen_address, flags.port)?;
+    let addresses = trilby_config::listen::addresses(&flags.listen_address, flags.port)?;
     let listener = Listener::bind(&addresses, tls).await;
     let listener = listener.map(Listener::with_reconnect_burst);
     listener.with_context(|| format!("listen on port {}", flags.port))
@@ -46,7 +47,7 @@ pub(crate) async fn serve(
     replicas: Option<ReplicasServer<ReplicasApi>>,
     stopping: CancellationToken,
 ) -> Result<()> {
-    let server = identity::grpc(CallLimit::new(MAX_CALLS, CALL_TIMEOUT))
+    let server = trilby_net::grpc(CallLimit::new(MAX_CALLS, CALL_TIMEOUT))
         .http2_keepalive_interval(Some(PING_INTERVAL))
         .http2_keepalive_timeout(Some(PING_TIMEOUT))
         .initial_stream_window_size(STREAM_WINDOW)

@@ -3,10 +3,11 @@
 use std::{convert::Infallible, time::Duration};
 
 use anyhow::{Context as _, Result};
-use process::{Process, Target, kubernetes::PodEvents};
-use scheduler_core::Write;
 use tokio::{sync::mpsc::UnboundedReceiver, time::sleep};
 use tokio_util::sync::CancellationToken;
+use trilby_k8s::PodEvents;
+use trilby_runtime::{Process, Target};
+use trilby_scheduler_core::Write;
 
 use crate::{
     address,
@@ -91,11 +92,11 @@ async fn kubernetes(process: &Process, flags: &Flags) -> Result<Option<kube::Cli
     if !flags.is_in_kubernetes() {
         return Ok(None);
     }
-    process::refuse_root()?;
+    trilby_runtime::refuse_root()?;
     if flags.follow_namespaces {
         process.health().target(NAMESPACES);
     }
-    let client = process::kubernetes::client(flags.kubeconfig.as_deref()).await?;
+    let client = trilby_k8s::client(flags.kubeconfig.as_deref()).await?;
     Ok(Some(client))
 }
 

@@ -9,18 +9,18 @@ mod progress;
 use std::{sync::Arc, time::Duration};
 
 use futures::{StreamExt, stream::FuturesUnordered};
-use process::Backoff;
 use prost::Message;
-use proto::etcd::{RequestOp, ResponseOp, TxnRequest, TxnResponse};
-use scheduler_core::{
-    Event, Write,
-    commit_queue::{CommitQueue, Group, MAX_WRITES, Ticket},
-};
 use tokio::{
     sync::{mpsc, oneshot},
     time::{Instant, sleep_until},
 };
 use tonic::{Code, Status};
+use trilby_proto::etcd::{RequestOp, ResponseOp, TxnRequest, TxnResponse};
+use trilby_runtime::Backoff;
+use trilby_scheduler_core::{
+    Event, Write,
+    commit_queue::{CommitQueue, Group, MAX_WRITES, Ticket},
+};
 
 use crate::{
     dispatcher::Events,

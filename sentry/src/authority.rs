@@ -4,8 +4,11 @@ use std::sync::Arc;
 
 use anyhow::{Result, bail};
 use arc_swap::ArcSwap;
-use sentry_core::reconcile::{self, Inputs, Origin, Plan};
-use sentry_core::{Ca, CaConfig, rotation::KnownRoots};
+use trilby_sentry_core::{
+    Ca, CaConfig,
+    reconcile::{self, Inputs, Origin, Plan},
+    rotation::KnownRoots,
+};
 
 use crate::{metrics::Metrics, random::SystemRandom, store::Store};
 
@@ -88,7 +91,7 @@ impl Context {
     ) -> Result<Ca> {
         for _ in 0..MAX_ATTEMPTS {
             let (observed, read) = self.store.read().await?;
-            let now = process::now();
+            let now = trilby_runtime::now();
             let plan = {
                 // Apart, since randomness can't move between threads.
                 let inputs = Inputs {

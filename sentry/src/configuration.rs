@@ -1,9 +1,9 @@
 //! The Configuration, from a file or from the cluster. Read once: a change needs a restart.
 
 use anyhow::{Context as _, Result};
-use config::yaml;
-use crds::configuration::Configuration;
 use kube::{Api, Client};
+use trilby_config::yaml;
+use trilby_crds::configuration::Configuration;
 
 /// Reads a Configuration file; an empty one holds the defaults. Variables of the environment are
 /// filled in before it is parsed, as daprd does with the same file.

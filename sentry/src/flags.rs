@@ -4,12 +4,17 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use clap::{Args, Parser};
-use config::GoDuration;
-use identity_core::TrustDomain;
 use jiff::SignedDuration;
-use sentry_core::oidc::{self, Oidc};
-use sentry_core::{
-    CaConfig, Validity, generate::Profile, jwt, reconcile::Names, settings::Mode, trust_domain,
+use trilby_config::GoDuration;
+use trilby_identity_core::TrustDomain;
+use trilby_sentry_core::{
+    CaConfig, Validity,
+    generate::Profile,
+    jwt,
+    oidc::{self, Oidc},
+    reconcile::Names,
+    settings::Mode,
+    trust_domain,
     validator::kubernetes::ControlPlane,
 };
 
@@ -21,7 +26,7 @@ use crate::{kubernetes::Namespaces, oidc::CertificateFiles};
 pub struct Flags {
     /// Logs, health and metrics
     #[command(flatten)]
-    pub process: process::Flags,
+    pub process: trilby_runtime::Flags,
     /// Configuration: a file, or in kubernetes mode the name of the resource
     #[arg(long, default_value = "daprsystem")]
     pub config: String,

@@ -29,11 +29,11 @@ pub mod validators;
 
 /// Runs the service with the command line of this process, until it is asked to end.
 pub fn run() -> std::process::ExitCode {
-    let flags: flags::Flags = config::args::parse();
-    let service = process::Service {
+    let flags: flags::Flags = trilby_config::args::parse();
+    let service = trilby_runtime::Service {
         name: "sentry",
         flags: flags.process.clone(),
         routes: axum::Router::new(),
     };
-    process::run(service, |process| start::start(flags, process))
+    trilby_runtime::run(service, |process| start::start(flags, process))
 }

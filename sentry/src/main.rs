@@ -1,6 +1,6 @@
 //! Sentry: the SPIFFE certificate authority of the control plane.
 
 fn main() -> std::process::ExitCode {
-    identity::install_crypto_provider();
-    sentry::run()
+    trilby_identity::install_crypto_provider();
+    trilby_sentry::run()
 }

@@ -7,11 +7,11 @@ use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE, HOST};
 use axum::http::{HeaderMap, HeaderName, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::{Router, extract::Request};
-use identity::{FileCertificate, Listener};
-use process::Target;
-use sentry_core::oidc::{self, Oidc};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
+use trilby_identity::{FileCertificate, Listener};
+use trilby_runtime::Target;
+use trilby_sentry_core::oidc::{self, Oidc};
 
 use crate::authority::Authority;
 
@@ -69,7 +69,7 @@ impl Server {
             }
         };
         tokio::select! {
-            () = inbound::http::serve(listener, routes, 0, stopping.cancelled()) => {}
+            () = trilby_net::http::serve(listener, routes, 0, stopping.cancelled()) => {}
             () = following => {}
         }
         target.unready();

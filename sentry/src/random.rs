@@ -3,7 +3,7 @@
 use aws_lc_rs::encoding::{AsDer as _, Pkcs8V1Der};
 use aws_lc_rs::rand;
 use aws_lc_rs::rsa::{KeyPair, KeySize};
-use sentry_core::{Random, Result};
+use trilby_sentry_core::{Random, Result};
 use zeroize::Zeroizing;
 
 /// The randomness of the operating system.

@@ -4,19 +4,19 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::{collections::HashMap, error::Error, sync::Arc};
 
 use anyhow::Result;
-use identity::Peer;
-use identity_core::Workload;
 use prost_types::Timestamp as ProtoTimestamp;
-use proto::sentry::v1::{SignCertificateRequest, SignCertificateResponse, ca_server::Ca};
-use sentry_core::{CertificateSpec, PublicKey, Validity, dns};
 use tonic::{Request, Response, Status};
+use trilby_identity_core::Workload;
+use trilby_net::Peer;
+use trilby_proto::sentry::v1::{SignCertificateRequest, SignCertificateResponse, ca_server::Ca};
+use trilby_sentry_core::{CertificateSpec, PublicKey, Validity, dns};
 
 use crate::{authority::Authority, metrics::Metrics, random::SystemRandom, validators::Validators};
 
 /// Each audience costs a signature, so nobody may name endlessly many.
 const MAX_AUDIENCES: usize = 100;
 
-/// Where a call comes from that no [`identity::Listener`] accepted.
+/// Where a call comes from that no [`trilby_identity::Listener`] accepted.
 const UNKNOWN: IpAddr = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
 
 /// The gRPC service.
@@ -88,7 +88,7 @@ impl Signer {
             images: &grant.images,
         };
         let ca = self.authority.current();
-        let (validity, now) = (self.validity, process::now());
+        let (validity, now) = (self.validity, trilby_runtime::now());
         let issued = ca.bundle.issue(&spec, validity, now, &SystemRandom);
         let issued = issued.map_err(|error| failed(&workload, &error, "sign certificate"))?;
         let tokens = self.tokens(&workload, &request.jwt_audiences);
@@ -117,7 +117,7 @@ impl Signer {
         let (Some(signer), Ok(id)) = (&ca.tokens, workload.spiffe_id()) else {
             return Ok(Default::default());
         };
-        let (id, now) = (id.to_string(), process::now());
+        let (id, now) = (id.to_string(), trilby_runtime::now());
         let sign = |audiences: &[&str]| signer.sign(&id, audiences, now, &SystemRandom);
         let all = std::iter::once(workload.trust_domain.as_str());
         let all: Vec<_> = all.chain(audiences.iter().map(String::as_str)).collect();

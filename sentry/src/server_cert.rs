@@ -4,12 +4,12 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context as _, Result};
-use identity::{Identity, Svid};
-use identity_core::Workload;
-use process::{FileWatch, chain};
 use rustls_pki_types::PrivateKeyDer;
-use sentry_core::{CertificateSpec, PrivateKey, PublicKey, Random as _, Validity, key};
 use tokio::time::{Instant, MissedTickBehavior, interval};
+use trilby_identity::{Identity, Svid};
+use trilby_identity_core::Workload;
+use trilby_runtime::{FileWatch, chain};
+use trilby_sentry_core::{CertificateSpec, PrivateKey, PublicKey, Random as _, Validity, key};
 use zeroize::Zeroizing;
 
 use crate::{authority::Authority, kubernetes::Pods, metrics::Metrics, random::SystemRandom};
@@ -109,7 +109,7 @@ impl ServerCert {
     /// At half of its life, as every client of sentry renews.
     fn is_due(&self) -> bool {
         let svid = self.identity.current();
-        svid.is_none_or(|svid| SystemTime::from(process::now()) >= svid.renew_at())
+        svid.is_none_or(|svid| SystemTime::from(trilby_runtime::now()) >= svid.renew_at())
     }
 
     fn issue(&self) -> Result<()> {
@@ -121,7 +121,7 @@ impl ServerCert {
             dns: &[],
             images: &[],
         };
-        let (ca, now) = (self.authority.current(), process::now());
+        let (ca, now) = (self.authority.current(), trilby_runtime::now());
         let issued = ca.bundle.issue(&spec, self.validity, now, &SystemRandom)?;
         let pkcs8 = key::ed25519_pkcs8(&seed);
         let key = PrivateKeyDer::Pkcs8(pkcs8.as_slice().into());

@@ -3,13 +3,17 @@
 use std::{env, path::Path, sync::Arc, time::Duration};
 
 use anyhow::{Context as _, Result, ensure};
-use identity::{CallLimit, Identity, Listener, tls::Clients};
-use identity_core::SpiffeId;
 use kube::Client;
-use process::{FileWatch, Process};
-use proto::sentry::v1::ca_server::CaServer;
-use sentry_core::settings::{Method, Mode};
-use sentry_core::{Settings, generate, validator::kubernetes::ControlPlane};
+use trilby_identity::{Identity, Listener, tls::Clients};
+use trilby_identity_core::SpiffeId;
+use trilby_net::CallLimit;
+use trilby_proto::sentry::v1::ca_server::CaServer;
+use trilby_runtime::{FileWatch, Process};
+use trilby_sentry_core::{
+    Settings, generate,
+    settings::{Method, Mode},
+    validator::kubernetes::ControlPlane,
+};
 
 use crate::kubernetes::{Kubernetes, Pods, TrustAnchorMonitor, follow_api_server, until_ready};
 use crate::store::{Secret, Store};
@@ -203,7 +207,7 @@ impl Context {
         let server = oidc::Server {
             oidc,
             authority: Arc::clone(authority),
-            addresses: config::listen::addresses(address, port)?,
+            addresses: trilby_config::listen::addresses(address, port)?,
             certificate: flags.certificate(),
         };
         let target = self.process.health().target("oidc-server");
@@ -228,12 +232,12 @@ impl Context {
             metrics: self.metrics.clone(),
         };
         let port = self.flags.port;
-        let addresses = config::listen::addresses(&self.flags.listen_address, port)?;
+        let addresses = trilby_config::listen::addresses(&self.flags.listen_address, port)?;
         let listener = Listener::bind_tls(&addresses, identity, Clients::Any, &[b"h2"]).await;
         let listener = listener.with_context(|| format!("listen on port {port}"))?;
         tracing::info!(port, "serving certificates");
         let stopping = self.process.stopping();
-        let server = identity::grpc(CallLimit::new(MAX_CALLS, CALL_TIMEOUT))
+        let server = trilby_net::grpc(CallLimit::new(MAX_CALLS, CALL_TIMEOUT))
             .timeout(CALL_TIMEOUT)
             .add_service(CaServer::new(signer).max_decoding_message_size(MAX_REQUEST))
             .serve_with_incoming_shutdown(listener.incoming(), stopping.cancelled_owned());
@@ -247,16 +251,16 @@ impl Context {
         let client = self.client.as_ref();
         let text = client.map(|_| std::fs::read_to_string(RESOLV_CONF));
         let text = text.and_then(Result::ok).unwrap_or_default();
-        let domain = config::cluster_domain(&text);
+        let domain = trilby_config::cluster_domain(&text);
         domain.unwrap_or(self.own.trust_domain.as_str()).to_owned()
     }
 }
 
 async fn client(flags: &Flags) -> Result<Client> {
-    process::refuse_root()?;
+    trilby_runtime::refuse_root()?;
     let is_set = env::var("NAMESPACE").is_ok_and(|it| !it.is_empty());
     ensure!(is_set, "NAMESPACE must be set in kubernetes mode");
     let kubeconfig = flags.kubeconfig.as_deref();
     let kubeconfig = kubeconfig.filter(|path| *path != Path::new(""));
-    Ok(process::kubernetes::client(kubeconfig).await?)
+    Ok(trilby_k8s::client(kubeconfig).await?)
 }

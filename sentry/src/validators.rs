@@ -2,10 +2,12 @@
 
 use std::net::IpAddr;
 
-use proto::sentry::v1::{SignCertificateRequest, sign_certificate_request::TokenValidator};
-use sentry_core::settings::Method;
-use sentry_core::validator::{Grant, SigningCaller, insecure};
 use tonic::Status;
+use trilby_proto::sentry::v1::{SignCertificateRequest, sign_certificate_request::TokenValidator};
+use trilby_sentry_core::{
+    settings::Method,
+    validator::{Grant, SigningCaller, insecure},
+};
 
 use crate::{jwks::Jwks, kubernetes::Kubernetes};
 

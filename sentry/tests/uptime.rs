@@ -4,19 +4,19 @@
 
 use std::time::Duration;
 
-use faults::{
+use rcgen::{CertificateParams, KeyPair};
+use rustls_pki_types::PrivateKeyDer;
+use serde_json::json;
+use trilby_faults::{
     ApiServer, Reaction,
     uptime::{command_line, free_port, hold_clock, sixty_days},
 };
-use identity::{Svid, TrustAnchors, channel, tls};
-use identity_core::{TrustBundle, TrustDomain};
-use process::Service;
-use proto::sentry::v1::{SignCertificateRequest, ca_client::CaClient};
-use rcgen::{CertificateParams, KeyPair};
-use rustls_pki_types::PrivateKeyDer;
-use sentry::{flags::Flags, start::start_with};
-use sentry_core::validator::kubernetes::ControlPlane;
-use serde_json::json;
+use trilby_identity::{Svid, TrustAnchors, channel, tls};
+use trilby_identity_core::{TrustBundle, TrustDomain};
+use trilby_proto::sentry::v1::{SignCertificateRequest, ca_client::CaClient};
+use trilby_runtime::Service;
+use trilby_sentry::{flags::Flags, start::start_with};
+use trilby_sentry_core::validator::kubernetes::ControlPlane;
 
 const OWN: &str = "spiffe://td/ns/dapr-system/dapr-sentry";
 const TRUST_BUNDLE: &str = "/api/v1/namespaces/dapr-system/configmaps/dapr-trust-bundle";
@@ -79,7 +79,7 @@ async fn sign(port: u16, roots: TrustBundle) -> Svid {
 
 #[tokio::test(start_paused = true)]
 async fn resource_usage_is_stable_for_sixty_days() {
-    identity::install_crypto_provider();
+    trilby_identity::install_crypto_provider();
     let (server, port) = (cluster(), free_port());
     let own = format!("--port={port}");
     let flags = command_line(&[
@@ -89,7 +89,7 @@ async fn resource_usage_is_stable_for_sixty_days() {
         "--root-lifetime=480h",
         "--root-rotation-interval=240h",
     ]);
-    let flags: Flags = config::args::parse_from(flags).unwrap();
+    let flags: Flags = trilby_config::args::parse_from(flags).unwrap();
     let service = Service {
         name: "sentry",
         flags: flags.process.clone(),
@@ -107,7 +107,7 @@ async fn resource_usage_is_stable_for_sixty_days() {
         let certificate = sign(port, published.clone()).await;
         let left = certificate
             .not_after()
-            .duration_since(process::now().into());
+            .duration_since(trilby_runtime::now().into());
         assert!(left.unwrap() > Duration::from_hours(23));
         changes += usize::from(roots.replace(published.clone()) != Some(published));
     })

@@ -2,16 +2,16 @@
 
 use std::time::Duration;
 
-use injector_core::InjectionInputs;
 use k8s_openapi::api::core::v1::Secret;
 use kube::Api;
 use kube::api::{DeleteParams, Patch, PatchParams, Preconditions};
-use process::chain;
-use process::kubernetes::is_missing;
-use shared_instances_core::{
+use trilby_k8s::is_missing;
+use trilby_runtime::chain;
+use trilby_shared_instances_core::{
     DesiredObject, ENTROPY, FIELD_MANAGER, ObjectKey, ObservedObject, Outcome, Plan,
     RotationInputs, Step, TemplateInputs, Tokens, objects, secret,
 };
+use trilby_sidecar::InjectionInputs;
 
 use crate::reconcile::{Job, ReconcileError, Reconciler, failed};
 
@@ -34,7 +34,7 @@ impl Reconciler<'_> {
         if !outcome.blocked.is_empty() {
             self.requeue(BLOCKED_WAIT);
         }
-        let status = plan.status(&outcome, process::now());
+        let status = plan.status(&outcome, trilby_runtime::now());
         let written = if plan.changes_status(&status) {
             self.update_status(&plan.name, &status).await
         } else {
@@ -174,7 +174,7 @@ impl Reconciler<'_> {
 
     /// Makes the Secret, or the next step of its rotation. Whether it is the instance's.
     async fn rotate_tokens(&mut self, plan: &Plan) -> Result<bool, ReconcileError> {
-        let (name, now) = (plan.names.token_secret(), process::now());
+        let (name, now) = (plan.names.token_secret(), trilby_runtime::now());
         let api: Api<Secret> = Api::namespaced(self.context.client.clone(), &plan.namespace);
         let existing = api.get_opt(&name).await;
         let existing = existing.map_err(|error| failed(format!("read Secret {name}"), error))?;

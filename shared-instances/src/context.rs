@@ -4,16 +4,17 @@ use std::path::Path;
 use std::time::Duration;
 use std::{env, fs};
 
-use identity::TrustAnchors;
-use injector_core::shared::MODE;
-use injector_core::{EnvironmentError, SidecarConfig};
 use k8s_openapi::api::authorization::v1::{
     ResourceAttributes, SubjectAccessReview, SubjectAccessReviewSpec,
 };
 use kube::api::PostParams;
 use kube::{Api, Client};
-use process::{Backoff, chain, kubernetes::Events};
-use shared_instances_core::{Peers, Plan};
+use trilby_identity::TrustAnchors;
+use trilby_k8s::Events;
+use trilby_model::shared::MODE;
+use trilby_runtime::{Backoff, chain};
+use trilby_shared_instances_core::{Peers, Plan};
+use trilby_sidecar::{EnvironmentError, SidecarConfig};
 
 const RESOLV_CONF: &str = "/etc/resolv.conf";
 /// This in our own container means that tokens are mounted in this cluster.

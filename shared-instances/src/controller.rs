@@ -9,8 +9,9 @@ use std::time::Duration;
 use futures::stream::{FuturesUnordered, StreamExt};
 use kube::api::DynamicObject;
 use kube::runtime::watcher::{self, Event};
-use process::{chain, kubernetes::WorkQueue};
-use shared_instances_core::{AppKey, Apps, Registry, Source};
+use trilby_k8s::WorkQueue;
+use trilby_runtime::chain;
+use trilby_shared_instances_core::{AppKey, Apps, Registry, Source};
 
 use crate::context::Context;
 use crate::reconcile::{Job, Reconciled, State, reconcile};
@@ -116,7 +117,7 @@ impl Controller {
 
     fn start(&mut self, app: AppKey) -> impl Future<Output = Reconciled> + use<> {
         let mut state = self.states.remove(&app).unwrap_or_default();
-        let decision = self.registry.decide(&app, process::now());
+        let decision = self.registry.decide(&app, trilby_runtime::now());
         let published = std::mem::replace(&mut state.notices, decision.notices.clone());
         let job = Job {
             news: decision

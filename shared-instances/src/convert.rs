@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use serde_json::Value;
-use shared_instances_core::values::{ValuesError, convert};
+use trilby_shared_instances_core::values::{ValuesError, convert};
 
 /// Print the `SharedInstance` for a values file of Dapr Shared's chart; what has no place in it is
 /// told on standard error
@@ -29,7 +29,7 @@ pub enum ConvertError {
     Io(PathBuf, #[source] io::Error),
     /// The values are no YAML.
     #[error("the values could not be read")]
-    Yaml(#[from] config::yaml::YamlError),
+    Yaml(#[from] trilby_config::yaml::YamlError),
     /// The values make no `SharedInstance`.
     #[error(transparent)]
     Values(#[from] ValuesError),
@@ -41,7 +41,7 @@ pub fn run(wanted: &Convert) -> ExitCode {
     match written(wanted, output) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            print_error(&format!("error: {}", process::chain(&error)));
+            print_error(&format!("error: {}", trilby_runtime::chain(&error)));
             ExitCode::FAILURE
         }
     }
@@ -52,12 +52,12 @@ fn written(
     mut output: impl FnMut(&str) -> io::Result<()>,
 ) -> Result<(), ConvertError> {
     let failed = |error| ConvertError::Io(wanted.filename.clone(), error);
-    let values: Value = config::yaml::from_str(&read(&wanted.filename).map_err(failed)?)?;
+    let values: Value = trilby_config::yaml::from_str(&read(&wanted.filename).map_err(failed)?)?;
     let (instance, remarks) = convert(values, wanted.namespace.as_deref())?;
     for remark in remarks {
         print_error(&format!("warning: {}: {}", remark.key, remark.text));
     }
-    output(&config::yaml::to_string(&instance)?).map_err(failed)
+    output(&trilby_config::yaml::to_string(&instance)?).map_err(failed)
 }
 
 fn read(path: &Path) -> io::Result<String> {
@@ -98,7 +98,7 @@ mod tests {
     #[test]
     fn prints_what_can_be_applied() {
         let printed = convert_file("shared:\n  appId: till\n  strategy: deployment\n").unwrap();
-        let object: Value = config::yaml::from_str(&printed).unwrap();
+        let object: Value = trilby_config::yaml::from_str(&printed).unwrap();
         assert_eq!(object["apiVersion"], "trilby.dev/v1alpha1");
         assert_eq!(object["metadata"]["namespace"], "bank");
         assert_eq!(object["spec"]["replicas"], 1);
@@ -108,7 +108,7 @@ mod tests {
     fn says_what_is_wrong_once() {
         let error = convert_file("shared:\n  appID: till\n").unwrap_err();
         assert!(
-            process::chain(&error).contains("dapr.io/app-id is missing"),
+            trilby_runtime::chain(&error).contains("dapr.io/app-id is missing"),
             "{error}"
         );
         let error = convert_file("a: [\n").unwrap_err();

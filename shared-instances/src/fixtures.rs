@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use identity::TrustAnchors;
-use identity_core::TrustBundle;
 use k8s_openapi::jiff::Timestamp;
-use process::kubernetes::testing::Script;
 use serde_json::{Value, json};
-use shared_instances_core::{AppKey, Peers, Registry, Settings, Source};
+use trilby_identity::TrustAnchors;
+use trilby_identity_core::TrustBundle;
+use trilby_k8s::testing::Script;
+use trilby_shared_instances_core::{AppKey, Peers, Registry, Settings, Source};
 
 use crate::context::{Context, Environment};
 use crate::reconcile::Job;

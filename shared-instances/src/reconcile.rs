@@ -4,20 +4,20 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crds::shared_instance::{SharedInstance, SharedInstanceStatus, Strategy};
-use injector_core::Defaults;
 use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::jiff::SignedDuration;
 use kube::Api;
 use kube::api::{
     ApiResource, DeleteParams, DynamicObject, Patch, PatchParams, PostParams, Preconditions,
 };
-use process::kubernetes::{is_conflict, is_missing};
 use serde_json::{Value, json};
-use shared_instances_core::{
+use trilby_crds::shared_instance::{SharedInstance, SharedInstanceStatus, Strategy};
+use trilby_k8s::{is_conflict, is_missing};
+use trilby_shared_instances_core::{
     Action, AppKey, AppliedObjects, Decision, FIELD_MANAGER, Notice, ObjectKey, ObservedObject,
     ServicePatch, strategy_is_ours,
 };
+use trilby_sidecar::Defaults;
 
 use crate::context::Context;
 

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use identity::TrustAnchors;
-use injector_core::EnvironmentError;
 use kube::Client;
-use process::Process;
-use process::kubernetes::lease::Leadership;
-use shared_instances_core::{Registry, Settings};
+use trilby_identity::TrustAnchors;
+use trilby_k8s::lease::Leadership;
+use trilby_runtime::Process;
+use trilby_shared_instances_core::{Registry, Settings};
+use trilby_sidecar::EnvironmentError;
 
 use crate::Flags;
 use crate::context::{Context, Environment, version};
@@ -21,13 +21,13 @@ const LEASE: &str = "shared-instances.trilby.dev";
 pub enum StartError {
     /// Runs as root.
     #[error(transparent)]
-    Root(#[from] process::RootRefused),
+    Root(#[from] trilby_runtime::RootRefused),
     /// The environment makes no sense.
     #[error(transparent)]
     Environment(#[from] EnvironmentError),
     /// There is no way to the API server.
     #[error("connect to the API server")]
-    Client(#[from] process::kubernetes::ClientError),
+    Client(#[from] trilby_k8s::ClientError),
 }
 
 /// Starts all parts and returns once they run.
@@ -36,9 +36,9 @@ pub enum StartError {
 ///
 /// If a flag or the environment makes no sense.
 pub async fn start(process: Process, flags: Flags) -> Result<(), StartError> {
-    process::refuse_root()?;
+    trilby_runtime::refuse_root()?;
     let environment = Environment::own(flags.scheduler_enabled)?;
-    let client = process::kubernetes::client(flags.kubeconfig.as_deref()).await?;
+    let client = trilby_k8s::client(flags.kubeconfig.as_deref()).await?;
     start_with(environment, client, &process, flags);
     Ok(())
 }

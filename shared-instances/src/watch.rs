@@ -4,9 +4,9 @@ use futures::stream::{BoxStream, Stream, StreamExt, select_all};
 use kube::api::DynamicObject;
 use kube::runtime::watcher::{self, Config, Event};
 use kube::{Api, Client};
-use process::kubernetes::events;
 use serde_json::Value;
-use shared_instances_core::Source;
+use trilby_k8s::events;
+use trilby_shared_instances_core::Source;
 
 /// What was seen of a kind.
 pub(crate) type Change = (Source, Result<Event<DynamicObject>, watcher::Error>);
@@ -52,9 +52,9 @@ pub(crate) fn whole(object: DynamicObject) -> Value {
 mod tests {
     use std::time::Duration;
 
-    use process::kubernetes::testing::answers;
     use serde_json::json;
     use tokio::time::timeout;
+    use trilby_k8s::testing::answers;
 
     use super::*;
 

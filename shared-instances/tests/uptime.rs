@@ -2,13 +2,13 @@
 
 #![expect(clippy::unwrap_used, reason = "a test may fail loudly")]
 
-use faults::{
+use serde_json::{Value, json};
+use trilby_faults::{
     ApiServer, Authority,
     uptime::{command_line, sixty_days},
 };
-use process::{BoxError, Process, Service};
-use serde_json::{Value, json};
-use shared_instances::{Environment, Flags, start_with};
+use trilby_runtime::{BoxError, Process, Service};
+use trilby_shared_instances::{Environment, Flags, start_with};
 
 const TOKENS: &str = "/api/v1/namespaces/shop/secrets/cart-shared-token";
 
@@ -29,7 +29,7 @@ fn token(server: &ApiServer) -> Value {
 
 #[tokio::test(start_paused = true)]
 async fn resource_usage_is_stable_for_sixty_days() {
-    identity::install_crypto_provider();
+    trilby_identity::install_crypto_provider();
     let server = ApiServer::new();
     server.put("/api/v1/namespaces", json!({"metadata": {"name": "shop"}}));
     let app = json!({"selector": {"app": "cart"}, "port": 80});
@@ -43,7 +43,7 @@ async fn resource_usage_is_stable_for_sixty_days() {
         &format!("--trust-anchors-file={}", roots.path().display()),
         "--disable-leader-election",
     ]);
-    let flags: Flags = config::args::parse_from(flags).unwrap();
+    let flags: Flags = trilby_config::args::parse_from(flags).unwrap();
     let service = Service {
         name: "shared-instances",
         flags: flags.process.clone(),

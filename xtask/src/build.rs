@@ -7,7 +7,7 @@ use std::{
 };
 
 use anyhow::{Context, Result};
-use cluster::{Progress, followed, images::PROGRAMS, output};
+use trilby_cluster::{Progress, followed, images::PROGRAMS, output};
 
 /// The features that all crates of the workspace ask for together, with those of their tests: these
 /// count only where examples are wanted too, though there are none.

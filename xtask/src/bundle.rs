@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 use clap::Args;
-use cluster::{Group, Progress, Tools, bundle};
+use trilby_cluster::{Group, Progress, Tools, bundle};
 
 use crate::build::{self, Profile};
 

@@ -1,10 +1,11 @@
 //! `cargo xtask cluster`: the local Kubernetes by hand.
 
+use std::path::Path;
+
 use anyhow::{Result, ensure};
 use clap::{Args, Subcommand};
-use cluster::{Cluster, Lock, Progress};
-use e2e::{Kube, disks};
-use std::path::Path;
+use trilby_cluster::{Cluster, Lock, Progress};
+use trilby_e2e::{Kube, disks};
 
 /// What to do with the local Kubernetes.
 #[derive(Debug, Args)]

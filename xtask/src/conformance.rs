@@ -17,10 +17,10 @@ use std::{
 
 use anyhow::{Context, Result, bail};
 use clap::Args;
-use cluster::{DaprModule, Group, Progress, Tools};
-use report::Report;
+use trilby_cluster::{DaprModule, Group, Progress, Tools};
 
 use crate::build::{self, Profile};
+use report::Report;
 
 /// The suites of what exists here. Of the chart's, one compares descriptions of resources word for
 /// word with those of Dapr's source, so it is left out: the words here are others.

@@ -4,8 +4,8 @@ use std::{path::Path, thread, time::Instant};
 
 use anyhow::{Result, anyhow, bail};
 use clap::{Args, builder::NonEmptyStringValueParser};
-use cluster::{Cluster, Group, Lock, Progress, Tools, images};
-use e2e::{Apps, Images, Install, Kube, steps::STEPS};
+use trilby_cluster::{Cluster, Group, Lock, Progress, Tools, images};
+use trilby_e2e::{Apps, Images, Install, Kube, steps::STEPS};
 
 use crate::{
     build::{self, Profile},

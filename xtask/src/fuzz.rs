@@ -8,7 +8,7 @@ use std::{
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
-use cluster::{Progress, followed};
+use trilby_cluster::{Progress, followed};
 
 use crate::build::{self, Profile};
 

@@ -8,7 +8,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail};
-use cluster::output;
+use trilby_cluster::output;
 
 const SOURCE: &str = "crds/yaml";
 const COPY: &str = "charts/dapr/crds";

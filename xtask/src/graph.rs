@@ -1,18 +1,19 @@
-//! The rules of the dependency graph, checked over `cargo metadata`.
+//! Checks the dependencies between the crates against the rules in `docs/concepts/architecture.md`.
 //!
-//! A crate that can't name tokio or a client can't do I/O; so the manifests guard the cores.
+//! A crate that cannot reach tokio or an HTTP client cannot do network I/O, so these rules also
+//! keep the cores pure.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    path::Path,
+    path::{Path, PathBuf},
     process::Command,
 };
 
 use anyhow::{Context, Result, bail};
-use cluster::output;
 use serde::Deserialize;
+use trilby_cluster::output;
 
-/// What no core may reach, however indirectly.
+/// External crates that do I/O. A pure crate must not reach them, even indirectly.
 const IO: [&str; 7] = [
     "tokio",
     "tonic",
@@ -22,49 +23,44 @@ const IO: [&str; 7] = [
     "kube-client",
     "reqwest",
 ];
-const SHELLS: [&str; 10] = [
-    "trilby",
-    "trilby-console",
-    "operator",
-    "injector",
-    "sentry",
-    "placement",
-    "proxy",
-    "scheduler",
-    "shared-instances",
-    "standalone",
+/// The pure crates besides those whose name ends in `-core`.
+const PURE: [&str; 5] = [
+    "trilby-config",
+    "trilby-crds",
+    "trilby-diagnostics",
+    "trilby-model",
+    "trilby-sidecar",
 ];
-/// The exceptions: shells in one process (docs/adr/0013), and the program that has others as commands.
-const JOINED: [(&str, &[&str]); 2] = [
-    ("standalone", &["placement", "scheduler", "sentry"]),
-    ("trilby", &["standalone", "trilby-console"]),
+/// Crates that may depend only on the listed crates of this workspace.
+const RESTRICTED: [(&str, &[&str]); 6] = [
+    ("trilby-config", &[]),
+    ("trilby-crds", &[]),
+    ("trilby-proto", &[]),
+    ("trilby-net", &["trilby-identity-core"]),
+    ("trilby-runtime", &["trilby-config", "trilby-net"]),
+    // The store implements part of etcd's API and must not depend on the format of jobs.
+    (
+        "trilby-scheduler-store",
+        &["trilby-identity", "trilby-net", "trilby-proto"],
+    ),
 ];
-/// Crates that depend on nothing of this workspace.
-const LEAVES: [&str; 4] = ["crds", "inbound", "proto", "reason"];
-/// Where errors need no type, because a person reads them.
-const EDGES: [&str; 15] = [
-    "trilby",
-    "operator",
-    "injector",
-    "sentry",
-    "placement",
-    "proxy",
-    "scheduler",
-    "shared-instances",
-    "standalone",
-    "xtask",
-    "e2e",
-    "cluster",
-    "bench",
-    "chaos",
-    "testapp",
-];
+
+/// The layer of a crate, which follows from its top-level folder.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Layer<'m> {
+    Library,
+    /// Holds the name of the service's folder.
+    Service(&'m str),
+    Cli,
+    Tooling,
+}
 
 /// The part of `cargo metadata` that the rules look at.
 #[derive(Debug, Deserialize)]
 pub(crate) struct Metadata {
     packages: Vec<Package>,
     workspace_members: BTreeSet<String>,
+    workspace_root: PathBuf,
     resolve: Resolve,
 }
 
@@ -72,6 +68,7 @@ pub(crate) struct Metadata {
 struct Package {
     id: String,
     name: String,
+    manifest_path: PathBuf,
 }
 
 #[derive(Debug, Deserialize)]
@@ -93,31 +90,75 @@ struct Dependency {
 
 #[derive(Debug, Deserialize)]
 struct Kind {
-    /// Absent for what the library or program itself needs.
+    /// `dev` or `build`. Absent for a normal dependency.
     kind: Option<String>,
 }
 
-/// Fails with every broken rule of the workspace.
+/// Fails with a list of all violations in the workspace.
 pub(crate) fn check(workspace: &Path) -> Result<()> {
     let mut cargo = Command::new("cargo");
     cargo
         .current_dir(workspace)
         .args(["metadata", "--format-version=1", "--locked"]);
-    let metadata = output(&mut cargo).context("ask cargo for the dependency graph")?;
+    let metadata = output(&mut cargo).context("failed to run cargo metadata")?;
     let broken = Graph::of(&serde_json::from_str(&metadata)?).violations();
     if broken.is_empty() {
         return Ok(());
     }
     bail!(
-        "the dependency graph breaks its rules (docs/architecture.md):\n  {}",
+        "the dependency graph violates its rules (docs/concepts/architecture.md):\n  {}",
         broken.join("\n  ")
     )
 }
 
-/// Names and the edges between them; development and build edges are left out.
+/// The normal dependencies of all packages, by name, and the layers of the workspace members.
 struct Graph<'m> {
     edges: BTreeMap<&'m str, BTreeSet<&'m str>>,
-    members: BTreeSet<&'m str>,
+    members: BTreeMap<&'m str, Layer<'m>>,
+}
+
+// === impl Layer ===
+
+impl<'m> Layer<'m> {
+    fn of(folder: &'m str) -> Self {
+        match folder {
+            "lib" | "config" | "crds" => Self::Library,
+            "cli" => Self::Cli,
+            "e2e" | "packaging" | "xtask" => Self::Tooling,
+            service => Self::Service(service),
+        }
+    }
+
+    /// Returns the rule that forbids a dependency on `other`, if there is one.
+    fn forbids(self, other: Self) -> Option<&'static str> {
+        match (self, other) {
+            (Self::Tooling, _) | (_, Self::Library) | (Self::Cli, Self::Cli | Self::Service(_)) => {
+                None
+            }
+            (Self::Library, _) => Some("a library may depend only on libraries"),
+            (Self::Service(_), _) => (self != other)
+                .then_some("a service may depend only on libraries and its own crates"),
+            (Self::Cli, Self::Tooling) => Some("the CLI must not depend on test or build tooling"),
+        }
+    }
+}
+
+// === impl Metadata ===
+
+impl Metadata {
+    fn members(&self) -> BTreeMap<&str, Layer<'_>> {
+        let packages = self.packages.iter();
+        packages
+            .filter(|package| self.workspace_members.contains(&package.id))
+            .filter_map(|package| {
+                let path = package
+                    .manifest_path
+                    .strip_prefix(&self.workspace_root)
+                    .ok()?;
+                Some((&*package.name, Layer::of(path.iter().next()?.to_str()?)))
+            })
+            .collect()
+    }
 }
 
 // === impl Graph ===
@@ -143,83 +184,45 @@ impl<'m> Graph<'m> {
         }
         Self {
             edges,
-            members: metadata
-                .workspace_members
-                .iter()
-                .map(|id| name(id))
-                .collect(),
+            members: metadata.members(),
         }
     }
 
     fn violations(&self) -> Vec<String> {
-        let members = self.members.iter();
-        members.flat_map(|member| self.broken_by(member)).collect()
+        let mut violations = Vec::new();
+        for (&member, &layer) in &self.members {
+            if !member.starts_with("trilby") {
+                violations.push(format!("{member}: package names must start with trilby-"));
+            }
+            for &dependency in self.edges.get(member).into_iter().flatten() {
+                let rule = self.forbids(member, layer, dependency);
+                violations.extend(rule.map(|rule| format!("{member} -> {dependency}: {rule}")));
+            }
+            if is_pure(member) {
+                let reached = self.reached(member, &IO).into_iter();
+                violations.extend(
+                    reached.map(|io| format!("{member} -> {io}: a core must not reach I/O")),
+                );
+            }
+        }
+        violations
     }
 
-    fn broken_by(&self, member: &str) -> Vec<String> {
-        let direct: Vec<&str> = self
-            .edges
-            .get(member)
-            .into_iter()
-            .flatten()
-            .copied()
-            .collect();
-        let within = |name: &&str| self.members.contains(name);
-        let mut broken = Vec::new();
-        let mut forbid = |rule: &str, found: Vec<&str>| {
-            broken.extend(
-                found
-                    .iter()
-                    .map(|name| format!("{member} -> {name}: {rule}")),
-            );
+    /// Returns the rule that forbids this direct dependency, if there is one.
+    fn forbids(&self, member: &str, layer: Layer<'_>, dependency: &str) -> Option<&'static str> {
+        let Some(&other) = self.members.get(dependency) else {
+            let needs_typed_errors = layer == Layer::Library || is_pure(member);
+            return (dependency == "anyhow" && needs_typed_errors)
+                .then_some("libraries and cores must return typed errors");
         };
-        if member.ends_with("-core") {
-            forbid("a core reaches no I/O", self.reached(member, &IO));
+        let allowed = RESTRICTED.iter().find(|(name, _)| *name == member);
+        if allowed.is_some_and(|(_, allowed)| !allowed.contains(&dependency)) {
+            return Some("the dependency is not among those that this crate is restricted to");
         }
-        if SHELLS.contains(&member) {
-            let joined = JOINED.iter().find(|(shell, _)| *shell == member);
-            let joined = joined.map_or(&[][..], |(_, shells)| shells);
-            let shells = direct
-                .iter()
-                .copied()
-                .filter(|name| SHELLS.contains(name) && !joined.contains(name))
-                .collect();
-            forbid("shells meet over the wire, not in code", shells);
-        }
-        if LEAVES.contains(&member) {
-            forbid(
-                "a leaf depends on nothing here",
-                direct.iter().copied().filter(within).collect(),
-            );
-        }
-        if member == "process" {
-            let others = direct
-                .iter()
-                .copied()
-                .filter(within)
-                .filter(|name| !["config", "inbound"].contains(name));
-            forbid("process knows nothing of Dapr", others.collect());
-        }
-        if member == "scheduler-store" {
-            let others = direct
-                .iter()
-                .copied()
-                .filter(within)
-                .filter(|name| !["identity", "proto"].contains(name));
-            forbid("the store knows nothing of jobs", others.collect());
-        }
-        if !EDGES.contains(&member) {
-            let anyhow = direct
-                .iter()
-                .copied()
-                .filter(|name| *name == "anyhow")
-                .collect();
-            forbid("libraries have typed errors", anyhow);
-        }
-        broken
+        layer.forbids(other)
     }
 
-    /// Which of `wanted` can be reached from `start`.
+    /// Returns the crates of `wanted` that `start` depends on, directly or indirectly.
     fn reached<'w>(&self, start: &str, wanted: &[&'w str]) -> Vec<&'w str> {
         let mut seen = BTreeSet::new();
         let mut left = vec![start];
@@ -235,83 +238,84 @@ impl<'m> Graph<'m> {
     }
 }
 
+fn is_pure(name: &str) -> bool {
+    name.ends_with("-core") || PURE.contains(&name)
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::{Value, json};
 
     use super::*;
 
-    /// A workspace of all named packages but those that start with a `~`, with these edges.
-    fn violations(edges: &[(&str, &str, Option<&str>)]) -> Vec<String> {
-        let names: BTreeSet<&str> = edges
-            .iter()
-            .flat_map(|(from, to, _)| [*from, *to])
-            .collect();
-        let node = |name: &&str| -> Value {
-            let of = edges.iter().filter(|(from, _, _)| from == name);
-            let deps: Vec<Value> = of
-                .map(|(_, to, kind)| json!({"pkg": to, "dep_kinds": [{"kind": kind}]}))
+    /// Checks a workspace with these edges. A member is written `folder/name`, and an external
+    /// crate by its name alone.
+    fn violations(edges: &[(&str, &str)], kind: Option<&str>) -> Vec<String> {
+        let ids: BTreeSet<&str> = edges.iter().flat_map(|(from, to)| [*from, *to]).collect();
+        let node = |id: &&str| -> Value {
+            let outgoing = edges.iter().filter(|(from, _)| from == id);
+            let deps: Vec<Value> = outgoing
+                .map(|(_, to)| json!({"pkg": to, "dep_kinds": [{"kind": kind}]}))
                 .collect();
-            json!({"id": name, "deps": deps})
+            json!({"id": id, "deps": deps})
         };
-        let external = ["tokio", "mio-like", "anyhow", "serde"];
+        let package = |id: &&str| {
+            let name = id
+                .split_once('/')
+                .map_or((*id).to_owned(), |(_, name)| format!("trilby-{name}"));
+            json!({"id": id, "name": name, "manifest_path": format!("/w/{id}/Cargo.toml")})
+        };
         let metadata = json!({
-            "packages": names.iter().map(|name| json!({"id": name, "name": name})).collect::<Vec<_>>(),
-            "workspace_members": names.iter().filter(|name| !external.contains(name)).collect::<Vec<_>>(),
-            "resolve": {"nodes": names.iter().map(node).collect::<Vec<_>>()},
+            "packages": ids.iter().map(package).collect::<Vec<_>>(),
+            "workspace_root": "/w",
+            "workspace_members": ids.iter().filter(|id| id.contains('/')).collect::<Vec<_>>(),
+            "resolve": {"nodes": ids.iter().map(node).collect::<Vec<_>>()},
         });
         Graph::of(&serde_json::from_value(metadata).unwrap()).violations()
     }
 
     #[test]
-    fn allows_what_the_layout_allows() {
-        let none = violations(&[
-            ("sentry", "sentry-core", None),
-            ("sentry", "tokio", None),
-            ("sentry", "anyhow", None),
-            ("sentry-core", "serde", None),
-            ("sentry-core", "tokio", Some("dev")),
-            ("process", "config", None),
-            ("trilby", "standalone", None),
-            ("standalone", "sentry", None),
-            ("trilby", "trilby-console", None),
-        ]);
-        assert!(none.is_empty(), "{none:?}");
+    fn accepts_the_intended_layout() {
+        let edges = [
+            ("sentry/sentry", "sentry/sentry-core"),
+            ("sentry/sentry", "tokio"),
+            ("sentry/sentry", "anyhow"),
+            ("sentry/sentry-core", "lib/model"),
+            ("lib/runtime", "config/config"),
+            ("cli/standalone", "sentry/sentry"),
+            ("e2e/bench", "cli/standalone"),
+        ];
+        assert_eq!(violations(&edges, None), [""; 0]);
     }
 
     #[test]
-    fn finds_each_planted_violation() {
-        let planted = [
-            (
-                vec![
-                    ("sentry-core", "mio-like", None),
-                    ("mio-like", "tokio", None),
-                ],
-                "sentry-core -> tokio",
-            ),
-            (vec![("sentry", "operator", None)], "sentry -> operator"),
-            (vec![("trilby", "sentry", None)], "trilby -> sentry"),
-            (
-                vec![("standalone", "operator", None)],
-                "standalone -> operator",
-            ),
-            (vec![("crds", "config", None)], "crds -> config"),
-            (vec![("process", "identity", None)], "process -> identity"),
-            (
-                vec![("scheduler-store", "scheduler-core", None)],
-                "scheduler-store -> scheduler-core",
-            ),
-            (
-                vec![("sentry-core", "anyhow", None)],
-                "sentry-core -> anyhow",
-            ),
+    fn ignores_development_dependencies() {
+        let edges = [("sentry/sentry-core", "tokio"), ("lib/k8s", "e2e/faults")];
+        assert_eq!(violations(&edges, Some("dev")), [""; 0]);
+    }
+
+    #[test]
+    fn reports_io_that_a_core_reaches_indirectly() {
+        let found = violations(&[("lib/model", "client"), ("client", "tokio")], None);
+        assert_eq!(found, ["trilby-model -> tokio: a core must not reach I/O"]);
+    }
+
+    #[test]
+    fn reports_each_forbidden_dependency() {
+        let forbidden = [
+            ("operator/operator-core", "injector/injector-core"),
+            ("sentry/sentry", "cli/check"),
+            ("sentry/sentry", "e2e/faults"),
+            ("lib/k8s", "operator/operator"),
+            ("cli/check", "e2e/cluster"),
+            ("crds/crds", "config/config"),
+            ("lib/runtime", "lib/k8s"),
+            ("scheduler/scheduler-store", "scheduler/scheduler-core"),
+            ("sentry/sentry-core", "anyhow"),
+            ("lib/identity", "anyhow"),
         ];
-        for (edges, expected) in planted {
-            let found = violations(&edges);
-            assert!(
-                found.iter().any(|text| text.starts_with(expected)),
-                "{expected}: {found:?}"
-            );
+        for edge in forbidden {
+            assert_eq!(violations(&[edge], None).len(), 1, "{edge:?}");
         }
     }
 }

@@ -7,7 +7,7 @@ use std::{
 };
 
 use anyhow::Result;
-use cluster::{Progress, from_conda_forge, output};
+use trilby_cluster::{Progress, from_conda_forge, output};
 
 /// Names, and versions of crates.io and of conda-forge.
 const HELPERS: [(&str, [&str; 2]); 2] = [

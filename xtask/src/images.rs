@@ -4,7 +4,7 @@ use std::{path::Path, process::Command};
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
-use cluster::{Group, Image, Progress, Tools, debian, images, output};
+use trilby_cluster::{Group, Image, Progress, Tools, debian, images, output};
 
 use crate::build::{self, Profile};
 

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 use clap::Args;
-use cluster::{Group, Progress, Tools, packages};
+use trilby_cluster::{Group, Progress, Tools, packages};
 
 use crate::build::{self, Profile};
 

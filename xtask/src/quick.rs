@@ -3,11 +3,11 @@
 use std::{collections::BTreeSet, path::Path, process::Command};
 
 use anyhow::{Context, Result};
-use cluster::output;
 use serde_json::Value;
+use trilby_cluster::output;
 
 /// Its tests need a cluster, or the programs of a release.
-const WITH_CLUSTER: &str = "e2e";
+const WITH_CLUSTER: &str = "trilby-e2e";
 
 /// The tests of the packages with files that are not committed; if all are, of those of the last commit.
 pub(crate) fn tests(workspace: &Path) -> Result<Option<Command>> {

@@ -4,7 +4,7 @@ use std::{fs, path::Path, process::Command};
 
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
-use cluster::output;
+use trilby_cluster::output;
 
 /// Where the version stands word for word. Tests elsewhere name versions that must not change.
 const PLACES: [&str; 6] = [

@@ -4,8 +4,8 @@ use std::{path::Path, time::Duration};
 
 use anyhow::Result;
 use clap::Args;
-use cluster::Lock;
-use e2e::{Apps, Install, Kube, soak};
+use trilby_cluster::Lock;
+use trilby_e2e::{Apps, Install, Kube, soak};
 
 use crate::{build::Profile, demo};
 

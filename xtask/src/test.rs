@@ -8,7 +8,7 @@ use std::{
 
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
-use cluster::{Cluster, Group, Lock, Progress, Tools, browser};
+use trilby_cluster::{Cluster, Group, Lock, Progress, Tools, browser};
 
 use crate::{
     build::{self, Profile},

@@ -1,16 +1,20 @@
-use crate::app::App;
-use anyhow::Context;
-use proto::common::v1::{InvokeRequest, InvokeResponse};
-use proto::runtime::v1::app_callback_server::{AppCallback, AppCallbackServer};
-use proto::runtime::v1::topic_event_response::TopicEventResponseStatus;
-use proto::runtime::v1::{
-    ListInputBindingsResponse, ListTopicSubscriptionsResponse, TopicEventRequest,
-    TopicEventResponse, TopicSubscription,
-};
-use serde_json::{Value, json};
 use std::net::SocketAddr;
 use std::sync::Arc;
+
+use anyhow::Context;
+use serde_json::{Value, json};
 use tonic::{Request, Response, Status};
+use trilby_proto::{
+    common::v1::{InvokeRequest, InvokeResponse},
+    runtime::v1::{
+        ListInputBindingsResponse, ListTopicSubscriptionsResponse, TopicEventRequest,
+        TopicEventResponse, TopicSubscription,
+        app_callback_server::{AppCallback, AppCallbackServer},
+        topic_event_response::TopicEventResponseStatus,
+    },
+};
+
+use crate::app::App;
 
 /// Serves the sidecar's calls over gRPC until `stopped`.
 pub(crate) async fn serve(

@@ -4,7 +4,6 @@ use std::{fs, path::Path, time::Duration};
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
-use cluster::{ApiServer, Progress};
 use futures::{StreamExt, TryStreamExt, stream};
 use http::{Request, header::ACCEPT};
 use http_body_util::{BodyExt, Empty};
@@ -26,6 +25,7 @@ use tokio::{
     task::JoinSet,
     time::{Instant, sleep},
 };
+use trilby_cluster::{ApiServer, Progress};
 
 use crate::{
     manifests, poll,
@@ -50,7 +50,7 @@ pub(crate) async fn run(workspace: &Path, rest: Duration) -> Result<()> {
     let server = ApiServer::start(workspace, folder.path())?;
     server.create("definitions", &manifests::definitions(workspace)?)?;
     server.await_definitions()?;
-    let client = process::kubernetes::client(Some(server.kubeconfig())).await?;
+    let client = trilby_k8s::client(Some(server.kubeconfig())).await?;
     Progress.note(&format!("make {APPS} apps with {PODS} pods each"));
     fill(&server, &client).await?;
     let console = Console::start(workspace, folder.path(), server.kubeconfig()).await?;

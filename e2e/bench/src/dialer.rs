@@ -4,13 +4,13 @@ use std::{fs, io, net::Ipv4Addr, path::Path, sync::Arc};
 
 use anyhow::{Context, Result};
 use hyper_util::rt::TokioIo;
-use identity::{Identity, KeyKind, Provider, Request, TrustAnchors};
-use identity_core::{SpiffeId, TrustBundle, TrustDomain};
 use rustls::{ClientConfig, pki_types::ServerName};
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsConnector, client::TlsStream};
 use tokio_util::sync::CancellationToken;
 use tonic::transport::{Channel, Endpoint};
+use trilby_identity::{Identity, KeyKind, Provider, Request, TrustAnchors};
+use trilby_identity_core::{SpiffeId, TrustBundle, TrustDomain};
 
 use crate::{
     service::{NAMESPACE, TRUST_DOMAIN},
@@ -65,7 +65,7 @@ impl Dialer {
     fn with(own: Option<&Identity>, anchors: &Path, app_id: &str, port: u16) -> Result<Self> {
         let anchors = read(anchors)?;
         let id = format!("spiffe://{TRUST_DOMAIN}/ns/{NAMESPACE}/{app_id}");
-        let tls = identity::tls::client(own, &anchors, SpiffeId::new(id)?)?;
+        let tls = trilby_identity::tls::client(own, &anchors, SpiffeId::new(id)?)?;
         Ok(Self { tls, port })
     }
 

@@ -36,13 +36,13 @@ mod workloads;
 
 use anyhow::{Result, bail};
 use clap::Parser;
-use cluster::usage;
 use tokio::signal::unix::{SignalKind, signal};
+use trilby_cluster::usage;
 
 /// One thread, so that the load leaves the other processors to the measured process.
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<()> {
-    identity::install_crypto_provider();
+    trilby_identity::install_crypto_provider();
     let flags = flags::Flags::parse();
     let (mut interrupt, mut terminate) = (
         signal(SignalKind::interrupt())?,

@@ -3,8 +3,8 @@
 use std::{fs, time::Duration};
 
 use anyhow::{Context, Result};
-use cluster::Progress;
 use tokio::time::sleep;
+use trilby_cluster::Progress;
 
 use crate::{
     figures::{Figure, Row},

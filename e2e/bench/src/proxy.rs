@@ -11,7 +11,6 @@ use std::{
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
-use cluster::free_ports;
 use http::{Request, Response};
 use http_body_util::{BodyExt, Full};
 use hyper::{body::Incoming, service::service_fn};
@@ -25,6 +24,7 @@ use tokio::{
     task::JoinSet,
     time::{MissedTickBehavior, interval, sleep},
 };
+use trilby_cluster::free_ports;
 
 use crate::usage;
 

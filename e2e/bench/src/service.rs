@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
-use cluster::free_ports;
+use trilby_cluster::free_ports;
 
 use crate::{running::Launch, stage::Stage};
 

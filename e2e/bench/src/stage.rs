@@ -6,8 +6,8 @@ use std::{
 };
 
 use anyhow::{Context, Result};
-use cluster::ApiServer;
 use tempfile::TempDir;
+use trilby_cluster::ApiServer;
 
 use crate::{
     manifests,

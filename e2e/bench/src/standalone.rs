@@ -3,8 +3,8 @@
 use std::{fs, path::Path, time::Duration};
 
 use anyhow::{Context, Result};
-use cluster::free_ports;
 use tokio::time::{Instant, sleep};
+use trilby_cluster::free_ports;
 
 use crate::{running::Launch, usage};
 

@@ -14,7 +14,7 @@ mod workflows;
 use std::{path::Path, time::Duration};
 
 use anyhow::Result;
-use cluster::Progress;
+use trilby_cluster::Progress;
 
 use self::{control_plane::ControlPlane, deployment::Deployment};
 use crate::{

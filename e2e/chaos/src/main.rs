@@ -28,7 +28,7 @@ use crate::{flags::Flags, history::History, testbed::Testbed};
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<ExitCode> {
-    identity::install_crypto_provider();
+    trilby_identity::install_crypto_provider();
     let flags = Flags::parse();
     sandbox::enter()?;
     // Process 1 of a PID namespace ignores signals for which it has no handler.

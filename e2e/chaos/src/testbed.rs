@@ -14,19 +14,20 @@ use std::{
 };
 
 use anyhow::{Context, Result};
-use cluster::usage;
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use tokio::time::{Instant, sleep};
+use trilby_cluster::usage;
+
+use crate::{
+    flags::Flags,
+    history::{Event, History},
+    http::Http,
+};
 
 pub(crate) use self::{
     command_lines::{ACTOR_TYPE, CONTROL_PLANE_NAMESPACE, JOB_PREFIX, TRUST_DOMAIN},
     member::Member,
     node::{Node, port},
-};
-use crate::{
-    flags::Flags,
-    history::{Event, History},
-    http::Http,
 };
 
 /// How soon a process that exited is started again.

@@ -24,7 +24,7 @@ const PACKAGES: [Needed; 4] = [
 /// When one of them can't be had.
 pub fn ensure(workspace: &Path, progress: Progress) -> Result<()> {
     debian::ensure(&PACKAGES, progress)?;
-    let folder = workspace.join("console/tests/browser");
+    let folder = workspace.join("cli/console/tests/browser");
     let written = |file: &str| folder.join(file).metadata()?.modified();
     // npm writes the first one last.
     let made = written("node_modules/.package-lock.json").ok();

@@ -16,7 +16,7 @@ const CHANGELOG: &str = "trilby (VERSION) stable; urgency=medium\n\n  \
     -- Trilby <trilby-dev@users.noreply.github.com>  DATE\n";
 
 /// Packs `trilby`, which is in the folder `programs`, the etcd of [`crate::Group::Etcd`] and the unmodified daprd as
-/// `standalone/debian` of the workspace says. Returns the packages, which are in `folder`.
+/// `packaging/debian` of the workspace says. Returns the packages, which are in `folder`.
 ///
 /// # Errors
 /// If a program is not built, or this is no Debian.
@@ -38,7 +38,7 @@ pub fn write(
     for (from, name) in sources {
         fs::copy(&from, build.join(name)).with_context(|| format!("{name} is not built"))?;
     }
-    let rules = workspace.join("standalone/debian");
+    let rules = workspace.join("packaging/debian");
     output(Command::new("cp").arg("--recursive").arg(rules).arg(&build))?;
     let now = output(Command::new("date").arg("--rfc-email"))?;
     let changelog = CHANGELOG

@@ -14,16 +14,7 @@ use hyper_util::{
     server::conn::auto,
     service::TowerToHyperService,
 };
-use identity::{
-    Identity, Svid, TrustAnchors,
-    tls::{self, Clients},
-};
-use identity_core::TrustBundle;
 use jiff::Timestamp;
-use proto::sentry::v1::{
-    SignCertificateRequest, SignCertificateResponse,
-    ca_server::{Ca, CaServer},
-};
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateSigningRequestParams, CertifiedIssuer,
     DistinguishedName, IsCa, KeyPair, KeyUsagePurpose, PKCS_ED25519, PublicKeyData, SanType,
@@ -33,6 +24,15 @@ use serde_json::json;
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
 use tonic::{Request, Response, Status};
+use trilby_identity::{
+    Identity, Svid, TrustAnchors,
+    tls::{self, Clients},
+};
+use trilby_identity_core::TrustBundle;
+use trilby_proto::sentry::v1::{
+    SignCertificateRequest, SignCertificateResponse,
+    ca_server::{Ca, CaServer},
+};
 
 use crate::{ApiServer, uptime::hold_clock};
 
@@ -108,7 +108,7 @@ impl Authority {
     /// # Panics
     /// If the SPIFFE ID is no URI.
     pub fn sign(&self, key: &impl PublicKeyData, id: &str, life: Duration) -> String {
-        let (mut params, now) = (CertificateParams::default(), process::now());
+        let (mut params, now) = (CertificateParams::default(), trilby_runtime::now());
         params.distinguished_name = DistinguishedName::new();
         params.subject_alt_names = vec![SanType::URI(id.try_into().expect("it is ASCII"))];
         let addresses = self.addresses.iter().copied().map(SanType::IpAddress);

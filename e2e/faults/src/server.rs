@@ -157,7 +157,7 @@ impl ApiServer {
         let host = format!("https://{HOST}").parse().expect("it is a URL");
         let mut config = Config::new(host);
         config.root_cert = Some(vec![self.0.der.clone()]);
-        process::kubernetes::connect(config, Connector(self.clone())).expect("the root is valid")
+        trilby_k8s::connect(config, Connector(self.clone())).expect("the root is valid")
     }
 
     /// A kubeconfig for processes, once it [listens](ApiServer::listen) at this address.

@@ -142,7 +142,7 @@ impl Store {
 /// The object with what the API server adds.
 fn finished(key: &Key, mut object: Value, before: Option<&Value>, version: u64) -> Value {
     // Cut, not rounded: no object is from the future.
-    let now = Timestamp::from_second(process::now().as_second()).unwrap_or_default();
+    let now = Timestamp::from_second(trilby_runtime::now().as_second()).unwrap_or_default();
     let generated = [
         ("uid", format!("00000000-0000-4000-8000-{version:012x}")),
         ("creationTimestamp", now.to_string()),

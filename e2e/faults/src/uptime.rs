@@ -14,15 +14,15 @@ use std::{
     time::Duration,
 };
 
-use identity::{TrustAnchors, tls};
 use peak_alloc::PeakAlloc;
-use process::{BoxError, Health, Process, Service, supervise};
 use tokio::{
     runtime::Handle,
     sync::oneshot,
     task::spawn_blocking,
     time::{advance, sleep},
 };
+use trilby_identity::{TrustAnchors, tls};
+use trilby_runtime::{BoxError, Health, Process, Service, supervise};
 
 use crate::ApiServer;
 
@@ -178,7 +178,7 @@ pub fn command_line(flags: &[&str]) -> Vec<OsString> {
 /// # Panics
 /// If there is none.
 pub fn free_port() -> u16 {
-    let [port] = cluster::free_ports().expect("there are ports");
+    let [port] = trilby_cluster::free_ports().expect("there are ports");
     port
 }
 
@@ -190,7 +190,7 @@ pub async fn assert_certified(port: u16, id: &str, anchors: &TrustAnchors) {
     let _held = hold_clock();
     let tls = tls::client(None, anchors, id.parse().expect("it is a SPIFFE ID"));
     let tls = tls.expect("TLS is there");
-    let dialled = identity::dial(&format!("127.0.0.1:{port}"), Some(&tls)).await;
+    let dialled = trilby_identity::dial(&format!("127.0.0.1:{port}"), Some(&tls)).await;
     assert!(dialled.is_ok(), "{id}: {:?}", dialled.err());
 }
 

@@ -14,9 +14,9 @@ const MAX_HEAP_BYTES: usize = 64 * 1024 * 1024;
 static HEAP: PeakAlloc = PeakAlloc;
 
 #[expect(clippy::expect_used, reason = "libFuzzer's `main` accepts no error")]
-static TARGET: LazyLock<fuzz::Target> = LazyLock::new(|| {
+static TARGET: LazyLock<trilby_fuzz::Target> = LazyLock::new(|| {
     let name = env::var("TRILBY_FUZZ_TARGET").unwrap_or_default();
-    fuzz::target(&name).expect("TRILBY_FUZZ_TARGET must name a fuzz target")
+    trilby_fuzz::target(&name).expect("TRILBY_FUZZ_TARGET must name a fuzz target")
 });
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {

@@ -4,12 +4,14 @@
 
 use std::sync::LazyLock;
 
-use injector_core::{
-    Actors, Callers, DAPRD, Defaults, Injection, InjectionInputs, InjectionPlan, Native,
-    PullPolicy, Review, SecurityDefaults, SidecarConfig, TerminationMessagePolicy, admit,
-};
-use operator_core::validation;
 use serde_json::Value;
+use trilby_injector_core::{Callers, Review, admit};
+use trilby_model::DAPRD;
+use trilby_operator_core::validation;
+use trilby_sidecar::{
+    Actors, Defaults, Injection, InjectionInputs, InjectionPlan, Native, PullPolicy,
+    SecurityDefaults, SidecarConfig, TerminationMessagePolicy,
+};
 
 static CONFIG: LazyLock<SidecarConfig> = LazyLock::new(|| SidecarConfig {
     image: "daprd".into(),

@@ -5,10 +5,10 @@
 
 use std::{sync::LazyLock, time::Duration};
 
-use config::GoDuration;
-use identity_core::{TrustBundle, TrustDomain, svid};
 use rustls_pki_types::{CertificateDer, UnixTime};
-use sentry_core::{
+use trilby_config::GoDuration;
+use trilby_identity_core::{TrustBundle, TrustDomain, svid};
+use trilby_sentry_core::{
     Bundle, CertificateSpec, Error, Issued, Parts, PublicKey, Random, Validity, generate::Profile,
     pem, rotation::KnownRoots,
 };
@@ -100,7 +100,7 @@ fn check_request(key: &PublicKey) {
 /// The services can read the roots of an accepted CA, and no certificate outlives its issuer.
 fn check_bundle(bundle: &Bundle, parts: &Parts) {
     TrustBundle::from_pem(bundle.anchors_pem()).expect("services can read the trust anchors");
-    let key = sentry_core::PrivateKey::from_pem(&parts.issuer_key).unwrap();
+    let key = trilby_sentry_core::PrivateKey::from_pem(&parts.issuer_key).unwrap();
     match issue(bundle, &PublicKey::from(&key)) {
         Ok(issued) => {
             let end = |certificate: &CertificateDer<'_>| svid::validity(certificate).unwrap().1;

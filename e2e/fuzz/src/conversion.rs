@@ -2,11 +2,11 @@
 //!
 //! The input is the body of a `ConversionReview` request.
 
-use crds::{
+use serde_json::Value;
+use trilby_crds::{
     conversion::{answer, convert},
     subscription::{SubscriptionSpec, SubscriptionV1Spec},
 };
-use serde_json::Value;
 
 const V1: &str = "dapr.io/v1alpha1";
 const V2: &str = "dapr.io/v2alpha1";

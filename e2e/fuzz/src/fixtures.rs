@@ -3,8 +3,8 @@
 use std::sync::LazyLock;
 
 use aws_lc_rs::signature::Ed25519KeyPair;
-use identity_core::{TrustDomain, Workload};
 use jiff::Timestamp;
+use trilby_identity_core::{TrustDomain, Workload};
 
 /// 2026-02-03T04:05:06Z.
 pub(crate) const NOW: Timestamp = Timestamp::constant(1_770_091_506, 0);

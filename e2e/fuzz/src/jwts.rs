@@ -7,13 +7,13 @@ use std::sync::LazyLock;
 
 use aws_lc_rs::signature::KeyPair;
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
-use identity_core::SpiffeId;
-use sentry_core::validator::{
+use serde_json::{Value, json};
+use trilby_identity_core::SpiffeId;
+use trilby_sentry_core::validator::{
     SigningCaller,
     jwks::{self, KeySet},
     kubernetes,
 };
-use serde_json::{Value, json};
 
 use crate::fixtures::{KEY, NOW, workload};
 

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use config::prometheus::{samples, series};
+use trilby_diagnostics::prometheus::{samples, series};
 
 pub(crate) fn check(input: &[u8]) {
     let text = String::from_utf8_lossy(input);

@@ -3,7 +3,7 @@
 //! The input is a length-delimited `Counter` message, followed by a `Job` message.
 
 use prost::Message;
-use scheduler_core::{
+use trilby_scheduler_core::{
     JobMetadata,
     job::Ticks,
     name,
@@ -77,7 +77,7 @@ fn check_name(metadata: &JobMetadata, plain: &str) {
     for by_prefix in [false, true] {
         assert!(composed.starts_with(&name::selection(metadata, by_prefix).unwrap()));
     }
-    if config::name::is_label(&metadata.namespace) {
+    if trilby_config::name::is_label(&metadata.namespace) {
         assert_eq!(name::namespace_and_target(&composed).0, metadata.namespace);
     }
 }

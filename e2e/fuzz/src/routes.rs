@@ -2,7 +2,7 @@
 //!
 //! The input is an HTTP method, a space and a path.
 
-use proxy_core::{
+use trilby_proxy_core::{
     actors::Turn,
     route::{ActorCall, ApiCall, AppCall, api_call, app_call},
 };

@@ -10,7 +10,7 @@ use jiff::{
     SignedDuration, Timestamp,
     tz::{Offset, TimeZone, TimeZoneDatabase},
 };
-use scheduler_core::schedule::{Schedule, instant};
+use trilby_scheduler_core::schedule::{Schedule, instant};
 
 const SECOND: SignedDuration = SignedDuration::from_secs(1);
 /// The years 1840 to 2100, which contain every irregular clock change, in Unix seconds.

@@ -9,16 +9,16 @@ mod requests;
 use std::sync::LazyLock;
 
 use futures::stream;
-use identity::Listener;
-use proto::etcd::{
+use tokio::runtime::{Builder, Runtime};
+use tokio_util::sync::CancellationToken;
+use tonic::transport::{Channel, Endpoint};
+use trilby_identity::Listener;
+use trilby_proto::etcd::{
     DeleteRangeRequest, KeyValue, RangeRequest, ResponseOp, TxnRequest, WatchCreateRequest,
     WatchRequest, kv_client::KvClient, response_op::Response, watch_client::WatchClient,
     watch_request::RequestUnion,
 };
-use scheduler_store::{Store, serve};
-use tokio::runtime::{Builder, Runtime};
-use tokio_util::sync::CancellationToken;
-use tonic::transport::{Channel, Endpoint};
+use trilby_scheduler_store::{Store, serve};
 
 use self::{model::Model, requests::Requests};
 

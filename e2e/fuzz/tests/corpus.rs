@@ -21,14 +21,14 @@ fn corpus() -> PathBuf {
 /// `cargo xtask fuzz` takes the names of the targets from the directories.
 #[test]
 fn each_target_has_a_corpus_and_each_corpus_a_target() {
-    let expected = fuzz::TARGETS.map(|(name, _)| corpus().join(name));
+    let expected = trilby_fuzz::TARGETS.map(|(name, _)| corpus().join(name));
     assert_eq!(entries(&corpus()), expected);
 }
 
 #[test]
 fn invariants_hold_for_all_inputs() {
     let mut failed = Vec::new();
-    for (name, target) in fuzz::TARGETS {
+    for (name, target) in trilby_fuzz::TARGETS {
         for path in entries(&corpus().join(name)) {
             // Identifies the input if it hangs or overflows the stack.
             println!("replaying {}", path.display());

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use cluster::until;
 use serde_json::{Value, json};
+use trilby_cluster::until;
 
 use crate::{Apps, load};
 

@@ -3,8 +3,8 @@
 use std::{collections::BTreeSet, fs, process::Command};
 
 use anyhow::Result;
-use cluster::output;
 use serde_json::{Value, json};
+use trilby_cluster::output;
 
 use crate::{named, of_kind, parsed, workspace};
 
@@ -33,7 +33,7 @@ fn objects(values: &[&str]) -> Vec<Value> {
 #[test]
 fn the_dapr_command_finds_what_it_looks_for() {
     let chart = fs::read_to_string(workspace().join("charts/dapr-dashboard/Chart.yaml")).unwrap();
-    let chart: Value = config::yaml::from_str(&chart).unwrap();
+    let chart: Value = trilby_config::yaml::from_str(&chart).unwrap();
     assert!(
         !chart["version"].as_str().unwrap().contains('-'),
         "it takes no pre-release"

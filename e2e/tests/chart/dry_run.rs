@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use cluster::ApiServer;
+use trilby_cluster::ApiServer;
 
 use crate::{dashboard, render, workspace};
 

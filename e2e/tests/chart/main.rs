@@ -22,8 +22,8 @@ use std::{
 };
 
 use anyhow::Result;
-use cluster::output;
 use serde_json::Value;
+use trilby_cluster::output;
 
 fn workspace() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
@@ -45,7 +45,7 @@ fn objects(values: &[&str]) -> Vec<Value> {
 }
 
 fn parsed(rendered: &str) -> Vec<Value> {
-    config::yaml::documents(rendered).unwrap()
+    trilby_config::yaml::documents(rendered).unwrap()
 }
 
 fn of_kind<'a>(objects: &'a [Value], kind: &str) -> Vec<&'a Value> {

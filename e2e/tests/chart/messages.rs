@@ -5,17 +5,18 @@ use std::fs;
 use crate::{renderings::templates, workspace};
 
 /// Where what keeps a service from its work, or a pod from its sidecar, is put into words.
-const MESSAGE_FILES: [&str; 25] = [
-    "identity/src/anchors.rs",
-    "identity/src/provider.rs",
-    "injector/core/src/app_id.rs",
+const MESSAGE_FILES: [&str; 26] = [
+    "lib/identity/src/anchors.rs",
+    "lib/identity/src/provider.rs",
+    "lib/model/src/app_id.rs",
+    "lib/sidecar/src/admission.rs",
     "injector/core/src/admission.rs",
     "injector/src/start.rs",
     "operator/src/start.rs",
-    "process/src/kubernetes/client.rs",
-    "process/src/kubernetes/lease/leader.rs",
-    "process/src/log.rs",
-    "process/src/root.rs",
+    "lib/k8s/src/client.rs",
+    "lib/k8s/src/lease/leader.rs",
+    "lib/runtime/src/log.rs",
+    "lib/runtime/src/root.rs",
     "scheduler/src/address.rs",
     "scheduler/src/etcd/arguments.rs",
     "scheduler/src/etcd/external.rs",
@@ -29,7 +30,7 @@ const MESSAGE_FILES: [&str; 25] = [
     "sentry/src/store/files.rs",
     "sentry/src/store/secret.rs",
     "sentry/src/configuration.rs",
-    "injector/core/src/environment.rs",
+    "lib/sidecar/src/environment.rs",
     "shared-instances/src/start.rs",
 ];
 

@@ -2,9 +2,9 @@
 
 use std::{collections::BTreeSet, fs, path::Path};
 
-use cluster::DaprModule;
 use rstest::rstest;
 use serde_json::Value;
+use trilby_cluster::DaprModule;
 
 use crate::{objects, of_kind, workspace};
 
@@ -59,12 +59,12 @@ fn listed(section: &str) -> Vec<(String, bool)> {
 
 /// A counter is registered without the ending that its encoder gives it.
 #[rstest]
-#[case("All services", "process/src/collector.rs")]
+#[case("All services", "lib/runtime/src/collector.rs")]
 #[case("sentry", "sentry/src/metrics.rs")]
 #[case("operator", "operator/src/metrics.rs")]
 #[case("injector", "injector/src/metrics.rs")]
 #[case("placement", "placement/src/metrics.rs")]
-#[case("proxy", "proxy/src/metrics.rs")]
+#[case("proxy", "shared-instances/proxy/src/metrics.rs")]
 fn the_list_of_metrics_is_true(#[case] section: &str, #[case] file: &str) {
     let code = code(file);
     let mut registered = quoted(&code, is_metric);

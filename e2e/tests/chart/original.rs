@@ -2,8 +2,8 @@
 
 use std::{collections::BTreeSet, fs, path::Path};
 
-use cluster::DaprModule;
 use serde_json::{Map, Value};
+use trilby_cluster::DaprModule;
 
 use crate::{render, renderings::templates, workspace};
 
@@ -18,7 +18,7 @@ const SUBCHARTS: [&str; 7] = [
 ];
 
 fn yaml(file: &Path) -> Value {
-    config::yaml::from_str(&fs::read_to_string(file).unwrap()).unwrap()
+    trilby_config::yaml::from_str(&fs::read_to_string(file).unwrap()).unwrap()
 }
 
 #[test]

@@ -37,7 +37,7 @@ fn the_version_is_none_of_dapr_s() {
     assert_eq!(label, tag);
     assert!(tag.starts_with("1.18.2-trilby."), "{tag}");
     let chart = std::fs::read_to_string(crate::workspace().join("charts/dapr/Chart.yaml"));
-    let chart: Value = config::yaml::from_str(&chart.unwrap()).unwrap();
+    let chart: Value = trilby_config::yaml::from_str(&chart.unwrap()).unwrap();
     assert_eq!((&chart["version"], &chart["appVersion"]), (label, label));
     // The programs mark what they make by it, definitions above all.
     assert_eq!(label, env!("CARGO_PKG_VERSION"));

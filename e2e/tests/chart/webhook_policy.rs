@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use cluster::{ApiServer, output, until};
 use serde_json::{Value, json};
+use trilby_cluster::{ApiServer, output, until};
 
 use crate::{objects, of_kind, render, workspace};
 

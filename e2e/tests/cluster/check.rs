@@ -2,9 +2,9 @@
 
 use std::{collections::BTreeSet, process::Command, time::Duration};
 
-use cluster::{output, until};
-use e2e::{Apps, Install};
 use serde_json::{Value, json};
+use trilby_cluster::{output, until};
+use trilby_e2e::{Apps, Install};
 
 use crate::stage::{local_cluster, stage, workspace};
 

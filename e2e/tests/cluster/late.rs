@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use e2e::{Apps, modes::rolled_out};
+use trilby_e2e::{Apps, modes::rolled_out};
 
 use crate::load::reached;
 

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use cluster::until;
-pub(crate) use e2e::load::DAPR;
-use e2e::{Apps, steps::pod};
 use serde_json::{Value, json};
+use trilby_cluster::until;
+use trilby_e2e::{Apps, steps::pod};
+
+pub(crate) use trilby_e2e::load::DAPR;
 
 /// Has an application call the URLs in turn; returns the count and what failed.
 pub(crate) fn call(apps: &Apps<'_>, app: &str, urls: &[String], rate: u32, seconds: u64) -> Value {
@@ -18,7 +19,7 @@ pub(crate) fn call(apps: &Apps<'_>, app: &str, urls: &[String], rate: u32, secon
 
 /// Has an application do what `load` says, in the words of its `/load`.
 pub(crate) fn run(apps: &Apps<'_>, app: &str, load: &Value) -> Value {
-    e2e::load::run(apps, app, load).unwrap()
+    trilby_e2e::load::run(apps, app, load).unwrap()
 }
 
 /// Waits until an application answers at this path.

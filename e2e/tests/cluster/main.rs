@@ -29,11 +29,12 @@ use std::{
 };
 
 use anyhow::{Context, Result};
-use cluster::{output, until};
-use e2e::{
+use trilby_cluster::{output, until};
+use trilby_e2e::{
     Apps, CONTROL_PLANE, Install, Kube, SERVICES, disks,
     steps::{STEPS, pod},
 };
+
 use stage::{stage, with_own_control_plane, without_apps, workspace};
 
 #[test]

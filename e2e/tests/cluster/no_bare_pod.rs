@@ -3,9 +3,9 @@
 use std::{thread, time::Duration};
 
 use anyhow::Result;
-use cluster::{Progress, until};
-use e2e::Kube;
 use serde_json::{Value, json};
+use trilby_cluster::{Progress, until};
+use trilby_e2e::Kube;
 
 use crate::stage::{alone, alone_and_empty, local_cluster};
 

@@ -2,9 +2,9 @@
 
 use std::{thread, time::Duration};
 
-use cluster::until;
-use e2e::{Apps, steps::pod};
 use serde_json::Value;
+use trilby_cluster::until;
+use trilby_e2e::{Apps, steps::pod};
 
 use crate::{late, stage::stage};
 

@@ -1,7 +1,7 @@
 //! Two control planes side by side, and each namespace belongs to one of them.
 
-use e2e::{Apps, Kube, steps::pod};
 use serde_json::Value;
+use trilby_e2e::{Apps, Kube, steps::pod};
 
 use crate::{
     late::FOUND,

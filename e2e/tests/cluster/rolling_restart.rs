@@ -2,8 +2,8 @@
 
 use std::{thread, time::Duration};
 
-use e2e::Apps;
 use serde_json::Value;
+use trilby_e2e::Apps;
 
 use crate::{
     load::{self, DAPR},

@@ -2,9 +2,9 @@
 
 use std::{fs, time::Duration};
 
-use cluster::until;
-use e2e::{Apps, Install, steps};
 use serde_json::{Value, json};
+use trilby_cluster::until;
+use trilby_e2e::{Apps, Install, steps};
 
 use crate::stage::{stage, with_own_control_plane};
 

@@ -2,9 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use cluster::until;
-use e2e::{Apps, Install, steps};
 use serde_json::json;
+use trilby_cluster::until;
+use trilby_e2e::{Apps, Install, steps};
 
 use crate::stage::with_own_control_plane;
 
@@ -84,7 +84,7 @@ fn wait_for_next_deliveries(apps: &Apps<'_>, jobs: &[String]) {
 fn wait_until_readable(apps: &Apps<'_>, paths: &[String]) {
     let load = json!({"urls": paths, "rate": paths.len(), "seconds": 1});
     until("every stored job is readable", DEADLINE, || {
-        let outcome = e2e::load::run(apps, "front", &load)?;
+        let outcome = trilby_e2e::load::run(apps, "front", &load)?;
         Ok((outcome["failed"] == 0).then_some(()))
     })
     .unwrap();

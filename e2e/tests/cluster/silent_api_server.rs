@@ -3,10 +3,10 @@
 
 use std::{thread, time::Duration};
 
-use cluster::until;
-use e2e::{Apps, CONTROL_PLANE, Install, Kube, SERVICES};
 use rstest::rstest;
 use serde_json::Value;
+use trilby_cluster::until;
+use trilby_e2e::{Apps, CONTROL_PLANE, Install, Kube, SERVICES};
 
 use crate::{
     live_switch::traffic::during,

@@ -11,9 +11,9 @@ use std::{
     time::Duration,
 };
 
-use cluster::{Cluster, output, until};
-use e2e::{Apps, Images, Install, Kube, disks};
 use serde_json::Value;
+use trilby_cluster::{Cluster, output, until};
+use trilby_e2e::{Apps, Images, Install, Kube, disks};
 
 /// Of the namespaces of tests.
 const PREFIX: &str = "test-";

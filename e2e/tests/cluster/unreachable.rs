@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use cluster::until;
-use e2e::Apps;
 use serde_json::Value;
+use trilby_cluster::until;
+use trilby_e2e::Apps;
 
 use crate::{
     load::{self, DAPR},

@@ -11,10 +11,10 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
-use cluster::{Group, bundle, output, until};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tempfile::TempDir;
+use trilby_cluster::{Group, bundle, output, until};
 
 use crate::programs::{program, tool, tools};
 

@@ -10,9 +10,10 @@ mod three;
 
 use std::{net::TcpListener, process::id};
 
-use cluster::until;
-use machine::{DEADLINE, alone, call, call_at};
 use serde_json::{Value, json};
+use trilby_cluster::until;
+
+use machine::{DEADLINE, alone, call, call_at};
 use three::{Three, address, post_at};
 
 /// Longer than a control plane takes to come back.

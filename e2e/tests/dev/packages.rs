@@ -2,7 +2,7 @@
 
 use std::{path::Path, process::Command};
 
-use cluster::{Group, output, packages};
+use trilby_cluster::{Group, output, packages};
 
 use crate::programs::{program, tools};
 

@@ -7,8 +7,8 @@ use std::{
     thread,
 };
 
-use cluster::{Group, output, until};
 use serde_json::Value;
+use trilby_cluster::{Group, output, until};
 
 use crate::{
     machine::{DEADLINE, Machine, call_at},

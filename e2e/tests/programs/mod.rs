@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use cluster::{Group, Progress, Tools};
+use trilby_cluster::{Group, Progress, Tools};
 
 /// A program of others, made before the tests or now.
 pub(crate) fn tool(group: Group, name: &str) -> PathBuf {

@@ -5,9 +5,9 @@ use std::sync::{
     atomic::{AtomicBool, Ordering},
 };
 
-use proto::placement::v1::{Host, HostOperation, placement_client::PlacementClient};
 use tokio::{sync::mpsc, task::JoinSet};
 use tokio_stream::wrappers::ReceiverStream;
+use trilby_proto::placement::v1::{Host, HostOperation, placement_client::PlacementClient};
 
 use crate::sidecars::operation;
 

@@ -8,10 +8,10 @@ use std::{
     time::Duration,
 };
 
-use cluster::{Group, free_ports};
 use parking_lot::Mutex;
 use tempfile::TempDir;
 use tokio::time::{sleep, timeout};
+use trilby_cluster::{Group, free_ports};
 
 use crate::{
     orders::{Order, Orders},

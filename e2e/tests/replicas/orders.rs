@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use e2e::Reigns;
+use trilby_e2e::Reigns;
 
 use crate::replicas::Life;
 

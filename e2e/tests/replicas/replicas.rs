@@ -11,7 +11,6 @@ use std::{
     time::{Duration, Instant},
 };
 
-use cluster::{Group, free_ports};
 use parking_lot::Mutex;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::{
@@ -19,6 +18,7 @@ use tokio::{
     net::TcpStream,
     time::{sleep, timeout},
 };
+use trilby_cluster::{Group, free_ports};
 
 use crate::{
     FAIL_OVER, http,

@@ -6,11 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use e2e::Reigns;
 use parking_lot::Mutex;
-use proto::placement::v1::{
-    Host, HostOperation, PlacementOrder, placement_client::PlacementClient,
-};
 use tokio::{
     sync::mpsc,
     task::JoinSet,
@@ -18,6 +14,10 @@ use tokio::{
 };
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, transport::Endpoint};
+use trilby_e2e::Reigns;
+use trilby_proto::placement::v1::{
+    Host, HostOperation, PlacementOrder, placement_client::PlacementClient,
+};
 
 use crate::replicas::{Life, Replica, Replicas};
 

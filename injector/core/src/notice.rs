@@ -8,15 +8,12 @@
 
 use std::collections::BTreeSet;
 
-use config::name::is_label;
 use k8s_openapi::api::core::v1::ObjectReference;
 use serde::Deserialize;
+use trilby_config::name::is_label;
+use trilby_sidecar::{Head, Metadata, Warning, almost_enabled};
 
-use crate::{
-    Request, Warning,
-    admission::almost_enabled,
-    pod::{Head, Metadata},
-};
+use crate::Request;
 
 /// Pods without a sidecar of their own or a shared one, by their labels.
 pub const WITHOUT_DAPR: &str = "!dapr.io/sidecar-injected,!trilby.dev/bound-to";

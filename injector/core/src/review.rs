@@ -3,8 +3,7 @@
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
-
-use crate::{Denial, Injection, Warning, pod::nullable};
+use trilby_sidecar::{Denial, Injection, Warning, nullable};
 
 /// What the API server passes on of all warnings together (Kubernetes: `endpoints/filters/warning.go`).
 const MAX_WARNINGS_BYTES: usize = 4096;

@@ -3,14 +3,15 @@
 
 #![expect(clippy::unwrap_used, reason = "a test may fail loudly")]
 
-use injector_core::{
-    Actors, Callers, Component, Defaults, InjectionInputs, InjectionPlan, Native, PullPolicy,
-    Request, Review, SecurityDefaults, SidecarConfig, Skip, TerminationMessagePolicy, admit,
-};
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 use serde_json::{Map, Value, json};
+use trilby_injector_core::{Callers, Request, Review, admit};
+use trilby_sidecar::{
+    Actors, Component, Defaults, InjectionInputs, InjectionPlan, Native, PullPolicy,
+    SecurityDefaults, SidecarConfig, Skip, TerminationMessagePolicy,
+};
 
 fn config() -> SidecarConfig {
     SidecarConfig {

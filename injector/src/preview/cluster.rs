@@ -2,11 +2,11 @@
 
 use std::{collections::BTreeMap, env};
 
-use injector_core::Defaults;
 use k8s_openapi::api::{
     admissionregistration::v1::{MutatingWebhook, MutatingWebhookConfiguration},
     apps::v1::Deployment,
 };
+use trilby_sidecar::Defaults;
 
 use super::{Preview, PreviewError};
 use crate::{
@@ -35,7 +35,7 @@ pub(super) async fn connect(preview: &Preview) -> Result<Option<Kubernetes>, Pre
         return Ok(None);
     }
     let variable = env::var_os("KUBECONFIG").is_some_and(|path| !path.is_empty());
-    match process::kubernetes::client(preview.kubeconfig.as_deref()).await {
+    match trilby_k8s::client(preview.kubeconfig.as_deref()).await {
         Ok(client) => Ok(Some(Kubernetes::new(client))),
         Err(error) if variable || preview.kubeconfig.is_some() => Err(error.into()),
         Err(_) => Ok(None),

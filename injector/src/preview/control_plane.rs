@@ -2,16 +2,16 @@
 
 use std::{collections::BTreeMap, env, fs};
 
-use config::truthy;
-use injector_core::{
-    Candidate, Component, InjectionInputs, InjectionPlan, Warning, shared::Binding,
-};
 use k8s_openapi::{
     api::admissionregistration::v1::MutatingWebhook,
     apimachinery::pkg::apis::meta::v1::LabelSelector,
 };
 use kube::core::{Selector, SelectorExt};
 use serde_json::Value;
+use trilby_config::truthy;
+use trilby_sidecar::{
+    Candidate, Component, InjectionInputs, InjectionPlan, Warning, shared::Binding,
+};
 
 use super::{
     PreviewError,
@@ -95,7 +95,7 @@ impl ControlPlane {
     ) -> Result<Outcome, PreviewError> {
         let name = pod["metadata"]["namespace"].as_str().unwrap_or_default();
         let subject = subject(object, name);
-        let admission = injector_core::preview(&pod, &self.settings.config, &namespace.defaults)?;
+        let admission = trilby_sidecar::preview(&pod, &self.settings.config, &namespace.defaults)?;
         match admission.plan {
             InjectionPlan::Skip(skip, warnings) => {
                 let headline = format!("{subject}: no sidecar: {skip}");

@@ -12,8 +12,8 @@ use std::{
     process::ExitCode,
 };
 
-use injector_core::{misplaced, workload};
 use serde_json::Value;
+use trilby_sidecar::{misplaced, workload};
 
 use self::{cluster::Namespace, control_plane::ControlPlane, outcome::Outcome};
 use crate::{SettingsError, kubernetes::CallError};
@@ -44,10 +44,10 @@ pub enum PreviewError {
     Io(PathBuf, #[source] io::Error),
     /// The manifest is no YAML.
     #[error("the manifest could not be read")]
-    Yaml(#[from] config::yaml::YamlError),
+    Yaml(#[from] trilby_config::yaml::YamlError),
     /// The kubeconfig that was named can't be used.
     #[error("cannot connect to the cluster")]
-    Client(#[from] process::kubernetes::ClientError),
+    Client(#[from] trilby_k8s::ClientError),
     /// The cluster doesn't answer.
     #[error("the cluster could not be asked; --offline does without it")]
     Cluster(#[from] CallError),
@@ -77,7 +77,7 @@ pub fn block_on(preview: &Preview, scheduler: bool) -> ExitCode {
         Ok(false) => ExitCode::SUCCESS,
         Ok(true) => ExitCode::FAILURE,
         Err(error) => {
-            let _ = writeln!(io::stderr(), "{}", process::chain(&error));
+            let _ = writeln!(io::stderr(), "{}", trilby_runtime::chain(&error));
             ExitCode::FAILURE
         }
     }
@@ -130,7 +130,7 @@ fn read(path: &Path) -> io::Result<String> {
 
 /// The objects of a manifest, those of its lists among them.
 fn objects(manifest: &str) -> Result<Vec<Value>, PreviewError> {
-    let documents: Vec<Value> = config::yaml::documents(manifest)?;
+    let documents: Vec<Value> = trilby_config::yaml::documents(manifest)?;
     let flat = documents.into_iter().flat_map(|document| {
         let items = document["items"].as_array().cloned();
         items.unwrap_or_else(|| vec![document])

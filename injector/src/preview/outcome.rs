@@ -1,7 +1,7 @@
 //! What becomes of one pod, as it is printed.
 
-use injector_core::{Injection, Setting, Warning, misspelt};
 use serde_json::Value;
+use trilby_sidecar::{Injection, Setting, Warning, misspelt};
 
 use super::PreviewError;
 
@@ -88,7 +88,7 @@ impl Outcome {
                 setting.source.as_str()
             )
         }));
-        lines.push(config::yaml::to_string(&pod)?);
+        lines.push(trilby_config::yaml::to_string(&pod)?);
         Ok(lines.join("\n"))
     }
 }

@@ -2,8 +2,8 @@
 
 use std::fmt::Write;
 
-use lint::{Effect, problems};
 use serde_json::Value;
+use trilby_diagnostics::lint::{Effect, problems};
 
 use super::outcome::subject;
 

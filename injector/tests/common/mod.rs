@@ -5,12 +5,14 @@
 use std::{convert::Infallible, sync::Arc};
 
 use http::{Request, Response, StatusCode};
-use identity::TrustAnchors;
-use identity_core::TrustBundle;
-use injector::{Kubernetes, Metrics, Settings, events, namespaces::Namespaces, webhook::Webhook};
 use kube::{Client, client::Body};
 use serde_json::{Value, json};
 use tokio::sync::watch;
+use trilby_identity::TrustAnchors;
+use trilby_identity_core::TrustBundle;
+use trilby_injector::{
+    Kubernetes, Metrics, Settings, events, namespaces::Namespaces, webhook::Webhook,
+};
 
 /// A call to the API server: `GET /path?query`, and the body.
 pub(crate) struct Call {

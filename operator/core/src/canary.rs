@@ -9,10 +9,10 @@
 use std::collections::HashMap;
 use std::net::IpAddr;
 
-use injector_core::{APP_ID, DAPRD};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodStatus};
-use reason::Reason::SidecarCrashes;
+use trilby_diagnostics::Reason::SidecarCrashes;
+use trilby_model::{APP_ID, DAPRD};
 
 use crate::resource::Resource;
 use crate::termination::{Failure, component_names, container_status, last_failure};

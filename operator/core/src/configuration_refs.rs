@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use injector_core::{APP_ID, ENABLED};
+use trilby_model::{APP_ID, ENABLED};
 
 /// Annotation with the name of the Configuration.
 pub const CONFIG: &str = "dapr.io/config";
@@ -30,7 +30,7 @@ impl ConfigurationRefs {
             let value = annotations.get(key).map(String::as_str);
             value.filter(|value| !value.is_empty())
         };
-        if !annotation(ENABLED).is_some_and(config::truthy) {
+        if !annotation(ENABLED).is_some_and(trilby_config::truthy) {
             return;
         }
         let app_id = annotation(APP_ID).unwrap_or(name);

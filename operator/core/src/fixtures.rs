@@ -1,8 +1,8 @@
 //! Resources for tests.
 
 use serde_json::{Value, json};
+use trilby_model::Kind;
 
-use crate::kind::Kind;
 use crate::resource::Resource;
 
 pub(crate) fn component(name: &str) -> Resource {

@@ -19,7 +19,6 @@ pub mod change;
 pub mod change_queue;
 pub mod configuration_refs;
 pub mod index;
-pub mod kind;
 pub mod resource;
 pub mod rolling_restart;
 pub mod secrets;

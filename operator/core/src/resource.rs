@@ -2,13 +2,12 @@
 
 use std::fmt;
 
-use crds::status::Condition;
-use injector_core::is_in_scope;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::ObjectReference;
 use serde_json::{Map, Value};
+use trilby_crds::status::Condition;
+use trilby_model::{Kind, is_in_scope};
 
-use crate::kind::Kind;
 use crate::secrets;
 
 /// One resource. Its JSON goes to sidecars as it came, so that no field is lost on the way.

@@ -10,8 +10,7 @@ use std::sync::Arc;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
-
-use crate::kind::Kind;
+use trilby_model::Kind;
 
 /// What the values of an object may take: no gRPC client accepts a larger message unless it is told to.
 const MAX_MIB: usize = 4;

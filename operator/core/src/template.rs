@@ -5,19 +5,17 @@ mod secret_key;
 
 use std::collections::BTreeMap;
 
-use injector_core::shared::INSTANCE;
-use injector_core::workload::pod_of;
-use injector_core::{
-    Defaults, Injection, InjectionInputs, InjectionPlan, SidecarConfig, Warning, misplaced,
-    misspelt, preview,
-};
-use reason::Reason;
 use serde_json::Value;
-
-use secret_key::{SecretKey, find_secrets};
+use trilby_diagnostics::Reason;
+use trilby_model::shared::INSTANCE;
+use trilby_sidecar::{
+    Defaults, Injection, InjectionInputs, InjectionPlan, SidecarConfig, Warning, misplaced,
+    misspelt, preview, workload::pod_of,
+};
 
 use crate::configuration_refs::CONFIG;
 use crate::status::Presence;
+use secret_key::{SecretKey, find_secrets};
 
 /// More problems in one template are not told.
 const MOST: usize = 8;

@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
-use lint::{Effect, Problem, problems};
 use serde_json::{Value, json};
+use trilby_diagnostics::lint::{Effect, Problem, problems};
+use trilby_model::Kind;
 
-use crate::kind::Kind;
 use crate::resource::Resource;
 use crate::status::{kept_store, missing_components, second_store};
 
@@ -50,7 +50,7 @@ fn warning(mut text: String) -> String {
 /// The kind of a request; none if it is not Dapr's, or the object is on its way out.
 fn kind(request: &Value) -> Option<Kind> {
     let (kind, metadata) = (&request["kind"], &request["object"]["metadata"]);
-    let is_judged = kind["group"] == crds::GROUP && metadata["deletionTimestamp"].is_null();
+    let is_judged = kind["group"] == trilby_crds::GROUP && metadata["deletionTimestamp"].is_null();
     let mut kinds = Kind::ALL.into_iter().filter(|_| is_judged);
     kinds.find(|it| kind["kind"] == it.name())
 }

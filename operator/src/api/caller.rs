@@ -2,9 +2,9 @@
 
 use std::net::SocketAddr;
 
-use identity::Peer;
-use identity_core::Workload;
 use tonic::{Request, Status};
+use trilby_identity_core::Workload;
+use trilby_net::Peer;
 
 /// An app that calls, and from where.
 pub(super) struct Caller {

@@ -10,20 +10,20 @@ mod updates;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use inbound::{Quota, Share};
 use kube::Client;
-use operator_core::kind::Kind;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
-
-use rolling_restarts::RollingRestarts;
-pub(crate) use server::serve;
+use trilby_model::Kind;
+use trilby_net::{Quota, Share};
 
 use crate::app_pods::AppPods;
 use crate::canaries::Canaries;
 use crate::operator_replicas::OperatorReplicas;
 use crate::secrets::Secrets;
 use crate::store::{Availability, Store, Stores};
+use rolling_restarts::RollingRestarts;
+
+pub(crate) use server::serve;
 
 /// How many KiB of lists each namespace may leave unread, and how many of all else.
 const MAX_UNSENT_KIB: usize = 32 * 1024;

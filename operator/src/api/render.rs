@@ -2,9 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use operator_core::resource::{Resource, typed};
-use operator_core::secrets::{Unresolved, resolve};
 use serde_json::Value;
+use trilby_operator_core::{
+    resource::{Resource, typed},
+    secrets::{Unresolved, resolve},
+};
 
 use crate::secrets::{SecretError, Secrets};
 

@@ -5,11 +5,11 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use identity_core::Workload;
 use jiff::Timestamp;
-use operator_core::rolling_restart::{LONGEST_ROLLOUT, Replicas};
 use parking_lot::Mutex;
 use tokio::time::Instant;
+use trilby_identity_core::Workload;
+use trilby_operator_core::rolling_restart::{LONGEST_ROLLOUT, Replicas};
 
 use super::caller::Caller;
 
@@ -51,7 +51,7 @@ impl RollingRestarts {
         let replicas = apps.entry(caller.app.clone()).or_default();
         let notified = replicas.open(caller.address, now);
         let since_read = notified.map_or(LONGEST_ROLLOUT, |at| now.saturating_sub(at));
-        let read = process::now() - since_read.min(LONGEST_ROLLOUT);
+        let read = trilby_runtime::now() - since_read.min(LONGEST_ROLLOUT);
         Replica {
             restarts: Arc::clone(self),
             app: caller.app.clone(),

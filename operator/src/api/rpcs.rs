@@ -5,19 +5,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{Stream, StreamExt};
-use identity::holding;
-use identity_core::Workload;
-use inbound::Share;
-use operator_core::canary::ROLLOUT_TIME;
-use operator_core::kind::Kind;
-use operator_core::resource::Resource;
-use operator_core::secrets::Unresolved;
-use operator_core::status::{had_secrets, has_secrets};
-use process::chain;
-use proto::operator::v1;
-use proto::operator::v1::operator_server::Operator;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::{Request, Response, Status};
+use trilby_identity_core::Workload;
+use trilby_model::Kind;
+use trilby_net::{Share, holding};
+use trilby_operator_core::{
+    canary::ROLLOUT_TIME,
+    resource::Resource,
+    secrets::Unresolved,
+    status::{had_secrets, has_secrets},
+};
+use trilby_proto::operator::v1::{self, operator_server::Operator};
+use trilby_runtime::chain;
 
 use super::caller::{Caller, authorize};
 use super::render::{RenderError, response};
@@ -196,7 +196,7 @@ fn not_found(kind: Kind, namespace: &str, name: &str) -> Status {
     if kind == Kind::Resiliency {
         return Status::not_found(format!("resiliency {namespace}/{name} not found"));
     }
-    let (what, group) = (kind.name(), crds::GROUP);
+    let (what, group) = (kind.name(), trilby_crds::GROUP);
     let text = format!("error getting {namespace}/{name}: {what}.{group} \"{name}\" not found");
     Status::unknown(text)
 }

@@ -4,11 +4,11 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use identity::tls::Clients;
-use identity::{CallLimit, Identity, Listener, TrustAnchors};
-use process::Target;
-use proto::operator::v1::operator_server::OperatorServer;
 use tokio_util::sync::CancellationToken;
+use trilby_identity::{Identity, Listener, TrustAnchors, tls::Clients};
+use trilby_net::CallLimit;
+use trilby_proto::operator::v1::operator_server::OperatorServer;
+use trilby_runtime::Target;
 
 use super::Api;
 
@@ -40,7 +40,7 @@ pub(crate) async fn serve(
     let listener = listener.with_reconnect_burst();
     ready.ready();
     tracing::info!("serving sidecars");
-    let serving = identity::grpc(CallLimit::new(MAX_CALLS_OF_APP, Duration::ZERO))
+    let serving = trilby_net::grpc(CallLimit::new(MAX_CALLS_OF_APP, Duration::ZERO))
         .add_service(OperatorServer::new(api).max_decoding_message_size(MAX_REQUEST_BYTES))
         .serve_with_incoming_shutdown(listener.incoming(), stopping.clone().cancelled_owned());
     let drain_timeout = async {

@@ -6,16 +6,18 @@ use std::time::Duration;
 
 use async_stream::try_stream;
 use futures::Stream;
-use identity_core::Workload;
-use operator_core::canary::ROLLOUT_TIME;
-use operator_core::change::{Change, EventType};
-use operator_core::kind::Kind;
-use operator_core::resource::Resource;
-use operator_core::status::had_secrets;
-use process::{chain, now};
-use proto::operator::v1::ResourceEventType;
 use tokio::time::sleep;
 use tonic::Status;
+use trilby_identity_core::Workload;
+use trilby_model::Kind;
+use trilby_operator_core::{
+    canary::ROLLOUT_TIME,
+    change::{Change, EventType},
+    resource::Resource,
+    status::had_secrets,
+};
+use trilby_proto::operator::v1::ResourceEventType;
+use trilby_runtime::{chain, now};
 
 use super::caller::Caller;
 use super::render::{RenderError, event};

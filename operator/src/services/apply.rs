@@ -3,9 +3,9 @@
 use k8s_openapi::api::core::v1::Service;
 use kube::api::{DeleteParams, Patch, PatchParams, Preconditions};
 use kube::{Api, Client, ResourceExt};
-use operator_core::service::{FIELD_MANAGER, ServiceKey, ServicePlan, adopted, is_ours};
-use process::kubernetes::is_missing;
 use serde_json::json;
+use trilby_k8s::is_missing;
+use trilby_operator_core::service::{FIELD_MANAGER, ServiceKey, ServicePlan, adopted, is_ours};
 
 use crate::metrics::Metrics;
 
@@ -50,7 +50,7 @@ async fn write(
     let patch = Patch::Apply(&service);
     let applied = api.patch(&key.name, &params, &patch).await?;
     tracing::info!(service = %key, "applied a Service");
-    let app_id = service.annotations().get(injector_core::APP_ID);
+    let app_id = service.annotations().get(trilby_model::APP_ID);
     let app_id = app_id.map_or("", String::as_str);
     if existing.is_some() {
         metrics.updated.count(app_id);
@@ -96,9 +96,9 @@ async fn delete(
 
 #[cfg(test)]
 mod tests {
-    use process::kubernetes::testing::{Script, answers};
     use rstest::rstest;
     use serde_json::Value;
+    use trilby_k8s::testing::{Script, answers};
 
     use super::*;
 

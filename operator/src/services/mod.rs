@@ -7,18 +7,17 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use futures::stream::{BoxStream, FuturesUnordered, StreamExt, select_all};
-use injector_core::shared::{Mode, Modes};
 use kube::Client;
-use operator_core::service::{Conflict, ServiceIndex, ServiceKey, WorkloadKind};
-use process::chain;
-use process::kubernetes::{Event, Events, WorkQueue};
-use reason::Reason;
-
-use apply::{Applied, apply};
-use watches::{Observed, watch};
+use trilby_diagnostics::Reason;
+use trilby_k8s::{Event, Events, WorkQueue};
+use trilby_model::shared::{Mode, Modes};
+use trilby_operator_core::service::{Conflict, ServiceIndex, ServiceKey, WorkloadKind};
+use trilby_runtime::chain;
 
 use crate::metrics::Metrics;
 use crate::object::reference;
+use apply::{Applied, apply};
+use watches::{Observed, watch};
 
 /// Plans that are carried out at once.
 const MAX_CONCURRENT: usize = 8;

@@ -1,16 +1,16 @@
 //! Watches workloads, Services and namespaces.
 
-use crds::ResourceType;
 use futures::stream::{BoxStream, StreamExt};
-use injector_core::shared::MODE;
 use k8s_openapi::api::core::v1::Service;
 use kube::api::ListParams;
 use kube::{Client, ResourceExt};
-use operator_core::service::{Workload, WorkloadKind};
-use process::kubernetes::{
+use serde_json::Value;
+use trilby_crds::ResourceType;
+use trilby_k8s::{
     Event, Object, is_forbidden, is_missing, scoped_api, watch_optional, watch_reduced,
 };
-use serde_json::Value;
+use trilby_model::shared::MODE;
+use trilby_operator_core::service::{Workload, WorkloadKind};
 
 use crate::object::api;
 

@@ -9,24 +9,24 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::stream::{Stream, StreamExt};
-use injector_core::APP_ID;
 use k8s_openapi::api::core::v1::Pod;
 use kube::Client;
 use kube::api::{ListParams, ObjectMeta, PartialObjectMeta};
-use operator_core::kind::Kind;
-use operator_core::resource::Resource;
-use operator_core::status::{
-    App, AppPod, Apps, StatusInputs, next_check, other_actor_stores, plan,
-};
-use process::BoxError;
-use process::kubernetes::{Event, WorkQueue, scoped_api, watch_reduced};
 use tokio::sync::mpsc::unbounded_channel;
 use tokio::time::{Instant, sleep};
+use trilby_k8s::{Event, WorkQueue, scoped_api, watch_reduced};
+use trilby_model::{APP_ID, Kind};
+use trilby_operator_core::{
+    resource::Resource,
+    status::{App, AppPod, Apps, StatusInputs, next_check, other_actor_stores, plan},
+};
+use trilby_runtime::BoxError;
 
 use crate::secrets::Secrets;
 use crate::store::{ResourceName, Stores};
-pub(crate) use templates::check_templates;
 use writer::StatusWriter;
+
+pub(crate) use templates::check_templates;
 
 /// How long the first list of pods is waited for before scopes are left open.
 const PODS_TIMEOUT: Duration = Duration::from_secs(10);
@@ -191,7 +191,7 @@ impl Controller {
             components: &components,
             apps: self.apps.as_ref(),
         };
-        let now = process::now();
+        let now = trilby_runtime::now();
         let Some(plan) = plan(resource, inputs, now) else {
             return Ok(next_check(resource, resource.conditions(), now));
         };

@@ -4,7 +4,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crds::ResourceType;
 use futures::future::{join_all, ready};
 use futures::stream::{self, Stream, StreamExt};
 use k8s_openapi::api::core::v1::ObjectReference;
@@ -12,11 +11,14 @@ use kube::api::ApiResource;
 use kube::runtime::controller::{self, Action, Config, Controller};
 use kube::runtime::watcher;
 use kube::{Client, Resource};
-use operator_core::service::WorkloadKind;
-use operator_core::template::{Template, TemplateProblem};
-use process::chain;
-use process::kubernetes::{Events, Object};
 use tokio::sync::mpsc::unbounded_channel;
+use trilby_crds::ResourceType;
+use trilby_k8s::{Events, Object};
+use trilby_operator_core::{
+    service::WorkloadKind,
+    template::{Template, TemplateProblem},
+};
+use trilby_runtime::chain;
 
 use crate::object::api;
 use crate::secrets::{SecretError, Secrets};

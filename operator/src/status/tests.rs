@@ -1,8 +1,8 @@
 use std::ops::Range;
 
-use faults::{ApiServer, Reaction};
 use rstest::rstest;
 use serde_json::{Value, json};
+use trilby_faults::{ApiServer, Reaction};
 
 use super::*;
 use crate::store::Store;

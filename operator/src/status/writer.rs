@@ -6,14 +6,12 @@ use std::time::Duration;
 
 use kube::Client;
 use kube::api::{Patch, PatchParams};
-use operator_core::kind::Kind;
-use operator_core::resource::Resource;
-use operator_core::service::FIELD_MANAGER;
-use operator_core::status::StatusPlan;
-use process::chain;
-use process::kubernetes::Events;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
+use trilby_k8s::Events;
+use trilby_model::Kind;
+use trilby_operator_core::{resource::Resource, service::FIELD_MANAGER, status::StatusPlan};
+use trilby_runtime::chain;
 
 use crate::object::api;
 use crate::secrets::CALL_INTERVAL;

@@ -14,14 +14,14 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{
 use kube::api::{ListParams, ObjectMeta, PartialObjectMeta, Patch, PatchParams, PostParams};
 use kube::core::Status;
 use kube::{Api, Client, Resource, ResourceExt};
-use operator_core::watchdog::{
-    Eviction, EvictionBackoff, PodPlan, SELECTOR, Schedule, plan, wants_sidecar,
-};
-use process::kubernetes::{Events, list, scoped_api};
-use process::{Backoff, chain};
-use reason::Reason;
 use serde_json::json;
 use tokio::time::{Instant, sleep, sleep_until};
+use trilby_diagnostics::Reason;
+use trilby_k8s::{Events, list, scoped_api};
+use trilby_operator_core::watchdog::{
+    Eviction, EvictionBackoff, PodPlan, SELECTOR, Schedule, plan, wants_sidecar,
+};
+use trilby_runtime::{Backoff, chain};
 
 use crate::Flags;
 use crate::object::reference;
@@ -256,7 +256,7 @@ fn note(name: &str, eviction: Eviction) -> String {
 }
 
 fn now() -> i64 {
-    process::now().as_second()
+    trilby_runtime::now().as_second()
 }
 
 #[cfg(test)]

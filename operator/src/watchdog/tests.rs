@@ -1,6 +1,6 @@
-use faults::{ApiServer, Reaction, Request};
 use rstest::rstest;
 use serde_json::Value;
+use trilby_faults::{ApiServer, Reaction, Request};
 
 use super::*;
 
@@ -43,7 +43,7 @@ fn watchdog(server: &ApiServer, evictions_per_minute: i64, labels_pods: bool) ->
         watch_interval: Schedule::Once,
         max_pod_restarts_per_minute: evictions_per_minute,
         watchdog_can_patch_pod_labels: labels_pods,
-        ..config::args::parse_from(["operator".into()]).unwrap()
+        ..trilby_config::args::parse_from(["operator".into()]).unwrap()
     };
     Watchdog::new(server.client(), "dapr-system".to_owned(), flags)
 }

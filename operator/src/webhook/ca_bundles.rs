@@ -1,13 +1,13 @@
 //! Tells the API server which trust anchors vouch for the webhooks, and where conversions are made.
 
-use identity::{TrustAnchors, keep_ca_bundle, webhook_patch};
 use k8s_openapi::api::admissionregistration::v1::ValidatingWebhookConfiguration;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::api::Patch;
 use kube::{Api, Client};
-use process::Target;
-use process::kubernetes::is_missing;
 use serde_json::{Value, json};
+use trilby_identity::TrustAnchors;
+use trilby_k8s::{is_missing, keep_ca_bundle, webhook_patch};
+use trilby_runtime::Target;
 
 /// The CRD of Subscriptions.
 const SUBSCRIPTIONS: &str = "subscriptions.dapr.io";
@@ -41,7 +41,7 @@ pub(crate) async fn update_validation(client: Client, anchors: TrustAnchors) {
 
 /// The place goes along: a CRD that was applied by hand has none, or that of another installation.
 fn conversion_patch(namespace: &str, bundle: &str) -> Patch<Value> {
-    let (name, path) = (crds::CONVERSION_SERVICE, "/convert");
+    let (name, path) = (trilby_crds::CONVERSION_SERVICE, "/convert");
     let service = json!({"namespace": namespace, "name": name, "path": path});
     let client_config = json!({"service": service, "caBundle": bundle});
     let conversion = json!({"webhook": {"clientConfig": client_config}});
@@ -52,9 +52,9 @@ fn conversion_patch(namespace: &str, bundle: &str) -> Patch<Value> {
 mod tests {
     use std::time::Duration;
 
-    use process::Health;
-    use process::kubernetes::testing::answers;
     use rstest::rstest;
+    use trilby_k8s::testing::answers;
+    use trilby_runtime::Health;
 
     use super::*;
 
@@ -69,7 +69,7 @@ mod tests {
     ) {
         let script = answers(move |_, _| (code, json!({"code": code})));
         let certified = rcgen::generate_simple_self_signed(vec!["root".into()]).unwrap();
-        let bundle = identity_core::TrustBundle::from_pem(certified.cert.pem()).unwrap();
+        let bundle = trilby_identity_core::TrustBundle::from_pem(certified.cert.pem()).unwrap();
         let (anchors, health) = (TrustAnchors::fixed(bundle).unwrap(), Health::default());
         let (namespace, ready) = ("elsewhere".to_owned(), health.target("webhook"));
         let updating = update_conversion(script.client(), namespace, anchors, ready);

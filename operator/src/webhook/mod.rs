@@ -12,15 +12,15 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use axum::routing::any;
 use axum::{Json, Router};
-use crds::conversion;
-use identity::tls::Clients;
-use identity::{Identity, Listener};
-use operator_core::validation;
-use process::kubernetes::Sanitizer;
 use serde_json::Value;
 use tokio_util::sync::CancellationToken;
+use trilby_crds::conversion;
+use trilby_identity::{Identity, Listener, tls::Clients};
+use trilby_k8s::Sanitizer;
+use trilby_operator_core::validation;
 
 use crate::store::Store;
+
 pub(crate) use ca_bundles::{update_conversion, update_validation};
 
 /// A list of Subscriptions is converted in one review: this is 10,000 with 3 KiB each, and
@@ -45,7 +45,7 @@ pub(crate) async fn serve(
     };
     let listener = listener.with_context(|| format!("listen for webhooks on {addresses:?}"))?;
     let (router, stopped) = (router(components), stopping.cancelled());
-    inbound::http::serve(listener, router, MAX_CONVERSION_BYTES, stopped).await;
+    trilby_net::http::serve(listener, router, MAX_CONVERSION_BYTES, stopped).await;
     Ok(())
 }
 
@@ -66,7 +66,7 @@ fn router(components: Option<Arc<Store>>) -> Router {
 
 fn answer(body: &[u8], decide: impl FnOnce(Value) -> Option<Value>) -> Response {
     let body = Sanitizer::default().sanitize(body);
-    if inbound::tree_exceeds(&body, MAX_TREE_BYTES) {
+    if trilby_net::tree_exceeds(&body, MAX_TREE_BYTES) {
         return StatusCode::PAYLOAD_TOO_LARGE.into_response();
     }
     match serde_json::from_slice(&body).ok().and_then(decide) {
@@ -79,10 +79,10 @@ fn answer(body: &[u8], decide: impl FnOnce(Value) -> Option<Value>) -> Response 
 mod tests {
     use axum::body::{Body, to_bytes};
     use axum::http::Request;
-    use operator_core::kind::Kind;
     use rstest::rstest;
     use serde_json::json;
     use tower::ServiceExt;
+    use trilby_model::Kind;
 
     use super::*;
 

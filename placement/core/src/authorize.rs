@@ -1,7 +1,7 @@
 //! Who may say what: the checks every inbound message passes, in the order Dapr makes them
 //! (`pkg/placement/internal/authorizer`).
 
-use identity_core::Workload;
+use trilby_identity_core::Workload;
 
 use crate::{
     host::{Host, Operation},
@@ -171,7 +171,7 @@ mod tests {
 
     fn workload(app_id: &str, namespace: &str) -> Client {
         let id = format!("spiffe://elsewhere/ns/{namespace}/{app_id}");
-        let id = id.parse::<identity_core::SpiffeId>().unwrap();
+        let id = id.parse::<trilby_identity_core::SpiffeId>().unwrap();
         Client::Workload(Workload::try_from(&id).unwrap())
     }
 

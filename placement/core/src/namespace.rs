@@ -39,7 +39,7 @@ use std::{
     time::Duration,
 };
 
-use config::GoDuration;
+use trilby_config::GoDuration;
 
 use self::{holds::Holds, members::Members, round::Round, warm_up::WarmUp};
 use crate::{

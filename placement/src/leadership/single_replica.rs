@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use placement_core::Peers;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
+use trilby_placement_core::Peers;
 
 use crate::{
     election::{ElectionHandle, Role},
@@ -84,7 +84,7 @@ mod tests {
 
     #[tokio::test]
     async fn leads_and_closes_connections() {
-        let port = faults::uptime::free_port();
+        let port = trilby_faults::uptime::free_port();
         let address = format!("127.0.0.1:{port}");
         let (election, stopping) = (election_handle(), CancellationToken::new());
         let (mut role, lease) = (election.role.subscribe(), election.lease.clone());

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use openraft::{Instant as _, ReadPolicy, ServerState, async_runtime::WatchReceiver, error::Fatal};
-use placement_core::Roster;
 use tokio::time::{Instant, sleep, timeout};
+use trilby_placement_core::Roster;
 
 use super::{
     HEARTBEAT_INTERVAL, QUORUM_TIMEOUT, RaftNode, ReplicasError, Types, VOTE_HOLDOFF,

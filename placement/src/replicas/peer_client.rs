@@ -3,7 +3,6 @@
 use std::{io, sync::Arc};
 
 use futures::{SinkExt, StreamExt};
-use identity::Socket;
 use openraft::{
     EmptyNode, RaftNetworkFactory, RaftNetworkV2,
     alias::{SnapshotOf, VoteOf},
@@ -14,10 +13,11 @@ use openraft::{
         TransferLeaderResponse, VoteRequest, VoteResponse,
     },
 };
-use placement_core::{Peers, Roster};
-use process::Health;
 use rustls::ClientConfig;
 use tokio::time::timeout;
+use trilby_identity::Socket;
+use trilby_placement_core::{Peers, Roster};
+use trilby_runtime::Health;
 
 use super::{
     HEARTBEAT_INTERVAL, Types,
@@ -127,7 +127,7 @@ impl PeerClient {
     async fn connect(&self, request: &Request) -> io::Result<Connection> {
         let directory = &self.clients.migration.directory;
         let address = directory.address(&self.target);
-        let socket = identity::dial(&address, self.clients.tls.as_ref()).await?;
+        let socket = trilby_identity::dial(&address, self.clients.tls.as_ref()).await?;
         let is_dapr = directory.is_dapr(&self.target);
         Ok(match request {
             Request::Append(_) if is_dapr => Connection::Dapr(DaprConnection::new(socket)),

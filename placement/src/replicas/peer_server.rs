@@ -3,8 +3,6 @@
 use std::{convert::Infallible, io, sync::Arc, time::Duration};
 
 use futures::{SinkExt, StreamExt};
-use identity::{Connection, Listener};
-use identity_core::SpiffeId;
 use openraft::{
     Snapshot,
     raft::{AppendEntriesRequest, AppendError, VoteRequest},
@@ -17,6 +15,8 @@ use tokio::{
     time::{Instant, timeout},
 };
 use tonic::transport::server::Connected;
+use trilby_identity::{Connection, Listener};
+use trilby_identity_core::SpiffeId;
 
 use super::{
     IDLE_TIMEOUT, RaftNode, Types,

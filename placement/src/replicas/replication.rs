@@ -63,9 +63,9 @@ async fn write_tables<W: Future<Output = Result<(), E>>, E>(
 mod tests {
     use std::{cell::RefCell, future::ready, sync::Arc};
 
-    use placement_core::Host;
     use tokio::time::timeout;
     use tokio_util::sync::CancellationToken;
+    use trilby_placement_core::Host;
 
     use super::*;
     use crate::{leader_lease::LeaderLease, send_queue::SendQueue, shared::test_config};

@@ -10,7 +10,7 @@ use openraft::{
     storage::{EntryResponder, RaftStateMachine},
 };
 use parking_lot::Mutex;
-use placement_core::Roster;
+use trilby_placement_core::Roster;
 
 use super::Types;
 

@@ -22,14 +22,6 @@ use axum::{body::Body, extract::ConnectInfo};
 use futures::{Stream, StreamExt};
 use http::StatusCode;
 use hyper_util::rt::TokioIo;
-use placement::{
-    Config, Gauges, Keepalive, LeaderLease, Namespaces, Role, Rpc, Sessions, Trusted, listen,
-    routes, serve,
-};
-use placement_core::Settings;
-use proto::placement::v1::{
-    Host, HostOperation, PlacementOrder, placement_client::PlacementClient,
-};
 use serde_json::Value;
 use tokio::{
     io::{AsyncRead, AsyncWrite, DuplexStream, duplex},
@@ -44,6 +36,14 @@ use tonic::{
     transport::{Channel, Endpoint, server::Connected},
 };
 use tower::{ServiceExt, service_fn};
+use trilby_placement::{
+    Config, Gauges, Keepalive, LeaderLease, Namespaces, Role, Rpc, Sessions, Trusted, listen,
+    routes, serve,
+};
+use trilby_placement_core::Settings;
+use trilby_proto::placement::v1::{
+    Host, HostOperation, PlacementOrder, placement_client::PlacementClient,
+};
 
 /// Longer than anything here takes, unless it fails.
 pub const TEST_TIMEOUT: Duration = Duration::from_secs(10);

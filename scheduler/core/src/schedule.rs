@@ -5,10 +5,11 @@ mod instant;
 
 use std::str::FromStr;
 
-use config::{GoDuration, duration::DurationError};
 use jiff::{SignedDuration, Timestamp};
+use trilby_config::{GoDuration, duration::DurationError};
 
 use self::cron::Cron;
+
 pub use self::{
     cron::FieldError,
     instant::{InstantError, instant},

@@ -2,12 +2,12 @@
 
 use std::{sync::Arc, time::Duration};
 
-use inbound::{Quota, Share};
 use parking_lot::Mutex;
-use process::kubernetes::PodEvents;
-use scheduler_core::{RateLimiter, Usage, name::namespace_and_target, usage::Exceeded};
 use tokio::time::{Instant, sleep, timeout};
 use tonic::Status;
+use trilby_k8s::PodEvents;
+use trilby_net::{Quota, Share};
+use trilby_scheduler_core::{RateLimiter, Usage, name::namespace_and_target, usage::Exceeded};
 
 use crate::{
     events,
@@ -280,7 +280,7 @@ mod tests {
 
     /// The default budgets of one of three replicas with mTLS.
     fn budgets() -> Budgets {
-        let flags: Flags = config::args::parse_from(["scheduler".into()]).unwrap();
+        let flags: Flags = trilby_config::args::parse_from(["scheduler".into()]).unwrap();
         let (_, hosts) = watch::channel(Some(vec![String::new(); 3]));
         let limits = flags.limits.limits(true);
         Budgets::new(limits, Arc::default(), hosts, PodEvents::default())

@@ -1,10 +1,10 @@
 //! Who calls, and what of: sidecars speak for their own app alone.
 
-use identity::Peer;
-use identity_core::{SpiffeId, Workload};
-use proto::scheduler::v1::{JobMetadata, job_target_metadata::Type};
-use scheduler_core::Subscription;
 use tonic::{Extensions, Status};
+use trilby_identity_core::{SpiffeId, Workload};
+use trilby_net::Peer;
+use trilby_proto::scheduler::v1::{JobMetadata, job_target_metadata::Type};
+use trilby_scheduler_core::Subscription;
 
 /// What the actor types of workflows begin with, before `<namespace>.<app ID>.`.
 const INTERNAL: &str = "dapr.internal.";
@@ -103,9 +103,9 @@ fn workload(id: &SpiffeId) -> Option<Workload> {
 
 #[cfg(test)]
 mod tests {
-    use proto::scheduler::v1::{JobTargetMetadata, TargetActorReminder};
     use rstest::rstest;
     use tonic::Code;
+    use trilby_proto::scheduler::v1::{JobTargetMetadata, TargetActorReminder};
 
     use super::*;
 

@@ -1,19 +1,19 @@
 //! Between what sidecars send and what is stored. Both have messages of their own for the same data.
 
-use process::BoxError;
 use prost::{DecodeError, Message};
 use prost_types::Any;
-use proto::scheduler::v1::{
+use tonic::Status;
+use trilby_proto::scheduler::v1::{
     ConcurrencyLimit, Job, JobMetadata, JobTargetType, NamedJob, WatchJobsRequestInitial,
     WatchJobsResponse, concurrency_limit::Target, job_target_metadata::Type,
 };
-use scheduler_core::{
+use trilby_runtime::BoxError;
+use trilby_scheduler_core::{
     Spec, Subscription,
     engine::{Delivery, JobError},
     name, record,
     streams::{Limit, TargetType},
 };
-use tonic::Status;
 
 /// The same data as another message with the same field numbers.
 pub(super) fn convert<M: Message + Default>(message: &impl Message) -> Result<M, DecodeError> {

@@ -10,27 +10,26 @@ use std::{sync::Arc, time::Duration};
 
 use async_stream::stream;
 use futures::{StreamExt, stream::BoxStream};
-use identity::holding;
 use jiff::Timestamp;
 use prost::Message;
-use proto::scheduler::v1::{
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
+use tonic::{Request, Response, Status, Streaming};
+use trilby_net::holding;
+use trilby_proto::scheduler::v1::{
     DeleteByMetadataRequest, DeleteByMetadataResponse, DeleteByNamePrefixRequest,
     DeleteByNamePrefixResponse, DeleteJobRequest, DeleteJobResponse, GetJobRequest, GetJobResponse,
     Host, JobMetadata, ListJobsRequest, ListJobsResponse, ScheduleJobRequest, ScheduleJobResponse,
     WatchHostsRequest, WatchHostsResponse, WatchJobsRequest, WatchJobsResponse,
     scheduler_server::Scheduler,
 };
-use scheduler_core::{
+use trilby_scheduler_core::{
     commit_queue::may_share_revision,
     name::{self, JOBS},
     record,
     streams::TargetType,
 };
-use tokio::time::timeout;
-use tokio_util::sync::CancellationToken;
-use tonic::{Request, Response, Status, Streaming};
 
-pub(crate) use self::budgets::Budgets;
 use self::{
     budgets::Refusal,
     caller::Caller,
@@ -44,6 +43,8 @@ use crate::{
     metrics::{Metrics, SidecarError},
     writer::Commit,
 };
+
+pub(crate) use self::budgets::Budgets;
 
 /// A replica that has been without the others for so long sends sidecars to them. When all start,
 /// or one takes over, they agree sooner.

@@ -1,19 +1,19 @@
 //! No rpc does anything for who speaks for another app.
 
 use bytes::{BufMut, BytesMut};
-use identity::Peer;
-use process::kubernetes::PodEvents;
-use proto::scheduler::v1::{
+use rstest::rstest;
+use tokio::sync::watch;
+use tonic::{Code, body::Body};
+use tower::ServiceExt;
+use trilby_k8s::PodEvents;
+use trilby_net::Peer;
+use trilby_proto::scheduler::v1::{
     ConcurrencyLimit, ConcurrencyLimitActor, DeleteByMetadataRequest, DeleteByNamePrefixRequest,
     DeleteJobRequest, GetJobRequest, Job, JobMetadata, JobTargetMetadata, ListJobsRequest,
     ScheduleJobRequest, TargetActorReminder, TargetJob, WatchJobsRequest, WatchJobsRequestInitial,
     concurrency_limit::Target, job_target_metadata::Type, scheduler_server::SchedulerServer,
     watch_jobs_request::WatchJobRequestType,
 };
-use rstest::rstest;
-use tokio::sync::watch;
-use tonic::{Code, body::Body};
-use tower::ServiceExt;
 
 use super::*;
 use crate::{
@@ -81,7 +81,7 @@ fn api(hosts: &watch::Sender<Option<Vec<String>>>) -> Api {
     let (_, writer) = Writer::new(etcd.clone(), group_commit, &events, 1);
     let stopping = CancellationToken::new();
     let arguments = ["scheduler", "--namespace-space-quota=1Ki"].map(Into::into);
-    let flags: Flags = config::args::parse_from(arguments).unwrap();
+    let flags: Flags = trilby_config::args::parse_from(arguments).unwrap();
     let limits = flags.limits.limits(true);
     Api::new(
         JobStore::new(etcd, writer, None, None),

@@ -2,15 +2,15 @@
 
 use async_stream::try_stream;
 use futures::Stream;
-use inbound::{Quota, Share};
 use prost::Message;
-use proto::scheduler::v1::{
+use tokio_util::sync::CancellationToken;
+use tonic::{Status, Streaming};
+use trilby_net::{Quota, Share};
+use trilby_proto::scheduler::v1::{
     WatchJobsRequest, WatchJobsRequestResult, WatchJobsRequestResultStatus, WatchJobsResponse,
     watch_jobs_request::WatchJobRequestType,
 };
-use scheduler_core::Outcome;
-use tokio_util::sync::CancellationToken;
-use tonic::{Status, Streaming};
+use trilby_scheduler_core::Outcome;
 
 use super::{
     caller::Caller,

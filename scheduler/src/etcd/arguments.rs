@@ -209,7 +209,7 @@ mod tests {
 
     fn of(args: &[&str], identity: Option<&Path>) -> Result<Vec<String>, ClusterError> {
         let args = ["scheduler"].iter().chain(args).map(Into::into);
-        let flags: Flags = config::args::parse_from(args).unwrap();
+        let flags: Flags = trilby_config::args::parse_from(args).unwrap();
         arguments(&flags, Path::new("/data"), identity)
     }
 

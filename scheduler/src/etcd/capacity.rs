@@ -3,10 +3,10 @@
 use std::{path::PathBuf, sync::Arc};
 
 use parking_lot::Mutex;
-use proto::etcd::StatusRequest;
-use scheduler_core::maintenance::{Estimate, Limits, Sample, padding};
 use tokio::{sync::mpsc, time::Instant};
 use tonic::Status;
+use trilby_proto::etcd::StatusRequest;
+use trilby_scheduler_core::maintenance::{Estimate, Limits, Sample, padding};
 
 use super::Client;
 use crate::flags::EtcdFlags;

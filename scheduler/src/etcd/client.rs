@@ -12,18 +12,18 @@ use std::{
 
 use bytes::Bytes;
 use futures::FutureExt;
-use process::Backoff;
-use proto::etcd::{
-    KeyValue, RangeRequest, RangeResponse, RequestOp, ResponseHeader, TxnRequest, TxnResponse,
-    kv_client::KvClient, maintenance_client::MaintenanceClient,
-};
-use scheduler_store::Handle;
 use tokio::time::timeout;
 use tonic::{
     Code, Response, Status,
     service::interceptor::InterceptedService,
     transport::{Channel, ClientTlsConfig, Endpoint},
 };
+use trilby_proto::etcd::{
+    KeyValue, RangeRequest, RangeResponse, RequestOp, ResponseHeader, TxnRequest, TxnResponse,
+    kv_client::KvClient, maintenance_client::MaintenanceClient,
+};
+use trilby_runtime::Backoff;
+use trilby_scheduler_store::Handle;
 
 use super::{
     credentials::{Authenticated, Credentials},
@@ -332,14 +332,14 @@ fn endpoint(url: &str, tls: Option<ClientTlsConfig>) -> Result<Endpoint, tonic::
 mod tests {
     use std::sync::atomic::{AtomicU32, Ordering};
 
-    use identity::Listener;
-    use proto::etcd::{
+    use tokio::time::Instant;
+    use tonic::{Request, transport::Server};
+    use trilby_identity::Listener;
+    use trilby_proto::etcd::{
         CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest,
         PutResponse,
         kv_server::{Kv, KvServer},
     };
-    use tokio::time::Instant;
-    use tonic::{Request, transport::Server};
 
     use super::*;
 

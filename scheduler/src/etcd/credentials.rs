@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use parking_lot::RwLock;
-use proto::etcd::{AuthenticateRequest, auth_client::AuthClient};
 use tonic::{
     Code, Request, Status,
     metadata::{Ascii, MetadataValue},
     service::{Interceptor, interceptor::InterceptedService},
     transport::Channel,
 };
+use trilby_proto::etcd::{AuthenticateRequest, auth_client::AuthClient};
 
 /// What etcd says if it wants no credentials.
 const NOT_ENABLED: &str = "etcdserver: authentication is not enabled";

@@ -4,12 +4,12 @@
 
 use std::time::Duration;
 
-use proto::etcd::{
+use tokio::time::timeout;
+use tonic::{Code, Status};
+use trilby_proto::etcd::{
     DefragmentRequest, MemberListRequest, MoveLeaderRequest, StatusRequest, StatusResponse,
     cluster_client::ClusterClient,
 };
-use tokio::time::timeout;
-use tonic::{Code, Status};
 
 use super::{Client, Lease};
 

@@ -5,7 +5,7 @@
 //! that has finished or was deleted. Every write of a job therefore also requires that the fence
 //! key is unmodified. A resend and a change of replicas modify it.
 
-use proto::etcd::{Compare, RequestOp, TxnRequest, TxnResponse, response_op::Response};
+use trilby_proto::etcd::{Compare, RequestOp, TxnRequest, TxnResponse, response_op::Response};
 
 use super::request::{get, put_despite_alarm, unmodified_since};
 

@@ -3,11 +3,11 @@
 use std::{convert::Infallible, future::pending, io};
 
 use anyhow::{Context, Result, ensure};
-use identity::Listener;
-use process::Target;
-use scheduler_store::{ServeError, Store, serve, serve_unix};
 use tokio::{net::UnixListener, sync::watch};
 use tokio_util::sync::CancellationToken;
+use trilby_identity::Listener;
+use trilby_runtime::Target;
+use trilby_scheduler_store::{ServeError, Store, serve, serve_unix};
 
 use super::{Client, data_dir, socket};
 use crate::flags::{EtcdFlags, Flags};
@@ -106,13 +106,13 @@ async fn listen(flags: &EtcdFlags) -> Result<(ApiListener, String)> {
 /// Listens where `dapr scheduler` looks for etcd. If somebody else is there, all but that command works.
 async fn listen_tcp(flags: &EtcdFlags) -> Result<Listener> {
     let (host, port) = (&flags.etcd_client_listen_address, flags.etcd_client_port);
-    match Listener::bind(&config::listen::addresses(host, port)?, None).await {
+    match Listener::bind(&trilby_config::listen::addresses(host, port)?, None).await {
         Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
             tracing::warn!(
                 port,
                 "`dapr scheduler` can't show the jobs: its port is taken, as `ss -ltnp` shows"
             );
-            let any = config::listen::addresses(host, 0)?;
+            let any = trilby_config::listen::addresses(host, 0)?;
             Listener::bind(&any, None).await
         }
         bound => bound,

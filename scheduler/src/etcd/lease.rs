@@ -3,12 +3,12 @@
 use std::{pin::pin, time::Duration};
 
 use futures::stream;
-use proto::etcd::{
+use tokio::time::{Instant, sleep, timeout};
+use tonic::Status;
+use trilby_proto::etcd::{
     KeyValue, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest,
     lease_client::LeaseClient,
 };
-use tokio::time::{Instant, sleep, timeout};
-use tonic::Status;
 
 use super::{Client, credentials::Authenticated};
 

@@ -3,11 +3,12 @@
 use std::{convert::Infallible, future::pending, time::Duration};
 
 use futures::{StreamExt, stream};
-use process::{Target, kubernetes::PodEvents};
-use proto::etcd::{AlarmRequest, AlarmType, CompactionRequest, alarm_request::AlarmAction};
-use scheduler_core::maintenance::Planner;
 use tokio::{sync::mpsc, time::sleep};
 use tonic::{Code, Status};
+use trilby_k8s::PodEvents;
+use trilby_proto::etcd::{AlarmRequest, AlarmType, CompactionRequest, alarm_request::AlarmAction};
+use trilby_runtime::Target;
+use trilby_scheduler_core::maintenance::Planner;
 
 use super::{
     Capacity, Client,
@@ -171,7 +172,7 @@ impl Caretaker {
     }
 }
 
-/// Appends one empty Raft log entry per message. See [`scheduler_core::maintenance::padding`].
+/// Appends one empty Raft log entry per message. See [`trilby_scheduler_core::maintenance::padding`].
 async fn pad_log(etcd: &Client, mut padding: mpsc::Receiver<()>) -> Infallible {
     let entries = stream::poll_fn(|context| padding.poll_recv(context));
     let append = |()| async {

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use process::kubernetes::PodEvents;
-use proto::etcd::{
+use tokio::time::sleep;
+use tonic::{Request, Status};
+use trilby_k8s::PodEvents;
+use trilby_proto::etcd::{
     Member, MemberAddRequest, MemberListRequest, MemberPromoteRequest, MemberRemoveRequest,
     RangeRequest, StatusRequest, cluster_client::ClusterClient, kv_client::KvClient,
 };
-use scheduler_core::name::LEADERSHIP;
-use tokio::time::sleep;
-use tonic::{Request, Status};
+use trilby_scheduler_core::name::LEADERSHIP;
 
 use super::{Client, credentials::Authenticated, request::end};
 

@@ -7,9 +7,9 @@ use bytes::Bytes;
 use http::{Request, Response, header::HOST};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
-use identity::{http_get, read_body};
-use process::BoxError;
 use tokio::{net::UnixStream, time::timeout};
+use trilby_net::{http_get, read_body};
+use trilby_runtime::BoxError;
 
 use super::socket;
 

@@ -1,9 +1,9 @@
 //! Reads all keys with a prefix, one page at a time.
 
 use bytes::Bytes;
-use proto::etcd::{KeyValue, RangeRequest, RangeResponse};
-use scheduler_core::pagination::{PageSummary, Paginator};
 use tonic::{Code, Status};
+use trilby_proto::etcd::{KeyValue, RangeRequest, RangeResponse};
+use trilby_scheduler_core::pagination::{PageSummary, Paginator};
 
 use super::Client;
 

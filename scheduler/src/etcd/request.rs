@@ -1,14 +1,14 @@
 //! The parts of etcd's transactions.
 
 use bytes::Bytes;
-use proto::etcd::{
+use trilby_proto::etcd::{
     Compare, DeleteRangeRequest, KeyValue, PutRequest, RangeRequest, RequestOp, ResponseOp,
     TxnRequest, TxnResponse,
     compare::{CompareResult, CompareTarget, TargetUnion},
     request_op::Request,
     response_op::Response,
 };
-use scheduler_core::pagination::prefix_end;
+use trilby_scheduler_core::pagination::prefix_end;
 
 /// What a key must be like for a transaction to happen.
 pub(crate) fn expect(key: impl Into<Bytes>, is: TargetUnion) -> Compare {

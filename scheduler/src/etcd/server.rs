@@ -9,14 +9,15 @@ use std::{
     time::Duration,
 };
 
-use process::{Backoff, Target, kubernetes::PodEvents};
-use proto::etcd::{StatusRequest, StatusResponse};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::{
     process::{Child, Command},
     time::{sleep, timeout},
 };
 use tokio_util::sync::CancellationToken;
+use trilby_k8s::PodEvents;
+use trilby_proto::etcd::{StatusRequest, StatusResponse};
+use trilby_runtime::{Backoff, Target};
 
 use super::{
     Client, ClusterError, Credentials,
@@ -302,7 +303,7 @@ impl Server {
 /// The two processes share one container. If each used all cores, much of their CPU time would go
 /// into waking idle threads (docs/adr/0018).
 pub(crate) fn half_of_cores() -> usize {
-    process::cores().div_ceil(2)
+    trilby_runtime::cores().div_ceil(2)
 }
 
 fn program() -> Result<PathBuf, ServerError> {

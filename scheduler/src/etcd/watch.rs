@@ -3,12 +3,12 @@
 use std::convert::Infallible;
 
 use futures::{FutureExt, StreamExt, stream, stream::BoxStream};
-use proto::etcd::{
+use tokio::sync::oneshot;
+use tonic::Status;
+use trilby_proto::etcd::{
     Event, WatchCreateRequest, WatchRequest, WatchResponse, watch_client::WatchClient,
     watch_request::RequestUnion,
 };
-use tokio::sync::oneshot;
-use tonic::Status;
 
 use super::{Client, request::end};
 

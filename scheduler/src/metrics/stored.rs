@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, fmt, sync::Arc};
 
 use parking_lot::Mutex;
 use prometheus_client::{collector::Collector, encoding::DescriptorEncoder, metrics::MetricType};
-use scheduler_core::{
+use trilby_scheduler_core::{
     engine::{JobState, Summary},
     name::namespace_and_target,
     streams::TargetType,

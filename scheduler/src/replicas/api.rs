@@ -2,12 +2,13 @@
 
 use std::path::PathBuf;
 
-use identity::{Identity, Peer};
-use proto::replicas::v1::{
+use tonic::{Request, Response, Status};
+use trilby_identity::Identity;
+use trilby_net::Peer;
+use trilby_proto::replicas::v1::{
     JoinRequest, JoinResponse, ListPeersRequest, ListPeersResponse,
     replicas_server::{Replicas, ReplicasServer},
 };
-use tonic::{Request, Response, Status};
 
 use super::Topology;
 use crate::{

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use process::Backoff;
-use proto::replicas::v1::{JoinRequest, JoinResponse};
 use tokio::time::{Instant, timeout};
 use tonic::{Code, Status};
+use trilby_proto::replicas::v1::{JoinRequest, JoinResponse};
+use trilby_runtime::Backoff;
 
 use super::Topology;
 use crate::etcd::{Peer, report_failure};

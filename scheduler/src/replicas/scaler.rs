@@ -8,10 +8,10 @@ use std::{convert::Infallible, time::Duration};
 use anyhow::{Context, Result, ensure};
 use futures::future::join_all;
 use http::Uri;
-use process::chain;
-use proto::{etcd::Member, replicas::v1::ListPeersRequest};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
+use trilby_proto::{etcd::Member, replicas::v1::ListPeersRequest};
+use trilby_runtime::chain;
 
 use super::{Topology, stateful_set::StatefulSet};
 use crate::etcd::{Client, Members, Peer, has_started, is_at, label, report_failure};

@@ -1,8 +1,8 @@
 //! The etcd operations that store the progress of a job.
 
 use prost::Message;
-use proto::etcd::{RequestOp, ResponseOp, TxnRequest, compare::TargetUnion};
-use scheduler_core::{
+use trilby_proto::etcd::{RequestOp, ResponseOp, TxnRequest, compare::TargetUnion};
+use trilby_scheduler_core::{
     Write, WriteResult,
     engine::Change,
     name::{COUNTERS, JOBS},
@@ -54,7 +54,7 @@ pub(super) fn result(response: ResponseOp, revision: i64) -> WriteResult {
 
 #[cfg(test)]
 mod tests {
-    use scheduler_core::{Version, record::Counter};
+    use trilby_scheduler_core::{Version, record::Counter};
 
     use super::*;
     use crate::etcd::{Client, with_test_store};

@@ -1,9 +1,9 @@
 use std::collections::HashSet;
 
 use futures::{FutureExt, future::join_all};
-use process::kubernetes::PodEvents;
-use proto::etcd::KeyValue;
-use scheduler_core::name::JOBS;
+use trilby_k8s::PodEvents;
+use trilby_proto::etcd::KeyValue;
+use trilby_scheduler_core::name::JOBS;
 
 use super::*;
 use crate::{

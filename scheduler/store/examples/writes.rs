@@ -6,9 +6,9 @@
 use std::{env, error::Error, time::Duration};
 
 use futures::future::try_join_all;
-use proto::etcd::{PutRequest, kv_client::KvClient};
 use tokio::time::Instant;
 use tonic::{Status, transport::Channel};
+use trilby_proto::etcd::{PutRequest, kv_client::KvClient};
 
 const TIME: Duration = Duration::from_secs(5);
 /// Of a job with little data.

@@ -1,8 +1,8 @@
 //! Access to the store from the same process, without gRPC.
 
 use futures::{StreamExt, stream::BoxStream};
-use proto::etcd::{TxnRequest, TxnResponse, WatchCreateRequest, WatchResponse};
 use tonic::Status;
+use trilby_proto::etcd::{TxnRequest, TxnResponse, WatchCreateRequest, WatchResponse};
 
 use crate::{store::Requests, watch::responses};
 

@@ -1,6 +1,6 @@
 //! The header of answers: who answers, and at which revision.
 
-use proto::etcd::ResponseHeader;
+use trilby_proto::etcd::ResponseHeader;
 
 /// There is one member, who leads.
 pub(crate) const MEMBER: u64 = 1;

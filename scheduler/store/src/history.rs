@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
-use proto::etcd::{Event, KeyValue};
+use trilby_proto::etcd::{Event, KeyValue};
 
 use crate::error::Error;
 

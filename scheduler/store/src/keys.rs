@@ -6,11 +6,11 @@ use std::{
 };
 
 use bytes::Bytes;
-use proto::etcd::{
+use redb::{ReadableTable, TableDefinition};
+use trilby_proto::etcd::{
     KeyValue, RangeRequest, RangeResponse,
     range_request::{SortOrder, SortTarget},
 };
-use redb::{ReadableTable, TableDefinition};
 
 use crate::error::Error;
 

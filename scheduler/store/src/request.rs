@@ -1,6 +1,6 @@
 //! What is refused without a look at the keys, as in etcd's `v3rpc/key.go`.
 
-use proto::etcd::{RequestOp, TxnRequest, request_op::Request};
+use trilby_proto::etcd::{RequestOp, TxnRequest, request_op::Request};
 
 use crate::error::Error;
 

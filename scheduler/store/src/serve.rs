@@ -3,11 +3,6 @@
 use std::{convert::Infallible, io, time::Duration};
 
 use futures::{Stream, stream};
-use identity::{CallLimit, Listener};
-use proto::etcd::{
-    kv_server::KvServer, lease_server::LeaseServer, maintenance_server::MaintenanceServer,
-    watch_server::WatchServer,
-};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::UnixListener,
@@ -16,6 +11,12 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 use tonic::transport::server::Connected;
+use trilby_identity::Listener;
+use trilby_net::CallLimit;
+use trilby_proto::etcd::{
+    kv_server::KvServer, lease_server::LeaseServer, maintenance_server::MaintenanceServer,
+    watch_server::WatchServer,
+};
 
 use crate::{
     api::Api,
@@ -89,7 +90,7 @@ async fn serve_incoming<Io: AsyncRead + AsyncWrite + Connected + Unpin + Send + 
         stopping: stopping.clone(),
     };
     let kv = KvServer::new(api.clone()).max_decoding_message_size(MAX_REQUEST);
-    let server = identity::grpc(CallLimit::new(MAX_CALLS, CALL_TIMEOUT))
+    let server = trilby_net::grpc(CallLimit::new(MAX_CALLS, CALL_TIMEOUT))
         .initial_stream_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW)
         .max_concurrent_streams(None::<u32>)

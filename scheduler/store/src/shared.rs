@@ -3,9 +3,9 @@
 use std::{collections::BTreeMap, mem, sync::Arc};
 
 use parking_lot::{MappedRwLockReadGuard, Mutex, RwLock, RwLockReadGuard};
-use proto::etcd::{RangeRequest, RangeResponse, ResponseHeader};
 use redb::{CompactionMode, Database, ReadableDatabase, ReadableTable, TableDefinition};
 use tokio::sync::watch;
+use trilby_proto::etcd::{RangeRequest, RangeResponse, ResponseHeader};
 
 use crate::{
     error::Error,

@@ -10,12 +10,12 @@ use std::{
     time::Instant,
 };
 
-use proto::etcd::{TxnRequest, TxnResponse};
 use redb::{Builder, Database, ReadableTable, ReadableTableMetadata};
 use tokio::{
     sync::{mpsc, oneshot, watch},
     task::spawn_blocking,
 };
+use trilby_proto::etcd::{TxnRequest, TxnResponse};
 
 use crate::{
     error::{Error, OpenError},

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, HashSet, VecDeque};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use proto::etcd::{
+use redb::{Table, TableDefinition, WriteTransaction};
+use trilby_proto::etcd::{
     Compare, DeleteRangeRequest, DeleteRangeResponse, Event, KeyValue, PutRequest, PutResponse,
     RangeRequest, RangeResponse, ResponseOp, TxnRequest, TxnResponse,
     compare::{CompareResult, TargetUnion},
@@ -12,7 +13,6 @@ use proto::etcd::{
     request_op::Request,
     response_op::Response,
 };
-use redb::{Table, TableDefinition, WriteTransaction};
 
 use crate::{
     error::Error,

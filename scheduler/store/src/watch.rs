@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use async_stream::stream;
 use futures::Stream;
-use proto::etcd::{Event, WatchCreateRequest, WatchResponse};
+use trilby_proto::etcd::{Event, WatchCreateRequest, WatchResponse};
 
 use crate::{
     header::header,

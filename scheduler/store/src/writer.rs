@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use prost::Message;
-use proto::etcd::TxnResponse;
 use tokio::sync::{mpsc, oneshot};
+use trilby_proto::etcd::TxnResponse;
 
 use crate::{
     error::Error,

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use proto::scheduler::v1::{
-    DeleteByNamePrefixRequest, Job, ScheduleJobRequest, scheduler_client::SchedulerClient,
-};
 use rstest::rstest;
 use tokio::time::{sleep, timeout};
 use tonic::{Code, transport::Channel};
+use trilby_proto::scheduler::v1::{
+    DeleteByNamePrefixRequest, Job, ScheduleJobRequest, scheduler_client::SchedulerClient,
+};
 
 use crate::{
     replica::{DEADLINE, Replica},

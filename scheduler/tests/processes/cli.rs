@@ -7,8 +7,8 @@ use std::{
     process::{self, Command},
 };
 
-use cluster::{Group, Progress, Tools};
 use tempfile::TempDir;
+use trilby_cluster::{Group, Progress, Tools};
 
 use crate::{
     replica::{DEADLINE, Replica},

@@ -2,8 +2,8 @@
 
 use std::net::TcpStream;
 
-use cluster::free_ports;
 use rstest::rstest;
+use trilby_cluster::free_ports;
 
 use crate::{
     replica::{Replica, http},

@@ -8,13 +8,13 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use proto::scheduler::v1::scheduler_client::SchedulerClient;
 use rand::random_range;
 use tokio::{
     task::JoinSet,
     time::{Instant, sleep, timeout},
 };
 use tonic::transport::Endpoint;
+use trilby_proto::scheduler::v1::scheduler_client::SchedulerClient;
 
 use crate::{
     replica::{DEADLINE, Replica},

@@ -3,10 +3,10 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use futures::future::join_all;
-use proto::scheduler::v1::{ListJobsRequest, scheduler_client::SchedulerClient};
 use rand::random_range;
 use tokio::time::sleep;
 use tonic::transport::Channel;
+use trilby_proto::scheduler::v1::{ListJobsRequest, scheduler_client::SchedulerClient};
 
 use crate::{
     replica::Replica,

@@ -20,12 +20,13 @@ mod sidecar;
 
 use std::{collections::BTreeSet, time::Duration};
 
-use proto::scheduler::v1::{DeleteJobRequest, GetJobRequest, Job, ListJobsRequest};
-use replica::{DEADLINE, Replica};
 use rstest::rstest;
-use sidecar::{Jobs, job, later, metadata};
 use tokio::time::{sleep, timeout};
 use tonic::Code;
+use trilby_proto::scheduler::v1::{DeleteJobRequest, GetJobRequest, Job, ListJobsRequest};
+
+use replica::{DEADLINE, Replica};
+use sidecar::{Jobs, job, later, metadata};
 
 #[rstest]
 #[case::etcd(&[])]

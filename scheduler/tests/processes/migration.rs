@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use futures::future::try_join_all;
-use proto::scheduler::v1::{DeleteJobRequest, GetJobRequest, ListJobsRequest};
 use tokio::time::{sleep, timeout};
 use tonic::Code;
+use trilby_proto::scheduler::v1::{DeleteJobRequest, GetJobRequest, ListJobsRequest};
 
 use crate::{
     replica::{DEADLINE, Replica},

@@ -7,8 +7,6 @@ use std::{
     time::Duration,
 };
 
-use cluster::{Group, Progress, Tools, free_ports, output};
-use proto::scheduler::v1::{WatchHostsRequest, scheduler_client::SchedulerClient};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 use tokio::{
@@ -17,6 +15,8 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 use tonic::transport::{Channel, Endpoint};
+use trilby_cluster::{Group, Progress, Tools, free_ports, output};
+use trilby_proto::scheduler::v1::{WatchHostsRequest, scheduler_client::SchedulerClient};
 
 /// Longer than any of this takes on a machine under load.
 pub(crate) const DEADLINE: Duration = Duration::from_mins(1);

@@ -2,12 +2,12 @@
 
 use std::collections::HashSet;
 
-use cluster::free_ports;
 use futures::future::try_join_all;
-use proto::etcd::{RangeRequest, kv_client::KvClient};
-use scheduler_core::{name::JOBS, pagination::prefix_end};
 use tokio::time::{Duration, sleep, timeout};
 use tonic::transport::Endpoint;
+use trilby_cluster::free_ports;
+use trilby_proto::etcd::{RangeRequest, kv_client::KvClient};
+use trilby_scheduler_core::{name::JOBS, pagination::prefix_end};
 
 use crate::{
     replica::{DEADLINE, Replica},

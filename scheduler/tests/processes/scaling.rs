@@ -2,18 +2,18 @@
 
 use std::{fs, net::IpAddr, ops::Range, sync::Arc, time::Duration};
 
-use cluster::free_ports;
-use faults::{ApiServer, Authority, Sentry};
-use identity::{Identity, tls};
-use proto::{
-    etcd::{Member, MemberListRequest, cluster_client::ClusterClient},
-    replicas::v1::{JoinRequest, ListPeersRequest, replicas_client::ReplicasClient},
-    scheduler::v1::{ListJobsRequest, scheduler_client::SchedulerClient},
-};
 use serde_json::json;
 use tempfile::TempDir;
 use tokio::time::{sleep, timeout};
 use tonic::{Code, transport::Channel};
+use trilby_cluster::free_ports;
+use trilby_faults::{ApiServer, Authority, Sentry};
+use trilby_identity::{Identity, tls};
+use trilby_proto::{
+    etcd::{Member, MemberListRequest, cluster_client::ClusterClient},
+    replicas::v1::{JoinRequest, ListPeersRequest, replicas_client::ReplicasClient},
+    scheduler::v1::{ListJobsRequest, scheduler_client::SchedulerClient},
+};
 
 use crate::{
     replica::{DEADLINE, Replica},
@@ -57,7 +57,7 @@ async fn eventually<T>(what: &str, mut check: impl AsyncFnMut() -> Option<T>) ->
 
 impl Deployment {
     async fn new() -> Self {
-        identity::install_crypto_provider();
+        trilby_identity::install_crypto_provider();
         let authority = Arc::new(Authority::new().with_addresses((0..MAX).map(host)));
         let (id, life) = (spiffe_id("dapr-sentry"), Duration::from_hours(1));
         let sentry = Sentry::start(Arc::clone(&authority), &id, life, 0).await;
@@ -189,7 +189,7 @@ impl Deployment {
         let tls = tls::client(Some(&identity), &self.authority.anchors(), server).unwrap();
         let address = format!("{}:{}", host(index), self.port);
         let connect = async || {
-            let channel = identity::channel(&address, Some(Arc::clone(&tls)), DEADLINE);
+            let channel = trilby_identity::channel(&address, Some(Arc::clone(&tls)), DEADLINE);
             channel.await.ok()
         };
         eventually("the replica listens", connect).await

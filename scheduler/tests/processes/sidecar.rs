@@ -1,14 +1,14 @@
 //! What a sidecar does: it schedules, and takes jobs.
 
 use prost_types::Any;
-use proto::scheduler::v1::{
+use tokio::{sync::mpsc, time::timeout};
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::{Status, Streaming, transport::Channel};
+use trilby_proto::scheduler::v1::{
     Job, JobMetadata, JobTargetMetadata, ScheduleJobRequest, TargetJob, WatchJobsRequest,
     WatchJobsRequestInitial, WatchJobsRequestResult, WatchJobsResponse, job_target_metadata::Type,
     scheduler_client::SchedulerClient, watch_jobs_request::WatchJobRequestType,
 };
-use tokio::{sync::mpsc, time::timeout};
-use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Status, Streaming, transport::Channel};
 
 use crate::replica::{DEADLINE, Replica};
 

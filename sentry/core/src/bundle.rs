@@ -190,7 +190,7 @@ fn check_issuer(issuer: &X509Certificate<'_>, key: &PrivateKey) -> Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use config::GoDuration;
+    use trilby_config::GoDuration;
     use yasna::tags::TAG_IA5STRING;
 
     use super::*;
@@ -246,10 +246,10 @@ mod tests {
         };
         let now = "2026-01-01T00:00:00Z".parse().unwrap();
         let bundle = Bundle::load(&parts, now).unwrap();
-        let trust_domain = identity_core::TrustDomain::new("public").unwrap();
+        let trust_domain = trilby_identity_core::TrustDomain::new("public").unwrap();
         let spec = CertificateSpec {
             public_key: &PublicKey::from(&PrivateKey::ed25519(&[3; 32]).unwrap()),
-            workload: &identity_core::Workload::new(trust_domain, "default", "app"),
+            workload: &trilby_identity_core::Workload::new(trust_domain, "default", "app"),
             dns: &[],
             images: &[],
         };

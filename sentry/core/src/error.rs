@@ -1,10 +1,10 @@
 //! What can be wrong with what sentry is given.
 
 use aws_lc_rs::error::Unspecified;
-use config::duration::DurationError;
-use identity_core::{SpiffeIdError, WorkloadError};
 use jiff::Timestamp;
 use rustls_pki_types::pem;
+use trilby_config::duration::DurationError;
+use trilby_identity_core::{SpiffeIdError, WorkloadError};
 
 /// The result of most functions here.
 pub type Result<T, E = Error> = std::result::Result<T, E>;

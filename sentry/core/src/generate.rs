@@ -1,8 +1,8 @@
 //! A new certificate authority: one root, whose key is forgotten, and one issuer below it.
 
-use config::GoDuration;
-use identity_core::{TrustDomain, Workload};
 use jiff::Timestamp;
+use trilby_config::GoDuration;
+use trilby_identity_core::{TrustDomain, Workload};
 use x509_parser::{certificate::X509Certificate, x509::AttributeTypeAndValue};
 
 use crate::key::{self, PrivateKey};

@@ -1,9 +1,9 @@
 //! The certificate of a workload.
 
-use config::GoDuration;
-use identity_core::Workload;
 use jiff::Timestamp;
 use rustls_pki_types::CertificateDer;
+use trilby_config::GoDuration;
+use trilby_identity_core::Workload;
 
 use crate::images::{self, Image};
 use crate::x509::der;

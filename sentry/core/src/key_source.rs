@@ -2,8 +2,8 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use config::{GoDuration, duration::DurationError};
 use jiff::{Timestamp, fmt::rfc2822};
+use trilby_config::{GoDuration, duration::DurationError};
 
 use crate::{Error, Result};
 

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use config::GoDuration;
-use crds::configuration::{Configuration, TokenValidator};
 use serde_json::Value;
+use trilby_config::GoDuration;
+use trilby_crds::configuration::{Configuration, TokenValidator};
 
 use crate::{Error, Result, issue::Validity, key_source::KeySource};
 

@@ -1,6 +1,6 @@
 //! Trust domains as callers write them.
 
-use identity_core::{SpiffeIdError, TrustDomain};
+use trilby_identity_core::{SpiffeIdError, TrustDomain};
 
 /// Reads a trust domain, also from a whole SPIFFE ID; capital letters are refused as Dapr's
 /// SPIFFE library does, rather than folded, so that one domain has one spelling.

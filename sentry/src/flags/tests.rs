@@ -4,7 +4,7 @@ use super::*;
 
 fn flags(args: &str) -> Flags {
     let args = ["sentry"].into_iter().chain(args.split_whitespace());
-    config::args::parse_from(args.map(Into::into)).unwrap()
+    trilby_config::args::parse_from(args.map(Into::into)).unwrap()
 }
 
 #[test]

@@ -6,9 +6,9 @@ use anyhow::{Context as _, Error, Result, bail, ensure};
 use bytes::Bytes;
 use http::header::{CACHE_CONTROL, EXPIRES, HeaderName, LOCATION};
 use http::{HeaderMap, Response, StatusCode, Uri, uri::Scheme};
-use identity::{HttpsClient, https_client, read_body};
-use sentry_core::{key_source::KeySource, validator::jwks::KeySet};
 use tokio::time::timeout;
+use trilby_net::{HttpsClient, https_client, read_body};
+use trilby_sentry_core::{key_source::KeySource, validator::jwks::KeySet};
 
 /// Largest key set, in bytes; real ones have a few kilobytes.
 const MAX_BODY: usize = 1 << 20;
@@ -50,7 +50,7 @@ impl Fetcher {
         let response = response.flatten().with_context(fetching)?;
         let header = |name: HeaderName| text(response.headers(), &name);
         let (cache_control, expires) = (header(CACHE_CONTROL), header(EXPIRES));
-        let (now, keys) = (process::now(), KeySet::parse(response.body()));
+        let (now, keys) = (trilby_runtime::now(), KeySet::parse(response.body()));
         let kept = self.options.kept_for(cache_control, expires, now);
         Ok((keys.with_context(fetching)?, kept))
     }

@@ -7,12 +7,16 @@ use std::{sync::Arc, time::Duration};
 
 use anyhow::{Context as _, Result, bail};
 use arc_swap::ArcSwap;
-use identity_core::SpiffeId;
-use process::{FileWatch, chain};
-use sentry_core::key_source::KeySource;
-use sentry_core::validator::jwks::{self, KeySet};
-use sentry_core::validator::{Grant, SigningCaller};
 use tokio::time::sleep;
+use trilby_identity_core::SpiffeId;
+use trilby_runtime::{FileWatch, chain};
+use trilby_sentry_core::{
+    key_source::KeySource,
+    validator::{
+        Grant, SigningCaller,
+        jwks::{self, KeySet},
+    },
+};
 
 use fetch::Fetcher;
 
@@ -82,14 +86,14 @@ impl Jwks {
     /// # Errors
     /// Why it gets nothing.
     pub fn validate(&self, caller: &SigningCaller<'_>, token: &str) -> Result<Grant> {
-        let (keys, now) = (self.keys.load(), process::now());
+        let (keys, now) = (self.keys.load(), trilby_runtime::now());
         Ok(jwks::validate(caller, token, &keys, &self.sentry, now)?)
     }
 }
 
 async fn read(path: &Path) -> Result<KeySet> {
     let reading = || format!("read the key set {}", path.display());
-    let json = process::monitored(tokio::fs::read(path))
+    let json = trilby_runtime::monitored(tokio::fs::read(path))
         .await
         .with_context(reading)?;
     KeySet::parse(&json).with_context(reading)

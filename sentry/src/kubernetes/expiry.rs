@@ -9,11 +9,11 @@ use jiff::{Timestamp, Unit};
 use k8s_openapi::api::core::v1::{ObjectReference, Pod};
 use kube::api::{Patch, PatchParams};
 use kube::{Api, Client};
-use process::kubernetes::Events;
-use reason::Reason;
-use sentry_core::rotation::ExpiryStage;
 use serde_json::{Value, json};
 use tokio::time::{MissedTickBehavior, interval};
+use trilby_diagnostics::Reason;
+use trilby_k8s::Events;
+use trilby_sentry_core::rotation::ExpiryStage;
 
 use super::pods::{CONDITION, Pods, Sidecar};
 use super::restart;
@@ -57,7 +57,7 @@ impl TrustAnchorMonitor {
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
-            self.poll(process::now()).await;
+            self.poll(trilby_runtime::now()).await;
         }
     }
 
@@ -107,7 +107,7 @@ impl TrustAnchorMonitor {
             "lastTransitionTime": now.round(Unit::Second).unwrap_or(now).to_string(),
         });
         if let Err(error) = self.set_condition(&sidecar.pod, &condition).await {
-            let error = process::chain(&error);
+            let error = trilby_runtime::chain(&error);
             tracing::warn!(error, pod = ?sidecar.pod.name, "a condition could not be written");
         } else {
             let (events, reason) = (&self.events, Reason::TrustAnchorsEnd.name());

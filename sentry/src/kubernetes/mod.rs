@@ -10,17 +10,17 @@ mod wait;
 use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use anyhow::{Context as _, Result, anyhow, ensure};
-use config::name::is_subdomain;
-use crds::configuration::Configuration;
-use identity_core::{SpiffeId, TrustDomain};
-use inbound::{Quota, Source};
 use k8s_openapi::api::authentication::v1::{TokenReview, TokenReviewSpec};
 use kube::{Api, Client, api::PostParams};
-use sentry_core::validator::{
+use tokio::time::timeout;
+use trilby_config::name::is_subdomain;
+use trilby_crds::configuration::Configuration;
+use trilby_identity_core::{SpiffeId, TrustDomain};
+use trilby_net::{Quota, Source};
+use trilby_sentry_core::validator::{
     Grant, SigningCaller,
     kubernetes::{self, ControlPlane, LEGACY_AUDIENCE, ServiceAccount, TrustDomainSource},
 };
-use tokio::time::timeout;
 
 pub use expiry::TrustAnchorMonitor;
 pub(crate) use pods::dependent_pod;
@@ -71,7 +71,7 @@ impl Kubernetes {
         source: IpAddr,
     ) -> Result<Grant> {
         caller.check()?;
-        let name = kubernetes::pod_name(token, &self.audiences, process::now())?;
+        let name = kubernetes::pod_name(token, &self.audiences, trilby_runtime::now())?;
         let account = self.review(token, source).await?;
         let pod = self.pods.find(&account, &name).await;
         let pod = pod.context("failed to get pod of identity")?;
@@ -110,7 +110,7 @@ impl Kubernetes {
         ensure!(is_subdomain(name), "failed to get configuration");
         let configurations = Api::<Configuration>::namespaced(self.client.clone(), namespace);
         let found = configurations.get(name).await.map_err(|error| {
-            let error = process::chain(&error);
+            let error = trilby_runtime::chain(&error);
             tracing::warn!(error, "Configuration {namespace}/{name} could not be read");
             anyhow!("failed to get configuration")
         })?;

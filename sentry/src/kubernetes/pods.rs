@@ -8,11 +8,14 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Container, ObjectReference, Pod as PodObject, PodCondition};
 use kube::{Api, Client, Resource as _, ResourceExt as _, api::ListParams};
 use parking_lot::RwLock;
-use process::chain;
-use process::kubernetes::{Event, list, scoped_api, watch_reduced};
-use sentry_core::validator::kubernetes::{Pod, ServiceAccount};
-use sentry_core::{images::Image, rotation::KnownRoots};
 use tokio::sync::watch;
+use trilby_k8s::{Event, list, scoped_api, watch_reduced};
+use trilby_runtime::chain;
+use trilby_sentry_core::{
+    images::Image,
+    rotation::KnownRoots,
+    validator::kubernetes::{Pod, ServiceAccount},
+};
 
 use super::restart::Owner;
 

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use kube::Client;
-use process::{Target, chain};
 use tokio::time::{sleep, timeout};
+use trilby_runtime::{Target, chain};
 
 /// Between two questions while it answers, and while it does not.
 const INTERVALS: [Duration; 2] = [Duration::from_secs(10), Duration::from_secs(2)];
@@ -42,9 +42,9 @@ mod tests {
     use std::sync::Arc;
     use std::sync::atomic::{AtomicBool, Ordering};
 
-    use process::Health;
-    use process::kubernetes::testing::answers;
     use serde_json::json;
+    use trilby_k8s::testing::answers;
+    use trilby_runtime::Health;
 
     use super::*;
 

@@ -7,10 +7,10 @@ use jiff::Timestamp;
 use k8s_openapi::api::{apps::v1::ReplicaSet, core::v1::Namespace};
 use kube::api::{ApiResource, DynamicObject, Patch, PatchParams};
 use kube::{Api, Client, Resource as _, ResourceExt as _, core::GroupVersionKind};
-use process::chain;
-use process::kubernetes::{Events, is_forbidden};
-use sentry_core::restart_window;
 use serde_json::json;
+use trilby_k8s::{Events, is_forbidden};
+use trilby_runtime::chain;
+use trilby_sentry_core::restart_window;
 
 /// On a Namespace: when workloads may be restarted.
 const WINDOW: &str = "trilby.dev/restart-window";

@@ -7,7 +7,8 @@ use std::time::Duration;
 use anyhow::Result;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, Client, Resource as _};
-use process::{Backoff, kubernetes::Events};
+use trilby_k8s::Events;
+use trilby_runtime::Backoff;
 
 const MIN_WAIT: Duration = Duration::from_millis(250);
 const MAX_WAIT: Duration = Duration::from_secs(10);
@@ -24,7 +25,7 @@ pub(crate) async fn until_ready<T, F: Future<Output = Result<T>>>(
     loop {
         let reason = match attempt().await {
             Ok(done) => return done,
-            Err(error) => process::chain(&*error),
+            Err(error) => trilby_runtime::chain(&*error),
         };
         if reason != last {
             tracing::warn!("sentry is not ready yet: {reason}");
@@ -51,8 +52,8 @@ mod tests {
     use std::sync::atomic::{AtomicU32, Ordering};
 
     use anyhow::ensure;
-    use process::kubernetes::testing::answers;
     use serde_json::json;
+    use trilby_k8s::testing::answers;
 
     use super::*;
 

@@ -4,12 +4,12 @@ use std::io::{self, ErrorKind, Write as _};
 use std::{os::unix::fs::OpenOptionsExt as _, path::Path};
 
 use anyhow::{Context as _, Result};
-use sentry_core::reconcile::{Names, Texts, Writes};
+use trilby_sentry_core::reconcile::{Names, Texts, Writes};
 
 pub(super) async fn read(paths: &Names) -> Result<Texts> {
     let mut texts = Texts::new();
     for path in paths.all() {
-        match process::monitored(tokio::fs::read(path)).await {
+        match trilby_runtime::monitored(tokio::fs::read(path)).await {
             Ok(text) => _ = texts.insert(path.clone(), text.into()),
             Err(error) if error.kind() == ErrorKind::NotFound => {}
             Err(error) => return Err(error).with_context(|| format!("read {path}")),

@@ -6,8 +6,10 @@ mod secret;
 use anyhow::Result;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret as SecretObject};
-use sentry_core::reconcile::{Names, Observed, Plan};
-use sentry_core::rotation::BundleEvent;
+use trilby_sentry_core::{
+    reconcile::{Names, Observed, Plan},
+    rotation::BundleEvent,
+};
 
 pub use secret::Secret;
 

@@ -10,11 +10,13 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret as SecretObject};
 use k8s_openapi::{ByteString, NamespaceResourceScope};
 use kube::{Api, Client, Resource, api::PostParams};
-use process::chain;
-use process::kubernetes::{Events, is_conflict};
-use sentry_core::reconcile::{Observed, ObservedCluster, Plan, RotationRequest};
-use sentry_core::rotation::BundleEvent;
 use serde::{Serialize, de::DeserializeOwned};
+use trilby_k8s::{Events, is_conflict};
+use trilby_runtime::chain;
+use trilby_sentry_core::{
+    reconcile::{Observed, ObservedCluster, Plan, RotationRequest},
+    rotation::BundleEvent,
+};
 
 use super::Objects;
 use crate::kubernetes::{Namespaces, dependent_pod};
@@ -53,7 +55,7 @@ impl Secret {
         let annotation = |name: &str| secret.metadata.annotations.as_ref()?.get(name).cloned();
         let request = RotationRequest {
             rotate: annotation(ROTATE),
-            forget: annotation(FORGET_ROOTS).is_some_and(|text| config::truthy(&text)),
+            forget: annotation(FORGET_ROOTS).is_some_and(|text| trilby_config::truthy(&text)),
         };
         let texts = secret.data.iter().flatten();
         let texts = texts.map(|(name, ByteString(text))| (name.clone(), text.clone().into()));

@@ -6,9 +6,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use futures::future::join_all;
 use jiff::Timestamp;
 use k8s_openapi::ByteString;
-use sentry_core::{Bundle, Parts};
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use trilby_sentry_core::{Bundle, Parts};
 
 use crate::cluster::{Cluster, KEYS, anchors, config, open_files, supplied};
 

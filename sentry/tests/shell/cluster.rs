@@ -3,20 +3,22 @@
 use std::sync::Mutex;
 
 use anyhow::Result;
-use config::GoDuration;
-use faults::{ApiServer, Request};
-use identity_core::TrustDomain;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::ByteString;
 use kube::Client;
-use sentry::store::{Secret, Store};
-use sentry::{
-    authority::Authority, kubernetes::Namespaces, metrics::Metrics, random::SystemRandom,
-};
-use sentry_core::generate::Profile;
-use sentry_core::{CaConfig, Parts, reconcile::Names};
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use trilby_config::GoDuration;
+use trilby_faults::{ApiServer, Request};
+use trilby_identity_core::TrustDomain;
+use trilby_sentry::{
+    authority::Authority,
+    kubernetes::Namespaces,
+    metrics::Metrics,
+    random::SystemRandom,
+    store::{Secret, Store},
+};
+use trilby_sentry_core::{CaConfig, Parts, generate::Profile, reconcile::Names};
 
 const SECRETS: &str = "/api/v1/namespaces/dapr-system/secrets";
 const CONFIG_MAPS: &str = "/api/v1/namespaces/dapr-system/configmaps";

@@ -2,12 +2,14 @@
 
 use std::{sync::Arc, time::Duration};
 
-use faults::Request;
 use jiff::Timestamp;
-use sentry::kubernetes::{Pods, TrustAnchorMonitor};
-use sentry::metrics::Metrics;
-use sentry_core::Parts;
 use serde_json::{Value, json};
+use trilby_faults::Request;
+use trilby_sentry::{
+    kubernetes::{Pods, TrustAnchorMonitor},
+    metrics::Metrics,
+};
+use trilby_sentry_core::Parts;
 
 use crate::cluster::{Cluster, config, namespaces, supplied};
 

@@ -4,16 +4,16 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use anyhow::Result;
 use axum::{Router, response::Redirect, routing::get};
-use identity::Listener;
-use identity_core::SpiffeId;
 use jiff::Timestamp;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use rustls::ServerConfig;
 use rustls_pki_types::PrivateKeyDer;
-use sentry::{jwks::Jwks, random::SystemRandom};
-use sentry_core::{Random as _, key, key_source::KeySource, validator::SigningCaller};
 use serde_json::json;
 use tempfile::TempDir;
+use trilby_identity::Listener;
+use trilby_identity_core::SpiffeId;
+use trilby_sentry::{jwks::Jwks, random::SystemRandom};
+use trilby_sentry_core::{Random as _, key, key_source::KeySource, validator::SigningCaller};
 
 const SENTRY: &str = "spiffe://localhost/ns/default/dapr-sentry";
 
@@ -86,7 +86,7 @@ async fn serve(routes: Router, tls: Option<Arc<ServerConfig>>) -> u16 {
     let listener = listener.unwrap();
     let port = listener.address().unwrap().port();
     let never = std::future::pending();
-    tokio::spawn(inbound::http::serve(listener, routes, 0, never));
+    tokio::spawn(trilby_net::http::serve(listener, routes, 0, never));
     port
 }
 
@@ -127,7 +127,7 @@ async fn believes_the_set_of_the_configuration_and_no_other() {
 
 #[tokio::test]
 async fn fetches_from_servers_it_can_trust() {
-    identity::install_crypto_provider();
+    trilby_identity::install_crypto_provider();
     let (issuer, (tls, root)) = (issuer(), certificate());
     let port = serve(routes(&issuer.set), Some(tls)).await;
     let url = |path: &str| format!("https://localhost:{port}{path}");

@@ -3,12 +3,12 @@
 use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use anyhow::Result;
-use faults::{ApiServer, Reaction, Request};
 use futures::future::join_all;
-use identity_core::{SpiffeId, TrustDomain};
-use sentry::kubernetes::{Kubernetes, Pods};
-use sentry_core::validator::{Grant, SigningCaller, kubernetes::ControlPlane};
 use serde_json::{Value, json};
+use trilby_faults::{ApiServer, Reaction, Request};
+use trilby_identity_core::{SpiffeId, TrustDomain};
+use trilby_sentry::kubernetes::{Kubernetes, Pods};
+use trilby_sentry_core::validator::{Grant, SigningCaller, kubernetes::ControlPlane};
 
 use crate::cluster::namespaces;
 

@@ -3,20 +3,22 @@
 use std::{path::Path, sync::Arc, time::Duration};
 
 use axum::{Router, body::Body, response::Response};
-use faults::uptime::free_port;
 use http::{Method, Request};
 use http_body_util::BodyExt as _;
-use process::Health;
 use rcgen::generate_simple_self_signed;
 use rustls::pki_types::ServerName;
-use sentry::authority::Authority;
-use sentry::oidc::{CertificateFiles, Server, routes};
-use sentry_core::oidc::Oidc;
 use serde_json::Value;
 use tempfile::TempDir;
 use tokio::net::TcpStream;
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt as _;
+use trilby_faults::uptime::free_port;
+use trilby_runtime::Health;
+use trilby_sentry::{
+    authority::Authority,
+    oidc::{CertificateFiles, Server, routes},
+};
+use trilby_sentry_core::oidc::Oidc;
 
 use crate::{cluster::open_files, server::with_tokens};
 
@@ -128,7 +130,7 @@ async fn server(folder: &TempDir, port: u16) -> Server {
 
 #[tokio::test]
 async fn waits_for_its_certificate_and_follows_it() {
-    identity::install_crypto_provider();
+    trilby_identity::install_crypto_provider();
     let (folder, port, health) = (TempDir::new().unwrap(), free_port(), Health::default());
     let (target, stopping) = (health.target("oidc-server"), CancellationToken::new());
     let running = tokio::spawn(server(&folder, port).await.run(target, stopping.clone()));
@@ -149,7 +151,7 @@ async fn ends_if_its_certificate_is_wrong_or_its_port_is_taken() {
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let port = taken.local_addr().unwrap().port();
     write_certificate(folder.path());
-    let key = sentry_core::key::ed25519_pem(&[1; 32]);
+    let key = trilby_sentry_core::key::ed25519_pem(&[1; 32]);
     std::fs::write(folder.path().join("tls.key"), &*key).unwrap();
     let run = |server: Server| server.run(health.target("oidc-server"), CancellationToken::new());
     let mut server = server(&folder, port).await;

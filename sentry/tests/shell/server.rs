@@ -3,17 +3,19 @@
 use std::sync::Arc;
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
-use config::GoDuration;
-use identity_core::TrustDomain;
 use proptest::prelude::*;
 use prost::Message as _;
-use proto::sentry::v1::{SignCertificateRequest, SignCertificateResponse, ca_server::Ca as _};
 use rcgen::{CertificateParams, KeyPair};
-use sentry::{metrics::Metrics, server::Signer, validators::Validators};
-use sentry_core::{CaConfig, Validity, jwt, pem, settings::Method};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tonic::{Code, Request, Status};
+use trilby_config::GoDuration;
+use trilby_identity_core::TrustDomain;
+use trilby_proto::sentry::v1::{
+    SignCertificateRequest, SignCertificateResponse, ca_server::Ca as _,
+};
+use trilby_sentry::{metrics::Metrics, server::Signer, validators::Validators};
+use trilby_sentry_core::{CaConfig, Validity, jwt, pem, settings::Method};
 
 use crate::cluster::{config, open_files};
 
@@ -69,14 +71,14 @@ async fn answers_with_chain_anchors_and_end() {
         let answer = answer.await.unwrap();
         let chain = pem::certificates(&answer.workload_certificate).unwrap();
         assert_eq!(chain.len(), 2);
-        let id = identity_core::svid::peer_id(&chain[0]).unwrap();
+        let id = trilby_identity_core::svid::peer_id(&chain[0]).unwrap();
         let expected = format!("spiffe://{granted}/ns/default/myapp");
         assert_eq!(id.to_string(), expected);
         let [anchors] = &answer.trust_chain_certificates[..] else {
             unreachable!("one text of all");
         };
         assert_eq!(pem::certificates(anchors).unwrap().len(), 1);
-        let (_, end) = identity_core::svid::validity(&chain[0]).unwrap();
+        let (_, end) = trilby_identity_core::svid::validity(&chain[0]).unwrap();
         assert_eq!(answer.valid_until.unwrap().seconds, end);
         assert!(answer.jwt.is_none() && answer.per_audience_jwts.is_empty());
     }
@@ -198,13 +200,13 @@ proptest! {
         match answered.map_err(|status| status.code()) {
             Ok(answer) => {
                 let chain = pem::certificates(&answer.into_inner().workload_certificate).unwrap();
-                let id = identity_core::svid::peer_id(&chain[0]).unwrap();
+                let id = trilby_identity_core::svid::peer_id(&chain[0]).unwrap();
                 let path = format!("/ns/{}/{}", call.namespace, call.id);
                 prop_assert!(id.to_string().ends_with(&path));
             }
             // What makes no SPIFFE ID fails where it is signed, as in the original.
             Err(Code::Internal) => {
-                prop_assert!(identity_core::Workload::new(
+                prop_assert!(trilby_identity_core::Workload::new(
                     TrustDomain::new("corp").unwrap(), &*call.namespace, &*call.id,
                 ).spiffe_id().is_err());
             }

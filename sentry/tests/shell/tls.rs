@@ -2,15 +2,15 @@
 
 use std::{sync::Arc, time::Duration};
 
-use identity::{KeyKind, Listener, Provider, Request, TrustAnchors, tls::Clients};
-use identity_core::TrustBundle;
-use process::FileWatch;
-use proto::sentry::v1::ca_server::CaServer;
-use sentry::{metrics::Metrics, server_cert::ServerCert};
-use sentry_core::{generate, settings::Method};
 use tempfile::TempDir;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Server;
+use trilby_identity::{KeyKind, Listener, Provider, Request, TrustAnchors, tls::Clients};
+use trilby_identity_core::TrustBundle;
+use trilby_proto::sentry::v1::ca_server::CaServer;
+use trilby_runtime::FileWatch;
+use trilby_sentry::{metrics::Metrics, server_cert::ServerCert};
+use trilby_sentry_core::{generate, settings::Method};
 
 use crate::cluster::{config, profile};
 use crate::server::signer;

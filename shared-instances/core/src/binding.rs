@@ -2,17 +2,19 @@
 
 use std::collections::BTreeMap;
 
-use injector_core::shared::{API_TLS_SECRET, FUNCTION_CONTEXTS, INSTANCE, function_app_id};
 use k8s_openapi::api::core::v1::ObjectReference;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
 use serde::Deserialize;
 use serde_json::Value;
+use trilby_model::{
+    APP_ID, ENABLED, opt_in,
+    shared::{API_TLS_SECRET, FUNCTION_CONTEXTS, INSTANCE, function_app_id},
+};
 
 use super::function;
 use super::kind::BoundKind;
 use super::pods::Pods;
-use injector_core::{APP_ID, ENABLED, opt_in};
 
 /// Which workload.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,8 +1,8 @@
 //! Conflicts between workloads and instances of one app ID, and the Events about them.
 
-use crds::shared_instance::SharedInstance;
-use injector_core::shared::{MODE, Mode};
 use kube_core::Resource as _;
+use trilby_crds::shared_instance::SharedInstance;
+use trilby_model::shared::{MODE, Mode};
 
 use super::binding::Binding;
 use super::decision::{App, Decision};

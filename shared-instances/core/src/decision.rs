@@ -1,10 +1,12 @@
 //! What to do about the instance of an app.
 
-use crds::shared_instance::{SharedInstance, SharedInstanceSpec, SharedInstanceStatus, Strategy};
-use injector_core::shared::{Mode, ModeError, Names};
 use k8s_openapi::api::core::v1::ObjectReference;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ManagedFieldsEntry, ObjectMeta};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
+use trilby_crds::shared_instance::{
+    SharedInstance, SharedInstanceSpec, SharedInstanceStatus, Strategy,
+};
+use trilby_model::shared::{Mode, ModeError, Names};
 
 use super::binding::Binding;
 use super::handover::{ADDRESS_CACHE_TIME, ServicePatch, hand_over};

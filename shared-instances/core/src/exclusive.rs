@@ -6,8 +6,8 @@
 
 use std::collections::BTreeMap;
 
-use injector_core::is_in_scope;
 use serde_json::Value;
+use trilby_model::is_in_scope;
 
 /// Each daprd has a clock, or a watch, of its own (Dapr: `components-contrib/bindings`).
 const TO_EACH: [&str; 3] = ["cron", "kubernetes", "rethinkdb.statechange"];

@@ -1,10 +1,10 @@
 //! What tests of instances are about: the app `checkout` in the namespace `shop`.
 
-use crds::shared_instance::SharedInstance;
-use injector_core::{Defaults, InjectionInputs, SidecarConfig};
 use k8s_openapi::api::core::v1::PodTemplateSpec;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
+use trilby_crds::shared_instance::SharedInstance;
+use trilby_sidecar::{Defaults, InjectionInputs, SidecarConfig};
 
 use super::binding::Binding;
 use super::item::Item;

@@ -5,10 +5,11 @@
 //! and says itself whether they get a sidecar. One that shares its daprd in `OpenFunction`'s way was
 //! there before us, or the injector would have written `trilby.dev/mode`; it has its proxy.
 
-use injector_core::shared::{Mode, SERVICE_MODE, SERVING, wants_dapr};
 use serde_json::{Map, Value, json};
-
-use injector_core::{APP_ID, ENABLED};
+use trilby_model::{
+    APP_ID, ENABLED,
+    shared::{Mode, SERVICE_MODE, SERVING, wants_dapr},
+};
 
 /// Where a function serves if nobody says.
 const PORT: u64 = 8080;
@@ -64,8 +65,8 @@ fn object(value: &Value) -> Map<String, Value> {
 
 #[cfg(test)]
 mod tests {
-    use injector_core::shared::{ENABLE, MODE};
     use rstest::rstest;
+    use trilby_model::shared::{ENABLE, MODE};
 
     use super::*;
     use crate::binding::Binding;

@@ -7,10 +7,12 @@
 //!   | and it calls the pods with sidecars                          |
 //! ```
 
-use injector_core::APP_ID;
-use injector_core::shared::{BOUND_TO, INSTANCE, SIDECAR_INJECTED};
 use k8s_openapi::jiff::SignedDuration;
 use serde_json::{Value, json};
+use trilby_model::{
+    APP_ID,
+    shared::{BOUND_TO, INSTANCE, SIDECAR_INJECTED},
+};
 
 use super::kind::ObjectKind;
 use super::observed::AppKey;

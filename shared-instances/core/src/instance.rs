@@ -1,7 +1,7 @@
 //! What a `SharedInstance` says of itself.
 
-use crds::shared_instance::SharedInstance;
 use k8s_openapi::jiff::SignedDuration;
+use trilby_crds::shared_instance::SharedInstance;
 
 use super::{MANAGED_BY, MANAGER};
 
@@ -25,6 +25,6 @@ pub(super) fn idle_after(instance: &SharedInstance) -> SignedDuration {
 
 /// A Go duration; none if it cannot be read, which the API server sees to.
 pub(super) fn duration(text: Option<&str>) -> Option<SignedDuration> {
-    let parsed: config::GoDuration = text?.parse().ok()?;
+    let parsed: trilby_config::GoDuration = text?.parse().ok()?;
     SignedDuration::try_from(parsed.as_std()?).ok()
 }

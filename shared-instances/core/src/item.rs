@@ -1,14 +1,14 @@
 //! Objects, reduced to what decides about instances.
 
-use crds::shared_instance::SharedInstance;
-use injector_core::Defaults;
-use injector_core::shared::{BOUND_TO, INSTANCE, MODE};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
 use serde::Deserialize;
 use serde_json::Value;
 use sha2::{Digest, Sha256};
+use trilby_crds::shared_instance::SharedInstance;
+use trilby_model::shared::{BOUND_TO, INSTANCE, MODE};
+use trilby_sidecar::Defaults;
 
 use super::binding::Binding;
 use super::exclusive::Component;

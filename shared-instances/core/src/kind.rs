@@ -1,7 +1,7 @@
 //! Kinds of workloads that can be bound, and kinds of objects that an instance is made of.
 
-use crds::ResourceType;
 use serde_json::Value;
+use trilby_crds::ResourceType;
 
 /// A kind of workload whose pods can use an instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

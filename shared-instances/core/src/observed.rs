@@ -1,9 +1,9 @@
 //! What is known of the objects of instances: of most, little more than that they are there.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use proxy_core::app_config_drift::REVISION;
 use serde::Deserialize;
 use serde_json::Value;
+use trilby_proxy_core::app_config_drift::REVISION;
 
 use super::FIELD_MANAGER;
 use super::kind::ObjectKind;

@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crds::shared_instance::{self, SharedInstance, SharedInstanceSpec, Strategy};
-use injector_core::shared::{App, Instance, Names};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube_core::Resource as _;
+use trilby_crds::shared_instance::{self, SharedInstance, SharedInstanceSpec, Strategy};
+use trilby_model::shared::Names;
+use trilby_sidecar::shared::{App, Instance};
 
 use super::instance::duration;
 use super::kind::ObjectKind;

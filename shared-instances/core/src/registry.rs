@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crds::shared_instance::SharedInstance;
-use injector_core::Defaults;
-use injector_core::shared::Modes;
 use serde_json::Value;
+use trilby_crds::shared_instance::SharedInstance;
+use trilby_model::shared::Modes;
+use trilby_sidecar::Defaults;
 
 use super::binding::Binding;
 use super::exclusive::ExclusiveBindings;

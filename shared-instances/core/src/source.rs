@@ -1,7 +1,7 @@
 //! What is watched.
 
-use crds::ResourceType;
-use injector_core::shared::{BOUND_TO, INSTANCE};
+use trilby_crds::ResourceType;
+use trilby_model::shared::{BOUND_TO, INSTANCE};
 
 use super::kind::{BoundKind, ObjectKind};
 

@@ -1,9 +1,9 @@
 //! The status of an instance.
 
-use crds::shared_instance::{SharedInstance, SharedInstanceStatus, Urls};
-use injector_core::shared::App;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
+use trilby_crds::shared_instance::{SharedInstance, SharedInstanceStatus, Urls};
+use trilby_sidecar::shared::App;
 
 use super::decision::Action;
 use super::plan::Plan;
@@ -130,7 +130,7 @@ impl Plan {
             (None, Some(_)) => {
                 let remedy = format!(
                     "no instance is ready yet: `kubectl get pods -l {}={}` shows how far they are",
-                    injector_core::shared::INSTANCE,
+                    trilby_model::shared::INSTANCE,
                     self.names.app_id(),
                 );
                 let all = outcome.warnings.iter().cloned().chain([remedy]);

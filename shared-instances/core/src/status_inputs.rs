@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use crds::shared_instance::SharedInstanceStatus;
 use k8s_openapi::jiff::Timestamp;
+use trilby_crds::shared_instance::SharedInstanceStatus;
 
 use super::observed::Counts;
 

@@ -20,10 +20,10 @@ use std::fmt;
 
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
-use injector_core::shared::{ACCEPTED, APP_TOKEN, TOKEN};
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
+use trilby_model::shared::{ACCEPTED, APP_TOKEN, TOKEN};
 
 /// Annotation of the Secret: since when each accepted token is given to new pods, in the order of
 /// `accepted`, separated by commas; `-` for one that is not given yet, with the time it was added.

@@ -4,10 +4,10 @@
 //! what is left in the end is not understood (dapr-shared: `chart/dapr-shared/values.yaml`, of
 //! versions 1.12 and 1.16).
 
-use crds::shared_instance::SharedInstance;
-use injector_core::shared::Names;
 use kube_core::Resource as _;
 use serde_json::{Map, Value, json};
+use trilby_crds::shared_instance::SharedInstance;
+use trilby_model::shared::Names;
 
 mod taken;
 
@@ -41,7 +41,7 @@ pub enum ValuesError {
     },
     /// There is no app ID that can have a shared instance.
     #[error("shared.appId can't be used: {0}")]
-    AppId(#[from] injector_core::AppIdError),
+    AppId(#[from] trilby_model::AppIdError),
 }
 
 /// The `SharedInstance` for the values of a release, in a namespace if it is given, and what was

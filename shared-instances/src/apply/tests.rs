@@ -1,6 +1,6 @@
-use process::kubernetes::testing::{Script, answers};
 use rstest::rstest;
 use serde_json::{Value, json};
+use trilby_k8s::testing::{Script, answers};
 
 use super::*;
 use crate::fixtures::{APPLY, anchored, app, job, not_found, with_instance};

@@ -1,6 +1,6 @@
-use process::kubernetes::testing::answers;
 use serde_json::{Value, json};
-use shared_instances_core::{ObjectKind, Settings};
+use trilby_k8s::testing::answers;
+use trilby_shared_instances_core::{ObjectKind, Settings};
 
 use super::*;
 use crate::fixtures::{anchored, app, not_found, with_instance};

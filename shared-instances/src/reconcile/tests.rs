@@ -1,6 +1,6 @@
-use process::kubernetes::testing::{Script, answers};
 use rstest::rstest;
-use shared_instances_core::{BoundKind, Registry, Source};
+use trilby_k8s::testing::{Script, answers};
+use trilby_shared_instances_core::{BoundKind, Registry, Source};
 
 use super::*;
 use crate::fixtures::{APPLY, anchored, app, job, not_found, unanchored, with_instance};

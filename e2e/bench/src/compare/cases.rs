@@ -80,7 +80,7 @@ fn user() -> Value {
 
 impl Cases {
     pub(super) fn read() -> Result<Self> {
-        config::yaml::from_str(include_str!("cases.yaml")).context("read cases.yaml")
+        trilby_config::yaml::from_str(include_str!("cases.yaml")).context("read cases.yaml")
     }
 
     pub(super) fn all(&self) -> Vec<Case> {

@@ -14,7 +14,7 @@ pub(super) struct DryRun(Client);
 
 impl DryRun {
     pub(super) async fn new(kubeconfig: &Path) -> Result<Self> {
-        let client = process::kubernetes::client(Some(kubeconfig)).await;
+        let client = trilby_k8s::client(Some(kubeconfig)).await;
         client.map(Self).context("reach the API server")
     }
 

@@ -179,7 +179,7 @@ mod tests {
     #[case::not_at_all(None, &["c: did not differ as intended (n)"])]
     fn reports_what_must_not_be(#[case] at: Option<&str>, #[case] expected: &[&str]) {
         let intended: Vec<Intended> =
-            config::yaml::from_str("[{name: n, reason: r, cases: [c], at: [a]}]").unwrap();
+            trilby_config::yaml::from_str("[{name: n, reason: r, cases: [c], at: [a]}]").unwrap();
         let findings = [finding(at)];
         assert_eq!(Summary::new(&findings, &intended).problems(), expected);
     }

@@ -83,7 +83,7 @@ fn daprd(stage: &Stage, site: &Site, number: usize) -> Result<Launch> {
 /// Dapr's sentry omits the metric until it has issued a certificate.
 async fn signed(site: &Site) -> Result<usize> {
     let url = format!("http://127.0.0.1:{}/metrics", site.metrics);
-    let response = identity::http_get(&url, MAX_METRICS_BYTES).await;
+    let response = trilby_net::http_get(&url, MAX_METRICS_BYTES).await;
     let body = response.map_err(|error| anyhow!(error))?.into_body();
     let mut lines = str::from_utf8(&body)?.lines();
     let count = lines.find_map(|line| line.strip_prefix(SIGNED)?.rsplit(' ').next());

@@ -12,10 +12,10 @@ use kube::{
     Api, Client,
     api::{ApiResource, DynamicObject, Patch, PatchParams},
 };
-use proto::operator::v1::{ListComponentsRequest, operator_client::OperatorClient};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 use tonic::transport::Channel;
+use trilby_proto::operator::v1::{ListComponentsRequest, operator_client::OperatorClient};
 
 use self::crowd::Crowd;
 use super::callers::{Caller, drive};
@@ -129,7 +129,7 @@ async fn change(api: &Api<DynamicObject>, number: usize, version: usize) -> Resu
 }
 
 async fn components(stage: &Stage) -> Result<Api<DynamicObject>> {
-    let client: Client = process::kubernetes::client(Some(stage.kubeconfig())).await?;
+    let client: Client = trilby_k8s::client(Some(stage.kubeconfig())).await?;
     let resource = ApiResource {
         group: "dapr.io".into(),
         version: "v1alpha1".into(),

@@ -3,12 +3,12 @@
 use std::{path::Path, process::Command, time::Duration};
 
 use anyhow::{Context, Result, ensure};
-use cluster::output;
 use futures::future::try_join_all;
-use proto::sentry::v1::{
+use tonic::transport::Channel;
+use trilby_cluster::output;
+use trilby_proto::sentry::v1::{
     SignCertificateRequest, ca_client::CaClient, sign_certificate_request::TokenValidator,
 };
-use tonic::transport::Channel;
 
 use super::callers::{Caller, drive};
 use crate::{dialer::Dialer, figures::Figure, service::Site};

@@ -3,8 +3,8 @@
 use std::{fs, path::Path, time::Duration};
 
 use anyhow::Result;
-use cluster::free_ports;
 use futures::future::try_join_all;
+use trilby_cluster::free_ports;
 
 use crate::{
     running::{Launch, Running},

@@ -4,7 +4,6 @@ use std::{cell::Cell, fs, path::Path, time::Duration};
 
 use anyhow::{Result, ensure};
 use bytes::Bytes;
-use cluster::free_ports;
 use dapr_durabletask_proto::task_hub_sidecar_service_client::TaskHubSidecarServiceClient;
 use http::{Method, Request, header::CONTENT_TYPE};
 use http_body_util::{BodyExt, Full};
@@ -14,6 +13,7 @@ use hyper_util::{
 };
 use tokio::time::timeout;
 use tonic::transport::{Channel, Endpoint};
+use trilby_cluster::free_ports;
 
 use super::control_plane::Started;
 use crate::{

@@ -10,12 +10,12 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
-use cluster::output;
 use rustix::{
     io::Errno,
     process::{Pid, Signal, kill_process},
 };
 use tokio::time::{Instant, sleep};
+use trilby_cluster::output;
 
 use crate::{
     history::{Event, History},

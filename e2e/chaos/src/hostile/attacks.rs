@@ -4,8 +4,8 @@ use std::{path::Path, time::Duration};
 
 use anyhow::Result;
 use futures::future::join_all;
-use proto::scheduler::v1::Job;
 use tokio::time::sleep;
+use trilby_proto::scheduler::v1::Job;
 
 use super::client::{Client, Consumer, Tally};
 use crate::testbed::Node;

@@ -6,15 +6,15 @@ use anyhow::Result;
 use futures::channel::mpsc;
 use http::uri::PathAndQuery;
 use parking_lot::Mutex;
-use proto::scheduler::v1::{
+use tokio::time::{sleep, timeout};
+use tonic::{Code, Request, Status, client::Grpc, transport::Channel};
+use tonic_prost::ProstCodec;
+use trilby_proto::scheduler::v1::{
     DeleteByMetadataRequest, DeleteByNamePrefixRequest, Job, JobMetadata, JobTargetMetadata,
     ListJobsRequest, ListJobsResponse, ScheduleJobRequest, TargetJob, WatchJobsRequest,
     WatchJobsRequestInitial, WatchJobsRequestResult, job_target_metadata::Type,
     scheduler_client::SchedulerClient, watch_jobs_request::WatchJobRequestType,
 };
-use tokio::time::{sleep, timeout};
-use tonic::{Code, Request, Status, client::Grpc, transport::Channel};
-use tonic_prost::ProstCodec;
 
 use super::{
     Attack,

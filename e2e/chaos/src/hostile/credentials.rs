@@ -3,12 +3,12 @@
 use std::{fs, path::Path};
 
 use anyhow::{Context, Result};
-use identity::{Identity, Svid, TrustAnchors, tls};
-use identity_core::{SpiffeId, TrustBundle};
-use proto::sentry::v1::{SignCertificateRequest, ca_client::CaClient};
 use rcgen::{CertificateParams, KeyPair};
 use tokio::time::timeout;
 use tonic::transport::Channel;
+use trilby_identity::{Identity, Svid, TrustAnchors, tls};
+use trilby_identity_core::{SpiffeId, TrustBundle};
+use trilby_proto::sentry::v1::{SignCertificateRequest, ca_client::CaClient};
 
 use crate::testbed::{CONTROL_PLANE_NAMESPACE, DEADLINE, Node, TRUST_DOMAIN, port};
 
@@ -21,11 +21,12 @@ pub(super) async fn connect(app_id: &str, replica: Node, anchors: &Path) -> Resu
     let identity = timeout(DEADLINE, identity(app_id, &anchors)).await?;
     let identity = identity.context("failed to get a certificate from sentry")?;
     let tls = tls::client(Some(&identity), &anchors, service("dapr-scheduler")?)?;
-    let channel = identity::channel(&replica.address(port::SCHEDULER), Some(tls), DEADLINE).await;
+    let channel =
+        trilby_identity::channel(&replica.address(port::SCHEDULER), Some(tls), DEADLINE).await;
     channel.with_context(|| format!("failed to connect to {replica}"))
 }
 
-/// `identity::Provider` cannot do this, because it expects sentry in the caller's own namespace.
+/// `trilby_identity::Provider` cannot do this, because it expects sentry in the caller's own namespace.
 async fn identity(app_id: &str, anchors: &TrustAnchors) -> Result<Identity> {
     let key = KeyPair::generate()?;
     let csr = CertificateParams::default().serialize_request(&key)?;
@@ -38,7 +39,7 @@ async fn identity(app_id: &str, anchors: &TrustAnchors) -> Result<Identity> {
     };
     let tls = tls::client(None, anchors, service("dapr-sentry")?)?;
     let sentry =
-        identity::channel(&Node::Sentry.address(port::SENTRY), Some(tls), DEADLINE).await?;
+        trilby_identity::channel(&Node::Sentry.address(port::SENTRY), Some(tls), DEADLINE).await?;
     let response = CaClient::new(sentry).sign_certificate(request).await?;
     let chain = response.into_inner().workload_certificate;
     let identity = Identity::empty();

@@ -3,8 +3,8 @@
 use std::{fmt, fs, os::unix::fs::MetadataExt, path::Path, time::Duration};
 
 use anyhow::Result;
-use cluster::usage;
 use tokio::time::{Instant, interval};
+use trilby_cluster::usage;
 
 use crate::{
     check::check,

@@ -6,7 +6,7 @@
 use std::{fs, process::Command};
 
 use anyhow::{Context, Result};
-use cluster::output;
+use trilby_cluster::output;
 
 use super::Node;
 

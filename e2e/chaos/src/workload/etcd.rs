@@ -5,12 +5,12 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use futures::{StreamExt, stream};
 use prost::Message;
-use proto::etcd::{
+use tokio::time::sleep;
+use tonic::transport::{Channel, Endpoint};
+use trilby_proto::etcd::{
     KeyValue, RangeRequest, WatchCreateRequest, WatchRequest, event::EventType,
     kv_client::KvClient, watch_client::WatchClient, watch_request::RequestUnion,
 };
-use tokio::time::sleep;
-use tonic::transport::{Channel, Endpoint};
 
 use crate::{
     history::{Event, History},

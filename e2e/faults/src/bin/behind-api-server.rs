@@ -23,13 +23,13 @@ use std::{
     time::Duration,
 };
 
-use faults::{ApiServer, Reaction, Request};
 use http::header;
 use http_body_util::BodyExt;
 use kube::{Client, client::Body};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::time::sleep;
+use trilby_faults::{ApiServer, Reaction, Request};
 
 /// The flag by which the services are told of a kubeconfig.
 const KUBECONFIG: &str = "-kubeconfig=";
@@ -86,7 +86,7 @@ fn start_server(own: &Path, kubeconfig: &str) -> PathBuf {
 #[tokio::main(flavor = "current_thread")]
 async fn serve(kubeconfig: &Path) {
     let service = parent_id();
-    let suite = process::kubernetes::client(Some(kubeconfig))
+    let suite = trilby_k8s::client(Some(kubeconfig))
         .await
         .expect("it is one");
     let server = ApiServer::new();

@@ -3,7 +3,8 @@
 use std::{cmp::Ordering, collections::BTreeMap};
 
 use bytes::Bytes;
-use proto::etcd::{
+use tonic::Code;
+use trilby_proto::etcd::{
     Compare, DeleteRangeRequest, DeleteRangeResponse, Event, KeyValue, PutRequest, PutResponse,
     RangeRequest, RangeResponse, ResponseOp, TxnRequest, TxnResponse,
     compare::{CompareResult, TargetUnion},
@@ -11,7 +12,6 @@ use proto::etcd::{
     request_op::Request,
     response_op::Response,
 };
-use tonic::Code;
 
 type Keys = BTreeMap<Bytes, KeyValue>;
 

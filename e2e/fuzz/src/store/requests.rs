@@ -1,7 +1,7 @@
 //! Decodes an input into transactions. Each byte makes one choice, modulo the number of options.
 
 use bytes::{Buf, Bytes};
-use proto::etcd::{
+use trilby_proto::etcd::{
     Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,
     compare::TargetUnion, request_op::Request,
 };

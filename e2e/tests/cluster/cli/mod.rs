@@ -6,10 +6,10 @@ mod under_traffic;
 use std::{fs, path::PathBuf, process::Command, time::Duration};
 
 use anyhow::Result;
-use cluster::{Group, Progress, Tools, output, until};
-use e2e::{Apps, CONTROL_PLANE, Install, SERVICES};
 use serde_json::Value;
 use tempfile::TempDir;
+use trilby_cluster::{Group, Progress, Tools, output, until};
+use trilby_e2e::{Apps, CONTROL_PLANE, Install, SERVICES};
 
 use crate::stage::alone;
 use repository::Repository;

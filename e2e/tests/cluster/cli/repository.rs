@@ -10,9 +10,9 @@ use std::{
 };
 
 use anyhow::{Context, Result};
-use cluster::{DaprModule, output};
-use e2e::Install;
 use tempfile::TempDir;
+use trilby_cluster::{DaprModule, output};
+use trilby_e2e::Install;
 
 /// The version of the original.
 pub(super) const ORIGINAL: &str = "1.18.2";

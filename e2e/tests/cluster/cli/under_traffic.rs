@@ -2,8 +2,8 @@
 
 use std::process::Command;
 
-use cluster::{output, until};
-use e2e::{
+use trilby_cluster::{output, until};
+use trilby_e2e::{
     Apps, CONTROL_PLANE, Install,
     steps::{pod, roots},
 };

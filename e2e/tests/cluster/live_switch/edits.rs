@@ -6,12 +6,12 @@ use std::{
     time::{Duration, Instant},
 };
 
-use e2e::{
+use serde_json::Value;
+use trilby_e2e::{
     Apps,
     edits::{EDITED, edit},
     load::Outcome,
 };
-use serde_json::Value;
 
 use super::releases::{Maker, Releases};
 use crate::{

@@ -5,12 +5,12 @@ use std::{
     time::{Duration, Instant},
 };
 
-use cluster::until;
-use e2e::{
+use serde_json::{Value, json};
+use trilby_cluster::until;
+use trilby_e2e::{
     Apps, load,
     steps::{pod, post, told},
 };
-use serde_json::{Value, json};
 
 use super::releases::{Maker, Releases};
 use crate::stage::alone;

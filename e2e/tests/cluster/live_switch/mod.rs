@@ -5,9 +5,9 @@ mod jobs;
 pub(crate) mod releases;
 pub(crate) mod traffic;
 
-use e2e::{Apps, steps::pod};
 use rstest::rstest;
 use serde_json::Value;
+use trilby_e2e::{Apps, steps::pod};
 
 use crate::{late, stage::alone};
 use releases::{Maker, Releases};

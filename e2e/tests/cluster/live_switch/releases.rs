@@ -2,8 +2,8 @@
 
 use std::{path::PathBuf, time::Duration};
 
-use cluster::{DaprModule, Group, Progress, Tools, images, output, until};
-use e2e::{Apps, CONTROL_PLANE, Install, disks, steps::roots};
+use trilby_cluster::{DaprModule, Group, Progress, Tools, images, output, until};
+use trilby_e2e::{Apps, CONTROL_PLANE, Install, disks, steps::roots};
 
 use crate::stage::local_cluster;
 

@@ -2,8 +2,8 @@
 
 use std::{thread, time::Instant};
 
-use e2e::{Apps, load::Outcome};
 use serde_json::{Value, json};
+use trilby_e2e::{Apps, load::Outcome};
 
 use crate::load::{self, DAPR};
 

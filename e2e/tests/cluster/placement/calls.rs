@@ -5,8 +5,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use e2e::{Apps, load::Outcome};
 use serde_json::Value;
+use trilby_e2e::{Apps, load::Outcome};
 
 use crate::load::{self, DAPR};
 

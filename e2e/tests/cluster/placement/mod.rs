@@ -7,7 +7,7 @@ mod replicas;
 
 use std::time::{Duration, Instant};
 
-use e2e::{Install, Reigns};
+use trilby_e2e::{Install, Reigns};
 
 use self::{
     calls::Calls,

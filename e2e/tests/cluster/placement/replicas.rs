@@ -7,9 +7,9 @@ use std::{
     time::Duration,
 };
 
-use e2e::Kube;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
+use trilby_e2e::Kube;
 
 /// A replica of placement, until its process ends.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -2,8 +2,8 @@
 
 use std::{collections::BTreeMap, thread, time::Duration};
 
-use e2e::{Apps, modes::Moded, steps::pod};
 use serde_json::{Value, json};
+use trilby_e2e::{Apps, modes::Moded, steps::pod};
 
 use super::{SHARED, instance};
 use crate::{

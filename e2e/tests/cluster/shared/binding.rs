@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use cluster::until;
-use e2e::{
+use rstest::rstest;
+use serde_json::json;
+use trilby_cluster::until;
+use trilby_e2e::{
     Apps,
     modes::{Moded, told},
     steps::pod,
 };
-use rstest::rstest;
-use serde_json::json;
 
 use super::{broker, instances};
 use crate::stage::stage;

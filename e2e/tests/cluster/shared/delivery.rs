@@ -2,13 +2,13 @@
 
 use std::{collections::BTreeMap, thread, time::Duration};
 
-use cluster::until;
-use e2e::{
+use serde_json::{Value, json};
+use trilby_cluster::until;
+use trilby_e2e::{
     Apps,
     modes::{Moded, rolled_out},
     steps::pod,
 };
-use serde_json::{Value, json};
 
 use super::{SHARED, broker, broker_with_timeout, instances, ledger, live};
 use crate::{

@@ -2,10 +2,10 @@
 
 use std::{collections::BTreeMap, thread, time::Duration};
 
-use cluster::until;
-use e2e::{Apps, modes::Moded};
 use jiff::Timestamp;
 use serde_json::{Value, json};
+use trilby_cluster::until;
+use trilby_e2e::{Apps, modes::Moded};
 
 use super::{SHARED, broker, instance, instances};
 use crate::stage::stage;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use e2e::{Apps, modes::rolled_out};
 use serde_json::Value;
+use trilby_e2e::{Apps, modes::rolled_out};
 
 use crate::{load::reached, stage::stage};
 

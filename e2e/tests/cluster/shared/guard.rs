@@ -8,12 +8,12 @@ use std::{
     time::Duration,
 };
 
-use cluster::until;
-use e2e::{
+use serde_json::{Value, json};
+use trilby_cluster::until;
+use trilby_e2e::{
     Apps, CONTROL_PLANE,
     modes::{Moded, rolled_out},
 };
-use serde_json::{Value, json};
 
 use super::{SHARED, instances};
 use crate::stage::{stage, without_apps};

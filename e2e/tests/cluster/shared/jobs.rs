@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use cluster::until;
-use e2e::{Apps, modes::rolled_out};
 use serde_json::Value;
+use trilby_cluster::until;
+use trilby_e2e::{Apps, modes::rolled_out};
 
 use super::instances;
 use crate::stage::stage;

@@ -13,8 +13,8 @@ mod tokens;
 
 use std::collections::BTreeMap;
 
-use e2e::Apps;
 use serde_json::{Value, json};
+use trilby_e2e::Apps;
 
 const BROKER: &str = include_str!("../../../manifests/broker.yaml");
 /// The mode that tests use where both would do.

@@ -2,9 +2,9 @@
 
 use std::{thread, time::Duration};
 
-use cluster::until;
-use e2e::{Apps, modes::Moded};
 use serde_json::{Value, json};
+use trilby_cluster::until;
+use trilby_e2e::{Apps, modes::Moded};
 
 use super::{instances, live};
 use crate::{

@@ -2,11 +2,11 @@
 
 use std::{thread, time::Duration};
 
-use e2e::{
+use rstest::rstest;
+use trilby_e2e::{
     Apps,
     modes::{Moded, rolled_out},
 };
-use rstest::rstest;
 
 use crate::{
     load::{self, DAPR},

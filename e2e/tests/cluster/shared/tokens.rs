@@ -2,12 +2,12 @@
 
 use std::{thread, time::Duration};
 
-use cluster::until;
-use e2e::{
+use serde_json::Value;
+use trilby_cluster::until;
+use trilby_e2e::{
     Apps,
     modes::{Moded, rolled_out},
 };
-use serde_json::Value;
 
 use super::SHARED;
 use crate::{

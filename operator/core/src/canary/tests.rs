@@ -2,10 +2,10 @@ use std::net::Ipv4Addr;
 
 use rstest::rstest;
 use serde_json::{Value, json};
+use trilby_model::Kind;
 
 use super::*;
 use crate::fixtures::component_with;
-use crate::kind::Kind;
 
 fn at(second: i64) -> Timestamp {
     Timestamp::from_second(second).unwrap()

@@ -2,10 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use injector_core::shared::{INSTANCE, Mode, Modes};
-use injector_core::{APP_ID, ENABLED};
 use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
+use trilby_model::{
+    APP_ID, ENABLED,
+    shared::{INSTANCE, Mode, Modes},
+};
 
 use super::desired::service;
 use super::workload::{ServiceKey, Workload, WorkloadKind};

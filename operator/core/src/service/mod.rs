@@ -5,7 +5,6 @@ mod index;
 mod managed_fields;
 mod workload;
 
-pub use desired::build;
 pub use index::{Conflict, ServiceIndex, ServicePlan, is_ours};
 pub use managed_fields::{FIELD_MANAGER, adopted};
-pub use workload::{ServiceKey, Workload, WorkloadKind, WorkloadSpec};
+pub use workload::{ServiceKey, Workload, WorkloadKind};

@@ -1,16 +1,12 @@
 //! Workloads, reduced to what their Service needs.
 
-use std::collections::BTreeMap;
 use std::fmt;
 
-use config::enables_sidecar;
-use config::name::is_label;
-use crds::ResourceType;
-use injector_core::shared::{INSTANCE, MODE};
-use injector_core::{APP_ID, ENABLED};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
-use serde::Deserialize;
 use serde_json::Value;
+use trilby_config::name::is_label;
+use trilby_crds::ResourceType;
+use trilby_model::{service::WorkloadSpec, shared::MODE};
 
 /// A kind of workload with a pod template.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,15 +41,6 @@ pub struct Workload {
     pub(super) mode: Option<Box<str>>,
     /// None if its pods have no daprd.
     pub(super) spec: Option<WorkloadSpec>,
-}
-
-/// The spec of a workload whose pods have daprd.
-#[derive(Clone, Debug, PartialEq)]
-pub struct WorkloadSpec {
-    /// Labels of its pods.
-    pub selector: BTreeMap<String, String>,
-    /// The annotations `dapr.io/...` of its pods.
-    pub annotations: BTreeMap<String, String>,
 }
 
 impl fmt::Display for ServiceKey {
@@ -128,36 +115,4 @@ impl Workload {
             )
         })
     }
-}
-
-// === impl WorkloadSpec ===
-
-impl WorkloadSpec {
-    /// Pods of a shared instance have their Service from elsewhere.
-    fn read(spec: &Value) -> Option<Self> {
-        let pods = &spec["template"]["metadata"];
-        let mut annotations = texts(&pods["annotations"]);
-        annotations.retain(|key, _| key.starts_with("dapr.io/"));
-        let is_enabled = annotations
-            .get(ENABLED)
-            .is_some_and(|it| enables_sidecar(it));
-        (is_enabled && pods["labels"][INSTANCE].is_null()).then(|| Self {
-            selector: texts(&spec["selector"]["matchLabels"]),
-            annotations,
-        })
-    }
-
-    /// Empty if there is none.
-    pub(super) fn app_id(&self) -> &str {
-        self.annotation(APP_ID).unwrap_or_default()
-    }
-
-    pub(super) fn annotation(&self, key: &str) -> Option<&str> {
-        let value = self.annotations.get(key).map(String::as_str);
-        value.filter(|value| !value.is_empty())
-    }
-}
-
-fn texts(map: &Value) -> BTreeMap<String, String> {
-    BTreeMap::deserialize(map).unwrap_or_default()
 }

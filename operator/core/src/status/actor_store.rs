@@ -1,10 +1,10 @@
 //! State stores for actors: daprd starts with one only (Dapr: `pkg/runtime/compstore`).
 
-use config::truthy;
-use lint::{Effect, Problem};
 use serde_json::Value;
+use trilby_config::truthy;
+use trilby_diagnostics::lint::{Effect, Problem};
+use trilby_model::Kind;
 
-use crate::kind::Kind;
 use crate::resource::Resource;
 
 const MARK: &str = "actorStateStore";

@@ -3,16 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crds::status::Condition;
 use jiff::{SignedDuration, Timestamp};
-use lint::{Effect, Problem, problems};
-use reason::Reason;
 use serde_json::Value;
+use trilby_crds::status::Condition;
+use trilby_diagnostics::{
+    Reason,
+    lint::{Effect, Problem, problems},
+};
+use trilby_model::Kind;
 
 use super::actor_store::second_store;
 use super::apps::{App, Apps};
 use super::references::missing_components;
-use crate::kind::Kind;
 use crate::resource::Resource;
 use crate::secrets::{foreign_store, lacking};
 

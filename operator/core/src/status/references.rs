@@ -1,9 +1,9 @@
 //! Components that other resources name, and their namespace must have.
 
-use reason::Reason;
 use serde_json::Value;
+use trilby_diagnostics::Reason;
+use trilby_model::Kind;
 
-use crate::kind::Kind;
 use crate::resource::Resource;
 
 /// What a resource names that is none of the Components of its namespace: what that is called, and a text

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use reason::Reason;
 use serde_json::Value;
+use trilby_diagnostics::Reason;
 
 use crate::status::Presence;
 

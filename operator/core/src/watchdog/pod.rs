@@ -1,10 +1,8 @@
 //! What to do about one pod.
 
-use config::enables_sidecar;
-use injector_core::shared::INSTANCE;
-use injector_core::{DAPRD, ENABLED, opt_in};
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
+use trilby_model::{DAPRD, ENABLED, enables_sidecar, opt_in, shared::INSTANCE};
 
 /// Selects the pods that may lack a sidecar. The injector labels those that it gave one, and those
 /// that it bound to a shared instance; the watchdog those that it found to have one.

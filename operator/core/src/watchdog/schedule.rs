@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use config::GoDuration;
+use trilby_config::GoDuration;
 
 /// When the watchdog evicts pods without a sidecar.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use placement_core::{Namespace, Operation};
 use rstest::rstest;
+use trilby_placement_core::{Namespace, Operation};
 
 use crate::script::{SETTINGS, START, Script, TIMEOUT};
 

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use placement_core::{Address, Event, Host, Namespace, Operation, Settings, StreamId};
+use trilby_placement_core::{Address, Event, Host, Namespace, Operation, Settings, StreamId};
 
 use crate::script::{HOLD_TIMEOUT, INSTANT, SETTINGS, Script, TIMEOUT, host};
 

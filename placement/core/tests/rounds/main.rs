@@ -10,7 +10,7 @@ mod timeouts;
 
 use std::time::Duration;
 
-use placement_core::{Counts, Event, Host, Operation, StateTable, StreamId};
+use trilby_placement_core::{Counts, Event, Host, Operation, StateTable, StreamId};
 
 use crate::script::{Script, host, sent};
 

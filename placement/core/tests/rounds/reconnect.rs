@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use placement_core::{Event, Operation, StreamId};
+use trilby_placement_core::{Event, Operation, StreamId};
 
 use crate::script::{Script, host};
 

@@ -1,6 +1,6 @@
 //! The first orders on a stream.
 
-use placement_core::{Event, Operation, StreamId};
+use trilby_placement_core::{Event, Operation, StreamId};
 
 use crate::script::{Script, host, sent};
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use placement_core::{
+use trilby_placement_core::{
     Address, Command, Event, Host, Namespace, Operation, Settings, StateTable, Step, StreamId,
 };
 

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, net::IpAddr, sync::Arc};
 
-use placement_core::{Event, Host, Operation, StreamId};
+use trilby_placement_core::{Event, Host, Operation, StreamId};
 
 use crate::script::{Script, host};
 

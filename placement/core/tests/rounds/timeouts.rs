@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use placement_core::{Operation, StreamId};
 use rstest::rstest;
+use trilby_placement_core::{Operation, StreamId};
 
 use crate::script::{INSTANT, Script, TIMEOUT};
 

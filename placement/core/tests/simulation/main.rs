@@ -11,8 +11,9 @@ mod simulator;
 
 use std::time::Duration;
 
-use placement_core::StreamId;
 use rstest::rstest;
+use trilby_placement_core::StreamId;
+
 use simulator::{Action, HOLD_TIMEOUT, LATENCY, Simulation, TIMEOUT};
 
 /// Tells the seed of a run that panics.

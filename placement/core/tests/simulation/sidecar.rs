@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use placement_core::{Host, Operation, Order, Outbox, Step};
+use trilby_placement_core::{Host, Operation, Order, Outbox, Step};
 
 use crate::simulator::SimulatedEvent;
 

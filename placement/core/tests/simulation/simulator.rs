@@ -11,7 +11,7 @@ use std::{
     time::Duration,
 };
 
-use placement_core::{Command, Event, Host, Namespace, Settings, Step, StreamId};
+use trilby_placement_core::{Command, Event, Host, Namespace, Settings, Step, StreamId};
 
 use self::faults::{MAX_OUTAGE, Replicas};
 use crate::sidecar::{Frame, Ring, Sidecar, type_names};

@@ -3,12 +3,12 @@
 use std::{io, sync::Arc, time::Duration};
 
 use futures::{SinkExt, StreamExt, stream};
-use identity::Socket;
-use proto::placement::v1::{Host, placement_client::PlacementClient};
 use rustls::ClientConfig;
 use tokio::time::timeout;
 use tokio_util::codec::Framed;
 use tonic::Code;
+use trilby_identity::Socket;
+use trilby_proto::placement::v1::{Host, placement_client::PlacementClient};
 
 use super::hashicorp::{APPEND_ENTRIES, Body, Codec, FIRST_TERM, TIMEOUT_NOW, framed};
 
@@ -99,7 +99,7 @@ impl DaprPeer {
 }
 
 async fn connect(address: &PeerAddress) -> io::Result<(DaprConnection, u64)> {
-    let socket = identity::dial(&address.peer, address.tls.as_ref()).await?;
+    let socket = trilby_identity::dial(&address.peer, address.tls.as_ref()).await?;
     let mut connection = DaprConnection::new(socket);
     let response = connection.send(APPEND_ENTRIES, Body::new(NO_TERM)).await?;
     Ok((connection, response.term))
@@ -107,7 +107,8 @@ async fn connect(address: &PeerAddress) -> io::Result<(DaprConnection, u64)> {
 
 /// A leader reads the first message, and refuses it since it is empty; followers refuse unread.
 async fn leads(address: &PeerAddress) -> Option<bool> {
-    let channel = identity::channel(&address.api, address.tls.clone(), REQUEST_TIMEOUT).await;
+    let channel =
+        trilby_identity::channel(&address.api, address.tls.clone(), REQUEST_TIMEOUT).await;
     let mut client = PlacementClient::new(channel.ok()?);
     let empty = stream::iter([Host::default()]);
     let response = match client.report_dapr_status(empty).await {

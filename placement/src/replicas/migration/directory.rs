@@ -8,8 +8,8 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use placement_core::Peers;
 use tokio::time::Instant;
+use trilby_placement_core::Peers;
 
 /// The list of peers, and what connections have shown about them.
 #[derive(Debug)]

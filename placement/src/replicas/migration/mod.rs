@@ -19,13 +19,12 @@ mod survey;
 use std::{convert::Infallible, io, sync::Arc, time::Duration};
 
 use futures::{SinkExt, StreamExt, future::join_all};
-use identity::Socket;
 use parking_lot::Mutex;
-use placement_core::Peers;
 use rustls::ClientConfig;
 use tokio::time::{Instant, sleep, timeout};
+use trilby_identity::Socket;
+use trilby_placement_core::Peers;
 
-pub(super) use self::{dapr_peer::DaprConnection, hashicorp::begins_request};
 use self::{
     dapr_peer::{DaprPeer, PeerAddress},
     directory::Directory,
@@ -35,6 +34,8 @@ use self::{
 };
 use super::IDLE_TIMEOUT;
 use crate::election::RECONNECT_TIME;
+
+pub(super) use self::{dapr_peer::DaprConnection, hashicorp::begins_request};
 
 /// What this replica knows of Dapr's replicas. Clones share it.
 #[derive(Clone, Debug)]

@@ -1,11 +1,11 @@
 //! Points in time, as due times and times to live name them.
 
-use config::GoDuration;
 use jiff::{
     SignedDuration, Span, Timestamp,
     civil::{Date, DateTime},
     tz::TimeZone,
 };
+use trilby_config::GoDuration;
 
 use super::MAX_LENGTH;
 

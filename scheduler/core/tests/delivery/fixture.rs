@@ -3,7 +3,7 @@
 use jiff::{SignedDuration, Timestamp};
 use prost::Message;
 use prost_types::Any;
-use scheduler_core::{
+use trilby_scheduler_core::{
     Command, Event, JobMetadata, Outcome, Quorum, Scheduler, Spec, StoredJob, StreamId,
     Subscription, Trigger, Write, WriteResult,
     membership::Partition,

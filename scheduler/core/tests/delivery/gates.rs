@@ -1,7 +1,7 @@
 //! Limits of concurrency.
 
 use rstest::rstest;
-use scheduler_core::{Event, Outcome, membership::Partition, streams::GateMetric};
+use trilby_scheduler_core::{Event, Outcome, membership::Partition, streams::GateMetric};
 
 use crate::fixture::{Fixture, limited, reminder, subscription};
 
@@ -26,7 +26,7 @@ fn any_outcome_makes_room_for_the_next(
 ) {
     let mut replica = replica(&[(None, 2)], &["a"; 4]);
     assert_eq!(sent(&mut replica), ["a0", "a1"]);
-    let stream = scheduler_core::StreamId(1);
+    let stream = trilby_scheduler_core::StreamId(1);
     replica.acknowledge(stream, 1, outcome);
     assert_eq!(sent(&mut replica), ["a2"]);
     replica.acknowledge(stream, 1, outcome);
@@ -38,7 +38,7 @@ fn a_closed_stream_makes_room() {
     let mut replica = replica(&[(None, 1)], &["a"; 3]);
     assert_eq!(sent(&mut replica), ["a0"]);
     replica.open(limited(&[(None, 1)]));
-    let stream = scheduler_core::StreamId(1);
+    let stream = trilby_scheduler_core::StreamId(1);
     replica.handle(Event::Closed { stream });
     assert_eq!(sent(&mut replica), ["a1"], "who waited longer goes first");
 }
@@ -54,7 +54,7 @@ fn a_key_holds_up_no_other_and_keeps_its_turn() {
     });
     let waiting: Vec<_> = waiting.collect();
     assert_eq!(waiting, [("type", 1), ("type", 2), ("type", 3)]);
-    let stream = scheduler_core::StreamId(1);
+    let stream = trilby_scheduler_core::StreamId(1);
     replica.acknowledge(stream, 2, Outcome::Success);
     assert_eq!(sent(&mut replica), ["cold3"]);
     replica.acknowledge(stream, 1, Outcome::Success);
@@ -74,7 +74,7 @@ fn a_limit_is_of_all_streams_and_ends_with_the_last_that_names_it() {
     let mut replica = replica(&[(None, 1)], &["a"; 3]);
     replica.open(subscription("other", &["type"]));
     assert_eq!(sent(&mut replica), ["a0"]);
-    let stream = scheduler_core::StreamId(1);
+    let stream = trilby_scheduler_core::StreamId(1);
     replica.handle(Event::Closed { stream });
     assert_eq!(sent(&mut replica).len(), 3);
 }
@@ -109,6 +109,6 @@ fn what_was_deleted_while_it_waited_is_not_sent() {
     assert_eq!(sent(&mut replica), ["a0"]);
     let name = "actorreminder||ns||type||id||a1".to_owned();
     replica.handle(Event::Deleted { name });
-    replica.acknowledge(scheduler_core::StreamId(1), 1, Outcome::Success);
+    replica.acknowledge(trilby_scheduler_core::StreamId(1), 1, Outcome::Success);
     assert_eq!(sent(&mut replica), ["a2"]);
 }

@@ -1,7 +1,7 @@
 //! A consumer that does not acknowledge its jobs uses bounded memory and delays no other.
 
 use prost_types::Any;
-use scheduler_core::{Event, JobMetadata, Outcome, Spec, Subscription};
+use trilby_scheduler_core::{Event, JobMetadata, Outcome, Spec, Subscription};
 
 use crate::fixture::{Fixture, job, limited, reminder, subscription};
 

@@ -7,17 +7,18 @@ mod gates;
 mod isolation;
 mod progress;
 
-use fixture::{Fixture, every_second, job, limited, reminder, subscription};
 use jiff::SignedDuration;
 use prost::Message;
 use prost_types::Any;
-use scheduler_core::{
+use trilby_scheduler_core::{
     Command, Event, Outcome, Spec, StoredCounter, StoredJob,
     engine::{Change, JobState},
     membership::Partition,
     record::Counter,
     streams::{SubscriptionError, TargetType},
 };
+
+use fixture::{Fixture, every_second, job, limited, reminder, subscription};
 
 #[test]
 fn a_job_without_a_stream_waits_for_one_of_its_app() {
@@ -261,7 +262,7 @@ fn refuses_streams_that_make_no_sense() {
             SubscriptionError::Duplicate,
         ),
     ] {
-        let refused = scheduler_core::Subscription {
+        let refused = trilby_scheduler_core::Subscription {
             accept,
             ..subscription("app", &[])
         };
@@ -289,7 +290,7 @@ fn limits_are_bounded_for_a_stream_and_for_an_actor_type() {
 #[test]
 fn a_stream_gets_only_the_kinds_that_it_accepts() {
     let mut replica = Fixture::new();
-    let only = |target| scheduler_core::Subscription {
+    let only = |target| trilby_scheduler_core::Subscription {
         accept: vec![target],
         ..subscription("app", &["type"])
     };

@@ -2,7 +2,7 @@
 
 use jiff::SignedDuration;
 use prost::Message;
-use scheduler_core::{
+use trilby_scheduler_core::{
     Event, Outcome, StoredCounter, Write, WriteResult, engine::Change, record::Counter,
 };
 

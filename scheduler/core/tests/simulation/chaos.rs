@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use jiff::{SignedDuration, Timestamp};
 use prost::{Message, Name};
 use prost_types::Any;
-use scheduler_core::{
+use trilby_scheduler_core::{
     JobMetadata, Spec, name,
     record::{
         Constant, FailurePolicy, Job, JobTargetMetadata, Policy, Target, TargetActorReminder,

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use jiff::{SignedDuration, Timestamp};
-use scheduler_core::{Outcome, StreamId, Trigger, Version};
+use trilby_scheduler_core::{Outcome, StreamId, Trigger, Version};
 
 use crate::Millis;
 

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use jiff::Timestamp;
-use scheduler_core::{
+use trilby_scheduler_core::{
     Command, Event, Outcome, Quorum, Replica, Scheduler, Step, StoredJob, StreamId, Subscription,
     Trigger, Write, WriteResult,
     streams::{Limit, TargetType},

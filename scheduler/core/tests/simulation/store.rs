@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use prost::Message;
-use scheduler_core::{
+use trilby_scheduler_core::{
     Step, StoredCounter, StoredJob, Write, WriteResult, engine::Change, membership::LeadershipKey,
     name::LEADERSHIP, record::Counter,
 };

@@ -1,11 +1,11 @@
 //! Keys.
 
-use proto::etcd::{
+use tonic::{Request, Response, Status};
+use trilby_proto::etcd::{
     CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest,
     PutResponse, RangeRequest, RangeResponse, TxnRequest, TxnResponse, kv_server::Kv, request_op,
     response_op,
 };
-use tonic::{Request, Response, Status};
 
 use super::{Answer, Api};
 use crate::{error::Error, request::single};

@@ -4,11 +4,11 @@ use std::time::Instant;
 
 use async_stream::stream;
 use futures::{StreamExt, stream::BoxStream};
-use proto::etcd::{
+use tonic::{Request, Response, Status, Streaming};
+use trilby_proto::etcd::{
     LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveRequest, LeaseKeepAliveResponse,
     LeaseRevokeRequest, LeaseRevokeResponse, lease_server::Lease,
 };
-use tonic::{Request, Response, Status, Streaming};
 
 use super::{Answer, Api};
 

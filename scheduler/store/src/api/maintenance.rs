@@ -1,11 +1,11 @@
 //! How the store is, and its care.
 
-use proto::etcd::{
+use tonic::{Request, Response};
+use trilby_proto::etcd::{
     AlarmMember, AlarmRequest, AlarmResponse, AlarmType, DefragmentRequest, DefragmentResponse,
     MoveLeaderRequest, MoveLeaderResponse, StatusRequest, StatusResponse,
     alarm_request::AlarmAction, maintenance_server::Maintenance,
 };
-use tonic::{Request, Response};
 
 use super::{Answer, Api};
 use crate::{error::Error, header::MEMBER, shared::Shared};

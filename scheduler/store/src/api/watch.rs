@@ -2,8 +2,10 @@
 
 use async_stream::stream;
 use futures::{StreamExt, stream::BoxStream};
-use proto::etcd::{WatchRequest, WatchResponse, watch_request::RequestUnion, watch_server::Watch};
 use tonic::{Request, Response, Status, Streaming};
+use trilby_proto::etcd::{
+    WatchRequest, WatchResponse, watch_request::RequestUnion, watch_server::Watch,
+};
 
 use super::{Answer, Api};
 use crate::{error::Error, watch::responses};

@@ -1,12 +1,12 @@
 //! Large commits, and a store that is full.
 
-use proto::etcd::{
+use tokio::time::timeout;
+use tonic::{Code, Status};
+use trilby_proto::etcd::{
     AlarmRequest, DeleteRangeRequest, PutRequest, StatusRequest, StatusResponse,
     kv_client::KvClient, maintenance_client::MaintenanceClient,
 };
-use scheduler_store::Store;
-use tokio::time::timeout;
-use tonic::{Code, Status};
+use trilby_scheduler_store::Store;
 
 use crate::{
     requests::Ask,

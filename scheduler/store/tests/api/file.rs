@@ -1,7 +1,7 @@
 //! The file: who may open it, what it keeps, and what happens without space.
 
 use redb::{Database, TableDefinition};
-use scheduler_store::{OpenError, Store};
+use trilby_scheduler_store::{OpenError, Store};
 
 use crate::{
     requests::{Ask, delete, get, nested, put, txn},

@@ -11,7 +11,8 @@ use proptest::{
     strategy::{Strategy, ValueTree},
     test_runner::TestRunner,
 };
-use proto::etcd::{Compare, compare::CompareResult};
+use trilby_proto::etcd::{Compare, compare::CompareResult};
+
 use requests::{Ask, any_ask, compare, delete, get, nested, put, txn};
 use server::beside_etcd;
 

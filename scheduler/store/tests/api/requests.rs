@@ -1,7 +1,7 @@
 //! What is asked, and random requests.
 
 use proptest::{collection::btree_map, option, prelude::*, sample::select};
-use proto::etcd::{
+use trilby_proto::etcd::{
     Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,
     compare::{CompareResult, CompareTarget, TargetUnion},
     request_op::Request,

@@ -2,16 +2,7 @@
 
 use std::{fmt::Debug, path::Path, process::Stdio, time::Duration};
 
-use cluster::{Group, Progress, Tools, free_ports};
 use futures::{StreamExt, stream};
-use identity::Listener;
-use proto::etcd::{
-    CompactionRequest, Event, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest,
-    RangeRequest, ResponseHeader, TxnResponse, WatchCreateRequest, WatchRequest, WatchResponse,
-    kv_client::KvClient, lease_client::LeaseClient, response_op::Response,
-    watch_client::WatchClient, watch_request::RequestUnion,
-};
-use scheduler_store::{Store, serve};
 use tokio::{
     process::Command,
     time::{Instant, sleep, timeout},
@@ -21,6 +12,15 @@ use tonic::{
     Status, Streaming,
     transport::{Channel, Endpoint},
 };
+use trilby_cluster::{Group, Progress, Tools, free_ports};
+use trilby_identity::Listener;
+use trilby_proto::etcd::{
+    CompactionRequest, Event, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest,
+    RangeRequest, ResponseHeader, TxnResponse, WatchCreateRequest, WatchRequest, WatchResponse,
+    kv_client::KvClient, lease_client::LeaseClient, response_op::Response,
+    watch_client::WatchClient, watch_request::RequestUnion,
+};
+use trilby_scheduler_store::{Store, serve};
 
 use crate::requests::Ask;
 

@@ -40,9 +40,9 @@ pub struct Options {
     /// Claim `iss`; an empty one is written too.
     pub issuer: Option<String>,
     /// From now to the end of a token.
-    pub ttl: config::GoDuration,
+    pub ttl: trilby_config::GoDuration,
     /// From the beginning of a token to now.
-    pub skew: config::GoDuration,
+    pub skew: trilby_config::GoDuration,
 }
 
 /// Reads what tokens would be made from, though none are made: a mistake is found when it is

@@ -57,7 +57,8 @@ impl Signer {
         now: Timestamp,
         random: &dyn Random,
     ) -> Result<String> {
-        let seconds = |length: config::GoDuration| length.as_nanos().div_euclid(1_000_000_000);
+        let seconds =
+            |length: trilby_config::GoDuration| length.as_nanos().div_euclid(1_000_000_000);
         let at = now.as_second();
         let mut claims = json!({
             "aud": audiences,

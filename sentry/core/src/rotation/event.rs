@@ -3,8 +3,8 @@
 use std::fmt::Display;
 
 use jiff::Timestamp;
-use reason::Reason;
 use rustls_pki_types::CertificateDer;
+use trilby_diagnostics::Reason;
 
 use super::{Fingerprint, STATE_KEY};
 

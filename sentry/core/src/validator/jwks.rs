@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use base64::{Engine, alphabet::STANDARD};
-use identity_core::{SpiffeId, Workload};
 use jiff::Timestamp;
 use jsonwebtoken::jwk::{Jwk, JwkSet, KeyAlgorithm, PublicKeyUse};
 use jsonwebtoken::{DecodingKey, Header, Validation, errors::ErrorKind};
 use serde::{Deserialize, Serialize};
+use trilby_identity_core::{SpiffeId, Workload};
 
 use super::{Claims, Grant, MAX_SKEW, SigningCaller, seconds};
 use crate::{Error, Result, jwt::key_set};

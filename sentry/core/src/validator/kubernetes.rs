@@ -6,10 +6,10 @@
 use std::collections::BTreeMap;
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
-use config::name::is_subdomain;
-use identity_core::TrustDomain;
 use jiff::Timestamp;
 use k8s_openapi::api::authentication::v1::{TokenReviewStatus, UserInfo};
+use trilby_config::name::is_subdomain;
+use trilby_identity_core::TrustDomain;
 
 use super::{Audience, Claims, Grant, SigningCaller, seconds};
 use crate::{Error, Result, images::Image, trust_domain};

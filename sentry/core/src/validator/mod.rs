@@ -5,10 +5,10 @@
 pub mod jwks;
 pub mod kubernetes;
 
-use identity_core::TrustDomain;
 use jiff::Timestamp;
 use serde::Deserialize;
 use serde_json::Value;
+use trilby_identity_core::TrustDomain;
 
 use crate::{Error, Result, images::Image, trust_domain};
 

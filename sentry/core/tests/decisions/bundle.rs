@@ -1,14 +1,15 @@
 //! Bundles that users bring, good and bad.
 
-use crate::common::{VALIDITY, issue, now, parts, public_key};
 use anyhow::Result;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
     Issuer, KeyPair, KeyUsagePurpose, SignatureAlgorithm,
 };
 use rstest::rstest;
-use sentry_core::{Bundle, Parts};
+use trilby_sentry_core::{Bundle, Parts};
 use x509_parser::prelude::{FromDer as _, X509Certificate};
+
+use crate::common::{VALIDITY, issue, now, parts, public_key};
 
 /// An authority as a user's own tools make it.
 struct Own {

@@ -2,13 +2,12 @@
 
 use std::cell::Cell;
 
-use config::GoDuration;
-use identity_core::{TrustDomain, Workload};
 use jiff::Timestamp;
 use rcgen::{CertificateParams, DistinguishedName, KeyPair, SignatureAlgorithm};
-use sentry_core::generate::Profile;
-use sentry_core::{
-    Bundle, CertificateSpec, Issued, Parts, PublicKey, Random, Result, Validity,
+use trilby_config::GoDuration;
+use trilby_identity_core::{TrustDomain, Workload};
+use trilby_sentry_core::{
+    Bundle, CertificateSpec, Issued, Parts, PublicKey, Random, Result, Validity, generate::Profile,
     validator::SigningCaller,
 };
 use zeroize::Zeroizing;

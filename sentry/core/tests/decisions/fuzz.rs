@@ -2,8 +2,11 @@
 //! still right.
 
 use proptest::{collection::vec, prelude::*, sample::Index};
-use sentry_core::rotation::{KnownRoots, State};
-use sentry_core::{Bundle, PublicKey, pem, validator::kubernetes};
+use trilby_sentry_core::{
+    Bundle, PublicKey, pem,
+    rotation::{KnownRoots, State},
+    validator::kubernetes,
+};
 
 use crate::common::{VALIDITY, issue, now, parts, public_key, request};
 

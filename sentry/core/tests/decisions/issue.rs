@@ -1,16 +1,21 @@
 //! The certificates that sentry writes, field by field (Dapr: `pkg/sentry/server/ca`).
 
-use crate::common::{
-    Counter, VALIDITY, bundle, issue, now, parts, public_key, request, spec, workload,
-};
-use config::GoDuration;
-use identity_core::svid;
 use jiff::{SignedDuration, Timestamp};
 use proptest::prelude::*;
 use rstest::rstest;
-use sentry_core::{CertificateSpec, Issued, PublicKey, Validity, images, images::Image, pem};
+use trilby_config::GoDuration;
+use trilby_identity_core::svid;
+use trilby_sentry_core::{
+    CertificateSpec, Issued, PublicKey, Validity,
+    images::{self, Image},
+    pem,
+};
 use x509_parser::extensions::{GeneralName, ParsedExtension};
 use x509_parser::prelude::{FromDer as _, X509Certificate};
+
+use crate::common::{
+    Counter, VALIDITY, bundle, issue, now, parts, public_key, request, spec, workload,
+};
 
 fn parse(der: &[u8]) -> X509Certificate<'_> {
     X509Certificate::from_der(der).unwrap().1

@@ -1,15 +1,18 @@
 //! Tokens of a known key set, good and bad.
 
 use base64::{Engine, engine::general_purpose::STANDARD};
-use identity_core::SpiffeId;
 use jsonwebtoken::{Algorithm, EncodingKey, Header, encode, jwk::Jwk};
 use proptest::prelude::*;
 use rstest::rstest;
-use sentry_core::Result;
-use sentry_core::key;
-use sentry_core::validator::jwks::{KeySet, validate};
-use sentry_core::validator::{Grant, SigningCaller};
 use serde_json::{Value, json};
+use trilby_identity_core::SpiffeId;
+use trilby_sentry_core::{
+    Result, key,
+    validator::{
+        Grant, SigningCaller,
+        jwks::{KeySet, validate},
+    },
+};
 
 use crate::common::{caller, now};
 

@@ -3,13 +3,13 @@
 use aws_lc_rs::signature::{ECDSA_P521_SHA512_FIXED, UnparsedPublicKey};
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
-use config::GoDuration;
 use jsonwebtoken::jwk::{Jwk, JwkSet, ThumbprintHash};
 use jsonwebtoken::{DecodingKey, Validation};
 use rcgen::{KeyPair, PublicKeyData as _, SignatureAlgorithm};
 use rstest::rstest;
-use sentry_core::jwt::{Algorithm, Options, Parts, Signer, check, complete, generate};
 use serde_json::{Value, json};
+use trilby_config::GoDuration;
+use trilby_sentry_core::jwt::{Algorithm, Options, Parts, Signer, check, complete, generate};
 use zeroize::Zeroizing;
 
 use crate::common::{Counter, now};
@@ -205,7 +205,7 @@ fn refuses_a_set_that_verifiers_could_not_use() {
 
 #[test]
 fn refuses_what_is_no_key() {
-    let garbage = sentry_core::pem::encode("PRIVATE KEY", b"hello");
+    let garbage = trilby_sentry_core::pem::encode("PRIVATE KEY", b"hello");
     for (text, expected) in [
         ("", "not a private key"),
         (&garbage, "neither RSA nor ECDSA"),

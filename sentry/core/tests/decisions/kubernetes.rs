@@ -1,16 +1,20 @@
 //! The decisions of the kubernetes validator (Dapr: `pkg/sentry/server/validator/kubernetes`).
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
-use identity_core::TrustDomain;
 use proptest::prelude::*;
 use rstest::rstest;
-use sentry_core::validator::insecure;
-use sentry_core::validator::kubernetes::{
-    ControlPlane, Pod, ServiceAccount, TrustDomainSource, authorize, configured_trust_domain,
-    pod_name, service_account,
-};
-use sentry_core::{Error, Result};
 use serde_json::{Value, json};
+use trilby_identity_core::TrustDomain;
+use trilby_sentry_core::{
+    Error, Result,
+    validator::{
+        insecure,
+        kubernetes::{
+            ControlPlane, Pod, ServiceAccount, TrustDomainSource, authorize,
+            configured_trust_domain, pod_name, service_account,
+        },
+    },
+};
 
 use crate::common::{caller, now};
 

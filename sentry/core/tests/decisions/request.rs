@@ -1,9 +1,10 @@
 //! Signing requests, good and bad.
 
-use crate::common::request;
 use rstest::rstest;
 use rustls_pki_types::{CertificateSigningRequestDer, pem::PemObject as _};
-use sentry_core::{PublicKey, pem};
+use trilby_sentry_core::{PublicKey, pem};
+
+use crate::common::request;
 
 /// The request with one byte changed.
 fn changed(request: &str, at: impl FnOnce(usize) -> usize, flip: u8) -> String {

@@ -1,6 +1,6 @@
-use injector_core::shared::MODE;
 use rstest::rstest;
 use serde_json::json;
+use trilby_model::shared::MODE;
 
 use super::*;
 

@@ -2,7 +2,7 @@
 
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use proxy_core::exclusive::EXCLUSIVE;
+use trilby_proxy_core::exclusive::EXCLUSIVE;
 
 use super::super::plan::Plan;
 use super::{TemplateInputs, metadata};

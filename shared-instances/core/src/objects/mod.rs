@@ -6,21 +6,21 @@ mod policy;
 mod services;
 mod workload;
 
-pub use policy::Peers;
-
 use std::collections::BTreeMap;
 
-use injector_core::shared::INSTANCE;
 use k8s_openapi::api::core::v1::{PodTemplateSpec, Secret};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 use serde::Serialize;
 use serde_json::Value;
+use trilby_model::shared::INSTANCE;
 
 use super::exclusive::ExclusiveBindings;
 use super::kind::ObjectKind;
 use super::observed::ObjectKey;
 use super::plan::Plan;
 use super::tokens::{TIMES, Tokens};
+
+pub use policy::Peers;
 
 /// An object as it is wanted, for server-side apply.
 #[derive(Clone, Debug, PartialEq)]

@@ -1,9 +1,5 @@
 //! Who may connect to the instances, and how many of them a drain may stop at once.
 
-use crds::shared_instance::Strategy;
-use injector_core::shared::{
-    BOUND_TO, GRPC_PORT, HTTP_PORT, PROXY_HEALTH_PORT, PROXY_METRICS_PORT,
-};
 use k8s_openapi::api::networking::v1::{
     NetworkPolicy, NetworkPolicyIngressRule, NetworkPolicyPeer, NetworkPolicyPort,
     NetworkPolicySpec,
@@ -12,6 +8,8 @@ use k8s_openapi::api::policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec}
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde::Deserialize;
+use trilby_crds::shared_instance::Strategy;
+use trilby_model::shared::{BOUND_TO, GRPC_PORT, HTTP_PORT, PROXY_HEALTH_PORT, PROXY_METRICS_PORT};
 
 use super::super::plan::Plan;
 use super::{metadata, selector};

@@ -1,13 +1,15 @@
 //! The ways to the instances, and to the app.
 
-use crds::shared_instance::{ServiceType, Strategy};
-use injector_core::shared::{BOUND_TO, GRPC_PORT, HTTP_PORT};
 use k8s_openapi::api::core::v1::{Service, ServicePort, ServiceSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use trilby_crds::shared_instance::{ServiceType, Strategy};
+use trilby_model::{
+    service::{self, WorkloadSpec},
+    shared::{BOUND_TO, GRPC_PORT, HTTP_PORT},
+};
 
 use super::super::plan::Plan;
 use super::{TemplateInputs, labels, metadata};
-use operator_core::service::{self, WorkloadSpec};
 
 /// First versions of Kubernetes with these preferences on by default. The first two came together,
 /// and the third was the second's name until then.

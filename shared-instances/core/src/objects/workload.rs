@@ -1,6 +1,5 @@
 //! What the instances run in. A new one is ready before an old one goes.
 
-use injector_core::shared::APP_REVISION;
 use k8s_openapi::api::apps::v1::{
     DaemonSet, DaemonSetSpec, DaemonSetUpdateStrategy, Deployment, DeploymentSpec,
     DeploymentStrategy, RollingUpdateDaemonSet, RollingUpdateDeployment,
@@ -12,6 +11,7 @@ use k8s_openapi::api::autoscaling::v2::{
 use k8s_openapi::api::core::v1::PodTemplateSpec;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use trilby_model::shared::APP_REVISION;
 
 use super::super::plan::Plan;
 use super::{TemplateInputs, metadata, selector};

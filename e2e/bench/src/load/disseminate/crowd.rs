@@ -9,7 +9,6 @@ use std::{
 
 use anyhow::{Context, Result};
 use prost::Message;
-use proto::placement::v1::{Host, HostOperation};
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt},
     net::TcpStream,
@@ -17,6 +16,7 @@ use tokio::{
     task::spawn_local,
     time::{sleep, timeout},
 };
+use trilby_proto::placement::v1::{Host, HostOperation};
 
 use super::{
     APP,

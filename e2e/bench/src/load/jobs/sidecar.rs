@@ -5,12 +5,12 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use async_stream::try_stream;
 use futures::{SinkExt as _, Stream, channel::mpsc};
-use proto::scheduler::v1::{
+use tonic::transport::Channel;
+use trilby_proto::scheduler::v1::{
     Job, JobMetadata, JobTargetMetadata, ListJobsRequest, ScheduleJobRequest, TargetJob,
     WatchJobsRequest, WatchJobsRequestInitial, WatchJobsRequestResult, job_target_metadata::Type,
     scheduler_client::SchedulerClient, watch_jobs_request::WatchJobRequestType,
 };
-use tonic::transport::Channel;
 
 use super::{super::callers::Caller, LISTED};
 use crate::{dialer::Dialer, service::NAMESPACE};

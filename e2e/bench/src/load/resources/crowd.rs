@@ -6,9 +6,9 @@ use futures::{
     future::{join_all, try_join_all},
     stream::{BoxStream, once},
 };
-use proto::operator::v1::{ComponentUpdateEvent, ComponentUpdateRequest};
 use tokio::time::{Duration, timeout};
 use tonic::{Response, Status};
+use trilby_proto::operator::v1::{ComponentUpdateEvent, ComponentUpdateRequest};
 
 use super::Sidecars;
 use crate::service::NAMESPACE;

@@ -4,12 +4,12 @@ use std::{collections::HashSet, path::Path, time::Duration};
 
 use anyhow::{Context, Result};
 use futures::future::join_all;
-use proto::operator::v1::{ComponentUpdateRequest, ListComponentsRequest};
 use serde_json::Value;
 use tokio::{
     sync::watch,
     time::{Instant, sleep, timeout},
 };
+use trilby_proto::operator::v1::{ComponentUpdateRequest, ListComponentsRequest};
 
 use super::{Sidecars, change, component, components, list};
 use crate::{
@@ -28,7 +28,7 @@ const PATIENCE: Duration = Duration::from_mins(4);
 
 #[tokio::test]
 async fn streams_outlive_an_operator_that_is_killed_in_mid_update() {
-    identity::install_crypto_provider();
+    trilby_identity::install_crypto_provider();
     let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let stage = Stage::set(&workspace, &[Maker::Ours]).await.unwrap();
     let unchanged: Vec<_> = (0..CHANGES).map(|number| component(number, 0)).collect();

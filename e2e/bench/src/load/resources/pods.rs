@@ -24,7 +24,7 @@ pub(super) async fn run(pid: u32, stage: &Stage) -> Result<Vec<Figure>> {
     let account = json!({"apiVersion": "v1", "kind": "ServiceAccount",
         "metadata": {"name": "default", "namespace": "default"}});
     stage.apply("account of pods", &account.to_string())?;
-    let client: Client = process::kubernetes::client(Some(stage.kubeconfig())).await?;
+    let client: Client = trilby_k8s::client(Some(stage.kubeconfig())).await?;
     let pods: Api<Pod> = Api::default_namespaced(client);
     let there = pods.list_metadata(&ListParams::default()).await?;
     if there.items.len() < PODS {

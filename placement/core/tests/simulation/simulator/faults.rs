@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use placement_core::{Event, Namespace, Release, Roster, StreamId};
+use trilby_placement_core::{Event, Namespace, Release, Roster, StreamId};
 
 use super::{HOLD_TIMEOUT, MAX_RECONNECT_DELAY, SimulatedEvent, Simulation, WARM_UP};
 

@@ -4,10 +4,10 @@ mod steps;
 mod store;
 
 use anyhow::Result;
-use config::GoDuration;
-use identity_core::{TrustDomain, Workload};
 use jiff::{SignedDuration, Timestamp};
 use rustls_pki_types::CertificateDer;
+use trilby_config::GoDuration;
+use trilby_identity_core::{TrustDomain, Workload};
 use zeroize::Zeroizing;
 
 use super::*;

@@ -1,0 +1,198 @@
+//! What is looked for, from what, and where.
+
+mod availability;
+mod installation;
+mod observability;
+mod resources;
+mod runtime;
+mod security;
+mod shared;
+mod sidecars;
+mod subscriptions;
+mod trust;
+mod upgrade;
+mod webhooks;
+mod workloads;
+
+use trilby_diagnostics::Reason;
+use trilby_model::Kind::{
+    Component, Configuration, HttpEndpoint, McpServer, Resiliency, Subscription,
+    WorkflowAccessPolicy,
+};
+
+use crate::Source::{
+    BundleRepairs, CronJobs, DaemonSets, Definitions, Deployments, DiskClaims, DisruptionBudgets,
+    Jobs, Namespaces, NetworkPolicies, Nodes, Pods, Resources, SecretReaders, Services,
+    SharedInstances, StatefulSets, StorageClasses, TrustBundles, Webhooks,
+};
+use crate::finding::Findings;
+use crate::{Facts, Source};
+
+pub(crate) use trust::ends as roots_expire;
+
+/// Things that are looked for together.
+pub(crate) struct Rule {
+    pub(crate) finds: &'static [Reason],
+    /// What it checks: as much of it as is known.
+    pub(crate) checks: &'static [Source],
+    /// What it has to know completely.
+    pub(crate) needs: &'static [Source],
+    pub(crate) run: fn(&Facts, &mut Findings),
+}
+
+macro_rules! rules {
+    ($name:ident: $($module:ident::$run:ident finds [$($reason:ident),*] checks $checks:tt needs $needs:tt;)*) => {
+        pub(crate) static $name: &[Rule] = &[$(Rule {
+            finds: &[$(Reason::$reason),*],
+            checks: &$checks,
+            needs: &$needs,
+            run: $module::$run,
+        }),*];
+    };
+}
+
+rules! {
+    ALWAYS:
+
+    // Without the namespaces only one of them was read.
+    installation::missing finds [ControlPlaneMissing, KubernetesTooOld]
+        checks [] needs [Namespaces, Deployments];
+    installation::scheduler finds [SchedulerMissing]
+        checks [Resources(Component)] needs [Deployments, StatefulSets];
+    // Files are not converted.
+    installation::conversion finds [ConversionFails] checks [] needs [Deployments];
+    installation::definitions finds [DefinitionsOutdated]
+        checks [Definitions] needs [Deployments, Webhooks];
+    installation::unready finds [ServiceNotReady, ServiceRestarts]
+        checks [Deployments, StatefulSets] needs [Pods];
+    installation::versions finds [VersionsMixed, MovingTag]
+        checks [Deployments, StatefulSets] needs [];
+
+    webhooks::settings finds [WebhookMissing, WebhookUntrusted, InjectionOptional]
+        checks [] needs [Webhooks, Deployments, TrustBundles];
+    webhooks::namespaces finds [NamespaceNotServed, NamespaceServedTwice]
+        checks [] needs [Webhooks, Namespaces, Deployments];
+    webhooks::pod_security finds [PodSecurityViolated]
+        checks [Deployments, StatefulSets, DaemonSets, Jobs, CronJobs] needs [Namespaces, Deployments];
+
+    availability::replicas finds [SingleReplica] checks [Deployments, StatefulSets] needs [];
+    availability::nodes finds [ReplicasTogether] checks [Deployments, StatefulSets, Nodes] needs [Pods];
+    availability::budgets finds [NoDisruptionBudget, DrainBlocked]
+        checks [Deployments, StatefulSets] needs [DisruptionBudgets];
+    availability::pod_specs finds [NoRequests, NoPriority, SchedulerInMemory]
+        checks [Deployments, StatefulSets] needs [];
+    availability::disks finds [SchedulerDiskSmall] checks [DiskClaims] needs [];
+    availability::disk_classes finds [StorageClassNotFound, SchedulerDiskFixed]
+        checks [DiskClaims] needs [StorageClasses, StatefulSets];
+
+    trust::authority finds [AuthorityEnds] checks [TrustBundles] needs [];
+    trust::anchors finds [TrustAnchorsEnd] checks [Pods] needs [];
+    trust::rotation finds [RotationOff] checks [Deployments] needs [];
+    trust::mutual_tls finds [MutualTlsOff] checks [Resources(Configuration)] needs [Deployments];
+    trust::issuer_key finds [IssuerKeyInRelease] checks [TrustBundles] needs [];
+    trust::repairs finds [TrustBundleRepaired] checks [BundleRepairs] needs [TrustBundles];
+    trust::clocks finds [ClockSkewed] checks [Nodes] needs [];
+
+    // Before what follows from it: pods that are refused, and sidecars that crash.
+    workloads::templates finds [InvalidAnnotation, ConfigurationNotFound]
+        checks [Deployments, StatefulSets, DaemonSets, Jobs, CronJobs, Pods] needs [];
+
+    sidecars::pods
+        finds [
+            SidecarMissing, SidecarCrashes, SidecarWaitsForApp, JobNeverEnds, SidecarUnbounded,
+            NoGoMemoryLimit, SecretNotFound, SecretKeyNotFound
+        ]
+        checks [Pods] needs [];
+    sidecars::versions finds [SidecarBehind, SidecarAhead] checks [Pods] needs [Deployments];
+
+    workloads::deprecated finds [AnnotationDeprecated]
+        checks [Deployments, StatefulSets, DaemonSets, Jobs, CronJobs, Pods] needs [];
+    workloads::refused_pods finds [FailedCreate] checks [Deployments] needs [];
+    workloads::middleware finds [MiddlewareNotFound]
+        checks [Deployments, StatefulSets, DaemonSets, Jobs, CronJobs, Pods]
+        needs [Resources(Configuration), Resources(Component)];
+    workloads::shutdown finds [ShutdownCutShort]
+        checks [Deployments, StatefulSets, DaemonSets, Jobs, CronJobs, Pods] needs [];
+    workloads::service_names finds [ServiceNameTaken]
+        checks [Deployments, StatefulSets] needs [Services];
+
+    resources::conditions
+        finds [
+            SidecarStartFails, SidecarStartMayFail, InvalidFieldsIgnored, SecretNotFound,
+            SecretKeyNotFound, SecretForbidden, SecretStoreNotFound, AppNotFound
+        ]
+        checks [
+            Resources(Component), Resources(Configuration), Resources(HttpEndpoint),
+            Resources(McpServer), Resources(Resiliency), Resources(Subscription),
+            Resources(WorkflowAccessPolicy)
+        ]
+        needs [];
+    resources::references finds [MiddlewareNotFound, PubsubNotFound, PolicyWithoutTarget]
+        checks [Resources(Configuration), Resources(Resiliency), Resources(Subscription)]
+        needs [Resources(Component)];
+    resources::components finds [KeptInMemory, SecretInPlain]
+        checks [Resources(Component)] needs [];
+    resources::scopes finds [NoScopes, NeverLoaded, NoResiliency]
+        checks [Resources(Component)] needs [Pods, Deployments, StatefulSets, Resources(Resiliency)];
+    resources::targets finds [PolicyWithoutTarget]
+        checks [Resources(Resiliency)]
+        needs [Resources(HttpEndpoint), Namespaces, Pods, Deployments, StatefulSets];
+
+    subscriptions::dead_letters finds [NoDeadLetter] checks [Resources(Subscription)] needs [];
+    subscriptions::duplicates finds [SubscribedTwice] checks [Resources(Subscription)] needs [];
+    subscriptions::app_ports finds [NoAppPort] checks [Resources(Subscription)] needs [];
+
+    observability::configurations finds [MetricsUnbounded, TracesAll]
+        checks [Resources(Configuration)] needs [];
+    observability::switches finds [MetricsOff]
+        checks [Deployments, StatefulSets, DaemonSets, Jobs, CronJobs, Pods] needs [];
+
+    shared::conditions
+        finds [InstancesNotReady, Refused, NameTaken, AppIdTaken, SettingsDiffer, SidecarWithSameAppId]
+        checks [SharedInstances] needs [];
+
+    security::settings finds [ApiOpen, DebugOn, NoApiToken, NoAppToken]
+        checks [Deployments, StatefulSets, DaemonSets, Jobs, CronJobs, Pods] needs [];
+    security::callers finds [CallsUnrestricted]
+        checks [Deployments, StatefulSets, DaemonSets, Jobs, CronJobs, Pods]
+        needs [Resources(Configuration)];
+    security::secrets finds [SecretsUnrestricted]
+        checks [Resources(Component)]
+        needs [Deployments, StatefulSets, DaemonSets, Resources(Configuration)];
+    security::public_ports finds [MetadataWritable] checks [] needs [NetworkPolicies];
+    security::secret_readers finds [DefaultReadsSecrets] checks [SecretReaders] needs [];
+    security::placement_state finds [PlacementStateOpen] checks [StatefulSets] needs [];
+
+    workloads::exceptions finds [UnknownReasonIgnored] checks [] needs [];
+}
+
+rules! {
+    BEFORE_UPGRADES:
+
+    upgrade::services finds [ReleaseSkipped, SchedulerWillStop, SchedulerCannotScale, DisksDiffer]
+        checks [Deployments, StatefulSets] needs [];
+    upgrade::sidecars finds [SidecarsTooOld] checks [Pods] needs [];
+    upgrade::resources finds [ResourceWillBeIgnored]
+        checks [Resources(McpServer), Resources(WorkflowAccessPolicy), SharedInstances] needs [];
+    upgrade::trust_bundles finds [NoWayBack, BundleWillBeEmptied]
+        checks [TrustBundles] needs [Deployments];
+}
+
+rules! {
+    BY_ASKING_PODS:
+
+    runtime::services finds [MemoryNearLimit, ActorTableLarge, SigningFails] checks [] needs [Pods];
+    runtime::sidecars
+        finds [NotLoaded, ActorStoreMissing, PubsubNotFound, SubscribedTwice, SidecarUnreachable]
+        checks [] needs [Pods, Resources(Component)];
+}
+
+/// What there is to look for.
+pub(crate) fn rules(facts: &Facts) -> impl Iterator<Item = &'static Rule> {
+    let upgrade = facts.target.iter().flat_map(|_| BEFORE_UPGRADES);
+    let by_asking = facts.pods_unreachable().is_none().then_some(BY_ASKING_PODS);
+    ALWAYS
+        .iter()
+        .chain(upgrade)
+        .chain(by_asking.into_iter().flatten())
+}

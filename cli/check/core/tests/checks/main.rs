@@ -1,0 +1,639 @@
+//! Each check on a cluster in which one thing is wrong, and nothing else.
+
+#![expect(clippy::unwrap_used, reason = "a test may fail loudly")]
+
+mod cluster;
+mod probes;
+mod remedies;
+mod subscriptions;
+mod tenants;
+
+use std::collections::BTreeSet;
+
+use rstest::rstest;
+use serde_json::{Value, json};
+use trilby_check_core::{Report, Source, check};
+use trilby_diagnostics::{Reason, Severity};
+use trilby_model::Kind;
+
+use cluster::{Cluster, names, root};
+
+#[test]
+fn a_sound_cluster_has_no_findings() {
+    let mut facts = Cluster::sound().facts();
+    facts.set_target("1.19.0-trilby.1".to_owned(), json!({}));
+    let report = check("c", &facts, &[]);
+    assert_eq!(report.findings, []);
+    assert_eq!(report.not_read, []);
+    let mut all: BTreeSet<Reason> = Reason::ALL.iter().copied().collect();
+    all.remove(&Reason::ClusterUnreachable);
+    assert_eq!(report.checked, all);
+}
+
+const OPERATOR: &str = "Deployment dapr-system/dapr-operator";
+const SENTRY: &str = "Deployment dapr-system/dapr-sentry";
+const INJECTOR: &str = "Deployment dapr-system/dapr-sidecar-injector";
+const PLACEMENT: &str = "StatefulSet dapr-system/dapr-placement-server";
+const SCHEDULER: &str = "StatefulSet dapr-system/dapr-scheduler-server";
+const WEBHOOK: &str = "MutatingWebhookConfiguration dapr-sidecar-injector";
+const BUNDLE: &str = "ConfigMap dapr-system/dapr-trust-bundle";
+const APP: &str = "Deployment shop/checkout";
+const POD: &str = "Pod shop/checkout-5d4-x";
+const BROKER: &str = "Component shop/broker";
+const ORDERS: &str = "Subscription shop/orders";
+const SHARED: &str = "SharedInstance shop/cart";
+
+/// A condition that has held for months.
+fn condition(type_: &str, status: &str, reason: &str) -> Value {
+    json!({"status": {"conditions": [{"type": type_, "status": status, "reason": reason, "message": "m",
+        "lastTransitionTime": "2026-01-01T00:00:00Z"}]}})
+}
+
+/// A container of placement with these arguments.
+fn placement(args: &[&str]) -> Value {
+    json!({"spec": {"template": {"spec": {"containers": [{"name": "dapr-placement-server", "args": args,
+        "image": "placement:1.18.2-trilby.2", "resources": {"requests": {"cpu": 1}}}]}}}})
+}
+
+/// A status of daprd.
+fn daprd(fields: &Value) -> Value {
+    let mut status =
+        json!({"name": "daprd", "image": "i", "imageID": "i", "ready": false, "restartCount": 0});
+    json_patch::merge(&mut status, fields);
+    json!({"status": {"containerStatuses": [status]}})
+}
+
+/// A container of daprd with this image.
+fn image(image: &str) -> Value {
+    let limits = json!({"limits": {"memory": "1Mi"}});
+    let env = json!([{"name": "GOMEMLIMIT"}]);
+    json!({"spec": {"containers": [{"name": "daprd", "image": image, "resources": limits, "env": env}]}})
+}
+
+fn annotation(name: &str, value: &str) -> Value {
+    let annotations = json!({format!("dapr.io/{name}"): value});
+    json!({"spec": {"template": {"metadata": {"annotations": annotations}}}})
+}
+
+fn metadata(name: &str, value: &str) -> Value {
+    json!({"spec": {"metadata": [{"name": name, "value": value}]}})
+}
+
+/// The first column is the only check that finds something, the second is the object that gets the merge
+/// patch; `null` deletes it.
+#[rstest]
+// Installation
+#[case("ControlPlaneMissing", SENTRY, json!(null))]
+#[case("ServiceNotReady", SENTRY, json!({"status": {"readyReplicas": 0}}))]
+#[case("ServiceNotReady", PLACEMENT, json!({"status": {"readyReplicas": 2}}))]
+#[case("ServiceRestarts", "Pod dapr-system/placement-0", json!({"status": {"containerStatuses": [
+    {"name": "dapr-placement-server", "image": "i", "imageID": "i", "ready": true, "restartCount": 3,
+        "lastState": {"terminated": {"exitCode": 137, "finishedAt": "2026-05-31T23:30:00Z"}}}]}}))]
+#[case("VersionsMixed", OPERATOR, json!({"spec": {"template": {"spec": {"containers": [
+    {"name": "dapr-operator", "image": "operator:1.18.1", "resources": {"requests": {"cpu": 1}}}]}}}}))]
+#[case("WebhookMissing", WEBHOOK, json!(null))]
+#[case("WebhookUntrusted", WEBHOOK, json!({"webhooks": [{"clientConfig": {"service": {"name":
+    "dapr-sidecar-injector", "namespace": "dapr-system"}}}]}))]
+#[case("PodSecurityViolated", INJECTOR, json!({"spec": {"template": {"spec": {"containers": [{
+    "name": "dapr-sidecar-injector", "image": "injector:1.18.2-trilby.2", "resources": {"requests": {"cpu": 1}},
+    "env": [{"name": "SIDECAR_DROP_ALL_CAPABILITIES", "value": "false"}]}]}}}}))]
+#[case("NamespaceNotServed", "Namespace shop", json!({"metadata": {"labels": {"trilby.dev/revision": "x"}}}))]
+#[case("DefinitionsOutdated", "CustomResourceDefinition components.dapr.io",
+    json!({"metadata": {"annotations": {"trilby.dev/version": "1.18.2-trilby.1"}}}))]
+// Availability
+#[case("ReplicasTogether", "Node b", json!({"metadata": {"labels": {"topology.kubernetes.io/zone": "east"}}}))]
+#[case("ReplicasTogether", "Pod dapr-system/placement-1", json!({"spec": {"nodeName": "a"}}))]
+#[case("NoDisruptionBudget", "PodDisruptionBudget dapr-system/dapr-placement-server", json!(null))]
+#[case("DrainBlocked", "PodDisruptionBudget dapr-system/dapr-placement-server",
+    json!({"status": {"disruptionsAllowed": 0}}))]
+#[case("NoPriority", SENTRY, json!({"spec": {"template": {"spec": {"priorityClassName": null}}}}))]
+#[case("NoRequests", PLACEMENT, json!({"spec": {"template": {"spec": {"containers": [
+    {"name": "dapr-placement-server", "image": "placement:1.18.2-trilby.2"}]}}}}))]
+#[case("SchedulerDiskSmall", "PersistentVolumeClaim dapr-system/data-0",
+    json!({"status": {"capacity": {"storage": "1Gi"}}}))]
+#[case("StorageClassNotFound", "PersistentVolumeClaim dapr-system/data-0",
+    json!({"spec": {"storageClassName": "standart"}, "status": {"phase": "Pending"}}))]
+#[case("SchedulerDiskFixed", "StorageClass standard", json!({"allowVolumeExpansion": null}))]
+#[case("SchedulerInMemory", SCHEDULER, json!({"spec": {"template": {"spec": {"volumes":
+    [{"name": "dapr-scheduler-data-dir", "emptyDir": {"medium": "Memory"}}]}}}}))]
+// Trust
+#[case("RotationOff", SENTRY, json!({"spec": {"template": {"spec": {"containers": [{"name": "dapr-sentry",
+    "image": "sentry:1.18.2-trilby.2", "args": ["--root-rotation=false"],
+    "resources": {"requests": {"cpu": 1}}}]}}}}))]
+#[case("MutualTlsOff", "Configuration dapr-system/daprsystem", json!({"spec": {"mtls": {"enabled": false}}}))]
+#[case("TrustBundleRepaired", "Event dapr-system/repaired", json!({"series": {"count": 2}}))]
+#[case("ClockSkewed", "Node a", json!({"status": {"conditions": [
+    {"type": "Ready", "status": "True", "lastHeartbeatTime": "2026-05-31T23:50:00Z"}]}}))]
+// Sidecars
+#[case("NoGoMemoryLimit", POD, json!({"spec": {"containers": [
+    {"name": "daprd", "image": "daprd:1.18.9", "resources": {"limits": {"memory": "1Mi"}}}]}}))]
+#[case("SidecarMissing", POD, json!({"metadata": {"labels": null}, "spec": {"containers": [{"name": "checkout"}]}}))]
+#[case("SidecarCrashes", POD, daprd(&json!({"restartCount": 4, "state": {"waiting": {"reason": "CrashLoopBackOff"}},
+    "lastState": {"terminated": {"exitCode": 1, "message": "level=fatal msg=\"no redis\""}}})))]
+#[case("SidecarCrashes", POD, daprd(&json!({"state": {"waiting": {"reason": "ImagePullBackOff"}}})))]
+#[case("SecretNotFound", POD, daprd(&json!({"state": {"waiting": {"reason": "CreateContainerConfigError",
+    "message": "secret \"token\" not found"}}})))]
+#[case("SidecarWaitsForApp", POD, daprd(&json!({"state": {"running": {"startedAt": "2026-05-31T23:50:00Z"}}})))]
+#[case("SidecarBehind", POD, image("daprd:1.18.2"))]
+#[case("SidecarBehind", POD, image("daprd:1.17.9"))]
+#[case("SidecarAhead", POD, image("daprd:1.19.0"))]
+#[case("SidecarUnbounded", POD, json!({"spec": {"containers": [{"name": "daprd", "image": "daprd:1.18.9"}]}}))]
+#[case("JobNeverEnds", POD, json!({
+    "metadata": {"ownerReferences": [{"apiVersion": "batch/v1", "kind": "Job", "name": "j", "uid": "j", "controller": true}]},
+    "status": {"containerStatuses": [
+        {"name": "checkout", "image": "i", "imageID": "i", "ready": false, "restartCount": 0,
+            "state": {"terminated": {"exitCode": 0}}},
+        {"name": "daprd", "image": "i", "imageID": "i", "ready": true, "restartCount": 0,
+            "state": {"running": {"startedAt": "2026-05-01T00:00:00Z"}}}]}}))]
+// Workloads
+#[case("FailedCreate", APP, json!({"status": {"conditions": [
+    {"type": "ReplicaFailure", "status": "True", "reason": "FailedCreate", "message": "exceeded quota"}]}}))]
+#[case("InvalidAnnotation", APP, annotation("app-port", "web"))]
+#[case("ConfigurationNotFound", "Configuration shop/strict", json!(null))]
+#[case("ServiceNameTaken", "Service shop/checkout-dapr", json!({"metadata": {"labels": null}}))]
+#[case("ShutdownCutShort", APP, annotation("block-shutdown-duration", "1m"))]
+#[case("ShutdownCutShort", APP, annotation("graceful-shutdown-seconds", "31"))]
+#[case("SecretsUnrestricted", "Component shop/vault", json!({"spec": {"type": "secretstores.hashicorp.vault",
+    "version": "v1", "metadata": [{"name": "vaultAddr", "value": "https://vault"}]}}))]
+#[case("ApiOpen", APP, json!({"spec": {"template": {"metadata": {"annotations": {
+    "dapr.io/sidecar-listen-addresses": "0.0.0.0", "dapr.io/api-token-secret": null}}}}}))]
+#[case("DebugOn", APP, annotation("enable-profiling", "true"))]
+#[case("NoAppToken", APP, annotation("app-token-secret", ""))]
+#[case("CallsUnrestricted", "Configuration shop/strict", json!({"spec": {"accessControl": null}}))]
+#[case("NoApiToken", APP, annotation("api-token-secret", ""))]
+#[case("AnnotationDeprecated", APP, annotation("http-max-request-size", "8"))]
+#[case("MetadataWritable", "NetworkPolicy shop/deny", json!(null))]
+#[case("DefaultReadsSecrets", "RoleBinding default/dapr-secret-reader",
+    json!({"subjects": [{"kind": "ServiceAccount", "name": "default"}]}))]
+#[case("PlacementStateOpen", PLACEMENT, placement(&["--metadata-enabled", "--port", "1"]))]
+// Observability
+#[case("MetricsOff", PLACEMENT, placement(&["--enable-metrics=false", "--metadata-enabled=false"]))]
+#[case("MetricsOff", APP, annotation("enable-metrics", "false"))]
+#[case("TracesAll", "Configuration shop/strict", json!({"spec": {"tracing": {"samplingRate": "1"}}}))]
+// Shared instances
+#[case(
+    "InstancesNotReady",
+    SHARED,
+    condition("Ready", "False", "InstancesNotReady")
+)]
+#[case("Refused", SHARED, condition("Ready", "False", "Refused"))]
+#[case("NameTaken", SHARED, condition("Conflict", "True", "NameTaken"))]
+#[case("AppIdTaken", SHARED, condition("Conflict", "True", "AppIdTaken"))]
+#[case(
+    "SettingsDiffer",
+    SHARED,
+    condition("Conflict", "True", "SettingsDiffer")
+)]
+#[case(
+    "SidecarWithSameAppId",
+    SHARED,
+    condition("Conflict", "True", "SidecarWithSameAppId")
+)]
+// Resources
+#[case("NeverLoaded", "Component empty/store", json!({"spec": {"type": "state.redis", "version": "v1",
+    "metadata": [{"name": "redisHost", "value": "r"}]}}))]
+#[case("SidecarStartFails", BROKER, json!({"spec": {"type": "pubsubs.redis"}}))]
+#[case("SidecarStartMayFail", BROKER, json!({"spec": {"type": "pubsub.rediss"}}))]
+#[case("InvalidFieldsIgnored", BROKER, json!({"spec": {"initTimeout": "soon"}}))]
+#[case("SecretStoreNotFound", BROKER, json!({"auth": {"secretStore": "vault"}}))]
+#[case("PubsubNotFound", ORDERS, json!({"spec": {"pubsubname": "brokers"}}))]
+#[case("MiddlewareNotFound", "Configuration shop/strict", json!({"spec": {"httpPipeline": {"handlers":
+    [{"name": "bearer", "type": "middleware.http.bearer"}]}}}))]
+#[case("NoDeadLetter", ORDERS, json!({"spec": {"deadLetterTopic": null}}))]
+#[case("MetricsUnbounded", "Configuration shop/strict", json!({"spec": {"metrics": {"http": {
+    "increasedCardinality": true}}}}))]
+#[case("KeptInMemory", BROKER, json!({"spec": {"type": "pubsub.in-memory"}}))]
+#[case("SecretInPlain", BROKER, metadata("redisPassword", "x"))]
+#[case(
+    "SecretInPlain",
+    BROKER,
+    metadata("connectionString", "host=db Password=x")
+)]
+#[case("PolicyWithoutTarget", "Resiliency shop/usual", json!({"spec": {"targets": {"apps": {"x": {}}}}}))]
+#[case("PolicyWithoutTarget", "Resiliency shop/usual", json!({"spec": {"targets": {"components": {"x": {}}}}}))]
+#[case("UnknownReasonIgnored", APP, json!({"metadata": {"annotations": {"trilby.dev/ignore": "SidecarMising: x"}}}))]
+fn one_fault_is_found_and_nothing_else(
+    #[case] expected: &str,
+    #[case] at: &str,
+    #[case] patch: Value,
+) {
+    let mut cluster = Cluster::sound();
+    cluster.patch(at, &patch);
+    let report = cluster.report();
+    assert_eq!(names(&report), [expected].into(), "{:#?}", report.findings);
+}
+
+#[rstest]
+#[case("checkout", &[])]
+#[case("other", &["MiddlewareNotFound"])]
+fn middleware_has_to_be_in_scope(#[case] scope: &str, #[case] expected: &[&str]) {
+    let (mut cluster, kind) = (Cluster::sound(), "middleware.http.bearer");
+    let pipeline = json!({"handlers": [{"name": "bearer", "type": kind}]});
+    cluster.patch(
+        "Configuration shop/strict",
+        &json!({"spec": {"httpPipeline": pipeline}}),
+    );
+    let component =
+        json!({"spec": {"type": kind, "version": "v1", "metadata": []}, "scopes": [scope]});
+    cluster.patch("Component shop/bearer", &component);
+    assert_eq!(Vec::from_iter(cluster.names()), expected);
+}
+
+#[rstest]
+#[case("checkout", "second")]
+#[case("second", "checkout")]
+fn of_two_workloads_with_one_app_id_the_owner_keeps_the_service(
+    #[case] owner: &str,
+    #[case] other: &str,
+) {
+    let mut cluster = Cluster::sound();
+    let mut second = cluster.get(APP);
+    second["metadata"] = json!({"name": "second", "namespace": "shop", "uid": "second"});
+    cluster.patch("Deployment shop/second", &second);
+    let owner = json!({"apiVersion": "apps/v1", "kind": "Deployment", "name": owner, "uid": owner, "controller": true});
+    cluster.patch(
+        "Service shop/checkout-dapr",
+        &json!({"metadata": {"ownerReferences": [owner]}}),
+    );
+    let findings = cluster.report().findings;
+    let found = findings
+        .iter()
+        .map(|it| (it.reason.name(), &*it.object.name));
+    assert_eq!(found.collect::<Vec<_>>(), [("ServiceNameTaken", other)]);
+}
+
+/// Secrets are not read here, and an app may come later.
+#[rstest]
+#[case("SecretsResolved", "SecretNotFound")]
+#[case("SecretsResolved", "SecretKeyNotFound")]
+#[case("SecretsResolved", "SecretForbidden")]
+#[case("ScopesMatched", "AppNotFound")]
+fn the_word_of_the_operator_counts(#[case] type_: &str, #[case] reason: &str) {
+    let mut cluster = Cluster::sound();
+    cluster.patch(BROKER, &condition(type_, "False", reason));
+    assert_eq!(cluster.names(), [reason].into());
+}
+
+/// Jobs are delivered while two of three replicas are ready.
+#[rstest]
+#[case(2, Severity::Warning)]
+#[case(1, Severity::Critical)]
+fn the_scheduler_needs_a_majority(#[case] ready: i64, #[case] severity: Severity) {
+    let mut cluster = Cluster::sound();
+    cluster.patch(SCHEDULER, &json!({"status": {"readyReplicas": ready}}));
+    let unscheduled = json!({"type": "PodScheduled", "status": "False", "message": "no disk"});
+    cluster.patch(
+        "Pod dapr-system/scheduler-2",
+        &json!({"metadata": {"labels": {"app": "dapr-scheduler-server"}},
+            "spec": {"containers": []}, "status": {"conditions": [unscheduled]}}),
+    );
+    let finding = &cluster.report().findings[0];
+    assert_eq!(finding.severity, severity);
+    assert_eq!(
+        finding.message,
+        format!("{ready} of 3 pods are ready: no disk")
+    );
+}
+
+#[rstest]
+#[case::waits_for_its_provisioner(json!("standard"), "Pending", None)]
+#[case::volume_made_by_hand(json!(null), "Bound", None)]
+#[case::no_default(json!(null), "Pending", Some("it is Pending, and has no StorageClass"))]
+fn only_a_pending_claim_needs_a_class(
+    #[case] class: Value,
+    #[case] phase: &str,
+    #[case] message: Option<&str>,
+) {
+    let mut cluster = Cluster::sound();
+    let claim = json!({"spec": {"storageClassName": class}, "status": {"phase": phase}});
+    cluster.patch("PersistentVolumeClaim dapr-system/data-0", &claim);
+    let findings = cluster.report().findings;
+    assert_eq!(findings.first().map(|it| &*it.message), message);
+}
+
+#[test]
+fn a_claim_that_an_earlier_release_left_needs_no_class() {
+    let mut cluster = Cluster::sound();
+    let claim = json!({"spec": {"storageClassName": null}, "status": {"phase": "Pending"}});
+    cluster.patch("PersistentVolumeClaim dapr-system/data-0", &claim);
+    cluster.patch(SCHEDULER, &json!({"spec": {"volumeClaimTemplates": null}}));
+    assert_eq!(cluster.report().findings, []);
+}
+
+#[test]
+fn moving_tags_are_found() {
+    let mut cluster = Cluster::sound();
+    for (at, name) in [
+        (OPERATOR, "dapr-operator"),
+        (SENTRY, "dapr-sentry"),
+        (INJECTOR, "dapr-sidecar-injector"),
+        (PLACEMENT, "dapr-placement-server"),
+        (SCHEDULER, "dapr-scheduler-server"),
+    ] {
+        let container =
+            json!({"name": name, "image": "x:latest", "resources": {"requests": {"cpu": 1}}});
+        cluster.patch(
+            at,
+            &json!({"spec": {"template": {"spec": {"containers": [container]}}}}),
+        );
+    }
+    assert_eq!(cluster.names(), ["MovingTag"].into());
+}
+
+#[test]
+fn pods_may_start_bare_where_injection_is_optional() {
+    let mut cluster = Cluster::sound();
+    cluster.edit(WEBHOOK, |it| {
+        it["webhooks"][0]["failurePolicy"] = "Ignore".into();
+    });
+    assert_eq!(cluster.names(), ["InjectionOptional"].into());
+    cluster.edit(OPERATOR, |it| {
+        it["spec"]["template"]["spec"]["containers"][0]["args"] = json!(["--watch-interval", "1m"]);
+    });
+    assert_eq!(cluster.names(), BTreeSet::new());
+}
+
+/// Only apps with actors need it, and those since Dapr 1.15.
+#[test]
+fn actors_need_a_scheduler() {
+    let mut cluster = Cluster::sound();
+    cluster.patch(SCHEDULER, &Value::Null);
+    cluster.patch(
+        "PodDisruptionBudget dapr-system/dapr-scheduler-server",
+        &Value::Null,
+    );
+    assert_eq!(cluster.names(), BTreeSet::new());
+    let entries =
+        json!([{"name": "redisHost", "value": "r"}, {"name": "actorStateStore", "value": "true"}]);
+    let spec = json!({"type": "state.redis", "version": "v1", "metadata": entries});
+    cluster.patch(
+        "Component shop/store",
+        &json!({"spec": spec, "scopes": ["checkout"]}),
+    );
+    assert_eq!(cluster.names(), ["SchedulerMissing"].into());
+}
+
+#[test]
+fn subscriptions_that_nobody_can_read_are_told() {
+    let mut facts = Cluster::sound().facts();
+    let cause =
+        "conversion webhook for dapr.io/v1alpha1, Kind=Subscription failed: connection refused";
+    facts.fail(Source::Resources(Kind::Subscription), cause.to_owned());
+    assert_eq!(names(&check("c", &facts, &[])), ["ConversionFails"].into());
+    facts.fail(
+        Source::Resources(Kind::Subscription),
+        "forbidden".to_owned(),
+    );
+    assert_eq!(names(&check("c", &facts, &[])), BTreeSet::new());
+}
+
+#[test]
+fn two_control_planes_for_one_namespace_are_found() {
+    let mut cluster = Cluster::sound();
+    let webhook = json!({"clientConfig": {"service": {"name": "dapr-sidecar-injector", "namespace": "other"}}});
+    cluster.patch(
+        "MutatingWebhookConfiguration other",
+        &json!({"webhooks": [webhook]}),
+    );
+    assert_eq!(cluster.names(), ["NamespaceServedTwice"].into());
+}
+
+#[test]
+fn many_apps_want_more_than_one_pod() {
+    let mut cluster = Cluster::sound();
+    for number in 0..21 {
+        let at = format!("Deployment shop/app-{number}");
+        let mut app = cluster.get(APP);
+        app["metadata"] = json!({"name": format!("app-{number}"), "namespace": "shop", "uid": number.to_string()});
+        app["spec"]["template"]["metadata"]["annotations"]["dapr.io/app-id"] =
+            format!("app-{number}").into();
+        cluster.patch(&at, &app);
+    }
+    assert_eq!(cluster.names(), ["SingleReplica"].into());
+    // One app alone is not kept from anything.
+    cluster.patch(BROKER, &json!({"scopes": null}));
+    assert_eq!(cluster.names(), ["NoScopes", "SingleReplica"].into());
+    cluster.patch("Resiliency shop/usual", &Value::Null);
+    assert!(cluster.names().contains("NoResiliency"));
+}
+
+#[rstest]
+#[case(2026, 7, 25, Severity::Advice)]
+#[case(2026, 6, 25, Severity::Warning)]
+#[case(2026, 6, 5, Severity::Critical)]
+#[case(2026, 5, 5, Severity::Critical)]
+fn the_nearer_the_end_of_trust_the_worse(
+    #[case] year: i32,
+    #[case] month: u8,
+    #[case] day: u8,
+    #[case] severity: Severity,
+) {
+    let mut cluster =
+        Cluster::with_roots(&root((year, month, day), &rcgen::PKCS_ECDSA_P256_SHA256));
+    let findings = cluster.report().findings;
+    let found: Vec<_> = findings.iter().map(|it| (it.reason, it.severity)).collect();
+    let expected = [Reason::AuthorityEnds, Reason::TrustAnchorsEnd];
+    assert_eq!(found, expected.map(|reason| (reason, severity)));
+    // New roots help only new pods.
+    cluster.patch(BUNDLE, &Cluster::sound().get(BUNDLE));
+    assert!(cluster.names().contains("TrustAnchorsEnd"));
+}
+
+#[rstest]
+#[case::stale_value(3, "--etcd-embed=true", "1.19.0-trilby.1", 1, true)]
+#[case::same_count(3, "--etcd-embed=true", "1.19.0-trilby.1", 3, false)]
+#[case::external_etcd(3, "--etcd-embed=false", "1.19.0-trilby.1", 1, false)]
+#[case::both_can_scale(3, "--etcd-stateful-set=s", "1.19.0-trilby.1", 1, false)]
+#[case::dapr_ignores_the_value(3, "--etcd-embed=true", "1.19.0", 1, false)]
+#[case::back_to_dapr(1, "--etcd-stateful-set=s", "1.19.0", 1, true)]
+fn the_scheduler_is_scaled_only_between_releases_that_can_scale(
+    #[case] replicas: i64,
+    #[case] argument: &str,
+    #[case] version: &str,
+    #[case] count: i64,
+    #[case] is_found: bool,
+) {
+    let mut cluster = Cluster::sound();
+    cluster.edit("StatefulSet dapr-system/dapr-scheduler-server", |set| {
+        set["spec"]["replicas"] = json!(replicas);
+        set["spec"]["template"]["spec"]["containers"][0]["args"] = json!([argument]);
+    });
+    let mut facts = cluster.facts();
+    let values = json!({"dapr_scheduler": {"replicaCount": count}});
+    facts.set_target(version.to_owned(), values);
+    let found = names(&check("c", &facts, &[]));
+    assert_eq!(found.contains("SchedulerCannotScale"), is_found);
+}
+
+/// From 1.18 with disks of 16Gi.
+#[rstest]
+#[case::next("1.19.0-trilby.1", json!({}), &[])]
+#[case::skipped("1.20.0-trilby.1", json!({}), &["ReleaseSkipped", "SidecarsTooOld"])]
+#[case::resized("1.19.0", json!({"dapr_scheduler": {"cluster": {"storageSize": "32Gi"}}}), &["DisksDiffer"])]
+#[case::in_memory("1.19.0", json!({"dapr_scheduler": {"cluster": {"inMemoryStorage": true}}}), &["DisksDiffer"])]
+#[case::without("1.19.0", json!({"global": {"scheduler": {"enabled": false}}}), &["SchedulerWillStop"])]
+#[case::back("1.17.6", json!({}), &["NoWayBack"])]
+fn an_upgrade_is_looked_at_before(
+    #[case] version: &str,
+    #[case] values: Value,
+    #[case] expected: &[&str],
+) {
+    let cluster = Cluster::with_roots(&root((2036, 1, 1), &rcgen::PKCS_ED25519));
+    let mut facts = cluster.facts();
+    facts.set_target(version.to_owned(), values);
+    let expected = expected.iter().copied().collect();
+    assert_eq!(names(&check("c", &facts, &[])), expected);
+}
+
+#[rstest]
+#[case("WorkflowAccessPolicy shop/strict", "1.17.9", true)]
+#[case("WorkflowAccessPolicy shop/strict", "1.18.2", false)]
+#[case(SHARED, "1.18.2", true)]
+#[case(SHARED, "1.18.2-trilby.1", false)]
+fn another_release_may_not_know_a_kind(#[case] at: &str, #[case] to: &str, #[case] is_told: bool) {
+    let mut cluster = Cluster::sound();
+    cluster.patch(at, &json!({"spec": {}}));
+    let mut facts = cluster.facts();
+    facts.set_target(to.to_owned(), json!({}));
+    let found = names(&check("c", &facts, &[]));
+    assert_eq!(found.contains("ResourceWillBeIgnored"), is_told);
+}
+
+#[test]
+fn instances_have_time_to_start() {
+    let (mut cluster, mut status) = (
+        Cluster::sound(),
+        condition("Ready", "False", "InstancesNotReady"),
+    );
+    status["status"]["conditions"][0]["lastTransitionTime"] = "2026-05-31T23:59:00Z".into();
+    cluster.patch(SHARED, &status);
+    assert_eq!(cluster.names(), BTreeSet::new());
+}
+
+/// A release of Dapr's chart that becomes ours.
+#[test]
+fn the_way_from_dapr_is_looked_at_before() {
+    let mut cluster = Cluster::sound();
+    let version = json!({"metadata": {"labels": {"app.kubernetes.io/version": "1.18.2"}}});
+    cluster.patch(SENTRY, &version);
+    cluster.patch(PLACEMENT, &json!({"spec": {"volumeClaimTemplates": [{}]}}));
+    let writer = json!({"manager": "helm", "fieldsV1": {"f:data": {"f:ca.crt": {}}}});
+    cluster.patch(BUNDLE, &json!({"metadata": {"managedFields": [writer]}}));
+    assert_eq!(cluster.names(), ["IssuerKeyInRelease"].into());
+    let mut facts = cluster.facts();
+    facts.set_target("1.18.2-trilby.2".to_owned(), json!({}));
+    let expected = ["BundleWillBeEmptied", "DisksDiffer", "IssuerKeyInRelease"].into();
+    assert_eq!(names(&check("c", &facts, &[])), expected);
+}
+
+#[test]
+fn old_and_unreachable_clusters_are_told() {
+    let mut facts = Cluster::sound().facts();
+    facts.set_kubernetes("1", "27+");
+    assert_eq!(names(&check("c", &facts, &[])), ["KubernetesTooOld"].into());
+    let report = Report::unreachable("c", "no route");
+    assert!(report.is_unreachable());
+    assert_eq!(names(&report), ["ClusterUnreachable"].into());
+}
+
+/// Silence is not health.
+#[test]
+fn what_could_not_be_read_was_not_checked() {
+    let mut facts = Cluster::sound().facts();
+    facts.fail(Source::Pods, "forbidden".to_owned());
+    let report = check("c", &facts, &[]);
+    let gap = &report.not_read[0];
+    assert_eq!((&*gap.source, &*gap.cause), ("pods", "forbidden"));
+    assert!(gap.not_checked.contains(&Reason::SidecarMissing));
+    assert!(!report.checked.contains(&Reason::SidecarMissing));
+}
+
+const WHY: &str = "NoDeadLetter, KeptInMemory: it is a test";
+
+/// Of an advice, and of what is critical.
+#[rstest]
+#[case::at_the_object(ORDERS, WHY, &[], "it is a test", 0)]
+#[case::at_the_namespace("Namespace shop", WHY, &[], "it is a test", 0)]
+#[case::of_another_check(ORDERS, "KeptInMemory", &[], "", 1)]
+#[case::by_a_flag(ORDERS, "", &[Reason::NoDeadLetter], "--ignore", 0)]
+#[case::critical_by_a_flag(ORDERS, "NoDeadLetter", &[Reason::PubsubNotFound], "", 1)]
+#[case::critical_at_the_namespace("Namespace shop", "NoDeadLetter PubsubNotFound", &[], "", 1)]
+#[case::critical_at_the_object(ORDERS, "NoDeadLetter PubsubNotFound", &[], "", 0)]
+fn people_may_ignore_findings(
+    #[case] at: &str,
+    #[case] annotation: &str,
+    #[case] flag: &[Reason],
+    #[case] because: &str,
+    #[case] left: usize,
+) {
+    let mut cluster = Cluster::sound();
+    let is_critical = annotation.contains("Pubsub") || flag.contains(&Reason::PubsubNotFound);
+    let name = if is_critical { "none" } else { "broker" };
+    cluster.patch(
+        ORDERS,
+        &json!({"spec": {"deadLetterTopic": null, "pubsubname": name}}),
+    );
+    cluster.patch(
+        at,
+        &json!({"metadata": {"annotations": {"trilby.dev/ignore": annotation}}}),
+    );
+    let report = check("c", &cluster.facts(), flag);
+    assert_eq!(report.findings.len(), left, "{:?}", report.findings);
+    let mut ignored = report.ignored.iter();
+    assert!(ignored.all(|it| it.because == because));
+}
+
+/// Reports go to chats, tickets and CI systems.
+#[test]
+fn no_report_tells_a_secret() {
+    let mut cluster = Cluster::sound();
+    let names = [
+        "redisPassword",
+        "url",
+        "token",
+        "initTimeout",
+        "enableTLS",
+        "privateKey",
+        "saslMechanism",
+    ];
+    let values = [
+        "hush",
+        "redis://me:hush@db:6379",
+        "host=db;Password=hush",
+        "-----BEGIN hush-----",
+    ];
+    let all = names
+        .iter()
+        .flat_map(|name| values.map(|value| json!({"name": name, "value": value})));
+    let entries: Vec<Value> = all.collect();
+    for (number, kind) in [
+        "pubsub.redis",
+        "pubsubs.redis",
+        "state.postgresql",
+        "what.ever",
+    ]
+    .iter()
+    .enumerate()
+    {
+        let spec = json!({"type": kind, "version": "v1", "metadata": entries});
+        cluster.patch(&format!("Component shop/c{number}"), &json!({"spec": spec}));
+    }
+    let report = cluster.report();
+    assert!(report.findings.len() > 20, "{report:#?}");
+    let text = format!("{report:?}");
+    assert!(!text.contains("hush"), "{text}");
+}
+
+/// Everything is found by a case here, so that none is a promise only.
+#[test]
+fn every_reason_has_a_case() {
+    let tests = [
+        include_str!("main.rs"),
+        include_str!("probes.rs"),
+        include_str!("subscriptions.rs"),
+    ]
+    .concat();
+    for reason in Reason::ALL {
+        assert!(tests.contains(reason.name()), "{reason:?}");
+    }
+}

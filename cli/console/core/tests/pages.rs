@@ -1,0 +1,633 @@
+//! Pages as their readers get them, of a cluster in which two teams have an app each.
+
+#![expect(clippy::unwrap_used, reason = "a test may fail loudly")]
+
+/// The one in which the checks find nothing.
+#[expect(dead_code, reason = "checks change more of it")]
+#[path = "../../../check/core/tests/checks/cluster.rs"]
+mod cluster;
+
+use std::collections::BTreeMap;
+
+use rstest::rstest;
+use serde_json::{Value, json};
+use trilby_check_core::{Facts, Report, check};
+use trilby_console_core::{
+    AppIndex, Frame, Page, Permission, PodResponse, Query, Rights, View, document, fragment,
+};
+
+use cluster::Cluster;
+
+const PAGES: [&str; 17] = [
+    "/",
+    "/apps",
+    "/apps/shop/checkout",
+    "/apps/shop/checkout/runtime",
+    "/apps/shop/checkout/calls",
+    "/apps/shop/checkout/logs",
+    "/resources",
+    "/resources/components/shop/broker",
+    "/control-plane",
+    "/trust",
+    "/actors",
+    "/jobs",
+    "/clusters",
+    "/shared",
+    "/findings",
+    "/findings/KeptInMemory",
+    "/upgrade",
+];
+
+/// Shop has what it had, and bank an app and a component with a fault.
+fn two_teams() -> Cluster {
+    let mut cluster = Cluster::sound();
+    let bank = |mut object: Value| {
+        object["metadata"]["namespace"] = "bank".into();
+        object
+    };
+    let mut pod = bank(cluster.get("Pod shop/checkout-5d4-x"));
+    pod["metadata"]["labels"]["dapr.io/app-id"] = "bank-ledger".into();
+    pod["status"]["containerStatuses"][0] = json!({"name": "daprd", "image": "i", "imageID": "i",
+        "ready": false, "restartCount": 3, "lastState": {"terminated": {"exitCode": 1, "message": "the bank is closed"}}});
+    let component = json!({"spec": {"type": "state.in-memory", "version": "v1"}});
+    cluster.patch(
+        "Namespace bank",
+        &json!({"metadata": {"annotations": {"dapr.io/log-level": "bank"}}}),
+    );
+    cluster.patch("Pod bank/bank-ledger-x", &pod);
+    cluster.patch("Component bank/bank-store", &component);
+    cluster.patch("Component shop/memory", &component);
+    cluster
+}
+
+struct Console {
+    facts: Facts,
+    report: Report,
+    apps: AppIndex,
+    rights: Rights,
+}
+
+impl Console {
+    fn new(cluster: &Cluster, rights: Rights) -> Self {
+        let facts = cluster.facts();
+        let report = check("prod", &facts, &[]);
+        Self {
+            facts,
+            report,
+            apps: AppIndex::default(),
+            rights,
+        }
+    }
+
+    /// The page and what programs get, if there is one.
+    fn get(
+        &self,
+        address: &str,
+        answer: impl Fn(&trilby_console_core::PodRequest) -> Result<String, String>,
+    ) -> Option<(String, Value)> {
+        let (path, query) = address.split_once('?').unwrap_or((address, ""));
+        let (page, query) = (Page::parse(path)?, Query::parse(query));
+        let view = View::new(&self.facts, &self.report, &self.apps, &self.rights);
+        let requests = page.requests(view, &query).into_iter();
+        let answers: Vec<PodResponse> = requests
+            .map(|request| PodResponse {
+                text: answer(&request),
+                request,
+            })
+            .collect();
+        let content = page.content(view, &query, &answers)?;
+        let frame = Frame {
+            path,
+            cluster: "prod",
+            person: None,
+        };
+        let html = document(frame, &content, &query);
+        assert!(
+            html.contains(&fragment(frame, &content, &query)),
+            "{address} changes when it is updated"
+        );
+        Some((html, content.to_json()))
+    }
+
+    fn silent(&self, address: &str) -> Option<(String, Value)> {
+        self.get(address, |request| Err(format!("{} is away", request.pod)))
+    }
+}
+
+/// Everything in the namespace shop.
+fn of_shop() -> Rights {
+    let namespaces = BTreeMap::from([("shop".to_owned(), Permission::all().collect())]);
+    Rights {
+        namespaces,
+        ..Rights::default()
+    }
+}
+
+#[test]
+fn every_page_shows_the_team_its_own_and_nothing_of_others() {
+    let (all, some) = (Rights::all(), of_shop());
+    let [all, some] = [all, some].map(|rights| Console::new(&two_teams(), rights));
+    for page in PAGES {
+        let (html, json) = some.silent(page).unwrap();
+        for text in [html, json.to_string()] {
+            assert!(!text.contains("bank"), "{page}: {text}");
+            assert!(!text.contains("dapr-system"), "{page}: {text}");
+        }
+    }
+    for page in [
+        "/",
+        "/apps",
+        "/resources",
+        "/findings",
+        "/findings/KeptInMemory",
+    ] {
+        assert!(
+            all.silent(page).unwrap().0.contains("bank"),
+            "{page} shows nothing to those who may see it"
+        );
+    }
+    for page in [
+        "/apps/bank/bank-ledger",
+        "/apps/bank/bank-ledger/logs",
+        "/resources/components/bank/bank-store",
+    ] {
+        assert!(
+            all.silent(page).is_some() && some.silent(page).is_none(),
+            "{page}"
+        );
+    }
+    assert_eq!(some.silent("/").unwrap().1["summary"]["apps"], 1);
+    assert_eq!(all.silent("/").unwrap().1["summary"]["apps"], 2);
+}
+
+#[rstest]
+#[case::reported(json!({}))]
+#[case::ignored(json!({"trilby.dev/ignore": "PolicyWithoutTarget: later"}))]
+fn a_resiliency_does_not_reveal_the_apps_of_other_namespaces(#[case] annotations: Value) {
+    // One cluster for all cases, because each cluster has a new root certificate.
+    let mut cluster = two_teams();
+    let mut pages = |target: &str, rights| {
+        let mut apps = json!({"bank-ledger": null, "unknown": null});
+        apps[target] = json!({});
+        let patch =
+            json!({"metadata": {"annotations": annotations}, "spec": {"targets": {"apps": apps}}});
+        cluster.patch("Resiliency shop/usual", &patch);
+        let console = Console::new(&cluster, rights);
+        PAGES.map(|page| console.silent(page).unwrap().1)
+    };
+    let mut differs =
+        |rights: Rights| pages("bank-ledger", rights.clone()) != pages("unknown", rights);
+    assert!(differs(Rights::all()));
+    assert!(!differs(of_shop()));
+}
+
+#[test]
+fn each_right_shows_its_part() {
+    let mut rights = of_shop();
+    rights
+        .namespaces
+        .insert("shop".to_owned(), [Permission::Pods].into());
+    let console = Console::new(&two_teams(), rights);
+    assert!(console.silent("/apps/shop/checkout").is_some());
+    assert!(
+        console
+            .silent("/resources/components/shop/broker")
+            .is_none()
+    );
+    let (html, _) = console
+        .get("/apps/shop/checkout/logs", |_| panic!("somebody asked"))
+        .unwrap();
+    assert!(html.contains("the right to get pods/log"), "{html}");
+    // Kinds without the namespace are nothing.
+    let mut rights = of_shop();
+    rights
+        .namespaces
+        .get_mut("shop")
+        .unwrap()
+        .remove(&Permission::Pods);
+    let console = Console::new(&two_teams(), rights);
+    assert_eq!(
+        console.silent("/resources").unwrap().1["resources"],
+        json!([])
+    );
+}
+
+#[test]
+fn what_is_wrong_comes_first_with_its_remedy() {
+    let console = Console::new(&two_teams(), Rights::all());
+    let (html, json) = console.silent("/").unwrap();
+    let at = |text: &str| {
+        html.find(text)
+            .unwrap_or_else(|| panic!("{text} is missing: {html}"))
+    };
+    assert!(at("1 critical, 2 warnings") < at("the bank is closed"));
+    assert!(at("the bank is closed") < at("KeptInMemory"));
+    assert_eq!(json["findings"][0]["reason"], "SidecarCrashes");
+    let first = console.silent("/apps").unwrap().1["apps"][0].clone();
+    assert_eq!(
+        (&first["app"], &first["state"]),
+        (&json!("bank-ledger"), &json!("Critical"))
+    );
+}
+
+#[rstest]
+#[case("", 3)]
+#[case("?namespace=bank", 1)]
+#[case("?q=IDLE", 1)]
+#[case("?q=deployment+idle", 1)]
+#[case("?q=nothing", 0)]
+#[case("?state=OK&sort=-app", 1)]
+#[case("?page=99", 3)]
+fn lists_are_filtered_by_the_address(#[case] query: &str, #[case] rows: usize) {
+    let mut cluster = two_teams();
+    let template = json!({"metadata": {"annotations": {"dapr.io/enabled": "true", "dapr.io/app-id": "idle/<app>"}}, "spec": {}});
+    cluster.patch(
+        "Deployment shop/idle",
+        &json!({"spec": {"template": template}}),
+    );
+    let console = Console::new(&cluster, Rights::all());
+    let (html, json) = console.silent(&format!("/apps{query}")).unwrap();
+    assert_eq!(json["apps"].as_array().unwrap().len(), rows, "{json}");
+    assert!(!html.contains("<app>"));
+    assert!(console.silent("/apps/shop/idle%2F%3Capp%3E").is_some());
+}
+
+#[test]
+fn who_looked_first_does_not_decide_which_apps_others_see() {
+    let tenant = Rights {
+        namespaces: [("shop".to_owned(), Permission::all().collect())].into(),
+        ..Rights::default()
+    };
+    let mut console = Console::new(&two_teams(), Rights::default());
+    for (rights, sees_bank) in [
+        (tenant.clone(), false),
+        (Rights::all(), true),
+        (tenant, false),
+    ] {
+        console.rights = rights;
+        assert_eq!(
+            console.silent("/apps").unwrap().0.contains("bank"),
+            sees_bank
+        );
+    }
+}
+
+#[rstest]
+#[case("checkout", true)]
+#[case("another", false)]
+fn an_app_has_the_findings_of_resources_that_it_uses(#[case] scope: &str, #[case] is_shown: bool) {
+    let mut cluster = two_teams();
+    cluster.patch("Component shop/memory", &json!({"scopes": [scope]}));
+    let page = Console::new(&cluster, Rights::all()).silent("/apps/shop/checkout");
+    assert_eq!(page.unwrap().0.contains("KeptInMemory"), is_shown);
+}
+
+#[test]
+fn an_app_is_not_ok_while_a_resource_of_it_is_critical() {
+    let mut cluster = Cluster::sound();
+    let state = |cluster: &Cluster| {
+        let (_, page) = Console::new(cluster, Rights::all())
+            .silent("/apps")
+            .unwrap();
+        page["apps"][0]["state"].clone()
+    };
+    assert_eq!(state(&cluster), "OK");
+    cluster.patch(
+        "Component shop/broker",
+        &json!({"auth": {"secretStore": "vault"}}),
+    );
+    assert_eq!(state(&cluster), "Warning");
+}
+
+/// What daprd could not start it forgets.
+#[test]
+fn resources_that_a_sidecar_did_not_load_are_named() {
+    let console = Console::new(&two_teams(), Rights::all());
+    let metadata = json!({"components": [{"name": "kubernetes"}, {"name": "memory"}],
+        "subscriptions": [{"topic": "orders", "pubsubname": "broker", "rules": [{"path": "/orders"}], "type": "DECLARATIVE"}]});
+    let (_, json) = console
+        .get("/apps/shop/checkout/runtime", |_| Ok(metadata.to_string()))
+        .unwrap();
+    let loaded = json["loadedResources"].as_array().unwrap();
+    let loaded: BTreeMap<&str, &str> = loaded
+        .iter()
+        .map(|it| {
+            (
+                it["name"].as_str().unwrap(),
+                it["loadedBy"].as_str().unwrap(),
+            )
+        })
+        .collect();
+    assert_eq!(
+        (loaded["broker"], loaded["memory"], loaded["kubernetes"]),
+        ("0 of 1 pods", "1 of 1 pods", "1 of 1 pods")
+    );
+    assert_eq!(json["subscriptions"][0]["path"], "/orders");
+}
+
+#[test]
+fn calls_name_only_apps_that_may_be_seen() {
+    let sample = |name: &str, label: &str, app: &str, value: u32| {
+        format!(
+            "dapr_runtime_service_invocation_{name}_total{{app_id=\"checkout\",{label}=\"{app}\",status=\"500\"}} {value}\n"
+        )
+    };
+    let text = sample("req_sent", "dst_app_id", "bank-ledger", 7)
+        + &sample("res_recv", "src_app_id", "bank-ledger", 2);
+    for (rights, name) in [(Rights::all(), "bank-ledger"), (of_shop(), "other apps")] {
+        let console = Console::new(&two_teams(), rights);
+        let (_, json) = console
+            .get("/apps/shop/checkout/calls", |_| Ok(text.clone()))
+            .unwrap();
+        assert_eq!(
+            json["callsTo"],
+            json!([{"app": name, "calls": 7, "failed": 2}])
+        );
+    }
+}
+
+#[test]
+fn an_operation_of_a_component_counts_once() {
+    let text = "dapr_component_state_count{component=\"a\"} 3\ndapr_component_state_latencies_count{component=\"a\"} 3\n";
+    let console = Console::new(&two_teams(), Rights::all());
+    let page = console.get("/apps/shop/checkout/calls", |_| Ok(text.to_owned()));
+    assert_eq!(page.unwrap().1["components"][0]["operations"], 3);
+}
+
+#[test]
+fn logs_of_all_containers_are_in_order_of_time() {
+    let console = Console::new(&two_teams(), Rights::all());
+    let log = |request: &trilby_console_core::PodRequest| match &request.endpoint {
+        trilby_console_core::PodEndpoint::Log(name) if name == "daprd" => {
+            Ok("2026-06-01T10:00:02Z second\n".to_owned())
+        }
+        _ => Ok("2026-06-01T10:00:01Z first\n2026-06-01T10:00:03Z third\n".to_owned()),
+    };
+    let lines = |address: &str| {
+        let (_, json) = console.get(address, log).unwrap();
+        let lines: Vec<String> = json["newestLines"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|it| it["line"].as_str().unwrap().to_owned())
+            .collect();
+        lines.join(" ")
+    };
+    assert_eq!(lines("/apps/shop/checkout/logs"), "third second first");
+    assert_eq!(lines("/apps/shop/checkout/logs?container=daprd"), "second");
+    assert_eq!(lines("/apps/shop/checkout/logs?q=IR"), "third first");
+}
+
+#[rstest]
+#[case::many_components("/apps/shop/checkout/calls",
+    (0..20_000).map(|name| format!("dapr_component_state_count{{component=\"{name}\"}} 1\n")).collect::<Vec<_>>().concat())]
+#[case::long_workflow_name("/apps/shop/checkout/calls",
+    format!("dapr_runtime_workflow_execution_count{{workflow_name=\"{}\"}} 1", "<".repeat(100_000)))]
+#[case::long_log_line("/apps/shop/checkout/logs", format!("2026-01-01T00:00:00Z {}", "<".repeat(100_000)))]
+#[case::long_app_id("/actors",
+    json!({"id": "<".repeat(100_000), "actorRuntime": {"activeActors": [{"type": "a"}]}}).to_string())]
+fn a_pod_cannot_inflate_a_page(#[case] page: &str, #[case] response: String) {
+    let console = Console::new(&two_teams(), Rights::all());
+    let (html, _) = console.get(page, |_| Ok(response.clone())).unwrap();
+    assert!(html.contains('…') || html.contains("all others"));
+    assert!(html.len() < 100_000, "{}", html.len());
+}
+
+/// Settings in which somebody wrote a secret.
+#[rstest]
+#[case::password(json!({"name": "redisPassword", "value": "s3cret"}))]
+#[case::token(json!({"name": "vaultToken", "value": "s3cret"}))]
+#[case::unknown(json!({"name": "anything", "value": "s3cret"}))]
+#[case::in_address(json!({"name": "redisHost", "value": "redis://user:s3cret@redis:6379"}))]
+#[case::with_slash(json!({"name": "host", "value": "amqp://u:s3cret/x@h"}))]
+#[case::without_scheme(json!({"name": "host", "value": "u:s3cret@h"}))]
+#[case::in_path(json!({"name": "endpoint", "value": "https://x/s3cret"}))]
+#[case::in_string(json!({"name": "host", "value": "host=pg password=s3cret"}))]
+#[case::shared_key(json!({"name": "address", "value": "Endpoint=sb://x;SharedAccessKey=s3cret"}))]
+#[case::query(json!({"name": "address", "value": "https://x/?sig=s3cret"}))]
+#[case::structure(json!({"name": "x", "value": {"deep": ["s3cret"]}}))]
+fn secrets_are_shown_nowhere(#[case] entry: Value) {
+    let mut cluster = two_teams();
+    let object = json!({
+        "metadata": {"annotations": {"kubectl.kubernetes.io/last-applied-configuration": "s3cret"}},
+        "spec": {"type": "state.redis", "version": "v1", "metadata": [entry, {"name": "queueName", "value": "picks"}]}});
+    cluster.patch("Component shop/broker", &object);
+    let endpoint = json!({"spec": {"baseUrl": "https://u:s3cret@x", "headers": [{"name": "X-Any", "value": "s3cret"}],
+        "clientTLS": {"privateKey": {"value": "s3cret"}}}});
+    cluster.patch("HTTPEndpoint shop/out", &endpoint);
+    let console = Console::new(&cluster, Rights::all());
+    for page in PAGES
+        .into_iter()
+        .chain(["/resources/httpendpoints/shop/out"])
+    {
+        let (html, json) = console.silent(page).unwrap();
+        assert!(
+            !html.contains("s3cret") && !json.to_string().contains("s3cret"),
+            "{page}: {html}"
+        );
+    }
+    let (html, _) = console.silent("/resources/components/shop/broker").unwrap();
+    assert!(
+        html.contains("picks") && html.contains("(hidden)"),
+        "{html}"
+    );
+}
+
+#[rstest]
+#[case::flag("Deployment dapr-system/dapr-operator", "/control-plane",
+    json!({"spec": {"template": {"spec": {"containers": [{"name": "dapr-operator", "args": ["--etcd-client-password=s3cret"]}]}}}}))]
+#[case::environment("Deployment shop/checkout", "/apps/shop/checkout",
+    json!({"spec": {"template": {"metadata": {"annotations": {"dapr.io/env": "DB_PASS=s3cret"}}}}}))]
+#[case::base_url("HTTPEndpoint shop/out", "/resources/httpendpoints/shop/out",
+    json!({"spec": {"baseUrl": "https://hooks.example/s3cret"}}))]
+fn secrets_outside_of_components_are_hidden(
+    #[case] object: &str,
+    #[case] page: &str,
+    #[case] patch: Value,
+) {
+    let mut cluster = two_teams();
+    cluster.patch(object, &patch);
+    let (html, _) = Console::new(&cluster, Rights::all()).silent(page).unwrap();
+    assert!(
+        html.contains("(hidden)") && !html.contains("s3cret"),
+        "{html}"
+    );
+}
+
+/// So it does not matter what a proxy puts before the path.
+#[test]
+fn addresses_are_relative() {
+    let console = Console::new(&two_teams(), Rights::all());
+    for page in PAGES {
+        let (html, _) = console.silent(page).unwrap();
+        for start in ["href=\"/", "src=\"/", "action=\"/", "connect=\"/"] {
+            assert!(!html.contains(start), "{page}: {start}");
+        }
+    }
+    let (html, _) = console.silent("/apps/shop/checkout").unwrap();
+    assert!(html.contains("href=\"./../../trust\""), "{html}");
+}
+
+#[test]
+fn actors_are_named_with_the_apps_that_host_them() {
+    let answer = |request: &trilby_console_core::PodRequest| match &request.endpoint {
+        trilby_console_core::PodEndpoint::Metadata => {
+            let id = &request.namespace;
+            let types = json!([{"type": format!("{id}-type"), "count": 2}]);
+            Ok(json!({"id": id, "actorRuntime": {"activeActors": types}}).to_string())
+        }
+        // Of each of three replicas; those that do not lead count nothing.
+        _ if request.pod == "placement-1" => {
+            Ok("dapr_placement_runtimes_total{host_namespace=\"bank\"} 4\n".to_owned())
+        }
+        _ => Ok("dapr_placement_leader_status 0\n".to_owned()),
+    };
+    let console = Console::new(&two_teams(), Rights::all());
+    let (_, json) = console.get("/actors", answer).unwrap();
+    let names: Vec<&Value> = json["types"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|it| &it["type"])
+        .collect();
+    assert_eq!(names, ["bank-type", "shop-type"]);
+    let placement =
+        json!([{"namespace": "bank", "sidecars": 4, "withActors": 0, "tableInBytes": 0}]);
+    assert_eq!(json["placement"], placement);
+    let (_, json) = console.get("/actors?namespace=shop", answer).unwrap();
+    assert_eq!(json["types"][0]["type"], "shop-type");
+    let (html, _) = Console::new(&two_teams(), of_shop())
+        .get("/actors", answer)
+        .unwrap();
+    assert!(
+        html.contains("shop-type") && !html.contains("bank"),
+        "{html}"
+    );
+}
+
+#[test]
+fn shared_instances_say_what_is_in_their_way() {
+    let mut cluster = two_teams();
+    let condition = |name: &str, status: &str| json!({"type": name, "status": status, "message": format!("{name} is {status}")});
+    for (name, conditions) in [
+        (
+            "good",
+            vec![condition("Ready", "True"), condition("Conflict", "False")],
+        ),
+        ("late", vec![condition("Ready", "False")]),
+        ("new", vec![]),
+    ] {
+        let status = json!({"conditions": conditions, "readyInstances": 1, "desiredInstances": 2, "boundPods": 5});
+        cluster.patch(
+            &format!("SharedInstance shop/{name}"),
+            &json!({"status": status}),
+        );
+    }
+    let (_, json) = Console::new(&cluster, of_shop()).silent("/shared").unwrap();
+    let rows = json["sharedInstances"].as_array().unwrap().iter();
+    let rows: Vec<_> = rows
+        .map(|it| (it["state"].as_str().unwrap(), it["cause"].as_str().unwrap()))
+        .collect();
+    assert_eq!(
+        rows,
+        [
+            ("OK", ""),
+            ("Not ready", "Ready is False"),
+            ("Unknown", "not reconciled yet")
+        ]
+    );
+}
+
+#[test]
+fn jobs_of_all_replicas_are_added_up_and_late_ones_come_first() {
+    let metrics = r#"
+trilby_scheduler_jobs{job_namespace="bank",target="ledger",type="job",state="scheduled"} 5
+trilby_scheduler_jobs{job_namespace="shop",target="dapr.internal.shop.cart.workflow",type="actor",state="overdue"} 1
+trilby_scheduler_jobs{job_namespace="shop",target="dapr.internal.shop.cart.activity",type="actor",state="overdue"} 1
+trilby_scheduler_next_due_timestamp{job_namespace="shop",target="dapr.internal.shop.cart.workflow",type="actor"} 60
+"#;
+    let (mut cluster, app) = (two_teams(), json!({"app": "dapr-scheduler-server"}));
+    let pod = json!({"metadata": {"labels": app}, "spec": {"containers": []}, "status": {"phase": "Running"}});
+    for name in [
+        "dapr-system/a",
+        "dapr-system/b",
+        "dapr-system/c",
+        "bank/forged",
+    ] {
+        cluster.patch(&format!("Pod {name}"), &pod);
+    }
+    cluster.patch(
+        "StatefulSet bank/forged",
+        &json!({"spec": {"selector": {"matchLabels": app}}}),
+    );
+    let jobs = |rights| {
+        let console = Console::new(&cluster, rights);
+        console.get("/jobs", |_| Ok(metrics.to_owned())).unwrap().1["jobs"].take()
+    };
+    let cart = json!({"appOrActorType": "cart", "namespace": "shop", "kind": "Workflow steps",
+        "scheduled": 0, "retrying": 0, "overdue": 6, "undeliverable": 0, "nextDue": "1970-01-01T00:01:00Z"});
+    let all = jobs(Rights::all());
+    assert_eq!((&all[0], &all[1]["scheduled"]), (&cart, &json!(15)));
+    assert_eq!(jobs(of_shop()), json!([cart]));
+}
+
+#[test]
+fn a_missing_right_is_named_and_not_taken_for_health() {
+    let mut pods_alone = Rights::default();
+    pods_alone.everywhere.insert(Permission::Pods);
+    for (rights, expected) in [
+        (Rights::default(), "may not list pods"),
+        (pods_alone, "list components"),
+    ] {
+        assert!(rights.missing().unwrap().contains(expected));
+        let (html, _) = Console::new(&Cluster::sound(), rights).silent("/").unwrap();
+        assert!(!html.contains("Nothing is wrong"), "{html}");
+    }
+    assert_eq!([of_shop().missing(), Rights::all().missing()], [None, None]);
+}
+
+#[test]
+fn a_component_that_ends_sidecars_is_critical() {
+    let mut cluster = Cluster::sound();
+    let message = "initialization error occurred for broker (pubsub.redis/v1): no such host";
+    let status = json!({"name": "daprd", "image": "i", "imageID": "i", "ready": false, "restartCount": 3,
+        "lastState": {"terminated": {"exitCode": 1, "message": message}}});
+    cluster.patch(
+        "Pod shop/checkout-5d4-x",
+        &json!({"status": {"containerStatuses": [status]}}),
+    );
+    let (_, json) = Console::new(&cluster, of_shop())
+        .silent("/resources?state=Critical")
+        .unwrap();
+    assert_eq!(json["resources"][0]["name"], "broker");
+}
+
+#[test]
+fn the_overview_tells_of_an_app_that_is_not_ready_before_a_finding_does() {
+    let mut cluster = Cluster::sound();
+    let (html, _) = Console::new(&cluster, Rights::all()).silent("/").unwrap();
+    assert!(html.contains("Nothing is wrong"), "{html}");
+    let mut pod = cluster.get("Pod shop/checkout-5d4-x");
+    pod["spec"]["containers"][0]["ports"] = json!([{"containerPort": 81}]);
+    pod["metadata"]["annotations"]["dapr.io/app-port"] = "80".into();
+    for (started, expected) in [
+        (
+            "2100-01-01T00:00:00Z",
+            "App shop/checkout has no ready pod.",
+        ),
+        (
+            "2000-01-01T00:00:00Z",
+            "the app at port 80, but the pod declares 81",
+        ),
+    ] {
+        let daprd = &mut pod["status"]["containerStatuses"][0];
+        daprd["ready"] = false.into();
+        daprd["state"] = json!({"running": {"startedAt": started}});
+        cluster.patch("Pod shop/checkout-5d4-x", &pod);
+        let (html, _) = Console::new(&cluster, Rights::all()).silent("/").unwrap();
+        assert!(
+            html.contains(expected) && !html.contains("Nothing is wrong"),
+            "{html}"
+        );
+    }
+}

@@ -1,0 +1,142 @@
+//! Limits on the resources that requests share, so that one caller cannot starve the others.
+
+use std::convert::Infallible;
+use std::hash::Hash;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::extract::{ConnectInfo, FromRequestParts};
+use axum::http::{HeaderMap, request::Parts};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::timeout;
+use trilby_net::{Quota, Share, Source};
+
+use crate::error::Unavailable;
+
+/// Maximum time that a request waits for a permit.
+const MAX_WAIT: Duration = Duration::from_secs(10);
+/// Maximum number of waiting requests per caller and resource.
+const MAX_QUEUED: usize = 256;
+/// Maximum number of concurrent login calls: in total, and per peer address.
+const LOGIN_CALLS: usize = 16;
+const LOGIN_CALLS_PER_PEER: usize = 4;
+/// Maximum number of running and waiting login calls per client.
+const LOGIN_CALLS_PER_CLIENT: usize = 32;
+
+/// A semaphore of which each key can hold only a part.
+///
+/// A request first waits for the part of its own key and only then joins the shared queue. A key
+/// with many requests therefore cannot fill that queue.
+#[derive(Clone)]
+pub(crate) struct FairLimiter<K: Eq + Hash> {
+    queued: Quota<K>,
+    per_key: Quota<K>,
+    total: Arc<Semaphore>,
+}
+
+/// Units of a [`FairLimiter`], which are released on drop.
+pub(crate) struct Permit<K: Eq + Hash> {
+    _per_key: Share<K>,
+    _total: OwnedSemaphorePermit,
+}
+
+/// The network origin of a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct ClientAddress {
+    peer: Source,
+    /// The last entry of `X-Forwarded-For`, which distinguishes the clients of an ingress. It is
+    /// untrusted, so it only subdivides the share of the peer.
+    forwarded_for: Option<Source>,
+}
+
+/// Limits the calls to one upstream server that unauthenticated clients can cause.
+#[derive(Clone)]
+pub(crate) struct LoginLimiter {
+    clients: Quota<ClientAddress>,
+    peers: FairLimiter<Source>,
+}
+
+// === impl FairLimiter ===
+
+impl<K: Clone + Eq + Hash> FairLimiter<K> {
+    /// Creates a limiter with `total` units, of which each key can hold `per_key`.
+    pub(crate) fn new(total: usize, per_key: usize) -> Self {
+        Self {
+            queued: Quota::new(MAX_QUEUED),
+            per_key: Quota::new(per_key),
+            total: Arc::new(Semaphore::new(total)),
+        }
+    }
+
+    /// Waits up to [`MAX_WAIT`] for `units`, which must not exceed the limit per key.
+    pub(crate) async fn acquire(&self, key: K, units: usize) -> Result<Permit<K>, Unavailable> {
+        let queued = self.queued.try_take_many(key.clone(), 1);
+        let _queued = queued.ok_or(Unavailable::Overloaded)?;
+        let acquire = async {
+            let per_key = self.per_key.take_many(key, units).await;
+            let total = self.total.clone();
+            let total = total.acquire_many_owned(units.try_into().ok()?).await;
+            Some(Permit {
+                _per_key: per_key,
+                _total: total.ok()?,
+            })
+        };
+        let permit = timeout(MAX_WAIT, acquire).await;
+        permit.ok().flatten().ok_or(Unavailable::Overloaded)
+    }
+}
+
+// === impl ClientAddress ===
+
+impl<S: Sync> FromRequestParts<S> for ClientAddress {
+    type Rejection = Infallible;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Infallible> {
+        let peer = parts.extensions.get::<ConnectInfo<SocketAddr>>();
+        let peer = peer.map_or(Ipv4Addr::UNSPECIFIED.into(), |peer| peer.ip());
+        Ok(Self {
+            peer: peer.into(),
+            forwarded_for: forwarded_for(&parts.headers).map(Source::from),
+        })
+    }
+}
+
+fn forwarded_for(headers: &HeaderMap) -> Option<IpAddr> {
+    let header = headers.get_all("x-forwarded-for").iter().next_back()?;
+    header
+        .to_str()
+        .ok()?
+        .rsplit(',')
+        .next()?
+        .trim()
+        .parse()
+        .ok()
+}
+
+// === impl LoginLimiter ===
+
+impl Default for LoginLimiter {
+    fn default() -> Self {
+        Self {
+            clients: Quota::new(LOGIN_CALLS_PER_CLIENT),
+            peers: FairLimiter::new(LOGIN_CALLS, LOGIN_CALLS_PER_PEER),
+        }
+    }
+}
+
+impl LoginLimiter {
+    /// Runs `call` when it is the turn of this client.
+    pub(crate) async fn run<T>(
+        &self,
+        client: ClientAddress,
+        call: impl Future<Output = T>,
+    ) -> Result<T, Unavailable> {
+        let _share = self
+            .clients
+            .try_take_many(client, 1)
+            .ok_or(Unavailable::Overloaded)?;
+        let _permit = self.peers.acquire(client.peer, 1).await?;
+        Ok(call.await)
+    }
+}

@@ -1,0 +1,460 @@
+//! The shell in memory: watches of an API server, routes, and who sees what.
+
+mod fairness;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use axum::body::Body;
+use axum::http::{Request, Response, StatusCode, header};
+use futures::{FutureExt, StreamExt};
+use http_body_util::BodyExt;
+use rstest::rstest;
+use serde_json::{Value, json};
+use tokio_util::sync::CancellationToken;
+use tower::ServiceExt;
+use trilby_check::{PodAccess, Pods, objects};
+use trilby_check_core::{PodEndpoint, PodRequest, Source};
+use trilby_faults::{ApiServer, Reaction};
+use trilby_runtime::{Health, LoopMonitor};
+
+use crate::cluster::Cluster;
+use crate::pages::Console;
+use crate::routes;
+
+const TOKEN_REVIEWS: &str = "/apis/authentication.k8s.io/v1/tokenreviews";
+const ACCESS_REVIEWS: &str = "/apis/authorization.k8s.io/v1/subjectaccessreviews";
+
+/// One of each kind.
+const PAGES: [&str; 17] = [
+    "/",
+    "/apps",
+    "/apps/shop/cart",
+    "/apps/shop/cart/runtime",
+    "/apps/shop/cart/calls",
+    "/apps/shop/cart/logs",
+    "/resources",
+    "/resources/components/shop/store",
+    "/control-plane",
+    "/trust",
+    "/actors",
+    "/jobs",
+    "/clusters",
+    "/shared",
+    "/findings",
+    "/findings/KeptInMemory",
+    "/upgrade",
+];
+
+struct Fixture {
+    server: ApiServer,
+    console: Console,
+    cluster: Arc<Cluster>,
+}
+
+impl Fixture {
+    /// Shop and bank have an app and a component each, with a fault. The token `t` is of somebody who may see shop.
+    /// The name of any service account is a valid token of that account, which has no rights.
+    async fn new() -> Self {
+        let server = ApiServer::new();
+        for (namespace, app, store) in [
+            ("shop", "cart", "store"),
+            ("bank", "bank-ledger", "bank-store"),
+        ] {
+            let annotations = json!({"dapr.io/enabled": "true", "dapr.io/app-id": app});
+            let template =
+                json!({"metadata": {"annotations": annotations}, "spec": {"containers": []}});
+            server.put(
+                &format!("/apis/apps/v1/namespaces/{namespace}/deployments"),
+                json!({"metadata": {"name": app}, "spec": {"selector": {}, "template": template}}),
+            );
+            server.put(&format!("/apis/dapr.io/v1alpha1/namespaces/{namespace}/components"),
+                json!({"metadata": {"name": store}, "spec": {"type": "state.in-memory", "version": "v1"}}));
+        }
+        server.react(review);
+        let sources: Vec<Source> = Source::all().collect();
+        let health = Health::default();
+        let cluster = Arc::new(Cluster::new("prod", &sources, &health));
+        for source in sources {
+            let objects = objects(server.client(), source, None);
+            spawn(cluster.clone().follow(source, objects));
+        }
+        spawn(cluster.clone().run_checks());
+        let mut changes = cluster.changes();
+        while !health.is_healthy() {
+            changes.changed().await.unwrap();
+        }
+        let console = Console::new(
+            cluster.clone(),
+            server.client(),
+            PodAccess::Proxy,
+            CancellationToken::new(),
+        );
+        Self {
+            server,
+            console,
+            cluster,
+        }
+    }
+}
+
+/// Responds to the reviews of tokens and of access.
+fn review(request: &trilby_faults::Request) -> Option<Reaction> {
+    let spec = &request.body["spec"];
+    let status = match &*request.path {
+        TOKEN_REVIEWS
+            if spec["token"]
+                .as_str()?
+                .starts_with("system:serviceaccount:") =>
+        {
+            json!({"authenticated": true, "user": {"username": spec["token"]}})
+        }
+        TOKEN_REVIEWS => {
+            json!({"authenticated": spec["token"] == "t", "user": {"username": "ann", "groups": ["team"]}})
+        }
+        ACCESS_REVIEWS => {
+            let is_ann = spec["user"] == "ann" && spec["groups"][0] == "team";
+            json!({"allowed": is_ann && spec["resourceAttributes"]["namespace"] == "shop"})
+        }
+        _ => return None,
+    };
+    Some(Reaction::Answer(
+        201,
+        json!({"metadata": {}, "spec": spec, "status": status}),
+    ))
+}
+
+#[expect(clippy::disallowed_methods, reason = "they end with the test")]
+fn spawn(task: impl Future<Output = ()> + Send + 'static) {
+    tokio::spawn(task);
+}
+
+async fn get(router: &Router, path: &str, headers: &[(&str, &str)]) -> Response<Body> {
+    let mut request = Request::get(path).header("host", "localhost:8080");
+    for (name, value) in headers {
+        request = request.header(*name, *value);
+    }
+    router
+        .clone()
+        .oneshot(request.body(Body::empty()).unwrap())
+        .await
+        .unwrap()
+}
+
+async fn text(response: Response<Body>) -> String {
+    let body = response.into_body().collect().await.unwrap().to_bytes();
+    String::from_utf8(body.into()).unwrap()
+}
+
+/// What comes first on a stream.
+async fn first(response: Response<Body>) -> String {
+    let frame = response
+        .into_body()
+        .into_data_stream()
+        .next()
+        .await
+        .unwrap();
+    String::from_utf8(frame.unwrap().into()).unwrap()
+}
+
+async fn log_in(router: &Router, token: &str) -> Response<Body> {
+    let request = Request::post("/login")
+        .body(Body::from(format!("token={token}")))
+        .unwrap();
+    router.clone().oneshot(request).await.unwrap()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_change_is_on_open_pages_without_a_reload() {
+    let fixture = Fixture::new().await;
+    let router = routes::local(fixture.console);
+    let page = text(get(&router, "/apps", &[]).await).await;
+    assert!(
+        page.contains("bank-ledger") && page.contains("cart"),
+        "{page}"
+    );
+    let stream = get(
+        &router,
+        "/apps",
+        &[("accept", "text/html, text/event-stream")],
+    )
+    .await;
+    let mut events = stream.into_body().into_data_stream();
+    let mut next =
+        async || String::from_utf8(events.next().await.unwrap().unwrap().into()).unwrap();
+    assert!(next().await.contains("cart"));
+    assert!(
+        fixture
+            .server
+            .delete("/apis/apps/v1/namespaces/shop/deployments/cart")
+    );
+    let mut event = next().await;
+    while event.starts_with(':') {
+        event = next().await;
+    }
+    assert!(
+        !event.contains("cart") && event.contains("bank-ledger"),
+        "{event}"
+    );
+    assert!(fixture.cluster.metrics().contains(
+        "trilby_findings{reason=\"KeptInMemory\",severity=\"warning\",namespace=\"bank\"} 1\n"
+    ));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_open_page_of_an_app_says_when_that_is_gone() {
+    let fixture = Fixture::new().await;
+    let (router, path) = (routes::local(fixture.console), "/apps/shop/cart");
+    let stream = get(&router, path, &[("accept", "text/event-stream")]).await;
+    let mut events = stream.into_body().into_data_stream();
+    fixture
+        .server
+        .delete("/apis/apps/v1/namespaces/shop/deployments/cart");
+    let says = |text: &[u8]| String::from_utf8_lossy(text).contains("no such thing");
+    while !says(&events.next().await.unwrap().unwrap()) {}
+    let page = get(&router, path, &[("accept", "text/html")]).await;
+    assert_eq!(page.status(), StatusCode::NOT_FOUND);
+    assert!(text(page).await.contains("Overview"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_page_that_blocks_the_cluster_state_fails_liveness() {
+    let health = Health::default();
+    let cluster = Cluster::new("prod", &[], &health);
+    cluster.with(|_| {
+        // Moves the clock without yielding, as a busy loop does.
+        tokio::time::advance(LoopMonitor::STALL_TIMEOUT).now_or_never();
+        assert!(!health.is_live());
+    });
+    assert!(health.is_live());
+}
+
+/// In page, JSON, count, stream and error.
+#[tokio::test(start_paused = true)]
+async fn who_has_rights_in_one_namespace_finds_nothing_of_others() {
+    let fixture = Fixture::new().await;
+    let router = routes::with_login(fixture.console);
+    let entered = log_in(&router, "t").await;
+    assert_eq!(entered.status(), StatusCode::SEE_OTHER);
+    let cookie = entered.headers()[header::SET_COOKIE]
+        .to_str()
+        .unwrap()
+        .to_owned();
+    assert!(
+        cookie.contains("HttpOnly; Secure; SameSite=Strict"),
+        "{cookie}"
+    );
+    let cookie = ("cookie", cookie.split(';').next().unwrap());
+    for path in PAGES {
+        let page = get(&router, path, &[cookie]).await;
+        assert_eq!(page.status(), StatusCode::OK, "{path}");
+        let page = text(page).await;
+        let json = text(get(&router, path, &[cookie, ("accept", "application/json")]).await).await;
+        let event =
+            first(get(&router, path, &[cookie, ("accept", "text/event-stream")]).await).await;
+        for text in [page, json, event] {
+            assert!(!text.contains("bank"), "{path}: {text}");
+        }
+    }
+    for path in [
+        "/apps/bank/bank-ledger",
+        "/apps/bank/none",
+        "/resources/components/bank/bank-store",
+    ] {
+        let answer = get(&router, path, &[cookie]).await;
+        assert_eq!(answer.status(), StatusCode::NOT_FOUND, "{path}");
+        assert!(!text(answer).await.contains("bank"));
+    }
+    let count = text(get(&router, "/", &[cookie, ("accept", "application/json")]).await).await;
+    let count: Value = serde_json::from_str(&count).unwrap();
+    assert_eq!(count["summary"]["apps"], 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn nobody_sees_a_page_without_a_session() {
+    let fixture = Fixture::new().await;
+    let router = routes::with_login(fixture.console);
+    assert_eq!(
+        log_in(&router, "wrong").await.status(),
+        StatusCode::UNAUTHORIZED
+    );
+    for path in PAGES {
+        for headers in [
+            &[][..],
+            &[("cookie", "__Host-trilby=x")],
+            &[("x-forwarded-user", "ann")],
+        ] {
+            let answer = get(&router, path, headers).await;
+            assert_eq!(answer.status(), StatusCode::UNAUTHORIZED, "{path}");
+            assert!(!text(answer).await.contains("KeptInMemory"));
+        }
+    }
+    // A session that ended takes its streams with it.
+    let entered = log_in(&router, "t").await;
+    let cookie = entered.headers()[header::SET_COOKIE]
+        .to_str()
+        .unwrap()
+        .split(';')
+        .next()
+        .unwrap()
+        .to_owned();
+    let stream = get(
+        &router,
+        "/apps",
+        &[("cookie", &cookie), ("accept", "text/event-stream")],
+    )
+    .await;
+    let request = Request::post("/logout")
+        .header("cookie", &cookie)
+        .body(Body::empty());
+    router.clone().oneshot(request.unwrap()).await.unwrap();
+    assert_eq!(text(stream).await.matches("data: ").count().min(1), 1);
+    assert_eq!(
+        get(&router, "/", &[("cookie", &cookie)]).await.status(),
+        StatusCode::UNAUTHORIZED
+    );
+}
+
+#[rstest]
+#[case::own(&[], StatusCode::OK)]
+#[case::foreign_name(&[("host", "evil.example")], StatusCode::MISDIRECTED_REQUEST)]
+#[case::foreign_page(&[("sec-fetch-site", "cross-site"), ("sec-fetch-mode", "cors")], StatusCode::FORBIDDEN)]
+#[case::link(&[("sec-fetch-site", "cross-site"), ("sec-fetch-mode", "navigate")], StatusCode::OK)]
+#[tokio::test(start_paused = true)]
+async fn the_local_listener_is_for_this_machine(
+    #[case] headers: &[(&str, &str)],
+    #[case] status: StatusCode,
+) {
+    let router = routes::local(Fixture::new().await.console);
+    let mut request = Request::get("/").header("host", "127.0.0.1:8080");
+    for (name, value) in headers {
+        request.headers_mut().unwrap().insert(
+            name.parse::<header::HeaderName>().unwrap(),
+            value.parse().unwrap(),
+        );
+    }
+    let answer = router
+        .oneshot(request.body(Body::empty()).unwrap())
+        .await
+        .unwrap();
+    assert_eq!(answer.status(), status);
+    if status == StatusCode::OK {
+        let policy = answer.headers()[header::CONTENT_SECURITY_POLICY]
+            .to_str()
+            .unwrap();
+        assert!(
+            policy.starts_with("default-src 'none'; script-src 'self'"),
+            "{policy}"
+        );
+    }
+}
+
+#[rstest]
+#[case("/", "__Host-trilby")]
+#[case("/tools/dapr/", "__Secure-trilby")]
+#[tokio::test(start_paused = true)]
+async fn the_session_cookie_is_scoped_to_the_base_path(#[case] base: &str, #[case] name: &str) {
+    let router = routes::below(base, routes::with_login(Fixture::new().await.console));
+    let login = Request::post(format!("{base}login")).body(Body::from("token=t"));
+    let response = router.clone().oneshot(login.unwrap()).await.unwrap();
+    let header = response.headers()[header::SET_COOKIE].to_str().unwrap();
+    let (cookie, attributes) = header.split_once("; ").unwrap();
+    assert_eq!(cookie.split_once('=').unwrap().0, name);
+    assert_eq!(
+        attributes,
+        format!("Path={base}; HttpOnly; Secure; SameSite=Strict")
+    );
+    let page = get(&router, base, &[("cookie", cookie)]).await;
+    assert_eq!(page.status(), StatusCode::OK);
+}
+
+/// As programs do, and proxies that log people in.
+#[tokio::test(start_paused = true)]
+async fn a_token_may_come_with_each_request() {
+    // The time of day follows the paused clock only while that is ahead of the system's.
+    tokio::time::advance(std::time::Duration::from_hours(1)).await;
+    let fixture = Fixture::new().await;
+    let router = routes::below("/tools/dapr", routes::with_login(fixture.console));
+    let ask = async |path, token| get(&router, path, &[("authorization", token)]).await;
+    for _ in 0..2 {
+        let page = text(ask("/tools/dapr/apps", "Bearer t").await).await;
+        assert!(page.contains("cart") && !page.contains("bank"), "{page}");
+    }
+    let asked = fixture.server.take_requests().into_iter();
+    let reviews = asked.filter(|it| it.path.ends_with("/tokenreviews"));
+    assert_eq!(reviews.count(), 1);
+    tokio::time::sleep(std::time::Duration::from_secs(61)).await;
+    ask("/tools/dapr/apps", "Bearer t").await;
+    let mut asked = fixture.server.take_requests().into_iter();
+    assert!(
+        asked.any(|it| it.path.ends_with("/tokenreviews")),
+        "it may be revoked"
+    );
+    for (path, token, status) in [
+        ("/tools/dapr/apps", "Bearer wrong", StatusCode::UNAUTHORIZED),
+        ("/apps", "Bearer t", StatusCode::NOT_FOUND),
+        ("/tools/dapr", "Bearer t", StatusCode::PERMANENT_REDIRECT),
+    ] {
+        assert_eq!(ask(path, token).await.status(), status, "{path}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn clusters_report_by_their_tokens_and_are_marked_when_they_stop() {
+    let (fixture, folder) = (Fixture::new().await, tempfile::tempdir().unwrap());
+    for (name, token) in [("east", "the-token-of-east\n"), ("west", "short")] {
+        std::fs::write(folder.path().join(name), token).unwrap();
+    }
+    let tokens = &fixture.console.report_tokens;
+    tokens.load(folder.path(), &fixture.cluster).await.unwrap();
+    let router = routes::with_login(fixture.console.clone());
+    let report = serde_json::to_string(&fixture.cluster.current_report()).unwrap();
+    for (token, body, status) in [
+        ("the-token-of-east", &*report, StatusCode::NO_CONTENT),
+        ("the-token-of-east", "{}", StatusCode::BAD_REQUEST),
+        ("short", &report, StatusCode::UNAUTHORIZED),
+        ("t", &report, StatusCode::UNAUTHORIZED),
+    ] {
+        let request = Request::post("/reports").header("authorization", format!("Bearer {token}"));
+        let answer = router
+            .clone()
+            .oneshot(request.body(body.to_owned()).unwrap());
+        assert_eq!(answer.await.unwrap().status(), status, "{token}");
+    }
+    for token in ["Bearer t", "Bearer the-token-of-east"] {
+        let page = text(get(&router, "/clusters", &[("authorization", token)]).await).await;
+        assert!(!page.contains("east"), "{page}");
+    }
+    let local = routes::local(fixture.console);
+    let states = async || {
+        let page = get(&local, "/clusters", &[("accept", "application/json")]).await;
+        let page: Value = serde_json::from_str(&text(page).await).unwrap();
+        [1, 2].map(|row| page["clusters"][row]["state"].clone())
+    };
+    assert_eq!(states().await, ["Critical", "No report yet"]);
+    tokio::time::sleep(std::time::Duration::from_mins(4)).await;
+    assert_eq!(states().await, ["Not reporting", "No report yet"]);
+}
+
+#[rstest]
+#[case(100, true)]
+#[case(10_000, false)]
+#[tokio::test]
+async fn a_sidecar_can_not_fill_the_memory(#[case] types: usize, #[case] is_taken: bool) {
+    let server = ApiServer::new();
+    let said = json!({"actorRuntime": {"activeActors": vec![json!({}); types]}});
+    server.react(move |_| Some(Reaction::Answer(200, said.clone())));
+    let request = PodRequest {
+        namespace: "shop".to_owned(),
+        pod: "cart".to_owned(),
+        address: String::new(),
+        endpoint: PodEndpoint::Metadata,
+    };
+    let pods = Pods::new(server.client(), PodAccess::Proxy);
+    let answers: Vec<_> = pods
+        .ask(vec![request], Duration::from_mins(1))
+        .collect()
+        .await;
+    assert_eq!(answers[0].text.is_ok(), is_taken);
+}

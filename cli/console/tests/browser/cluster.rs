@@ -1,0 +1,232 @@
+//! A cluster with four teams, some faults, and an app whose sidecar starts again and again.
+
+use std::time::Duration;
+
+use base64::{Engine, engine::general_purpose::STANDARD};
+use jiff::Timestamp;
+use rcgen::{CertificateParams, KeyPair, date_time_ymd};
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep};
+use trilby_check_core::Source;
+use trilby_faults::{ApiServer, Reaction, Request};
+
+/// The control plane, and an app in shop.
+const SOUND: &str = include_str!("../../../check/core/tests/checks/sound.yaml");
+const RELEASES: [&str; 2] = ["1.18.9", "1.17.4"];
+/// What the replica counts that leads.
+const PLACEMENT: &str = "dapr_placement_runtimes_total{host_namespace=\"bank\"} 8
+dapr_placement_actor_runtimes_total{host_namespace=\"bank\"} 3
+dapr_placement_table_size_bytes{host_namespace=\"bank\"} 1840
+";
+/// Between two changes. No whole part of the second between two looks, which would always find the same.
+const PAUSE: Duration = Duration::from_millis(330);
+/// What three busy pods write in a minute.
+const LINES: u32 = 100_000;
+
+/// Fills an API server.
+pub(crate) fn fill(server: &ApiServer) {
+    let mut authority = CertificateParams::default();
+    (authority.not_before, authority.not_after) =
+        (date_time_ymd(2026, 1, 1), date_time_ymd(2036, 1, 1));
+    let roots = authority.self_signed(&KeyPair::generate().unwrap());
+    let roots = roots.unwrap().pem();
+    let text = SOUND.replace("@ROOTS@", &roots.replace(['\r', '\n'], "\\n"));
+    let text = text.replace("@BUNDLE@", &STANDARD.encode(&roots));
+    for object in trilby_config::yaml::documents::<Value>(&text).unwrap() {
+        put(server, object);
+    }
+    let apps = [
+        ("bank", "accounts", 3),
+        ("bank", "ledger", 3),
+        ("bank", "statements", 2),
+        ("orders", "basket", 3),
+        ("orders", "invoices", 2),
+        ("orders", "payments", 3),
+        ("web", "front", 3),
+        ("web", "search", 2),
+    ];
+    for (number, (namespace, id, pods)) in apps.into_iter().enumerate() {
+        let metadata =
+            json!({"name": namespace, "labels": {"kubernetes.io/metadata.name": namespace}});
+        put(
+            server,
+            json!({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata}),
+        );
+        put(server, deployment(namespace, id));
+        for pod in 0..pods {
+            put(
+                server,
+                pod_of(
+                    namespace,
+                    id,
+                    pod,
+                    RELEASES[usize::from(number == 3)],
+                    &roots,
+                ),
+            );
+        }
+    }
+    faults(server, &roots);
+}
+
+fn faults(server: &ApiServer, roots: &str) {
+    let mut pod = pod_of("orders", "payments", 0, RELEASES[0], roots);
+    let cause = "Fatal error from runtime: failed to init component payments-db (state.postgresql/v1): dial tcp: lookup postgres.orders: no such host";
+    pod["status"]["containerStatuses"][1] = json!({"name": "daprd", "image": "i", "imageID": "i", "ready": false, "restartCount": 7,
+        "state": {"waiting": {"reason": "CrashLoopBackOff"}},
+        "lastState": {"terminated": {"exitCode": 1, "message": cause, "finishedAt": Timestamp::now()}}});
+    put(server, pod);
+    // Before the crash, or its remedy would be another.
+    let created = Timestamp::now() - Duration::from_hours(1);
+    let component = |namespace: &str, name: &str, kind: &str, host: &str| {
+        let settings = json!([{"name": "host", "value": host}, {"name": "password", "value": "a-secret-in-the-open"},
+            {"name": "actorStateStore", "value": "true"}]);
+        put(
+            server,
+            json!({"apiVersion": "dapr.io/v1alpha1", "kind": "Component", "metadata": {"name": name, "namespace": namespace, "creationTimestamp": created},
+            "spec": {"type": kind, "version": "v1", "metadata": settings}}),
+        );
+    };
+    component(
+        "orders",
+        "payments-db",
+        "state.postgresql",
+        "postgres.orders",
+    );
+    component("bank", "ledger-store", "state.in-memory", "");
+    component("web", "sessions", "state.redis", "redis.web:6379");
+    let conditions = json!([{"type": "Ready", "status": "False", "reason": "Starting", "message": "no instance is ready"}]);
+    put(
+        server,
+        json!({"apiVersion": "trilby.dev/v1alpha1", "kind": "SharedInstance", "metadata": {"name": "search", "namespace": "web"},
+        "status": {"conditions": conditions, "readyInstances": 0, "desiredInstances": 2, "boundPods": 2}}),
+    );
+}
+
+/// Into the collection of its kind.
+fn put(server: &ApiServer, object: Value) {
+    let of_kind = |it: &Source| object["kind"] == it.resource_type().kind;
+    let kind = Source::all().find(of_kind).unwrap().resource_type();
+    let (group, version, plural) = (kind.group, kind.version, kind.plural);
+    let collection = match group {
+        "" => format!("/api/{version}/{plural}"),
+        _ => format!("/apis/{group}/{version}/{plural}"),
+    };
+    server.put(&collection, object);
+}
+
+fn annotations(id: &str) -> Value {
+    json!({"dapr.io/enabled": "true", "dapr.io/app-id": id, "dapr.io/app-port": "8080"})
+}
+
+fn deployment(namespace: &str, id: &str) -> Value {
+    let template = json!({"metadata": {"annotations": annotations(id)}, "spec": {"containers": [{"name": id}]}});
+    json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": id, "namespace": namespace},
+        "spec": {"selector": {"matchLabels": {"app": id}}, "template": template}})
+}
+
+fn pod_of(namespace: &str, id: &str, number: usize, release: &str, roots: &str) -> Value {
+    let labels = json!({"pod-template-hash": "5d4c8", "dapr.io/app-id": id, "dapr.io/sidecar-injected": "true"});
+    let owner = json!({"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": format!("{id}-5d4c8"), "uid": "r", "controller": true});
+    let since = Timestamp::now() - Duration::from_hours(50);
+    let status = |name: &str| json!({"name": name, "image": "i", "imageID": "i", "ready": true, "restartCount": 0, "state": {"running": {"startedAt": since}}});
+    json!({"apiVersion": "v1", "kind": "Pod",
+        "metadata": {"name": format!("{id}-5d4c8-{number}"), "namespace": namespace, "labels": labels,
+            "annotations": annotations(id), "ownerReferences": [owner]},
+        "spec": {"nodeName": format!("node-{number}"), "containers": [{"name": id}, {"name": "daprd",
+            "image": format!("ghcr.io/dapr/daprd:{release}"), "env": [{"name": "DAPR_TRUST_ANCHORS", "value": roots}],
+            "resources": {"requests": {"memory": "64Mi"}, "limits": {"memory": "256Mi"}}}]},
+        "status": {"phase": "Running", "podIP": "10.0.0.9", "containerStatuses": [status(id), status("daprd")]}})
+}
+
+/// Has a pod of `front` restart all the time, and an app of bank come and go, which is above it.
+pub(crate) async fn change(server: ApiServer) {
+    let pod = "/api/v1/namespaces/web/pods/front-5d4c8-0";
+    for number in 1_u64.. {
+        sleep(PAUSE).await;
+        let mut changed = server.get(pod).unwrap();
+        changed["status"]["containerStatuses"][0]["restartCount"] = number.into();
+        put(&server, changed);
+        if number % 2 == 0 {
+            put(&server, deployment("bank", "abroad"));
+        } else {
+            server.delete("/apis/apps/v1/namespaces/bank/deployments/abroad");
+        }
+    }
+}
+
+/// Ann may see web.
+fn review(request: &Request) -> Option<Reaction> {
+    let spec = &request.body["spec"];
+    let status = match request.path.rsplit('/').next()? {
+        "tokenreviews" => json!({"authenticated": true, "user": {"username": "ann"}}),
+        "subjectaccessreviews" => {
+            json!({"allowed": spec["resourceAttributes"]["namespace"] == "web"})
+        }
+        _ => return None,
+    };
+    let review = json!({"metadata": {}, "spec": spec, "status": status});
+    Some(Reaction::Answer(201, review))
+}
+
+/// What pods say, through the API server, and who may see what.
+pub(crate) fn answer(request: &Request, begun: Instant) -> Option<Reaction> {
+    review(request).or_else(|| ask(request, begun))
+}
+
+fn ask(request: &Request, begun: Instant) -> Option<Reaction> {
+    let pod = request.path.strip_prefix("/api/v1/namespaces/")?;
+    let (namespace, pod) = pod.split_once("/pods/")?;
+    let (pod, rest) = pod.split_once('/')?;
+    let id = pod.split('-').next()?;
+    match rest {
+        "log" => Some(Reaction::Text(log(pod, begun))),
+        "proxy/v1.0/metadata" => Some(Reaction::Answer(200, metadata(namespace, id))),
+        "proxy/" if pod.starts_with("placement-0") => Some(Reaction::Text(PLACEMENT.to_owned())),
+        "proxy/" => Some(Reaction::Text(metrics(id))),
+        _ => None,
+    }
+}
+
+/// The newest lines; those of front are very many, and each of its pods writes a third of them.
+fn log(pod: &str, begun: Instant) -> String {
+    let (now, gap) = (Timestamp::now(), Duration::from_mins(3) / LINES);
+    let last = begun.elapsed().as_nanos() / gap.as_nanos();
+    let newest = if pod.starts_with("front") { 200 } else { 5 };
+    let lines = (0..newest).rev().map(|back| {
+        let (time, number) = (now - gap * back, last.saturating_sub(back.into()));
+        format!("{time} level=info msg=\"order {number} was taken by {pod}\" app_id=front\n")
+    });
+    lines.collect()
+}
+
+/// Checks find nothing in it, so the overview is the same before and after they have asked.
+fn metadata(namespace: &str, id: &str) -> Value {
+    let component = match namespace {
+        "bank" => "ledger-store",
+        "orders" => "payments-db",
+        "shop" => "broker",
+        _ => "sessions",
+    };
+    let types = match id {
+        "accounts" => json!([{"type": "Customer", "count": 214}]),
+        "ledger" => json!([{"type": "Account", "count": 1290}, {"type": "Transfer", "count": 3}]),
+        _ => json!([]),
+    };
+    json!({"id": id, "runtimeVersion": "1.18.9", "components": [{"name": component}],
+        "subscriptions": [{"topic": "orders", "pubsubname": "broker", "rules": [{"path": "/orders"}], "type": "DECLARATIVE"}],
+        "appConnectionProperties": {"port": 8080, "protocol": "http"},
+        "actorRuntime": {"activeActors": types, "placement": "placement: connected"},
+        "scheduler": {"connected_addresses": ["a", "b", "c"]}})
+}
+
+fn metrics(id: &str) -> String {
+    let calls = "dapr_runtime_service_invocation";
+    format!(
+        "{calls}_req_sent_total{{app_id=\"{id}\",dst_app_id=\"search\"}} 4211\n\
+         {calls}_res_recv_total{{app_id=\"{id}\",src_app_id=\"search\",status=\"500\"}} 12\n\
+         {calls}_req_recv_total{{app_id=\"{id}\",src_app_id=\"basket\"}} 88\n\
+         dapr_component_state_count{{app_id=\"{id}\",component=\"sessions\",success=\"true\"}} 9120\n\
+         dapr_runtime_workflow_execution_count{{app_id=\"{id}\",workflow_name=\"Refund\",status=\"success\"}} 31\n"
+    )
+}

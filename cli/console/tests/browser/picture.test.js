@@ -1,0 +1,30 @@
+const assert = require("node:assert/strict");
+const { createHash } = require("node:crypto");
+const { readFileSync, writeFileSync } = require("node:fs");
+const { join } = require("node:path");
+const test = require("node:test");
+const { address, onPage } = require("./browser.js");
+
+const PICTURE = join(__dirname, "../../../../docs/console.webp");
+// Of the page that the picture shows, since no two browsers draw alike.
+const DIGEST = join(__dirname, "../../../../docs/console.webp.sha256");
+
+test("the picture in the README shows the page as it is", () =>
+  onPage({ viewport: { width: 1200, height: 760 }, deviceScaleFactor: 1.5 }, async (page, context) => {
+    await page.goto(address);
+    const html = await page.locator("body").evaluate((body) => {
+      const copy = body.cloneNode(true);
+      copy.querySelectorAll("time").forEach((it) => it.replaceWith("time"));
+      return copy.innerHTML;
+    });
+    const styles = await page.request.get(`${address}assets/console.css`);
+    const digest = createHash("sha256").update(html).update(await styles.text()).digest("hex");
+    if (process.env.UPDATE_GENERATED) {
+      const protocol = await context.newCDPSession(page);
+      const { data } = await protocol.send("Page.captureScreenshot", { format: "webp", quality: 70 });
+      writeFileSync(PICTURE, Buffer.from(data, "base64"));
+      writeFileSync(DIGEST, `${digest}\n`);
+    }
+    assert.equal(readFileSync(DIGEST, "utf8").trim(), digest,
+      "UPDATE_GENERATED=1 cargo test -p trilby-console --test browser picture makes it anew");
+  }));

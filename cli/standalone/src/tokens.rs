@@ -1,0 +1,218 @@
+//! Tokens by which the processes of a machine prove to sentry who they are, and the key that signs them.
+
+use std::{
+    fs::{self, File},
+    io::{self, ErrorKind},
+    path::{Path, PathBuf},
+};
+
+use anyhow::{Context, Result};
+use serde_json::{Map, Value, json};
+use trilby_config::GoDuration;
+use trilby_identity_core::{TrustDomain, Workload};
+use trilby_sentry::random::SystemRandom;
+use trilby_sentry_core::{
+    generate,
+    jwt::{self, Options, Signer},
+    validator::jwks::Revocations,
+};
+use zeroize::Zeroizing;
+
+use crate::{
+    command_lines::{configuration, credentials, token_file, token_key_set},
+    private::write,
+};
+
+/// The namespace of the control plane.
+const NAMESPACE: &str = "default";
+/// The parts that need certificates of sentry, as it knows them.
+const PARTS: [&str; 2] = ["dapr-placement", "dapr-scheduler"];
+/// The tokens of these lie beside the key, and last as long: ten years.
+const LIFETIME: GoDuration = GoDuration::from_secs(10 * 365 * 24 * 3600);
+
+/// Signs tokens that the sentry of this machine believes.
+pub(crate) struct Tokens {
+    signer: Signer,
+    trust_domain: TrustDomain,
+    revocations: Revocations,
+    key_set_file: PathBuf,
+    /// Keeps concurrent commands from overwriting each other's revocations.
+    _lock: File,
+}
+
+/// Has sentry believe tokens alone, and gives the parts theirs.
+///
+/// # Errors
+/// If the folder of certificates can't be written, or the trust domain is none.
+pub(crate) fn prepare(data: &Path, trust_domain: &str) -> Result<()> {
+    let tokens = Tokens::open(data, trust_domain, LIFETIME)?;
+    refresh(&tokens.key_set_file, &tokens.key_set()?)?;
+    refresh(&configuration(data), &tokens.configuration())?;
+    for part in PARTS {
+        let workload = Workload::new(tokens.trust_domain.clone(), NAMESPACE, part);
+        refresh(&token_file(data, part), &tokens.issue(&workload)?)?;
+    }
+    Ok(())
+}
+
+// === impl Tokens ===
+
+impl Tokens {
+    /// With the key of this data, which is made if there is none. Tokens last for `ttl`.
+    ///
+    /// # Errors
+    /// If the key can't be read or written, or the trust domain is none.
+    pub(crate) fn open(data: &Path, trust_domain: &str, ttl: GoDuration) -> Result<Self> {
+        let options = Options {
+            algorithm: "RS256".parse()?,
+            key_id: None,
+            issuer: None,
+            ttl,
+            skew: GoDuration::from_secs(0),
+        };
+        let lock = lock(&credentials(data))?;
+        let file = credentials(data).join("tokens.key");
+        let parts = match fs::read(&file) {
+            Ok(key) => jwt::complete(Zeroizing::new(key), &options)?,
+            Err(error) if error.kind() == ErrorKind::NotFound => {
+                let parts = jwt::generate(&options, &SystemRandom)?;
+                write(&file, &parts.key)?;
+                parts
+            }
+            Err(error) => return Err(error).with_context(|| format!("read {}", file.display())),
+        };
+        let key_set_file = token_key_set(data);
+        Ok(Self {
+            signer: Signer::load(parts, options)?,
+            trust_domain: trust_domain.parse().context("trust-domain")?,
+            revocations: read_revocations(&key_set_file)?,
+            key_set_file,
+            _lock: lock,
+        })
+    }
+
+    /// A token for a workload.
+    ///
+    /// # Errors
+    /// If its names make no SPIFFE ID.
+    pub(crate) fn issue(&self, workload: &Workload) -> Result<String> {
+        let sentry = generate::sentry(&self.trust_domain, NAMESPACE).spiffe_id()?;
+        let id = workload.spiffe_id()?.to_string();
+        let now = self.revocations.issue_time(&id, trilby_runtime::now());
+        let audience = sentry.to_string();
+        Ok(self.signer.sign(&id, &[&audience], now, &SystemRandom)?)
+    }
+
+    /// Revokes all existing tokens of a workload. A running sentry applies this within a second.
+    ///
+    /// # Errors
+    /// Fails if the workload has no valid SPIFFE ID, or the key set cannot be written.
+    pub(crate) fn revoke(&mut self, workload: &Workload) -> Result<()> {
+        let id = workload.spiffe_id()?.to_string();
+        self.revocations.revoke(&id, trilby_runtime::now());
+        write(&self.key_set_file, self.key_set()?.as_bytes())
+    }
+
+    /// Returns the public key and the revocations as a JSON Web Key Set.
+    fn key_set(&self) -> Result<String> {
+        let mut members: Map<String, Value> = serde_json::from_value(json!(self.revocations))?;
+        members.append(&mut serde_json::from_str(self.signer.key_set())?);
+        Ok(Value::Object(members).to_string())
+    }
+
+    /// The Configuration of a sentry that believes these tokens and nothing else.
+    fn configuration(&self) -> String {
+        let source = self.key_set_file.to_string_lossy();
+        let validator = json!({"name": "jwks", "options": {"source": source}});
+        json!({
+            "apiVersion": "dapr.io/v1alpha1",
+            "kind": "Configuration",
+            "metadata": {"name": "daprsystem"},
+            "spec": {"mtls": {"enabled": true, "tokenValidators": [validator]}},
+        })
+        .to_string()
+    }
+}
+
+/// Locks a directory until the returned handle is dropped.
+fn lock(folder: &Path) -> Result<File> {
+    let locked = File::open(folder).and_then(|handle| handle.lock().map(|()| handle));
+    locked.with_context(|| format!("failed to lock {}", folder.display()))
+}
+
+/// A damaged file is an error, because ignoring it would make revoked tokens valid again.
+fn read_revocations(file: &Path) -> Result<Revocations> {
+    let revocations = match fs::read(file) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Revocations::default()),
+        read => read.and_then(|json| Ok(serde_json::from_slice(&json)?)),
+    };
+    revocations.with_context(|| format!("failed to read revoked tokens from {}", file.display()))
+}
+
+/// A machine whose disk is full starts with the files of its last start.
+fn refresh(file: &Path, text: &str) -> Result<()> {
+    let is_full = |error: &io::Error| error.kind() == ErrorKind::StorageFull;
+    match write(file, text.as_bytes()) {
+        Err(error) if error.downcast_ref().is_some_and(is_full) && file.exists() => Ok(()),
+        written => written,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use trilby_sentry_core::validator::{SigningCaller, jwks};
+
+    use super::*;
+
+    const TRUST_DOMAIN: &str = "localhost";
+
+    fn app(app_id: &str) -> Workload {
+        Workload::new("public".parse().unwrap(), NAMESPACE, app_id)
+    }
+
+    fn open(data: &Path) -> Tokens {
+        Tokens::open(data, TRUST_DOMAIN, LIFETIME).unwrap()
+    }
+
+    /// Validates a token as sentry does.
+    fn is_accepted(data: &Path, app_id: &str, token: &str) -> bool {
+        let keys = jwks::KeySet::parse(&fs::read(token_key_set(data)).unwrap()).unwrap();
+        let sentry = generate::sentry(&TRUST_DOMAIN.parse().unwrap(), NAMESPACE);
+        let caller = SigningCaller {
+            app_id,
+            namespace: NAMESPACE,
+            trust_domain: "public",
+            signing_request: b"CSR",
+        };
+        jwks::validate(
+            &caller,
+            token,
+            &keys,
+            &sentry.spiffe_id().unwrap(),
+            trilby_runtime::now(),
+        )
+        .is_ok()
+    }
+
+    #[test]
+    fn a_revocation_affects_earlier_tokens_of_one_app_and_survives_a_restart() {
+        let data = tempfile::tempdir().unwrap();
+        let data = data.path();
+        fs::create_dir(credentials(data)).unwrap();
+        prepare(data, TRUST_DOMAIN).unwrap();
+        let other = open(data).issue(&app("other")).unwrap();
+        // Twice, because a token that follows a revocation is dated ahead.
+        for _ in 0..2 {
+            let token = open(data).issue(&app("orders")).unwrap();
+            assert!(is_accepted(data, "orders", &token));
+            open(data).revoke(&app("orders")).unwrap();
+            assert!(!is_accepted(data, "orders", &token));
+            prepare(data, TRUST_DOMAIN).unwrap();
+            assert!(!is_accepted(data, "orders", &token));
+        }
+        assert!(is_accepted(data, "other", &other));
+
+        fs::write(token_key_set(data), "damaged").unwrap();
+        assert!(prepare(data, TRUST_DOMAIN).is_err());
+    }
+}

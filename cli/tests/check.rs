@@ -1,0 +1,322 @@
+//! `trilby`, as a person runs it: against files, and against API servers in memory.
+
+#![expect(clippy::unwrap_used, reason = "a test may fail loudly")]
+
+use std::io::Write;
+use std::path::Path;
+use std::process::{Command, Output, Stdio};
+use std::time::Duration;
+
+use rstest::rstest;
+use serde_json::{Value, json};
+use trilby_faults::{ApiServer, Reaction};
+
+/// Runs the program, out of any cluster unless the arguments name one.
+fn trilby(args: &[&str], input: &str) -> Output {
+    let mut program = Command::new(env!("CARGO_BIN_EXE_trilby"))
+        .args(args)
+        .env_clear()
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
+    program
+        .stdin
+        .take()
+        .unwrap()
+        .write_all(input.as_bytes())
+        .unwrap();
+    program.wait_with_output().unwrap()
+}
+
+fn stdout(output: &Output) -> String {
+    String::from_utf8(output.stdout.clone()).unwrap()
+}
+
+/// A component that sidecars don't start with, in line 4.
+const BROKEN: &str = "# nothing\n---\n# Source: x\napiVersion: dapr.io/v1alpha1\nkind: Component\n\
+    metadata: {name: store}\nspec: {type: states.redis, version: v1}\n";
+
+const SOUND: &str = "apiVersion: dapr.io/v1alpha1\nkind: Component\nmetadata: {name: store}\n\
+    spec: {type: state.redis, version: v1, metadata: [{name: redisHost, value: r}]}\n";
+
+#[rstest]
+#[case::broken(BROKEN, 1)]
+#[case::sound(SOUND, 0)]
+#[case::something_else("kind: Pizza\n", 0)]
+#[case::no_yaml("a: [", 2)]
+#[case::nothing("# a chart that could not be rendered\n", 2)]
+fn files_are_checked_without_a_cluster(#[case] manifest: &str, #[case] code: i32) {
+    let output = trilby(&["check", "-f", "-"], manifest);
+    assert_eq!(output.status.code(), Some(code), "{output:?}");
+}
+
+#[test]
+fn a_finding_names_file_line_and_remedy() {
+    let folder = tempfile::tempdir().unwrap();
+    std::fs::write(folder.path().join("store.yaml"), BROKEN).unwrap();
+    let output = trilby(&["check", "-f", folder.path().to_str().unwrap()], "");
+    let text = stdout(&output);
+    assert!(text.contains("CRITICAL SidecarStartFails"), "{text}");
+    assert!(text.contains("Component default/store ("), "{text}");
+    assert!(text.contains("store.yaml:4): spec.type: "), "{text}");
+    assert!(
+        !text.contains('\u{1b}'),
+        "colours without a terminal: {text}"
+    );
+    // Whatever is no manifest may be the one with the mistake; the others are looked at all the same.
+    let template = "a: 1\n---\na: 2\n{{ if }}\n";
+    std::fs::write(folder.path().join("template.yaml"), template).unwrap();
+    let output = trilby(&["check", "-f", folder.path().to_str().unwrap()], "");
+    let text = stdout(&output);
+    assert_eq!(output.status.code(), Some(2));
+    assert!(text.contains("CRITICAL SidecarStartFails"), "{text}");
+    let (_, broken) = text.split_once("template.yaml: ").unwrap();
+    assert!(
+        broken.contains(" at line 4 ") && broken.contains("helm template"),
+        "{text}"
+    );
+}
+
+/// What this repository shows people is sound.
+#[rstest]
+fn the_examples_of_the_demo_are_sound(
+    #[values("apps", "broker", "jobs", "resources", "workflow")] name: &str,
+) {
+    let file = format!("../e2e/manifests/{name}.yaml");
+    let output = trilby(&["check", "-f", &file], "");
+    assert!(output.status.success(), "{output:?}");
+}
+
+#[test]
+fn programs_get_what_they_read() {
+    let json: Value =
+        serde_json::from_slice(&trilby(&["check", "-f", "-", "-ojson"], BROKEN).stdout).unwrap();
+    let finding = &json["reports"][0]["findings"][0];
+    assert_eq!(finding["reason"], "SidecarStartFails");
+    assert_eq!(
+        finding["object"],
+        json!({"kind": "Component", "namespace": "default", "name": "store"})
+    );
+    let sarif: Value =
+        serde_json::from_slice(&trilby(&["check", "-f", "-", "-osarif"], BROKEN).stdout).unwrap();
+    let result = &sarif["runs"][0]["results"][0];
+    assert_eq!(
+        (&result["ruleId"], &result["level"]),
+        (&json!("SidecarStartFails"), &json!("error"))
+    );
+    assert_eq!(
+        result["locations"][0]["physicalLocation"]["region"]["startLine"],
+        4
+    );
+    let junit = stdout(&trilby(&["check", "-f", "-", "-ojunit"], BROKEN));
+    assert!(
+        junit.contains("<testcase classname=\"trilby\" name=\"SidecarStartFails\"><failure "),
+        "{junit}"
+    );
+    assert!(junit.contains("&quot;states.redis&quot;"), "{junit}");
+}
+
+/// API servers that listen, and the kubeconfig with a context for each.
+struct Servers {
+    servers: Vec<ApiServer>,
+    folder: tempfile::TempDir,
+}
+
+impl Servers {
+    /// The names of their contexts are `c0`, `c1` and so on; `away` has a server that is not there.
+    async fn start(count: usize) -> Self {
+        let mut config = json!({"apiVersion": "v1", "kind": "Config", "current-context": "c0",
+            "clusters": [], "users": [{"name": "u", "user": {}}], "contexts": []});
+        let mut add = |name: &str, cluster: Value| {
+            let context = json!({"cluster": name, "user": "u"});
+            let (clusters, contexts) = (
+                json!({"name": name, "cluster": cluster}),
+                json!({"name": name, "context": context}),
+            );
+            config["clusters"].as_array_mut().unwrap().push(clusters);
+            config["contexts"].as_array_mut().unwrap().push(contexts);
+        };
+        add("away", json!({"server": "https://127.0.0.1:1"}));
+        let mut servers = Vec::new();
+        for number in 0..count {
+            let server = ApiServer::new();
+            let address = server.listen().await;
+            let own: Value = serde_json::from_str(&server.kubeconfig(address)).unwrap();
+            add(&format!("c{number}"), own["clusters"][0]["cluster"].clone());
+            servers.push(server);
+        }
+        let folder = tempfile::tempdir().unwrap();
+        std::fs::write(folder.path().join("config"), config.to_string()).unwrap();
+        Self { servers, folder }
+    }
+
+    fn config(&self) -> &Path {
+        self.folder.path()
+    }
+
+    /// Runs a check with this kubeconfig, while the servers go on.
+    async fn check(&self, args: &[&str]) -> Output {
+        let config = self.config().join("config").to_str().unwrap().to_owned();
+        let args: Vec<String> = args.iter().map(|arg| (*arg).to_owned()).collect();
+        let run = move || {
+            let mut all = vec!["check", "--kubeconfig", &config];
+            all.extend(args.iter().map(String::as_str));
+            trilby(&all, BROKEN)
+        };
+        tokio::task::spawn_blocking(run).await.unwrap()
+    }
+}
+
+/// A control plane that is there and well.
+fn install(server: &ApiServer) {
+    for name in ["dapr-operator", "dapr-sentry", "dapr-sidecar-injector"] {
+        let container = json!({"name": name, "image": format!("{name}:1.18.2")});
+        server.put(
+            "/apis/apps/v1/namespaces/dapr-system/deployments",
+            json!({"metadata": {"name": name}, "status": {"readyReplicas": 1}, "spec": {
+                "selector": {"matchLabels": {"app": name}}, "template": {"spec": {"containers": [container]}}}}),
+        );
+    }
+    let service = json!({"name": "dapr-sidecar-injector", "namespace": "dapr-system"});
+    server.put(
+        "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations",
+        json!({"metadata": {"name": "i"}, "webhooks": [{"clientConfig": {"service": service}}]}),
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cluster_is_read_and_nothing_is_written() {
+    let servers = Servers::start(1).await;
+    install(&servers.servers[0]);
+    let output = servers.check(&[]).await;
+    assert_eq!(output.status.code(), Some(0), "{output:?}");
+    let text = stdout(&output);
+    assert!(
+        text.contains("\nc0       1.34            0  -            1.18.2\n"),
+        "{text}"
+    );
+    let requests = servers.servers[0].take_requests();
+    assert!(requests.iter().all(|it| it.method == "GET"));
+    assert!(!requests.iter().any(|it| it.path.contains("secrets")));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_may_not_be_read_is_no_sign_of_health() {
+    let servers = Servers::start(1).await;
+    install(&servers.servers[0]);
+    servers.servers[0].react(|request| {
+        let message = "pods is forbidden: User \"eve\" cannot list";
+        let status = json!({"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Failure",
+            "reason": "Forbidden", "code": 403, "message": message});
+        let is_pods = request.path.ends_with("/pods");
+        is_pods.then(|| Reaction::Answer(403, status))
+    });
+    let output = servers.check(&[]).await;
+    let text = stdout(&output);
+    let (_, rest) = text.split_once("Not checked: ").unwrap();
+    assert!(rest.contains("SidecarMissing"), "{text}");
+    assert!(
+        rest.contains("; pods of c0 could not be read: pods is forbidden: User"),
+        "{text}"
+    );
+    let misspelt = servers.check(&["-n", "shop"]).await;
+    assert_eq!(misspelt.status.code(), Some(2), "{}", stdout(&misspelt));
+    // Who asks for one namespace is asked for nothing else.
+    servers.servers[0].put("/api/v1/namespaces", json!({"metadata": {"name": "shop"}}));
+    let output = servers.check(&["-n", "shop", "-ojson"]).await;
+    let report: Value = serde_json::from_slice(&output.stdout).unwrap();
+    let not_read = report["reports"][0]["notRead"].as_array().unwrap();
+    assert_eq!(not_read.len(), 1, "{not_read:?}");
+}
+
+/// As a script that has just installed it.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_control_plane_is_waited_for() {
+    let servers = Servers::start(1).await;
+    let server = &servers.servers[0];
+    let start = async {
+        let mut looks = 0;
+        while looks < 2 {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+            let requests = server.take_requests();
+            looks += requests.iter().filter(|it| it.path == "/version").count();
+        }
+        install(server);
+    };
+    let (output, ()) = tokio::join!(servers.check(&["--wait", "2m"]), start);
+    assert_eq!(output.status.code(), Some(0), "{output:?}");
+}
+
+/// Nothing was found, since nothing was seen.
+#[tokio::test(flavor = "multi_thread")]
+async fn who_may_read_nothing_is_told() {
+    let servers = Servers::start(1).await;
+    servers.servers[0].react(|request| {
+        let status = json!({"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Failure",
+            "reason": "Forbidden", "code": 403, "message": format!("eve can't list {}", request.path)});
+        Some(Reaction::Answer(403, status))
+    });
+    let output = servers.check(&[]).await;
+    let text = stdout(&output);
+    assert_eq!(output.status.code(), Some(2), "{text}");
+    assert!(
+        text.contains("Cluster c0: eve can't list /api/v1/namespaces"),
+        "{text}"
+    );
+}
+
+/// One has no control plane, one says nothing, and one is not there.
+#[tokio::test(flavor = "multi_thread")]
+async fn several_clusters_are_one_report() {
+    let servers = Servers::start(2).await;
+    servers.servers[1].react(|_| Some(Reaction::Silence));
+    let output = servers
+        .check(&["--context", "c0,c1,away", "--timeout", "1s"])
+        .await;
+    let text = stdout(&output);
+    assert_eq!(output.status.code(), Some(2), "{text}");
+    for line in [
+        "  c0: Namespace dapr-system: there is no control plane",
+        "  c1: Cluster c1: no answer in time",
+        "  away: Cluster away: ",
+    ] {
+        assert!(text.contains(line), "{text}");
+    }
+}
+
+/// What is missing in the files may be in the cluster.
+#[tokio::test(flavor = "multi_thread")]
+async fn files_are_checked_with_what_is_there() {
+    let servers = Servers::start(1).await;
+    install(&servers.servers[0]);
+    let subscription = servers.config().join("orders.yaml");
+    std::fs::write(
+        &subscription,
+        "apiVersion: dapr.io/v2alpha1\nkind: Subscription\nmetadata: {name: orders}\n\
+        spec: {pubsubname: bus, topic: t, routes: {default: /}}\n",
+    )
+    .unwrap();
+    let file = subscription.to_str().unwrap();
+    assert_eq!(trilby(&["check", "-f", file], "").status.code(), Some(0));
+    let output = servers.check(&["--context", "c0", "-f", file]).await;
+    assert!(stdout(&output).contains("PubsubNotFound"), "{output:?}");
+    servers.servers[0].put(
+        "/apis/dapr.io/v1alpha1/namespaces/default/components",
+        json!({"metadata": {"name": "bus"}, "spec": {"type": "pubsub.redis", "version": "v1"}}),
+    );
+    let output = servers.check(&["--context", "c0", "-f", file]).await;
+    assert_eq!(output.status.code(), Some(0), "{output:?}");
+}
+
+#[rstest]
+#[case(&["completion", "bash"], "complete -F")]
+#[case(&["man", "check"], ".TH ")]
+fn the_program_explains_itself(#[case] args: &[&str], #[case] expected: &str) {
+    let output = trilby(args, "");
+    assert!(
+        output.status.success() && stdout(&output).contains(expected),
+        "{output:?}"
+    );
+}

@@ -1,0 +1,28 @@
+//! The way to the Kubernetes API: client, lists, watches, work queues, Events, Leases.
+
+mod ca_bundle;
+mod client;
+mod connection;
+mod error;
+mod events;
+pub mod lease;
+mod list;
+mod object;
+mod pod_events;
+mod sanitizer;
+#[cfg(feature = "testing")]
+pub mod testing;
+mod watch;
+mod work_queue;
+
+pub use ca_bundle::{keep_ca_bundle, webhook_patch};
+pub use client::{ClientError, client, context_client};
+pub use connection::connect;
+pub use error::{is_conflict, is_forbidden, is_missing};
+pub use events::Events;
+pub use list::{list, scoped_api};
+pub use object::Object;
+pub use pod_events::PodEvents;
+pub use sanitizer::Sanitizer;
+pub use watch::{Event, events, watch, watch_optional, watch_reduced};
+pub use work_queue::WorkQueue;

@@ -1,0 +1,25 @@
+//! The domain model that all services share: Dapr's annotations, app IDs, scopes, resource kinds,
+//! deployment modes, and the names of the objects that belong to an app.
+//!
+//! This crate does no I/O.
+
+pub mod app_id;
+mod enabled;
+mod kind;
+mod opt_in;
+mod quote;
+mod release;
+mod scope;
+pub mod service;
+pub mod shared;
+
+pub use app_id::{APP_ID, AppIdError};
+pub use enabled::{ENABLED, enables_sidecar, is_known_false};
+pub use kind::Kind;
+pub use opt_in::{OptIn, opt_in};
+pub use quote::quoted;
+pub use release::Release;
+pub use scope::is_in_scope;
+
+/// Name of the sidecar container.
+pub const DAPRD: &str = "daprd";

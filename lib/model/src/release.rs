@@ -1,0 +1,76 @@
+//! Which daprd a sidecar has. An older one ends on a flag that it doesn't know.
+
+use std::fmt;
+
+/// A release of Dapr.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Release {
+    /// Major, minor and patch.
+    numbers: [u16; 3],
+    /// False for a release candidate, which may lack what its release has.
+    is_final: bool,
+}
+
+// === impl Release ===
+
+impl Release {
+    /// Returns the final release with these major, minor and patch numbers.
+    pub const fn new(numbers: [u16; 3]) -> Self {
+        Self {
+            numbers,
+            is_final: true,
+        }
+    }
+
+    /// Major and minor number, which say what fits together.
+    pub const fn minor(self) -> (u16, u16) {
+        let [major, minor, _] = self.numbers;
+        (major, minor)
+    }
+
+    /// That of `image`, by its tag; none if that is no version, such as `latest`.
+    pub fn of(image: &str) -> Option<Self> {
+        let name = image.split('@').next()?.rsplit('/').next()?;
+        let (_, tag) = name.split_once(':')?;
+        // Platform and variant follow, as in 1.18.3-mariner.
+        let (version, rest) = tag.split_once('-').unwrap_or((tag, ""));
+        let numbers = version.split('.').map(|number| number.parse().ok());
+        let numbers: Vec<u16> = numbers.collect::<Option<_>>()?;
+        Some(Self {
+            numbers: numbers.try_into().ok()?,
+            is_final: !rest.starts_with("rc"),
+        })
+    }
+}
+
+impl fmt::Display for Release {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let [major, minor, patch] = self.numbers;
+        write!(f, "{major}.{minor}.{patch}")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+
+    use super::*;
+
+    #[rstest]
+    #[case::same("ghcr.io/dapr/daprd:1.18.3", true)]
+    #[case::newer("daprd:1.19.0", true)]
+    #[case::older("daprd:1.18.2", false)]
+    #[case::many_digits("daprd:1.18.10", true)]
+    #[case::variant("registry:5000/daprd:1.18.3-mariner", true)]
+    #[case::digest("daprd:1.18.3@sha256:12", true)]
+    #[case::candidate("daprd:1.18.3-rc.2", false)]
+    #[case::name("daprd:edge", false)]
+    #[case::no_tag("registry:5000/daprd", false)]
+    #[case::digest_alone("daprd@sha256:12", false)]
+    #[case::too_short("daprd:1.19", false)]
+    #[case::empty("", false)]
+    fn tells_whether_an_image_is_new_enough(#[case] image: &str, #[case] expected: bool) {
+        let since = Release::new([1, 18, 3]);
+        assert_eq!(Release::of(image) >= Some(since), expected);
+    }
+}

@@ -1,0 +1,138 @@
+//! The headless Service `<app-id>-dapr`, through which sidecars reach the daprd of an app.
+
+use std::collections::BTreeMap;
+
+use crate::{enables_sidecar, shared::INSTANCE};
+use k8s_openapi::api::core::v1::{Service, ServicePort, ServiceSpec};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use serde::Deserialize;
+use serde_json::Value;
+
+use crate::{APP_ID, ENABLED};
+
+const HTTP_PORT: i32 = 80;
+const HTTP_TARGET_PORT: i32 = 3500;
+const GRPC_PORT: i32 = 50001;
+const INTERNAL_PORT: i32 = 50002;
+const METRICS_PORT: i32 = 9090;
+
+/// The spec of a workload whose pods have daprd.
+#[derive(Clone, Debug, PartialEq)]
+pub struct WorkloadSpec {
+    /// Labels of its pods.
+    pub selector: BTreeMap<String, String>,
+    /// The annotations `dapr.io/...` of its pods.
+    pub annotations: BTreeMap<String, String>,
+}
+
+/// The Service in front of pods with daprd, without namespace and owner.
+pub fn build(name: String, app_id: &str, spec: &WorkloadSpec, mtls: bool) -> Service {
+    Service {
+        metadata: ObjectMeta {
+            name: Some(name),
+            labels: Some([(ENABLED.to_owned(), "true".to_owned())].into()),
+            annotations: Some(annotations(app_id, spec)),
+            ..ObjectMeta::default()
+        },
+        spec: Some(ServiceSpec {
+            cluster_ip: Some("None".to_owned()),
+            selector: Some(spec.selector.clone()),
+            ports: Some(ports(spec, mtls)),
+            ..ServiceSpec::default()
+        }),
+        status: None,
+    }
+}
+
+fn annotations(app_id: &str, spec: &WorkloadSpec) -> BTreeMap<String, String> {
+    let mut annotations = BTreeMap::from([(APP_ID.to_owned(), app_id.to_owned())]);
+    let metrics = spec.annotation("dapr.io/enable-metrics");
+    if metrics.is_none_or(trilby_config::truthy) {
+        let port = spec.port("dapr.io/metrics-port", METRICS_PORT).to_string();
+        let scraping = [
+            ("prometheus.io/probe", "true"),
+            ("prometheus.io/scrape", "true"),
+            ("prometheus.io/port", &port),
+            ("prometheus.io/path", "/"),
+        ];
+        annotations.extend(scraping.map(|(key, value)| (key.to_owned(), value.to_owned())));
+    }
+    for (key, value) in spec.service_annotations() {
+        let annotation = annotations.entry(key.to_owned());
+        annotation.or_insert_with(|| value.to_owned());
+    }
+    annotations
+}
+
+fn ports(spec: &WorkloadSpec, mtls: bool) -> Vec<ServicePort> {
+    let grpc = spec.port("dapr.io/grpc-port", GRPC_PORT);
+    let internal = spec.port("dapr.io/internal-grpc-port", INTERNAL_PORT);
+    let metrics = spec.port("dapr.io/metrics-port", METRICS_PORT);
+    let internal_protocol = if mtls { "tls" } else { "grpc" };
+    vec![
+        port("dapr-http", HTTP_PORT, HTTP_TARGET_PORT, "http"),
+        port("dapr-grpc", grpc, grpc, "grpc"),
+        port("dapr-internal", internal, internal, internal_protocol),
+        port("dapr-metrics", metrics, metrics, "http"),
+    ]
+}
+
+fn port(name: &str, port: i32, target: i32, protocol: &str) -> ServicePort {
+    ServicePort {
+        name: Some(name.to_owned()),
+        protocol: Some("TCP".to_owned()),
+        port,
+        target_port: Some(IntOrString::Int(target)),
+        app_protocol: Some(protocol.to_owned()),
+        ..ServicePort::default()
+    }
+}
+
+// === impl WorkloadSpec ===
+
+impl WorkloadSpec {
+    /// Pods of a shared instance have their Service from elsewhere.
+    pub fn read(spec: &Value) -> Option<Self> {
+        let pods = &spec["template"]["metadata"];
+        let mut annotations = texts(&pods["annotations"]);
+        annotations.retain(|key, _| key.starts_with("dapr.io/"));
+        let is_enabled = annotations
+            .get(ENABLED)
+            .is_some_and(|it| enables_sidecar(it));
+        (is_enabled && pods["labels"][INSTANCE].is_null()).then(|| Self {
+            selector: texts(&spec["selector"]["matchLabels"]),
+            annotations,
+        })
+    }
+
+    /// Empty if there is none.
+    pub fn app_id(&self) -> &str {
+        self.annotation(APP_ID).unwrap_or_default()
+    }
+
+    fn annotation(&self, key: &str) -> Option<&str> {
+        let value = self.annotations.get(key).map(String::as_str);
+        value.filter(|value| !value.is_empty())
+    }
+
+    /// A number that cannot be read counts as not given; the injector is the one to complain.
+    fn port(&self, key: &str, default: i32) -> i32 {
+        let port = self.annotation(key).and_then(|value| value.parse().ok());
+        port.unwrap_or(default)
+    }
+
+    /// Pairs `key=value`, separated by commas. Entries that are no pair are passed over.
+    fn service_annotations(&self) -> impl Iterator<Item = (&str, &str)> {
+        let text = self.annotation("dapr.io/sidecar-svc-annotations");
+        text.unwrap_or_default()
+            .split(',')
+            .filter_map(|entry| entry.split_once('='))
+            .map(|(key, value)| (key.trim(), value.trim()))
+            .filter(|(key, _)| !key.is_empty())
+    }
+}
+
+fn texts(map: &Value) -> BTreeMap<String, String> {
+    BTreeMap::deserialize(map).unwrap_or_default()
+}

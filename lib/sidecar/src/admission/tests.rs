@@ -1,0 +1,121 @@
+use rstest::rstest;
+use serde_json::{Value, json};
+
+use super::*;
+use crate::testing::{admitted, config, pod};
+
+fn skipped(object: &Value, is_authorized: bool) -> (Skip, Vec<Warning>) {
+    let admission = admitted(object, is_authorized, &config());
+    let InjectionPlan::Skip(skip, warnings) = admission.plan else {
+        unreachable!("{admission:?}")
+    };
+    (skip, warnings)
+}
+
+fn denied(object: &Value) -> String {
+    let admission = admitted(object, true, &config());
+    let InjectionPlan::Deny(denial) = admission.plan else {
+        unreachable!("{admission:?}")
+    };
+    denial.to_string()
+}
+
+#[rstest]
+#[case("true")]
+#[case("True")]
+fn takes_enabled_in_any_case(#[case] value: &str) {
+    let (skip, _) = skipped(&pod(&[("enabled", value)]), false);
+    assert_eq!(skip, Skip::Unauthorized);
+}
+
+#[rstest]
+#[case("false", false)]
+#[case("0", false)]
+#[case("", false)]
+#[case("yes", true)]
+#[case("1", true)]
+#[case(" true", true)]
+#[case("ture", true)]
+fn takes_no_other_word_and_says_so(#[case] value: &str, #[case] warned: bool) {
+    let (skip, warnings) = skipped(&pod(&[("enabled", value)]), true);
+    assert_eq!(skip, Skip::NotEnabled);
+    assert_eq!(!warnings.is_empty(), warned);
+    assert!(
+        warnings
+            .iter()
+            .all(|warning| warning.as_str().starts_with("dapr.io/enabled: "))
+    );
+}
+
+#[rstest]
+#[case(json!({"metadata": {}, "spec": {}}))]
+#[case(json!({}))]
+#[case(json!({"metadata": null, "spec": {"containers": 5}}))]
+fn never_refuses_a_pod_that_does_not_ask(#[case] object: Value) {
+    assert_eq!(skipped(&object, true), (Skip::NotEnabled, vec![]));
+}
+
+#[rstest]
+#[case(json!(null))]
+#[case(json!("pod"))]
+#[case(json!({"metadata": {"annotations": 7}, "spec": {}}))]
+#[case(json!({"metadata": {"annotations": {"dapr.io/enabled": "true"}}}))]
+fn refuses_what_can_not_be_read(#[case] object: Value) {
+    assert!(denied(&object).contains("could not be unmarshalled"));
+    assert!(matches!(
+        admitted(&object, false, &config()).plan,
+        InjectionPlan::Skip(Skip::Unauthorized, _)
+    ));
+}
+
+#[rstest]
+#[case("containers")]
+#[case("initContainers")]
+fn leaves_injected_pods_alone_before_it_minds_the_app_id(#[case] list: &str) {
+    let mut pod = pod(&[("app-id", "NOT VALID")]);
+    pod["spec"][list] = json!([{"name": "main"}, {"name": "daprd"}]);
+    assert_eq!(skipped(&pod, true), (Skip::Injected, vec![]));
+}
+
+#[rstest]
+#[case::longest(&"a".repeat(58), true)]
+#[case::too_long(&"a".repeat(59), false)]
+#[case::digits("1", true)]
+#[case::upper("App", false)]
+#[case::underscore("a_b", false)]
+#[case::dot("a.b", false)]
+#[case::leading_dash("-a", false)]
+#[case::trailing_dash("a-", true)]
+#[case::not_ascii("ä", false)]
+fn takes_app_ids_that_make_a_service_name(#[case] id: &str, #[case] valid: bool) {
+    let admission = admitted(&pod(&[("app-id", id)]), true, &config());
+    assert_eq!(admission.app_id, if valid { id } else { "" });
+    match admission.plan {
+        InjectionPlan::Inject(candidate) => assert!(valid && candidate.app_id == id),
+        InjectionPlan::Deny(denial) => {
+            let text = denial.to_string();
+            assert!(!valid && text.starts_with("dapr.io/app-id: \"") && text.contains("change"));
+        }
+        InjectionPlan::Skip(..) | InjectionPlan::Bind(_) => {
+            unreachable!("an enabled pod of an administrator")
+        }
+    }
+}
+
+#[rstest]
+#[case(json!("p1"), Some("p1"))]
+#[case(json!(null), None)]
+fn falls_back_to_the_pods_name(#[case] name: Value, #[case] expected: Option<&str>) {
+    let mut pod = pod(&[("app-id", "")]);
+    pod["metadata"]["name"] = name;
+    let admission = admitted(&pod, true, &config());
+    match admission.plan {
+        InjectionPlan::Inject(candidate) => assert_eq!(Some(candidate.app_id.as_str()), expected),
+        InjectionPlan::Deny(denial) => {
+            assert!(expected.is_none() && denial.to_string().contains("dapr.io/app-id"));
+        }
+        InjectionPlan::Skip(..) | InjectionPlan::Bind(_) => {
+            unreachable!("an enabled pod of an administrator")
+        }
+    }
+}

@@ -1,0 +1,9 @@
+//! Pod patches and pod templates for shared instances.
+
+mod binding;
+mod takeover;
+mod template;
+
+pub use binding::Binding;
+pub use takeover::take_over;
+pub use template::{App, Instance, Template, TemplateError};

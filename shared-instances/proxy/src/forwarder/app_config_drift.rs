@@ -1,0 +1,177 @@
+//! Repeats daprd's requests for the app's configuration, which it sends once, at each new endpoint.
+
+use std::{collections::BTreeMap, net::SocketAddr, sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use http::{HeaderMap, Response, request::Parts, response::Parts as Head};
+use http_body_util::{BodyExt, Full};
+use hyper::body::Incoming;
+use parking_lot::Mutex;
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+use trilby_proxy_core::app_config_drift::{AppConfigDrift, Digest};
+
+use super::Forwarder;
+use crate::{
+    body::{Body, ReplayBody},
+    headers,
+    response::Refusal,
+};
+
+/// The timeout of a request to an endpoint.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long until failed requests are repeated.
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The requests of daprd for the app's configuration, by path, with digests of the responses.
+#[derive(Debug, Default)]
+pub(super) struct AppConfigRequests {
+    requests: Mutex<BTreeMap<String, Parts>>,
+    drift: Mutex<AppConfigDrift<String>>,
+}
+
+/// A response with its whole body.
+struct FullResponse {
+    head: Head,
+    bytes: Bytes,
+    trailers: Option<HeaderMap>,
+}
+
+// === impl FullResponse ===
+
+impl FullResponse {
+    async fn read(response: Response<Incoming>) -> Result<Self, hyper::Error> {
+        let (head, body) = response.into_parts();
+        let body = body.collect().await?;
+        Ok(Self {
+            head,
+            trailers: body.trailers().cloned(),
+            bytes: body.to_bytes(),
+        })
+    }
+}
+
+// === impl Forwarder ===
+
+impl Forwarder {
+    /// Records a response with the app's configuration, and returns it for daprd.
+    pub(super) async fn record_config(
+        &self,
+        parts: &Parts,
+        response: Response<Incoming>,
+    ) -> Response<Body> {
+        let Ok(FullResponse {
+            head,
+            bytes,
+            trailers,
+        }) = FullResponse::read(response).await
+        else {
+            let grpc = headers::is_grpc(&parts.headers);
+            return Refusal::Broken.response(grpc, "the app's endpoint broke off");
+        };
+        if let Some(digest) = digest(&head, &bytes, trailers.as_ref()) {
+            let path = parts.uri.path().to_owned();
+            self.config_requests
+                .requests
+                .lock()
+                .insert(path.clone(), parts.clone());
+            let mut drift = self.config_requests.drift.lock();
+            drift.record_daprd(path, digest);
+            drop(drift);
+            self.changes.send_replace(());
+        }
+        let body = Full::new(bytes).with_trailers(async { trailers.map(Ok) });
+        Response::from_parts(head, body.map_err(|never| match never {}).boxed_unsync())
+    }
+
+    /// Repeats daprd's requests at every endpoint until `stopping`, and requests a restart of daprd
+    /// when all endpoints agree on other responses.
+    pub async fn watch_config(self: Arc<Self>, stopping: CancellationToken) {
+        let Some(exclusive) = self.exclusive.clone() else {
+            return stopping.cancelled().await;
+        };
+        let mut changes = self.changes.subscribe();
+        loop {
+            let ready = self.state.lock().pool.ready();
+            let polled = self.poll_all(&ready);
+            let Some(is_complete) = stopping.run_until_cancelled(polled).await else {
+                return;
+            };
+            let drift = self.config_requests.drift.lock().drift(&ready);
+            if let Some(responses) = drift {
+                exclusive.request_restart(responses);
+            }
+            tokio::select! {
+                () = stopping.cancelled() => return,
+                // The sender is part of the forwarder, which this holds.
+                _ = changes.changed() => {}
+                () = sleep(RETRY_INTERVAL), if !is_complete => {}
+            }
+        }
+    }
+
+    /// Returns whether all endpoints responded.
+    async fn poll_all(&self, ready: &[SocketAddr]) -> bool {
+        let missing = self.config_requests.drift.lock().missing(ready);
+        let mut is_complete = true;
+        for (endpoint, path) in missing {
+            let Some(parts) = self.config_requests.requests.lock().get(&path).cloned() else {
+                continue;
+            };
+            // Twice, to detect apps that respond differently each time.
+            let (one, other) = (
+                self.poll(endpoint, &parts).await,
+                self.poll(endpoint, &parts).await,
+            );
+            let mut drift = self.config_requests.drift.lock();
+            match (one, other) {
+                (Some(one), Some(other)) if one == other => {
+                    drift.record_endpoint(endpoint, path, one);
+                }
+                (Some(_), Some(_)) => {
+                    tracing::warn!(
+                        %endpoint,
+                        path,
+                        "the app responds differently each time: changes are ignored"
+                    );
+                    drift.ignore(endpoint, path);
+                }
+                _ => is_complete = false,
+            }
+        }
+        is_complete
+    }
+
+    async fn poll(&self, endpoint: SocketAddr, parts: &Parts) -> Option<Digest> {
+        let body = if headers::is_grpc(&parts.headers) {
+            // An empty message: not compressed, no bytes long.
+            ReplayBody::Own(Bytes::from_static(&[0; 5]).into())
+        } else {
+            ReplayBody::empty()
+        };
+        let response = async {
+            let response = self.upstream.send(endpoint, parts, body).await.ok()?;
+            let response = FullResponse::read(response).await.ok()?;
+            digest(&response.head, &response.bytes, response.trailers.as_ref())
+        };
+        timeout(REQUEST_TIMEOUT, response).await.ok().flatten()
+    }
+}
+
+/// `None` if the app failed.
+fn digest(head: &Head, bytes: &Bytes, trailers: Option<&HeaderMap>) -> Option<Digest> {
+    if !headers::is_grpc(&head.headers) {
+        let succeeded = !head.status.is_server_error();
+        return succeeded.then(|| Digest::of_http(head.status.as_u16(), bytes));
+    }
+    let status = |headers: &HeaderMap| headers.get("grpc-status").cloned();
+    let status = trailers
+        .and_then(status)
+        .or_else(|| status(&head.headers))?;
+    match status.as_bytes() {
+        b"0" => Some(Digest::of_grpc(None, bytes.get(5..)?)),
+        // The app has no such method.
+        b"12" => Some(Digest::of_grpc(Some(b"12"), &[])),
+        _ => None,
+    }
+}

@@ -1,0 +1,242 @@
+//! The port that daprd uses as the app's, with the app's endpoints behind it.
+
+mod app_config_drift;
+mod call_permit;
+mod deliver;
+mod health;
+
+use std::{sync::Arc, time::Duration};
+
+use http::{Request, Response, StatusCode, Version, request::Parts};
+use hyper::body::Incoming;
+use parking_lot::Mutex;
+use tokio::sync::watch;
+use trilby_net::Listener;
+use trilby_proxy_core::{
+    actors::Actors,
+    endpoint::Endpoint,
+    hold_queue::{Bounds, HoldQueue},
+    pool::{Counts, Locality, Pool},
+    route::{self, AppCall},
+    streams::Streams,
+};
+
+use crate::{
+    body::{Body, GuardedBody, ReplayBody},
+    exclusive::{Delivery, Exclusive},
+    headers,
+    metrics::{GaugeGuard, Metrics, Side},
+    response,
+    server::{App, ConnectionLifetime, IDLE_TIMEOUT, Server},
+    upstream::Upstream,
+};
+use app_config_drift::AppConfigRequests;
+
+pub use health::{Checks, Protocol};
+
+/// daprd opens a connection for every 100 gRPC calls at once; held calls have to fit in too.
+const STREAMS: u32 = 1_024;
+
+/// The forwarder's settings.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    /// Which endpoints are near.
+    pub locality: Locality,
+    /// The limits of held calls.
+    pub hold: Bounds,
+    /// The timeout of a connection to an endpoint.
+    pub connect: Duration,
+    /// How endpoints are checked, if they are.
+    pub checks: Option<Checks>,
+    /// Which instance delivers the events of exclusive bindings, if there can be any.
+    pub exclusive: Option<Arc<Exclusive>>,
+}
+
+/// Delivers daprd's calls to the app's endpoints.
+#[derive(Debug)]
+pub struct Forwarder {
+    state: Mutex<State>,
+    /// Notifies held calls to retry.
+    changes: watch::Sender<()>,
+    upstream: Upstream,
+    /// For calls: each has its own HTTP/2 connection to every endpoint.
+    connections: Mutex<Vec<Upstream>>,
+    checks: Option<Checks>,
+    exclusive: Option<Arc<Exclusive>>,
+    config_requests: AppConfigRequests,
+    metrics: Metrics,
+}
+
+#[derive(Debug)]
+struct State {
+    pool: Pool,
+    streams: Streams,
+    actors: Actors,
+    hold_queue: HoldQueue,
+}
+
+// === impl Forwarder ===
+
+impl Forwarder {
+    /// A forwarder without endpoints.
+    pub fn new(settings: Settings, metrics: Metrics) -> Arc<Self> {
+        let Settings {
+            locality,
+            hold,
+            connect,
+            checks,
+            exclusive,
+        } = settings;
+        let state = State {
+            pool: Pool::new(locality, checks.is_some()),
+            streams: Streams::default(),
+            actors: Actors::default(),
+            hold_queue: HoldQueue::new(hold),
+        };
+        metrics.endpoints(Counts::default());
+        Arc::new(Self {
+            state: Mutex::new(state),
+            changes: watch::Sender::new(()),
+            upstream: Upstream::new(connect),
+            connections: Mutex::default(),
+            checks,
+            exclusive,
+            config_requests: AppConfigRequests::default(),
+            metrics,
+        })
+    }
+
+    /// Serves daprd on a port until it is stopping.
+    pub async fn serve(self: Arc<Self>, listener: Listener, lifetime: ConnectionLifetime) {
+        let server = Server {
+            app: self,
+            tls: None,
+            streams: STREAMS,
+            // Only daprd reaches this port.
+            first_call: IDLE_TIMEOUT,
+            lifetime,
+        };
+        server.run(listener).await;
+    }
+
+    /// Replaces the app's endpoints.
+    pub fn set_endpoints(&self, endpoints: Vec<Endpoint>) {
+        let mut state = self.state.lock();
+        let State { pool, actors, .. } = &mut *state;
+        pool.update(endpoints);
+        actors.retain(|address| pool.knows(address));
+        self.metrics.endpoints(pool.counts());
+        drop(state);
+        self.changes.send_replace(());
+    }
+
+    /// How many endpoints there are.
+    pub fn counts(&self) -> Counts {
+        self.state.lock().pool.counts()
+    }
+
+    /// How many calls wait for an endpoint.
+    pub fn pending(&self) -> usize {
+        self.state.lock().hold_queue.held()
+    }
+
+    /// Whether any endpoint has this address.
+    pub fn knows_ip(&self, ip: std::net::IpAddr) -> bool {
+        self.state.lock().pool.has_ip(ip)
+    }
+
+    /// Which instance delivers the events of exclusive bindings, if there can be any.
+    pub fn exclusive(&self) -> Option<&Arc<Exclusive>> {
+        self.exclusive.as_ref()
+    }
+
+    async fn respond(self: &Arc<Self>, request: Request<Incoming>) -> Response<Body> {
+        let (mut parts, body) = request.into_parts();
+        let body = ReplayBody::new(body);
+        let grpc = headers::is_grpc(&parts.headers);
+        let reentrant = parts.headers.contains_key(route::REENTRANCY);
+        let health = self.checks.as_ref().map(|checks| &*checks.path);
+        let call = route::app_call(parts.method.as_str(), parts.uri.path(), health, reentrant);
+        if call == AppCall::Health {
+            return self.health(grpc);
+        }
+        if call == AppCall::Any
+            && let Some(response) = self.exclusive_response(&parts, &body, grpc).await
+        {
+            return response;
+        }
+        parts.headers.remove(route::INVOKED);
+        match self.deliver(&parts, &body, &call).await {
+            Ok((response, _permit)) if call == AppCall::Once => {
+                self.record_config(&parts, response).await
+            }
+            Ok((response, permit)) => response.map(|body| GuardedBody::boxed(body, permit)),
+            Err(failure) => {
+                self.metrics.refused(Side::App, failure.reason());
+                failure.response(grpc)
+            }
+        }
+    }
+
+    /// The response to an event that this instance does not deliver.
+    async fn exclusive_response(
+        &self,
+        parts: &Parts,
+        body: &ReplayBody,
+        grpc: bool,
+    ) -> Option<Response<Body>> {
+        let exclusive = self.exclusive.as_ref()?;
+        if !exclusive.is_exclusive(parts, body).await {
+            return None;
+        }
+        match exclusive.delivery().await {
+            Delivery::Deliver => None,
+            Delivery::Drop if grpc => Some(response::done(true)),
+            // To daprd anything but 200 is a failure.
+            Delivery::Drop => Some(response::empty(StatusCode::OK)),
+            Delivery::Unknown => {
+                self.metrics.refused(Side::App, "no_leader");
+                let message =
+                    "the event can't be delivered: the instances of this app have no leader";
+                Some(response::Refusal::Unavailable.response(grpc, message))
+            }
+        }
+    }
+
+    /// To daprd the app is healthy as long as any endpoint is.
+    fn health(&self, grpc: bool) -> Response<Body> {
+        if self.state.lock().pool.app_is_healthy() {
+            return response::done(grpc);
+        }
+        response::Refusal::Unavailable.response(grpc, "no endpoint of the app is healthy")
+    }
+}
+
+impl App for Arc<Forwarder> {
+    type Connection = GaugeGuard;
+
+    fn accept(&self, _client: std::net::IpAddr) -> Option<GaugeGuard> {
+        Some(GaugeGuard::new(self.metrics.connections(Side::App)))
+    }
+
+    async fn call(
+        &self,
+        _connection: Arc<GaugeGuard>,
+        request: Request<Incoming>,
+    ) -> Response<Body> {
+        let protocol = protocol(&request);
+        let response = self.respond(request).await;
+        let status = response.status();
+        self.metrics.answered(Side::App, protocol, status);
+        response
+    }
+}
+
+/// The protocol of a request, as metrics name it.
+pub(crate) fn protocol(request: &Request<Incoming>) -> &'static str {
+    match request.version() {
+        Version::HTTP_2 if headers::is_grpc(request.headers()) => "grpc",
+        Version::HTTP_2 => "http2",
+        _ => "http1",
+    }
+}

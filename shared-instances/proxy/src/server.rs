@@ -1,0 +1,294 @@
+//! Serves HTTP/1.1 and HTTP/2 on one port, with or without TLS, and limits the age of connections.
+//!
+//! When there are too many connections, idle ones are closed (crate `inbound`). Otherwise only those
+//! are closed that never had a request: clients keep idle connections, and their next request may
+//! be on its way.
+
+use std::{
+    convert::Infallible,
+    net::IpAddr,
+    pin::pin,
+    sync::{
+        Arc,
+        atomic::{AtomicU8, Ordering},
+    },
+    time::Duration,
+};
+
+use http::{HeaderValue, Request, Response, Version, header::CONNECTION};
+use hyper::{body::Incoming, service::service_fn};
+use hyper_util::{
+    rt::{TokioExecutor, TokioIo, TokioTimer},
+    server::conn::auto::Builder,
+};
+use tokio::{
+    io::{AsyncRead, AsyncWrite},
+    time::{sleep, timeout},
+};
+use tokio_rustls::TlsAcceptor;
+use tokio_util::{sync::CancellationToken, task::TaskTracker};
+use trilby_net::{Listener, Socket};
+use trilby_proxy_core::{age, source};
+
+use crate::{
+    body::{Body, GuardedBody},
+    headers, random,
+};
+
+/// The timeout of a TLS handshake.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Idle connections of a port; each takes some 10 KiB.
+pub const MAX_IDLE_CONNECTIONS: usize = 4096;
+
+/// Longer than any client keeps an idle connection.
+pub(crate) const IDLE_TIMEOUT: Duration = Duration::from_hours(24 * 30);
+
+/// The age limit of connections that are opened while the process drains: enough for one request.
+const DRAIN_MAX_AGE: Duration = Duration::from_secs(1);
+
+/// Dead clients are detected after about twice this.
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_mins(1);
+
+/// Serves the requests of a port.
+pub(crate) trait App: Clone + Send + Sync + 'static {
+    /// The state of a connection.
+    type Connection: Send + Sync + 'static;
+
+    /// Accepts a client, or returns `None` to close the connection.
+    fn accept(&self, client: IpAddr) -> Option<Self::Connection>;
+
+    /// Responds to a request.
+    fn call(
+        &self,
+        connection: Arc<Self::Connection>,
+        request: Request<Incoming>,
+    ) -> impl Future<Output = Response<Body>> + Send;
+}
+
+/// When connections are closed.
+#[derive(Clone, Debug)]
+pub struct ConnectionLifetime {
+    /// From then on clients are asked to reconnect; new connections are still served.
+    pub draining: CancellationToken,
+    /// From then on no connection is accepted.
+    pub stopping: CancellationToken,
+    /// How long running requests may take after that.
+    pub drain_timeout: Duration,
+    /// The approximate age limit of connections; 0 for none.
+    pub max_age: Duration,
+}
+
+/// One port.
+pub(crate) struct Server<A> {
+    pub(crate) app: A,
+    pub(crate) tls: Option<TlsAcceptor>,
+    pub(crate) streams: u32,
+    /// The timeout of the first request: the client is asked to close the connection, which is
+    /// aborted after twice the time.
+    pub(crate) first_call: Duration,
+    pub(crate) lifetime: ConnectionLifetime,
+}
+
+// === impl Server ===
+
+impl<A: App> Server<A> {
+    /// Serves until `stopping`, then drains the connections until the timeout.
+    pub(crate) async fn run(self, listener: Listener) {
+        let mut listener = listener.with_times(self.first_call * 2, IDLE_TIMEOUT);
+        let (connections, server) = (TaskTracker::new(), Arc::new(self));
+        let stopped = server.lifetime.stopping.clone();
+        stopped
+            .run_until_cancelled(server.clone().accept(&mut listener, &connections))
+            .await;
+        drop(listener);
+        connections.close();
+        if timeout(server.lifetime.drain_timeout, connections.wait())
+            .await
+            .is_err()
+        {
+            tracing::warn!(
+                connections = connections.len(),
+                "connections were still open after the drain timeout"
+            );
+        }
+    }
+
+    async fn accept(self: Arc<Self>, listener: &mut Listener, connections: &TaskTracker) {
+        loop {
+            self.handle_socket(listener.next().await, connections);
+        }
+    }
+
+    /// Closes the connection if the client is not accepted.
+    fn handle_socket(self: &Arc<Self>, socket: Socket, connections: &TaskTracker) {
+        let ip = source::canonical(socket.client().address().ip());
+        let Some(connection) = self.app.accept(ip) else {
+            return;
+        };
+        // Without keep-alive, dead clients are only detected later.
+        let _ = rustix::net::sockopt::set_socket_keepalive(&socket, true);
+        let _ = rustix::net::sockopt::set_tcp_keepidle(&socket, KEEP_ALIVE_INTERVAL);
+        let server = self.clone();
+        connections.spawn(async move { server.serve(socket, connection).await });
+    }
+
+    async fn serve(&self, socket: Socket, connection: A::Connection) {
+        let client = socket.client().clone();
+        let Some(tls) = &self.tls else {
+            return self.serve_http(socket, &client, connection).await;
+        };
+        match timeout(HANDSHAKE_TIMEOUT, tls.accept(socket)).await {
+            Ok(Ok(stream)) => self.serve_http(stream, &client, connection).await,
+            Ok(Err(error)) => tracing::debug!(%error, "a handshake failed"),
+            Err(_) => tracing::debug!("a handshake took too long"),
+        }
+    }
+
+    async fn serve_http<I>(&self, stream: I, client: &trilby_net::Client, connection: A::Connection)
+    where
+        I: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    {
+        let (connection, state) = (Arc::new(connection), Arc::new(ConnectionState::default()));
+        let service = service_fn(|request| {
+            let call = client.call();
+            let response = self.respond(&connection, &state, request);
+            async { Ok::<_, Infallible>(response.await.map(|body| GuardedBody::boxed(body, call))) }
+        });
+        let builder = self.builder();
+        let mut served = pin!(builder.serve_connection(TokioIo::new(stream), service));
+        let (mut expired, mut stopping) = (
+            pin!(self.expired(&state)),
+            pin!(self.lifetime.stopping.cancelled()),
+        );
+        let (mut is_expired, mut is_stopping) = (false, false);
+        loop {
+            tokio::select! {
+                ended = &mut served => {
+                    return ended.unwrap_or_else(|error| tracing::debug!(error, "a connection broke"));
+                }
+                () = &mut expired, if !is_expired => {
+                    is_expired = true;
+                    if state.expire() {
+                        served.as_mut().graceful_shutdown();
+                    }
+                }
+                () = &mut stopping, if !is_stopping => {
+                    is_stopping = true;
+                    served.as_mut().graceful_shutdown();
+                }
+            }
+        }
+    }
+
+    /// Returns when a new connection has reached its age limit, or the timeout of its first request.
+    async fn expired(&self, state: &ConnectionState) {
+        let mut expired = pin!(self.lifetime.expired());
+        let is_young = timeout(self.first_call, &mut expired).await.is_err();
+        if is_young && state.has_called() {
+            expired.await;
+        }
+    }
+
+    /// Adds no headers, not even `date`.
+    fn builder(&self) -> Builder<TokioExecutor> {
+        let mut builder = Builder::new(TokioExecutor::new());
+        builder
+            .http1()
+            .timer(TokioTimer::new())
+            .auto_date_header(false)
+            // It would also end connections that are idle, while a request may be on its way.
+            .header_read_timeout(None);
+        builder
+            .http2()
+            .timer(TokioTimer::new())
+            .auto_date_header(false)
+            .max_concurrent_streams(self.streams)
+            .keep_alive_interval(KEEP_ALIVE_INTERVAL);
+        builder
+    }
+
+    fn respond(
+        &self,
+        connection: &Arc<A::Connection>,
+        state: &Arc<ConnectionState>,
+        mut request: Request<Incoming>,
+    ) -> impl Future<Output = Response<Body>> + Send + use<A> {
+        // First, so that clients can't remove our headers by listing them in `connection`.
+        headers::strip(request.headers_mut());
+        let http1 = request.version() != Version::HTTP_2;
+        state.set_version(http1);
+        let (app, connection, state) = (self.app.clone(), connection.clone(), state.clone());
+        async move {
+            let mut response = app.call(connection, request).await;
+            if http1 && state.is_expired() {
+                let close = HeaderValue::from_static("close");
+                response.headers_mut().insert(CONNECTION, close);
+            }
+            response
+        }
+    }
+}
+
+/// The HTTP version of a connection, and whether it has reached its age limit. Over HTTP/1.1 it is
+/// then closed with a response, since a request may be on its way to an idle connection.
+#[derive(Debug, Default)]
+struct ConnectionState(AtomicU8);
+
+const HTTP1: u8 = 1;
+const HTTP2: u8 = 2;
+const EXPIRED: u8 = 4;
+
+// === impl ConnectionState ===
+
+impl ConnectionState {
+    fn set_version(&self, http1: bool) {
+        let version = if http1 { HTTP1 } else { HTTP2 };
+        self.0.fetch_or(version, Ordering::Relaxed);
+    }
+
+    fn has_called(&self) -> bool {
+        self.0.load(Ordering::Relaxed) & (HTTP1 | HTTP2) != 0
+    }
+
+    /// True if the connection can be closed now.
+    fn expire(&self) -> bool {
+        self.0.fetch_or(EXPIRED, Ordering::Relaxed) & HTTP1 == 0
+    }
+
+    fn is_expired(&self) -> bool {
+        self.0.load(Ordering::Relaxed) & EXPIRED != 0
+    }
+}
+
+// === impl ConnectionLifetime ===
+
+impl ConnectionLifetime {
+    /// Connections without an age limit, which end with the process.
+    pub fn until_stopped(stopping: CancellationToken, drain_timeout: Duration) -> Self {
+        Self {
+            draining: CancellationToken::new(),
+            stopping,
+            drain_timeout,
+            max_age: Duration::ZERO,
+        }
+    }
+
+    /// Returns when a new connection has reached its age limit.
+    async fn expired(&self) {
+        if self.draining.is_cancelled() {
+            return sleep(DRAIN_MAX_AGE).await;
+        }
+        let lifetime = age::lifetime(self.max_age, random::number());
+        let expired = async {
+            match lifetime {
+                Some(lifetime) => sleep(lifetime).await,
+                None => std::future::pending().await,
+            }
+        };
+        tokio::select! {
+            () = expired => {}
+            () = self.draining.cancelled() => {}
+        }
+    }
+}

@@ -1,0 +1,286 @@
+//! Starts the tasks that the flags ask for.
+
+use std::{convert::Infallible, env, io, net::SocketAddr, process::ExitCode, sync::Arc};
+
+use axum::{Json, Router, routing::get};
+use kube::{Api, Client};
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::json;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio_rustls::TlsAcceptor;
+use tokio_util::sync::CancellationToken;
+use trilby_config::listen::{ListenAddressError, addresses};
+use trilby_identity::{FileCertificate, FileCertificateError};
+use trilby_k8s::client;
+use trilby_net::Listener;
+use trilby_runtime::{Process, Service};
+
+use crate::{
+    Flags, endpoints, exclusive,
+    forwarder::Forwarder,
+    guard::{Guard, OwnToken},
+    metrics::Metrics,
+    server::{ConnectionLifetime, MAX_IDLE_CONNECTIONS},
+    settings::positive,
+};
+
+/// Why the proxy does not start.
+#[derive(Debug, thiserror::Error)]
+pub enum StartError {
+    /// A listen address is not valid.
+    #[error(transparent)]
+    Address(#[from] ListenAddressError),
+    /// A port can't be opened.
+    #[error("the {port} port could not be opened at {addresses:?}")]
+    Listen {
+        /// What it is for.
+        port: &'static str,
+        /// The addresses that were tried.
+        addresses: Vec<SocketAddr>,
+        /// What the system says.
+        #[source]
+        source: io::Error,
+    },
+    /// No API server is configured for the `EndpointSlice`s.
+    #[error("the pods of the app's Service can't be followed")]
+    Kubernetes(#[from] trilby_k8s::ClientError),
+    /// The guard has no certificate.
+    #[error("the guard's certificate could not be used")]
+    Certificate(#[from] FileCertificateError),
+    /// The signal of the preStop hook can't be handled.
+    #[error("the signal to drain can't be listened to")]
+    Signal(#[source] io::Error),
+}
+
+/// The parts, not yet running.
+#[derive(Debug)]
+pub struct Proxy {
+    flags: Flags,
+    metrics: Metrics,
+    forwarder: Arc<Forwarder>,
+    draining: CancellationToken,
+}
+
+/// Makes the proxy with this process ID drain its clients; run by a preStop hook. It is a signal, so
+/// that no other process on the pod's network can send it.
+pub fn signal_drain(process: i32) -> ExitCode {
+    let sent = Pid::from_raw(process).map(|pid| kill_process(pid, Signal::USR1));
+    match sent {
+        Some(Ok(())) => ExitCode::SUCCESS,
+        Some(Err(error)) => {
+            eprintln!("process {process} could not be asked to drain: {error}");
+            ExitCode::FAILURE
+        }
+        None => {
+            eprintln!("{process} is not the id of a process");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+// === impl Proxy ===
+
+impl Proxy {
+    /// Makes the parts.
+    pub fn new(flags: Flags) -> Self {
+        let metrics = Metrics::default();
+        Self {
+            forwarder: Forwarder::new(flags.app.settings(&metrics), metrics.clone()),
+            draining: CancellationToken::new(),
+            metrics,
+            flags,
+        }
+    }
+
+    /// The service for `process`. Beside `/healthz`, `/scale` has the figures to scale the app by, for
+    /// autoscalers that read JSON.
+    pub fn service(&self) -> Service {
+        let forwarder = self.forwarder.clone();
+        let scale = async move || {
+            let counts = forwarder.counts();
+            Json(json!({ "pending": forwarder.pending(), "ready": counts.ready }))
+        };
+        Service {
+            name: "proxy",
+            flags: self.flags.process.clone(),
+            routes: Router::new().route("/scale", get(scale)),
+        }
+    }
+
+    /// Starts what the flags ask for.
+    ///
+    /// # Errors
+    /// If a port, a file or the Kubernetes API can't be used.
+    pub async fn start(self, process: Process) -> Result<(), StartError> {
+        let app = &self.flags.app;
+        let client = match app.app_service.as_ref().or(app.lease.as_ref()) {
+            Some(_) => Some(client(app.kubeconfig.as_deref()).await?),
+            None => None,
+        };
+        self.start_with(client, process).await
+    }
+
+    /// The same with a client of the cluster, which is needed to follow a Service or a Lease.
+    ///
+    /// # Errors
+    /// If a port or a file can't be used.
+    pub async fn start_with(
+        self,
+        client: Option<Client>,
+        process: Process,
+    ) -> Result<(), StartError> {
+        process.metrics(|registry| self.metrics.register(registry));
+        self.handle_drain_signal(&process)?;
+        if self.flags.app.is_wanted() {
+            self.start_forwarder(client, &process)?;
+        }
+        self.start_guard(&process).await
+    }
+
+    fn start_forwarder(&self, client: Option<Client>, process: &Process) -> Result<(), StartError> {
+        let app = &self.flags.app;
+        let address = &app.forwarder_listen_address;
+        let listener = listen("forwarder", address, app.forwarder_port)?;
+        let (stopping, timeout) = (process.stopping(), positive(self.flags.drain_timeout));
+        let lifetime = ConnectionLifetime::until_stopped(stopping.clone(), timeout);
+        let serving = self.forwarder.clone().serve(listener, lifetime);
+        spawn(process, "forwarder", serving);
+        let checking = self.forwarder.clone().check(stopping.clone());
+        spawn(process, "app-health", checking);
+        let watching = self.forwarder.clone().watch_config(stopping);
+        spawn(process, "app-config", watching);
+        self.follow_app(client.clone(), process);
+        self.follow_lease(client, process);
+        Ok(())
+    }
+
+    fn follow_lease(&self, client: Option<Client>, process: &Process) {
+        let app = &self.flags.app;
+        let (Some(client), Some(name), Some(exclusive)) =
+            (client, &app.lease, self.forwarder.exclusive())
+        else {
+            return;
+        };
+        let following = exclusive::follow(
+            exclusive.clone(),
+            Api::namespaced(client, &app.namespace),
+            name.clone(),
+            process.health().clone(),
+            self.draining.clone(),
+            process.stopping(),
+        );
+        spawn(process, "lease", following);
+    }
+
+    fn follow_app(&self, client: Option<Client>, process: &Process) {
+        let (app, forwarder) = (&self.flags.app, self.forwarder.clone());
+        let stopping = process.stopping();
+        if let (Some(client), Some(service)) = (client, app.app_service.clone()) {
+            let namespace = app.namespace.clone();
+            let following = endpoints::follow_service(
+                forwarder,
+                client,
+                namespace,
+                service,
+                app.port(),
+                stopping,
+            );
+            spawn(process, "endpoints", following);
+        } else if let Some(host) = app.app_address.clone() {
+            let interval = positive(app.app_resolve_interval);
+            let following = endpoints::follow_host(forwarder, host, interval, stopping);
+            spawn(process, "endpoints", following);
+        }
+    }
+
+    async fn start_guard(&self, process: &Process) -> Result<(), StartError> {
+        let flags = &self.flags.guard;
+        let settings = flags.settings(&self.forwarder);
+        if let Some(tokens) = settings.tokens.clone() {
+            tokens.read().await;
+            spawn(process, "api-tokens", tokens.follow(process.stopping()));
+        }
+        self.follow_own_token(&settings.own, process).await;
+        let tls = self.tls(process).await?;
+        let connect = positive(self.flags.app.connect_timeout);
+        let guard = Guard::new(settings, connect, self.metrics.clone());
+        let ports = [
+            ("http-guard", flags.http_port, flags.daprd_http_port),
+            ("grpc-guard", flags.grpc_port, flags.daprd_grpc_port),
+        ];
+        for (name, port, daprd) in ports.into_iter().filter(|(_, port, _)| *port != 0) {
+            let listener = listen(name, &flags.guard_listen_address, port)?;
+            let to = SocketAddr::new(flags.daprd_address, daprd);
+            let serving = guard
+                .clone()
+                .serve(listener, tls.clone(), to, self.lifetime(process));
+            spawn(process, name, serving);
+        }
+        Ok(())
+    }
+
+    async fn follow_own_token(&self, own: &OwnToken, process: &Process) {
+        match self.flags.guard.daprd_api_token_file.clone() {
+            Some(path) => {
+                own.read(path.clone()).await;
+                let following = own.clone().follow(path, process.stopping());
+                spawn(process, "daprd-token", following);
+            }
+            None => own.set(&env::var("DAPR_API_TOKEN").unwrap_or_default()),
+        }
+    }
+
+    async fn tls(&self, process: &Process) -> Result<Option<TlsAcceptor>, FileCertificateError> {
+        let flags = &self.flags.guard;
+        let (Some(chain), Some(key)) = (flags.tls_cert_file.clone(), flags.tls_key_file.clone())
+        else {
+            return Ok(None);
+        };
+        let certificate = FileCertificate::read(chain, key).await?;
+        let tls = certificate.server(&[b"h2", b"http/1.1"])?;
+        process.spawn_until_stopping("certificate", certificate.follow());
+        Ok(Some(tls.into()))
+    }
+
+    fn lifetime(&self, process: &Process) -> ConnectionLifetime {
+        ConnectionLifetime {
+            draining: self.draining.clone(),
+            stopping: process.stopping(),
+            drain_timeout: positive(self.flags.drain_timeout),
+            max_age: positive(self.flags.guard.max_connection_age),
+        }
+    }
+
+    /// At the signal, before daprd stops: the proxy is not ready, and asks clients to reconnect.
+    fn handle_drain_signal(&self, process: &Process) -> Result<(), StartError> {
+        let mut drain = signal(SignalKind::user_defined1()).map_err(StartError::Signal)?;
+        let (draining, stopping) = (self.draining.clone(), process.stopping());
+        let ready = process.health().target("not-draining");
+        ready.ready();
+        spawn(process, "drain", async move {
+            if stopping.run_until_cancelled(drain.recv()).await.is_some() {
+                tracing::info!("draining: asking clients to reconnect to another instance");
+                ready.unready();
+                draining.cancel();
+                stopping.cancelled().await;
+            }
+        });
+        Ok(())
+    }
+}
+
+fn spawn(process: &Process, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
+    process.spawn(name, async move {
+        task.await;
+        Ok::<(), Infallible>(())
+    });
+}
+
+fn listen(name: &'static str, address: &str, port: u16) -> Result<Listener, StartError> {
+    let addresses = addresses(address, port)?;
+    Listener::bind(&addresses, MAX_IDLE_CONNECTIONS).map_err(|source| StartError::Listen {
+        port: name,
+        addresses,
+        source,
+    })
+}
