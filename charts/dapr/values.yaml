@@ -44,7 +44,7 @@ global:
     app.kubernetes.io/component: "{{ .Values.component }}"
 
   # A name for a control plane beside another one, in a namespace of its own. It serves namespaces with the label
-  # trilby.dev/revision of this name; the one without a revision serves those without the label (docs/revisions.md).
+  # trilby.dev/revision of this name; the one without a revision serves those without the label (docs/guides/revisions.md).
   revision: ""
 
   rbac:
@@ -52,7 +52,7 @@ global:
     namespaced: false
 
   networkPolicy:
-    # Creates an ingress NetworkPolicy for each control plane service (docs/install.md#network-policies). The lists below contain NetworkPolicy peers.
+    # Creates an ingress NetworkPolicy for each control plane service (docs/guides/install.md#network-policies). The lists below contain NetworkPolicy peers.
     enabled: false
     # Peers that may connect to the gRPC ports of the operator, sentry, placement and the scheduler. The default is all pods in the cluster.
     sidecars: [{namespaceSelector: {}}]
@@ -109,7 +109,7 @@ global:
     placement: {enabled: false}
 
   sharedInstances:
-    # Runs one daprd for all pods of an app where trilby.dev/mode asks for it (docs/shared.md, dapr_shared). While it is off such pods are refused.
+    # Runs one daprd for all pods of an app where trilby.dev/mode asks for it (docs/concepts/shared-instances.md, dapr_shared). While it is off such pods are refused.
     # It needs wide rights: who may use its account may run pods in every namespace.
     enabled: false
     # trilby.dev/mode where neither a pod nor its namespace says: sidecar, shared-deployment or shared-daemonset.
@@ -286,7 +286,7 @@ dapr_placement:
   keepAliveTimeout: 3s
   disseminateTimeout: 8s
   disseminateCoalesceWindow: 0s
-  # How long the actors of an unreachable sidecar stay assigned to it, unless it is proved to be gone. Longer is safer against actors that run twice; shorter restores the actors of a lost node sooner; 0s moves them at once, as Dapr does (docs/ha.md).
+  # How long the actors of an unreachable sidecar stay assigned to it, unless it is proved to be gone. Longer is safer against actors that run twice; shorter restores the actors of a lost node sooner; 0s moves them at once, as Dapr does (docs/guides/high-availability.md).
   unreachableHostTimeout: 2m
   replicationFactor: 100
   # /placement/state on the health port: which sidecars host which actor types. Once there are several namespaces, only for the bearer token in key token of the Secret.
@@ -309,12 +309,12 @@ dapr_placement:
   affinity: {}
   topologySpreadConstraints: []
 
-# Jobs, reminders and workflows, in an etcd that each replica starts (docs/scheduler.md).
+# Jobs, reminders and workflows, in an etcd that each replica starts (docs/concepts/scheduler.md).
 dapr_scheduler:
   component: scheduler
   logLevel: info
   image: {name: scheduler}
-  # 1, 3 or 5, independent of global.ha. It can be changed on a running release (docs/scheduler.md#scaling).
+  # 1, 3 or 5, independent of global.ha. It can be changed on a running release (docs/concepts/scheduler.md#scaling).
   replicaCount: 3
   # Of Services and containers; the process always uses 2379 and 2380.
   ports: {protocol: TCP, etcdGRPCClientPort: 2379, etcdGRPCPeerPort: 2380}
@@ -362,7 +362,7 @@ dapr_scheduler:
   etcdClientTLSSecret: ""
   # How many jobs each replica hands out at a time.
   workers: 2048
-  # Store concurrent jobs in one etcd transaction. Set this to false before you go back to Dapr (docs/scheduler.md).
+  # Store concurrent jobs in one etcd transaction. Set this to false before you go back to Dapr (docs/concepts/scheduler.md).
   groupCommit: true
   # Address and port at which sidecars reach the replicas from outside of the cluster.
   overrideBroadcastHostPort: ""

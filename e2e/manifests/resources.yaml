@@ -33,7 +33,7 @@ kind: Component
 metadata:
   name: pubsub
   annotations:
-    trilby.dev/ignore: "KeptInMemory: a demonstration needs no broker"
+    trilby.dev/ignore: "InMemoryComponent: a demonstration needs no broker"
 spec:
   type: pubsub.in-memory
   version: v1

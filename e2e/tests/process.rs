@@ -49,7 +49,7 @@ fn an_unknown_log_level_ends_with_1_and_names_the_flag(
 /// `UPDATE_GENERATED=1` writes the list anew.
 #[test]
 fn the_list_of_flags_is_what_the_programs_say() {
-    let file = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/flags.md");
+    let file = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/flags.md");
     let mut list =
         "# Flags\n\nWritten from what the programs say. In a cluster the chart sets them: \
                     [values](values.md).\n"

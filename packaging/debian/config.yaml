@@ -1,4 +1,4 @@
-# Settings of `trilby server`, for `systemctl restart trilby`. All are in docs/self-hosted.md; these are the defaults.
+# Settings of `trilby server`, for `systemctl restart trilby`. All are in docs/guides/self-hosted.md; these are the defaults.
 
 # An address of this machine; all when empty
 #listen: ""

@@ -1,4 +1,4 @@
-//! The Kubernetes Events of placement (docs/events.md). Each is also logged.
+//! The Kubernetes Events of placement (docs/reference/events.md). Each is also logged.
 
 use std::time::Duration;
 

@@ -1,6 +1,6 @@
 //! The conditions that an operator must know about. Each is logged and published as an Event.
 //!
-//! `docs/events.md` lists the reasons.
+//! `docs/reference/events.md` lists the reasons.
 
 use trilby_k8s::PodEvents;
 

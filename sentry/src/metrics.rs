@@ -55,7 +55,7 @@ impl Metrics {
                 "Expiry of the longest-lived published root certificate, in seconds since 1970"
             bundle_events "trilby_sentry_bundle_changes"
                 "What happened to the trust bundle, by reason as in Events"
-            sidecars "trilby_sentry_sidecars_near_last_root_end"
+            sidecars "trilby_sentry_sidecars_with_expiring_trust_anchors"
                 "Running sidecars whose last known root certificate expires soon or has expired"
         }
     }
@@ -124,7 +124,7 @@ mod tests {
             "dapr_sentry_servercert_issue_failed_total{reason=\"\"} 1",
             "dapr_sentry_issuercert_changed_total 1",
             "dapr_sentry_issuercert_expiry_timestamp 7",
-            "trilby_sentry_sidecars_near_last_root_end{within=\"Within7Days\"} 3",
+            "trilby_sentry_sidecars_with_expiring_trust_anchors{within=\"Within7Days\"} 3",
             "trilby_sentry_bundle_changes_total{reason=\"RootActivated\"} 1",
         ] {
             assert!(text.lines().any(|found| found == line), "{text}");

@@ -1,4 +1,4 @@
-//! `cargo xtask fuzz`: coverage-guided fuzzing of the targets in `e2e/fuzz` (docs/fuzzing.md).
+//! `cargo xtask fuzz`: coverage-guided fuzzing of the targets in `e2e/fuzz` (docs/testing/fuzzing.md).
 
 use std::{
     fs,
@@ -89,7 +89,7 @@ pub(crate) fn run(workspace: &Path, args: &Fuzz) -> Result<()> {
     }
     ensure!(
         reports.iter().all(|report| report.finding.is_none()),
-        "fuzzing found failing inputs; see target/fuzz/TARGET/log and docs/fuzzing.md"
+        "fuzzing found failing inputs; see target/fuzz/TARGET/log and docs/testing/fuzzing.md"
     );
     Ok(())
 }

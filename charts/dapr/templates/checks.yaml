@@ -9,7 +9,7 @@
 {{- end }}
 {{- /* Absent in values that an older release left behind (--reuse-values). */}}
 {{- if dig "scheduler" "placement" "enabled" false .Values.global }}
-{{- fail "global.scheduler.placement.enabled is true: this chart brings its own placement service, which sidecars prefer to one in the scheduler; set it to false (docs/migrate.md says in which order)" }}
+{{- fail "global.scheduler.placement.enabled is true: this chart brings its own placement service, which sidecars prefer to one in the scheduler; set it to false (docs/guides/migrate.md says in which order)" }}
 {{- end }}
 {{- if hasKey $sidecar.sidecarDefaults "trilby.dev/mode" }}
 {{- fail "dapr_sidecar_injector.sidecarDefaults has trilby.dev/mode: say it in global.sharedInstances.defaultMode" }}

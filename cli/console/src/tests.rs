@@ -43,7 +43,7 @@ const PAGES: [&str; 17] = [
     "/clusters",
     "/shared",
     "/findings",
-    "/findings/KeptInMemory",
+    "/findings/InMemoryComponent",
     "/upgrade",
 ];
 
@@ -198,7 +198,7 @@ async fn a_change_is_on_open_pages_without_a_reload() {
         "{event}"
     );
     assert!(fixture.cluster.metrics().contains(
-        "trilby_findings{reason=\"KeptInMemory\",severity=\"warning\",namespace=\"bank\"} 1\n"
+        "trilby_findings{reason=\"InMemoryComponent\",severity=\"warning\",namespace=\"bank\"} 1\n"
     ));
 }
 
@@ -287,7 +287,7 @@ async fn nobody_sees_a_page_without_a_session() {
         ] {
             let answer = get(&router, path, headers).await;
             assert_eq!(answer.status(), StatusCode::UNAUTHORIZED, "{path}");
-            assert!(!text(answer).await.contains("KeptInMemory"));
+            assert!(!text(answer).await.contains("InMemoryComponent"));
         }
     }
     // A session that ended takes its streams with it.

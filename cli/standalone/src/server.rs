@@ -34,7 +34,7 @@ const APPS: &str = "public";
 /// What `trilby server` may be told.
 #[derive(Args, Clone, Debug)]
 pub struct Flags {
-    /// Settings, which are listed in docs/self-hosted.md; without the default file all are as by default
+    /// Settings, which are listed in docs/guides/self-hosted.md; without the default file all are as by default
     #[arg(long, default_value = DEFAULT_CONFIG, value_name = "FILE")]
     config: PathBuf,
 }
@@ -358,7 +358,9 @@ fn refusal(error: &clap::Error, text: &str) -> anyhow::Error {
         (Some(cause), _) => anyhow!("{line}{name}: {cause}"),
         (None, Some(similar)) => anyhow!("{line}unknown setting {name}; did you mean {similar}?"),
         (None, None) => {
-            anyhow!("{line}{name} is unknown or empty; docs/self-hosted.md lists the settings")
+            anyhow!(
+                "{line}{name} is unknown or empty; docs/guides/self-hosted.md lists the settings"
+            )
         }
     }
 }

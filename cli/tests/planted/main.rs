@@ -84,7 +84,7 @@ fn in_the_control_plane() -> Vec<Mistake> {
         ),
         one("ServiceNotReady", SCHEDULER, ready(1)),
         one(
-            "ServiceRestarts",
+            "ServiceRestarting",
             "Pod dapr-system/dapr-placement-server-0",
             restarted,
         ),
@@ -99,7 +99,7 @@ fn in_the_control_plane() -> Vec<Mistake> {
             SCHEDULER,
             template(json!({"spec": {"volumes": [in_memory]}})),
         ),
-        one("SchedulerDiskSmall", CLAIM, json!({"status": small})),
+        one("SchedulerVolumeSmall", CLAIM, json!({"status": small})),
         one("StorageClassNotFound", CLAIM, pending),
         one("WebhookMissing", WEBHOOK, Value::Null),
         ("WebhookUntrusted", vec![untrusted]),
@@ -126,16 +126,16 @@ fn in_the_control_plane() -> Vec<Mistake> {
             ],
         ),
         one(
-            "RotationOff",
+            "RotationDisabled",
             SENTRY,
             container("dapr-sentry", json!({"args": ["--root-rotation=false"]})),
         ),
         one(
-            "MutualTlsOff",
+            "MutualTlsDisabled",
             "Configuration dapr-system/daprsystem",
             json!({"spec": {"mtls": {"enabled": false}}}),
         ),
-        ("TrustAnchorsEnd", certificates(&root()).into()),
+        ("TrustAnchorsExpiring", certificates(&root()).into()),
     ]
 }
 
@@ -151,10 +151,10 @@ fn in_workloads() -> Vec<Mistake> {
         "spec": {"containers": [{"name": "twin", "image": "twin"}]}}});
     vec![
         one("SidecarMissing", "Pod shop/plain", asks),
-        one("SidecarCrashes", POD, status("daprd", crashed)),
-        one("SidecarWaitsForApp", POD, status("daprd", waiting)),
-        one("SidecarBehind", POD, image("daprd:1.17.9")),
-        one("SidecarAhead", POD, image("daprd:1.19.0")),
+        one("SidecarCrashing", POD, status("daprd", crashed)),
+        one("SidecarWaitingForApp", POD, status("daprd", waiting)),
+        one("SidecarOutdated", POD, image("daprd:1.17.9")),
+        one("SidecarTooNew", POD, image("daprd:1.19.0")),
         one("InvalidAnnotation", APP, annotation("app-port", "web")),
         one("ConfigurationNotFound", SETTINGS, Value::Null),
         one(
@@ -163,16 +163,16 @@ fn in_workloads() -> Vec<Mistake> {
             json!({"spec": twin}),
         ),
         one(
-            "ShutdownCutShort",
+            "GracePeriodTooShort",
             APP,
             annotation("block-shutdown-duration", "1m"),
         ),
         one(
-            "ApiOpen",
+            "ApiExposed",
             APP,
             annotation("sidecar-listen-addresses", "0.0.0.0"),
         ),
-        one("DebugOn", APP, annotation("enable-profiling", "true")),
+        one("DebugEnabled", APP, annotation("enable-profiling", "true")),
     ]
 }
 
@@ -222,18 +222,18 @@ fn in_resources() -> Vec<Mistake> {
             json!({"spec": {"httpPipeline": bearer}}),
         ),
         one(
-            "KeptInMemory",
+            "InMemoryComponent",
             BROKER,
             json!({"spec": {"type": "pubsub.in-memory"}}),
         ),
-        one("SecretInPlain", BROKER, metadata("redisPassword", "x")),
+        one("PlaintextSecret", BROKER, metadata("redisPassword", "x")),
         one(
             "PolicyWithoutTarget",
             "Resiliency shop/usual",
             json!({"spec": {"targets": {"apps": {"chekout": {}}}}}),
         ),
         one(
-            "MetricsUnbounded",
+            "MetricsCardinalityHigh",
             SETTINGS,
             json!({"spec": {"metrics": counted}}),
         ),
@@ -264,7 +264,7 @@ async fn each_mistake_is_found_and_a_sound_cluster_has_none() {
     let back = stage.check(&["--to", "1.17.6"]);
     assert_eq!(
         found(&back, &["critical"]),
-        ["NoWayBack"].into(),
+        ["RollbackImpossible"].into(),
         "{back:#}"
     );
     let mistakes = [in_the_control_plane(), in_workloads(), in_resources()].concat();

@@ -9,6 +9,7 @@ pub(crate) enum Protocol {
 
 /// An application with a Dapr sidecar, to be driven over HTTP
 #[derive(Debug, Parser)]
+#[command(name = "testapp")]
 pub(crate) struct Flags {
     /// Where the sidecar calls
     #[arg(long, env, default_value_t = 3000)]

@@ -8,6 +8,7 @@ use crate::{flood::Flood, service::Service};
 
 /// Measures our release binaries and Dapr's, and writes .cache/bench/results.json
 #[derive(Debug, Parser)]
+#[command(name = "bench")]
 pub(crate) struct Flags {
     #[command(subcommand)]
     pub(crate) mode: Option<Mode>,

@@ -9,6 +9,7 @@ use crate::{faults::Kind, hostile::Attack};
 
 /// Inject faults into real replicas, or run a hostile tenant, and check the recorded history
 #[derive(Debug, Parser)]
+#[command(name = "chaos")]
 pub(crate) struct Flags {
     /// Start new faults, or attack, for this many minutes [default: 20, or 5 with a hostile tenant]
     #[arg(long)]

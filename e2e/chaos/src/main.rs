@@ -1,4 +1,4 @@
-//! Black-box tests of the scheduler and placement (docs/fault-testing.md).
+//! Black-box tests of the scheduler and placement (docs/testing/fault-testing.md).
 //!
 //! ```text
 //! Testbed: sentry, schedulers with etcd, placement, daprds   (one network namespace each)

@@ -1,4 +1,4 @@
-//! Every message of a service has an entry in `docs/troubleshooting.md`.
+//! Every message of a service has an entry in `docs/guides/troubleshooting.md`.
 
 use std::fs;
 
@@ -40,7 +40,7 @@ fn text(file: &str) -> String {
 
 #[test]
 fn every_message_of_a_service_has_an_entry() {
-    let doc = text("docs/troubleshooting.md");
+    let doc = text("docs/guides/troubleshooting.md");
     for file in MESSAGE_FILES {
         let code = text(file);
         let begins = [
@@ -60,7 +60,7 @@ fn every_message_of_a_service_has_an_entry() {
 
 #[test]
 fn every_refusal_of_the_chart_has_an_entry() {
-    let doc = text("docs/troubleshooting.md");
+    let doc = text("docs/guides/troubleshooting.md");
     for file in templates(&workspace().join("charts/dapr")) {
         let code = fs::read_to_string(&file).unwrap();
         for rest in code.split("{{- fail ").skip(1) {

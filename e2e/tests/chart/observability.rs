@@ -46,7 +46,7 @@ fn is_metric(word: &str) -> bool {
 
 /// What a section of the list has: names, and whether each is a counter.
 fn listed(section: &str) -> Vec<(String, bool)> {
-    let all = text("docs/metrics.md");
+    let all = text("docs/reference/metrics.md");
     let (_, rest) = all.split_once(&format!("\n## {section}\n")).unwrap();
     let rows = rest.split("\n## ").next().unwrap_or_default().lines();
     rows.filter_map(|row| {
@@ -237,7 +237,7 @@ fn the_list_of_reasons_is_true() {
         let starts = word.starts_with(|c: char| c.is_ascii_uppercase());
         starts && capitals > 1 && word.chars().all(|c| c.is_ascii_alphabetic())
     };
-    let listed: BTreeSet<String> = text("docs/events.md")
+    let listed: BTreeSet<String> = text("docs/reference/events.md")
         .split('`')
         .skip(1)
         .step_by(2)
@@ -251,7 +251,10 @@ fn the_list_of_reasons_is_true() {
         .filter(|word| !OTHERS.contains(&word.as_str()))
         .collect();
     let missing: Vec<_> = made.difference(&listed).collect();
-    assert!(missing.is_empty(), "not in docs/events.md: {missing:?}");
+    assert!(
+        missing.is_empty(),
+        "not in docs/reference/events.md: {missing:?}"
+    );
     let invented: Vec<_> = listed
         .difference(&made)
         .filter(|word| !OTHERS.contains(&word.as_str()))

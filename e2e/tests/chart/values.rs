@@ -1,4 +1,4 @@
-//! `docs/values.md` is written from the chart's `values.yaml`.
+//! `docs/reference/values.md` is written from the chart's `values.yaml`.
 
 use std::fs;
 
@@ -12,7 +12,7 @@ Dapr's chart. A remark holds for the values below it, too.\n";
 #[test]
 fn the_list_of_values_is_what_the_chart_has() {
     let values = fs::read_to_string(workspace().join("charts/dapr/values.yaml")).unwrap();
-    let (file, wanted) = (workspace().join("docs/values.md"), list(&values));
+    let (file, wanted) = (workspace().join("docs/reference/values.md"), list(&values));
     if std::env::var_os("UPDATE_GENERATED").is_some() {
         fs::write(&file, &wanted).unwrap();
     }

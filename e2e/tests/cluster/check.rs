@@ -21,12 +21,13 @@ fn a_component_that_sidecars_do_without_is_found() {
                 "metadata": [{"name": "redisHost", "value": "nowhere:6379"}]},
         });
         apps.kube.apply(&component.to_string()).unwrap();
-        let expected = BTreeSet::from(["NotLoaded of back".to_owned()]);
+        let expected = BTreeSet::from(["ResourceNotLoaded of back".to_owned()]);
         let checked = || Ok((found(apps) == expected).then_some(()));
         until("trilby check finds it", SOON, checked).unwrap();
         let namespace = apps.kube.namespace();
-        let gauge =
-            format!(r#"reason="NotLoaded",severity="critical",namespace="{namespace}"}} 1"#);
+        let gauge = format!(
+            r#"reason="ResourceNotLoaded",severity="critical",namespace="{namespace}"}} 1"#
+        );
         let counted = || Ok(console_metrics(apps).contains(&gauge).then_some(()));
         until("the console finds it", SOON, counted).unwrap();
         let log = apps

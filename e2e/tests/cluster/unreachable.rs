@@ -49,7 +49,7 @@ fn comes_to(apps: &Apps<'_>, expected: usize) {
 fn comes_to_be_reported(apps: &Apps<'_>) {
     let (kind, reason) = (
         "--field-selector=involvedObject.kind=Component",
-        "SidecarCrashes",
+        "SidecarCrashing",
     );
     until("an Event tells of it", Duration::from_mins(2), || {
         let events = apps.kube.run(&["get", "events", kind])?;

@@ -26,7 +26,7 @@ cd "$0"
 until ip link set eth0 up 2>/dev/null; do sleep 0.1; done
 ip link set lo up
 ip addr add "$1/24" dev eth0
-# As docs/self-hosted.md says.
+# As docs/guides/self-hosted.md says.
 for it in keepalive_time=4 keepalive_intvl=1 keepalive_probes=3 retries2=5; do
     echo "${it#*=}" >"/proc/sys/net/ipv4/tcp_${it%=*}"
 done
@@ -82,7 +82,7 @@ pub(crate) fn address(index: usize) -> String {
 // === impl Three ===
 
 impl<'m> Three<'m> {
-    /// Starts the first one, gives the others its keys as docs/self-hosted.md says, and starts them.
+    /// Starts the first one, gives the others its keys as docs/guides/self-hosted.md says, and starts them.
     pub(crate) fn start(machine: &'m Machine) -> Self {
         let mut three = Self::start_two(machine, &address(2));
         three.boot(2);

@@ -1,4 +1,4 @@
-//! `docs/troubleshooting.md` has the list as it is; `cargo xtask generate` writes it anew.
+//! `docs/guides/troubleshooting.md` has the list as it is; `cargo xtask generate` writes it anew.
 
 #![expect(
     clippy::disallowed_methods,
@@ -9,7 +9,7 @@ use std::{env, fs};
 
 use trilby_diagnostics::Reason;
 
-const FILE: &str = "../../docs/troubleshooting.md";
+const FILE: &str = "../../docs/guides/troubleshooting.md";
 const HEAD: &str = "\n## What `trilby check` finds\n";
 const INTRODUCTION: &str = "\nWritten from the program; [check](check.md) says how to use it. Conditions and Events \
                             have the same names.\n\n| Name | Severity | Means | Do |\n|---|---|---|---|\n";

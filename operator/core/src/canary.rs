@@ -11,7 +11,7 @@ use std::net::IpAddr;
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodStatus};
-use trilby_diagnostics::Reason::SidecarCrashes;
+use trilby_diagnostics::Reason::SidecarCrashing;
 use trilby_model::{APP_ID, DAPRD};
 
 use crate::resource::Resource;
@@ -253,7 +253,7 @@ impl SidecarStatus {
             let hint = format!("see kubectl logs {} --container daprd", self.pod);
             return ("SidecarNotReady", hint);
         };
-        (SidecarCrashes.name(), format!("it ended with: {cause}"))
+        (SidecarCrashing.name(), format!("it ended with: {cause}"))
     }
 
     /// Whether it ended for a Component as it was written then.

@@ -76,7 +76,7 @@ async fn an_app_that_comes_matches_its_scope() {
     let component = json!({"spec": {"type": "state.redis"}, "scopes": ["checkout"]});
     put_component(&server, "c", component);
     start(&server);
-    await_reasons(&server, "c", &["NoProblem", "AllFound", "AppAwaited"]).await;
+    await_reasons(&server, "c", &["NoProblem", "AllFound", "WaitingForApp"]).await;
     let metadata = json!({"name": "checkout-0", "labels": {"dapr.io/app-id": "checkout"}});
     server.put(
         "/api/v1/namespaces/shop/pods",

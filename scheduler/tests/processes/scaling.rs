@@ -282,7 +282,7 @@ async fn a_stateful_set_scales_from_one_to_five_replicas_and_back() {
     assert_eq!(reasons.map(count), [4, 4, 4]);
 }
 
-/// Follows the procedure of `docs/self-hosted.md`.
+/// Follows the procedure of `docs/guides/self-hosted.md`.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_list_of_peers_scales_from_one_to_five_replicas_and_back() {
     let mut hosts = Deployment::new().await;

@@ -110,7 +110,7 @@ impl TrustAnchorMonitor {
             let error = trilby_runtime::chain(&error);
             tracing::warn!(error, pod = ?sidecar.pod.name, "a condition could not be written");
         } else {
-            let (events, reason) = (&self.events, Reason::TrustAnchorsEnd.name());
+            let (events, reason) = (&self.events, Reason::TrustAnchorsExpiring.name());
             events.warn(&sidecar.pod, "Poll", reason, &note).await;
         }
     }

@@ -20,7 +20,7 @@ use trilby_sentry_core::{
 use super::restart::Owner;
 
 /// The condition of pods whose last known root ends soon.
-pub(super) const CONDITION: &str = "trilby.dev/TrustAnchorsEnd";
+pub(super) const CONDITION: &str = "trilby.dev/TrustAnchorsExpiring";
 
 /// What the injector labels the pods with that it gave a sidecar. Others that ask for an identity
 /// are few, and read one by one: so a watch needs not bring every pod of the cluster.

@@ -28,7 +28,7 @@ fn owned_by(kind: &str, name: &str) -> Value {
 /// A pod of a Deployment, whose sidecar was given these roots, and what it says of them already.
 fn pod(roots: &Parts, notified: Option<&str>) -> Value {
     let roots = String::from_utf8(roots.anchors.clone()).unwrap();
-    let condition = |reason| json!({"type": "trilby.dev/TrustAnchorsEnd", "reason": reason});
+    let condition = |reason| json!({"type": "trilby.dev/TrustAnchorsExpiring", "reason": reason});
     json!({
         "metadata": {"name": "pod-1", "labels": {"dapr.io/sidecar-injected": "true"},
             "ownerReferences": owned_by("ReplicaSet", "cart-5d")},
@@ -102,8 +102,8 @@ async fn sets_a_condition_and_writes_one_event() {
         assert_eq!(*path, format!("{PODS}/pod-1/status"));
         let condition = &body["status"]["conditions"][0];
         assert_eq!(condition["reason"], expected);
-        assert_eq!(condition["type"], "trilby.dev/TrustAnchorsEnd");
-        assert_eq!(events(&cluster), ["Pod TrustAnchorsEnd"]);
+        assert_eq!(condition["type"], "trilby.dev/TrustAnchorsExpiring");
+        assert_eq!(events(&cluster), ["Pod TrustAnchorsExpiring"]);
     }
 }
 
@@ -156,6 +156,6 @@ async fn tells_of_pods_that_know_no_root_of_the_bundle() {
     let cluster = cluster(&bundle, &pod(&other, None), Some("always"));
     let patches = poll(&cluster, false, || ()).await;
     let condition = &patches[0].body["status"]["conditions"][0];
-    assert_eq!(condition["reason"], "Ended");
+    assert_eq!(condition["reason"], "Expired");
     assert_eq!(patches[1].path, format!("{DEPLOYMENTS}/cart"));
 }

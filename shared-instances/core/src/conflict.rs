@@ -65,8 +65,8 @@ impl App<'_> {
                 differences((oldest, *mode), (other, *its)),
                 oldest.label(),
             );
-            decision.notice(other.reference(), "SettingsDiffer", message.clone());
-            first.get_or_insert(Conflict::new("SettingsDiffer", message));
+            decision.notice(other.reference(), "SettingsConflict", message.clone());
+            first.get_or_insert(Conflict::new("SettingsConflict", message));
         }
         first
     }

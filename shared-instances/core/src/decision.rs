@@ -127,7 +127,7 @@ impl App<'_> {
             Ok(names) => names,
             Err(error) => {
                 for (workload, _) in &self.shared {
-                    decision.notice(workload.reference(), "AppIdRefused", error.to_string());
+                    decision.notice(workload.reference(), "InvalidAppId", error.to_string());
                 }
                 return decision;
             }

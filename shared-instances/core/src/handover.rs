@@ -20,7 +20,7 @@ use super::plan::Plan;
 use super::registry::Registry;
 
 /// How long callers may cache the address of an instance: daprd does for 20 s, DNS for 30
-/// (`docs/injection.md`).
+/// (`docs/concepts/injection.md`).
 pub(super) const ADDRESS_CACHE_TIME: SignedDuration = SignedDuration::from_secs(60);
 
 /// A change of a Service, as a JSON merge patch.

@@ -111,7 +111,7 @@ impl Plan {
             |status, reason, message: String| ConditionValue::new("Ready", status, reason, message);
         let notes = outcome.warnings.join("\n");
         match (&outcome.refused, self.inputs.counts) {
-            (Some(error), _) => say("False", "Refused", error.clone()),
+            (Some(error), _) => say("False", "InvalidSpec", error.clone()),
             (None, None) if !outcome.blocked.is_empty() => {
                 let message = "nothing is created while names conflict: see Conflict";
                 say("False", "NameTaken", message.to_owned())
@@ -150,7 +150,7 @@ impl Plan {
         match (self.app(), self.app_port(), self.inputs.endpoints) {
             (App::Address { host, port }, ..) => {
                 let message = format!("the app is at {host}:{port}, which is not watched");
-                say("Unknown", "Elsewhere", message)
+                say("Unknown", "ExternalApp", message)
             }
             (_, None, _) => {
                 let remedy = "daprd has no app to call: set dapr.io/app-port on the workload or \

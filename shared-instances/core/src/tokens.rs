@@ -13,7 +13,7 @@
 //! of what it may hold.
 //!
 //! Only the token that apps send to daprd is rotated. The token that daprd sends to the app is not,
-//! because both read a single value at startup (docs/shared.md).
+//! because both read a single value at startup (docs/concepts/shared-instances.md).
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -67,7 +67,7 @@ impl Metrics {
         let help = "Calls answered, by the class of the HTTP status";
         registry.register(name("requests"), help, self.requests.clone());
         let help = "Calls and connections not passed on";
-        registry.register(name("refused"), help, self.refused.clone());
+        registry.register(name("rejected"), help, self.refused.clone());
         let help = "Calls that run";
         registry.register(name("in_flight"), help, self.in_flight.clone());
         let help = "Open connections from clients";
@@ -83,9 +83,13 @@ impl Metrics {
         let help = "Actors handed over from one endpoint to another";
         registry.register(name("actor_moves"), help, self.actor_moves.clone());
         let help = "Whether this instance delivers the events that every instance gets";
-        registry.register(name("leading"), help, self.leading.clone());
+        registry.register(name("is_leader"), help, self.leading.clone());
         let help = "Events answered because another instance delivers them";
-        registry.register(name("left_to_leader"), help, self.left_to_leader.clone());
+        registry.register(
+            name("deferred_to_leader"),
+            help,
+            self.left_to_leader.clone(),
+        );
         for side in [Side::App, Side::Api] {
             self.in_flight(side);
         }

@@ -6,7 +6,7 @@ use trilby_diagnostics::Reason;
 use crate::finding::printable;
 
 /// Annotation with reasons, and after a colon why they don't matter:
-/// `SidecarUnbounded, NoDeadLetter: the broker keeps them`.
+/// `NoSidecarResources, NoDeadLetterTopic: the broker keeps them`.
 pub(crate) const IGNORE: &str = "trilby.dev/ignore";
 
 /// Reasons that don't matter, and why.

@@ -34,7 +34,7 @@ const PAGES: [&str; 17] = [
     "/clusters",
     "/shared",
     "/findings",
-    "/findings/KeptInMemory",
+    "/findings/InMemoryComponent",
     "/upgrade",
 ];
 
@@ -139,7 +139,7 @@ fn every_page_shows_the_team_its_own_and_nothing_of_others() {
         "/apps",
         "/resources",
         "/findings",
-        "/findings/KeptInMemory",
+        "/findings/InMemoryComponent",
     ] {
         assert!(
             all.silent(page).unwrap().0.contains("bank"),
@@ -221,8 +221,8 @@ fn what_is_wrong_comes_first_with_its_remedy() {
             .unwrap_or_else(|| panic!("{text} is missing: {html}"))
     };
     assert!(at("1 critical, 2 warnings") < at("the bank is closed"));
-    assert!(at("the bank is closed") < at("KeptInMemory"));
-    assert_eq!(json["findings"][0]["reason"], "SidecarCrashes");
+    assert!(at("the bank is closed") < at("InMemoryComponent"));
+    assert_eq!(json["findings"][0]["reason"], "SidecarCrashing");
     let first = console.silent("/apps").unwrap().1["apps"][0].clone();
     assert_eq!(
         (&first["app"], &first["state"]),
@@ -279,7 +279,7 @@ fn an_app_has_the_findings_of_resources_that_it_uses(#[case] scope: &str, #[case
     let mut cluster = two_teams();
     cluster.patch("Component shop/memory", &json!({"scopes": [scope]}));
     let page = Console::new(&cluster, Rights::all()).silent("/apps/shop/checkout");
-    assert_eq!(page.unwrap().0.contains("KeptInMemory"), is_shown);
+    assert_eq!(page.unwrap().0.contains("InMemoryComponent"), is_shown);
 }
 
 #[test]

@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// Both are told this beside what the stage tells them. What only ours can do is off: what is on by
-/// itself would make every pod differ, for a reason that is written in docs/injection.md.
+/// itself would make every pod differ, for a reason that is written in docs/concepts/injection.md.
 const ENVIRONMENT: [(&str, &str); 6] = [
     ("KUBE_CLUSTER_DOMAIN", "cluster.local"),
     (

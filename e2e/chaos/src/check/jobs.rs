@@ -9,7 +9,7 @@ use super::{Report, Rule};
 use crate::history::{Event, Ticks};
 
 /// A delivery is repeated if a replica or a sidecar leaves or joins before the acknowledgement is
-/// stored (docs/scheduler.md). That happens once when a fault starts and once when it is removed.
+/// stored (docs/concepts/scheduler.md). That happens once when a fault starts and once when it is removed.
 const REPEATS_PER_FAULT: u64 = 2;
 
 /// The state of all requested jobs.

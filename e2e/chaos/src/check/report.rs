@@ -14,7 +14,7 @@ pub(crate) enum Rule {
     NotEarly,
     /// A stored counter never decreases.
     MonotonicCounter,
-    /// A tick is repeated only as docs/scheduler.md allows.
+    /// A tick is repeated only as docs/concepts/scheduler.md allows.
     BoundedRepeats,
     /// An actor has one active instance.
     SingleActivation,

@@ -8,7 +8,7 @@ use crate::testbed::Node;
 /// Longer than the 60 s after which a scheduler kills an etcd that does not respond.
 const SCHEDULER_FAULT: Duration = Duration::from_secs(70);
 /// Longer than the 30 s for which daprd waits for a dissemination. Shorter than placement's
-/// `--unreachable-host-timeout`, after which an actor may run twice (docs/ha.md).
+/// `--unreachable-host-timeout`, after which an actor may run twice (docs/guides/high-availability.md).
 const OTHER_FAULT: Duration = Duration::from_secs(40);
 
 /// A fault of one member or one link.

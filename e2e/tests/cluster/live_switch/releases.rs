@@ -95,7 +95,7 @@ impl<'a> Releases<'a> {
     }
 
     /// A switch stops that pod before any of ours runs. If it leads, calls to actors may fail as in each upgrade
-    /// of Dapr (docs/migrate.md).
+    /// of Dapr (docs/guides/migrate.md).
     fn keep_the_last_pod_from_leading(&self) {
         let kube = self.install.kube.control_plane();
         let leads = |pod| {

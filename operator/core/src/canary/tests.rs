@@ -90,7 +90,7 @@ fn one_loads_it_before_the_others(
     assert_eq!(takers(&pods, second), expected);
     let (mut namespace, component) = (namespace(&pods, second), component("c", 10));
     let effect = "since this was changed, so the others of app app keep what they had";
-    let told = is_told.then(|| ("SidecarCrashes", failed(effect, "no redis")));
+    let told = is_told.then(|| ("SidecarCrashing", failed(effect, "no redis")));
     assert_eq!(namespace.failure("app", &component), told);
     assert_eq!(namespace.failure("app", &component), None);
 }
@@ -113,7 +113,7 @@ fn the_only_replica_is_told_of_if_it_names_the_component(
     let mut namespace = namespace(&[pod], second);
     let effect = "for a minute, and no other of app app is";
     let component = component("c", 10);
-    let told = is_told.then(|| ("SidecarCrashes", failed(effect, cause)));
+    let told = is_told.then(|| ("SidecarCrashing", failed(effect, cause)));
     assert!(namespace.may_take("app", address(1), &component));
     assert_eq!(namespace.failure("app", &component), told);
 }

@@ -29,7 +29,7 @@ const OURS: [&str; 4] = [VALID, SECRETS, REFERENCES, SCOPES];
 const FIRST_STATUS_TIME: SignedDuration = SignedDuration::from_secs(15);
 
 /// Reason for as long as an app may still come.
-const AWAITED: &str = "AppAwaited";
+const AWAITED: &str = "WaitingForApp";
 
 /// Until it is checked that Secrets are still there: they are not watched.
 const SECRET_CHECK_INTERVAL: Duration = Duration::from_mins(2);

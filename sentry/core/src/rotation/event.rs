@@ -97,13 +97,13 @@ impl BundleEvent {
     pub(super) fn refused() -> Self {
         let note = "trilby.dev/rotate was ignored: this CA was not made by sentry; to replace it, \
                     put a new one into Secret dapr-trust-bundle";
-        Self::new("RotationRefused", true, note)
+        Self::new("RotationRejected", true, note)
     }
 
     pub(super) fn postponed() -> Self {
         let note = "trilby.dev/rotate was ignored: sidecars that run since many rotations ago would be cut \
                     off; restart their pods, then ask again";
-        Self::new("RotationRefused", true, note)
+        Self::new("RotationRejected", true, note)
     }
 
     pub(crate) fn repaired<'a>(names: impl Iterator<Item = &'a String>) -> Self {
@@ -121,6 +121,6 @@ impl BundleEvent {
         let note = format!(
             "the CA expires at {end} and is not rotated: put a new one into Secret dapr-trust-bundle"
         );
-        Self::new(Reason::AuthorityEnds.name(), true, note)
+        Self::new(Reason::CaExpiring.name(), true, note)
     }
 }

@@ -70,7 +70,7 @@ impl ExpiryStage {
             Self::Days60 => "Within60Days",
             Self::Days30 => "Within30Days",
             Self::Days7 => "Within7Days",
-            Self::Ended => "Ended",
+            Self::Ended => "Expired",
         }
     }
 

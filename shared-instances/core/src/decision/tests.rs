@@ -188,11 +188,11 @@ fn of_workloads_that_differ_the_oldest_has_its_way() {
     for _ in 0..2 {
         let decision = decide(&registry);
         assert_eq!(names(&decision), ["apply"]);
-        assert_eq!(reasons(&decision), [("new".to_owned(), "SettingsDiffer")]);
+        assert_eq!(reasons(&decision), [("new".to_owned(), "SettingsConflict")]);
         let (status, reason, message) = condition(&decision, "Conflict");
         assert_eq!(
             (status.as_str(), reason.as_str()),
-            ("True", "SettingsDiffer")
+            ("True", "SettingsConflict")
         );
         assert!(
             message.contains("Deployment/old and StatefulSet/new"),
@@ -243,10 +243,10 @@ fn sidecar_and_shared_at_once_are_refused(
 #[rstest]
 #[case::mode(json!({"trilby.dev/mode": "shared"}), "UnknownMode", "shared-daemonset")]
 #[case::app_id(
-    json!({"trilby.dev/mode": "shared-deployment", "dapr.io/app-id": "A.b"}), "AppIdRefused", "A.b"
+    json!({"trilby.dev/mode": "shared-deployment", "dapr.io/app-id": "A.b"}), "InvalidAppId", "A.b"
 )]
 #[case::no_app_id(
-    json!({"trilby.dev/mode": "shared-deployment", "dapr.io/app-id": ""}), "AppIdRefused",
+    json!({"trilby.dev/mode": "shared-deployment", "dapr.io/app-id": ""}), "InvalidAppId",
     "set dapr.io/app-id"
 )]
 fn mistakes_are_told_with_their_remedy(

@@ -68,7 +68,7 @@ fn readiness_is_that_of_the_instances(
 #[case::unready(json!({}), &[false], "False", "NoReadyPod")]
 #[case::ready(json!({}), &[false, true], "True", "PodsReady")]
 #[case::no_app(json!({"annotations": {"dapr.io/app-port": "0"}}), &[], "False", "NoApp")]
-#[case::elsewhere(json!({"app": {"host": "legacy.example", "port": 80}}), &[], "Unknown", "Elsewhere")]
+#[case::elsewhere(json!({"app": {"host": "legacy.example", "port": 80}}), &[], "Unknown", "ExternalApp")]
 fn readiness_of_the_app_is_another_thing(
     #[case] spec: Value,
     #[case] ready: &[bool],

@@ -59,7 +59,7 @@ fn a_token_is_accepted_before_it_is_given_and_after_it_was() {
     assert_eq!(dropped.app, first.app);
 }
 
-/// docs/shared.md describes this way to replace the token.
+/// docs/concepts/shared-instances.md describes this way to replace the token.
 #[test]
 fn an_app_token_that_was_replaced_by_hand_is_kept() {
     let mut edited = secret(&Tokens::new(entropy(1), at(0)));

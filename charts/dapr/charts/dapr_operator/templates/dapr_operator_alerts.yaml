@@ -4,7 +4,7 @@ spec:
   groups:
     - name: dapr-operator
       rules:
-        - alert: DaprServiceFoughtOver
+        - alert: DaprServiceUpdatedRepeatedly
           expr: sum by (app_id) (increase(dapr_operator_service_updated_total[10m])) > 60
           for: 10m
           labels: {severity: warning}

@@ -5,8 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 use trilby_config::Quantity;
 use trilby_diagnostics::Reason::{
-    DrainBlocked, NoDisruptionBudget, NoPriority, NoRequests, ReplicasTogether, SchedulerDiskFixed,
-    SchedulerDiskSmall, SchedulerInMemory, SingleReplica, StorageClassNotFound,
+    DrainBlocked, NoDisruptionBudget, NoPriorityClass, NoResourceRequests, ReplicasColocated,
+    SchedulerInMemory, SchedulerVolumeNotExpandable, SchedulerVolumeSmall, SingleReplica,
+    StorageClassNotFound,
 };
 
 use crate::facts::SCHEDULER;
@@ -45,7 +46,7 @@ pub(super) fn nodes(facts: &Facts, found: &mut Findings) {
         let zones = zones.collect::<Option<Vec<_>>>().filter(|_| has_zones);
         let by_node = together(service, "on node", &nodes);
         if let Some(message) = by_node.or_else(|| together(service, "in zone", &zones?)) {
-            found.add(ReplicasTogether, service.key, message);
+            found.add(ReplicasColocated, service.key, message);
         }
     }
 }
@@ -86,10 +87,10 @@ pub(super) fn pod_specs(facts: &Facts, found: &mut Findings) {
         let (key, spec) = (service.key, service.pod_spec());
         let requests = service.container()["resources"]["requests"].as_object();
         if requests.is_none_or(serde_json::Map::is_empty) {
-            found.add(NoRequests, key, "its container has no requests");
+            found.add(NoResourceRequests, key, "its container has no requests");
         }
         if spec["priorityClassName"].is_null() {
-            found.add(NoPriority, key, "its pods have no priority class");
+            found.add(NoPriorityClass, key, "its pods have no priority class");
         }
         let mut volumes = spec["volumes"].as_array().into_iter().flatten();
         let data = volumes.find(|it| it["name"] == "dapr-scheduler-data-dir");
@@ -110,7 +111,7 @@ pub(super) fn disks(facts: &Facts, found: &mut Findings) {
         let size = claim["status"]["capacity"]["storage"].as_str();
         let bytes = size.and_then(|size| size.parse::<Quantity>().ok()?.units());
         if let Some(size) = size.filter(|_| bytes.is_some_and(|it| it < ENOUGH_DISK)) {
-            found.add(SchedulerDiskSmall, key, format!("it has {size}"));
+            found.add(SchedulerVolumeSmall, key, format!("it has {size}"));
         }
     }
 }
@@ -122,7 +123,7 @@ pub(super) fn disk_classes(facts: &Facts, found: &mut Findings) {
         let class = classes.find(|(class, _)| *name == *class.name);
         if class.is_some_and(|(_, class)| class["allowVolumeExpansion"] != true) {
             let message = format!("StorageClass {name} has no allowVolumeExpansion");
-            found.add(SchedulerDiskFixed, key, message);
+            found.add(SchedulerVolumeNotExpandable, key, message);
         }
         // A claim that is bound to a volume made by hand needs no class.
         if class.is_none() && claim["status"]["phase"] == "Pending" && is_needed(facts, key) {

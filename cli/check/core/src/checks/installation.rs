@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use trilby_crds::update::is_older;
 use trilby_diagnostics::{
     Reason::{
-        ControlPlaneMissing, ConversionFails, DefinitionsOutdated, KubernetesTooOld, MovingTag,
-        SchedulerMissing, ServiceNotReady, ServiceRestarts, VersionsMixed,
+        ControlPlaneMissing, ConversionFailing, CrdsOutdated, KubernetesTooOld, MutableImageTag,
+        SchedulerMissing, ServiceNotReady, ServiceRestarting, VersionsMixed,
     },
     Severity::{Critical, Warning},
 };
@@ -75,7 +75,7 @@ pub(super) fn conversion(facts: &Facts, found: &mut Findings) {
         && cause.contains("conversion webhook")
     {
         let key = ObjectKey::new("CustomResourceDefinition", "", "subscriptions.dapr.io");
-        let finding = found.add(ConversionFails, &key, cause);
+        let finding = found.add(ConversionFailing, &key, cause);
         if let Some(operator) = facts.services().find(|it| it.name == OPERATOR) {
             finding.remedy = operator.key.restart().into();
         }
@@ -91,7 +91,7 @@ pub(super) fn definitions(facts: &Facts, found: &mut Findings) {
     let (definitions, version) = (facts.objects(Source::Definitions), operator.version());
     for (key, _) in definitions.filter(|(_, it)| is_older(it, version)) {
         let message = format!("it is older than the operator, which is of {version}");
-        found.add(DefinitionsOutdated, key, message);
+        found.add(CrdsOutdated, key, message);
     }
 }
 
@@ -127,7 +127,7 @@ fn restarts(facts: &Facts, service: Service<'_>, found: &mut Findings) {
             if let Some(failure) = failure.filter(|it| it.at.is_some_and(is_recent)) {
                 let (number, cause) = (container.restarts, &failure.cause);
                 let message = format!("it restarted {number} times, last because of: {cause}");
-                found.add(ServiceRestarts, key, message);
+                found.add(ServiceRestarting, key, message);
             }
         }
     }
@@ -138,7 +138,7 @@ pub(super) fn versions(facts: &Facts, found: &mut Findings) {
         for service in &services {
             if ["", "latest", "edge", "nightly"].contains(&service.tag()) {
                 let message = format!("its image is {:?}", service.image());
-                found.add(MovingTag, service.key, message);
+                found.add(MutableImageTag, service.key, message);
             }
         }
         let tags: BTreeMap<_, _> = services.iter().map(|it| (it.tag(), it)).collect();

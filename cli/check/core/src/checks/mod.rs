@@ -60,12 +60,12 @@ rules! {
     installation::scheduler finds [SchedulerMissing]
         checks [Resources(Component)] needs [Deployments, StatefulSets];
     // Files are not converted.
-    installation::conversion finds [ConversionFails] checks [] needs [Deployments];
-    installation::definitions finds [DefinitionsOutdated]
+    installation::conversion finds [ConversionFailing] checks [] needs [Deployments];
+    installation::definitions finds [CrdsOutdated]
         checks [Definitions] needs [Deployments, Webhooks];
-    installation::unready finds [ServiceNotReady, ServiceRestarts]
+    installation::unready finds [ServiceNotReady, ServiceRestarting]
         checks [Deployments, StatefulSets] needs [Pods];
-    installation::versions finds [VersionsMixed, MovingTag]
+    installation::versions finds [VersionsMixed, MutableImageTag]
         checks [Deployments, StatefulSets] needs [];
 
     webhooks::settings finds [WebhookMissing, WebhookUntrusted, InjectionOptional]
@@ -76,19 +76,19 @@ rules! {
         checks [Deployments, StatefulSets, DaemonSets, Jobs, CronJobs] needs [Namespaces, Deployments];
 
     availability::replicas finds [SingleReplica] checks [Deployments, StatefulSets] needs [];
-    availability::nodes finds [ReplicasTogether] checks [Deployments, StatefulSets, Nodes] needs [Pods];
+    availability::nodes finds [ReplicasColocated] checks [Deployments, StatefulSets, Nodes] needs [Pods];
     availability::budgets finds [NoDisruptionBudget, DrainBlocked]
         checks [Deployments, StatefulSets] needs [DisruptionBudgets];
-    availability::pod_specs finds [NoRequests, NoPriority, SchedulerInMemory]
+    availability::pod_specs finds [NoResourceRequests, NoPriorityClass, SchedulerInMemory]
         checks [Deployments, StatefulSets] needs [];
-    availability::disks finds [SchedulerDiskSmall] checks [DiskClaims] needs [];
-    availability::disk_classes finds [StorageClassNotFound, SchedulerDiskFixed]
+    availability::disks finds [SchedulerVolumeSmall] checks [DiskClaims] needs [];
+    availability::disk_classes finds [StorageClassNotFound, SchedulerVolumeNotExpandable]
         checks [DiskClaims] needs [StorageClasses, StatefulSets];
 
-    trust::authority finds [AuthorityEnds] checks [TrustBundles] needs [];
-    trust::anchors finds [TrustAnchorsEnd] checks [Pods] needs [];
-    trust::rotation finds [RotationOff] checks [Deployments] needs [];
-    trust::mutual_tls finds [MutualTlsOff] checks [Resources(Configuration)] needs [Deployments];
+    trust::authority finds [CaExpiring] checks [TrustBundles] needs [];
+    trust::anchors finds [TrustAnchorsExpiring] checks [Pods] needs [];
+    trust::rotation finds [RotationDisabled] checks [Deployments] needs [];
+    trust::mutual_tls finds [MutualTlsDisabled] checks [Resources(Configuration)] needs [Deployments];
     trust::issuer_key finds [IssuerKeyInRelease] checks [TrustBundles] needs [];
     trust::repairs finds [TrustBundleRepaired] checks [BundleRepairs] needs [TrustBundles];
     trust::clocks finds [ClockSkewed] checks [Nodes] needs [];
@@ -99,11 +99,11 @@ rules! {
 
     sidecars::pods
         finds [
-            SidecarMissing, SidecarCrashes, SidecarWaitsForApp, JobNeverEnds, SidecarUnbounded,
+            SidecarMissing, SidecarCrashing, SidecarWaitingForApp, JobNeverCompletes, NoSidecarResources,
             NoGoMemoryLimit, SecretNotFound, SecretKeyNotFound
         ]
         checks [Pods] needs [];
-    sidecars::versions finds [SidecarBehind, SidecarAhead] checks [Pods] needs [Deployments];
+    sidecars::versions finds [SidecarOutdated, SidecarTooNew] checks [Pods] needs [Deployments];
 
     workloads::deprecated finds [AnnotationDeprecated]
         checks [Deployments, StatefulSets, DaemonSets, Jobs, CronJobs, Pods] needs [];
@@ -111,7 +111,7 @@ rules! {
     workloads::middleware finds [MiddlewareNotFound]
         checks [Deployments, StatefulSets, DaemonSets, Jobs, CronJobs, Pods]
         needs [Resources(Configuration), Resources(Component)];
-    workloads::shutdown finds [ShutdownCutShort]
+    workloads::shutdown finds [GracePeriodTooShort]
         checks [Deployments, StatefulSets, DaemonSets, Jobs, CronJobs, Pods] needs [];
     workloads::service_names finds [ServiceNameTaken]
         checks [Deployments, StatefulSets] needs [Services];
@@ -130,28 +130,28 @@ rules! {
     resources::references finds [MiddlewareNotFound, PubsubNotFound, PolicyWithoutTarget]
         checks [Resources(Configuration), Resources(Resiliency), Resources(Subscription)]
         needs [Resources(Component)];
-    resources::components finds [KeptInMemory, SecretInPlain]
+    resources::components finds [InMemoryComponent, PlaintextSecret]
         checks [Resources(Component)] needs [];
-    resources::scopes finds [NoScopes, NeverLoaded, NoResiliency]
+    resources::scopes finds [NoScopes, ResourceNeverLoaded, NoResiliency]
         checks [Resources(Component)] needs [Pods, Deployments, StatefulSets, Resources(Resiliency)];
     resources::targets finds [PolicyWithoutTarget]
         checks [Resources(Resiliency)]
         needs [Resources(HttpEndpoint), Namespaces, Pods, Deployments, StatefulSets];
 
-    subscriptions::dead_letters finds [NoDeadLetter] checks [Resources(Subscription)] needs [];
-    subscriptions::duplicates finds [SubscribedTwice] checks [Resources(Subscription)] needs [];
+    subscriptions::dead_letters finds [NoDeadLetterTopic] checks [Resources(Subscription)] needs [];
+    subscriptions::duplicates finds [DuplicateSubscription] checks [Resources(Subscription)] needs [];
     subscriptions::app_ports finds [NoAppPort] checks [Resources(Subscription)] needs [];
 
-    observability::configurations finds [MetricsUnbounded, TracesAll]
+    observability::configurations finds [MetricsCardinalityHigh, TraceSamplingHigh]
         checks [Resources(Configuration)] needs [];
-    observability::switches finds [MetricsOff]
+    observability::switches finds [MetricsDisabled]
         checks [Deployments, StatefulSets, DaemonSets, Jobs, CronJobs, Pods] needs [];
 
     shared::conditions
-        finds [InstancesNotReady, Refused, NameTaken, AppIdTaken, SettingsDiffer, SidecarWithSameAppId]
+        finds [InstancesNotReady, Refused, NameTaken, AppIdTaken, SettingsConflict, SidecarWithSameAppId]
         checks [SharedInstances] needs [];
 
-    security::settings finds [ApiOpen, DebugOn, NoApiToken, NoAppToken]
+    security::settings finds [ApiExposed, DebugEnabled, NoApiToken, NoAppToken]
         checks [Deployments, StatefulSets, DaemonSets, Jobs, CronJobs, Pods] needs [];
     security::callers finds [CallsUnrestricted]
         checks [Deployments, StatefulSets, DaemonSets, Jobs, CronJobs, Pods]
@@ -160,8 +160,8 @@ rules! {
         checks [Resources(Component)]
         needs [Deployments, StatefulSets, DaemonSets, Resources(Configuration)];
     security::public_ports finds [MetadataWritable] checks [] needs [NetworkPolicies];
-    security::secret_readers finds [DefaultReadsSecrets] checks [SecretReaders] needs [];
-    security::placement_state finds [PlacementStateOpen] checks [StatefulSets] needs [];
+    security::secret_readers finds [DefaultAccountReadsSecrets] checks [SecretReaders] needs [];
+    security::placement_state finds [PlacementStateExposed] checks [StatefulSets] needs [];
 
     workloads::exceptions finds [UnknownReasonIgnored] checks [] needs [];
 }
@@ -169,21 +169,21 @@ rules! {
 rules! {
     BEFORE_UPGRADES:
 
-    upgrade::services finds [ReleaseSkipped, SchedulerWillStop, SchedulerCannotScale, DisksDiffer]
+    upgrade::services finds [ReleaseSkipped, SchedulerWillStop, SchedulerCannotScale, VolumeClaimsDiffer]
         checks [Deployments, StatefulSets] needs [];
     upgrade::sidecars finds [SidecarsTooOld] checks [Pods] needs [];
     upgrade::resources finds [ResourceWillBeIgnored]
         checks [Resources(McpServer), Resources(WorkflowAccessPolicy), SharedInstances] needs [];
-    upgrade::trust_bundles finds [NoWayBack, BundleWillBeEmptied]
+    upgrade::trust_bundles finds [RollbackImpossible, TrustBundleWillBeEmptied]
         checks [TrustBundles] needs [Deployments];
 }
 
 rules! {
     BY_ASKING_PODS:
 
-    runtime::services finds [MemoryNearLimit, ActorTableLarge, SigningFails] checks [] needs [Pods];
+    runtime::services finds [MemoryNearLimit, ActorTableLarge, SigningFailing] checks [] needs [Pods];
     runtime::sidecars
-        finds [NotLoaded, ActorStoreMissing, PubsubNotFound, SubscribedTwice, SidecarUnreachable]
+        finds [ResourceNotLoaded, ActorStoreMissing, PubsubNotFound, DuplicateSubscription, SidecarUnreachable]
         checks [] needs [Pods, Resources(Component)];
 }
 

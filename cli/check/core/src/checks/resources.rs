@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 use trilby_crds::status::Condition;
 use trilby_diagnostics::Reason::{
-    self, KeptInMemory, NeverLoaded, NoResiliency, NoScopes, PolicyWithoutTarget, SecretInPlain,
+    self, InMemoryComponent, NoResiliency, NoScopes, PlaintextSecret, PolicyWithoutTarget,
+    ResourceNeverLoaded,
 };
 use trilby_model::Kind;
 use trilby_operator_core::{
@@ -71,12 +72,12 @@ pub(super) fn components(facts: &Facts, found: &mut Findings) {
     for (key, spec) in facts.specs(Kind::Component) {
         let kind = spec["type"].as_str().unwrap_or_default();
         if ["state.in-memory", "pubsub.in-memory"].contains(&kind) {
-            found.add(KeptInMemory, key, format!("its type is {kind}"));
+            found.add(InMemoryComponent, key, format!("its type is {kind}"));
         }
         let entries = spec["metadata"].as_array().into_iter().flatten();
         for entry in entries.filter(|it| is_plain_secret(it)) {
             let message = format!("spec.metadata: {} has a value", entry["name"]);
-            found.add(SecretInPlain, key, message);
+            found.add(PlaintextSecret, key, message);
         }
     }
 }
@@ -90,7 +91,7 @@ pub(super) fn scopes(facts: &Facts, found: &mut Findings) {
     for (key, component) in &facts.resources {
         if component.kind() == Kind::Component && component.scopes().is_empty() {
             match apps.get(&*key.namespace) {
-                None => drop(found.add(NeverLoaded, key, "its namespace has no app")),
+                None => drop(found.add(ResourceNeverLoaded, key, "its namespace has no app")),
                 Some(1) => {}
                 Some(apps) => drop(found.add(NoScopes, key, format!("{apps} apps load it"))),
             }

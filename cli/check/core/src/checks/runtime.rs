@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use trilby_config::Quantity;
 use trilby_diagnostics::Reason::{
-    ActorStoreMissing, ActorTableLarge, MemoryNearLimit, NotLoaded, PubsubNotFound,
-    SidecarUnreachable, SigningFails, SubscribedTwice,
+    ActorStoreMissing, ActorTableLarge, DuplicateSubscription, MemoryNearLimit, PubsubNotFound,
+    ResourceNotLoaded, SidecarUnreachable, SigningFailing,
 };
 use trilby_model::Kind;
 use trilby_operator_core::status::is_actor_store;
@@ -54,7 +54,7 @@ fn not_loaded(
         if resource.is_some_and(|it| it.is_visible_to(app)) && !explained.contains(&component) {
             let message = format!("pod {} runs without Component {name}", key.name);
             let (logs, restart) = (key.kubectl("logs"), pod.owner.restart());
-            let finding = found.add(NotLoaded, &pod.owner, message);
+            let finding = found.add(ResourceNotLoaded, &pod.owner, message);
             finding.remedy = format!(
                 "`{logs} -c daprd | grep {name}` says why; correct that, and if it is not loaded then, `{restart}`"
             )
@@ -100,7 +100,9 @@ fn subscriptions(
                 "its code subscribes to {topic:?}, so Subscription {} has no effect",
                 key.name
             );
-            found.add(SubscribedTwice, &pod.owner, message).related = Some((*key).clone().into());
+            found
+                .add(DuplicateSubscription, &pod.owner, message)
+                .related = Some((*key).clone().into());
         }
     }
 }
@@ -138,7 +140,7 @@ fn refusals(facts: &Facts, key: &ObjectKey, metrics: &Metrics, found: &mut Findi
     let (count, since) = metrics.recent_refusals();
     if count >= FEW_REFUSALS && count > facts.time.duration_since(since).as_mins() {
         let message = format!("it has refused {count} requests since {since:.0}");
-        found.add(SigningFails, key, message).remedy =
+        found.add(SigningFailing, key, message).remedy =
             format!("`{}` names the callers and the causes", key.kubectl("logs")).into();
     }
 }

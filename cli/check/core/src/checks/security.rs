@@ -7,8 +7,8 @@ use serde_json::Value;
 use smol_str::SmolStr;
 use trilby_config::truthy;
 use trilby_diagnostics::Reason::{
-    ApiOpen, CallsUnrestricted, DebugOn, DefaultReadsSecrets, MetadataWritable, NoApiToken,
-    NoAppToken, PlacementStateOpen, SecretsUnrestricted,
+    ApiExposed, CallsUnrestricted, DebugEnabled, DefaultAccountReadsSecrets, MetadataWritable,
+    NoApiToken, NoAppToken, PlacementStateExposed, SecretsUnrestricted,
 };
 use trilby_model::{Kind, shared::MODE};
 use trilby_operator_core::status::is_secret_store;
@@ -34,13 +34,13 @@ pub(super) fn settings(facts: &Facts, found: &mut Findings) {
         if is_open && !has_token {
             let message =
                 "dapr.io/sidecar-listen-addresses opens it, without dapr.io/api-token-secret";
-            found.add(ApiOpen, key, message);
+            found.add(ApiExposed, key, message);
         } else if !has_token {
             found.add(NoApiToken, key, "it has no dapr.io/api-token-secret");
         }
         for name in ["dapr.io/enable-debug", "dapr.io/enable-profiling"] {
             if setting(name).is_some_and(truthy) {
-                found.add(DebugOn, key, format!("{name} is on"));
+                found.add(DebugEnabled, key, format!("{name} is on"));
             }
         }
         let has_token = is_shared || setting("dapr.io/app-token-secret").is_some();
@@ -107,7 +107,7 @@ pub(super) fn secret_readers(facts: &Facts, found: &mut Findings) {
         let mut subjects = binding["subjects"].as_array().into_iter().flatten();
         if subjects.any(|it| it["kind"] == "ServiceAccount" && it["name"] == "default") {
             let message = "it lets the service account `default` get Secrets";
-            found.add(DefaultReadsSecrets, key, message);
+            found.add(DefaultAccountReadsSecrets, key, message);
         }
     }
 }
@@ -117,7 +117,7 @@ pub(super) fn placement_state(facts: &Facts, found: &mut Findings) {
         let is_on = placement.switch("metadata-enabled") == Some(true);
         if is_on && placement.flag("metadata-token-file").is_none() {
             let message = "it runs with --metadata-enabled, and without a token";
-            found.add(PlacementStateOpen, placement.key, message);
+            found.add(PlacementStateExposed, placement.key, message);
         }
     }
 }

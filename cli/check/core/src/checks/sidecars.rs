@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use jiff::SignedDuration;
 use trilby_diagnostics::{
     Reason::{
-        self, JobNeverEnds, NoGoMemoryLimit, SecretKeyNotFound, SecretNotFound, SidecarAhead,
-        SidecarBehind, SidecarCrashes, SidecarMissing, SidecarUnbounded, SidecarWaitsForApp,
+        self, JobNeverCompletes, NoGoMemoryLimit, NoSidecarResources, SecretKeyNotFound,
+        SecretNotFound, SidecarCrashing, SidecarMissing, SidecarOutdated, SidecarTooNew,
+        SidecarWaitingForApp,
     },
     Severity::Advice,
 };
@@ -32,7 +33,7 @@ pub(super) fn pods(facts: &Facts, found: &mut Findings) {
         }
     }
     let explained = found.explained();
-    faulty.retain(|(owner, reason), _| *reason != SidecarCrashes || !explained.contains(owner));
+    faulty.retain(|(owner, reason), _| *reason != SidecarCrashing || !explained.contains(owner));
     for ((owner, reason), (pods, detail, first)) in faulty {
         let message = format!("{pods} of {} pods{detail}", all[owner]);
         let finding = found.add(reason, owner, message);
@@ -72,20 +73,20 @@ fn remedy(facts: &Facts, reason: Reason, pod: &Pod, detail: &str) -> Option<Stri
         SecretNotFound | SecretKeyNotFound => {
             Some("create the Secret or its key, or correct the annotation that names it".to_owned())
         }
-        SidecarCrashes if detail.contains("OOMKilled") => {
+        SidecarCrashing if detail.contains("OOMKilled") => {
             Some("raise `dapr.io/sidecar-memory-limit`".to_owned())
         }
-        SidecarWaitsForApp if pod.trouble().is_some() => {
+        SidecarWaitingForApp if pod.trouble().is_some() => {
             Some(format!("`{} --all-containers` says why", owner.kubectl("logs")))
         }
         SidecarMissing => Some(owner.restart()),
-        SidecarCrashes if detail.contains("failed to get configuration") => Some(
+        SidecarCrashing if detail.contains("failed to get configuration") => Some(
             "create the Configuration that `dapr.io/config` names, or correct the name".to_owned(),
         ),
-        SidecarCrashes if detail.contains("ImagePull") => Some(
+        SidecarCrashing if detail.contains("ImagePull") => Some(
             "correct `dapr.io/sidecar-image` or `dapr_sidecar_injector.image.name`, or add a pull secret".to_owned(),
         ),
-        SidecarWaitsForApp => {
+        SidecarWaitingForApp => {
             let down = facts
                 .services()
                 .find(|it| !it.works_with(it.ready_replicas()))?;
@@ -111,13 +112,13 @@ fn fault(facts: &Facts, pod: &Pod) -> Option<(Reason, String)> {
         ));
     }
     if &*pod.owner.kind == "Job" && has_ended_but_for(pod, daprd) {
-        return Some((JobNeverEnds, String::new()));
+        return Some((JobNeverCompletes, String::new()));
     }
     let since = daprd.running_since.filter(|_| !daprd.is_ready);
     let is_late = since.is_some_and(|since| facts.time.duration_since(since) > START_TIME);
     match &pod.app_port {
-        Some(port) if is_late => Some((SidecarWaitsForApp, app_port(pod, port))),
-        _ if !daprd.has_memory_limit => Some((SidecarUnbounded, String::new())),
+        Some(port) if is_late => Some((SidecarWaitingForApp, app_port(pod, port))),
+        _ if !daprd.has_memory_limit => Some((NoSidecarResources, String::new())),
         _ if !daprd.has_go_memory_limit => Some((NoGoMemoryLimit, String::new())),
         _ => None,
     }
@@ -128,7 +129,7 @@ fn failure_reason(trouble: &str) -> Reason {
     match trouble.strip_prefix("CreateContainerConfigError: ") {
         Some(it) if it.starts_with("secret ") => SecretNotFound,
         Some(it) if it.starts_with("couldn't find key") => SecretKeyNotFound,
-        _ => SidecarCrashes,
+        _ => SidecarCrashing,
     }
 }
 
@@ -168,9 +169,9 @@ pub(super) fn versions(facts: &Facts, found: &mut Findings) {
     };
     for (owner, release) in releases(facts) {
         let (reason, given) = if release < *oldest {
-            (SidecarBehind, oldest)
+            (SidecarOutdated, oldest)
         } else if release.minor() > newest.minor() {
-            (SidecarAhead, newest)
+            (SidecarTooNew, newest)
         } else {
             continue;
         };
@@ -179,7 +180,7 @@ pub(super) fn versions(facts: &Facts, found: &mut Findings) {
         if release.minor() == given.minor() {
             finding.severity = Advice;
         }
-        if reason == SidecarBehind {
+        if reason == SidecarOutdated {
             finding.remedy = owner.restart().into();
         }
     }

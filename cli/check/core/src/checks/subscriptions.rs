@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use smol_str::SmolStr;
-use trilby_diagnostics::Reason::{NoAppPort, NoDeadLetter, SubscribedTwice};
+use trilby_diagnostics::Reason::{DuplicateSubscription, NoAppPort, NoDeadLetterTopic};
 use trilby_model::Kind;
 use trilby_operator_core::resource::Resource;
 
@@ -27,7 +27,7 @@ pub(super) fn topics(facts: &Facts) -> Topics<'_> {
 pub(super) fn dead_letters(facts: &Facts, found: &mut Findings) {
     for (key, spec) in facts.specs(Kind::Subscription) {
         if spec["deadLetterTopic"].as_str().is_none_or(str::is_empty) {
-            found.add(NoDeadLetter, key, "it has no dead letter topic");
+            found.add(NoDeadLetterTopic, key, "it has no dead letter topic");
         }
     }
 }
@@ -46,7 +46,7 @@ pub(super) fn duplicates(facts: &Facts, found: &mut Findings) {
             };
             if let Some(other) = other {
                 let message = format!("Subscription {} is for {topic:?} too", other.name);
-                found.add(SubscribedTwice, key, message);
+                found.add(DuplicateSubscription, key, message);
             }
             first_of.extend(apps.into_iter().map(|app| (app, key)));
         }

@@ -6,8 +6,8 @@ use jiff::Timestamp;
 use serde_json::Value;
 use trilby_diagnostics::{
     Reason::{
-        AuthorityEnds, ClockSkewed, IssuerKeyInRelease, MutualTlsOff, RotationOff, TrustAnchorsEnd,
-        TrustBundleRepaired,
+        CaExpiring, ClockSkewed, IssuerKeyInRelease, MutualTlsDisabled, RotationDisabled,
+        TrustAnchorsExpiring, TrustBundleRepaired,
     },
     Severity::{self, Advice, Critical, Warning},
 };
@@ -38,7 +38,7 @@ pub(super) fn authority(facts: &Facts, found: &mut Findings) {
     for (key, roots) in facts.roots() {
         if let (Some(end), Some(stage)) = (roots.end(), roots.expiry(facts.time)) {
             let message = format!("its last root certificate expires at {end}");
-            found.add(AuthorityEnds, key, message).severity = severity(stage);
+            found.add(CaExpiring, key, message).severity = severity(stage);
         }
     }
 }
@@ -67,7 +67,7 @@ pub(super) fn anchors(facts: &Facts, found: &mut Findings) {
             || "know no root certificate that is still in use".to_owned(),
             |end| format!("trust only roots that expire at {end}"),
         );
-        let finding = found.add(TrustAnchorsEnd, owner, format!("{pods} pods {end}"));
+        let finding = found.add(TrustAnchorsExpiring, owner, format!("{pods} pods {end}"));
         finding.severity = severity(stage);
         finding.remedy = owner.restart().into();
     }
@@ -77,7 +77,7 @@ pub(super) fn rotation(facts: &Facts, found: &mut Findings) {
     for sentry in facts.services().filter(|it| it.name == SENTRY) {
         if sentry.flag("root-rotation") == Some("false") {
             found.add(
-                RotationOff,
+                RotationDisabled,
                 sentry.key,
                 "it runs with --root-rotation=false",
             );
@@ -91,7 +91,7 @@ pub(super) fn mutual_tls(facts: &Facts, found: &mut Findings) {
         let settings = facts.resource(Kind::Configuration, namespace, "daprsystem");
         if settings.is_some_and(|it| it.to_value()["spec"]["mtls"]["enabled"] == false) {
             let key = ObjectKey::new("Configuration", namespace, "daprsystem");
-            found.add(MutualTlsOff, &key, "spec.mtls.enabled is false");
+            found.add(MutualTlsDisabled, &key, "spec.mtls.enabled is false");
         }
     }
 }

@@ -2,8 +2,8 @@
 
 use serde_json::Value;
 use trilby_diagnostics::Reason::{
-    BundleWillBeEmptied, DisksDiffer, NoWayBack, ReleaseSkipped, ResourceWillBeIgnored,
-    SchedulerCannotScale, SchedulerWillStop, SidecarsTooOld,
+    ReleaseSkipped, ResourceWillBeIgnored, RollbackImpossible, SchedulerCannotScale,
+    SchedulerWillStop, SidecarsTooOld, TrustBundleWillBeEmptied, VolumeClaimsDiffer,
 };
 use trilby_model::{Kind, Release};
 
@@ -70,7 +70,7 @@ fn scheduler(target: &Target, scheduler: Service<'_>, found: &mut Findings) {
             text(there),
             text(wanted)
         );
-        let finding = found.add(DisksDiffer, scheduler.key, message);
+        let finding = found.add(VolumeClaimsDiffer, scheduler.key, message);
         finding.remedy = there
             .map_or_else(
                 || "dapr_scheduler.cluster.inMemoryStorage=true".to_owned(),
@@ -100,7 +100,7 @@ fn placement(target: &Target, placement: Service<'_>, found: &mut Findings) {
     if target.is_ours() && placement.claim_template().is_object() {
         let message = "it has disks, and the new one has none";
         let delete = placement.key.kubectl("delete");
-        found.add(DisksDiffer, placement.key, message).remedy =
+        found.add(VolumeClaimsDiffer, placement.key, message).remedy =
             format!("right before the upgrade: {delete} --cascade=orphan").into();
     }
 }
@@ -136,7 +136,7 @@ pub(super) fn trust_bundles(facts: &Facts, found: &mut Findings) {
         if target.release() < Release::of(READS_ED25519) && has_ed25519(bundle) {
             let version = &target.version;
             let message = format!("it holds an Ed25519 key, and {version} can't read that");
-            found.add(NoWayBack, key, message);
+            found.add(RollbackImpossible, key, message);
         }
         let mut services = facts.services();
         // Ours restores what it held.
@@ -146,7 +146,7 @@ pub(super) fn trust_bundles(facts: &Facts, found: &mut Findings) {
         if is_of_helm(bundle) && !is_given && !is_restored {
             let message =
                 "its certificates are values of the Helm release, and the new values lack them";
-            found.add(BundleWillBeEmptied, key, message);
+            found.add(TrustBundleWillBeEmptied, key, message);
         }
     }
 }

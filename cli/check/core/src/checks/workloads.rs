@@ -7,8 +7,8 @@ use serde_json::Value;
 use trilby_config::GoDuration;
 use trilby_diagnostics::{
     Reason::{
-        self, AnnotationDeprecated, FailedCreate, MiddlewareNotFound, ServiceNameTaken,
-        ShutdownCutShort, UnknownReasonIgnored,
+        self, AnnotationDeprecated, FailedCreate, GracePeriodTooShort, MiddlewareNotFound,
+        ServiceNameTaken, UnknownReasonIgnored,
     },
     Severity::Critical,
 };
@@ -120,7 +120,7 @@ pub(super) fn shutdown(facts: &Facts, found: &mut Findings) {
                 "daprd may take {needed} s to end, and is killed after {} s",
                 workload.grace
             );
-            found.add(ShutdownCutShort, key, message);
+            found.add(GracePeriodTooShort, key, message);
         }
     }
 }

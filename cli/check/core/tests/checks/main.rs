@@ -86,7 +86,7 @@ fn metadata(name: &str, value: &str) -> Value {
 #[case("ControlPlaneMissing", SENTRY, json!(null))]
 #[case("ServiceNotReady", SENTRY, json!({"status": {"readyReplicas": 0}}))]
 #[case("ServiceNotReady", PLACEMENT, json!({"status": {"readyReplicas": 2}}))]
-#[case("ServiceRestarts", "Pod dapr-system/placement-0", json!({"status": {"containerStatuses": [
+#[case("ServiceRestarting", "Pod dapr-system/placement-0", json!({"status": {"containerStatuses": [
     {"name": "dapr-placement-server", "image": "i", "imageID": "i", "ready": true, "restartCount": 3,
         "lastState": {"terminated": {"exitCode": 137, "finishedAt": "2026-05-31T23:30:00Z"}}}]}}))]
 #[case("VersionsMixed", OPERATOR, json!({"spec": {"template": {"spec": {"containers": [
@@ -98,29 +98,29 @@ fn metadata(name: &str, value: &str) -> Value {
     "name": "dapr-sidecar-injector", "image": "injector:1.18.2-trilby.2", "resources": {"requests": {"cpu": 1}},
     "env": [{"name": "SIDECAR_DROP_ALL_CAPABILITIES", "value": "false"}]}]}}}}))]
 #[case("NamespaceNotServed", "Namespace shop", json!({"metadata": {"labels": {"trilby.dev/revision": "x"}}}))]
-#[case("DefinitionsOutdated", "CustomResourceDefinition components.dapr.io",
+#[case("CrdsOutdated", "CustomResourceDefinition components.dapr.io",
     json!({"metadata": {"annotations": {"trilby.dev/version": "1.18.2-trilby.1"}}}))]
 // Availability
-#[case("ReplicasTogether", "Node b", json!({"metadata": {"labels": {"topology.kubernetes.io/zone": "east"}}}))]
-#[case("ReplicasTogether", "Pod dapr-system/placement-1", json!({"spec": {"nodeName": "a"}}))]
+#[case("ReplicasColocated", "Node b", json!({"metadata": {"labels": {"topology.kubernetes.io/zone": "east"}}}))]
+#[case("ReplicasColocated", "Pod dapr-system/placement-1", json!({"spec": {"nodeName": "a"}}))]
 #[case("NoDisruptionBudget", "PodDisruptionBudget dapr-system/dapr-placement-server", json!(null))]
 #[case("DrainBlocked", "PodDisruptionBudget dapr-system/dapr-placement-server",
     json!({"status": {"disruptionsAllowed": 0}}))]
-#[case("NoPriority", SENTRY, json!({"spec": {"template": {"spec": {"priorityClassName": null}}}}))]
-#[case("NoRequests", PLACEMENT, json!({"spec": {"template": {"spec": {"containers": [
+#[case("NoPriorityClass", SENTRY, json!({"spec": {"template": {"spec": {"priorityClassName": null}}}}))]
+#[case("NoResourceRequests", PLACEMENT, json!({"spec": {"template": {"spec": {"containers": [
     {"name": "dapr-placement-server", "image": "placement:1.18.2-trilby.2"}]}}}}))]
-#[case("SchedulerDiskSmall", "PersistentVolumeClaim dapr-system/data-0",
+#[case("SchedulerVolumeSmall", "PersistentVolumeClaim dapr-system/data-0",
     json!({"status": {"capacity": {"storage": "1Gi"}}}))]
 #[case("StorageClassNotFound", "PersistentVolumeClaim dapr-system/data-0",
     json!({"spec": {"storageClassName": "standart"}, "status": {"phase": "Pending"}}))]
-#[case("SchedulerDiskFixed", "StorageClass standard", json!({"allowVolumeExpansion": null}))]
+#[case("SchedulerVolumeNotExpandable", "StorageClass standard", json!({"allowVolumeExpansion": null}))]
 #[case("SchedulerInMemory", SCHEDULER, json!({"spec": {"template": {"spec": {"volumes":
     [{"name": "dapr-scheduler-data-dir", "emptyDir": {"medium": "Memory"}}]}}}}))]
 // Trust
-#[case("RotationOff", SENTRY, json!({"spec": {"template": {"spec": {"containers": [{"name": "dapr-sentry",
+#[case("RotationDisabled", SENTRY, json!({"spec": {"template": {"spec": {"containers": [{"name": "dapr-sentry",
     "image": "sentry:1.18.2-trilby.2", "args": ["--root-rotation=false"],
     "resources": {"requests": {"cpu": 1}}}]}}}}))]
-#[case("MutualTlsOff", "Configuration dapr-system/daprsystem", json!({"spec": {"mtls": {"enabled": false}}}))]
+#[case("MutualTlsDisabled", "Configuration dapr-system/daprsystem", json!({"spec": {"mtls": {"enabled": false}}}))]
 #[case("TrustBundleRepaired", "Event dapr-system/repaired", json!({"series": {"count": 2}}))]
 #[case("ClockSkewed", "Node a", json!({"status": {"conditions": [
     {"type": "Ready", "status": "True", "lastHeartbeatTime": "2026-05-31T23:50:00Z"}]}}))]
@@ -128,17 +128,17 @@ fn metadata(name: &str, value: &str) -> Value {
 #[case("NoGoMemoryLimit", POD, json!({"spec": {"containers": [
     {"name": "daprd", "image": "daprd:1.18.9", "resources": {"limits": {"memory": "1Mi"}}}]}}))]
 #[case("SidecarMissing", POD, json!({"metadata": {"labels": null}, "spec": {"containers": [{"name": "checkout"}]}}))]
-#[case("SidecarCrashes", POD, daprd(&json!({"restartCount": 4, "state": {"waiting": {"reason": "CrashLoopBackOff"}},
+#[case("SidecarCrashing", POD, daprd(&json!({"restartCount": 4, "state": {"waiting": {"reason": "CrashLoopBackOff"}},
     "lastState": {"terminated": {"exitCode": 1, "message": "level=fatal msg=\"no redis\""}}})))]
-#[case("SidecarCrashes", POD, daprd(&json!({"state": {"waiting": {"reason": "ImagePullBackOff"}}})))]
+#[case("SidecarCrashing", POD, daprd(&json!({"state": {"waiting": {"reason": "ImagePullBackOff"}}})))]
 #[case("SecretNotFound", POD, daprd(&json!({"state": {"waiting": {"reason": "CreateContainerConfigError",
     "message": "secret \"token\" not found"}}})))]
-#[case("SidecarWaitsForApp", POD, daprd(&json!({"state": {"running": {"startedAt": "2026-05-31T23:50:00Z"}}})))]
-#[case("SidecarBehind", POD, image("daprd:1.18.2"))]
-#[case("SidecarBehind", POD, image("daprd:1.17.9"))]
-#[case("SidecarAhead", POD, image("daprd:1.19.0"))]
-#[case("SidecarUnbounded", POD, json!({"spec": {"containers": [{"name": "daprd", "image": "daprd:1.18.9"}]}}))]
-#[case("JobNeverEnds", POD, json!({
+#[case("SidecarWaitingForApp", POD, daprd(&json!({"state": {"running": {"startedAt": "2026-05-31T23:50:00Z"}}})))]
+#[case("SidecarOutdated", POD, image("daprd:1.18.2"))]
+#[case("SidecarOutdated", POD, image("daprd:1.17.9"))]
+#[case("SidecarTooNew", POD, image("daprd:1.19.0"))]
+#[case("NoSidecarResources", POD, json!({"spec": {"containers": [{"name": "daprd", "image": "daprd:1.18.9"}]}}))]
+#[case("JobNeverCompletes", POD, json!({
     "metadata": {"ownerReferences": [{"apiVersion": "batch/v1", "kind": "Job", "name": "j", "uid": "j", "controller": true}]},
     "status": {"containerStatuses": [
         {"name": "checkout", "image": "i", "imageID": "i", "ready": false, "restartCount": 0,
@@ -151,38 +151,46 @@ fn metadata(name: &str, value: &str) -> Value {
 #[case("InvalidAnnotation", APP, annotation("app-port", "web"))]
 #[case("ConfigurationNotFound", "Configuration shop/strict", json!(null))]
 #[case("ServiceNameTaken", "Service shop/checkout-dapr", json!({"metadata": {"labels": null}}))]
-#[case("ShutdownCutShort", APP, annotation("block-shutdown-duration", "1m"))]
-#[case("ShutdownCutShort", APP, annotation("graceful-shutdown-seconds", "31"))]
+#[case(
+    "GracePeriodTooShort",
+    APP,
+    annotation("block-shutdown-duration", "1m")
+)]
+#[case(
+    "GracePeriodTooShort",
+    APP,
+    annotation("graceful-shutdown-seconds", "31")
+)]
 #[case("SecretsUnrestricted", "Component shop/vault", json!({"spec": {"type": "secretstores.hashicorp.vault",
     "version": "v1", "metadata": [{"name": "vaultAddr", "value": "https://vault"}]}}))]
-#[case("ApiOpen", APP, json!({"spec": {"template": {"metadata": {"annotations": {
+#[case("ApiExposed", APP, json!({"spec": {"template": {"metadata": {"annotations": {
     "dapr.io/sidecar-listen-addresses": "0.0.0.0", "dapr.io/api-token-secret": null}}}}}))]
-#[case("DebugOn", APP, annotation("enable-profiling", "true"))]
+#[case("DebugEnabled", APP, annotation("enable-profiling", "true"))]
 #[case("NoAppToken", APP, annotation("app-token-secret", ""))]
 #[case("CallsUnrestricted", "Configuration shop/strict", json!({"spec": {"accessControl": null}}))]
 #[case("NoApiToken", APP, annotation("api-token-secret", ""))]
 #[case("AnnotationDeprecated", APP, annotation("http-max-request-size", "8"))]
 #[case("MetadataWritable", "NetworkPolicy shop/deny", json!(null))]
-#[case("DefaultReadsSecrets", "RoleBinding default/dapr-secret-reader",
+#[case("DefaultAccountReadsSecrets", "RoleBinding default/dapr-secret-reader",
     json!({"subjects": [{"kind": "ServiceAccount", "name": "default"}]}))]
-#[case("PlacementStateOpen", PLACEMENT, placement(&["--metadata-enabled", "--port", "1"]))]
+#[case("PlacementStateExposed", PLACEMENT, placement(&["--metadata-enabled", "--port", "1"]))]
 // Observability
-#[case("MetricsOff", PLACEMENT, placement(&["--enable-metrics=false", "--metadata-enabled=false"]))]
-#[case("MetricsOff", APP, annotation("enable-metrics", "false"))]
-#[case("TracesAll", "Configuration shop/strict", json!({"spec": {"tracing": {"samplingRate": "1"}}}))]
+#[case("MetricsDisabled", PLACEMENT, placement(&["--enable-metrics=false", "--metadata-enabled=false"]))]
+#[case("MetricsDisabled", APP, annotation("enable-metrics", "false"))]
+#[case("TraceSamplingHigh", "Configuration shop/strict", json!({"spec": {"tracing": {"samplingRate": "1"}}}))]
 // Shared instances
 #[case(
     "InstancesNotReady",
     SHARED,
     condition("Ready", "False", "InstancesNotReady")
 )]
-#[case("Refused", SHARED, condition("Ready", "False", "Refused"))]
+#[case("InvalidSpec", SHARED, condition("Ready", "False", "InvalidSpec"))]
 #[case("NameTaken", SHARED, condition("Conflict", "True", "NameTaken"))]
 #[case("AppIdTaken", SHARED, condition("Conflict", "True", "AppIdTaken"))]
 #[case(
-    "SettingsDiffer",
+    "SettingsConflict",
     SHARED,
-    condition("Conflict", "True", "SettingsDiffer")
+    condition("Conflict", "True", "SettingsConflict")
 )]
 #[case(
     "SidecarWithSameAppId",
@@ -190,7 +198,7 @@ fn metadata(name: &str, value: &str) -> Value {
     condition("Conflict", "True", "SidecarWithSameAppId")
 )]
 // Resources
-#[case("NeverLoaded", "Component empty/store", json!({"spec": {"type": "state.redis", "version": "v1",
+#[case("ResourceNeverLoaded", "Component empty/store", json!({"spec": {"type": "state.redis", "version": "v1",
     "metadata": [{"name": "redisHost", "value": "r"}]}}))]
 #[case("SidecarStartFails", BROKER, json!({"spec": {"type": "pubsubs.redis"}}))]
 #[case("SidecarStartMayFail", BROKER, json!({"spec": {"type": "pubsub.rediss"}}))]
@@ -199,13 +207,13 @@ fn metadata(name: &str, value: &str) -> Value {
 #[case("PubsubNotFound", ORDERS, json!({"spec": {"pubsubname": "brokers"}}))]
 #[case("MiddlewareNotFound", "Configuration shop/strict", json!({"spec": {"httpPipeline": {"handlers":
     [{"name": "bearer", "type": "middleware.http.bearer"}]}}}))]
-#[case("NoDeadLetter", ORDERS, json!({"spec": {"deadLetterTopic": null}}))]
-#[case("MetricsUnbounded", "Configuration shop/strict", json!({"spec": {"metrics": {"http": {
+#[case("NoDeadLetterTopic", ORDERS, json!({"spec": {"deadLetterTopic": null}}))]
+#[case("MetricsCardinalityHigh", "Configuration shop/strict", json!({"spec": {"metrics": {"http": {
     "increasedCardinality": true}}}}))]
-#[case("KeptInMemory", BROKER, json!({"spec": {"type": "pubsub.in-memory"}}))]
-#[case("SecretInPlain", BROKER, metadata("redisPassword", "x"))]
+#[case("InMemoryComponent", BROKER, json!({"spec": {"type": "pubsub.in-memory"}}))]
+#[case("PlaintextSecret", BROKER, metadata("redisPassword", "x"))]
 #[case(
-    "SecretInPlain",
+    "PlaintextSecret",
     BROKER,
     metadata("connectionString", "host=db Password=x")
 )]
@@ -337,7 +345,7 @@ fn moving_tags_are_found() {
             &json!({"spec": {"template": {"spec": {"containers": [container]}}}}),
         );
     }
-    assert_eq!(cluster.names(), ["MovingTag"].into());
+    assert_eq!(cluster.names(), ["MutableImageTag"].into());
 }
 
 #[test]
@@ -379,7 +387,10 @@ fn subscriptions_that_nobody_can_read_are_told() {
     let cause =
         "conversion webhook for dapr.io/v1alpha1, Kind=Subscription failed: connection refused";
     facts.fail(Source::Resources(Kind::Subscription), cause.to_owned());
-    assert_eq!(names(&check("c", &facts, &[])), ["ConversionFails"].into());
+    assert_eq!(
+        names(&check("c", &facts, &[])),
+        ["ConversionFailing"].into()
+    );
     facts.fail(
         Source::Resources(Kind::Subscription),
         "forbidden".to_owned(),
@@ -432,11 +443,11 @@ fn the_nearer_the_end_of_trust_the_worse(
         Cluster::with_roots(&root((year, month, day), &rcgen::PKCS_ECDSA_P256_SHA256));
     let findings = cluster.report().findings;
     let found: Vec<_> = findings.iter().map(|it| (it.reason, it.severity)).collect();
-    let expected = [Reason::AuthorityEnds, Reason::TrustAnchorsEnd];
+    let expected = [Reason::CaExpiring, Reason::TrustAnchorsExpiring];
     assert_eq!(found, expected.map(|reason| (reason, severity)));
     // New roots help only new pods.
     cluster.patch(BUNDLE, &Cluster::sound().get(BUNDLE));
-    assert!(cluster.names().contains("TrustAnchorsEnd"));
+    assert!(cluster.names().contains("TrustAnchorsExpiring"));
 }
 
 #[rstest]
@@ -469,10 +480,10 @@ fn the_scheduler_is_scaled_only_between_releases_that_can_scale(
 #[rstest]
 #[case::next("1.19.0-trilby.1", json!({}), &[])]
 #[case::skipped("1.20.0-trilby.1", json!({}), &["ReleaseSkipped", "SidecarsTooOld"])]
-#[case::resized("1.19.0", json!({"dapr_scheduler": {"cluster": {"storageSize": "32Gi"}}}), &["DisksDiffer"])]
-#[case::in_memory("1.19.0", json!({"dapr_scheduler": {"cluster": {"inMemoryStorage": true}}}), &["DisksDiffer"])]
+#[case::resized("1.19.0", json!({"dapr_scheduler": {"cluster": {"storageSize": "32Gi"}}}), &["VolumeClaimsDiffer"])]
+#[case::in_memory("1.19.0", json!({"dapr_scheduler": {"cluster": {"inMemoryStorage": true}}}), &["VolumeClaimsDiffer"])]
 #[case::without("1.19.0", json!({"global": {"scheduler": {"enabled": false}}}), &["SchedulerWillStop"])]
-#[case::back("1.17.6", json!({}), &["NoWayBack"])]
+#[case::back("1.17.6", json!({}), &["RollbackImpossible"])]
 fn an_upgrade_is_looked_at_before(
     #[case] version: &str,
     #[case] values: Value,
@@ -522,7 +533,12 @@ fn the_way_from_dapr_is_looked_at_before() {
     assert_eq!(cluster.names(), ["IssuerKeyInRelease"].into());
     let mut facts = cluster.facts();
     facts.set_target("1.18.2-trilby.2".to_owned(), json!({}));
-    let expected = ["BundleWillBeEmptied", "DisksDiffer", "IssuerKeyInRelease"].into();
+    let expected = [
+        "TrustBundleWillBeEmptied",
+        "VolumeClaimsDiffer",
+        "IssuerKeyInRelease",
+    ]
+    .into();
     assert_eq!(names(&check("c", &facts, &[])), expected);
 }
 
@@ -548,17 +564,17 @@ fn what_could_not_be_read_was_not_checked() {
     assert!(!report.checked.contains(&Reason::SidecarMissing));
 }
 
-const WHY: &str = "NoDeadLetter, KeptInMemory: it is a test";
+const WHY: &str = "NoDeadLetterTopic, InMemoryComponent: it is a test";
 
 /// Of an advice, and of what is critical.
 #[rstest]
 #[case::at_the_object(ORDERS, WHY, &[], "it is a test", 0)]
 #[case::at_the_namespace("Namespace shop", WHY, &[], "it is a test", 0)]
-#[case::of_another_check(ORDERS, "KeptInMemory", &[], "", 1)]
-#[case::by_a_flag(ORDERS, "", &[Reason::NoDeadLetter], "--ignore", 0)]
-#[case::critical_by_a_flag(ORDERS, "NoDeadLetter", &[Reason::PubsubNotFound], "", 1)]
-#[case::critical_at_the_namespace("Namespace shop", "NoDeadLetter PubsubNotFound", &[], "", 1)]
-#[case::critical_at_the_object(ORDERS, "NoDeadLetter PubsubNotFound", &[], "", 0)]
+#[case::of_another_check(ORDERS, "InMemoryComponent", &[], "", 1)]
+#[case::by_a_flag(ORDERS, "", &[Reason::NoDeadLetterTopic], "--ignore", 0)]
+#[case::critical_by_a_flag(ORDERS, "NoDeadLetterTopic", &[Reason::PubsubNotFound], "", 1)]
+#[case::critical_at_the_namespace("Namespace shop", "NoDeadLetterTopic PubsubNotFound", &[], "", 1)]
+#[case::critical_at_the_object(ORDERS, "NoDeadLetterTopic PubsubNotFound", &[], "", 0)]
 fn people_may_ignore_findings(
     #[case] at: &str,
     #[case] annotation: &str,

@@ -61,10 +61,10 @@ fn refusals(count: u32) -> String {
 
 #[rstest]
 #[case(&[], metadata(&json!({})), "process_resident_memory_bytes 90000000")]
-#[case(&["NotLoaded"], metadata(&json!({"components": []})), "")]
+#[case(&["ResourceNotLoaded"], metadata(&json!({"components": []})), "")]
 #[case(&["ActorStoreMissing"], metadata(&json!({"workflows": {"connectedWorkers": 1}})), "")]
 #[case(&["ActorStoreMissing"], metadata(&json!({"actorRuntime": {"activeActors": [{"type": "cart"}]}})), "")]
-#[case(&["SubscribedTwice"], metadata(&json!({"subscriptions": [
+#[case(&["DuplicateSubscription"], metadata(&json!({"subscriptions": [
     {"pubsubname": "broker", "topic": "orders", "type": "PROGRAMMATIC"}]})), "")]
 #[case(&["PubsubNotFound"], metadata(&json!({"subscriptions": [
     {"pubsubname": "brokers", "topic": "orders", "type": "PROGRAMMATIC"}]})), "")]
@@ -75,7 +75,7 @@ fn refusals(count: u32) -> String {
 #[case(&["SidecarUnreachable"], Ok("<html>".to_owned()), "")]
 #[case(&["MemoryNearLimit"], metadata(&json!({})), "process_resident_memory_bytes 99000000")]
 #[case(&["ActorTableLarge"], metadata(&json!({})), "dapr_placement_table_size_bytes{host_namespace=\"shop\"} 3500000")]
-#[case(&["SigningFails"], metadata(&json!({})), &refusals(10))]
+#[case(&["SigningFailing"], metadata(&json!({})), &refusals(10))]
 #[case(&[], metadata(&json!({})), &refusals(9))]
 fn pods_tell_what_objects_do_not(
     #[case] expected: &[&str],
@@ -97,7 +97,7 @@ fn a_new_component_has_time_to_load_and_is_looked_for_then() {
     assert_eq!(ask(&mut facts, 14, &without, ""), [""; 0]);
     assert_eq!(found(&facts), [""; 0]);
     ask(&mut facts, 1, &without, "");
-    assert_eq!(found(&facts), ["NotLoaded"]);
+    assert_eq!(found(&facts), ["ResourceNotLoaded"]);
     ask(&mut facts, 20, &metadata(&json!({})), "");
     assert_eq!(found(&facts), [""; 0]);
 }
@@ -143,7 +143,7 @@ fn refusals_count_while_they_go_on_however_old_sentry_is() {
                 &refusals(count(minute)),
             );
         }
-        found(&facts) == ["SigningFails"]
+        found(&facts) == ["SigningFailing"]
     };
     assert!(!is_told_after(1000, &|_| 0));
     assert!(is_told_after(10, &|minute| minute * 5));
@@ -160,7 +160,11 @@ fn where_no_pod_answers_that_is_said_once() {
     let report = check("c", &facts, &[]);
     assert_eq!(report.findings, []);
     let unchecked = report.not_read[0].not_checked.iter();
-    assert!(unchecked.map(|it| it.name()).any(|it| it == "NotLoaded"));
+    assert!(
+        unchecked
+            .map(|it| it.name())
+            .any(|it| it == "ResourceNotLoaded")
+    );
 }
 
 #[test]

@@ -24,7 +24,7 @@ fn an_app_needs_one_subscription_to_a_topic(
         "Subscription shop/second",
         &json!({"spec": spec, "scopes": other}),
     );
-    assert_eq!(cluster.names().contains("SubscribedTwice"), is_told);
+    assert_eq!(cluster.names().contains("DuplicateSubscription"), is_told);
 }
 
 #[test]

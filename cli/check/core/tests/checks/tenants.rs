@@ -46,7 +46,7 @@ fn one_object_has_few_findings() {
 fn the_reason_for_an_exception_is_one_line() {
     let mut cluster = Cluster::sound();
     cluster.patch(POD, &image("daprd:1.17.9"));
-    let annotations = json!({"trilby.dev/ignore": "SidecarBehind: a\nb\u{9b}c\u{202e}d"});
+    let annotations = json!({"trilby.dev/ignore": "SidecarOutdated: a\nb\u{9b}c\u{202e}d"});
     cluster.patch(APP, &json!({"metadata": {"annotations": annotations}}));
     assert_eq!(cluster.report().ignored[0].because, "a b c d");
 }

@@ -55,7 +55,7 @@ fn numbers(view: View<'_>) -> Part {
     let failing = view.apps().filter(|it| it.state.1 == Tone::Critical);
     let behind = view
         .findings()
-        .filter(|it| it.reason == Reason::SidecarBehind);
+        .filter(|it| it.reason == Reason::SidecarOutdated);
     let trust = view.roots().filter_map(|(_, roots)| roots.end()).max();
     let [kubernetes, control_plane] = view.versions().map(|it| Cell::of(it.unwrap_or("unknown")));
     let sidecars = view.apps().flat_map(|it| &it.releases).max();

@@ -2,14 +2,21 @@
 
 use std::collections::BTreeMap;
 
-use trilby_diagnostics::Reason::{AuthorityEnds, MutualTlsOff, RotationOff, TrustAnchorsEnd};
+use trilby_diagnostics::Reason::{
+    CaExpiring, MutualTlsDisabled, RotationDisabled, TrustAnchorsExpiring,
+};
 
 use super::found;
 use crate::View;
 use crate::content::{Cell, Content, Part, Table};
 
 pub(crate) fn trust(view: View<'_>) -> Content {
-    let reasons = [AuthorityEnds, TrustAnchorsEnd, RotationOff, MutualTlsOff];
+    let reasons = [
+        CaExpiring,
+        TrustAnchorsExpiring,
+        RotationDisabled,
+        MutualTlsDisabled,
+    ];
     let findings = view.findings().filter(|it| reasons.contains(&it.reason));
     let mut parts: Vec<Part> = found(view, findings).into_iter().collect();
     parts.extend([roots(view), sidecars(view)].map(Part::Table));

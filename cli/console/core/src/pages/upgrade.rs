@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use trilby_diagnostics::Reason::{
-    DrainBlocked, KubernetesTooOld, MovingTag, SidecarAhead, SidecarBehind, VersionsMixed,
+    DrainBlocked, KubernetesTooOld, MutableImageTag, SidecarOutdated, SidecarTooNew, VersionsMixed,
 };
 use trilby_model::Release;
 
@@ -17,11 +17,11 @@ const COMMAND: &str = "trilby check --to VERSION --values values.yaml";
 pub(crate) fn upgrade(view: View<'_>) -> Content {
     let reasons = [
         VersionsMixed,
-        MovingTag,
+        MutableImageTag,
         DrainBlocked,
         KubernetesTooOld,
-        SidecarAhead,
-        SidecarBehind,
+        SidecarTooNew,
+        SidecarOutdated,
     ];
     let findings = view.findings().filter(|it| reasons.contains(&it.reason));
     let mut parts: Vec<Part> = found(view, findings).into_iter().collect();

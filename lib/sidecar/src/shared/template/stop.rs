@@ -14,7 +14,7 @@ use trilby_config::GoDuration;
 use crate::options::Shutdown;
 
 /// daprd goes on for so long where nobody says otherwise, in seconds: other apps' daprds remember
-/// its address for 20 (`docs/injection.md`).
+/// its address for 20 (`docs/concepts/injection.md`).
 const DELAY: u32 = 25;
 /// What daprd takes for "nobody said" (Dapr: `pkg/runtime/config.go`), in seconds.
 const GRACE: u64 = 5;

@@ -136,7 +136,7 @@ fn a_secret_is_looked_for(#[case] presence: Presence, #[case] status: &str, #[ca
 
 #[rstest]
 #[case(Known::all(), json!({"scopes": ["a", "b"]}), 2, "True", "AllFound")]
-#[case(Known::all(), json!({"scopes": ["a", "x"]}), 2, "Unknown", "AppAwaited")]
+#[case(Known::all(), json!({"scopes": ["a", "x"]}), 2, "Unknown", "WaitingForApp")]
 #[case(Known::all(), json!({"spec": {"type": "state.rediss"}}), 0, "Unknown", "SidecarStartMayFail")]
 #[case(Known::component("b", &actor_store()), actor_store(), 0, "False", "SidecarStartFails")]
 #[case(Known::component("vault", &json!({"spec": {"type": "secretstores.x"}})), vault(), 1, "True", "SecretStoreFound")]

@@ -108,7 +108,7 @@ fn refuses_a_rotation_that_would_cut_off_sidecars() {
         assert!(cluster.serves(&old, minute), "{minute}");
     }
     cluster.ask("once more");
-    assert_eq!(cluster.step(20), ["RotationRefused"]);
+    assert_eq!(cluster.step(20), ["RotationRejected"]);
     cluster.known.clear();
     cluster.ask("after a restart");
     assert_eq!(cluster.step(21)[..2], ["RootActivated", "RootPublished"]);
@@ -120,7 +120,7 @@ fn only_requests_and_age_rotate() {
     cluster.config.rotates_by_age = false;
     assert!(cluster.step(240 * DAY).is_empty());
     // It is told that it ends, and nothing else happens.
-    assert_eq!(cluster.step(310 * DAY), ["AuthorityEnds"]);
+    assert_eq!(cluster.step(310 * DAY), ["CaExpiring"]);
     assert!(cluster.step(311 * DAY).is_empty(), "once is enough");
     cluster.ask("now");
     assert_eq!(cluster.step(312 * DAY).last(), Some(&"RootPublished"));
@@ -243,7 +243,7 @@ fn leaves_the_authority_of_others_alone() {
     cluster.put(&parts);
     assert!(cluster.step(0).is_empty());
     cluster.ask("now");
-    assert_eq!(cluster.step(1), ["RotationRefused"]);
+    assert_eq!(cluster.step(1), ["RotationRejected"]);
     assert!(cluster.step(2).is_empty());
     assert_eq!(*cluster.parts(), parts, "to the byte");
 }
