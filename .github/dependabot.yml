@@ -1,5 +1,18 @@
 version: 2
 updates:
-  - {package-ecosystem: cargo, directory: /, schedule: {interval: weekly}, groups: {crates: {patterns: ["*"]}}}
-  - {package-ecosystem: docker, directory: /, schedule: {interval: weekly}}
-  - {package-ecosystem: github-actions, directory: /, schedule: {interval: weekly}}
+  - package-ecosystem: cargo
+    directory: /
+    schedule: {interval: weekly}
+    groups:
+      crates: {patterns: ["*"]}
+  # This module pins the etcd that ships with the scheduler.
+  - package-ecosystem: gomod
+    directory: /e2e/tools/dapr
+    schedule: {interval: weekly}
+    groups:
+      modules: {patterns: ["*"]}
+  - package-ecosystem: github-actions
+    directory: /
+    schedule: {interval: weekly}
+    groups:
+      actions: {patterns: ["*"]}

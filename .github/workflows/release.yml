@@ -1,68 +1,137 @@
-# Publishes a version tag: images and packages for two architectures, each built on its own, the chart, and a list
-# of every crate in them; all signed by this workflow's identity.
+# Publishes a version tag. Jobs that compile code have a read-only token. Only the `publish` job can
+# write and sign, and it compiles nothing. See docs/guides/verify-release.md.
 name: release
-on: {push: {tags: ["v*"]}}
-permissions: {contents: write, id-token: write, packages: write}
-env:
-  REGISTRY: ghcr.io/trilby-dev
-  IMAGES: operator injector sentry placement scheduler shared-instances proxy trilby testapp
+
+on:
+  push:
+    tags: ["v*"]
+
+permissions:
+  contents: read
+
+defaults:
+  run:
+    shell: bash
+
 jobs:
-  images:
+  test:
+    uses: ./.github/workflows/test.yml
+    with:
+      release: true
+
+  cli:
+    name: cli (${{ matrix.platform }})
     strategy:
       matrix:
-        include: [{arch: amd64, runner: ubuntu-24.04}, {arch: arm64, runner: ubuntu-24.04-arm}]
+        include:
+          - {platform: linux-amd64, runner: ubuntu-24.04}
+          - {platform: linux-arm64, runner: ubuntu-24.04-arm}
+          - {platform: darwin-amd64, runner: macos-15-intel}
+          - {platform: darwin-arm64, runner: macos-15}
+          - {platform: windows-amd64, runner: windows-2025}
     runs-on: ${{ matrix.runner }}
-    timeout-minutes: 60
+    timeout-minutes: 90
+    # Linux builds use the image of test.yml, which has the oldest supported glibc.
+    container: ${{ startsWith(matrix.platform, 'linux') && 'rust:1.95-bookworm@sha256:6258907abe69656e41cd992e0b705cdcfabcbbe3db374f92ed2d47121282d4a1' || '' }}
+    env:
+      PLATFORM: ${{ matrix.platform }}
+      # The Windows runner has no NASM, which aws-lc needs for its assembly code.
+      AWS_LC_SYS_PREBUILT_NASM: "1"
     steps:
-      - uses: actions/checkout@v5
-      - run: docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<< "${{ github.token }}"
-      - run: cargo xtask images --registry "$REGISTRY" --tag "${GITHUB_REF_NAME#v}-${{ matrix.arch }}" --push
-  packages:
-    strategy:
-      matrix:
-        include: [{arch: amd64, runner: ubuntu-24.04}, {arch: arm64, runner: ubuntu-24.04-arm}]
-    runs-on: ${{ matrix.runner }}
-    # For the C library of the oldest Debian that they are for.
-    container: rust:1.95-bookworm
-    timeout-minutes: 60
-    steps:
-      - uses: actions/checkout@v5
-      - uses: actions/setup-go@v6
-        with: {go-version: "1.26", cache: false}
-      - run: apt-get update && apt-get install --yes cmake
-      - run: cargo xtask packages
-      - uses: actions/upload-artifact@v4
-        with: {name: "packages-${{ matrix.arch }}", path: .cache/packages/*.deb, include-hidden-files: true}
-  publish:
-    needs: [images, packages]
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - run: cargo build --release --locked -p trilby
+      - name: Test and archive the CLI
+        run: .github/scripts/archive-cli.sh "${GITHUB_REF_NAME#v}" "$PLATFORM"
+      - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+        with:
+          name: cli-${{ matrix.platform }}
+          path: dist
+          if-no-files-found: error
+
+  sbom:
     runs-on: ubuntu-24.04
-    timeout-minutes: 30
+    timeout-minutes: 20
     steps:
-      - uses: actions/checkout@v5
-      - uses: actions/download-artifact@v4
-        with: {pattern: "packages-*", merge-multiple: true}
-      - uses: sigstore/cosign-installer@v3
-      - run: docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<< "${{ github.token }}"
-      - name: Join the architectures
-        run: |
-          for image in $IMAGES; do
-            image=$REGISTRY/$image:${GITHUB_REF_NAME#v}
-            docker buildx imagetools create --tag "$image" "$image-amd64" "$image-arm64"
-            cosign sign --yes "$image"
-          done
-      - name: Push the chart
-        run: |
-          helm package charts/dapr charts/dapr-dashboard
-          for chart in dapr-*.tgz; do helm push "$chart" "oci://$REGISTRY/charts"; done
-          dashboard=$(sed -n 's/^version: //p' charts/dapr-dashboard/Chart.yaml)
-          cosign sign --yes "$REGISTRY/charts/dapr:${GITHUB_REF_NAME#v}" "$REGISTRY/charts/dapr-dashboard:$dashboard"
-      - name: Make the release a Helm repository, for the dapr command
-        run: |
-          mkdir repository && mv dapr-*.tgz repository
-          helm repo index repository --url "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/releases/download/$GITHUB_REF_NAME"
-      - name: List the crates
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - name: List the crates of each binary
         run: |
           cargo install --locked cargo-cyclonedx@0.5.10
-          cargo cyclonedx --format json --describe binaries
-      - run: gh release create "$GITHUB_REF_NAME" --verify-tag --notes "See CHANGELOG.md." repository/* *.deb $(find . -name '*_bin.cdx.json')
-        env: {GH_TOKEN: "${{ github.token }}"}
+          cargo cyclonedx --format json --describe binaries --target all
+          mkdir dist
+          git ls-files --others -z '*_bin.cdx.json' ':!e2e' ':!xtask' |
+            xargs --null mv --target-directory dist
+      - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+        with:
+          name: sbom
+          path: dist
+          if-no-files-found: error
+
+  publish:
+    needs: [test, cli, sbom]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    permissions:
+      attestations: write # Store the provenance.
+      contents: write # Create the release.
+      id-token: write # Request signing certificates from Sigstore.
+      packages: write # Push the images, charts and signatures.
+    env:
+      REGISTRY: ghcr.io/trilby-dev
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - uses: sigstore/cosign-installer@6f9f17788090df1f26f669e9d70d6ae9567deba6 # v4.1.2
+      # Each artifact has its own directory. The steps below use only the expected directories.
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+        with:
+          path: artifacts
+      - name: Collect the release assets
+        run: |
+          mkdir dist
+          mv artifacts/tested-{amd64,arm64}/*.deb artifacts/sbom/*.cdx.json dist
+          mv artifacts/cli-{{linux,darwin}-{amd64,arm64},windows-amd64}/trilby-* dist
+          helm package charts/dapr charts/dapr-dashboard --destination dist
+          # With an index, the release is also a Helm repository, which the Dapr CLI requires.
+          helm repo index dist \
+            --url "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/releases/download/$GITHUB_REF_NAME"
+      - name: Log in to the registry
+        env:
+          TOKEN: ${{ github.token }}
+        run: docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
+      - name: Refuse to overwrite the console's chart, which has its own version
+        run: |
+          version=$(helm show chart charts/dapr-dashboard | sed -n 's/^version: //p')
+          if helm show chart "oci://$REGISTRY/charts/dapr-dashboard" --version "$version"; then
+            echo "dapr-dashboard $version is already published; raise its version" >&2
+            exit 1
+          fi
+      - name: Push the images and charts
+        run: |
+          .github/scripts/push-images.sh artifacts/tested-{amd64/images-amd64,arm64/images-arm64}.tar \
+            >dist/DIGESTS
+          for chart in dist/*.tgz; do
+            name=$(helm show chart "$chart" | sed -n 's/^name: //p')
+            helm push "$chart" "oci://$REGISTRY/charts" 2>&1 | tee pushed
+            digest=$(grep --only-matching 'sha256:[0-9a-f]*' pushed)
+            echo "$REGISTRY/charts/$name@$digest" >>dist/DIGESTS
+          done
+      - name: Sign the digests and checksums
+        working-directory: dist
+        run: |
+          xargs cosign sign --yes <DIGESTS
+          sha256sum -- * >../SHA256SUMS
+          mv ../SHA256SUMS .
+          cosign sign-blob --yes --bundle SHA256SUMS.sigstore.json SHA256SUMS
+          sed -E 's/(.*)@sha256:(.*)/\2  \1/' DIGESTS | cat SHA256SUMS - >../subjects
+      - uses: actions/attest@1e69f48acb82d1966a394da916b4c1698aa569d6 # v4.2.2
+        with:
+          subject-checksums: subjects
+      - name: Create the release
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: gh release create "$GITHUB_REF_NAME" --verify-tag --notes "See CHANGELOG.md." dist/*

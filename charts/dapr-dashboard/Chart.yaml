@@ -1,10 +1,12 @@
 apiVersion: v2
-# The name is a contract: `dapr init -k` installs a chart of this name, and `dapr dashboard -k` looks for pods of it.
+# Do not change this name. `dapr init -k` installs the chart with this name, and `dapr dashboard -k`
+# looks for pods with this name.
 name: dapr-dashboard
-description: The console of Trilby, in the place of Dapr's dashboard
+description: The Trilby web console, a replacement for the Dapr dashboard
 type: application
-# A plain version: that command takes the newest one that is no pre-release.
+# The version has no pre-release suffix, because `dapr init -k` skips pre-releases when it picks the
+# newest chart.
 version: 1.0.0
-# Tag of the image.
+# Default tag of the console image.
 appVersion: 1.18.2-trilby.2
 keywords: [dapr, trilby, dashboard]

@@ -1,84 +1,116 @@
-# `dapr init -k` also gives this chart the values that are meant for the control plane's, so unknown ones are passed over.
+# Default values of the console chart. Unknown values are ignored, because `dapr init -k` also
+# passes the values of the control plane chart to this chart.
 
 image:
+  # Registry of the console image. `global.registry` overrides it if set.
   registry: ghcr.io/trilby-dev
+  # Name of the console image in the registry.
   name: trilby
-  # That of this chart's release if empty. `global.tag` is that of Dapr's old dashboard, and is not used
+  # Tag of the console image. If empty, the chart's `appVersion` is used. `global.tag` is ignored,
+  # because it refers to Dapr's former dashboard.
   tag: ""
+  # Image pull policy of the console container: `Always`, `IfNotPresent` or `Never`.
   pullPolicy: IfNotPresent
+# Secrets for pulling the console image, as a list of `{name: ...}` objects.
 imagePullSecrets: []
 
-# How pages call the cluster
+# Name of this cluster as shown in the console.
 clusterName: cluster
 
 logs:
-  # Show what apps write. Whoever may forward a port in this namespace can then read the logs of all apps
+  # Show the logs of apps in the console. Any user who can forward a port in the release namespace
+  # can then read the logs of all apps.
   enabled: false
 
 portForward:
-  # Serve the pages without a login on the pod's loopback, for `dapr dashboard -k` and `kubectl port-forward`.
-  # Any user who can forward a port in this namespace then sees all namespaces. false requires login.tlsSecret.
+  # Serve the console without a login on the pod's loopback interface, for `dapr dashboard -k` and
+  # `kubectl port-forward`. Any user who can forward a port in the release namespace can then see
+  # all namespaces. Setting this to false requires `login.tlsSecret`.
   enabled: true
 
 login:
-  # Name of a Secret with tls.crt and tls.key. With it the pages are also at Service dapr-dashboard, port 443, for people who
-  # log in by a token of Kubernetes; each sees what Kubernetes lets them see
+  # Name of a TLS Secret with the keys `tls.crt` and `tls.key`. If set, the console is also served
+  # on port 443 of the `dapr-dashboard` Service. Users log in there with a Kubernetes token, and see
+  # only the resources that Kubernetes RBAC lets them read.
   tlsSecret: ""
-  # Single sign-on there. Needs tlsSecret
+  # Single sign-on to the console with OpenID Connect (OIDC). Requires `login.tlsSecret`.
   oidc:
-    # Such as https://id.example.com/realms/staff
+    # Issuer URL of the OIDC provider, such as `https://id.example.com/realms/staff`.
     issuerUrl: ""
+    # Client ID of the console at the OIDC provider.
     clientId: ""
-    # Name of a Secret with the key client-secret, and ca.crt if the provider has a private CA
+    # Name of a Secret whose `client-secret` key holds the OIDC client secret. Add a `ca.crt` key if
+    # the provider uses a private CA.
     secret: ""
-    # https://<ingress.host><ingress.path>/oidc-callback if empty
+    # URL that the OIDC provider redirects users to after login. If empty,
+    # `https://<ingress.host><ingress.path>/oidc-callback` is used.
     redirectUrl: ""
-    # Some providers name groups only if that scope is added
+    # Space-separated OIDC scopes to request. Some providers return a user's groups only if you add
+    # the `groups` scope.
     scopes: openid email
+    # ID token claim that holds the user name.
     usernameClaim: email
+    # ID token claim that holds the user's groups.
     groupsClaim: groups
-    # Stands before the names of users and groups in RoleBindings
+    # Prefix added to OIDC user and group names. RoleBindings must use the prefixed names.
     prefix: "oidc:"
 
-# The same for browsers outside of the cluster. Needs login.tlsSecret
+# Ingress that exposes the console to browsers outside the cluster. Requires `login.tlsSecret`.
 ingress:
-  # Host name, such as dapr.example.com. No Ingress is created if it is empty.
-  # Use a dedicated host: scripts of other apps on the same host can read the pages of a logged-in user.
+  # Host name of the Ingress, such as `dapr.example.com`. If empty, no Ingress is created. Use a
+  # dedicated host, because scripts of other apps on the same host can read the pages of a logged-in
+  # user.
   host: ""
-  # The pages are below it
+  # URL path prefix under which the console is served.
   path: /
+  # IngressClass of the Ingress. If empty, the cluster's default class is used.
   className: ""
-  # The pages speak HTTPS. Some controllers have to be told, such as nginx by nginx.ingress.kubernetes.io/backend-protocol: HTTPS
+  # Annotations for the Ingress. The console serves HTTPS, which some ingress controllers must be
+  # configured for. For nginx, set `nginx.ingress.kubernetes.io/backend-protocol: HTTPS`.
   annotations: {}
-  # Name of a Secret with the certificate of the host. Required unless tlsTerminatedElsewhere is true.
+  # Name of a Secret with the TLS certificate for `ingress.host`. Required unless
+  # `ingress.tlsTerminatedElsewhere` is true.
   tlsSecret: ""
-  # Set to true if a load balancer or the default certificate of the ingress controller provides TLS.
+  # Set to true if a load balancer or the default certificate of the ingress controller provides TLS
+  # for `ingress.host`.
   tlsTerminatedElsewhere: false
 
-# Several clusters on one page: the others send a report every minute to one console
+# Multi-cluster view. The console in each cluster sends a report every minute to one central
+# console, which shows all clusters on one page.
 reports:
-  # In those that send: the https:// URL at which people log in to that console
+  # Login URL (`https://...`) of the central console. Set it in each cluster that sends reports.
   url: ""
-  # And the name of a Secret with the key token, and ca.crt if that console has a private CA
+  # Name of a Secret whose `token` key authenticates this cluster to the central console. Add a
+  # `ca.crt` key if the central console uses a private CA. Set it in each cluster that sends
+  # reports.
   secret: ""
-  # In the one that shows all: name of a Secret with a key for each cluster, whose value is its token. Needs login.tlsSecret
+  # Name of a Secret that has one key per reporting cluster, with that cluster's token as the value.
+  # Set it only for the central console. Requires `login.tlsSecret`.
   acceptSecret: ""
 
 networkPolicy:
-  # Create a NetworkPolicy that denies all inbound traffic except from the peers below. Outbound traffic is not restricted.
+  # Create a NetworkPolicy that denies inbound traffic to the console, except from the `login` and
+  # `monitoring` peers. Outbound traffic is not restricted.
   enabled: false
-  # Peers that can reach the login port (8443), such as the ingress controller. An empty list allows none.
+  # NetworkPolicy peers that can reach the console's login port (8443), such as the ingress
+  # controller. An empty list allows none.
   login:
     - namespaceSelector: {}
-  # Peers that can read the metrics (9090), which name the findings of all namespaces. An empty list allows none.
+  # NetworkPolicy peers that can read the console's metrics (port 9090). The metrics reveal the
+  # findings of all namespaces. An empty list allows none.
   monitoring: []
 
 resources:
   requests:
+    # CPU request of the console container.
     cpu: 10m
+    # Memory request of the console container.
     memory: 32Mi
   limits:
-    # 5,000 apps take about 60 MiB. The rest is headroom for pages that are built from the responses of pods.
+    # Memory limit of the console container. A cluster with 5,000 apps needs about 60 MiB. The rest
+    # is headroom for pages that are built from the responses of pods.
     memory: 1Gi
+# Node selector for the console pod.
 nodeSelector: {}
+# Tolerations for the console pod.
 tolerations: []

@@ -1,10 +1,11 @@
 apiVersion: v2
-# The name is a contract: the dapr CLI finds and upgrades its release by it.
+# Do not change this name. The dapr CLI uses it to find and upgrade the release.
 name: dapr
 description: Trilby, a control plane for Dapr on Kubernetes that works with unmodified sidecars
 type: application
-# Chart version and image tag are the same: the compatible Dapr runtime version, and a suffix of ours. The dapr CLI reads the
-# version from the operator's image and fetches the chart of that version; Dapr's own repository must not have one.
+# The chart version equals the image tag: the compatible Dapr runtime version plus a Trilby suffix.
+# The dapr CLI reads the version from the operator's image and downloads the chart with that
+# version, so the version must not exist in Dapr's chart repository.
 version: 1.18.2-trilby.2
 appVersion: 1.18.2-trilby.2
 keywords: [dapr, trilby, sidecar, microservices]

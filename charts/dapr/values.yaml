@@ -1,444 +1,808 @@
-# Every value of the chart with its default. Subchart values live under the subchart's name.
-# values.schema.json refuses unknown names and wrong types.
+# Default values of the chart. The values of each subchart are under the subchart's name.
+# values.schema.json rejects unknown keys and wrong types. docs/reference/values.md is generated
+# from the comments in this file.
 
+# Values that apply to all control plane services.
 global:
-  # An image name without a slash becomes registry/name:tag; one with a slash is used as it stands.
+  # Registry of the control plane images. An image name without a slash expands to
+  # `registry/name:tag`. An image name that contains a slash is used unchanged.
   registry: ghcr.io/trilby-dev
-  # Also the label app.kubernetes.io/version of every object. The dapr CLI reads the control plane's version from it.
+  # Tag of the control plane images. It also sets the `app.kubernetes.io/version` label on every
+  # object. The `dapr` CLI reads the control plane version from this tag.
   tag: 1.18.2-trilby.2
+  # Image pull policy of the control plane containers: `Always`, `IfNotPresent` or `Never`.
   imagePullPolicy: IfNotPresent
-  # A string, a list of strings, or a list of {name: ...}.
+  # Secrets for pulling the control plane images: one name, a list of names, or a list of
+  # `{name: ...}` objects.
   imagePullSecrets: ""
 
-  # The cluster's DNS suffix, with its leading dot: of sentry's address and of the addresses that sidecars are given.
+  # DNS suffix of the cluster, including the leading dot. It is used in sentry's address and in the
+  # control plane addresses that sidecars receive.
   dnsSuffix: .cluster.local
+  # Write control plane logs as JSON instead of text.
   logAsJson: false
 
-  # For all pods of the control plane; each service can add its own (nodeSelector, tolerations, priorityClassName).
+  # Node selector for all control plane pods. It is merged with the `nodeSelector` of each service.
   nodeSelector: {}
+  # Tolerations for all control plane pods. The `tolerations` of each service are appended to them.
   tolerations: []
-  # system-cluster-critical or system-node-critical also makes the ResourceQuota that some clusters demand for them.
+  # PriorityClass of all control plane pods, unless a service sets its own `priorityClassName`. With
+  # `system-cluster-critical` or `system-node-critical`, the chart also creates the ResourceQuota
+  # that some clusters require for these classes.
   priorityClassName: ""
-  # Required node affinity on kubernetes.io/os and, if set, kubernetes.io/arch.
+  # Operating system of the nodes that run the control plane, set as a required node affinity on
+  # `kubernetes.io/os`. Only `linux` is supported.
   daprControlPlaneOs: linux
+  # CPU architecture of the nodes that run the control plane, such as `amd64`, set as a required
+  # node affinity on `kubernetes.io/arch`. If empty, any architecture is allowed.
   daprControlPlaneArch: ""
 
-  # Every container runs with a read-only root, without capabilities and without privilege escalation.
+  # Seccomp profile type of the control plane containers: `RuntimeDefault`, `Unconfined`, or empty
+  # to set none. The containers always run with a read-only root filesystem, no capabilities and no
+  # privilege escalation.
   seccompProfile: RuntimeDefault
-  # "" leaves the choice to the platform (OpenShift assigns its own range; there also dapr_placement.fsGroup=null).
+  # User ID of the control plane containers. Set it to `""` to let the platform assign one, as
+  # OpenShift does. On OpenShift, also set `dapr_placement.fsGroup` and
+  # `dapr_scheduler.securityContext.fsGroup` to `null`.
   runAsUser: 65532
+  # Group ID of the control plane containers. Set it to `""` to let the platform assign one, as
+  # OpenShift does.
   runAsGroup: 65532
 
-  # Services: SingleStack, PreferDualStack, RequireDualStack; empty is the cluster's default.
+  # IP family policy of the control plane Services: `SingleStack`, `PreferDualStack` or
+  # `RequireDualStack`. If empty, the cluster default applies.
   ipFamilyPolicy: ""
+  # IP families of the control plane Services, such as `[IPv6, IPv4]`. If empty, the cluster default
+  # applies.
   ipFamilies: []
 
-  # Added to pods (never to selectors).
+  # Extra labels for the control plane pods. They are never added to selectors.
   labels: {}
-  # Labels of every object; values are evaluated as templates in the subchart's scope.
+  # Labels for every object that the chart creates. Each label value is evaluated as a Helm template
+  # in the scope of the subchart that creates the object.
   k8sLabels:
+    # Application name label. The default is the name of the Helm release.
     app.kubernetes.io/name: "{{ .Release.Name }}"
+    # Version label. The default is the tag of the control plane images.
     app.kubernetes.io/version: "{{ .Values.global.tag }}"
+    # Label that marks the objects as part of Dapr.
     app.kubernetes.io/part-of: dapr
+    # Label that names the tool that manages the objects.
     app.kubernetes.io/managed-by: "{{ .Release.Service }}"
+    # Component label. The default is the `component` value of each subchart.
     app.kubernetes.io/component: "{{ .Values.component }}"
 
-  # A name for a control plane beside another one, in a namespace of its own. It serves namespaces with the label
-  # trilby.dev/revision of this name; the one without a revision serves those without the label (docs/guides/revisions.md).
+  # Revision name, for running a second control plane in a separate namespace. A control plane with
+  # a revision serves the namespaces whose `trilby.dev/revision` label has this value. The control
+  # plane without a revision serves the namespaces that lack the label. See
+  # docs/guides/revisions.md.
   revision: ""
 
   rbac:
-    # Roles in the release namespace instead of ClusterRoles where Kubernetes allows it; see the README for the limits.
+    # Use Roles in the release namespace instead of ClusterRoles wherever Kubernetes allows it. The
+    # control plane then serves only that namespace. The chart's README lists the limitations.
     namespaced: false
 
   networkPolicy:
-    # Creates an ingress NetworkPolicy for each control plane service (docs/guides/install.md#network-policies). The lists below contain NetworkPolicy peers.
+    # Create an ingress NetworkPolicy for each control plane service. See
+    # docs/guides/install.md#network-policies.
     enabled: false
-    # Peers that may connect to the gRPC ports of the operator, sentry, placement and the scheduler. The default is all pods in the cluster.
+    # NetworkPolicy peers that may connect to the gRPC ports of the operator, sentry, placement and
+    # the scheduler. The default allows all pods in the cluster.
     sidecars: [{namespaceSelector: {}}]
-    # Source addresses of the Kubernetes API server, such as [{ipBlock: {cidr: 10.0.0.0/28}}]. If empty, the webhook ports accept all sources.
+    # NetworkPolicy peers that match the source addresses of the Kubernetes API server, such as
+    # `[{ipBlock: {cidr: 10.0.0.0/28}}]`. If empty, the webhook ports accept all sources.
     apiServer: []
-    # Peers that may read metrics, in addition to the console and the API server.
+    # NetworkPolicy peers that may read the control plane's metrics, in addition to the console and
+    # the API server.
     monitoring: []
 
   ha:
-    # Operator, sentry and injector with replicaCount pods, spread and with disruption budgets.
+    # Run the control plane in high availability (HA) mode, with pod anti-affinity and
+    # PodDisruptionBudgets. Each Deployment gets `global.ha.replicaCount` replicas, and placement
+    # defaults to three.
     enabled: false
+    # Number of replicas in HA mode for the operator, sentry, the injector and the shared instances
+    # controller. It overrides the `replicaCount` of these services.
     replicaCount: 3
+    # Node label that pod anti-affinity uses to spread the replicas of a service.
     topologyKey: topology.kubernetes.io/zone
+    # Type of pod anti-affinity between the replicas of a service:
+    # `preferredDuringSchedulingIgnoredDuringExecution` or
+    # `requiredDuringSchedulingIgnoredDuringExecution`.
     podAntiAffinityPolicy: preferredDuringSchedulingIgnoredDuringExecution
     disruption:
-      # Used instead of maximumUnavailable when set.
+      # Sets `minAvailable` in each PodDisruptionBudget, as a number of pods or a percentage. If
+      # set, `maximumUnavailable` is ignored.
       minimumAvailable: ""
+      # Sets `maxUnavailable` in each PodDisruptionBudget, as a number of pods or a percentage.
       maximumUnavailable: 25%
 
   prometheus:
-    # The port of metrics, and the annotations by which Prometheus finds it.
+    # Serve Prometheus metrics from each control plane service, and add the `prometheus.io` scrape
+    # annotations to its pods and Services.
     enabled: true
+    # Port on which each control plane service serves metrics.
     port: 9090
-    # PodMonitors (of the Prometheus operator) for all services and for shared instances; the labels by which Prometheus finds it. Alerts are per service.
+    # Create Prometheus Operator PodMonitors for the control plane and for shared instances. Set
+    # `labels` to match the PodMonitor selector of your Prometheus, and `interval` to override its
+    # scrape interval. Alerts are enabled separately, with the `alerts` value of each service.
     podMonitor: {enabled: false, labels: {}, interval: ""}
   grafana:
-    # A ConfigMap with a board for each service; the labels by which Grafana's sidecar finds them.
+    # Create one ConfigMap for each of the chart's Grafana dashboards. Set `labels` to the labels
+    # that Grafana's dashboard sidecar watches.
     dashboards: {enabled: false, labels: {grafana_dashboard: "1"}}
 
   mtls:
-    # mTLS between sidecars. The control plane itself always uses TLS.
+    # Use mutual TLS (mTLS) between sidecars. The control plane always uses TLS, regardless of this
+    # value.
     enabled: true
+    # Lifetime of the workload certificates that sentry issues.
     workloadCertTTL: 24h
+    # Clock difference between hosts that the validity period of certificates allows for.
     allowedClockSkew: 15m
+    # SPIFFE trust domain of the control plane.
     controlPlaneTrustDomain: cluster.local
-    # Mounts the bound token with which a service proves itself to sentry.
+    # Mount the projected service account token that control plane services use to authenticate to
+    # sentry.
     mountSentryVolume: true
-    # Empty: the Service dapr-sentry of the release namespace.
+    # Address of sentry, as `host:port`. If empty, the `dapr-sentry` Service in the release
+    # namespace is used.
     sentryAddress: ""
 
   actors:
+    # Enable actors. If false, placement is not installed and sidecars get no actor service address.
     enabled: true
+    # Name of the service that sidecars use for actor placement. With any name other than
+    # `placement`, the chart does not install placement and requires `global.actors.serviceAddress`.
     serviceName: placement
-    # name:port, needed when serviceName is not placement.
+    # Actor placement Service in the release namespace, as `name:port`. Required if
+    # `global.actors.serviceName` is not `placement`.
     serviceAddress: ""
   reminders:
+    # Name of a custom service that sidecars use for actor reminders. If empty, sidecars use their
+    # default.
     serviceName: ""
-    # name:port, needed with serviceName.
+    # Custom reminders Service in the release namespace, as `name:port`. Required if
+    # `global.reminders.serviceName` is set.
     serviceAddress: ""
   scheduler:
-    # Without it there are no jobs, reminders and workflows.
+    # Install the scheduler. Jobs, actor reminders and workflows do not work without it.
     enabled: true
-    # Dapr 1.19 can move placement into its scheduler. Here it is a service of its own: true is refused.
+    # Dapr 1.19 uses this value to serve placement from its scheduler. Trilby runs placement as a
+    # separate service, so the chart rejects `enabled: true`.
     placement: {enabled: false}
 
   sharedInstances:
-    # Runs one daprd for all pods of an app where trilby.dev/mode asks for it (docs/concepts/shared-instances.md, dapr_shared). While it is off such pods are refused.
-    # It needs wide rights: who may use its account may run pods in every namespace.
+    # Enable shared instances, where the pods of an app share daprd instead of each running a
+    # sidecar. Apps opt in with the `trilby.dev/mode` annotation. If false, pods that request a
+    # shared mode are rejected. The controller needs broad permissions: any user who can use its
+    # service account can run pods in every namespace. See `dapr_shared` and
+    # docs/concepts/shared-instances.md.
     enabled: false
-    # trilby.dev/mode where neither a pod nor its namespace says: sidecar, shared-deployment or shared-daemonset.
+    # Mode to use if neither a pod nor its namespace has the `trilby.dev/mode` annotation:
+    # `sidecar`, `shared-deployment` or `shared-daemonset`.
     defaultMode: sidecar
 
-  # Names of the files in the issuer's Secret, for example tls.crt and tls.key: ca, cert, key.
+  # Keys of the `dapr-trust-bundle` Secret from which sentry reads the root certificates (`ca`), the
+  # issuer certificate (`cert`) and the issuer key (`key`). For cert-manager, use
+  # `{ca: ca.crt, cert: tls.crt, key: tls.key}`.
   issuerFilenames: {}
 
   argoRolloutServiceReconciler:
+    # Let the operator create Dapr Services for Argo Rollouts, in addition to Deployments and
+    # StatefulSets.
     enabled: false
   operator:
+    # Let the operator's watchdog label pods that have a sidecar, so that it does not check them
+    # again. This grants the operator permission to patch pods.
     watchdogCanPatchPodLabels: false
 
-  # Each keyed by service: sentry, placement, operator, injector, scheduler, sharedInstances.
+  # Extra volumes for the control plane pods, as one list per service. The keys are `sentry`,
+  # `placement`, `operator`, `injector`, `scheduler` and `sharedInstances`.
   extraVolumes: {}
+  # Extra volume mounts for the main container of the control plane pods, as one list per service.
+  # The keys are `sentry`, `placement`, `operator`, `injector`, `scheduler` and `sharedInstances`.
   extraVolumeMounts: {}
-  # Rendered after the service's own container.
+  # Extra containers for the control plane pods, as one list per service. They are placed after the
+  # main container. The keys are `sentry`, `placement`, `operator`, `injector`, `scheduler` and
+  # `sharedInstances`.
   extraContainers: {}
+  # Init containers for the control plane pods, as one list per service. The keys are `sentry`,
+  # `placement`, `operator`, `injector`, `scheduler` and `sharedInstances`.
   initContainers: {}
 
+# Service accounts and RBAC permissions of the control plane.
 dapr_rbac:
+  # Value of the `app.kubernetes.io/component` label on the RBAC objects.
   component: rbac
-  # Lets the default service account of one namespace read every Secret there, for apps that use the kubernetes secret store.
-  # On in Dapr's chart; off here, since it is a right that few need.
   secretReader:
+    # Allow the `default` service account of one namespace to read every Secret in that namespace,
+    # for apps that use the `kubernetes` secret store. Dapr's chart enables this by default. This
+    # chart does not, because few apps need the permission.
     enabled: false
+    # Namespace whose `default` service account may read Secrets if `dapr_rbac.secretReader.enabled`
+    # is true.
     namespace: default
-  # A ValidatingAdmissionPolicy that lets the injector and the operator change only the caBundle of their webhooks. Requires Kubernetes 1.30; omitted on older clusters.
+  # Create a ValidatingAdmissionPolicy that lets the injector and the operator change only the
+  # `caBundle` of their webhooks. The policy requires Kubernetes 1.30 and is omitted on older
+  # clusters.
   webhookPolicy: {enabled: true}
   serviceAccount:
+    # Annotations for the injector's service account.
     injector: {annotations: {}}
+    # Annotations for the operator's service account.
     operator: {annotations: {}}
+    # Annotations for placement's service account.
     placement: {annotations: {}}
+    # Annotations for the scheduler's service account.
     scheduler: {annotations: {}}
+    # Annotations for sentry's service account.
     sentry: {annotations: {}}
+    # Annotations for the service account of the shared instances controller.
     sharedInstances: {annotations: {}}
 
+# The Configuration resource that holds the control plane's mTLS settings.
 dapr_config:
+  # Value of the `app.kubernetes.io/component` label on the default Configuration, the PodMonitors
+  # and the dashboard ConfigMaps.
   component: config
+  # Create the default Configuration from the `global.mtls` values.
   dapr_config_chart_included: true
+  # Name of the default Configuration that the chart creates. The control plane services read the
+  # Configuration named `daprsystem`, regardless of this value.
   dapr_default_system_config_name: daprsystem
 
+# Sentry is the certificate authority (CA) that issues certificates to sidecars and control plane
+# services. See docs/concepts/certificates.md.
 dapr_sentry:
+  # Value of the `app.kubernetes.io/component` label on sentry's objects.
   component: sentry
+  # Log level of sentry: `debug`, `info`, `warn`, `error` or `fatal`.
   logLevel: info
+  # Image of sentry. A name without a slash uses `global.registry` and `global.tag`.
   image: {name: sentry}
+  # Number of sentry replicas. In HA mode, `global.ha.replicaCount` applies instead.
   replicaCount: 1
+  # Environment that sentry runs in (`--mode`): `kubernetes` or `standalone`.
   mode: kubernetes
+  # Ports of sentry's gRPC API. `port` is the Service port, and `targetPort` is the port that sentry
+  # listens on.
   ports: {protocol: TCP, port: 443, targetPort: 50001}
+  # Your own CA for sentry, in PEM format. Set all three of `issuer.certPEM`, `issuer.keyPEM` and
+  # `root.certPEM`, or none. If none is set, sentry generates a CA. Helm stores these values,
+  # including the key, in its release Secret.
   tls:
-    # PEM texts, all three or none. With none sentry makes a bundle of its own. They stay in Helm's release Secret.
+    # Certificate chain (`certPEM`) and private key (`keyPEM`) of the issuer that sentry signs with,
+    # in PEM format.
     issuer: {certPEM: "", keyPEM: ""}
+    # Root certificates that sidecars and the control plane trust, in PEM format.
     root: {certPEM: ""}
   rotation:
-    # Whether authorities that sentry made follow each other by age.
+    # Rotate the CA automatically when it reaches the age in `dapr_sentry.rotation.interval`. Sentry
+    # rotates only a generated CA, never one that you supply.
     enabled: true
-    # How long a root lives, and how long an authority signs before the next takes over; at most half of that.
+    # Lifetime of each root certificate that sentry generates.
     rootLifetime: 8760h
+    # Age at which sentry replaces the signing CA with a new one. It can be at most half of
+    # `dapr_sentry.rotation.rootLifetime`.
     interval: 2920h
-    # Whether sentry may restart workloads whose sidecars know no root that lasts, where the namespace says when: trilby.dev/restart-window.
+    # Allow sentry to restart workloads whose sidecars trust only root certificates that expire
+    # soon. Restarts happen only during the time window in the namespace's
+    # `trilby.dev/restart-window` annotation.
     restarts: false
-  # A PrometheusRule (of the Prometheus operator) that warns before certificates end; the labels by which Prometheus finds it.
+  # Create a PrometheusRule (Prometheus Operator) that alerts when certificates are about to expire
+  # or signing fails. Set `labels` to match the rule selector of your Prometheus.
   alerts: {enabled: false, labels: {}}
   jwt:
+    # Issue JWT SVIDs (SPIFFE identity tokens) in addition to X.509 certificates.
     enabled: false
+    # Absolute path of the JWT signing key in the sentry container. A relative path is ignored.
     keyFilename: ""
+    # Absolute path of the JSON Web Key Set (JWKS) that sentry publishes. A relative path is
+    # ignored.
     jwksFilename: ""
+    # Issuer (`iss`) claim of the JWTs that sentry issues.
     issuer: ""
+    # Algorithm that sentry signs JWTs with. If empty, `RS256` is used.
     signingAlgorithm: ""
+    # Key ID (`kid`) of the JWTs that sentry issues.
     keyID: ""
   oidc:
+    # Serve the OpenID Connect (OIDC) discovery endpoints from sentry. Requires
+    # `dapr_sentry.jwt.enabled`.
     enabled: false
-    # The Service's port; the process listens on 9080.
+    # Service port of sentry's OIDC server. The container always listens on port 9080.
     server: {port: 9080}
+    # URL of the JSON Web Key Set to advertise in OIDC discovery. Set it if a server other than
+    # sentry publishes the key set.
     jwksURI: ""
+    # Path prefix of sentry's OIDC endpoints. It must start with a slash.
     pathPrefix: ""
+    # Host names that sentry's OIDC server accepts in requests. If empty, all host names are
+    # accepted.
     allowedHosts: []
+    # TLS settings of sentry's OIDC server. `certFile` and `keyFile` are the paths of the
+    # certificate and its private key in the sentry container.
     tls: {enabled: true, certFile: "", keyFile: ""}
-  # Appended last.
+  # Extra command-line arguments for sentry, appended after the arguments that the chart sets.
   extraArgs: []
+  # Extra environment variables for the sentry container, as a map of names to values.
   extraEnvVars: {}
-  # Suggested: requests {cpu: 100m, memory: 16Mi}, limits {memory: 64Mi}.
+  # Resource requests and limits of the sentry container. Suggested: requests
+  # `{cpu: 100m, memory: 16Mi}`, limits `{memory: 64Mi}`.
   resources: {}
+  # Require the sentry container to run as a non-root user.
   runAsNonRoot: true
+  # Annotations for the pod template of sentry's Deployment.
   deploymentAnnotations: {}
+  # Type and annotations of the `dapr-sentry` Service.
   service: {type: ClusterIP, annotations: {}}
+  # Timing and thresholds of sentry's liveness probe.
   livenessProbe: {initialDelaySeconds: 10, periodSeconds: 5, failureThreshold: 3}
+  # Timing and thresholds of sentry's readiness probe.
   readinessProbe: {initialDelaySeconds: 1, periodSeconds: 1, failureThreshold: 3}
+  # Node selector for the sentry pods, merged with `global.nodeSelector`.
   nodeSelector: {}
+  # Tolerations for the sentry pods, in addition to `global.tolerations`.
   tolerations: []
+  # PriorityClass of the sentry pods. If empty, `global.priorityClassName` applies.
   priorityClassName: ""
-  # Replaces the computed affinity.
+  # Affinity of the sentry pods. If set, it replaces the chart's default node affinity and pod
+  # anti-affinity.
   affinity: {}
+  # Topology spread constraints for the sentry pods.
   topologySpreadConstraints: []
 
+# The operator serves Dapr resources, such as Components, to sidecars, and manages the Dapr Services
+# of apps.
 dapr_operator:
+  # Value of the `app.kubernetes.io/component` label on the operator's objects.
   component: operator
+  # Log level of the operator: `debug`, `info`, `warn`, `error` or `fatal`.
   logLevel: info
+  # Image of the operator. A name without a slash uses `global.registry` and `global.tag`.
   image: {name: operator}
+  # Number of operator replicas. In HA mode, `global.ha.replicaCount` applies instead.
   replicaCount: 1
-  # How often annotated pods without a sidecar are evicted, so that their replacements get one: "0" (never), once, or a duration. An Event tells of them in any case.
+  # Interval at which the operator evicts annotated pods that have no sidecar, so that their
+  # replacements get one: a duration, `once`, or `"0"` for never. The operator reports such pods in
+  # an Event even if it does not evict them.
   watchInterval: "0"
+  # Maximum number of pods without a sidecar that the operator evicts per minute. 0 or less means no
+  # limit.
   maxPodRestartsPerMinute: 20
-  # Restricts every watch to one namespace; with global.rbac.namespaced the release namespace is the default.
+  # Restrict the operator to this namespace. If empty, the operator watches all namespaces, or only
+  # the release namespace if `global.rbac.namespaced` is true.
   watchNamespace: ""
+  # Let the operator create and update the Dapr Service of each annotated workload.
   serviceReconciler: {enabled: true}
-  # Conditions on resources, and Events when they change for the worse; Events about mistakes in pod templates, and pods without a sidecar.
+  # Let the operator set status conditions on Dapr resources and publish an Event when a condition
+  # gets worse. This also enables Events about mistakes in pod templates and about pods without a
+  # sidecar.
   resourceStatus: {enabled: true}
-  # A warning, or a refusal where daprd would fail to start, when a resource is written. Never in the way while the operator is away.
+  # Validate Dapr resources with an admission webhook when they are created or updated. The webhook
+  # rejects a resource that would keep daprd from starting, and returns warnings for other problems.
+  # Writes are not blocked while the operator is unavailable.
   resourceValidation: {enabled: true}
-  # Brings the definitions of Dapr's kinds up to this release; Helm itself only ever creates them.
+  # Let the operator upgrade the CRDs to the versions in this release. Helm creates CRDs but never
+  # upgrades them.
   crdUpdates: {enabled: true}
-  # A PrometheusRule (of the Prometheus operator) that warns when a Service is fought over; the labels by which Prometheus finds it.
+  # Create a PrometheusRule (Prometheus Operator) that alerts when the operator and another
+  # controller keep overwriting the same Service. Set `labels` to match the rule selector of your
+  # Prometheus.
   alerts: {enabled: false, labels: {}}
+  # Ports of the operator's gRPC API. `port` is the Service port, and `targetPort` is the port that
+  # the operator listens on.
   ports: {protocol: TCP, port: 443, targetPort: 6500}
+  # Type and annotations of the `dapr-api` Service, which exposes the operator's API to sidecars.
   apiService: {type: ClusterIP, annotations: {}}
+  # Type and annotations of the `dapr-webhook` Service, which exposes the operator's webhooks to the
+  # Kubernetes API server.
   webhookService: {type: ClusterIP, annotations: {}}
+  # Extra environment variables for the operator container, as a map of names to values.
   extraEnvVars: {}
-  # Suggested: requests {cpu: 100m, memory: 32Mi}, limits {memory: 256Mi}; memory grows with pods and resources.
+  # Resource requests and limits of the operator container. Suggested: requests
+  # `{cpu: 100m, memory: 32Mi}`, limits `{memory: 256Mi}`. Memory use grows with the number of pods
+  # and Dapr resources.
   resources: {}
+  # Require the operator container to run as a non-root user.
   runAsNonRoot: true
+  # Annotations for the pod template of the operator's Deployment.
   deploymentAnnotations: {}
+  # Timing and thresholds of the operator's liveness probe.
   livenessProbe: {initialDelaySeconds: 10, periodSeconds: 5, failureThreshold: 3}
+  # Timing and thresholds of the operator's readiness probe.
   readinessProbe: {initialDelaySeconds: 1, periodSeconds: 1, failureThreshold: 3}
+  # Node selector for the operator pods, merged with `global.nodeSelector`.
   nodeSelector: {}
+  # Tolerations for the operator pods, in addition to `global.tolerations`.
   tolerations: []
+  # PriorityClass of the operator pods. If empty, `global.priorityClassName` applies.
   priorityClassName: ""
+  # Affinity of the operator pods. If set, it replaces the chart's default node affinity and pod
+  # anti-affinity.
   affinity: {}
+  # Topology spread constraints for the operator pods.
   topologySpreadConstraints: []
 
-# Of global.sharedInstances.enabled.
+# The shared instances controller runs daprd instances that all pods of an app share. It is
+# installed only if `global.sharedInstances.enabled` is true.
 dapr_shared:
+  # Value of the `app.kubernetes.io/component` label on the shared instances controller's objects.
   component: shared-instances
+  # Log level of the shared instances controller: `debug`, `info`, `warn`, `error` or `fatal`.
   logLevel: info
+  # Image of the shared instances controller. A name without a slash uses `global.registry` and
+  # `global.tag`.
   image: {name: shared-instances}
-  # What stands between a shared daprd, the apps that call it, and the app that it calls.
+  # Image of the proxy that runs next to each shared daprd and forwards traffic between daprd and
+  # the app's pods. A name without a slash uses `global.registry` and `global.tag`.
   proxyImage: {name: proxy}
   networkPolicy:
-    # A NetworkPolicy for each instance: its API is for the pods that use it, and the rest for these peers.
-    # false leaves it to you who may connect.
+    # Create a NetworkPolicy for each shared instance. The policy opens the Dapr API only to the
+    # pods that use the instance, and the other ports only to the `callers` and `monitoring` peers.
+    # If false, you must restrict access yourself.
     enabled: true
-    # Peers that may invoke the app on daprd's mTLS port, 50002. The default is Dapr pods in the same namespace.
-    # Any user who can annotate a workload can open this port to these peers, even in a default-deny namespace.
+    # NetworkPolicy peers that may invoke an app through the mTLS port (50002) of its shared daprd.
+    # The default allows Dapr pods in the same namespace. Any user who can annotate a workload can
+    # open this port to these peers, even in a default-deny namespace.
     callers: [{podSelector: {matchExpressions: [{key: dapr.io/app-id, operator: Exists}]}}]
-    # Peers that may read metrics on ports 9090, 9091 and 3511, such as Prometheus, KEDA and the console. The default is none.
+    # NetworkPolicy peers that may read the metrics of shared instances on ports 9090, 9091 and
+    # 3511, such as Prometheus, KEDA and the console. The default allows none.
     monitoring: []
+  # Number of shared instances controller replicas. In HA mode, `global.ha.replicaCount` applies
+  # instead.
   replicaCount: 1
+  # Extra environment variables for the shared instances controller, as a map of names to values.
   extraEnvVars: {}
-  # Suggested: requests {cpu: 100m, memory: 32Mi}, limits {memory: 256Mi}; memory grows with workloads that use Dapr.
+  # Resource requests and limits of the shared instances controller. Suggested: requests
+  # `{cpu: 100m, memory: 32Mi}`, limits `{memory: 256Mi}`. Memory use grows with the number of
+  # workloads that use Dapr.
   resources: {}
+  # Require the shared instances controller to run as a non-root user.
   runAsNonRoot: true
+  # Annotations for the pod template of the shared instances controller's Deployment.
   deploymentAnnotations: {}
+  # Timing and thresholds of the shared instances controller's liveness probe.
   livenessProbe: {initialDelaySeconds: 10, periodSeconds: 5, failureThreshold: 3}
+  # Timing and thresholds of the shared instances controller's readiness probe.
   readinessProbe: {initialDelaySeconds: 1, periodSeconds: 1, failureThreshold: 3}
+  # Node selector for the pods of the shared instances controller, merged with
+  # `global.nodeSelector`.
   nodeSelector: {}
+  # Tolerations for the pods of the shared instances controller, in addition to
+  # `global.tolerations`.
   tolerations: []
+  # PriorityClass of the pods of the shared instances controller. If empty,
+  # `global.priorityClassName` applies.
   priorityClassName: ""
+  # Affinity of the pods of the shared instances controller. If set, it replaces the chart's default
+  # node affinity and pod anti-affinity.
   affinity: {}
+  # Topology spread constraints for the pods of the shared instances controller.
   topologySpreadConstraints: []
 
+# Placement tracks which sidecars host which actor types, and distributes that table to the
+# sidecars.
 dapr_placement:
+  # Value of the `app.kubernetes.io/component` label on placement's objects.
   component: placement
+  # Log level of placement: `debug`, `info`, `warn`, `error` or `fatal`.
   logLevel: info
+  # Image of placement. A name without a slash uses `global.registry` and `global.tag`.
   image: {name: placement}
-  # Three replicas, as global.ha.enabled brings them too; replicaCount may say another odd number.
+  # Run three placement replicas, even if `global.ha.enabled` is false.
+  # `dapr_placement.replicaCount` overrides the number.
   ha: false
+  # Number of placement replicas, which must be odd. If `null`, placement runs three replicas in HA
+  # mode and one otherwise.
   replicaCount: null
+  # Scale the placement StatefulSet to zero replicas. Actors do not work without placement.
   scaleZero: false
+  # Ports of placement. Sidecars connect to `apiPort`, and replicas connect to each other on
+  # `raftRPCPort`.
   ports: {protocol: TCP, apiPort: 50005, raftRPCPort: 8201}
+  # Maximum actor API level. Accepted for compatibility with Dapr's chart and ignored.
   maxActorApiLevel: 10
+  # Minimum actor API level. Accepted for compatibility with Dapr's chart and ignored.
   minActorApiLevel: 0
-  # 1s to 10s each.
+  # Idle time after which placement sends a keepalive ping to a sidecar, from `1s` to `10s`.
   keepAliveTime: 2s
+  # Time that placement waits for the response to a keepalive ping, from `1s` to `10s`.
   keepAliveTimeout: 3s
+  # Time that placement waits for a sidecar to acknowledge an update of the placement table.
   disseminateTimeout: 8s
+  # Pause after each update of the placement table, so that sidecars that join or leave in the
+  # meantime are batched into one update. `0s` disables the pause.
   disseminateCoalesceWindow: 0s
-  # How long the actors of an unreachable sidecar stay assigned to it, unless it is proved to be gone. Longer is safer against actors that run twice; shorter restores the actors of a lost node sooner; 0s moves them at once, as Dapr does (docs/guides/high-availability.md).
+  # Time for which actors stay assigned to an unreachable sidecar, unless placement can confirm that
+  # the sidecar has exited. A longer time lowers the risk that an actor runs twice. A shorter time
+  # recovers the actors of a failed node sooner. `0s` moves the actors immediately, as Dapr does.
+  # See docs/guides/high-availability.md.
   unreachableHostTimeout: 2m
+  # Number of virtual nodes per actor host in the consistent hash ring.
   replicationFactor: 100
-  # /placement/state on the health port: which sidecars host which actor types. Once there are several namespaces, only for the bearer token in key token of the Secret.
+  # Serve `/placement/state` on placement's health port. The endpoint lists which sidecars host
+  # which actor types. If sidecars from several namespaces are connected, requests need the bearer
+  # token from `dapr_placement.metadataTokenSecret`.
   metadataEnabled: false
+  # Name of a Secret whose `token` key holds the bearer token for the `/placement/state` endpoint.
   metadataTokenSecret: ""
-  # A PrometheusRule (of the Prometheus operator) that warns when no replica leads, or a table gets too large; the labels by which Prometheus finds it.
+  # Create a PrometheusRule (Prometheus Operator) that alerts when placement has no leader or a
+  # placement table nears its size limit. Set `labels` to match the rule selector of your
+  # Prometheus.
   alerts: {enabled: false, labels: {}}
+  # Sets `fsGroup` in the security context of the placement pods. Set it to `null` to let the
+  # platform assign one, as OpenShift does.
   fsGroup: 65532
+  # Extra environment variables for the placement container, as a map of names to values.
   extraEnvVars: {}
-  # Suggested: requests {cpu: 100m, memory: 16Mi}, limits {memory: 128Mi}; memory grows with actor hosts.
+  # Resource requests and limits of the placement container. Suggested: requests
+  # `{cpu: 100m, memory: 16Mi}`, limits `{memory: 128Mi}`. Memory use grows with the number of actor
+  # hosts.
   resources: {}
+  # Require the placement container to run as a non-root user.
   runAsNonRoot: true
+  # Annotations for the pod template of placement's StatefulSet.
   statefulsetAnnotations: {}
+  # Annotations for the `dapr-placement-server` Service.
   service: {annotations: {}}
+  # Timing and thresholds of placement's liveness probe.
   livenessProbe: {initialDelaySeconds: 10, periodSeconds: 5, failureThreshold: 3}
+  # Timing and thresholds of placement's readiness probe.
   readinessProbe: {initialDelaySeconds: 1, periodSeconds: 1, failureThreshold: 3}
+  # Node selector for the placement pods, merged with `global.nodeSelector`.
   nodeSelector: {}
+  # Tolerations for the placement pods, in addition to `global.tolerations`.
   tolerations: []
+  # PriorityClass of the placement pods. If empty, `global.priorityClassName` applies.
   priorityClassName: ""
+  # Affinity of the placement pods. If set, it replaces the chart's default node affinity and pod
+  # anti-affinity.
   affinity: {}
+  # Topology spread constraints for the placement pods.
   topologySpreadConstraints: []
 
-# Jobs, reminders and workflows, in an etcd that each replica starts (docs/concepts/scheduler.md).
+# The scheduler stores and triggers the jobs behind the Jobs API, actor reminders and workflows. By
+# default, each replica runs one member of an etcd cluster that stores them. See
+# docs/concepts/scheduler.md.
 dapr_scheduler:
+  # Value of the `app.kubernetes.io/component` label on the scheduler's objects.
   component: scheduler
+  # Log level of the scheduler: `debug`, `info`, `warn`, `error` or `fatal`.
   logLevel: info
+  # Image of the scheduler. A name without a slash uses `global.registry` and `global.tag`.
   image: {name: scheduler}
-  # 1, 3 or 5, independent of global.ha. It can be changed on a running release (docs/concepts/scheduler.md#scaling).
+  # Number of scheduler replicas: 1, 3 or 5. `global.ha` does not affect it. You can change it on a
+  # running release. See docs/guides/scheduler-operations.md.
   replicaCount: 3
-  # Of Services and containers; the process always uses 2379 and 2380.
+  # Port numbers of etcd to declare in the scheduler's Services and container spec. etcd always
+  # listens on 2379 (clients) and 2380 (peers), regardless of these values.
   ports: {protocol: TCP, etcdGRPCClientPort: 2379, etcdGRPCPeerPort: 2380}
   cluster:
+    # Path at which the data volume is mounted in the scheduler container.
     etcdDataDirPath: /var/run/data/dapr-scheduler
-    # Of a disk claim. Kubernetes refuses another size, class or kind of storage for a StatefulSet that exists: take over what it has.
+    # StorageClass of the scheduler's PersistentVolumeClaims. If empty, the cluster's default class
+    # is used. Kubernetes does not allow this to change on an existing StatefulSet, so keep the
+    # current value when you upgrade.
     storageClassName: ""
+    # Size of the data volume of each scheduler replica. Kubernetes does not allow the claim size to
+    # change on an existing StatefulSet, so keep the current value when you upgrade.
     storageSize: 16Gi
-    # Keep jobs in memory, up to storageSize, instead of on volumes. All jobs are lost if a majority of the pods is deleted at once.
+    # Store jobs in memory, up to `storageSize`, instead of on persistent volumes. All jobs are lost
+    # if a majority of the scheduler pods is deleted at the same time. Kubernetes does not allow
+    # this to change on an existing StatefulSet.
     inMemoryStorage: false
+  # Maximum size of the scheduler's etcd database, such as `8Gi`. The default is effectively
+  # unlimited.
   etcdSpaceQuota: 9.2E
-  # Most bytes that the jobs and reminders of a namespace take, such as 4Gi; 1Gi when empty.
+  # Maximum total size of the jobs and reminders in one namespace, such as `4Gi`. If empty, the
+  # limit is `1Gi`. 0 removes the limit.
   namespaceSpaceQuota: ""
-  # Maximum size of all jobs above 64 KiB in one namespace; 64Mi when empty.
+  # Maximum total size of the jobs larger than 64 KiB in one namespace. If empty, the limit is
+  # `64Mi`. 0 removes the limit.
   namespaceLargeJobQuota: ""
-  # Maximum bytes per second that one namespace writes; 2Mi when empty.
+  # Maximum bytes per second that one namespace can write to the scheduler. If empty, the limit is
+  # `2Mi`. 0 removes the limit.
   namespaceWriteRate: ""
-  # Maximum bytes per second that one namespace gets or lists; 16Mi when empty.
+  # Maximum bytes per second that one namespace can read by getting or listing jobs. If empty, the
+  # limit is `16Mi`. 0 removes the limit.
   namespaceReadRate: ""
-  # Maximum size of the responses that a replica holds for one namespace; 32Mi when empty.
+  # Maximum total size of the responses that a scheduler replica buffers for one namespace. If
+  # empty, the limit is `32Mi`. 0 removes the limit.
   namespaceResponseQuota: ""
-  # Maximum size of the unacknowledged jobs of one namespace on a replica; 64Mi when empty.
+  # Maximum total size of the jobs that a scheduler replica has sent to one namespace and that are
+  # not yet acknowledged. If empty, the limit is `64Mi`. 0 removes the limit.
   namespaceInFlightQuota: ""
+  # Auto-compaction mode of etcd: `revision` or `periodic`.
   etcdCompactionMode: revision
+  # Amount of history that etcd keeps when it compacts: a number of revisions in `revision` mode, or
+  # a duration in `periodic` mode.
   etcdCompactionRetention: "10000"
-  # etcd keeps this many writes in memory, plus 5,000. A higher value weakens the limit on its memory.
+  # Number of transactions between etcd snapshots. etcd keeps this many writes in memory, plus
+  # 5,000, so a higher value lets it use more memory.
   etcdSnapshotCount: 1000
+  # Maximum number of snapshot files that etcd keeps. 0 keeps all of them.
   etcdMaxSnapshots: 10
+  # Maximum number of write-ahead log files that etcd keeps. 0 keeps all of them.
   etcdMaxWals: 5
+  # Maximum number of operations that etcd batches before it commits them to its database.
   etcdBackendBatchLimit: 10000
+  # Maximum time that etcd batches operations before it commits them to its database.
   etcdBackendBatchInterval: 100ms
+  # Maximum number of operations in one etcd transaction.
   etcdMaxTxnOps: 10000
+  # Minimum reclaimable space, in megabytes, at which etcd defragments its database on startup.
   etcdDefragThresholdMB: 100
+  # Shorten etcd's first election timeout after startup, so that it elects a leader sooner.
   etcdInitialElectionTickAdvance: false
+  # Level of detail of etcd's metrics: `basic` or `extensive`.
   etcdMetrics: basic
-  # false: jobs are kept in an etcd of yours, at the endpoints.
+  # Run an etcd member in each scheduler pod. Set it to false to store jobs in the external etcd at
+  # `dapr_scheduler.etcdClientEndpoints`.
   etcdEmbed: true
+  # URLs of the external etcd cluster to use if `dapr_scheduler.etcdEmbed` is false.
   etcdClientEndpoints: []
+  # User name for authenticating to an external etcd.
   etcdClientUsername: ""
-  # As in Dapr's chart, every user who can read the scheduler's pods can read this password. Prefer etcdClientPasswordSecret.
+  # Password for authenticating to an external etcd. As in Dapr's chart, every user who can read the
+  # scheduler's pods can read it. Prefer `dapr_scheduler.etcdClientPasswordSecret`.
   etcdClientPassword: ""
-  # Name of an existing Secret with the key password. Takes precedence over etcdClientPassword. Restart the scheduler after changing the Secret.
+  # Name of an existing Secret whose `password` key holds the password for an external etcd. It
+  # takes precedence over `dapr_scheduler.etcdClientPassword`. Restart the scheduler after you
+  # change the Secret.
   etcdClientPasswordSecret: ""
-  # A Secret with ca.crt, tls.crt and tls.key, for endpoints that are https.
+  # Name of a Secret with the keys `ca.crt`, `tls.crt` and `tls.key`, for connecting to an external
+  # etcd that has `https` endpoints.
   etcdClientTLSSecret: ""
-  # How many jobs each replica hands out at a time.
+  # Approximate number of triggered jobs whose progress each scheduler replica writes to etcd
+  # concurrently.
   workers: 2048
-  # Store concurrent jobs in one etcd transaction. Set this to false before you go back to Dapr (docs/concepts/scheduler.md).
+  # Store concurrently created jobs in one etcd transaction. Set this to false before you switch
+  # back to Dapr's scheduler. See docs/guides/scheduler-operations.md.
   groupCommit: true
-  # Address and port at which sidecars reach the replicas from outside of the cluster.
+  # Address (`host:port`) that the scheduler advertises to sidecars instead of its detected address.
+  # Use it for sidecars that connect from outside the cluster.
   overrideBroadcastHostPort: ""
+  # Extra environment variables for the scheduler container, as a map of names to values.
   extraEnvVars: {}
+  # Resource requests and limits of the scheduler container.
   resources: {}
-  # fsGroup null leaves the choice to the platform (OpenShift).
+  # Security settings of the scheduler pods. Set `fsGroup` to `null` to let the platform assign one,
+  # as OpenShift does.
   securityContext: {runAsNonRoot: true, fsGroup: 65532}
+  # Annotations for the pod template of the scheduler's StatefulSet.
   statefulsetAnnotations: {}
+  # Annotations for the scheduler's two Services.
   service: {annotations: {}}
-  # A PrometheusRule (of the Prometheus operator) that warns when nothing is delivered; the labels by which Prometheus finds it.
+  # Create a PrometheusRule (Prometheus Operator) that alerts when the scheduler has no quorum or
+  # jobs are not delivered. Set `labels` to match the rule selector of your Prometheus.
   alerts: {enabled: false, labels: {}}
+  # Timing and thresholds of the scheduler's liveness probe.
   livenessProbe: {initialDelaySeconds: 10, periodSeconds: 5, failureThreshold: 3}
+  # Timing and thresholds of the scheduler's readiness probe.
   readinessProbe: {initialDelaySeconds: 1, periodSeconds: 1, failureThreshold: 3}
+  # Node selector for the scheduler pods, merged with `global.nodeSelector`.
   nodeSelector: {}
+  # Tolerations for the scheduler pods, in addition to `global.tolerations`.
   tolerations: []
+  # PriorityClass of the scheduler pods. If empty, `global.priorityClassName` applies.
   priorityClassName: ""
+  # Affinity of the scheduler pods. If set, it replaces the chart's default node affinity and pod
+  # anti-affinity.
   affinity: {}
+  # Topology spread constraints for the scheduler pods.
   topologySpreadConstraints: []
 
+# The injector is the admission webhook that adds the daprd sidecar to annotated pods. See
+# docs/concepts/injection.md.
 dapr_sidecar_injector:
+  # Install the sidecar injector and its webhook.
   enabled: true
+  # Value of the `app.kubernetes.io/component` label on the injector's objects.
   component: sidecar-injector
+  # Log level of the injector: `debug`, `info`, `warn`, `error` or `fatal`.
   logLevel: info
-  # The sidecar's image: a full reference by default, so that global.registry and global.tag don't move it.
+  # Image of the daprd sidecar. The default is a full reference, so `global.registry` and
+  # `global.tag` do not affect it. A name without a slash uses both.
   image: {name: "ghcr.io/dapr/daprd:1.18.9"}
-  # The injector's own image.
+  # Image of the injector itself. A name without a slash uses `global.registry` and `global.tag`.
   injectorImage: {name: injector}
+  # Number of injector replicas. In HA mode, `global.ha.replicaCount` applies instead.
   replicaCount: 1
-  # Fail refuses annotated pods while no injector answers; Ignore lets them start without a sidecar.
+  # Failure policy of the injector's webhook. `Fail` rejects annotated pods while the injector is
+  # unavailable. `Ignore` lets them start without a sidecar. Before Kubernetes 1.28, `Ignore` is
+  # always used.
   webhookFailurePolicy: Fail
-  # More conditions on the webhook, in the selector syntax of Kubernetes. kube-system and the release namespace are exempt anyway.
+  # Label selector that restricts sidecar injection to matching namespaces. `kube-system` and the
+  # release namespace are always excluded, except that `global.rbac.namespaced` restricts injection
+  # to the release namespace.
   namespaceSelector: {}
+  # Label selector that restricts sidecar injection to matching pods.
   objectSelector: {}
+  # Image pull policy of the daprd sidecar: `Always`, `IfNotPresent` or `Never`.
   sidecarImagePullPolicy: IfNotPresent
+  # Require the daprd sidecar to run as a non-root user.
   sidecarRunAsNonRoot: true
+  # User ID of the daprd sidecar, or `null` to set none. It must be greater than 0 if
+  # `sidecarRunAsNonRoot` is true, and 0 otherwise.
   sidecarRunAsUser: null
+  # Group ID of the daprd sidecar, or `null` to set none.
   sidecarRunAsGroup: null
+  # Mount the root filesystem of the daprd sidecar read-only.
   sidecarReadOnlyRootFilesystem: true
+  # Drop all Linux capabilities from the daprd sidecar, as the `restricted` Pod Security Standard
+  # requires.
   sidecarDropALLCapabilities: true
+  # Pass the pod IP to daprd through the Kubernetes downward API, in the `DAPR_HOST_IP` environment
+  # variable.
   enableK8sDownwardAPIs: false
-  # FallbackToLogsOnError copies the last log lines of a failed daprd into the pod status, where every user who can read pods sees them. File disables that.
+  # Termination message policy of the daprd sidecar. `FallbackToLogsOnError` copies the last log
+  # lines of a failed daprd into the pod status, where every user who can read pods can see them.
+  # `File` keeps logs out of the pod status.
   sidecarTerminationMessagePolicy: FallbackToLogsOnError
-  # Service accounts that may create annotated pods besides the cluster's own controllers: ns:name, globs, comma-separated.
+  # Service accounts that may create pods with a sidecar, in addition to the built-in Kubernetes
+  # controllers. The value is a comma-separated list of `namespace:name` entries, which may contain
+  # glob patterns.
   allowedServiceAccounts: ""
-  # Deprecated, same syntax.
+  # Deprecated. Move its entries to `dapr_sidecar_injector.allowedServiceAccounts`, which has the
+  # same syntax.
   allowedServiceAccountsPrefixNames: ""
-  # Empty: global.dnsSuffix without its dot.
+  # Cluster domain in the control plane addresses that sidecars receive. If empty,
+  # `global.dnsSuffix` without its leading dot is used.
   kubeClusterDomain: ""
-  # JSON list of tolerations; pods with one of them get an explicit command, because virtual nodes lose the image's entrypoint.
+  # JSON list of tolerations that identify pods on virtual nodes. In a pod with one of these
+  # tolerations, the sidecar gets an explicit `command`, because virtual nodes drop the image's
+  # entrypoint.
   ignoreEntrypointTolerations: >-
     [{"effect":"NoSchedule","key":"alibabacloud.com/eci"},{"effect":"NoSchedule","key":"azure.com/aci"},{"effect":"NoSchedule","key":"aws"},{"effect":"NoSchedule","key":"huawei.com/cci"}]
-  # daprd as restartable init container (Kubernetes 1.29 or newer) in all pods; the annotation dapr.io/enable-native-sidecar decides otherwise.
+  # Inject daprd into all annotated pods as a native sidecar (a restartable init container).
+  # Requires Kubernetes 1.29. The `dapr.io/enable-native-sidecar` annotation overrides this value.
   nativeSidecar: false
-  # The same in pods of Jobs and CronJobs alone, so that they complete. Before Kubernetes 1.29 it is off.
+  # Inject daprd as a native sidecar (a restartable init container) into the pods of Jobs and
+  # CronJobs, so that they can complete. It has no effect before Kubernetes 1.29.
   nativeSidecarInJobs: true
-  # How long the containers of a pod with a sidecar go on after the pod was deleted; daprd goes a second sooner. 0 for no delay.
-  # In pods of StatefulSets and DaemonSets 5 s at most, since their successors wait for them.
-  # Sidecars remember the addresses of others for 20 s, and may learn them from a DNS that remembers them too.
-  # Pods with a preStop hook or the annotation dapr.io/block-shutdown-duration decide themselves. Before Kubernetes 1.30 there is none.
+  # Number of seconds for which the containers of a pod with a sidecar keep running after the pod is
+  # deleted. daprd stops one second earlier. 0 disables the delay. The delay is needed because other
+  # sidecars cache the pod's address for 20 seconds, and DNS may cache it too. Pods of StatefulSets
+  # and DaemonSets wait at most 5 seconds, because their replacements cannot start until they exit.
+  # Pods with a `preStop` hook or the `dapr.io/block-shutdown-duration` annotation get no delay.
+  # Requires Kubernetes 1.30.
   shutdownDelaySeconds: 25
-  # Annotations that hold where neither the pod nor its namespace has them, such as {dapr.io/log-level: debug}.
+  # Cluster-wide defaults for Dapr annotations, such as `{dapr.io/log-level: debug}`. A default
+  # applies if neither the pod nor its namespace has the annotation.
   sidecarDefaults: {}
+  # Run the injector pods in the host network.
   hostNetwork: false
+  # Port of the injector's health endpoints.
   healthzPort: 8080
-  # A PrometheusRule (of the Prometheus operator) that warns when pods have no sidecar; the labels by which Prometheus finds it.
+  # Create a PrometheusRule (Prometheus Operator) that alerts when pods that request a sidecar do
+  # not get one. Set `labels` to match the rule selector of your Prometheus.
   alerts: {enabled: false, labels: {}}
+  # Extra environment variables for the injector container, as a map of names to values.
   extraEnvVars: {}
-  # Suggested: requests {cpu: 100m, memory: 16Mi}, limits {memory: 64Mi}.
+  # Resource requests and limits of the injector container. Suggested: requests
+  # `{cpu: 100m, memory: 16Mi}`, limits `{memory: 64Mi}`.
   resources: {}
+  # Require the injector container to run as a non-root user.
   runAsNonRoot: true
+  # Annotations for the pod template of the injector's Deployment.
   deploymentAnnotations: {}
+  # Type and annotations of the `dapr-sidecar-injector` Service.
   service: {type: ClusterIP, annotations: {}}
+  # Timing and thresholds of the injector's liveness probe.
   livenessProbe: {initialDelaySeconds: 10, periodSeconds: 5, failureThreshold: 3}
+  # Timing and thresholds of the injector's readiness probe.
   readinessProbe: {initialDelaySeconds: 1, periodSeconds: 1, failureThreshold: 3}
+  # Node selector for the injector pods, merged with `global.nodeSelector`.
   nodeSelector: {}
+  # Tolerations for the injector pods, in addition to `global.tolerations`.
   tolerations: []
+  # PriorityClass of the injector pods. If empty, `global.priorityClassName` applies.
   priorityClassName: ""
+  # Affinity of the injector pods. If set, it replaces the chart's default node affinity and pod
+  # anti-affinity.
   affinity: {}
+  # Topology spread constraints for the injector pods.
   topologySpreadConstraints: []

@@ -1,6 +1,6 @@
-//! `trilby`, as a person runs it: against files, and against API servers in memory.
+//! Runs the `trilby` binary against manifest files and in-memory API servers.
 
-#![expect(clippy::unwrap_used, reason = "a test may fail loudly")]
+#![expect(clippy::unwrap_used, reason = "tests may panic on failure")]
 
 use std::io::Write;
 use std::path::Path;
@@ -11,7 +11,8 @@ use rstest::rstest;
 use serde_json::{Value, json};
 use trilby_faults::{ApiServer, Reaction};
 
-/// Runs the program, out of any cluster unless the arguments name one.
+/// Runs `trilby` without environment variables. The command therefore connects to a cluster only if
+/// `args` selects one.
 fn trilby(args: &[&str], input: &str) -> Output {
     let mut program = Command::new(env!("CARGO_BIN_EXE_trilby"))
         .args(args)
@@ -34,19 +35,19 @@ fn stdout(output: &Output) -> String {
     String::from_utf8(output.stdout.clone()).unwrap()
 }
 
-/// A component that sidecars don't start with, in line 4.
+/// A manifest with a broken Component on line 4. The Component prevents sidecars from starting.
 const BROKEN: &str = "# nothing\n---\n# Source: x\napiVersion: dapr.io/v1alpha1\nkind: Component\n\
     metadata: {name: store}\nspec: {type: states.redis, version: v1}\n";
 
-const SOUND: &str = "apiVersion: dapr.io/v1alpha1\nkind: Component\nmetadata: {name: store}\n\
+const VALID: &str = "apiVersion: dapr.io/v1alpha1\nkind: Component\nmetadata: {name: store}\n\
     spec: {type: state.redis, version: v1, metadata: [{name: redisHost, value: r}]}\n";
 
 #[rstest]
 #[case::broken(BROKEN, 1)]
-#[case::sound(SOUND, 0)]
-#[case::something_else("kind: Pizza\n", 0)]
-#[case::no_yaml("a: [", 2)]
-#[case::nothing("# a chart that could not be rendered\n", 2)]
+#[case::valid(VALID, 0)]
+#[case::unrelated_kind("kind: Pizza\n", 0)]
+#[case::invalid_yaml("a: [", 2)]
+#[case::empty("# a chart that could not be rendered\n", 2)]
 fn files_are_checked_without_a_cluster(#[case] manifest: &str, #[case] code: i32) {
     let output = trilby(&["check", "-f", "-"], manifest);
     assert_eq!(output.status.code(), Some(code), "{output:?}");
@@ -60,12 +61,14 @@ fn a_finding_names_file_line_and_remedy() {
     let text = stdout(&output);
     assert!(text.contains("CRITICAL SidecarStartFails"), "{text}");
     assert!(text.contains("Component default/store ("), "{text}");
+    assert!(text.contains("findings.html#sidecarstartfails"), "{text}");
     assert!(text.contains("store.yaml:4): spec.type: "), "{text}");
     assert!(
         !text.contains('\u{1b}'),
-        "colours without a terminal: {text}"
+        "unexpected colors without a terminal: {text}"
     );
-    // Whatever is no manifest may be the one with the mistake; the others are looked at all the same.
+    // An invalid file fails the command, because it may hide a mistake. The other files are still
+    // checked.
     let template = "a: 1\n---\na: 2\n{{ if }}\n";
     std::fs::write(folder.path().join("template.yaml"), template).unwrap();
     let output = trilby(&["check", "-f", folder.path().to_str().unwrap()], "");
@@ -79,18 +82,16 @@ fn a_finding_names_file_line_and_remedy() {
     );
 }
 
-/// What this repository shows people is sound.
+/// Checks that the example manifests in this repository pass `trilby check`.
 #[rstest]
-fn the_examples_of_the_demo_are_sound(
-    #[values("apps", "broker", "jobs", "resources", "workflow")] name: &str,
-) {
+fn demo_manifests_pass(#[values("apps", "broker", "jobs", "resources", "workflow")] name: &str) {
     let file = format!("../e2e/manifests/{name}.yaml");
     let output = trilby(&["check", "-f", &file], "");
     assert!(output.status.success(), "{output:?}");
 }
 
 #[test]
-fn programs_get_what_they_read() {
+fn writes_json_sarif_and_junit() {
     let json: Value =
         serde_json::from_slice(&trilby(&["check", "-f", "-", "-ojson"], BROKEN).stdout).unwrap();
     let finding = &json["reports"][0]["findings"][0];
@@ -118,14 +119,15 @@ fn programs_get_what_they_read() {
     assert!(junit.contains("&quot;states.redis&quot;"), "{junit}");
 }
 
-/// API servers that listen, and the kubeconfig with a context for each.
+/// Running API servers, and a kubeconfig with a context for each.
 struct Servers {
     servers: Vec<ApiServer>,
     folder: tempfile::TempDir,
 }
 
 impl Servers {
-    /// The names of their contexts are `c0`, `c1` and so on; `away` has a server that is not there.
+    /// Starts `count` API servers. Their kubeconfig contexts are named `c0`, `c1` and so on. An
+    /// extra context named `away` points to an unreachable server.
     async fn start(count: usize) -> Self {
         let mut config = json!({"apiVersion": "v1", "kind": "Config", "current-context": "c0",
             "clusters": [], "users": [{"name": "u", "user": {}}], "contexts": []});
@@ -156,7 +158,8 @@ impl Servers {
         self.folder.path()
     }
 
-    /// Runs a check with this kubeconfig, while the servers go on.
+    /// Runs `trilby check` against these API servers. The command runs on a blocking thread, so
+    /// that the servers can still respond.
     async fn check(&self, args: &[&str]) -> Output {
         let config = self.config().join("config").to_str().unwrap().to_owned();
         let args: Vec<String> = args.iter().map(|arg| (*arg).to_owned()).collect();
@@ -169,7 +172,7 @@ impl Servers {
     }
 }
 
-/// A control plane that is there and well.
+/// Creates the objects of a healthy control plane.
 fn install(server: &ApiServer) {
     for name in ["dapr-operator", "dapr-sentry", "dapr-sidecar-injector"] {
         let container = json!({"name": name, "image": format!("{name}:1.18.2")});
@@ -187,7 +190,7 @@ fn install(server: &ApiServer) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cluster_is_read_and_nothing_is_written() {
+async fn reads_cluster_without_writing_or_reading_secrets() {
     let servers = Servers::start(1).await;
     install(&servers.servers[0]);
     let output = servers.check(&[]).await;
@@ -198,12 +201,16 @@ async fn a_cluster_is_read_and_nothing_is_written() {
         "{text}"
     );
     let requests = servers.servers[0].take_requests();
-    assert!(requests.iter().all(|it| it.method == "GET"));
-    assert!(!requests.iter().any(|it| it.path.contains("secrets")));
+    assert!(requests.iter().all(|request| request.method == "GET"));
+    assert!(
+        !requests
+            .iter()
+            .any(|request| request.path.contains("secrets"))
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_may_not_be_read_is_no_sign_of_health() {
+async fn reports_forbidden_source_as_not_checked() {
     let servers = Servers::start(1).await;
     install(&servers.servers[0]);
     servers.servers[0].react(|request| {
@@ -211,19 +218,19 @@ async fn what_may_not_be_read_is_no_sign_of_health() {
         let status = json!({"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Failure",
             "reason": "Forbidden", "code": 403, "message": message});
         let is_pods = request.path.ends_with("/pods");
-        is_pods.then(|| Reaction::Answer(403, status))
+        is_pods.then(|| Reaction::Respond(403, status))
     });
     let output = servers.check(&[]).await;
     let text = stdout(&output);
     let (_, rest) = text.split_once("Not checked: ").unwrap();
     assert!(rest.contains("SidecarMissing"), "{text}");
     assert!(
-        rest.contains("; pods of c0 could not be read: pods is forbidden: User"),
+        rest.contains("; failed to read pods in c0: pods is forbidden: User"),
         "{text}"
     );
-    let misspelt = servers.check(&["-n", "shop"]).await;
-    assert_eq!(misspelt.status.code(), Some(2), "{}", stdout(&misspelt));
-    // Who asks for one namespace is asked for nothing else.
+    let misspelled = servers.check(&["-n", "shop"]).await;
+    assert_eq!(misspelled.status.code(), Some(2), "{}", stdout(&misspelled));
+    // With `-n`, only the sources of that namespace are read.
     servers.servers[0].put("/api/v1/namespaces", json!({"metadata": {"name": "shop"}}));
     let output = servers.check(&["-n", "shop", "-ojson"]).await;
     let report: Value = serde_json::from_slice(&output.stdout).unwrap();
@@ -231,17 +238,21 @@ async fn what_may_not_be_read_is_no_sign_of_health() {
     assert_eq!(not_read.len(), 1, "{not_read:?}");
 }
 
-/// As a script that has just installed it.
+/// Checks that `--wait` retries until the control plane exists. Scripts need these retries when
+/// they run the check right after an installation.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_control_plane_is_waited_for() {
+async fn waits_for_control_plane() {
     let servers = Servers::start(1).await;
     let server = &servers.servers[0];
     let start = async {
-        let mut looks = 0;
-        while looks < 2 {
+        let mut attempts = 0;
+        while attempts < 2 {
             tokio::time::sleep(Duration::from_millis(10)).await;
             let requests = server.take_requests();
-            looks += requests.iter().filter(|it| it.path == "/version").count();
+            attempts += requests
+                .iter()
+                .filter(|request| request.path == "/version")
+                .count();
         }
         install(server);
     };
@@ -249,14 +260,15 @@ async fn a_control_plane_is_waited_for() {
     assert_eq!(output.status.code(), Some(0), "{output:?}");
 }
 
-/// Nothing was found, since nothing was seen.
+/// Checks that the command fails if the API server forbids all reads. An empty report must not
+/// count as success.
 #[tokio::test(flavor = "multi_thread")]
-async fn who_may_read_nothing_is_told() {
+async fn fails_when_all_reads_are_forbidden() {
     let servers = Servers::start(1).await;
     servers.servers[0].react(|request| {
         let status = json!({"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Failure",
             "reason": "Forbidden", "code": 403, "message": format!("eve can't list {}", request.path)});
-        Some(Reaction::Answer(403, status))
+        Some(Reaction::Respond(403, status))
     });
     let output = servers.check(&[]).await;
     let text = stdout(&output);
@@ -267,9 +279,10 @@ async fn who_may_read_nothing_is_told() {
     );
 }
 
-/// One has no control plane, one says nothing, and one is not there.
+/// Checks that one report covers several clusters. One cluster has no control plane, one never
+/// responds, and one is unreachable.
 #[tokio::test(flavor = "multi_thread")]
-async fn several_clusters_are_one_report() {
+async fn combines_several_clusters_in_one_report() {
     let servers = Servers::start(2).await;
     servers.servers[1].react(|_| Some(Reaction::Silence));
     let output = servers
@@ -278,17 +291,17 @@ async fn several_clusters_are_one_report() {
     let text = stdout(&output);
     assert_eq!(output.status.code(), Some(2), "{text}");
     for line in [
-        "  c0: Namespace dapr-system: there is no control plane",
-        "  c1: Cluster c1: no answer in time",
+        "  c0: Namespace dapr-system: no Dapr control plane is installed",
+        "  c1: Cluster c1: request timed out",
         "  away: Cluster away: ",
     ] {
         assert!(text.contains(line), "{text}");
     }
 }
 
-/// What is missing in the files may be in the cluster.
+/// Checks that a manifest file can refer to an object that exists only in the cluster.
 #[tokio::test(flavor = "multi_thread")]
-async fn files_are_checked_with_what_is_there() {
+async fn checks_files_together_with_cluster_objects() {
     let servers = Servers::start(1).await;
     install(&servers.servers[0]);
     let subscription = servers.config().join("orders.yaml");
@@ -313,7 +326,7 @@ async fn files_are_checked_with_what_is_there() {
 #[rstest]
 #[case(&["completion", "bash"], "complete -F")]
 #[case(&["man", "check"], ".TH ")]
-fn the_program_explains_itself(#[case] args: &[&str], #[case] expected: &str) {
+fn prints_completion_script_and_man_page(#[case] args: &[&str], #[case] expected: &str) {
     let output = trilby(args, "");
     assert!(
         output.status.success() && stdout(&output).contains(expected),

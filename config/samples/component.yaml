@@ -1,4 +1,4 @@
-# A state store for two apps. The password comes from a Secret of the same namespace.
+# A Redis state store scoped to two apps. The password comes from a Secret in the same namespace.
 apiVersion: dapr.io/v1alpha1
 kind: Component
 metadata:

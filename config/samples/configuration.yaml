@@ -1,4 +1,4 @@
-# Settings for the sidecars that name it in the annotation dapr.io/config.
+# Settings for the sidecars of pods that reference this Configuration with dapr.io/config.
 apiVersion: dapr.io/v1alpha1
 kind: Configuration
 metadata:

@@ -1,4 +1,4 @@
-# A service outside of the cluster, invoked as `rates`.
+# An HTTP service outside the cluster that the teller app can invoke under the name `rates`.
 apiVersion: dapr.io/v1alpha1
 kind: HTTPEndpoint
 metadata:

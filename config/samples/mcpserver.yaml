@@ -1,4 +1,4 @@
-# Tools for workflows; a workflow of the app sees each call before it is made.
+# An MCP server whose tools workflows can call. The review-call workflow runs before each tool call.
 apiVersion: dapr.io/v1alpha1
 kind: MCPServer
 metadata:

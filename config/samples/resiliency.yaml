@@ -1,4 +1,5 @@
-# Calls to the auditor and to the ledger are bounded, repeated and, if they keep failing, refused.
+# A timeout, retries and a circuit breaker for calls to the auditor app, and retries for calls to
+# the ledger state store.
 apiVersion: dapr.io/v1alpha1
 kind: Resiliency
 metadata:

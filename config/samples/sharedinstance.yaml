@@ -1,13 +1,13 @@
-# One daprd for all pods of the app, in as many replicas as the load asks for.
+# A daprd Deployment that all pods of the app share. It scales from 2 to 6 replicas with the load.
 apiVersion: trilby.dev/v1alpha1
 kind: SharedInstance
 metadata:
-  name: harbour
+  name: harbor
 spec:
   strategy: Deployment
   app:
     selector:
-      app: harbour
+      app: harbor
     port: 8080
     protocol: http
   autoscaling:

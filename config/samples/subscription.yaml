@@ -1,4 +1,4 @@
-# Deposits go to two paths of the auditor, by their amount.
+# Delivers the deposits topic to the auditor app. Large deposits are routed to a separate path.
 apiVersion: dapr.io/v2alpha1
 kind: Subscription
 metadata:

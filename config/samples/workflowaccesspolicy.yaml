@@ -1,4 +1,5 @@
-# Only the teller may start and watch settlements, and only after an approval.
+# Only the teller app may start, query and terminate the auditor app's settlement workflows.
+# Starting one requires a completed approve activity.
 apiVersion: dapr.io/v1alpha1
 kind: WorkflowAccessPolicy
 metadata:

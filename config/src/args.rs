@@ -1,9 +1,9 @@
-//! Command lines as Go programs take them.
+//! Command-line parsing that follows the conventions of Go's `flag` package.
 //!
-//! Dapr's binaries, its chart and its test harness write `-port=1`, `--port=1` and `--port 1`
-//! for the same thing. Clap knows the last two; [`normalise`] turns the first into the second.
-//! A flag of type `bool` may have a value, as in `--enable-metrics=false`. Of a flag that is given
-//! twice the last value counts.
+//! Dapr's binaries, Helm chart and test harness use `-port=1`, `--port=1` and `--port 1`
+//! interchangeably. Clap does not accept `-port=1`, so [`normalize`] converts that form to
+//! `--port=1`. A `bool` flag may have a value, as in `--enable-metrics=false`. If a flag is
+//! repeated, the last value wins.
 
 use std::ffi::OsString;
 
@@ -11,19 +11,21 @@ use clap::{Arg, ArgAction, Command, Parser};
 
 /// Parses the command line of this process.
 ///
-/// A wrong flag prints the usage on stderr and ends the process with exit code 2, `--help` with
-/// 0, both before anything was opened, as Go programs do.
+/// If a flag is invalid, the process prints the usage to stderr and exits with code 2, as a Go
+/// program does. On `--help`, the process exits with code 0. In both cases, no file or port has
+/// been opened yet.
 pub fn parse<T: Parser>() -> T {
     parse_from(std::env::args_os()).unwrap_or_else(|error| error.exit())
 }
 
-/// Parses `args`, the program's name first.
+/// Parses `args`, whose first element is the program name.
 ///
 /// # Errors
-/// The usage error, or the help text, as clap gives it.
+/// Returns clap's error if the arguments are invalid. If the user asked for help, the error
+/// contains the help text.
 pub fn parse_from<T: Parser>(args: impl IntoIterator<Item = OsString>) -> Result<T, clap::Error> {
     let mut command = with_switches(T::command()).args_override_self(true);
-    let matches = command.try_get_matches_from_mut(normalise(args))?;
+    let matches = command.try_get_matches_from_mut(normalize(args))?;
     T::from_arg_matches(&matches).map_err(|error| error.format(&mut command))
 }
 
@@ -31,7 +33,7 @@ fn with_switches(command: Command) -> Command {
     command.mut_args(switch).mut_subcommands(with_switches)
 }
 
-/// Lets a flag that clap takes for "true" when it is there have a value.
+/// Lets a boolean flag take an optional value, as in `--flag=false`. Other flags are unchanged.
 fn switch(arg: Arg) -> Arg {
     if !matches!(arg.get_action(), ArgAction::SetTrue) {
         return arg;
@@ -45,9 +47,9 @@ fn switch(arg: Arg) -> Arg {
         .value_parser(boolean)
 }
 
-/// Gives every long flag with one dash its second one; a lone `-x` and a value such as `-10` stay
-/// as they are.
-pub fn normalise(args: impl IntoIterator<Item = OsString>) -> impl Iterator<Item = OsString> {
+/// Rewrites single-dash long flags (`-port`) to use two dashes. Short flags such as `-x` and values
+/// such as `-10` are unchanged.
+pub fn normalize(args: impl IntoIterator<Item = OsString>) -> impl Iterator<Item = OsString> {
     args.into_iter()
         .enumerate()
         .map(|(index, arg)| match arg.to_str() {
@@ -61,11 +63,11 @@ fn has_one_dash(text: &str) -> bool {
     name.len() > 1 && name.starts_with(|first: char| first.is_ascii_alphabetic())
 }
 
-/// Reads a boolean flag's value in Go's spellings: `1`, `t`, `T`, `true`, `True`, `TRUE`, and
-/// their opposites.
+/// Parses the value of a boolean flag as Go does: `1`, `t`, `T`, `true`, `True`, `TRUE`, and the
+/// corresponding spellings of false.
 ///
 /// # Errors
-/// Any other text.
+/// Fails if `text` is not one of these spellings.
 pub fn boolean(text: &str) -> Result<bool, String> {
     match text {
         "1" | "t" | "T" | "true" | "True" | "TRUE" => Ok(true),
@@ -102,9 +104,9 @@ mod tests {
     #[rstest]
     #[case::one_dash(&["-port=1"])]
     #[case::two_dashes(&["--port=1"])]
-    #[case::apart(&["--port", "1"])]
-    #[case::one_dash_apart(&["-port", "1"])]
-    fn takes_every_spelling(#[case] args: &[&str]) {
+    #[case::separate_value(&["--port", "1"])]
+    #[case::one_dash_separate_value(&["-port", "1"])]
+    fn accepts_all_flag_forms(#[case] args: &[&str]) {
         assert_eq!(flags(args).unwrap().port, 1);
     }
 
@@ -112,7 +114,7 @@ mod tests {
     #[case::bare(&["-enable-metrics"], true)]
     #[case::off(&["-enable-metrics=false"], false)]
     #[case::letter(&["--enable-metrics=F"], false)]
-    fn takes_booleans(#[case] args: &[&str], #[case] expected: bool) {
+    fn parses_boolean_values(#[case] args: &[&str], #[case] expected: bool) {
         assert_eq!(flags(args).unwrap().enable_metrics, expected);
     }
 
@@ -120,19 +122,19 @@ mod tests {
     #[case(&[], false)]
     #[case(&["--log-as-json"], true)]
     #[case(&["-log-as-json=1"], true)]
-    fn booleans_are_off_unless_the_flag_says_otherwise(#[case] args: &[&str], #[case] on: bool) {
+    fn boolean_flags_default_to_false(#[case] args: &[&str], #[case] on: bool) {
         assert_eq!(flags(args).unwrap().log_as_json, on);
     }
 
     #[rstest]
-    #[case::apart(&["-rate", "-10"])]
-    #[case::in_one(&["-rate=-10"])]
-    fn takes_a_negative_number_for_a_value(#[case] args: &[&str]) {
+    #[case::separate_value(&["-rate", "-10"])]
+    #[case::inline_value(&["-rate=-10"])]
+    fn accepts_negative_number_as_value(#[case] args: &[&str]) {
         assert_eq!(flags(args).unwrap().rate, -10);
     }
 
     #[test]
-    fn takes_durations() {
+    fn parses_durations() {
         assert_eq!(
             flags(&["-timeout=2m30s"]).unwrap().timeout,
             GoDuration::from_secs(150)
@@ -140,12 +142,12 @@ mod tests {
     }
 
     #[test]
-    fn refuses_unknown_flags_with_exit_code_2() {
+    fn rejects_unknown_flags_with_exit_code_2() {
         assert_eq!(flags(&["-nonsense"]).unwrap_err().exit_code(), 2);
     }
 
     #[test]
-    fn the_last_value_of_a_flag_counts() {
+    fn last_value_of_repeated_flag_wins() {
         let args = ["program", "--port=1", "-port=2"].map(OsString::from);
         assert_eq!(parse_from::<Flags>(args).unwrap().port, 2);
     }

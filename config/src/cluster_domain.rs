@@ -1,7 +1,9 @@
-//! The cluster's DNS domain, from the resolver's configuration of a pod.
+//! Detects the cluster's DNS domain from a pod's `/etc/resolv.conf`.
 
-/// The domain of which `resolv_conf`, the text of a pod's file of that name, searches the services:
-/// kubelet always writes `svc.<domain>` into the list. `None` outside a cluster.
+/// Returns the cluster's DNS domain, given the content of a pod's `/etc/resolv.conf`.
+///
+/// The kubelet always adds `svc.<domain>` to the search list. Returns `None` if the list has no
+/// such entry, as is the case outside a cluster.
 pub fn cluster_domain(resolv_conf: &str) -> Option<&str> {
     let lines = resolv_conf.lines();
     let lines = lines.map(|line| line.split('#').next().unwrap_or_default());
@@ -9,7 +11,7 @@ pub fn cluster_domain(resolv_conf: &str) -> Option<&str> {
         let mut words = line.split_whitespace();
         (words.next() == Some("search")).then_some(words)
     });
-    // As for the resolver, the last such line counts.
+    // The resolver uses only the last `search` line.
     let domain = lists
         .next_back()?
         .find_map(|name| name.strip_prefix("svc."))?;
@@ -25,7 +27,7 @@ mod tests {
         "search ns.svc.cluster.local svc.cluster.local cluster.local\n",
         "cluster.local"
     )]
-    #[case::own_domain(
+    #[case::custom_domain(
         "nameserver 10.0.0.1\nsearch a.svc.k8s.corp. svc.k8s.corp.",
         "k8s.corp"
     )]

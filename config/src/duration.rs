@@ -1,26 +1,26 @@
-//! Durations as Go writes them: `300ms`, `2m30s`, `-1.5h`.
+//! Durations in Go syntax, such as `300ms`, `2m30s` or `-1.5h`.
 
 use std::{fmt, str::FromStr, time::Duration};
 
 use serde::{Deserialize, Serialize, de};
 
-/// A signed length of time in whole nanoseconds, read and written in Go's syntax.
+/// A signed duration in whole nanoseconds, parsed and formatted in Go syntax.
 ///
-/// The range is that of Go's `time.Duration`: about 292 years either way.
+/// The range is the same as for Go's `time.Duration`: about ±292 years.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct GoDuration(i64);
 
-/// Why a text is no duration.
+/// An error from parsing a [`GoDuration`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum DurationError {
-    /// No number stands where one must.
+    /// A number is missing or malformed.
     #[error("\"{0}\" is not a duration: expected a number with a unit, such as 300ms or 2m30s")]
     Number(String),
-    /// A number without unit, or with an unknown one.
+    /// A number has no unit, or an unknown unit.
     #[error("\"{0}\" is not a duration: a unit is missing or unknown (ns, us, ms, s, m, h)")]
     Unit(String),
-    /// Longer than about 292 years.
+    /// The duration is longer than about 292 years.
     #[error("\"{0}\" is not a duration: it is out of range")]
     Range(String),
 }
@@ -39,29 +39,29 @@ const UNITS: [(&str, i64); 8] = [
 // === impl GoDuration ===
 
 impl GoDuration {
-    /// A duration of so many nanoseconds.
+    /// Creates a duration from nanoseconds.
     pub const fn from_nanos(nanos: i64) -> Self {
         Self(nanos)
     }
 
-    /// A duration of so many seconds; saturates at the range's end.
+    /// Creates a duration from seconds, saturating on overflow.
     pub const fn from_secs(seconds: i64) -> Self {
         Self(seconds.saturating_mul(1_000_000_000))
     }
 
-    /// The nanoseconds.
+    /// Returns the duration in nanoseconds.
     pub const fn as_nanos(self) -> i64 {
         self.0
     }
 
-    /// As a standard duration; `None` if negative.
+    /// Converts to a [`Duration`]. Returns `None` if the duration is negative.
     pub fn as_std(self) -> Option<Duration> {
         u64::try_from(self.0).ok().map(Duration::from_nanos)
     }
 }
 
 impl From<Duration> for GoDuration {
-    /// Saturates at the range's end.
+    /// Converts a [`Duration`], saturating on overflow.
     fn from(duration: Duration) -> Self {
         Self(i64::try_from(duration.as_nanos()).unwrap_or(i64::MAX))
     }
@@ -132,7 +132,8 @@ fn scaled(number: &str, scale: i64, whole: &str) -> Result<i64, DurationError> {
         .ok_or_else(range)
 }
 
-/// The nanoseconds of the digits after the point, cut (not rounded) as Go does.
+/// Converts the digits after the decimal point to nanoseconds. Like Go, truncates instead of
+/// rounding.
 fn fraction_nanos(digits: &str, scale: i64) -> i64 {
     let step = |(nanos, unit): (i128, i128), digit: char| {
         let value = i128::from(digit.to_digit(10).unwrap_or(0));
@@ -202,7 +203,7 @@ mod tests {
     #[case("8s", 8_000_000_000, "8s")]
     #[case("1us500ns", 1_500, "1.5µs")]
     #[case(".5s", 500_000_000, "500ms")]
-    fn reads_and_writes_as_go(#[case] text: &str, #[case] nanos: i64, #[case] canonical: &str) {
+    fn parses_and_formats_like_go(#[case] text: &str, #[case] nanos: i64, #[case] canonical: &str) {
         let duration: GoDuration = text.parse().unwrap();
         assert_eq!(duration.as_nanos(), nanos);
         assert_eq!(duration.to_string(), canonical);
@@ -216,7 +217,7 @@ mod tests {
     #[case::point_only(".s")]
     #[case::two_points("1.2.3s")]
     #[case::range("9999999h")]
-    fn refuses(#[case] text: &str) {
+    fn rejects_invalid_duration(#[case] text: &str) {
         assert!(text.parse::<GoDuration>().is_err());
     }
 

@@ -1,7 +1,7 @@
-//! What a process is told: Go-style flags, Go durations, Kubernetes quantities, YAML, the spellings
-//! of "true", and which names Kubernetes objects can have.
+//! Parsers for configuration values: Go-style flags, Go durations, Kubernetes quantities, YAML,
+//! boolean strings and Kubernetes object names.
 //!
-//! Nothing here reads a file, the environment or the clock; callers pass text in.
+//! The parsers do not read files, environment variables or the clock. Callers pass in the text.
 
 pub mod args;
 mod cluster_domain;

@@ -1,19 +1,23 @@
-//! Listen addresses as flags give them.
+//! Parses the values of listen-address flags.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-/// The text of a listen-address flag is no address.
+/// An error for a listen-address flag whose value is not a valid address.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("\"{0}\" is not a listen address: expected an IP address, localhost, or nothing for all")]
+#[error(
+    "\"{0}\" is not a listen address: expected an IP address, localhost, or an empty string for \
+     all interfaces"
+)]
 pub struct ListenAddressError(String);
 
-/// The socket addresses to listen on for a listen-address flag and a port.
+/// Returns the socket addresses to bind, given the value of a listen-address flag and a port.
 ///
-/// No text means every address of both families, with IPv4 alone where a kernel has no IPv6.
-/// `localhost` is the loopback of both, since clients try either. An IPv6 address may stand in brackets.
+/// An empty string means all IPv4 and IPv6 addresses. If the kernel lacks IPv6, only IPv4 is bound.
+/// `localhost` means both the IPv4 and the IPv6 loopback address, because clients may try either.
+/// An IPv6 address may be enclosed in brackets.
 ///
 /// # Errors
-/// If the text is neither empty, `localhost`, nor an IP address.
+/// Fails unless `address` is an empty string, `localhost` or an IP address.
 pub fn addresses(address: &str, port: u16) -> Result<Vec<SocketAddr>, ListenAddressError> {
     let hosts: Vec<IpAddr> = match address {
         "" => vec![Ipv6Addr::UNSPECIFIED.into(), Ipv4Addr::UNSPECIFIED.into()],
@@ -47,7 +51,7 @@ mod tests {
     #[case::v6("::1", &["[::1]:80"])]
     #[case::brackets("[::1]", &["[::1]:80"])]
     #[case::name("localhost", &["127.0.0.1:80", "[::1]:80"])]
-    fn reads(#[case] address: &str, #[case] expected: &[&str]) {
+    fn parses_listen_address(#[case] address: &str, #[case] expected: &[&str]) {
         let found = addresses(address, 80).unwrap();
         assert_eq!(
             found.iter().map(ToString::to_string).collect::<Vec<_>>(),
@@ -56,7 +60,7 @@ mod tests {
     }
 
     #[test]
-    fn refuses_other_text() {
+    fn rejects_other_host_names() {
         assert!(addresses("nowhere.example", 80).is_err());
     }
 }

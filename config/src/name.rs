@@ -1,21 +1,24 @@
-//! Names of Kubernetes objects. Clients put names into the paths of API calls as they are, so a name
-//! that a user wrote is checked first: `../../bank/secrets/x` is a path of its own.
+//! Validates the names of Kubernetes objects.
+//!
+//! Kubernetes clients do not escape the names that they insert into API request paths. A name such
+//! as `../../bank/secrets/x` would therefore address a different object. Validate every
+//! user-supplied name before using it in a request.
 
-/// Longest name of most objects, in bytes.
-const LONGEST_SUBDOMAIN: usize = 253;
+/// Maximum length of the name of most Kubernetes objects, in bytes.
+const MAX_SUBDOMAIN_LEN: usize = 253;
 
-/// Longest name of a namespace or a Service, in bytes.
-const LONGEST_LABEL: usize = 63;
+/// Maximum length of a namespace or Service name, in bytes.
+const MAX_LABEL_LEN: usize = 63;
 
-/// Whether an object of most kinds can have this name (RFC 1123 subdomain): a Secret, a pod, a
-/// service account, a resource of Dapr.
+/// Returns true if `name` is an RFC 1123 subdomain. Most Kubernetes objects must have a name in
+/// this format, including Secrets, pods, service accounts and Dapr resources.
 pub fn is_subdomain(name: &str) -> bool {
-    name.len() <= LONGEST_SUBDOMAIN && name.split('.').all(is_part)
+    name.len() <= MAX_SUBDOMAIN_LEN && name.split('.').all(is_part)
 }
 
-/// Whether a namespace or a Service can have this name (RFC 1123 label).
+/// Returns true if `name` is an RFC 1123 label, the format of namespace and Service names.
 pub fn is_label(name: &str) -> bool {
-    name.len() <= LONGEST_LABEL && is_part(name)
+    name.len() <= MAX_LABEL_LEN && is_part(name)
 }
 
 fn is_part(part: &str) -> bool {
@@ -38,19 +41,19 @@ mod tests {
     #[case::digits_and_dashes("0-a--9", true, true)]
     #[case::dots("sh.helm.release.v1.shop.v1", false, true)]
     #[case::empty("", false, false)]
-    #[case::another_path("../../bank/secrets/x", false, false)]
+    #[case::path_traversal("../../bank/secrets/x", false, false)]
     #[case::parent("..", false, false)]
     #[case::subresource("redis/status", false, false)]
     #[case::query("redis?watch=true", false, false)]
     #[case::escaped("redis%2fstatus", false, false)]
     #[case::selector("redis,metadata.namespace=bank", false, false)]
     #[case::upper_case("Redis", false, false)]
-    #[case::other_script("rédis", false, false)]
+    #[case::non_ascii("rédis", false, false)]
     #[case::dash_first("-redis", false, false)]
     #[case::dash_last("redis-", false, false)]
     #[case::empty_part("a..b", false, false)]
     #[case::dot_last("a.", false, false)]
-    fn only_names_of_objects_pass(
+    fn accepts_only_valid_object_names(
         #[case] name: &str,
         #[case] label: bool,
         #[case] subdomain: bool,

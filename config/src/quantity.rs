@@ -1,20 +1,23 @@
-//! Kubernetes quantities: read any spelling, print the canonical one (`1.5` as `1500m`).
+//! Parses Kubernetes quantities in any valid notation and prints them in canonical form. For
+//! example, `1.5` is printed as `1500m`.
 
 use std::{fmt, str::FromStr};
 
-/// One unit in the smallest step that a quantity can hold.
+/// Number of nano-units in one unit. A nano-unit is the smallest amount that a quantity can hold.
 const NANO: i128 = 1_000_000_000;
-/// Binary quantities end at the largest 64-bit number of whole units.
-const LARGEST_BINARY: i128 = i64::MAX as i128 * NANO;
+/// Maximum value of a quantity that has a binary suffix such as `Gi`. The value is `i64::MAX` whole
+/// units, expressed in nano-units.
+const MAX_BINARY: i128 = i64::MAX as i128 * NANO;
 
-/// An amount of a resource with the family of suffixes it was written in.
+/// A resource amount such as `500m` or `128Mi`. Remembers whether it was written with a decimal
+/// suffix, a binary suffix or an exponent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Quantity {
     nanos: i128,
     family: Family,
 }
 
-/// A text that is no quantity.
+/// An error for a string that is not a valid Kubernetes quantity.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("\"{0}\" is not a quantity such as 500m, 1.5 or 128Mi")]
 pub struct QuantityError(String);
@@ -26,15 +29,16 @@ enum Family {
     Exponent,
 }
 
-/// Suffixes of thousands, from 10⁻⁹ on.
+/// Decimal suffixes: powers of 1000, starting at 10⁻⁹.
 const DECIMAL: [&str; 10] = ["n", "u", "m", "", "k", "M", "G", "T", "P", "E"];
-/// Suffixes of 1024, from 1024⁰ on.
+/// Binary suffixes: powers of 1024, starting at 1024⁰.
 const BINARY: [&str; 7] = ["", "Ki", "Mi", "Gi", "Ti", "Pi", "Ei"];
 
 // === impl Quantity ===
 
 impl Quantity {
-    /// Whole units, such as bytes, rounded up; `None` if they do not fit.
+    /// Returns the amount in whole units, such as bytes, rounded up. Returns `None` if it overflows
+    /// an `i64`.
     pub fn units(self) -> Option<i64> {
         let up = i128::from(self.nanos % NANO > 0);
         i64::try_from(self.nanos / NANO + up).ok()
@@ -60,19 +64,20 @@ fn parse(text: &str) -> Option<Quantity> {
         return None;
     }
     let (family, scale) = scale(suffix)?;
-    let largest = if family == Family::Binary {
-        LARGEST_BINARY
+    let max = if family == Family::Binary {
+        MAX_BINARY
     } else {
         i128::MAX
     };
-    let nanos = nanos(whole, fraction, scale).min(largest);
+    let nanos = nanos(whole, fraction, scale).min(max);
     Some(Quantity {
         nanos: if text.starts_with('-') { -nanos } else { nanos },
         family,
     })
 }
 
-/// What one unit of `suffix` is worth, as powers of ten and of 1024.
+/// Returns the family of `suffix` (decimal, binary or exponent) and its multiplier. The multiplier
+/// is a pair `(a, b)`, which means `10^a * 1024^b`.
 fn scale(suffix: &str) -> Option<(Family, (i32, u32))> {
     let place = |list: &[&str]| list.iter().position(|known| *known == suffix);
     if let Some(place) = place(&DECIMAL) {
@@ -85,7 +90,8 @@ fn scale(suffix: &str) -> Option<(Family, (i32, u32))> {
     Some((Family::Exponent, (exponent.parse().ok()?, 0)))
 }
 
-/// `whole.fraction` in the given scale; rounded up to a whole nano, capped at what fits.
+/// Returns `whole.fraction * 10^tens * 1024^kibis` in nano-units. `whole` and `fraction` are the
+/// digits before and after the decimal point. Rounds up, and saturates on overflow.
 fn nanos(whole: &str, fraction: &str, (tens, kibis): (i32, u32)) -> i128 {
     let fraction = fraction.trim_end_matches('0');
     let digits = format!("{whole}{fraction}");
@@ -110,12 +116,13 @@ fn nanos(whole: &str, fraction: &str, (tens, kibis): (i32, u32)) -> i128 {
     shifted(value, tens)
 }
 
-/// Whether more digits than a number can hold still amount to less than one nano.
+/// Returns true if multiplying any number of length `digits` by `10^tens` gives less than one
+/// nano-unit. Used for numbers that are too long for an `i128`.
 fn long_fraction(digits: usize, tens: i32) -> bool {
     i64::try_from(digits).unwrap_or(i64::MAX) + i64::from(tens) <= 0
 }
 
-/// `value` times a power of ten; away from zero where digits are lost.
+/// Multiplies `value` by `10^tens`, rounding away from zero.
 fn shifted(value: i128, tens: i32) -> i128 {
     let power = 10_i128.checked_pow(tens.unsigned_abs());
     match power {
@@ -131,7 +138,8 @@ impl fmt::Display for Quantity {
         let sign = if self.nanos < 0 { "-" } else { "" };
         let nanos = self.nanos.abs();
         match self.family {
-            // Below 1024, and with a fraction, decimal suffixes lose nothing.
+            // Binary quantities that are below 1024 or have a fraction are printed with a decimal
+            // suffix instead, which is exact.
             Family::Binary if nanos >= 1024 * NANO && nanos % NANO == 0 => {
                 let (number, place) = reduced(nanos / NANO, 1024, BINARY.len() - 1);
                 write!(f, "{sign}{number}{}", BINARY[place])
@@ -152,10 +160,11 @@ impl fmt::Display for Quantity {
     }
 }
 
-/// Divides by `base` as long as nothing is left over; how often, at most `most`.
-fn reduced(mut number: i128, base: i128, most: usize) -> (i128, usize) {
+/// Divides `number` by `base` repeatedly, as long as the division is exact. Stops after `max_steps`
+/// divisions. Returns the quotient and the number of divisions.
+fn reduced(mut number: i128, base: i128, max_steps: usize) -> (i128, usize) {
     let mut place = 0;
-    while number != 0 && place < most && number % base == 0 {
+    while number != 0 && place < max_steps && number % base == 0 {
         (number, place) = (number / base, place + 1);
     }
     (number, place)
@@ -201,7 +210,7 @@ mod tests {
     #[case("16Mi", Some(16 << 20))]
     #[case("1500m", Some(2))]
     #[case("9.3E", None)]
-    fn counts_units(#[case] text: &str, #[case] units: Option<i64>) {
+    fn converts_to_whole_units(#[case] text: &str, #[case] units: Option<i64>) {
         assert_eq!(text.parse::<Quantity>().unwrap().units(), units);
     }
 
@@ -215,7 +224,7 @@ mod tests {
     #[case("1e")]
     #[case("1ki")]
     #[case("--1")]
-    fn refuses(#[case] text: &str) {
+    fn rejects_invalid_quantity(#[case] text: &str) {
         assert!(text.parse::<Quantity>().is_err());
     }
 

@@ -1,8 +1,9 @@
-//! The spellings of "true" in annotations and environment variables.
+//! Parses boolean values in annotations and environment variables.
 
-/// Whether `text` means true: `y`, `yes`, `true`, `t`, `on` or `1`, in any case, trimmed.
+/// Returns true if `text` is `y`, `yes`, `true`, `t`, `on` or `1`, ignoring case and surrounding
+/// whitespace.
 ///
-/// Everything else is false, the empty text included. (Dapr: `IsTruthy` of its utility kit.)
+/// Any other string is false, including the empty string. This matches `IsTruthy` in `dapr/kit`.
 pub fn truthy(text: &str) -> bool {
     matches!(
         text.trim().to_ascii_lowercase().as_str(),
@@ -21,7 +22,7 @@ mod tests {
     #[case::off("off", false)]
     #[case::empty("", false)]
     #[case::near("truee", false)]
-    fn reads(#[case] text: &str, #[case] expected: bool) {
+    fn recognizes_true_values(#[case] text: &str, #[case] expected: bool) {
         assert_eq!(super::truthy(text), expected);
     }
 }

@@ -1,24 +1,26 @@
-//! The one place that speaks YAML; everything else in the workspace is JSON.
+//! YAML parsing and serialization. This is the only module that handles YAML; the rest of the
+//! workspace uses JSON.
 
 use serde::{Serialize, de::DeserializeOwned};
 
-/// A text is no YAML, or not of the wanted shape.
+/// An error from parsing or serializing YAML. Parsing fails if the input is not valid YAML or does
+/// not match the target type.
 #[derive(Debug, thiserror::Error)]
-#[error("the YAML could not be read or written")]
+#[error("failed to parse or serialize YAML")]
 pub struct YamlError(#[from] serde_yaml::Error);
 
-/// Reads one document.
+/// Parses a single YAML document.
 ///
 /// # Errors
-/// If the text is no YAML or has another shape.
+/// Fails if `text` is not valid YAML or does not match `T`.
 pub fn from_str<T: DeserializeOwned>(text: &str) -> Result<T, YamlError> {
     Ok(serde_yaml::from_str(text)?)
 }
 
-/// Reads all documents of a stream; empty ones are left out.
+/// Parses all documents of a YAML stream, skipping empty ones.
 ///
 /// # Errors
-/// If any document is no YAML or has another shape.
+/// Fails if any document is not valid YAML or does not match `T`.
 pub fn documents<T: DeserializeOwned>(text: &str) -> Result<Vec<T>, YamlError> {
     let mut found = Vec::new();
     for document in serde_yaml::Deserializer::from_str(text) {
@@ -30,10 +32,10 @@ pub fn documents<T: DeserializeOwned>(text: &str) -> Result<Vec<T>, YamlError> {
     Ok(found)
 }
 
-/// Writes one document.
+/// Serializes `value` as a single YAML document.
 ///
 /// # Errors
-/// If the value has no YAML form, such as a map with a map as key.
+/// Fails if the value cannot be represented in YAML, for example if a map is used as a key.
 pub fn to_string<T: Serialize>(value: &T) -> Result<String, YamlError> {
     Ok(serde_yaml::to_string(value)?)
 }
@@ -51,12 +53,16 @@ mod tests {
     }
 
     #[test]
-    fn refuses_duplicate_keys() {
+    fn rejects_duplicate_keys() {
         assert!(from_str::<serde_yaml::Value>("a: 1\na: 2\n").is_err());
     }
 
-    /// Go's parser for Kubernetes objects follows YAML 1.1 only for untyped booleans; Dapr's
-    /// own Configuration fields are typed, so 1.2 reading of `yes` as text is what they need.
+    /// Checks that `yes` is parsed as a string, as in YAML 1.2, and that numbers are parsed as
+    /// numbers.
+    ///
+    /// In YAML 1.1, `yes` is a boolean. Go's parser for Kubernetes objects applies that rule only
+    /// to untyped fields. The fields of Dapr's Configuration are typed, so they need the YAML 1.2
+    /// behavior.
     #[test]
     fn reads_words_as_text_and_numbers_as_numbers() {
         let value: Value = from_str("a: yes\nb: 0x10\nc: 1e3\n").unwrap();
@@ -64,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn writes_what_it_reads() {
+    fn round_trips() {
         let value = json!({"kind": "Configuration", "spec": {"mtls": {"enabled": true}}});
         assert_eq!(
             from_str::<Value>(&to_string(&value).unwrap()).unwrap(),

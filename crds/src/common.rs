@@ -1,4 +1,4 @@
-//! Parts that several kinds share.
+//! Types shared by several resource kinds.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -6,7 +6,8 @@ use serde_json::Value;
 
 use crate::schema;
 
-/// A named value: given in place, by a secret, or by an environment variable of the sidecar.
+/// A named value that is set inline, read from a secret, or read from an environment variable of
+/// the sidecar.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct NameValuePair {
@@ -14,19 +15,19 @@ pub struct NameValuePair {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required)]
     pub name: Option<String>,
-    /// The value in place: any JSON.
+    /// Inline value of the property. Any JSON value is accepted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::any")]
     pub value: Option<Value>,
-    /// The secret that holds the value.
+    /// Reference to the secret that contains the value.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub secret_key_ref: Option<SecretKeyRef>,
-    /// The environment variable of the sidecar that holds the value.
+    /// Name of the sidecar's environment variable that contains the value.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub env_ref: Option<String>,
 }
 
-/// Where in a secret store a value is.
+/// A reference to a value in a secret store.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SecretKeyRef {
@@ -34,16 +35,16 @@ pub struct SecretKeyRef {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required)]
     pub name: Option<String>,
-    /// Key inside the secret; the name of the secret if left out.
+    /// Key within the secret. Defaults to the name of the secret.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
 }
 
-/// Which secret store resolves the references of a resource.
+/// Selects the secret store that resolves the secret references of a resource.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Auth {
-    /// Name of a secret store component; empty or `kubernetes` means Kubernetes Secrets.
+    /// Name of a secret store Component. An empty value or `kubernetes` selects Kubernetes Secrets.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required)]
     pub secret_store: Option<String>,

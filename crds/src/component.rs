@@ -1,4 +1,4 @@
-//! Component: a state store, a broker, a binding or another building block.
+//! The Component resource: a state store, pub/sub broker, binding or other Dapr building block.
 
 use kube_core::ObjectMeta;
 use schemars::JsonSchema;
@@ -9,48 +9,49 @@ use crate::resource::resource;
 use crate::schema;
 use crate::status::Status;
 
-/// A building block that sidecars load: a state store, a broker, a binding, and so on.
+/// A Component configures a building block that sidecars load, such as a state store, a pub/sub
+/// broker or a binding.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Component {
-    /// Name, namespace, annotations and so on.
+    /// Standard Kubernetes object metadata.
     #[serde(default)]
     #[schemars(schema_with = "schema::object")]
     pub metadata: ObjectMeta,
-    /// What the component is.
+    /// Type, version and settings of the component.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub spec: Option<ComponentSpec>,
-    /// How secret references are resolved.
+    /// Secret store that resolves the secret references in `spec.metadata`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub auth: Option<Auth>,
-    /// The app IDs that may load it; all of the namespace if empty.
+    /// App IDs that may load this component. If empty, all apps in the namespace load it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scopes: Option<Vec<String>>,
-    /// What the control plane found out about it.
+    /// Conditions that the operator reports for this Component.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub status: Option<Status>,
 }
 
 resource!(Component, "Component", "components", "v1alpha1");
 
-/// What a component is.
+/// Type, version and settings of a component.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ComponentSpec {
-    /// Kind and implementation, such as `state.redis`.
+    /// Type of the component in the form `<category>.<implementation>`, such as `state.redis`.
     #[serde(rename = "type", skip_serializing_if = "Option::is_none")]
     #[schemars(required)]
     pub type_: Option<String>,
-    /// Version of the implementation, such as `v1`, which is also what none means.
+    /// Version of the implementation. Defaults to `v1`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
-    /// Whether a sidecar goes on if the component does not start.
+    /// If true, the sidecar keeps running when the component fails to initialize.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ignore_errors: Option<bool>,
-    /// Settings of the implementation; some need none.
+    /// Settings specific to the component type. Some types need none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub metadata: Option<Vec<NameValuePair>>,
-    /// How long the start may take, as a Go duration.
+    /// Timeout for initializing the component, as a Go duration such as `30s`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub init_timeout: Option<String>,
 }

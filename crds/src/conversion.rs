@@ -1,8 +1,9 @@
-//! Conversion of Subscriptions between their two versions, which loses nothing either way.
+//! Lossless conversion of Subscriptions between `v1alpha1` and `v2alpha1`.
 //!
-//! The older version has a single path and no rules. Dapr drops them there (its
-//! `pkg/apis/subscriptions/v2alpha1`), so that whoever writes back what was read destroys them;
-//! here an annotation carries them, the one place that the API server lets a conversion write to.
+//! `v1alpha1` has a single route and no routing rules. Dapr drops the rules when converting to
+//! `v1alpha1` (`pkg/apis/subscriptions/v2alpha1`). With Dapr, the rules are therefore lost if a
+//! client reads a Subscription as `v1alpha1` and writes it back. Trilby keeps the rules in an
+//! annotation instead. The API server allows a conversion webhook to change annotations.
 
 use std::borrow::Cow;
 
@@ -10,23 +11,23 @@ use kube_core::Status;
 use kube_core::conversion::{ConversionRequest, ConversionResponse};
 use serde_json::{Map, Value, json};
 
-/// Why an object cannot be converted.
+/// An error converting an object to another API version.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
-pub enum NotConverted {
-    /// Neither version of a Subscription.
-    #[error("convert {kind} of {version}: not a Subscription that is known here")]
+pub enum ConversionError {
+    /// The object is not a Subscription of a supported version.
+    #[error("failed to convert {kind} of {version}: not a Subscription of a supported version")]
     Unknown {
         /// Kind of the object.
         kind: String,
         /// Group and version of the object.
         version: String,
     },
-    /// There is nothing to convert, or no such version.
-    #[error("convert a Subscription from {from} to {to}: no such conversion")]
+    /// The target version is unknown, or the object already has that version.
+    #[error("failed to convert Subscription from {from} to {to}: unsupported conversion")]
     NoSuchConversion {
         /// Group and version of the object.
         from: String,
-        /// Group and version that were asked for.
+        /// Requested group and version.
         to: String,
     },
 }
@@ -34,19 +35,20 @@ pub enum NotConverted {
 const OLDER: &str = "dapr.io/v1alpha1";
 const NEWER: &str = "dapr.io/v2alpha1";
 
-/// Annotation of a Subscription in its older version: the routes of the newer one, as JSON.
+/// Annotation on a `v1alpha1` Subscription that stores the `v2alpha1` routes as JSON.
 const ROUTES: &str = "trilby.dev/routes";
 
-/// A Subscription in another version.
+/// Converts a Subscription to the API version `desired`.
 ///
 /// # Errors
 ///
-/// If the object is no Subscription, or already in that version.
-pub fn convert(mut object: Value, desired: &str) -> Result<Value, NotConverted> {
+/// Returns an error if the object is not a Subscription of a supported version. Also returns an
+/// error if `desired` is unknown or is already the object's version.
+pub fn convert(mut object: Value, desired: &str) -> Result<Value, ConversionError> {
     let text = |field: &str| object[field].as_str().unwrap_or_default().to_owned();
     let (kind, from) = (text("kind"), text("apiVersion"));
     if kind != "Subscription" || ![OLDER, NEWER].contains(&from.as_str()) {
-        return Err(NotConverted::Unknown {
+        return Err(ConversionError::Unknown {
             kind,
             version: from,
         });
@@ -55,7 +57,7 @@ pub fn convert(mut object: Value, desired: &str) -> Result<Value, NotConverted> 
         (OLDER, NEWER) => to_newer(&mut object),
         (NEWER, OLDER) => to_older(&mut object),
         _ => {
-            return Err(NotConverted::NoSuchConversion {
+            return Err(ConversionError::NoSuchConversion {
                 from,
                 to: desired.to_owned(),
             });
@@ -65,12 +67,13 @@ pub fn convert(mut object: Value, desired: &str) -> Result<Value, NotConverted> 
     Ok(object)
 }
 
-/// The answer to a `ConversionReview`; none if it holds no request. All objects are converted, or
-/// none.
-pub fn answer(review: Value) -> Option<Value> {
+/// Returns the response to a `ConversionReview`, or `None` if the review has no valid request.
+///
+/// If any object cannot be converted, the whole request fails.
+pub fn handle_review(review: Value) -> Option<Value> {
     let mut request = ConversionRequest::from_review(serde_json::from_value(review).ok()?).ok()?;
     let objects = std::mem::take(&mut request.objects).into_iter();
-    let converted: Result<Vec<Value>, NotConverted> = objects
+    let converted: Result<Vec<Value>, ConversionError> = objects
         .map(|object| convert(object, &request.desired_api_version))
         .collect();
     let response = ConversionResponse::for_request(request);
@@ -109,7 +112,7 @@ fn to_older(object: &mut Value) {
     }
 }
 
-/// No default is an empty one.
+/// Returns the default route, or an empty string if there is none.
 fn default_of(routes: &Map<String, Value>) -> Cow<'_, Value> {
     let default = routes.get("default").map(Cow::Borrowed);
     default.unwrap_or_else(|| Cow::Owned("".into()))
@@ -126,7 +129,8 @@ fn annotate(object: &mut Value, routes: &Value) {
     annotations[ROUTES] = routes.to_string().into();
 }
 
-/// Removes the annotation, and all annotations if it was the only one.
+/// Removes the routes annotation and returns its value. If no other annotations remain, also
+/// removes the `annotations` map.
 fn take_annotation(object: &mut Value) -> Option<String> {
     let metadata = object.get_mut("metadata")?.as_object_mut()?;
     let annotations = metadata.get_mut("annotations")?.as_object_mut()?;
@@ -160,11 +164,7 @@ mod tests {
     #[case(NEWER, json!({"routes": {"default": "/t"}}), json!({"route": "/t"}))]
     #[case(NEWER, json!({"routes": {}}), json!({"route": ""}))]
     #[case(NEWER, json!({"routes": null}), json!({"route": ""}))]
-    fn the_default_route_is_kept(
-        #[case] from: &str,
-        #[case] spec: Value,
-        #[case] converted: Value,
-    ) {
+    fn preserves_default_route(#[case] from: &str, #[case] spec: Value, #[case] converted: Value) {
         let to = if from == OLDER { NEWER } else { OLDER };
         let object = convert(subscription(from, &spec), to).unwrap();
         assert_eq!(object, subscription(to, &converted));
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn rules_and_status_go_along_in_the_older_version_and_come_back() {
+    fn round_trip_preserves_rules_and_status() {
         let mut newer = with_rules();
         newer["status"] = json!({"conditions": [{"type": "Valid"}]});
         let older = convert(newer.clone(), OLDER).unwrap();
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_changed_in_the_older_version_counts() {
+    fn applies_changes_made_in_older_version() {
         let mut older = convert(with_rules(), OLDER).unwrap();
         older["spec"]["route"] = "/other".into();
         let newer = convert(older.clone(), NEWER).unwrap();
@@ -205,7 +205,7 @@ mod tests {
     #[case(json!("no JSON"))]
     #[case(json!("[]"))]
     #[case(json!(7))]
-    fn an_annotation_that_was_spoilt_is_dropped(#[case] text: Value) {
+    fn drops_malformed_annotation(#[case] text: Value) {
         let mut older = subscription(OLDER, &json!({"route": "/t"}));
         older["metadata"]["annotations"][ROUTES] = text;
         let expected = subscription(NEWER, &json!({"routes": {"default": "/t"}}));
@@ -217,23 +217,24 @@ mod tests {
     #[case("Subscription", "dapr.io/v3", NEWER)]
     #[case("Subscription", NEWER, NEWER)]
     #[case("Subscription", NEWER, "dapr.io/v3")]
-    fn nothing_else_is_converted(#[case] kind: &str, #[case] from: &str, #[case] to: &str) {
+    fn rejects_unsupported_conversions(#[case] kind: &str, #[case] from: &str, #[case] to: &str) {
         assert!(convert(json!({"kind": kind, "apiVersion": from}), to).is_err());
     }
 
-    /// All objects are converted, or none.
+    /// Checks that the response lists the converted objects in their original order. If any object
+    /// cannot be converted, the response must contain no objects.
     #[rstest]
     #[case(subscription(OLDER, &json!({"route": "/b"})), "Success")]
     #[case(json!({"kind": "Pod"}), "Failure")]
-    fn a_review_is_answered_in_order(#[case] second: Value, #[case] status: &str) {
+    fn response_preserves_object_order(#[case] second: Value, #[case] status: &str) {
         let objects = json!([subscription(OLDER, &json!({"route": "/a"})), second]);
         let request = json!({"uid": "u", "desiredAPIVersion": NEWER, "objects": objects});
         let types = json!({"apiVersion": "apiextensions.k8s.io/v1", "kind": "ConversionReview"});
         let mut review = types.clone();
         review["request"] = request;
-        let mut answer = answer(review).unwrap();
-        let response = answer.as_object_mut().unwrap().remove("response").unwrap();
-        assert_eq!(answer, types);
+        let mut reply = handle_review(review).unwrap();
+        let response = reply.as_object_mut().unwrap().remove("response").unwrap();
+        assert_eq!(reply, types);
         assert_eq!(
             (&response["uid"], &response["result"]["status"]),
             (&json!("u"), &json!(status))
@@ -241,7 +242,7 @@ mod tests {
         let converted = response["convertedObjects"].as_array().unwrap();
         let paths: Vec<&Value> = converted
             .iter()
-            .map(|it| &it["spec"]["routes"]["default"])
+            .map(|object| &object["spec"]["routes"]["default"])
             .collect();
         assert_eq!(
             paths,
@@ -253,13 +254,13 @@ mod tests {
     #[case(json!({"kind": "ConversionReview"}))]
     #[case(json!({"request": null}))]
     #[case(json!("text"))]
-    fn a_review_without_a_request_has_no_answer(#[case] review: Value) {
-        assert_eq!(answer(review), None);
+    fn returns_none_for_review_without_request(#[case] review: Value) {
+        assert_eq!(handle_review(review), None);
     }
 
     proptest! {
         #[test]
-        fn nothing_is_lost_in_a_round_trip(
+        fn round_trip_is_lossless(
             topic in ".*",
             default in prop::option::of(".*"),
             paths in prop::collection::vec(".*", 0..4),
@@ -281,9 +282,9 @@ mod tests {
             if !annotated {
                 before["metadata"].as_object_mut().unwrap().remove("annotations");
             }
-            let there = convert(before.clone(), OLDER).unwrap();
-            prop_assert!(there["spec"].get("routes").is_none());
-            prop_assert_eq!(convert(there, NEWER).unwrap(), before);
+            let older = convert(before.clone(), OLDER).unwrap();
+            prop_assert!(older["spec"].get("routes").is_none());
+            prop_assert_eq!(convert(older, NEWER).unwrap(), before);
         }
     }
 }

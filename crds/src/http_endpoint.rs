@@ -1,4 +1,5 @@
-//! `HTTPEndpoint`: a service outside of Dapr that can be invoked by name.
+//! The `HTTPEndpoint` resource, which describes an HTTP service that has no sidecar. Apps can
+//! invoke the service by name.
 
 use kube_core::ObjectMeta;
 use schemars::JsonSchema;
@@ -10,86 +11,88 @@ use crate::resource::resource;
 use crate::schema;
 use crate::status::Status;
 
-/// A service outside of Dapr that can be invoked by name.
+/// An `HTTPEndpoint` describes an HTTP service that has no sidecar. Apps can invoke the service by
+/// name.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct HttpEndpoint {
-    /// Name, namespace, annotations and so on.
+    /// Standard Kubernetes object metadata.
     #[serde(default)]
     #[schemars(schema_with = "schema::object")]
     pub metadata: ObjectMeta,
-    /// Where the service is and how to call it.
+    /// URL and connection settings of the service.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub spec: Option<HttpEndpointSpec>,
-    /// How secret references are resolved.
+    /// Secret store that resolves the secret references in `spec`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub auth: Option<Auth>,
-    /// The app IDs that may use it; all of the namespace if empty.
+    /// App IDs that may invoke this endpoint. If empty, all apps in the namespace may invoke it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scopes: Option<Vec<String>>,
-    /// What the control plane found out about it.
+    /// Conditions that the operator reports for this `HTTPEndpoint`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub status: Option<Status>,
 }
 
 resource!(HttpEndpoint, "HTTPEndpoint", "httpendpoints", "v1alpha1");
 
-/// Where the service is and how to call it.
+/// URL and connection settings of an HTTP service.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct HttpEndpointSpec {
-    /// URL that the invoked paths are appended to.
+    /// Base URL of the service. The invoked path is appended to it.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required)]
     pub base_url: Option<String>,
-    /// Headers added to each request.
+    /// Headers to add to each request.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub headers: Option<Vec<NameValuePair>>,
-    /// TLS settings of the connection.
+    /// TLS settings for connections to the service.
     #[serde(rename = "clientTLS", skip_serializing_if = "Option::is_none")]
     pub client_tls: Option<ClientTls>,
 }
 
-/// TLS settings of a connection to the service.
+/// TLS settings for connections to an HTTP service.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ClientTls {
-    /// Roots that the service is verified against.
+    /// PEM-encoded CA certificates used to verify the server's certificate.
     #[serde(rename = "rootCA", skip_serializing_if = "Option::is_none")]
     pub root_ca: Option<TlsDocument>,
-    /// Certificate that the sidecar presents.
+    /// PEM-encoded client certificate that the sidecar presents.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub certificate: Option<TlsDocument>,
-    /// Key of that certificate.
+    /// PEM-encoded private key of the client certificate.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub private_key: Option<TlsDocument>,
-    /// Whether the service may ask for a second handshake on the connection.
+    /// Controls whether the server may request TLS renegotiation: never, once per connection, or
+    /// repeatedly.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-default" = "Never"))]
     pub renegotiation: Option<Renegotiation>,
 }
 
-/// A PEM document, given in place or by a secret.
+/// A PEM document that is set inline or read from a secret.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TlsDocument {
-    /// The document in place.
+    /// Inline PEM document.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::any")]
     pub value: Option<Value>,
-    /// The secret that holds the document.
+    /// Reference to the secret that contains the PEM document.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub secret_key_ref: Option<SecretKeyRef>,
 }
 
-/// Whether the service may ask for a second handshake on a connection.
+/// Controls whether the server may request TLS renegotiation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 pub enum Renegotiation {
-    /// It may not.
+    /// Renegotiation is disabled.
     #[default]
     Never,
-    /// Once per connection.
+    /// The server may request renegotiation once per connection.
     OnceAsClient,
-    /// As often as it likes.
+    /// The server may request renegotiation repeatedly.
     FreelyAsClient,
 }

@@ -1,7 +1,7 @@
-//! The custom resources of Dapr, and the one of this project, as types, and the definitions that the API server is given.
+//! Rust types and `CustomResourceDefinition`s (CRDs) for the custom resources of Dapr and Trilby.
 //!
-//! Every field can be left out when an object is read, because lists come from API servers and
-//! files that never checked them; what the API server insists on is said by the definitions.
+//! Every field is optional during deserialization, because objects from API servers and files may
+//! never have been validated. The CRD schemas declare which fields are required.
 
 pub mod common;
 pub mod component;
@@ -29,11 +29,14 @@ pub use resource::{GROUP, VERSION, VERSION_ANNOTATION};
 pub use resource_type::ResourceType;
 pub use schema::SchemaError;
 
-/// Name of the Service in front of the conversion webhook.
+/// Name of the Service that exposes the conversion webhook.
 pub const CONVERSION_SERVICE: &str = "dapr-webhook";
 
-/// Namespace of that Service in the committed definition. It is the usual one because Helm can apply the
-/// definition again only where the operator had nothing to change.
+/// Namespace of the conversion webhook's Service, as written in the repository's CRD YAML files.
+///
+/// The value is the default installation namespace. In a default installation, the operator
+/// therefore does not have to change the CRD. This matters because Helm cannot reapply a CRD that
+/// the operator has changed.
 pub const CONVERSION_NAMESPACE: &str = "dapr-system";
 
 const SECRETS: Column = (
@@ -46,7 +49,7 @@ const SCOPES: Column = (
 );
 const URL: Column = ("URL", ".spec.baseUrl");
 
-/// The names of the definitions of all kinds, in order. Takes much less memory than they do.
+/// Returns the names of all CRDs in sorted order. Uses much less memory than [`definitions`].
 pub fn names() -> [String; 8] {
     [
         resource::name::<component::Component>(),
@@ -60,11 +63,12 @@ pub fn names() -> [String; 8] {
     ]
 }
 
-/// The definitions of all kinds, by name, for a control plane in `namespace`: conversions are made there.
+/// Returns all CRDs, sorted by name. `namespace` is the control plane's namespace, where the
+/// conversion webhook runs.
 ///
 /// # Errors
 ///
-/// If the schema of a type is one that the API server could not hold.
+/// Returns an error if the schema of a type cannot be expressed as a CRD schema.
 pub fn definitions(namespace: &str) -> Result<Vec<CustomResourceDefinition>, SchemaError> {
     Ok(vec![
         resource::definition::<component::Component>(&[("Type", ".spec.type"), SECRETS, SCOPES])?,
@@ -78,7 +82,8 @@ pub fn definitions(namespace: &str) -> Result<Vec<CustomResourceDefinition>, Sch
     ])
 }
 
-/// The only kind with two versions: both are served, the newer one is stored.
+/// Returns the Subscription CRD, which is the only CRD with two versions. Both versions are served,
+/// and `v2alpha1` is the storage version.
 fn subscriptions(namespace: &str) -> Result<CustomResourceDefinition, SchemaError> {
     let columns = [
         ("PubSub", ".spec.pubsubname"),
@@ -93,7 +98,8 @@ fn subscriptions(namespace: &str) -> Result<CustomResourceDefinition, SchemaErro
     Ok(definition)
 }
 
-/// `v2alpha1` among the review versions is what installed charts and their checks expect.
+/// Returns the conversion webhook settings. `conversionReviewVersions` includes `v2alpha1`, because
+/// installed Helm charts and their checks expect that entry.
 fn conversion_webhook(namespace: &str) -> CustomResourceConversion {
     CustomResourceConversion {
         strategy: "Webhook".to_owned(),

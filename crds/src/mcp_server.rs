@@ -1,4 +1,5 @@
-//! `MCPServer`: a server of the Model Context Protocol whose tools workflows can call.
+//! The `MCPServer` resource, which describes a Model Context Protocol (MCP) server. Workflows can
+//! call the server's tools.
 
 use std::collections::BTreeMap;
 
@@ -11,47 +12,49 @@ use crate::resource::resource;
 use crate::schema;
 use crate::status::Status;
 
-/// A server of the Model Context Protocol whose tools workflows can call.
+/// An `MCPServer` describes a Model Context Protocol (MCP) server. Workflows can call the server's
+/// tools.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct McpServer {
-    /// Name, namespace, annotations and so on.
+    /// Standard Kubernetes object metadata.
     #[serde(default)]
     #[schemars(schema_with = "schema::object")]
     pub metadata: ObjectMeta,
-    /// Where the server is and how it is used.
+    /// Endpoint, middleware and catalog entry of the MCP server.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub spec: Option<McpServerSpec>,
-    /// The app IDs that may use it; all of the namespace if empty.
+    /// App IDs that may use this MCP server. If empty, all apps in the namespace may use it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scopes: Option<Vec<String>>,
-    /// What the control plane found out about it.
+    /// Conditions that the operator reports for this `MCPServer`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub status: Option<Status>,
 }
 
 resource!(McpServer, "MCPServer", "mcpservers", "v1alpha1");
 
-/// Where the server is and how it is used.
+/// Endpoint, middleware and catalog entry of an MCP server.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct McpServerSpec {
-    /// How the server is reached.
+    /// Transport used to connect to the MCP server. Set exactly one of its fields.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required)]
     pub endpoint: Option<Endpoint>,
-    /// Workflows called around requests.
+    /// Workflows to run before and after requests to the MCP server. The workflows in each list run
+    /// in order. If a workflow fails, the request is aborted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub middleware: Option<Middleware>,
-    /// What people should know about the server.
+    /// Descriptive information about the MCP server, such as its purpose and owner.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub catalog: Option<Catalog>,
-    /// Whether a sidecar goes on if the server cannot be set up.
+    /// If true, the sidecar keeps running when it fails to set up the MCP server.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ignore_errors: Option<bool>,
 }
 
-/// How the server is reached: exactly one transport.
+/// The transport used to connect to an MCP server. Exactly one field must be set.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = [{
@@ -59,71 +62,72 @@ pub struct McpServerSpec {
     "message": "set exactly one of streamableHTTP, sse and stdio",
 }]))]
 pub struct Endpoint {
-    /// Streamable HTTP.
+    /// Connects with the Streamable HTTP transport.
     #[serde(rename = "streamableHTTP", skip_serializing_if = "Option::is_none")]
     pub streamable_http: Option<HttpTransport>,
-    /// HTTP with server-sent events.
+    /// Connects with HTTP and server-sent events (SSE).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sse: Option<HttpTransport>,
-    /// A child process of the sidecar.
+    /// Runs the MCP server as a child process of the sidecar and connects over standard input and
+    /// output.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stdio: Option<StdioTransport>,
 }
 
-/// A transport over HTTP.
+/// Settings of an HTTP-based MCP transport.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct HttpTransport {
-    /// Address of the server.
+    /// URL of the MCP server.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required, length(min = 1))]
     pub url: Option<String>,
-    /// Version of the protocol to insist on.
+    /// MCP protocol version to require.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub protocol_version: Option<String>,
-    /// Longest duration of a call, as a Go duration.
+    /// Timeout of each call, as a Go duration such as `30s`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timeout: Option<String>,
-    /// Headers added to each request.
+    /// Headers to add to each request.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub headers: Option<Vec<NameValuePair>>,
-    /// How requests are authenticated.
+    /// Authentication settings for requests to the MCP server.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub auth: Option<McpAuth>,
 }
 
-/// A transport over the standard streams of a child process.
+/// Settings of the MCP transport that uses the standard streams of a child process.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct StdioTransport {
-    /// Program to run.
+    /// Command that starts the MCP server.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required, length(min = 1))]
     pub command: Option<String>,
-    /// Its arguments.
+    /// Arguments of the command.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub args: Option<Vec<String>>,
-    /// Its environment.
+    /// Environment variables of the command.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub env: Option<Vec<NameValuePair>>,
 }
 
-/// How requests to a server are authenticated.
+/// Authentication settings for requests to an MCP server.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct McpAuth {
-    /// Name of a secret store component; empty or `kubernetes` means Kubernetes Secrets.
+    /// Name of a secret store Component. An empty value or `kubernetes` selects Kubernetes Secrets.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub secret_store: Option<String>,
-    /// OAuth 2.0 client credentials.
+    /// Authenticates with the OAuth 2.0 client credentials flow.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub oauth2: Option<OAuth2>,
-    /// A token for the identity of the sidecar.
+    /// Authenticates with the sidecar's SPIFFE identity.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub spiffe: Option<SpiffeAuth>,
 }
 
-/// OAuth 2.0 client credentials.
+/// Settings of the OAuth 2.0 client credentials flow.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct OAuth2 {
@@ -131,38 +135,38 @@ pub struct OAuth2 {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required, length(min = 1))]
     pub issuer: Option<String>,
-    /// ID of the client.
+    /// OAuth 2.0 client ID.
     #[serde(rename = "clientID", skip_serializing_if = "Option::is_none")]
     pub client_id: Option<String>,
-    /// Scopes asked for.
+    /// Scopes to request for the access token.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scopes: Option<Vec<String>>,
-    /// Audience asked for.
+    /// Audience to request for the access token.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub audience: Option<String>,
-    /// The secret of the client.
+    /// Reference to the secret that contains the client secret.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub secret_key_ref: Option<SecretKeyRef>,
 }
 
-/// A token for the identity of the sidecar.
+/// Settings for authenticating with the sidecar's SPIFFE identity.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SpiffeAuth {
-    /// A JWT-SVID in a header.
+    /// Sends a SPIFFE JWT (JWT-SVID) in a request header.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub jwt: Option<SpiffeJwt>,
 }
 
-/// A JWT-SVID in a header.
+/// Settings for sending a SPIFFE JWT (JWT-SVID) in a request header.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SpiffeJwt {
-    /// Name of the header.
+    /// Name of the header that carries the token.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required, length(min = 1))]
     pub header: Option<String>,
-    /// Text before the token.
+    /// Text to put before the token in the header value, such as an authentication scheme.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub header_value_prefix: Option<String>,
     /// Audience of the token.
@@ -171,48 +175,50 @@ pub struct SpiffeJwt {
     pub audience: Option<String>,
 }
 
-/// Workflows called around requests, in order; a failing one ends the request.
+/// Workflows that run before and after requests to an MCP server. The workflows in each list run in
+/// order. If a workflow fails, the request is aborted.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Middleware {
-    /// Before each call of a tool.
+    /// Workflows to run before each tool call.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub before_call_tool: Option<Vec<MutatingHook>>,
-    /// After each call of a tool.
+    /// Workflows to run after each tool call.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub after_call_tool: Option<Vec<MutatingHook>>,
-    /// Before each listing of tools.
+    /// Workflows to run before each request to list the tools.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub before_list_tools: Option<Vec<Hook>>,
-    /// After each listing of tools.
+    /// Workflows to run after each request to list the tools.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub after_list_tools: Option<Vec<MutatingHook>>,
 }
 
-/// A workflow that sees a request, and may change it.
+/// A workflow that inspects, and may modify, a request or its result.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MutatingHook {
-    /// The workflow.
+    /// Workflow to run.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required)]
     pub workflow: Option<WorkflowRef>,
-    /// Whether its result replaces what it was given.
+    /// If true, the workflow's output replaces the data that the workflow received: either the tool
+    /// arguments or the result of the request.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mutate: Option<bool>,
 }
 
-/// A workflow that sees a request.
+/// A workflow that inspects a request.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Hook {
-    /// The workflow.
+    /// Workflow to run.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required)]
     pub workflow: Option<WorkflowRef>,
 }
 
-/// A workflow, here or in another app.
+/// A reference to a workflow in this app or in another app.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct WorkflowRef {
@@ -220,40 +226,40 @@ pub struct WorkflowRef {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required, length(min = 1))]
     pub workflow_name: Option<String>,
-    /// App that hosts it; this app if left out.
+    /// App ID of the app that hosts the workflow. Defaults to the calling app.
     #[serde(rename = "appID", skip_serializing_if = "Option::is_none")]
     pub app_id: Option<String>,
 }
 
-/// What people should know about the server.
+/// Descriptive information about an MCP server.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Catalog {
-    /// Name to show.
+    /// Human-readable name of the MCP server.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub display_name: Option<String>,
-    /// What it is for.
+    /// Description of the MCP server's purpose.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub description: Option<String>,
-    /// Who looks after it.
+    /// Team that maintains the MCP server.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub owner: Option<Owner>,
-    /// Words to find it by.
+    /// Keywords for finding the MCP server.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tags: Option<Vec<String>>,
-    /// Further pages by name.
+    /// URLs of related pages, by name.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub links: Option<BTreeMap<String, String>>,
 }
 
-/// Who looks after a server.
+/// The team that maintains an MCP server.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Owner {
     /// Name of the team.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub team: Option<String>,
-    /// How to reach it.
+    /// Contact information of the team.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub contact: Option<String>,
 }

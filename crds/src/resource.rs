@@ -1,4 +1,4 @@
-//! What makes a type one of Dapr's kinds, and the definition that the API server is given for it.
+//! Implements `Resource` for the custom resource types and builds their CRDs.
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
     CustomResourceColumnDefinition, CustomResourceDefinition, CustomResourceDefinitionNames,
@@ -11,10 +11,10 @@ use serde_json::json;
 
 use crate::schema::{self, SchemaError};
 
-/// API group of every kind that Dapr has, too.
+/// API group of Dapr's custom resources.
 pub const GROUP: &str = "dapr.io";
 
-/// Makes a type a namespaced resource, of Dapr's group unless it names another.
+/// Implements `Resource` for a namespaced type. The API group defaults to [`GROUP`].
 macro_rules! resource {
     ($type:ident, $kind:literal, $plural:literal, $version:literal) => {
         $crate::resource::resource!($type, $kind, $plural, $version, $crate::resource::GROUP);
@@ -52,15 +52,15 @@ macro_rules! resource {
 }
 pub(crate) use resource;
 
-/// Annotation of a definition: the release it came with.
+/// Annotation that records which Trilby release a CRD belongs to.
 pub const VERSION_ANNOTATION: &str = "trilby.dev/version";
-/// This release.
+/// Version of this Trilby release.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-/// What lists of a kind show: a name, and the path of its value.
+/// Name and JSON path of a column in `kubectl get` output.
 pub(crate) type Column = (&'static str, &'static str);
 
-/// The definition of a kind with one version, which is served and stored.
+/// Builds the CRD of a kind that has only one version. That version is both served and stored.
 pub(crate) fn definition<K>(columns: &[Column]) -> Result<CustomResourceDefinition, SchemaError>
 where
     K: Resource<DynamicType = ()> + JsonSchema,
@@ -83,13 +83,15 @@ where
     })
 }
 
-/// Name of the definition of a kind.
+/// Returns the name of the CRD for `K`, such as `components.dapr.io`.
 pub(crate) fn name<K: Resource<DynamicType = ()>>() -> String {
     format!("{}.{}", K::plural(&()), K::group(&()))
 }
 
-/// One served and stored version of a kind. Its status is apart, so that who writes the object and
-/// who writes the status never undo each other's work.
+/// Builds the CRD version entry for `K`, and marks it as served and stored.
+///
+/// The status is a subresource, so that updates to the object and updates to its status never
+/// overwrite each other.
 pub(crate) fn version<K>(columns: &[Column]) -> Result<CustomResourceDefinitionVersion, SchemaError>
 where
     K: Resource<DynamicType = ()> + JsonSchema,
@@ -110,8 +112,11 @@ where
     })
 }
 
-/// The columns of a kind, then what is wrong if something is, and the age, which is no longer there by
-/// itself where there are other columns.
+/// Returns the `kubectl get` columns of a kind: first the kind-specific columns in `own`, then the
+/// columns that all kinds share.
+///
+/// The result includes `Age`, because Kubernetes omits that column once a CRD defines its own
+/// columns.
 fn columns(own: &[Column]) -> Vec<CustomResourceColumnDefinition> {
     let valid = ("Valid", ".status.conditions[?(@.type==\"Valid\")].status");
     let own = own.iter().copied().chain([valid]);

@@ -1,25 +1,25 @@
-//! What the API server calls a kind of object.
+//! Identifies a type of Kubernetes resource.
 
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube_core::{ApiResource, GroupVersionKind};
 
-/// What the API server calls a kind of object.
+/// The group, version, kind and plural name of a Kubernetes resource type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ResourceType {
-    /// Group of the API; empty for the oldest one.
+    /// API group, or an empty string for the core group.
     pub group: &'static str,
-    /// Version within the group.
+    /// API version within the group.
     pub version: &'static str,
-    /// Name in objects, such as `Deployment`.
+    /// Kind of the objects, such as `Deployment`.
     pub kind: &'static str,
-    /// Name in paths, such as `deployments`.
+    /// Plural name used in API paths, such as `deployments`.
     pub plural: &'static str,
 }
 
 // === impl ResourceType ===
 
 impl ResourceType {
-    /// A kind of this group and version, by its names in objects and in paths.
+    /// Creates a resource type from its group, version, kind and plural name.
     pub const fn new(
         group: &'static str,
         version: &'static str,
@@ -34,7 +34,7 @@ impl ResourceType {
         }
     }
 
-    /// Group and version, as in objects.
+    /// Returns the `apiVersion` of objects of this type, such as `apps/v1`.
     pub fn api_version(self) -> String {
         match self.group {
             "" => self.version.to_owned(),
@@ -42,7 +42,7 @@ impl ResourceType {
         }
     }
 
-    /// An object of this kind, as what an Event is about.
+    /// Returns a reference to an object of this type, for use as the subject of an Event.
     pub fn object_ref(self, namespace: &str, name: &str, uid: &str) -> ObjectReference {
         ObjectReference {
             api_version: Some(self.api_version()),
@@ -56,8 +56,8 @@ impl ResourceType {
 }
 
 impl From<ResourceType> for ApiResource {
-    fn from(it: ResourceType) -> Self {
-        let kind = GroupVersionKind::gvk(it.group, it.version, it.kind);
-        Self::from_gvk_with_plural(&kind, it.plural)
+    fn from(resource: ResourceType) -> Self {
+        let kind = GroupVersionKind::gvk(resource.group, resource.version, resource.kind);
+        Self::from_gvk_with_plural(&kind, resource.plural)
     }
 }

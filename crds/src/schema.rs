@@ -1,35 +1,35 @@
-//! From the schema of a type to the structural schema that the API server asks for.
+//! Converts the JSON schema of a Rust type to the structural schema that a CRD requires.
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::JSONSchemaProps;
 use schemars::generate::SchemaSettings;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde_json::{Map, Value, json};
 
-/// A type whose schema the API server could not hold.
+/// An error converting the JSON schema of a type to a CRD schema.
 #[derive(Debug, thiserror::Error)]
-#[error("write the schema of {kind}")]
+#[error("failed to generate the CRD schema of {kind}")]
 pub struct SchemaError {
     kind: String,
     #[source]
     source: serde_json::Error,
 }
 
-/// A field that holds any JSON.
+/// Returns the schema of a field that accepts any JSON value.
 pub(crate) fn any(_: &mut SchemaGenerator) -> Schema {
     json_schema!({"x-kubernetes-preserve-unknown-fields": true})
 }
 
-/// A field that holds an object of any content.
+/// Returns the schema of a field that accepts an object with arbitrary fields.
 pub(crate) fn any_object(_: &mut SchemaGenerator) -> Schema {
     json_schema!({"type": "object", "x-kubernetes-preserve-unknown-fields": true})
 }
 
-/// A field that holds an object whose content the API server knows by itself.
+/// Returns the schema of an object whose fields the API server already knows, such as `metadata`.
 pub(crate) fn object(_: &mut SchemaGenerator) -> Schema {
     json_schema!({"type": "object"})
 }
 
-/// The structural schema of a type.
+/// Returns the structural schema of `K`.
 pub(crate) fn structural<K: JsonSchema>(kind: &str) -> Result<JSONSchemaProps, SchemaError> {
     let settings = SchemaSettings::openapi3().with(|settings| {
         settings.inline_subschemas = true;
@@ -50,7 +50,8 @@ pub(crate) fn structural<K: JsonSchema>(kind: &str) -> Result<JSONSchemaProps, S
     })
 }
 
-/// Adds the fields that every object has, and requires none of them.
+/// Adds `apiVersion`, `kind` and `metadata` to the root schema, and makes all top-level fields
+/// optional.
 fn describe_root(root: &mut Map<String, Value>) {
     root.remove("required");
     if let Some(properties) = root.get_mut("properties").and_then(Value::as_object_mut) {
@@ -60,7 +61,8 @@ fn describe_root(root: &mut Map<String, Value>) {
     }
 }
 
-/// Rewrites a schema and the schemas inside it. Names of properties are never taken for keywords.
+/// Recursively rewrites a schema as a Kubernetes structural schema. A property that has the same
+/// name as a schema keyword is still treated as a property.
 fn restructure(schema: &mut Value) {
     let Some(object) = schema.as_object_mut() else {
         return;
@@ -83,7 +85,8 @@ fn restructure(schema: &mut Value) {
     }
 }
 
-/// An option is a field that may be absent. The API server drops `null` by itself where it can.
+/// Removes the `null` alternative from the schema of an `Option`. A CRD represents an `Option` as
+/// an optional field instead. The API server prunes `null` values where possible.
 fn drop_null(object: &mut Map<String, Value>) {
     if let Some(types) = object.get("type").and_then(Value::as_array) {
         let named: Vec<Value> = types
@@ -108,7 +111,8 @@ fn drop_null(object: &mut Map<String, Value>) {
     }
 }
 
-/// Unit variants with their own descriptions become one list of values.
+/// Replaces a `oneOf` of string constants with a single `enum` of strings. Such a `oneOf` is
+/// generated for a Rust enum whose unit variants have doc comments.
 fn join_constants(object: &mut Map<String, Value>) {
     let Some(Value::Array(variants)) = object.remove("oneOf") else {
         return;
@@ -121,7 +125,8 @@ fn join_constants(object: &mut Map<String, Value>) {
     object.insert("enum".to_owned(), Value::Array(values));
 }
 
-/// Keeps what the API server understands, and only defaults that were asked for.
+/// Removes the schema keywords that the API server does not need. Also removes default values,
+/// unless they were set explicitly with `x-default`.
 fn rewrite_keywords(object: &mut Map<String, Value>) {
     for keyword in ["title", "default", "nullable"] {
         object.remove(keyword);

@@ -1,37 +1,37 @@
-//! Status: what the control plane found out about an object.
+//! The status that all Dapr resource kinds share.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// What the control plane found out about an object.
+/// The status that the operator reports for a Dapr resource.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Status {
-    /// What holds for the object, one entry for each type.
+    /// Conditions of the resource, with at most one entry per type.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Option<Vec<Condition>>,
 }
 
-/// Whether something holds for an object, and why.
+/// The state of one aspect of a resource.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 #[schemars(extend("required" = ["type", "status", "reason", "message", "lastTransitionTime"]))]
 pub struct Condition {
-    /// What holds, or does not.
+    /// Type of the condition, such as `Valid`.
     #[serde(rename = "type")]
     pub type_: String,
-    /// `True`, `False` or `Unknown`.
+    /// Status of the condition: `True`, `False` or `Unknown`.
     #[schemars(extend("enum" = ["True", "False", "Unknown"]))]
     pub status: String,
-    /// Why, in one word.
+    /// Machine-readable reason for the status, such as `SecretNotFound`.
     pub reason: String,
-    /// Why, and what to do about it.
+    /// Human-readable explanation of the status, including how to fix a problem.
     pub message: String,
-    /// The generation of the object that this is about.
+    /// Generation of the resource that this condition describes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// Since when the status is what it is.
+    /// Time at which the status last changed.
     #[schemars(extend("format" = "date-time"))]
     pub last_transition_time: String,
 }

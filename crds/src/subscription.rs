@@ -1,4 +1,5 @@
-//! Subscription: which topic is delivered where. Two versions, stored as `v2alpha1`.
+//! The Subscription resource, which delivers the events of a pub/sub topic to an app. Both
+//! `v1alpha1` and `v2alpha1` are served, and `v2alpha1` is the storage version.
 
 use std::collections::BTreeMap;
 
@@ -10,32 +11,32 @@ use crate::resource::resource;
 use crate::schema;
 use crate::status::Status;
 
-/// Delivery of a topic to one path of an app.
+/// A Subscription delivers the events of a pub/sub topic to one path of an app.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SubscriptionV1 {
-    /// Name, namespace, annotations and so on.
+    /// Standard Kubernetes object metadata.
     #[serde(default)]
     #[schemars(schema_with = "schema::object")]
     pub metadata: ObjectMeta,
-    /// The topic and the path.
+    /// Topic to subscribe to, and the app's path that receives the events.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub spec: Option<SubscriptionV1Spec>,
-    /// The app IDs that it holds for; all of the namespace if empty.
+    /// App IDs that subscribe to the topic. If empty, all apps in the namespace subscribe.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scopes: Option<Vec<String>>,
-    /// What the control plane found out about it.
+    /// Conditions that the operator reports for this Subscription.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub status: Option<Status>,
 }
 
 resource!(SubscriptionV1, "Subscription", "subscriptions", "v1alpha1");
 
-/// The topic and the path of a subscription in its older version.
+/// The topic and delivery path of a `v1alpha1` Subscription.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SubscriptionV1Spec {
-    /// Name of the broker component.
+    /// Name of the pub/sub Component.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required)]
     pub pubsubname: Option<String>,
@@ -43,47 +44,48 @@ pub struct SubscriptionV1Spec {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required)]
     pub topic: Option<String>,
-    /// Settings for the broker.
+    /// Subscription settings to pass to the pub/sub component.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub metadata: Option<BTreeMap<String, String>>,
-    /// Path of the app that gets each event.
+    /// The app's URL path to which every event is delivered.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required)]
     pub route: Option<String>,
-    /// Topic for events that could not be delivered.
+    /// Topic to which undeliverable events are forwarded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dead_letter_topic: Option<String>,
-    /// Delivery in batches.
+    /// Settings for delivering events in batches.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bulk_subscribe: Option<BulkSubscribe>,
 }
 
-/// Delivery of a topic to paths of an app, by rules.
+/// A Subscription delivers the events of a pub/sub topic to an app. Routing rules select the path
+/// that receives each event.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Subscription {
-    /// Name, namespace, annotations and so on.
+    /// Standard Kubernetes object metadata.
     #[serde(default)]
     #[schemars(schema_with = "schema::object")]
     pub metadata: ObjectMeta,
-    /// The topic and the rules.
+    /// Topic to subscribe to, and the routes that deliver the events to the app.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub spec: Option<SubscriptionSpec>,
-    /// The app IDs that it holds for; all of the namespace if empty.
+    /// App IDs that subscribe to the topic. If empty, all apps in the namespace subscribe.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scopes: Option<Vec<String>>,
-    /// What the control plane found out about it.
+    /// Conditions that the operator reports for this Subscription.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub status: Option<Status>,
 }
 
 resource!(Subscription, "Subscription", "subscriptions", "v2alpha1");
 
-/// The topic and the rules of a subscription.
+/// The topic and routes of a `v2alpha1` Subscription.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SubscriptionSpec {
-    /// Name of the broker component.
+    /// Name of the pub/sub Component.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required)]
     pub pubsubname: Option<String>,
@@ -91,26 +93,26 @@ pub struct SubscriptionSpec {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required)]
     pub topic: Option<String>,
-    /// Settings for the broker.
+    /// Subscription settings to pass to the pub/sub component.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub metadata: Option<BTreeMap<String, String>>,
-    /// Which path of the app gets which events.
+    /// Routes that select which path of the app receives each event.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required)]
     pub routes: Option<Routes>,
-    /// Topic for events that could not be delivered.
+    /// Topic to which undeliverable events are forwarded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dead_letter_topic: Option<String>,
-    /// Delivery in batches.
+    /// Settings for delivering events in batches.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bulk_subscribe: Option<BulkSubscribe>,
 }
 
-/// Which path of the app gets which events.
+/// The routes that select which path of the app receives each event.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Routes {
-    /// Tried in order; the first that matches decides.
+    /// Routing rules, evaluated in order. The first matching rule is used.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rules: Option<Vec<Rule>>,
     /// Path for events that no rule matches.
@@ -118,31 +120,31 @@ pub struct Routes {
     pub default: Option<String>,
 }
 
-/// One path and the events it gets.
+/// A rule that routes matching events to a path.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Rule {
-    /// CEL expression over the event.
+    /// CEL expression that an event must match, such as `event.type == "order"`.
     #[serde(rename = "match", skip_serializing_if = "Option::is_none")]
     pub match_: Option<String>,
-    /// Path of the app.
+    /// The app's URL path to which matching events are delivered.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required)]
     pub path: Option<String>,
 }
 
-/// Delivery in batches.
+/// Settings for delivering events in batches.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BulkSubscribe {
-    /// Whether events come in batches.
+    /// Enables delivery in batches.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required)]
     pub enabled: Option<bool>,
-    /// Most events in a batch.
+    /// Maximum number of events in a batch.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_messages_count: Option<i32>,
-    /// Longest wait for a batch to fill, in milliseconds.
+    /// Maximum time to wait for a batch to fill, in milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_await_duration_ms: Option<i32>,
 }

@@ -1,32 +1,35 @@
-//! Whether a CRD of the API server is to be replaced by that of this release.
+//! Decides whether an installed CRD should be replaced with the CRD of this release.
 
 use serde_json::Value;
 
 use crate::VERSION_ANNOTATION;
 
-/// What to do about a CRD.
+/// The action to take for an installed CRD.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CrdPlan {
-    /// It is of this release, or of a newer one.
+    /// Keep the installed CRD, because it belongs to this release or a newer one.
     Keep,
-    /// It is missing, or older.
+    /// Apply the CRD of this release, because the installed one is missing or older.
     Apply,
-    /// It has a field that this release does not know, and that objects would lose: its path.
+    /// Keep the installed CRD, because it has a field that is unknown to this release. Replacing
+    /// the CRD would remove that field from stored objects. The string is the path of the field.
     KeepUnknownField(String),
 }
 
-/// What to do about a CRD, given the one that is there.
-pub fn plan(existing: Option<&Value>, ours: &Value) -> CrdPlan {
+/// Returns the action to take for a CRD. `existing` is the installed CRD, and `desired` is the CRD
+/// of this release.
+pub fn plan(existing: Option<&Value>, desired: &Value) -> CrdPlan {
     let Some(existing) = existing else {
         return CrdPlan::Apply;
     };
-    if !is_older(existing, release(ours).unwrap_or_default()) {
+    if !is_older(existing, release(desired).unwrap_or_default()) {
         return CrdPlan::Keep;
     }
-    unknown_field(existing, ours).map_or(CrdPlan::Apply, CrdPlan::KeepUnknownField)
+    unknown_field(existing, desired).map_or(CrdPlan::Apply, CrdPlan::KeepUnknownField)
 }
 
-/// Whether a definition came with a release before this one, such as `1.18.2-trilby.1`, or does not say.
+/// Returns true if a CRD belongs to a release older than `than`, such as `1.18.2-trilby.1`. Also
+/// returns true if the CRD has no valid version annotation.
 pub fn is_older(definition: &Value, than: &str) -> bool {
     let own = release(definition).and_then(numbers);
     own.is_none() || own < numbers(than)
@@ -41,11 +44,11 @@ fn numbers(release: &str) -> Option<Vec<u64>> {
     numbers.split('.').map(|part| part.parse().ok()).collect()
 }
 
-/// A field or a version that ours has not.
-fn unknown_field(existing: &Value, ours: &Value) -> Option<String> {
+/// Returns the path of the first version or field that is in `existing` but not in `desired`.
+fn unknown_field(existing: &Value, desired: &Value) -> Option<String> {
     versions(existing).find_map(|version| {
         let name = version["name"].as_str().unwrap_or_default();
-        let Some(known) = versions(ours).find(|known| known["name"] == *name) else {
+        let Some(known) = versions(desired).find(|known| known["name"] == *name) else {
             return Some(name.to_owned());
         };
         let schema = |version: &Value| version["schema"]["openAPIV3Schema"].clone();
@@ -60,29 +63,40 @@ fn versions(definition: &Value) -> impl Iterator<Item = &Value> {
         .flatten()
 }
 
-/// A property or a value of a schema that ours has not, by its path.
-fn missing(existing: &Value, ours: &Value, path: &str) -> Option<String> {
-    if ours["x-kubernetes-preserve-unknown-fields"] == true {
+/// Returns the path of the first property or enum value that is in the schema `existing` but not in
+/// `desired`.
+fn missing(existing: &Value, desired: &Value, path: &str) -> Option<String> {
+    if desired["x-kubernetes-preserve-unknown-fields"] == true {
         return None;
     }
     let values = existing["enum"].as_array().into_iter().flatten();
-    if let Some(known) = ours["enum"].as_array()
+    if let Some(known) = desired["enum"].as_array()
         && let Some(value) = values.into_iter().find(|value| !known.contains(value))
     {
         return Some(format!("{path}={value}"));
     }
     let properties = existing["properties"].as_object().into_iter().flatten();
     let mut inner: Vec<(&Value, &Value, String)> = properties
-        .map(|(name, schema)| (schema, &ours["properties"][name], format!("{path}.{name}")))
+        .map(|(name, schema)| {
+            (
+                schema,
+                &desired["properties"][name],
+                format!("{path}.{name}"),
+            )
+        })
         .collect();
     for (keyword, mark) in [("items", "[]"), ("additionalProperties", "{}")] {
         if existing[keyword].is_object() {
-            inner.push((&existing[keyword], &ours[keyword], format!("{path}{mark}")));
+            inner.push((
+                &existing[keyword],
+                &desired[keyword],
+                format!("{path}{mark}"),
+            ));
         }
     }
-    inner.into_iter().find_map(|(existing, ours, path)| {
-        if ours.is_object() {
-            missing(existing, ours, &path)
+    inner.into_iter().find_map(|(existing, desired, path)| {
+        if desired.is_object() {
+            missing(existing, desired, &path)
         } else {
             Some(path)
         }
@@ -110,23 +124,23 @@ mod tests {
     #[rstest]
     #[case::same(Some("1.18.2-trilby.3"), CrdPlan::Keep)]
     #[case::newer(Some("1.18.10-trilby.1"), CrdPlan::Keep)]
-    #[case::newer_for_the_same(Some("1.18.2-trilby.10"), CrdPlan::Keep)]
+    #[case::newer_trilby_revision(Some("1.18.2-trilby.10"), CrdPlan::Keep)]
     #[case::older(Some("1.18.1-trilby.9"), CrdPlan::Apply)]
-    #[case::older_for_the_same(Some("1.18.2-trilby.2"), CrdPlan::Apply)]
-    #[case::without_one_of_ours(Some("1.18.2"), CrdPlan::Apply)]
+    #[case::older_trilby_revision(Some("1.18.2-trilby.2"), CrdPlan::Apply)]
+    #[case::without_trilby_revision(Some("1.18.2"), CrdPlan::Apply)]
     #[case::much_older(Some("1.9.30"), CrdPlan::Apply)]
     #[case::unmarked(None, CrdPlan::Apply)]
-    #[case::odd(Some("latest"), CrdPlan::Apply)]
-    fn releases_are_compared(#[case] version: Option<&str>, #[case] expected: CrdPlan) {
-        let ours = definition(Some("1.18.2-trilby.3"), &json!({"a": {}}));
-        let there = definition(version, &json!({"a": {}}));
-        assert_eq!(plan(Some(&there), &ours), expected);
+    #[case::unparsable(Some("latest"), CrdPlan::Apply)]
+    fn compares_releases(#[case] version: Option<&str>, #[case] expected: CrdPlan) {
+        let desired = definition(Some("1.18.2-trilby.3"), &json!({"a": {}}));
+        let installed = definition(version, &json!({"a": {}}));
+        assert_eq!(plan(Some(&installed), &desired), expected);
     }
 
     #[test]
-    fn what_is_missing_is_applied() {
-        let ours = definition(Some("1"), &json!({}));
-        assert_eq!(plan(None, &ours), CrdPlan::Apply);
+    fn applies_missing_crd() {
+        let desired = definition(Some("1"), &json!({}));
+        assert_eq!(plan(None, &desired), CrdPlan::Apply);
     }
 
     #[rstest]
@@ -137,8 +151,8 @@ mod tests {
     #[case(json!({"any": {"properties": {"new": {}}}}), None)]
     #[case(json!({"choice": {"enum": ["x"]}}), None)]
     #[case(json!({"choice": {"enum": ["x", "z"]}}), Some("v1.choice=\"z\""))]
-    fn what_objects_would_lose_is_kept(#[case] there: Value, #[case] path: Option<&str>) {
-        let ours = definition(
+    fn keeps_crd_with_unknown_fields(#[case] installed: Value, #[case] path: Option<&str>) {
+        let desired = definition(
             Some("1.18.2"),
             &json!({
                 "a": {"type": "string"},
@@ -151,25 +165,28 @@ mod tests {
         let expected = path.map_or(CrdPlan::Apply, |path| {
             CrdPlan::KeepUnknownField(path.to_owned())
         });
-        assert_eq!(plan(Some(&definition(None, &there)), &ours), expected);
+        assert_eq!(
+            plan(Some(&definition(None, &installed)), &desired),
+            expected
+        );
     }
 
     #[test]
-    fn another_version_is_kept() {
-        let mut there = definition(None, &json!({}));
-        there["spec"]["versions"][0]["name"] = "v9".into();
-        let plan = plan(Some(&there), &definition(Some("1"), &json!({})));
+    fn keeps_crd_with_unknown_version() {
+        let mut installed = definition(None, &json!({}));
+        installed["spec"]["versions"][0]["name"] = "v9".into();
+        let plan = plan(Some(&installed), &definition(Some("1"), &json!({})));
         assert_eq!(plan, CrdPlan::KeepUnknownField("v9".to_owned()));
     }
 
     #[test]
-    fn those_of_this_release_are_kept() {
+    fn keeps_crds_of_this_release() {
         for definition in crate::definitions("n").unwrap() {
-            let ours = serde_json::to_value(definition).unwrap();
-            assert_eq!(plan(Some(&ours), &ours), CrdPlan::Keep);
-            let mut unmarked = ours.clone();
+            let desired = serde_json::to_value(definition).unwrap();
+            assert_eq!(plan(Some(&desired), &desired), CrdPlan::Keep);
+            let mut unmarked = desired.clone();
             unmarked["metadata"]["annotations"] = json!({});
-            assert_eq!(plan(Some(&unmarked), &ours), CrdPlan::Apply);
+            assert_eq!(plan(Some(&unmarked), &desired), CrdPlan::Apply);
         }
     }
 }

@@ -1,4 +1,5 @@
-//! `WorkflowAccessPolicy`: which apps may act on the workflows and activities of others.
+//! The `WorkflowAccessPolicy` resource, which controls access to workflows and activities across
+//! apps.
 
 use kube_core::ObjectMeta;
 use schemars::JsonSchema;
@@ -8,21 +9,22 @@ use crate::resource::resource;
 use crate::schema;
 use crate::status::Status;
 
-/// Which apps may act on the workflows and activities of the apps in scope.
+/// A `WorkflowAccessPolicy` protects the apps listed in `scopes`. It controls which calling apps
+/// may operate on the workflows and activities of the protected apps.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct WorkflowAccessPolicy {
-    /// Name, namespace, annotations and so on.
+    /// Standard Kubernetes object metadata.
     #[serde(default)]
     #[schemars(schema_with = "schema::object")]
     pub metadata: ObjectMeta,
-    /// What is allowed.
+    /// Access rules of the policy. An operation is denied unless a rule allows it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub spec: Option<WorkflowAccessPolicySpec>,
-    /// The app IDs that are protected; all of the namespace if empty.
+    /// App IDs that this policy protects. If empty, it protects all apps in the namespace.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scopes: Option<Vec<String>>,
-    /// What the control plane found out about it.
+    /// Conditions that the operator reports for this `WorkflowAccessPolicy`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub status: Option<Status>,
 }
@@ -34,79 +36,79 @@ resource!(
     "v1alpha1"
 );
 
-/// What is allowed. What no rule allows is denied.
+/// The access rules of a policy. An operation is denied unless a rule allows it.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct WorkflowAccessPolicySpec {
-    /// The rules; one that fits is enough.
+    /// Access rules. An operation is allowed if at least one rule matches it.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 100))]
     pub rules: Option<Vec<AccessRule>>,
 }
 
-/// What some callers may do.
+/// A rule that grants a set of apps access to workflows and activities.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = [{
     "rule": "(has(self.workflows) && self.workflows.size() > 0) || (has(self.activities) && self.activities.size() > 0)",
-    "message": "a rule needs at least one entry in workflows or activities",
+    "message": "a rule must have at least one entry in workflows or activities",
 }]))]
 pub struct AccessRule {
-    /// Who the rule is for.
+    /// Calling apps that the rule applies to.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required, length(min = 1, max = 100))]
     pub callers: Option<Vec<Caller>>,
-    /// Workflows they may act on.
+    /// Workflows that the callers may operate on.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 100))]
     pub workflows: Option<Vec<WorkflowRule>>,
-    /// Activities they may schedule.
+    /// Activities that the callers may schedule.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 100))]
     pub activities: Option<Vec<ActivityRule>>,
 }
 
-/// An app that calls.
+/// A calling app.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Caller {
-    /// Its app ID.
+    /// App ID of the calling app.
     #[serde(rename = "appID", skip_serializing_if = "Option::is_none")]
     #[schemars(required, length(min = 1, max = 256))]
     pub app_id: Option<String>,
 }
 
-/// Operations on workflows of a name.
+/// A rule that allows operations on the workflows with a matching name.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = [{
     "rule": "!has(self.requires) || self.requires.size() == 0 || (self.operations.size() == 1 && self.operations[0] == 'schedule')",
-    "message": "requires goes only with the single operation schedule",
+    "message": "requires is allowed only if schedule is the only entry in operations",
 }]))]
 pub struct WorkflowRule {
-    /// Name of the workflow, or a glob.
+    /// Name of the workflow, or a glob pattern.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required, length(min = 1, max = 256))]
     pub name: Option<String>,
-    /// What may be done.
+    /// Operations that the callers may perform on the workflow.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required, length(min = 1, max = 8), extend("x-kubernetes-list-type" = "set"))]
     pub operations: Option<Vec<Operation>>,
-    /// What must have happened before, in this order.
+    /// Events that the caller's workflow history must contain, in this order.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 20))]
     pub requires: Option<Vec<RequiredEvent>>,
 }
 
-/// Scheduling of activities of a name.
+/// A rule that allows callers to schedule the activities with a matching name.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ActivityRule {
-    /// Name of the activity, or a glob.
+    /// Name of the activity, or a glob pattern.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required, length(min = 1, max = 256))]
     pub name: Option<String>,
-    /// What must have happened before, in this order.
+    /// Events that the caller's workflow history must contain, in this order.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 20))]
     pub requires: Option<Vec<RequiredEvent>>,
@@ -116,29 +118,29 @@ pub struct ActivityRule {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Operation {
-    /// Start an instance.
+    /// Starts a workflow instance.
     Schedule,
-    /// End an instance.
+    /// Terminates a workflow instance.
     Terminate,
-    /// Raise an event.
+    /// Raises an event on a workflow instance.
     Raise,
-    /// Pause an instance.
+    /// Pauses a workflow instance.
     Pause,
-    /// Resume a paused instance.
+    /// Resumes a paused workflow instance.
     Resume,
-    /// Delete the state of an instance.
+    /// Deletes the state of a workflow instance.
     Purge,
-    /// Read the state of an instance.
+    /// Reads the state of a workflow instance.
     Get,
-    /// Run an instance again from a point of its history.
+    /// Reruns a workflow instance from a point in its history.
     Rerun,
 }
 
-/// An event that the history of the caller must hold.
+/// An event that the caller's workflow history must contain.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RequiredEvent {
-    /// Sort of the event.
+    /// Type of the history event.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required)]
     pub event_type: Option<EventType>,
@@ -146,28 +148,28 @@ pub struct RequiredEvent {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required, length(min = 1, max = 256))]
     pub name: Option<String>,
-    /// App that the event came from.
+    /// App ID of the app that produced the event.
     #[serde(rename = "appID", skip_serializing_if = "Option::is_none")]
     #[schemars(required, length(min = 1, max = 256))]
     pub app_id: Option<String>,
 }
 
-/// Sort of an event in the history of a workflow.
+/// The type of an event in a workflow's history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 pub enum EventType {
-    /// An activity began.
+    /// An activity started.
     #[serde(rename = "activity.started")]
     ActivityStarted,
-    /// An activity ended.
+    /// An activity completed.
     #[serde(rename = "activity.completed")]
     ActivityCompleted,
-    /// A child workflow began.
+    /// A child workflow started.
     #[serde(rename = "workflow.started")]
     WorkflowStarted,
-    /// A child workflow ended.
+    /// A child workflow completed.
     #[serde(rename = "workflow.completed")]
     WorkflowCompleted,
-    /// An event came from outside.
+    /// An external event was raised.
     #[serde(rename = "event.raised")]
     EventRaised,
 }

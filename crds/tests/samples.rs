@@ -1,6 +1,7 @@
-//! The samples hold one of each kind, and say nothing that the types would lose.
+//! Tests that `config/samples` has a sample of each kind, and that the Rust types preserve every
+//! field of each sample.
 
-#![expect(clippy::unwrap_used, reason = "a test may fail loudly")]
+#![expect(clippy::unwrap_used, reason = "tests may panic")]
 
 use std::fs;
 use std::path::Path;
@@ -23,33 +24,33 @@ fn sample<K: Resource<DynamicType = ()>>() -> Value {
 }
 
 #[rstest]
-#[case(keeps_everything::<Component>)]
-#[case(keeps_everything::<Configuration>)]
-#[case(keeps_everything::<HttpEndpoint>)]
-#[case(keeps_everything::<McpServer>)]
-#[case(keeps_everything::<Resiliency>)]
-#[case(keeps_everything::<SharedInstance>)]
-#[case(keeps_everything::<Subscription>)]
-#[case(keeps_everything::<WorkflowAccessPolicy>)]
-fn types_keep_what_the_samples_say(#[case] check: fn()) {
+#[case(assert_round_trip::<Component>)]
+#[case(assert_round_trip::<Configuration>)]
+#[case(assert_round_trip::<HttpEndpoint>)]
+#[case(assert_round_trip::<McpServer>)]
+#[case(assert_round_trip::<Resiliency>)]
+#[case(assert_round_trip::<SharedInstance>)]
+#[case(assert_round_trip::<Subscription>)]
+#[case(assert_round_trip::<WorkflowAccessPolicy>)]
+fn samples_round_trip_through_types(#[case] check: fn()) {
     check();
 }
 
-fn keeps_everything<K: Resource<DynamicType = ()> + Serialize + DeserializeOwned>() {
-    let mut read = sample::<K>();
-    assert_eq!(read["apiVersion"], json!(K::api_version(&())));
-    assert_eq!(read["kind"], json!(K::kind(&())));
-    let typed: K = serde_json::from_value(read.clone()).unwrap();
-    let fields = read.as_object_mut().unwrap();
+fn assert_round_trip<K: Resource<DynamicType = ()> + Serialize + DeserializeOwned>() {
+    let mut original = sample::<K>();
+    assert_eq!(original["apiVersion"], json!(K::api_version(&())));
+    assert_eq!(original["kind"], json!(K::kind(&())));
+    let typed: K = serde_json::from_value(original.clone()).unwrap();
+    let fields = original.as_object_mut().unwrap();
     fields.remove("apiVersion");
     fields.remove("kind");
-    assert_eq!(serde_json::to_value(typed).unwrap(), read);
+    assert_eq!(serde_json::to_value(typed).unwrap(), original);
 }
 
 #[rstest]
 #[case(json!({"metadata": {"name": "c"}, "spec": {"type": "x", "version": "v1", "metadata": null}}))]
 #[case(json!({"spec": {"metadata": [{"name": "a", "value": {"b": [1, 2.5, null]}}]}, "scopes": null}))]
 #[case(json!({}))]
-fn objects_that_no_server_checked_can_be_read(#[case] object: Value) {
+fn deserializes_unvalidated_objects(#[case] object: Value) {
     serde_json::from_value::<Component>(object).unwrap();
 }

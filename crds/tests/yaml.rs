@@ -1,6 +1,7 @@
-//! The committed YAML is what the types say. `UPDATE_GENERATED=1` writes it anew.
+//! Tests that the committed CRD YAML matches the Rust types. Set `UPDATE_GENERATED=1` to regenerate
+//! the YAML.
 
-#![expect(clippy::unwrap_used, reason = "a test may fail loudly")]
+#![expect(clippy::unwrap_used, reason = "tests may panic")]
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,7 +10,7 @@ fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("yaml")
 }
 
-fn wanted() -> Vec<(PathBuf, String)> {
+fn expected() -> Vec<(PathBuf, String)> {
     trilby_crds::definitions(trilby_crds::CONVERSION_NAMESPACE)
         .unwrap()
         .into_iter()
@@ -25,7 +26,7 @@ fn wanted() -> Vec<(PathBuf, String)> {
 
 #[test]
 fn committed_files_are_fresh() {
-    for (path, text) in wanted() {
+    for (path, text) in expected() {
         if std::env::var_os("UPDATE_GENERATED").is_some_and(|value| value == "1") {
             fs::write(&path, &text).unwrap();
         }
@@ -41,12 +42,12 @@ fn committed_files_are_fresh() {
 
 #[test]
 fn no_other_files_are_committed() {
-    let wanted: Vec<PathBuf> = wanted().into_iter().map(|(path, _)| path).collect();
+    let expected: Vec<PathBuf> = expected().into_iter().map(|(path, _)| path).collect();
     for entry in fs::read_dir(folder()).unwrap() {
         let path = entry.unwrap().path();
         assert!(
-            wanted.contains(&path),
-            "{} belongs to no kind",
+            expected.contains(&path),
+            "{} does not correspond to any CRD",
             path.display()
         );
     }
@@ -69,8 +70,10 @@ fn subscriptions_are_stored_in_the_newer_version() {
 }
 
 #[test]
-fn names_are_those_of_the_definitions() {
+fn names_match_definitions() {
     let definitions = trilby_crds::definitions(trilby_crds::CONVERSION_NAMESPACE).unwrap();
-    let named = definitions.into_iter().map(|it| it.metadata.name.unwrap());
+    let named = definitions
+        .into_iter()
+        .map(|definition| definition.metadata.name.unwrap());
     assert_eq!(named.collect::<Vec<_>>(), trilby_crds::names());
 }

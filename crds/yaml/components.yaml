@@ -41,15 +41,17 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: 'A building block that sidecars load: a state store, a broker, a binding, and so on.'
+        description: |-
+          A Component configures a building block that sidecars load, such as a state store, a pub/sub
+          broker or a binding.
         properties:
           apiVersion:
             type: string
           auth:
-            description: How secret references are resolved.
+            description: Secret store that resolves the secret references in `spec.metadata`.
             properties:
               secretStore:
-                description: Name of a secret store component; empty or `kubernetes` means Kubernetes Secrets.
+                description: Name of a secret store Component. An empty value or `kubernetes` selects Kubernetes Secrets.
                 type: string
             required:
             - secretStore
@@ -59,35 +61,37 @@ spec:
           metadata:
             type: object
           scopes:
-            description: The app IDs that may load it; all of the namespace if empty.
+            description: App IDs that may load this component. If empty, all apps in the namespace load it.
             items:
               type: string
             type: array
           spec:
-            description: What the component is.
+            description: Type, version and settings of the component.
             properties:
               ignoreErrors:
-                description: Whether a sidecar goes on if the component does not start.
+                description: If true, the sidecar keeps running when the component fails to initialize.
                 type: boolean
               initTimeout:
-                description: How long the start may take, as a Go duration.
+                description: Timeout for initializing the component, as a Go duration such as `30s`.
                 type: string
               metadata:
-                description: Settings of the implementation; some need none.
+                description: Settings specific to the component type. Some types need none.
                 items:
-                  description: 'A named value: given in place, by a secret, or by an environment variable of the sidecar.'
+                  description: |-
+                    A named value that is set inline, read from a secret, or read from an environment variable of
+                    the sidecar.
                   properties:
                     envRef:
-                      description: The environment variable of the sidecar that holds the value.
+                      description: Name of the sidecar's environment variable that contains the value.
                       type: string
                     name:
                       description: Name of the property.
                       type: string
                     secretKeyRef:
-                      description: The secret that holds the value.
+                      description: Reference to the secret that contains the value.
                       properties:
                         key:
-                          description: Key inside the secret; the name of the secret if left out.
+                          description: Key within the secret. Defaults to the name of the secret.
                           type: string
                         name:
                           description: Name of the secret.
@@ -96,51 +100,51 @@ spec:
                       - name
                       type: object
                     value:
-                      description: 'The value in place: any JSON.'
+                      description: Inline value of the property. Any JSON value is accepted.
                       x-kubernetes-preserve-unknown-fields: true
                   required:
                   - name
                   type: object
                 type: array
               type:
-                description: Kind and implementation, such as `state.redis`.
+                description: Type of the component in the form `<category>.<implementation>`, such as `state.redis`.
                 type: string
               version:
-                description: Version of the implementation, such as `v1`, which is also what none means.
+                description: Version of the implementation. Defaults to `v1`.
                 type: string
             required:
             - type
             type: object
           status:
-            description: What the control plane found out about it.
+            description: Conditions that the operator reports for this Component.
             properties:
               conditions:
-                description: What holds for the object, one entry for each type.
+                description: Conditions of the resource, with at most one entry per type.
                 items:
-                  description: Whether something holds for an object, and why.
+                  description: The state of one aspect of a resource.
                   properties:
                     lastTransitionTime:
-                      description: Since when the status is what it is.
+                      description: Time at which the status last changed.
                       format: date-time
                       type: string
                     message:
-                      description: Why, and what to do about it.
+                      description: Human-readable explanation of the status, including how to fix a problem.
                       type: string
                     observedGeneration:
-                      description: The generation of the object that this is about.
+                      description: Generation of the resource that this condition describes.
                       type: integer
                     reason:
-                      description: Why, in one word.
+                      description: Machine-readable reason for the status, such as `SecretNotFound`.
                       type: string
                     status:
-                      description: '`True`, `False` or `Unknown`.'
+                      description: 'Status of the condition: `True`, `False` or `Unknown`.'
                       enum:
                       - 'True'
                       - 'False'
                       - Unknown
                       type: string
                     type:
-                      description: What holds, or does not.
+                      description: Type of the condition, such as `Valid`.
                       type: string
                   required:
                   - type

@@ -35,7 +35,9 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: Settings of sidecars and, as `daprsystem`, of the control plane.
+        description: |-
+          A Configuration contains settings for the sidecars that reference it with the `dapr.io/config`
+          annotation. The Configuration named `daprsystem` configures the control plane.
         properties:
           apiVersion:
             type: string
@@ -44,43 +46,43 @@ spec:
           metadata:
             type: object
           spec:
-            description: The settings.
+            description: Settings for sidecars or for the control plane.
             properties:
               accessControl:
-                description: Who may invoke the app.
+                description: Controls which apps may invoke this app.
                 properties:
                   defaultAction:
-                    description: '`allow` or `deny` where no policy decides.'
+                    description: 'Action to take when no policy matches the caller: `allow` or `deny`.'
                     type: string
                   policies:
-                    description: What other apps may do.
+                    description: Access policies, one for each calling app.
                     items:
-                      description: What another app may do.
+                      description: The access policy for one calling app.
                       properties:
                         appId:
-                          description: ID of the other app.
+                          description: App ID of the calling app.
                           type: string
                         defaultAction:
-                          description: '`allow` or `deny` where no operation decides.'
+                          description: 'Action to take when no entry in `operations` matches the call: `allow` or `deny`.'
                           type: string
                         namespace:
-                          description: Namespace of the other app.
+                          description: Namespace of the calling app.
                           type: string
                         operations:
-                          description: What it may call.
+                          description: Rules that allow or deny individual operations for the calling app.
                           items:
-                            description: A path, or a glob over paths, and whether it may be called.
+                            description: A rule that allows or denies calls to a path.
                             properties:
                               action:
-                                description: '`allow` or `deny`.'
+                                description: 'Action to take for matching calls: `allow` or `deny`.'
                                 type: string
                               httpVerb:
-                                description: HTTP verbs that the entry holds for.
+                                description: HTTP methods that the rule applies to.
                                 items:
                                   type: string
                                 type: array
                               name:
-                                description: The path or the glob.
+                                description: Path that the rule applies to. May contain wildcards.
                                 type: string
                             required:
                             - name
@@ -88,7 +90,7 @@ spec:
                             type: object
                           type: array
                         trustDomain:
-                          description: Trust domain of the other app.
+                          description: Trust domain of the calling app.
                           type: string
                       required:
                       - appId
@@ -99,18 +101,20 @@ spec:
                     type: string
                 type: object
               api:
-                description: Which APIs of the sidecar answer.
+                description: Controls which Dapr APIs the sidecar serves.
                 properties:
                   allowed:
-                    description: Only these answer, if any is given.
+                    description: |-
+                      APIs to enable. If the list contains an API of one protocol, all unlisted APIs of that
+                      protocol are disabled.
                     items:
-                      description: One API of the sidecar.
+                      description: Identifies one Dapr API of the sidecar.
                       properties:
                         name:
                           description: Name of the API.
                           type: string
                         protocol:
-                          description: '`http` or `grpc`; both if left out.'
+                          description: 'Protocol of the API: `http` or `grpc`. daprd ignores an entry without a protocol.'
                           type: string
                         version:
                           description: Version of the API.
@@ -121,15 +125,15 @@ spec:
                       type: object
                     type: array
                   denied:
-                    description: These do not answer.
+                    description: APIs to disable.
                     items:
-                      description: One API of the sidecar.
+                      description: Identifies one Dapr API of the sidecar.
                       properties:
                         name:
                           description: Name of the API.
                           type: string
                         protocol:
-                          description: '`http` or `grpc`; both if left out.'
+                          description: 'Protocol of the API: `http` or `grpc`. daprd ignores an entry without a protocol.'
                           type: string
                         version:
                           description: Version of the API.
@@ -141,29 +145,29 @@ spec:
                     type: array
                 type: object
               appHttpPipeline:
-                description: Middleware of calls to the app.
+                description: Middleware for HTTP requests from the sidecar to the app.
                 properties:
                   handlers:
-                    description: The steps.
+                    description: Middleware to apply to each request, outermost first.
                     items:
-                      description: 'One step: a middleware component.'
+                      description: One step of a pipeline, which references a middleware Component.
                       properties:
                         name:
-                          description: Name of the component.
+                          description: Name of the middleware Component.
                           type: string
                         selector:
-                          description: Which targets it applies to.
+                          description: Selects the targets that the middleware applies to.
                           properties:
                             fields:
-                              description: All of these must hold.
+                              description: Field values that a target must have. All entries must match.
                               items:
-                                description: One field that must have a value.
+                                description: A field and the value that it must have.
                                 properties:
                                   field:
                                     description: Name of the field.
                                     type: string
                                   value:
-                                    description: The value.
+                                    description: Value that the field must have.
                                     type: string
                                 required:
                                 - field
@@ -174,7 +178,7 @@ spec:
                           - fields
                           type: object
                         type:
-                          description: Type of the component.
+                          description: Type of the middleware Component.
                           type: string
                       required:
                       - name
@@ -185,21 +189,21 @@ spec:
                 - handlers
                 type: object
               components:
-                description: Which components may be loaded.
+                description: Restricts the component types that the sidecar may load.
                 properties:
                   deny:
-                    description: Types that may not.
+                    description: Component types that sidecars must not load.
                     items:
                       type: string
                     type: array
                 type: object
               features:
-                description: Features switched on or off.
+                description: Feature flags to enable or disable.
                 items:
-                  description: A feature switched on or off.
+                  description: A feature flag.
                   properties:
                     enabled:
-                      description: Whether it is on.
+                      description: Enables the feature if true, and disables it if false.
                       type: boolean
                     name:
                       description: Name of the feature.
@@ -210,29 +214,29 @@ spec:
                   type: object
                 type: array
               httpPipeline:
-                description: Middleware of calls to the sidecar.
+                description: Middleware for requests to the sidecar's HTTP API.
                 properties:
                   handlers:
-                    description: The steps.
+                    description: Middleware to apply to each request, outermost first.
                     items:
-                      description: 'One step: a middleware component.'
+                      description: One step of a pipeline, which references a middleware Component.
                       properties:
                         name:
-                          description: Name of the component.
+                          description: Name of the middleware Component.
                           type: string
                         selector:
-                          description: Which targets it applies to.
+                          description: Selects the targets that the middleware applies to.
                           properties:
                             fields:
-                              description: All of these must hold.
+                              description: Field values that a target must have. All entries must match.
                               items:
-                                description: One field that must have a value.
+                                description: A field and the value that it must have.
                                 properties:
                                   field:
                                     description: Name of the field.
                                     type: string
                                   value:
-                                    description: The value.
+                                    description: Value that the field must have.
                                     type: string
                                 required:
                                 - field
@@ -243,7 +247,7 @@ spec:
                           - fields
                           type: object
                         type:
-                          description: Type of the component.
+                          description: Type of the middleware Component.
                           type: string
                       required:
                       - name
@@ -254,62 +258,62 @@ spec:
                 - handlers
                 type: object
               logging:
-                description: Logs.
+                description: Logging settings of the sidecar.
                 properties:
                   apiLogging:
-                    description: Logs of API calls.
+                    description: Settings for logging calls to the Dapr API.
                     properties:
                       enabled:
-                        description: Whether calls are logged, unless the sidecar was told otherwise.
+                        description: Enables API logging. The sidecar's `--enable-api-logging` flag takes precedence.
                         type: boolean
                       obfuscateURLs:
-                        description: Whether the route is logged in place of the path.
+                        description: If true, the sidecar logs the name of the route instead of the request path.
                         type: boolean
                       omitHealthChecks:
-                        description: Whether health checks are left out.
+                        description: If true, health check requests are not logged.
                         type: boolean
                     type: object
                 type: object
               metric:
                 default:
                   enabled: true
-                description: Metrics.
+                description: Metrics settings of the sidecar. `metrics` is another name for this field.
                 properties:
                   enabled:
-                    description: Whether metrics are collected.
+                    description: Enables metrics collection.
                     type: boolean
                   http:
-                    description: Metrics of HTTP calls.
+                    description: Settings for HTTP request metrics.
                     properties:
                       excludeVerbs:
-                        description: Whether verbs are left out.
+                        description: If true, the HTTP method is omitted from the labels.
                         type: boolean
                       increasedCardinality:
-                        description: Whether each path becomes a label.
+                        description: If true, each request path is recorded as a separate label value.
                         type: boolean
                       pathMatching:
-                        description: Paths that become labels.
+                        description: Path patterns to record as label values, such as `/orders/{id}`.
                         items:
                           type: string
                         type: array
                     type: object
                   latencyDistributionBuckets:
-                    description: Upper bounds of the latency buckets, in milliseconds.
+                    description: Upper bounds of the latency histogram buckets, in milliseconds.
                     items:
                       type: integer
                     type: array
                   recordErrorCodes:
-                    description: Whether error codes are counted.
+                    description: If true, the sidecar counts API errors by error code.
                     type: boolean
                   rules:
-                    description: Rewriting of labels, by metric.
+                    description: Rules that rewrite label values, one for each metric.
                     items:
-                      description: Rewriting of the labels of one metric.
+                      description: A rule that rewrites the label values of one metric.
                       properties:
                         labels:
-                          description: The labels.
+                          description: Labels whose values are rewritten.
                           items:
-                            description: Rewriting of one label.
+                            description: Rewrites the values of one label.
                             properties:
                               name:
                                 description: Name of the label.
@@ -317,7 +321,9 @@ spec:
                               regex:
                                 additionalProperties:
                                   type: string
-                                description: Regular expressions by the value that replaces what they match.
+                                description: |-
+                                  Replacements to apply to the label's values. In each entry, the value is a regular
+                                  expression, and the key is the text that replaces each match.
                                 type: object
                             required:
                             - name
@@ -333,15 +339,15 @@ spec:
                       type: object
                     type: array
                   workflow:
-                    description: Metrics of workflows.
+                    description: Settings for workflow metrics.
                     properties:
                       latencyDistributionBuckets:
-                        description: Upper bounds of the latency buckets, in the unit below.
+                        description: Upper bounds of the latency histogram buckets, in multiples of `latencyDistributionUnits`.
                         items:
                           type: integer
                         type: array
                       latencyDistributionUnits:
-                        description: The unit, as a Go duration; a millisecond if left out.
+                        description: Unit of `latencyDistributionBuckets`, as a Go duration. Defaults to `1ms`.
                         type: string
                     type: object
                 required:
@@ -350,43 +356,43 @@ spec:
               metrics:
                 default:
                   enabled: true
-                description: Metrics, under another name.
+                description: Metrics settings of the sidecar. `metric` is another name for this field.
                 properties:
                   enabled:
-                    description: Whether metrics are collected.
+                    description: Enables metrics collection.
                     type: boolean
                   http:
-                    description: Metrics of HTTP calls.
+                    description: Settings for HTTP request metrics.
                     properties:
                       excludeVerbs:
-                        description: Whether verbs are left out.
+                        description: If true, the HTTP method is omitted from the labels.
                         type: boolean
                       increasedCardinality:
-                        description: Whether each path becomes a label.
+                        description: If true, each request path is recorded as a separate label value.
                         type: boolean
                       pathMatching:
-                        description: Paths that become labels.
+                        description: Path patterns to record as label values, such as `/orders/{id}`.
                         items:
                           type: string
                         type: array
                     type: object
                   latencyDistributionBuckets:
-                    description: Upper bounds of the latency buckets, in milliseconds.
+                    description: Upper bounds of the latency histogram buckets, in milliseconds.
                     items:
                       type: integer
                     type: array
                   recordErrorCodes:
-                    description: Whether error codes are counted.
+                    description: If true, the sidecar counts API errors by error code.
                     type: boolean
                   rules:
-                    description: Rewriting of labels, by metric.
+                    description: Rules that rewrite label values, one for each metric.
                     items:
-                      description: Rewriting of the labels of one metric.
+                      description: A rule that rewrites the label values of one metric.
                       properties:
                         labels:
-                          description: The labels.
+                          description: Labels whose values are rewritten.
                           items:
-                            description: Rewriting of one label.
+                            description: Rewrites the values of one label.
                             properties:
                               name:
                                 description: Name of the label.
@@ -394,7 +400,9 @@ spec:
                               regex:
                                 additionalProperties:
                                   type: string
-                                description: Regular expressions by the value that replaces what they match.
+                                description: |-
+                                  Replacements to apply to the label's values. In each entry, the value is a regular
+                                  expression, and the key is the text that replaces each match.
                                 type: object
                             required:
                             - name
@@ -410,47 +418,47 @@ spec:
                       type: object
                     type: array
                   workflow:
-                    description: Metrics of workflows.
+                    description: Settings for workflow metrics.
                     properties:
                       latencyDistributionBuckets:
-                        description: Upper bounds of the latency buckets, in the unit below.
+                        description: Upper bounds of the latency histogram buckets, in multiples of `latencyDistributionUnits`.
                         items:
                           type: integer
                         type: array
                       latencyDistributionUnits:
-                        description: The unit, as a Go duration; a millisecond if left out.
+                        description: Unit of `latencyDistributionBuckets`, as a Go duration. Defaults to `1ms`.
                         type: string
                     type: object
                 required:
                 - enabled
                 type: object
               mtls:
-                description: Identity and mutual TLS.
+                description: Workload identity and mutual TLS settings.
                 properties:
                   allowedClockSkew:
-                    description: How far clocks may differ, as a Go duration.
+                    description: Tolerated clock skew between hosts, as a Go duration such as `15m`.
                     type: string
                   controlPlaneTrustDomain:
                     description: Trust domain of the control plane.
                     type: string
                   enabled:
-                    description: Whether sidecars talk over mutual TLS; they do if left out.
+                    description: Enables mutual TLS between sidecars. Mutual TLS is enabled if `mtls` is omitted.
                     type: boolean
                   sentryAddress:
-                    description: Host and port of sentry.
+                    description: Address of sentry, as `host:port`.
                     type: string
                   tokenValidators:
-                    description: Further ways to prove an identity to sentry.
+                    description: Additional token validators that sentry uses to authenticate certificate requests.
                     items:
-                      description: A way to prove an identity to sentry.
+                      description: A token validator that sentry uses to authenticate certificate requests.
                       properties:
                         name:
-                          description: Which way.
+                          description: Name of the validator. Only `jwks` is supported.
                           enum:
                           - jwks
                           type: string
                         options:
-                          description: Its settings.
+                          description: Settings specific to the validator.
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                       required:
@@ -458,50 +466,52 @@ spec:
                       type: object
                     type: array
                   workloadCertTTL:
-                    description: Lifetime of the certificate of a sidecar, as a Go duration.
+                    description: Lifetime of a sidecar's certificate, as a Go duration such as `24h`.
                     type: string
                 required:
                 - enabled
                 type: object
               nameResolution:
-                description: How names of apps are resolved.
+                description: Configures how the sidecar resolves app IDs to addresses.
                 properties:
                   component:
-                    description: Name of the resolver.
+                    description: Name of the name resolution component.
                     type: string
                   configuration:
-                    description: Its settings.
+                    description: Settings specific to the name resolution component.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   version:
-                    description: Version of the resolver.
+                    description: Version of the name resolution component.
                     type: string
                 required:
                 - component
                 type: object
               secrets:
-                description: Access to secrets.
+                description: Restricts the secrets that the app may read.
                 properties:
                   scopes:
-                    description: By secret store.
+                    description: Access rules, one for each secret store.
                     items:
-                      description: Access to the secrets of one store.
+                      description: The access rules for one secret store.
                       properties:
                         allowedSecrets:
-                          description: Secrets that may be read.
+                          description: Secrets that the app may read. If not empty, all other secrets are denied.
                           items:
                             type: string
                           type: array
                         defaultAccess:
-                          description: '`allow` or `deny` for secrets not listed.'
+                          description: |-
+                            Default access to secrets that are in neither `allowedSecrets` nor `deniedSecrets`: `allow`
+                            or `deny`.
                           type: string
                         deniedSecrets:
-                          description: Secrets that may not be read.
+                          description: Secrets that the app must not read.
                           items:
                             type: string
                           type: array
                         storeName:
-                          description: Name of the store.
+                          description: Name of the secret store.
                           type: string
                       required:
                       - storeName
@@ -511,30 +521,32 @@ spec:
                 - scopes
                 type: object
               tracing:
-                description: Traces.
+                description: Distributed tracing settings.
                 properties:
                   otel:
-                    description: Export over OTLP.
+                    description: Exports traces to an OpenTelemetry collector over OTLP.
                     properties:
                       endpointAddress:
-                        description: Host and port of the collector.
+                        description: Address of the collector, as `host:port`.
                         type: string
                       headers:
-                        description: Headers added to each export.
+                        description: Headers to add to each export request.
                         items:
-                          description: 'A named value: given in place, by a secret, or by an environment variable of the sidecar.'
+                          description: |-
+                            A named value that is set inline, read from a secret, or read from an environment variable of
+                            the sidecar.
                           properties:
                             envRef:
-                              description: The environment variable of the sidecar that holds the value.
+                              description: Name of the sidecar's environment variable that contains the value.
                               type: string
                             name:
                               description: Name of the property.
                               type: string
                             secretKeyRef:
-                              description: The secret that holds the value.
+                              description: Reference to the secret that contains the value.
                               properties:
                                 key:
-                                  description: Key inside the secret; the name of the secret if left out.
+                                  description: Key within the secret. Defaults to the name of the secret.
                                   type: string
                                 name:
                                   description: Name of the secret.
@@ -543,20 +555,20 @@ spec:
                               - name
                               type: object
                             value:
-                              description: 'The value in place: any JSON.'
+                              description: Inline value of the property. Any JSON value is accepted.
                               x-kubernetes-preserve-unknown-fields: true
                           required:
                           - name
                           type: object
                         type: array
                       isSecure:
-                        description: Whether the connection uses TLS.
+                        description: If true, the connection to the collector uses TLS.
                         type: boolean
                       protocol:
-                        description: '`grpc` or `http`.'
+                        description: 'Protocol used to export traces: `grpc` or `http`.'
                         type: string
                       timeout:
-                        description: Longest duration of an export, as a Go duration.
+                        description: Timeout of an export request, as a Go duration such as `30s`.
                         type: string
                     required:
                     - protocol
@@ -564,16 +576,16 @@ spec:
                     - isSecure
                     type: object
                   samplingRate:
-                    description: Part of the calls that are traced, between 0 and 1.
+                    description: Fraction of requests to trace, from 0 to 1.
                     type: string
                   stdout:
-                    description: Whether traces are printed.
+                    description: If true, the sidecar writes traces to standard output.
                     type: boolean
                   zipkin:
-                    description: Export to Zipkin.
+                    description: Exports traces to Zipkin.
                     properties:
                       endpointAddress:
-                        description: URL of the collector.
+                        description: URL of the Zipkin collector.
                         type: string
                     required:
                     - endpointAddress
@@ -582,22 +594,22 @@ spec:
                 - samplingRate
                 type: object
               wasm:
-                description: WebAssembly components.
+                description: Settings for WebAssembly components.
                 properties:
                   strictSandbox:
-                    description: Whether all of them run without clocks and random numbers.
+                    description: If true, WebAssembly components have no access to real clocks or random numbers.
                     type: boolean
                 type: object
               workflow:
-                description: Workflows.
+                description: Concurrency limits and state retention for workflows.
                 properties:
                   activityConcurrencyLimits:
-                    description: Limits over all replicas by name of the activity.
+                    description: Concurrency limits for individual activity names. Each limit applies across all replicas.
                     items:
-                      description: A limit for one name.
+                      description: The concurrency limit for one workflow or activity name.
                       properties:
                         maxConcurrent:
-                          description: How many may run at once in all replicas.
+                          description: Maximum number of concurrent invocations across all replicas.
                           format: int32
                           type: integer
                         name:
@@ -606,44 +618,44 @@ spec:
                       type: object
                     type: array
                   globalMaxConcurrentActivityInvocations:
-                    description: Activities that run at once in all replicas.
+                    description: Maximum number of concurrent activity invocations across all replicas. Unlimited if omitted.
                     format: int32
                     type: integer
                   globalMaxConcurrentWorkflowInvocations:
-                    description: Workflows that run at once in all replicas.
+                    description: Maximum number of concurrent workflow invocations across all replicas. Unlimited if omitted.
                     format: int32
                     type: integer
                   maxConcurrentActivityInvocations:
-                    description: Activities that run at once in a sidecar.
+                    description: Maximum number of concurrent activity invocations per sidecar. Unlimited if omitted.
                     format: int32
                     type: integer
                   maxConcurrentWorkflowInvocations:
-                    description: Workflows that run at once in a sidecar.
+                    description: Maximum number of concurrent workflow invocations per sidecar. Unlimited if omitted.
                     format: int32
                     type: integer
                   stateRetentionPolicy:
-                    description: How long the state of ended workflows is kept.
+                    description: Retention periods for the state of finished workflows.
                     properties:
                       anyTerminal:
-                        description: However they ended.
+                        description: Retention period for workflows in any terminal state, as a Go duration.
                         type: string
                       completed:
-                        description: If they completed.
+                        description: Retention period for completed workflows, as a Go duration.
                         type: string
                       failed:
-                        description: If they failed.
+                        description: Retention period for failed workflows, as a Go duration.
                         type: string
                       terminated:
-                        description: If they were terminated.
+                        description: Retention period for terminated workflows, as a Go duration.
                         type: string
                     type: object
                   workflowConcurrencyLimits:
-                    description: Limits over all replicas by name of the workflow.
+                    description: Concurrency limits for individual workflow names. Each limit applies across all replicas.
                     items:
-                      description: A limit for one name.
+                      description: The concurrency limit for one workflow or activity name.
                       properties:
                         maxConcurrent:
-                          description: How many may run at once in all replicas.
+                          description: Maximum number of concurrent invocations across all replicas.
                           format: int32
                           type: integer
                         name:
@@ -654,35 +666,35 @@ spec:
                 type: object
             type: object
           status:
-            description: What the control plane found out about it.
+            description: Conditions that the operator reports for this Configuration.
             properties:
               conditions:
-                description: What holds for the object, one entry for each type.
+                description: Conditions of the resource, with at most one entry per type.
                 items:
-                  description: Whether something holds for an object, and why.
+                  description: The state of one aspect of a resource.
                   properties:
                     lastTransitionTime:
-                      description: Since when the status is what it is.
+                      description: Time at which the status last changed.
                       format: date-time
                       type: string
                     message:
-                      description: Why, and what to do about it.
+                      description: Human-readable explanation of the status, including how to fix a problem.
                       type: string
                     observedGeneration:
-                      description: The generation of the object that this is about.
+                      description: Generation of the resource that this condition describes.
                       type: integer
                     reason:
-                      description: Why, in one word.
+                      description: Machine-readable reason for the status, such as `SecretNotFound`.
                       type: string
                     status:
-                      description: '`True`, `False` or `Unknown`.'
+                      description: 'Status of the condition: `True`, `False` or `Unknown`.'
                       enum:
                       - 'True'
                       - 'False'
                       - Unknown
                       type: string
                     type:
-                      description: What holds, or does not.
+                      description: Type of the condition, such as `Valid`.
                       type: string
                   required:
                   - type

@@ -41,15 +41,17 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: A service outside of Dapr that can be invoked by name.
+        description: |-
+          An `HTTPEndpoint` describes an HTTP service that has no sidecar. Apps can invoke the service by
+          name.
         properties:
           apiVersion:
             type: string
           auth:
-            description: How secret references are resolved.
+            description: Secret store that resolves the secret references in `spec`.
             properties:
               secretStore:
-                description: Name of a secret store component; empty or `kubernetes` means Kubernetes Secrets.
+                description: Name of a secret store Component. An empty value or `kubernetes` selects Kubernetes Secrets.
                 type: string
             required:
             - secretStore
@@ -59,27 +61,27 @@ spec:
           metadata:
             type: object
           scopes:
-            description: The app IDs that may use it; all of the namespace if empty.
+            description: App IDs that may invoke this endpoint. If empty, all apps in the namespace may invoke it.
             items:
               type: string
             type: array
           spec:
-            description: Where the service is and how to call it.
+            description: URL and connection settings of the service.
             properties:
               baseUrl:
-                description: URL that the invoked paths are appended to.
+                description: Base URL of the service. The invoked path is appended to it.
                 type: string
               clientTLS:
-                description: TLS settings of the connection.
+                description: TLS settings for connections to the service.
                 properties:
                   certificate:
-                    description: Certificate that the sidecar presents.
+                    description: PEM-encoded client certificate that the sidecar presents.
                     properties:
                       secretKeyRef:
-                        description: The secret that holds the document.
+                        description: Reference to the secret that contains the PEM document.
                         properties:
                           key:
-                            description: Key inside the secret; the name of the secret if left out.
+                            description: Key within the secret. Defaults to the name of the secret.
                             type: string
                           name:
                             description: Name of the secret.
@@ -88,17 +90,17 @@ spec:
                         - name
                         type: object
                       value:
-                        description: The document in place.
+                        description: Inline PEM document.
                         x-kubernetes-preserve-unknown-fields: true
                     type: object
                   privateKey:
-                    description: Key of that certificate.
+                    description: PEM-encoded private key of the client certificate.
                     properties:
                       secretKeyRef:
-                        description: The secret that holds the document.
+                        description: Reference to the secret that contains the PEM document.
                         properties:
                           key:
-                            description: Key inside the secret; the name of the secret if left out.
+                            description: Key within the secret. Defaults to the name of the secret.
                             type: string
                           name:
                             description: Name of the secret.
@@ -107,25 +109,27 @@ spec:
                         - name
                         type: object
                       value:
-                        description: The document in place.
+                        description: Inline PEM document.
                         x-kubernetes-preserve-unknown-fields: true
                     type: object
                   renegotiation:
                     default: Never
-                    description: Whether the service may ask for a second handshake on the connection.
+                    description: |-
+                      Controls whether the server may request TLS renegotiation: never, once per connection, or
+                      repeatedly.
                     enum:
                     - Never
                     - OnceAsClient
                     - FreelyAsClient
                     type: string
                   rootCA:
-                    description: Roots that the service is verified against.
+                    description: PEM-encoded CA certificates used to verify the server's certificate.
                     properties:
                       secretKeyRef:
-                        description: The secret that holds the document.
+                        description: Reference to the secret that contains the PEM document.
                         properties:
                           key:
-                            description: Key inside the secret; the name of the secret if left out.
+                            description: Key within the secret. Defaults to the name of the secret.
                             type: string
                           name:
                             description: Name of the secret.
@@ -134,26 +138,28 @@ spec:
                         - name
                         type: object
                       value:
-                        description: The document in place.
+                        description: Inline PEM document.
                         x-kubernetes-preserve-unknown-fields: true
                     type: object
                 type: object
               headers:
-                description: Headers added to each request.
+                description: Headers to add to each request.
                 items:
-                  description: 'A named value: given in place, by a secret, or by an environment variable of the sidecar.'
+                  description: |-
+                    A named value that is set inline, read from a secret, or read from an environment variable of
+                    the sidecar.
                   properties:
                     envRef:
-                      description: The environment variable of the sidecar that holds the value.
+                      description: Name of the sidecar's environment variable that contains the value.
                       type: string
                     name:
                       description: Name of the property.
                       type: string
                     secretKeyRef:
-                      description: The secret that holds the value.
+                      description: Reference to the secret that contains the value.
                       properties:
                         key:
-                          description: Key inside the secret; the name of the secret if left out.
+                          description: Key within the secret. Defaults to the name of the secret.
                           type: string
                         name:
                           description: Name of the secret.
@@ -162,7 +168,7 @@ spec:
                       - name
                       type: object
                     value:
-                      description: 'The value in place: any JSON.'
+                      description: Inline value of the property. Any JSON value is accepted.
                       x-kubernetes-preserve-unknown-fields: true
                   required:
                   - name
@@ -172,35 +178,35 @@ spec:
             - baseUrl
             type: object
           status:
-            description: What the control plane found out about it.
+            description: Conditions that the operator reports for this `HTTPEndpoint`.
             properties:
               conditions:
-                description: What holds for the object, one entry for each type.
+                description: Conditions of the resource, with at most one entry per type.
                 items:
-                  description: Whether something holds for an object, and why.
+                  description: The state of one aspect of a resource.
                   properties:
                     lastTransitionTime:
-                      description: Since when the status is what it is.
+                      description: Time at which the status last changed.
                       format: date-time
                       type: string
                     message:
-                      description: Why, and what to do about it.
+                      description: Human-readable explanation of the status, including how to fix a problem.
                       type: string
                     observedGeneration:
-                      description: The generation of the object that this is about.
+                      description: Generation of the resource that this condition describes.
                       type: integer
                     reason:
-                      description: Why, in one word.
+                      description: Machine-readable reason for the status, such as `SecretNotFound`.
                       type: string
                     status:
-                      description: '`True`, `False` or `Unknown`.'
+                      description: 'Status of the condition: `True`, `False` or `Unknown`.'
                       enum:
                       - 'True'
                       - 'False'
                       - Unknown
                       type: string
                     type:
-                      description: What holds, or does not.
+                      description: Type of the condition, such as `Valid`.
                       type: string
                   required:
                   - type

@@ -1,5 +1,5 @@
-# The limits of `cargo xtask bench --check`. Each one bounds Trilby's figure divided by Dapr's figure
-# from the same run. The limits leave room for the noise of a shared host with two cores.
+# The limits that `cargo xtask bench --check` enforces. Each limit bounds Trilby's result divided by
+# Dapr's result from the same run. The limits allow for the noise of a shared host with two cores.
 #
 # `group` and `measure` name a row of the report. A row with a `label` also appears in the chart.
 - {group: 1 replica, measure: workflows, min: 1.1, label: Workflows per second}
@@ -15,20 +15,20 @@
   max: 0.7
   label: Time until 50 new sidecars have certificates
 # Without TCP_NODELAY on connections to the API server, this ratio is about 4.
-- {group: sentry, measure: "certificates with a TokenReview, 1 at once", min: 25}
-- {group: sentry, measure: "Ed25519 certificates, 16 at once, CPU per call", max: 0.7}
-- {group: sentry, measure: "P-256 certificates, 16 at once, CPU per call", max: 0.8}
-- {group: sentry, measure: RSS at rest, max: 0.35, label: "Memory of sentry, idle"}
+- {group: sentry, measure: "certificates with a TokenReview, concurrency 1", min: 25}
+- {group: sentry, measure: "Ed25519 certificates, concurrency 16, CPU per call", max: 0.7}
+- {group: sentry, measure: "P-256 certificates, concurrency 16, CPU per call", max: 0.8}
+- {group: sentry, measure: RSS when idle, max: 0.35, label: "Memory of sentry, idle"}
 
-- {group: placement, measure: "500 sidecars: a join, until all are unlocked", max: 0.4}
-- {group: placement, measure: RSS at rest, max: 0.35}
+- {group: placement, measure: "500 sidecars: time from one join until all are unlocked", max: 0.4}
+- {group: placement, measure: RSS when idle, max: 0.35}
 
-- {group: injector, measure: "annotated pods, 16 at once, CPU per call", max: 0.3}
-- {group: injector, measure: RSS at rest, max: 0.35}
+- {group: injector, measure: "annotated pods, concurrency 16, CPU per call", max: 0.3}
+- {group: injector, measure: RSS when idle, max: 0.35}
 
-- {group: operator, measure: "500 Components listed, 16 at once", min: 4}
-- {group: operator, measure: RSS at rest, max: 0.37}
+- {group: operator, measure: "500 Components listed, concurrency 16", min: 4}
+- {group: operator, measure: RSS when idle, max: 0.37}
 
-- {group: scheduler, measure: "jobs scheduled, 1 at once, CPU per call", max: 1.3}
-- {group: scheduler, measure: "jobs scheduled, 16 at once, CPU per call", max: 0.55}
-- {group: scheduler, measure: RSS at rest, max: 0.75, label: "Memory of the scheduler with etcd, idle"}
+- {group: scheduler, measure: "jobs scheduled, concurrency 1, CPU per call", max: 1.3}
+- {group: scheduler, measure: "jobs scheduled, concurrency 16, CPU per call", max: 0.55}
+- {group: scheduler, measure: RSS when idle, max: 0.75, label: "Memory of the scheduler with etcd, idle"}

@@ -1,4 +1,4 @@
-# Two applications with a sidecar each.
+# The demo apps `front` and `back`, each with a sidecar.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

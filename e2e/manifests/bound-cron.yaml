@@ -1,4 +1,4 @@
-# A Job that ends its sidecar, or would, and runs when somebody says so.
+# A CronJob that uses a shared instance and asks its daprd to shut down. Tests trigger it manually.
 apiVersion: batch/v1
 kind: CronJob
 metadata:

@@ -1,4 +1,5 @@
-# A broker that outlives the applications and their daprds (redis.yaml), and a ledger of what they were told.
+# A pub/sub broker that outlives the apps and their daprds (see redis.yaml), and a `ledger` pod that
+# records the events that the apps receive.
 apiVersion: v1
 kind: Pod
 metadata:
@@ -42,6 +43,6 @@ spec:
   - {name: redisPassword, value: ""}
   - {name: concurrency, value: "100"}
   - {name: queueDepth, value: "2000"}
-  # What a dead consumer was given comes again after this.
+  # Messages that a dead consumer did not acknowledge are redelivered after this timeout.
   - {name: processingTimeout, value: "${TIMEOUT}"}
   - {name: redeliverInterval, value: 2s}

@@ -1,4 +1,4 @@
-# A function that calls other apps, as its author writes it.
+# An OpenFunction Function that calls other apps, as a user would write it.
 apiVersion: core.openfunction.io/v1beta2
 kind: Function
 metadata:
@@ -14,7 +14,8 @@ spec:
     outputs:
       - dapr: {name: statestore, type: state.in-memory}
 ---
-# What OpenFunction makes of it (there by way of a Serving): the annotations as they are stored, and others.
+# The Deployment that OpenFunction would create for the Function, through a Serving. It has the
+# Function's stored annotations and those that OpenFunction adds.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

@@ -1,4 +1,4 @@
-# Containers that call through their sidecar and end.
+# Jobs whose container makes one call through its sidecar and then exits.
 apiVersion: batch/v1
 kind: Job
 metadata:

@@ -1,4 +1,4 @@
-# An application that comes when others have run for a while.
+# An app that is deployed after the other apps have been running for a while.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

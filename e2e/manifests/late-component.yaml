@@ -1,4 +1,4 @@
-# Applied while the sidecars run.
+# A Component that is applied while the sidecars are running, to test hot reload.
 apiVersion: dapr.io/v1alpha1
 kind: Component
 metadata:

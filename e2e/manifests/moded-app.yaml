@@ -1,4 +1,4 @@
-# An application whose daprd is beside it, elsewhere, or nowhere.
+# An app that runs with a sidecar, with a shared instance, or without Dapr.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

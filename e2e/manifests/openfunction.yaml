@@ -1,4 +1,4 @@
-# The kind alone: OpenFunction itself does not run here.
+# The Function CRD only. The OpenFunction controllers do not run in the test cluster.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:

@@ -1,4 +1,4 @@
-# A pod that asks for no sidecar.
+# A pod without Dapr annotations.
 apiVersion: v1
 kind: Pod
 metadata:

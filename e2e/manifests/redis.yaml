@@ -1,4 +1,4 @@
-# Keeps what has to outlive an application's pod and its daprd.
+# Stores the state and messages that must outlive an app's pod and its daprd.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

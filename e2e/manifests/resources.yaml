@@ -1,4 +1,4 @@
-# What the sidecars get from the operator.
+# The resources that the operator serves to the demo's sidecars.
 apiVersion: v1
 kind: Secret
 metadata:
@@ -39,7 +39,7 @@ spec:
   version: v1
   metadata: []
 ---
-# Works only if the operator resolves the reference: the address is in the Secret alone.
+# The URL is only in the Secret, so this binding works only if the operator resolves the reference.
 apiVersion: dapr.io/v1alpha1
 kind: Component
 metadata:

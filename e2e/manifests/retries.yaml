@@ -1,5 +1,6 @@
-# daprd cancels the actor calls that are under way in a sidecar when it ends or starts its runtime anew. When a call
-# finds a connection broken, daprd closes it under the others that use it, and does not repeat those.
+# Retries two kinds of failures. daprd cancels in-flight actor calls when it exits or restarts its
+# runtime. When a call finds a broken connection, daprd also closes that connection for the other
+# calls that use it, and does not retry those calls.
 apiVersion: dapr.io/v1alpha1
 kind: Resiliency
 metadata:

@@ -1,4 +1,4 @@
-# An application with a workflow.
+# An app that hosts a workflow.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

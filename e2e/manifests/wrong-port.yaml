@@ -1,4 +1,4 @@
-# A value that can't be read: the answer has to name the annotation.
+# A pod with an invalid `dapr.io/app-port`. The admission response must name the annotation.
 apiVersion: v1
 kind: Pod
 metadata:

@@ -1,4 +1,5 @@
-//! Requests to the API server by `kubectl proxy`: to start kubectl for each takes a tenth of a second of a processor.
+//! Sends requests to the API server through `kubectl proxy`. Starting kubectl for each request
+//! would cost 0.1 s of CPU time.
 
 use std::{
     io::{BufRead, BufReader, Read, Write},
@@ -10,10 +11,12 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use tempfile::TempDir;
 
-/// Longer than any load that an application is asked for.
-const ANSWER_TIMEOUT: Duration = Duration::from_mins(5);
+/// Read timeout for a response. Some requests make an app run a load test, so the timeout is longer
+/// than the longest load test.
+const RESPONSE_TIMEOUT: Duration = Duration::from_mins(5);
 
-/// It acts with the user's rights, so its socket is in a folder that nobody else may enter.
+/// A running `kubectl proxy`. Anyone who can reach the proxy gets the user's cluster permissions.
+/// The proxy's socket is therefore in a folder that only the user can access.
 #[derive(Debug)]
 pub(crate) struct ApiProxy {
     kubectl: Child,
@@ -23,7 +26,7 @@ pub(crate) struct ApiProxy {
 // === impl ApiProxy ===
 
 impl ApiProxy {
-    /// Returns when it listens.
+    /// Starts the proxy and waits until it is listening.
     pub(crate) fn start(mut kubectl: Command) -> Result<Self> {
         let mut folder = tempfile::Builder::new();
         let folder = folder
@@ -33,31 +36,35 @@ impl ApiProxy {
         kubectl.arg(folder.path().join("socket"));
         let kubectl = kubectl.stdout(Stdio::piped()).stderr(Stdio::null()).spawn();
         let mut proxy = Self {
-            kubectl: kubectl.context("start kubectl")?,
+            kubectl: kubectl.context("failed to start kubectl")?,
             folder,
         };
-        let said = proxy
+        let stdout = proxy
             .kubectl
             .stdout
             .take()
-            .context("kubectl has no output")?;
-        let length = BufReader::new(said).read_line(&mut String::new())?;
-        ensure!(length > 0, "kubectl proxy ended; try `kubectl version`");
+            .context("failed to capture the output of kubectl")?;
+        let length = BufReader::new(stdout).read_line(&mut String::new())?;
+        ensure!(
+            length > 0,
+            "kubectl proxy exited; check the connection with `kubectl version`"
+        );
         Ok(proxy)
     }
 
-    /// GET, or POST if there is a body. With HTTP/1.0 no answer comes in chunks.
+    /// Sends a GET request, or a POST request if there is a body, and returns the response body.
+    /// Uses HTTP/1.0 so that the response is not chunked.
     pub(crate) fn request(&self, path: &str, body: Option<&str>) -> Result<String> {
         let (method, body) = body.map_or(("GET", ""), |body| ("POST", body));
         let mut stream = UnixStream::connect(self.folder.path().join("socket"))?;
-        stream.set_read_timeout(Some(ANSWER_TIMEOUT))?;
-        let (length, mut answer) = (body.len(), String::new());
+        stream.set_read_timeout(Some(RESPONSE_TIMEOUT))?;
+        let (length, mut response) = (body.len(), String::new());
         write!(
             stream,
             "{method} {path} HTTP/1.0\r\nHost: localhost\r\nContent-Length: {length}\r\n\r\n{body}"
         )?;
-        stream.read_to_string(&mut answer)?;
-        let (head, body) = answer.split_once("\r\n\r\n").unwrap_or_default();
+        stream.read_to_string(&mut response)?;
+        let (head, body) = response.split_once("\r\n\r\n").unwrap_or_default();
         let status = head.lines().next().unwrap_or_default();
         ensure!(status.starts_with("HTTP/1.0 2"), "{path}: {status} {body}");
         Ok(body.to_owned())
@@ -66,7 +73,7 @@ impl ApiProxy {
 
 impl Drop for ApiProxy {
     fn drop(&mut self) {
-        // Ended already, or ends now; there is nothing else to do about it.
+        // Errors are ignored because the process may have exited already.
         let _ = self.kubectl.kill();
         let _ = self.kubectl.wait();
     }

@@ -1,4 +1,4 @@
-//! The applications of the demo.
+//! The demo apps.
 
 use anyhow::{Context, Result};
 use serde_json::json;
@@ -14,27 +14,28 @@ const WRONG_PORT: &str = include_str!("../manifests/wrong-port.yaml");
 const LATE_APP: &str = include_str!("../manifests/late-app.yaml");
 pub(crate) const LATE_COMPONENT: &str = include_str!("../manifests/late-component.yaml");
 
-/// What stands before the names of images that no node pulls.
-const LOCAL: &str = "docker.io/local/";
+/// Name prefix of images that are loaded into the local cluster instead of being pulled.
+const LOCAL_IMAGE_PREFIX: &str = "docker.io/local/";
 const LOCAL_REDIS: &str = "docker.io/local/redis:7";
 const PUBLISHED_REDIS: &str = "docker.io/library/redis:7";
 
-/// The applications on a cluster.
+/// Deploys and removes the demo apps in one namespace.
 #[derive(Clone, Debug)]
 pub struct Apps<'a> {
-    /// The cluster.
+    /// The cluster and namespace of the apps.
     pub kube: &'a Kube,
-    /// The test application's image.
+    /// Image of the test app.
     pub image: String,
 }
 
 // === impl Apps ===
 
 impl Apps<'_> {
-    /// Applies namespace, resources and applications, and waits until all pods are ready.
+    /// Creates the namespace, Redis, the Dapr resources and the apps, and waits until all pods are
+    /// ready.
     ///
     /// # Errors
-    /// If something is refused, or not ready within two minutes.
+    /// Fails if the API server rejects an object, or a workload is not ready within two minutes.
     pub fn up(&self) -> Result<()> {
         self.namespace()?;
         self.redis()?;
@@ -43,10 +44,11 @@ impl Apps<'_> {
         self.ready()
     }
 
-    /// Creates the namespace. daprd and the applications run at the strictest level of Pod Security.
+    /// Creates the apps' namespace with the `restricted` Pod Security level. The level applies to
+    /// both daprd and the apps.
     ///
     /// # Errors
-    /// If the API server refuses.
+    /// Fails if the API server rejects the namespace.
     pub fn namespace(&self) -> Result<()> {
         let mut labels = json!({"pod-security.kubernetes.io/enforce": "restricted"});
         if let Some(revision) = self.kube.revision() {
@@ -57,36 +59,36 @@ impl Apps<'_> {
         self.kube.apply(&namespace.to_string()).map(drop)
     }
 
-    /// Waits until both applications are rolled out.
+    /// Waits until the Deployments `front` and `back` are rolled out.
     ///
     /// # Errors
-    /// If that takes more than two minutes; the message says how the pods are.
+    /// Fails after two minutes. The error includes the status of the pods.
     pub fn ready(&self) -> Result<()> {
         self.rolled_out(&["deployment/front", "deployment/back"])
     }
 
     fn rolled_out(&self, workloads: &[&str]) -> Result<()> {
-        let words = ["rollout", "status", "--timeout=2m"];
-        let status = self.kube.run(&[&words, workloads].concat());
+        let args = ["rollout", "status", "--timeout=2m"];
+        let status = self.kube.run(&[&args, workloads].concat());
         status.with_context(|| self.kube.pod_table()).map(drop)
     }
 
-    /// Starts pod `plain`, which asks for no sidecar, and waits until it is ready.
+    /// Starts the pod `plain`, which has no Dapr annotations, and waits until it is ready.
     ///
     /// # Errors
-    /// If it is not within two minutes.
+    /// Fails if the pod is not ready within two minutes.
     pub fn plain(&self) -> Result<()> {
         self.kube.apply(&self.with_image(PLAIN))?;
-        let words = ["wait", "--for=condition=Ready", "pod/plain", "--timeout=2m"];
-        self.kube.run(&words).map(drop)
+        let args = ["wait", "--for=condition=Ready", "pod/plain", "--timeout=2m"];
+        self.kube.run(&args).map(drop)
     }
 
-    /// Starts a Redis for state and messages, which outlive the applications' pods.
+    /// Starts Redis. Redis keeps the apps' state and messages when their pods are replaced.
     ///
     /// # Errors
-    /// If it is not ready within two minutes.
+    /// Fails if Redis is not ready within two minutes.
     fn redis(&self) -> Result<()> {
-        let is_local = self.image.starts_with(LOCAL);
+        let is_local = self.image.starts_with(LOCAL_IMAGE_PREFIX);
         let image = if is_local {
             LOCAL_REDIS
         } else {
@@ -96,44 +98,45 @@ impl Apps<'_> {
         self.rolled_out(&["deployment/redis"])
     }
 
-    /// Starts application `travel`, which has a workflow, and waits until it is ready.
+    /// Starts the app `travel`, which hosts a workflow, and waits until it is ready.
     ///
     /// # Errors
-    /// If it is not within two minutes.
+    /// Fails if the app is not ready within two minutes.
     pub fn travel(&self) -> Result<()> {
         self.kube.apply(&self.with_image(WORKFLOW))?;
         self.rolled_out(&["deployment/travel"])
     }
 
-    /// Says what the API server answers to a pod with an unreadable annotation.
+    /// Applies a pod manifest with an invalid annotation, and then deletes the pod. Returns the
+    /// output of `kubectl apply`.
     ///
     /// # Errors
-    /// If it refuses the pod; then the message is its answer.
+    /// Fails with the API server's response if the pod is rejected.
     pub fn wrong_port(&self) -> Result<String> {
-        let said = self.kube.apply(&self.with_image(WRONG_PORT));
-        let words = ["delete", "pod", "wrong-port"];
+        let result = self.kube.apply(&self.with_image(WRONG_PORT));
+        let args = ["delete", "pod", "wrong-port"];
         let rest = ["--ignore-not-found", "--wait=false"];
-        self.kube.run(&[&words[..], &rest].concat())?;
-        said
+        self.kube.run(&[&args[..], &rest].concat())?;
+        result
     }
 
-    /// Removes the applications with their namespace, and waits until that is gone.
+    /// Deletes the apps' namespace and waits until it is gone.
     ///
     /// # Errors
-    /// If the API server refuses.
+    /// Fails if the API server rejects the deletion.
     pub fn down(&self) -> Result<()> {
         self.kube.delete_namespace()?;
-        let words = [
+        let args = [
             "delete",
             "namespace",
             self.kube.namespace(),
             "--ignore-not-found",
         ];
-        self.kube.run(&words).map(drop)
+        self.kube.run(&args).map(drop)
     }
 
-    /// The manifest of an application that comes when others have run for a while, with an annotation
-    /// of its own.
+    /// Returns the manifest of an extra app. Tests deploy this app after the other apps have
+    /// started. `setting` is an additional pod annotation, such as `dapr.io/config: demo`.
     pub fn late(&self, name: &str, setting: &str) -> String {
         let manifest = LATE_APP.replace("${NAME}", name);
         self.with_image(&manifest.replace("${SETTING}", setting))

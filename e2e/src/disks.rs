@@ -1,4 +1,4 @@
-//! Disks for those who claim them, which nobody else makes in the local cluster.
+//! Creates `PersistentVolume`s for the local cluster, which has no dynamic provisioner.
 
 use std::{
     fs::{self, Permissions},
@@ -11,21 +11,23 @@ use serde_json::json;
 
 use crate::Kube;
 
-/// For three replicas of the scheduler, and three of Dapr's placement.
-const DISKS: usize = 6;
-/// In the checkout. Each disk is a folder in it, named as its `PersistentVolume`.
+/// Number of volumes: three for the scheduler's replicas and three for Dapr's placement.
+const VOLUME_COUNT: usize = 6;
+/// Location of the volumes, relative to the workspace. Each volume is a subfolder with the name of
+/// its `PersistentVolume`.
 const FOLDER: &str = ".cache/cluster/disks";
 
-/// Makes those that are missing, and empties those whose claim is gone. A control plane with a revision has
-/// its own, of the storage class of that name.
+/// Creates the missing volumes. If a volume's claim was deleted, replaces that volume with an empty
+/// one. Each control plane revision gets its own volumes, in a storage class that has the
+/// revision's name.
 ///
 /// # Errors
-/// If the API server refuses, or this machine's disk.
-pub fn provide(kube: &Kube, workspace: &Path) -> Result<()> {
+/// Fails if the API server rejects a request or a volume's folder cannot be created.
+pub fn provision(kube: &Kube, workspace: &Path) -> Result<()> {
     let volumes = kube.json(&["get", "persistentvolumes"])?;
     let volumes = volumes["items"].as_array().cloned().unwrap_or_default();
     let (class, mut missing) = (kube.revision(), Vec::new());
-    for number in 0..DISKS {
+    for number in 0..VOLUME_COUNT {
         let name = &*format!("{}-{number}", class.unwrap_or("disk"));
         let volume = volumes
             .iter()
@@ -38,7 +40,7 @@ pub fn provide(kube: &Kube, workspace: &Path) -> Result<()> {
             kube.run(&["delete", "persistentvolume", name])?;
         }
         let folder = workspace.join(FOLDER).join(name);
-        make_empty(&folder).with_context(|| format!("empty {}", folder.display()))?;
+        make_empty(&folder).with_context(|| format!("failed to empty {}", folder.display()))?;
         missing.push(volume_at(name, class, &folder));
     }
     if !missing.is_empty() {
@@ -47,11 +49,11 @@ pub fn provide(kube: &Kube, workspace: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Removes those whose name begins so, with their data, also if an earlier cluster left them. No pod may
-/// use them.
+/// Deletes the volumes whose names start with `prefix`. Also deletes their data, including data
+/// from an earlier cluster. The volumes must not be in use by any pod.
 ///
 /// # Errors
-/// If the API server refuses, or this machine's disk.
+/// Fails if the API server rejects the deletion or a volume's folder cannot be removed.
 pub fn remove(kube: &Kube, workspace: &Path, prefix: &str) -> Result<()> {
     let folder = workspace.join(FOLDER);
     let disks = fs::read_dir(&folder).into_iter().flatten().flatten();
@@ -60,11 +62,12 @@ pub fn remove(kube: &Kube, workspace: &Path, prefix: &str) -> Result<()> {
     if names.is_empty() {
         return Ok(());
     }
-    let mut words = vec!["delete", "pv", "--ignore-not-found", "--wait=false"];
-    words.extend(names.iter().map(String::as_str));
-    kube.run(&words)?;
+    let mut args = vec!["delete", "pv", "--ignore-not-found", "--wait=false"];
+    args.extend(names.iter().map(String::as_str));
+    kube.run(&args)?;
     for disk in names.iter().map(|name| folder.join(name)) {
-        fs::remove_dir_all(&disk).with_context(|| format!("remove {}", disk.display()))?;
+        fs::remove_dir_all(&disk)
+            .with_context(|| format!("failed to remove {}", disk.display()))?;
     }
     Ok(())
 }
@@ -74,7 +77,7 @@ fn make_empty(folder: &Path) -> Result<()> {
         fs::remove_dir_all(folder)?;
     }
     fs::create_dir_all(folder)?;
-    // Who writes is not root, and this kind of disk knows no groups.
+    // Pods run as non-root users, and `hostPath` volumes do not support `fsGroup`.
     Ok(fs::set_permissions(folder, Permissions::from_mode(0o777))?)
 }
 

@@ -1,10 +1,12 @@
-//! Resources that sidecars restart their runtime for, edited while they are in use.
+//! Edits Dapr resources that running sidecars use. Each edit makes those sidecars restart their
+//! runtime.
 
 use anyhow::Result;
 
 use crate::Apps;
 
-/// One of each kind. The Configuration is that of front and back.
+/// The resources that tests edit, as pairs of kind and manifest. One of them is the Configuration
+/// that the apps `front` and `back` use.
 pub const EDITED: [(&str, &str); 3] = [
     (
         "Resiliency",
@@ -20,10 +22,12 @@ pub const EDITED: [(&str, &str); 3] = [
     ),
 ];
 
-/// Applies a manifest of [`EDITED`], unlike the one of the round before, for one app or for all.
+/// Applies a manifest from [`EDITED`]. Some values in the manifest are derived from the counter
+/// `round`, so incrementing the counter changes the resource. If the manifest supports scopes, the
+/// resource is scoped to `app`. If `app` is `None`, the resource applies to all apps.
 ///
 /// # Errors
-/// If the API server refuses it.
+/// Fails if the API server rejects the manifest.
 pub fn edit(apps: &Apps<'_>, manifest: &str, round: u32, app: Option<&str>) -> Result<()> {
     let scopes = app
         .map(|app| format!("scopes: [{app}]"))

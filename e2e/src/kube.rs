@@ -1,4 +1,4 @@
-//! A cluster as kubectl and helm see it.
+//! Access to a cluster through kubectl and helm.
 
 use std::{
     io::Write,
@@ -13,12 +13,13 @@ use trilby_cluster::{Cluster, output};
 
 use crate::api_proxy::ApiProxy;
 
-/// Where the control plane lives, unless it has a revision.
+/// Namespace of the default control plane, which has no revision.
 pub const CONTROL_PLANE: &str = "dapr-system";
-/// Where the applications of the demo live.
+/// Namespace of the demo apps.
 const DEMO: &str = "trilby-demo";
 
-/// A namespace of the local cluster, or of a context of the user's own kubeconfig.
+/// A client for one Kubernetes namespace. The namespace is either in the local test cluster or in a
+/// cluster from the user's kubeconfig.
 #[derive(Clone, Debug)]
 pub struct Kube {
     kubectl: PathBuf,
@@ -26,16 +27,16 @@ pub struct Kube {
     kubeconfig: Option<PathBuf>,
     context: Option<String>,
     namespace: String,
-    /// Of the control plane that serves the namespace.
+    /// Revision of the control plane that serves the namespace.
     revision: Option<String>,
-    /// Started by the first request.
+    /// The `kubectl proxy` process, which is started on the first request.
     proxy: Arc<OnceLock<ApiProxy>>,
 }
 
 // === impl Kube ===
 
 impl Kube {
-    /// The local cluster, as its administrator.
+    /// Returns a client for the local cluster, with administrator credentials.
     pub fn local(cluster: &Cluster) -> Self {
         let program = |command: Command| PathBuf::from(command.get_program());
         Self {
@@ -49,7 +50,8 @@ impl Kube {
         }
     }
 
-    /// A context of the user's kubeconfig, with kubectl and helm from the search path.
+    /// Returns a client for a context of the user's kubeconfig. The client uses kubectl and helm
+    /// from `PATH`.
     pub fn context(name: &str) -> Self {
         let (kubectl, helm) = ("kubectl".into(), "helm".into());
         Self {
@@ -63,7 +65,7 @@ impl Kube {
         }
     }
 
-    /// Another namespace of the same cluster.
+    /// Returns a client for another namespace of the same cluster.
     #[must_use]
     pub fn in_namespace(&self, name: &str) -> Self {
         Self {
@@ -72,14 +74,16 @@ impl Kube {
         }
     }
 
-    /// The same namespace, served by a control plane of its own.
+    /// Makes this client use a dedicated control plane for its namespace. The namespace's name
+    /// becomes the revision name of that control plane.
     #[must_use]
     pub fn with_revision(mut self) -> Self {
         self.revision = Some(self.namespace.clone());
         self
     }
 
-    /// The namespace of the control plane that serves this one.
+    /// Returns a client for the control plane's namespace. If there are several control planes,
+    /// selects the one that serves this client's namespace.
     #[must_use]
     pub fn control_plane(&self) -> Self {
         match self.revision() {
@@ -88,49 +92,50 @@ impl Kube {
         }
     }
 
-    /// Where kubectl and helm work.
+    /// Returns the namespace that kubectl and helm commands use.
     pub fn namespace(&self) -> &str {
         &self.namespace
     }
 
-    /// That of its control plane, if it has one of its own.
+    /// Returns the revision of the namespace's control plane, or `None` for the default control
+    /// plane.
     pub fn revision(&self) -> Option<&str> {
         self.revision.as_deref()
     }
 
-    /// Whether it is the local cluster.
+    /// Returns true if the client targets the local cluster.
     pub fn is_local(&self) -> bool {
         self.context.is_none()
     }
 
-    /// `kubectl` with these words.
-    pub fn kubectl(&self, words: &[&str]) -> Command {
+    /// Returns a `kubectl` command with these arguments.
+    pub fn kubectl(&self, args: &[&str]) -> Command {
         let mut command = self.command(&self.kubectl);
         command.args(
             self.context
                 .iter()
                 .flat_map(|context| ["--context", context]),
         );
-        command.args(words);
+        command.args(args);
         command
     }
 
-    /// `helm` with these words.
-    pub fn helm(&self, words: &[&str]) -> Command {
+    /// Returns a `helm` command with these arguments.
+    pub fn helm(&self, args: &[&str]) -> Command {
         let mut command = self.command(&self.helm);
         command.args(
             self.context
                 .iter()
                 .flat_map(|context| ["--kube-context", context]),
         );
-        command.args(words);
+        command.args(args);
         command
     }
 
     fn command(&self, program: &PathBuf) -> Command {
         let mut command = Command::new(program);
         command.args(["--namespace", &self.namespace]);
-        // They take half the time to start with fewer collections of garbage.
+        // Less frequent garbage collection halves the startup time of kubectl and helm.
         command.env("GOGC", "400");
         if let Some(path) = &self.kubeconfig {
             command.env("KUBECONFIG", path);
@@ -138,36 +143,37 @@ impl Kube {
         command
     }
 
-    /// What kubectl prints.
+    /// Runs kubectl and returns its standard output.
     ///
     /// # Errors
-    /// If kubectl fails; the message holds its last words.
-    pub fn run(&self, words: &[&str]) -> Result<String> {
-        output(&mut self.kubectl(words))
+    /// Fails if kubectl fails. The error includes the end of kubectl's output.
+    pub fn run(&self, args: &[&str]) -> Result<String> {
+        output(&mut self.kubectl(args))
     }
 
-    /// An object, or a list of them.
+    /// Runs kubectl with `--output=json` and returns the parsed object or list.
     ///
     /// # Errors
-    /// If kubectl fails or prints no JSON.
-    pub fn json(&self, words: &[&str]) -> Result<Value> {
+    /// Fails if kubectl fails or its output is not valid JSON.
+    pub fn json(&self, args: &[&str]) -> Result<Value> {
         Ok(serde_json::from_str(
-            &self.run(&[words, &["--output=json"]].concat())?,
+            &self.run(&[args, &["--output=json"]].concat())?,
         )?)
     }
 
-    /// The pods of a service of the control plane, by their label `app`.
+    /// Returns the pods of one control plane service. `label` is the value of the pods' `app`
+    /// label.
     ///
     /// # Errors
-    /// If kubectl fails.
+    /// Fails if the request to the API server fails.
     pub fn service_pods(&self, label: &str) -> Result<Vec<Value>> {
         self.control_plane().pods(&format!("app={label}"))
     }
 
-    /// The pods that a selector matches; all if it is empty.
+    /// Returns the pods that match a label selector. An empty selector matches all pods.
     ///
     /// # Errors
-    /// If the API server does not answer.
+    /// Fails if the request to the API server fails.
     pub fn pods(&self, selector: &str) -> Result<Vec<Value>> {
         let namespace = &self.namespace;
         let path = format!("/api/v1/namespaces/{namespace}/pods?labelSelector={selector}");
@@ -175,72 +181,77 @@ impl Kube {
         Ok(pods["items"].as_array().cloned().unwrap_or_default())
     }
 
-    /// The table of pods, for a person.
+    /// Returns the human-readable output of `kubectl get pods`. If the command fails, returns the
+    /// error message instead.
     pub fn pod_table(&self) -> String {
         let table = self.run(&["get", "pods", "--output=wide"]);
         table.unwrap_or_else(|error| format!("{error:#}"))
     }
 
-    /// What kubectl prints, on both channels, when it reads `text`.
+    /// Runs kubectl with `text` as standard input. Returns kubectl's standard output, followed by
+    /// its standard error.
     ///
     /// # Errors
-    /// If kubectl fails; the message is all that it said.
-    pub fn feed(&self, words: &[&str], text: &str) -> Result<String> {
-        let mut kubectl = self.kubectl(words);
+    /// Fails if kubectl fails. The error message is kubectl's complete output.
+    pub fn run_with_stdin(&self, args: &[&str], text: &str) -> Result<String> {
+        let mut kubectl = self.kubectl(args);
         kubectl
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped());
-        let mut child = kubectl.spawn().context("start kubectl")?;
+        let mut child = kubectl.spawn().context("failed to start kubectl")?;
         child
             .stdin
             .take()
-            .context("kubectl reads nothing")?
+            .context("failed to open the standard input of kubectl")?
             .write_all(text.as_bytes())?;
-        let ended = child.wait_with_output()?;
-        let said = [ended.stdout, ended.stderr].concat();
-        let said = String::from_utf8_lossy(&said).into_owned();
-        if ended.status.success() {
-            Ok(said)
+        let result = child.wait_with_output()?;
+        let printed = [result.stdout, result.stderr].concat();
+        let printed = String::from_utf8_lossy(&printed).into_owned();
+        if result.status.success() {
+            Ok(printed)
         } else {
-            bail!("{}", said.trim())
+            bail!("{}", printed.trim())
         }
     }
 
-    /// Applies manifests; returns what was said, warnings of admission included.
+    /// Applies manifests and returns the output of kubectl, including admission warnings.
     ///
     /// # Errors
-    /// If the API server refuses one of them.
+    /// Fails if the API server rejects a manifest.
     pub fn apply(&self, manifests: &str) -> Result<String> {
-        self.feed(&["apply", "--filename=-"], manifests)
+        self.run_with_stdin(&["apply", "--filename=-"], manifests)
     }
 
-    /// Has the namespace deleted, and does not wait for that. Its pods get a second to end.
+    /// Starts deleting the namespace and returns without waiting. Its pods get a grace period of
+    /// one second.
     ///
     /// # Errors
-    /// If the API server refuses.
+    /// Fails if the API server rejects the deletion.
     pub fn delete_namespace(&self) -> Result<()> {
-        let at_once = ["--wait=false", "--ignore-not-found", "--grace-period=1"];
-        for what in [["namespace", &self.namespace], ["pods", "--all"]] {
-            self.run(&[&["delete"], &what[..], &at_once].concat())?;
+        let flags = ["--wait=false", "--ignore-not-found", "--grace-period=1"];
+        for target in [["namespace", &self.namespace], ["pods", "--all"]] {
+            self.run(&[&["delete"], &target[..], &flags].concat())?;
         }
         Ok(())
     }
 
-    /// Calls a pod's port through the API server: GET, or POST if there is a body.
+    /// Sends a request to port 3000 of a pod through the API server, and returns the response body.
+    /// The method is GET, or POST if there is a body.
     ///
     /// # Errors
-    /// If the pod does not answer with success.
+    /// Fails if the pod is unreachable or the response status is not 2xx.
     pub fn call(&self, pod: &str, path: &str, body: Option<&str>) -> Result<String> {
         let namespace = &self.namespace;
         let uri = format!("/api/v1/namespaces/{namespace}/pods/{pod}:3000/proxy/{path}");
         self.request(&uri, body)
     }
 
-    /// What the API server answers at a path: to a GET, or to a POST if there is a body.
+    /// Sends a request to the API server and returns the response body. The method is GET, or POST
+    /// if there is a body.
     ///
     /// # Errors
-    /// If it does not answer with success.
+    /// Fails if the API server is unreachable or the response status is not 2xx.
     pub fn request(&self, path: &str, body: Option<&str>) -> Result<String> {
         let proxy = if let Some(proxy) = self.proxy.get() {
             proxy

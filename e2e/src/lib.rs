@@ -1,6 +1,7 @@
-//! The whole product at work on a real cluster: install it, drive it, prove each step.
+//! Installs Trilby on a real cluster and verifies its features end to end.
 //!
-//! `cargo xtask demo` shows the [`steps`] to a person, and the cluster tests assert them.
+//! `cargo xtask demo` runs the [`steps`] and prints their results. The cluster tests run the same
+//! steps as assertions.
 
 mod api_proxy;
 mod apps;
@@ -8,13 +9,15 @@ pub mod disks;
 pub mod edits;
 mod install;
 mod kube;
+mod leader_terms;
 pub mod load;
 pub mod modes;
-mod reigns;
 pub mod soak;
 pub mod steps;
+mod tutorial;
 
 pub use apps::Apps;
 pub use install::{Images, Install, SERVICES};
 pub use kube::{CONTROL_PLANE, Kube};
-pub use reigns::Reigns;
+pub use leader_terms::LeaderTerms;
+pub use tutorial::Tutorial;

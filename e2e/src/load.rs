@@ -1,4 +1,4 @@
-//! Calls at a steady rate from within an application's pod.
+//! Generates calls at a constant rate from inside an app's pod.
 
 use std::{
     fmt,
@@ -10,47 +10,49 @@ use serde_json::Value;
 
 use crate::{Apps, steps::pod};
 
-/// The API of an application's daprd, wherever that is.
+/// Path prefix of the Dapr HTTP API. The test app sends requests with this prefix to its daprd,
+/// which can be a sidecar or a shared instance.
 pub const DAPR: &str = "/v1.0";
 
-/// Has an application do what `load` says, in the words of its `/load`.
+/// Makes an app generate calls, and returns the app's report. `load` describes the calls and is
+/// posted to the app's `/load` endpoint.
 ///
 /// # Errors
-/// If no pod of it is ready, or the one that was asked goes before it answers.
+/// Fails if the app has no ready pod, or the pod terminates before it responds.
 pub fn run(apps: &Apps<'_>, app: &str, load: &Value) -> Result<Value> {
     let from = pod(apps.kube, app)?;
     let outcome = apps.kube.call(&from, "load", Some(&load.to_string()))?;
-    serde_json::from_str(&outcome).context("read what came of the load")
+    serde_json::from_str(&outcome).context("failed to parse the load report")
 }
 
-/// What came of calls.
+/// Accumulated results of one or more load runs.
 #[derive(Clone, Debug, Default)]
 pub struct Outcome {
-    /// How many were made.
+    /// Total number of calls.
     pub calls: u64,
-    /// How many of them failed.
+    /// Number of failed calls.
     pub failed: u64,
-    /// The longest that one took.
+    /// Duration of the slowest call.
     pub slowest: Duration,
-    /// When failed calls were made, and what was said; the first of each load.
+    /// Start time and error message of failed calls. Each run reports only its first few failures.
     pub failures: Vec<(Instant, String)>,
 }
 
 // === impl Outcome ===
 
 impl Outcome {
-    /// Adds what [`run`] returned for a load that began at `begun`.
-    pub fn add(&mut self, begun: Instant, outcome: &Value) {
+    /// Adds a report from [`run`] to the totals. `started` is the time at which that run began.
+    pub fn add(&mut self, started: Instant, outcome: &Value) {
         let number = |name: &str| outcome[name].as_u64().unwrap_or_default();
         self.calls += number("calls");
         self.failed += number("failed");
         self.slowest = self
             .slowest
             .max(Duration::from_millis(number("slowest_ms")));
-        let told = outcome["failures"].as_array().into_iter().flatten();
-        let told = told.filter_map(Value::as_str);
+        let failures = outcome["failures"].as_array().into_iter().flatten();
+        let failures = failures.filter_map(Value::as_str);
         self.failures
-            .extend(told.map(|text| (begun + made_after(text), text.to_owned())));
+            .extend(failures.map(|text| (started + failure_offset(text), text.to_owned())));
     }
 }
 
@@ -61,11 +63,12 @@ impl fmt::Display for Outcome {
     }
 }
 
-/// From `after 2.31s, URL: why`; no time if it is written otherwise.
-fn made_after(told: &str) -> Duration {
-    let text = told
+/// Parses the elapsed time in a failure message such as `after 2.31s, URL: error`. Returns zero if
+/// the message has a different format.
+fn failure_offset(failure: &str) -> Duration {
+    let text = failure
         .strip_prefix("after ")
-        .and_then(|it| it.split(',').next());
+        .and_then(|rest| rest.split(',').next());
     let text = text.unwrap_or_default();
     let units = [("ms", 1e-3), ("µs", 1e-6), ("s", 1.0)];
     let read = |(unit, factor): (&str, f64)| {
@@ -80,8 +83,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_moment_of_a_failure_is_read() {
-        let read = ["after 2.31s, /x: y", "after 350.12ms, /x: y"].map(made_after);
+    fn parses_time_offset_of_failure() {
+        let read = ["after 2.31s, /x: y", "after 350.12ms, /x: y"].map(failure_offset);
         assert_eq!(read, [2_310_000, 350_120].map(Duration::from_micros));
     }
 }

@@ -1,4 +1,5 @@
-//! One application, with its daprd where an annotation says.
+//! A test app that can use either a sidecar or a shared instance (one daprd for several pods). The
+//! `trilby.dev/mode` annotation selects the mode.
 
 use std::time::{Duration, Instant};
 
@@ -9,29 +10,29 @@ use trilby_cluster::until;
 use crate::{Apps, Kube, steps::pod};
 
 const MANIFEST: &str = include_str!("../manifests/moded-app.yaml");
-const UP: Duration = Duration::from_mins(2);
+const TIMEOUT: Duration = Duration::from_mins(2);
 
-/// An application; its name is its app ID, its topic and its actor type.
+/// A Deployment of the test app.
 #[derive(Clone, Copy, Debug)]
-pub struct Moded<'a> {
-    /// Its name.
+pub struct TestApp<'a> {
+    /// Name of the Deployment. It is also the app ID, the topic and the actor type.
     pub name: &'a str,
-    /// `trilby.dev/mode`; without one it has no daprd at all.
+    /// Value of `trilby.dev/mode`. With `None`, the app runs without daprd.
     pub mode: Option<&'a str>,
-    /// How many pods.
+    /// Number of pods.
     pub replicas: u8,
-    /// Whether daprd calls it by gRPC.
+    /// If true, daprd calls the app over gRPC instead of HTTP.
     pub grpc: bool,
-    /// Whether it hosts actors.
+    /// If true, the app hosts actors.
     pub actors: bool,
-    /// The time that it takes to handle an event, in milliseconds.
+    /// Time that the app takes to handle an event, in milliseconds.
     pub event_delay_ms: u64,
 }
 
-// === impl Moded ===
+// === impl TestApp ===
 
-impl<'a> Moded<'a> {
-    /// One pod that is called by HTTP.
+impl<'a> TestApp<'a> {
+    /// Returns an HTTP app with one replica and no actors.
     pub const fn new(name: &'a str, mode: Option<&'a str>) -> Self {
         Self {
             name,
@@ -43,10 +44,10 @@ impl<'a> Moded<'a> {
         }
     }
 
-    /// Deploys it, and waits until it and its instance, if it has one, are ready.
+    /// Deploys the app, and waits until the app and its shared instance (if any) are ready.
     ///
     /// # Errors
-    /// If something is refused, or takes minutes.
+    /// Fails if the API server rejects the manifest or the rollout times out.
     pub fn up(&self, apps: &Apps<'_>) -> Result<()> {
         self.apply(apps)?;
         self.ready(apps)
@@ -79,90 +80,93 @@ impl<'a> Moded<'a> {
         }
     }
 
-    /// Removes it and its instance.
+    /// Deletes the app and its shared instance without waiting.
     ///
     /// # Errors
-    /// If the API server refuses.
+    /// Fails if the API server rejects the deletion.
     pub fn down(&self, apps: &Apps<'_>) -> Result<()> {
-        let words = ["delete", "deployment,sharedinstance", self.name];
+        let args = ["delete", "deployment,sharedinstance", self.name];
         apps.kube
-            .run(&[&words[..], &["--wait=false", "--ignore-not-found"]].concat())?;
+            .run(&[&args[..], &["--wait=false", "--ignore-not-found"]].concat())?;
         Ok(())
     }
 
-    /// How many pods it shall have.
+    /// Sets the app's replica count.
     ///
     /// # Errors
-    /// If the API server refuses.
+    /// Fails if the API server rejects the change.
     pub fn scale(&self, apps: &Apps<'_>, replicas: u8) -> Result<()> {
         let replicas = format!("--replicas={replicas}");
-        let words = ["scale", "deployment", self.name, &replicas];
-        apps.kube.run(&words)?;
+        let args = ["scale", "deployment", self.name, &replicas];
+        apps.kube.run(&args)?;
         Ok(())
     }
 
-    /// From no replica to a pod that got an answer: from daprd, or, without one, from itself. Pods of an earlier run
-    /// end before.
+    /// Scales the app up from zero, and measures how long the new pod takes to serve a request. If
+    /// the app uses Dapr, the request goes through daprd. Before scaling up, this method waits for
+    /// any old pods to terminate.
     pub(crate) fn cold_start(&self, apps: &Apps<'_>) -> Result<Duration> {
         let selector = format!("app={}", self.name);
         let none = || Ok(pods(apps.kube, &selector)?.is_empty().then_some(()));
-        until("all pods are gone", UP, none)?;
+        until("all pods are gone", TIMEOUT, none)?;
         let path = self.mode.map_or("hello", |_| "state/nothing");
-        let begun = Instant::now();
+        let started = Instant::now();
         self.scale(apps, 1)?;
-        let answered = || {
+        let responds = || {
             let name = first(apps.kube, &selector)?;
             Ok(name.and_then(|name| apps.kube.call(&name, path, None).ok()))
         };
-        until("the new pod works", UP, answered)?;
-        Ok(begun.elapsed())
+        until("the new pod responds", TIMEOUT, responds)?;
+        Ok(started.elapsed())
     }
 
-    /// Resident memory in bytes: of its pods, and of its instance's.
+    /// Returns two resident memory totals, in bytes: one for the app's pods and one for the pods of
+    /// its shared instance.
     ///
     /// # Errors
-    /// If the kubelet does not tell.
+    /// Fails if the app has no ready pod or the kubelet's statistics cannot be read.
     pub fn memory(&self, apps: &Apps<'_>) -> Result<(u64, u64)> {
         let ready = || Ok(pod(apps.kube, self.name).ok());
-        let ready = until("the pod is ready", UP, ready)?;
+        let ready = until("the pod is ready", TIMEOUT, ready)?;
         let node = apps.kube.json(&["get", "pod", &ready])?;
         let node = node["spec"]["nodeName"]
             .as_str()
-            .context("a pod without a node")?
+            .context("the pod is not assigned to a node")?
             .to_owned();
         let uri = format!("/api/v1/nodes/{node}/proxy/stats/summary");
         let stats: Value = serde_json::from_str(&apps.kube.request(&uri, None)?)?;
-        let of = |selector: String| -> Result<u64> {
+        let total = |selector: String| -> Result<u64> {
             let pods = pods(apps.kube, &selector)?;
             Ok(pods.iter().map(|name| resident(&stats, name)).sum())
         };
         Ok((
-            of(format!("app={}", self.name))?,
-            of(format!("trilby.dev/instance={}", self.name))?,
+            total(format!("app={}", self.name))?,
+            total(format!("trilby.dev/instance={}", self.name))?,
         ))
     }
 }
 
-/// Waits until a workload is there and rolled out.
+/// Waits until a workload exists and is rolled out.
 ///
 /// # Errors
-/// If it is not within minutes; the message says how the pods are and what they were told.
+/// Fails if the workload does not appear within two minutes, or if its rollout takes more than two
+/// minutes. The error lists the namespace's pods, shared instances and Events.
 pub fn rolled_out(apps: &Apps<'_>, workload: &str) -> Result<()> {
-    let words = ["get", workload];
-    let there = || Ok(apps.kube.run(&words).ok());
-    let waited = until(&format!("{workload} is made"), UP, there);
-    waited.with_context(|| told(apps))?;
-    let words = ["rollout", "status", workload, "--timeout=2m"];
-    let status = apps.kube.run(&words);
-    status.with_context(|| told(apps))?;
+    let args = ["get", workload];
+    let exists = || Ok(apps.kube.run(&args).ok());
+    let waited = until(&format!("{workload} exists"), TIMEOUT, exists);
+    waited.with_context(|| describe_namespace(apps))?;
+    let args = ["rollout", "status", workload, "--timeout=2m"];
+    let status = apps.kube.run(&args);
+    status.with_context(|| describe_namespace(apps))?;
     Ok(())
 }
 
-/// How the pods and instances are, and what was told about them.
-pub fn told(apps: &Apps<'_>) -> String {
-    let words = ["get", "pods,sharedinstances,events"];
+/// Returns the namespace's pods, shared instances and Events as text, for error messages.
+pub fn describe_namespace(apps: &Apps<'_>) -> String {
+    let args = ["get", "pods,sharedinstances,events"];
     apps.kube
-        .run(&words)
+        .run(&args)
         .unwrap_or_else(|error| format!("{error:#}"))
 }
 
@@ -176,11 +180,11 @@ fn first(kube: &Kube, selector: &str) -> Result<Option<String>> {
     Ok(pods(kube, selector)?.pop())
 }
 
-/// Of all containers of a pod.
+/// Returns the resident memory of all containers of a pod, in bytes.
 fn resident(stats: &Value, pod: &str) -> u64 {
     let pods = stats["pods"].as_array().into_iter().flatten();
-    let pods = pods.filter(|one| one["podRef"]["name"] == pod);
+    let pods = pods.filter(|entry| entry["podRef"]["name"] == pod);
     let containers = pods.filter_map(|pod| pod["containers"].as_array());
-    let resident = |one: &Value| one["memory"]["rssBytes"].as_u64();
+    let resident = |container: &Value| container["memory"]["rssBytes"].as_u64();
     containers.flatten().filter_map(resident).sum()
 }

@@ -1,4 +1,4 @@
-//! What the product does, step by step, each with its proof.
+//! The steps of the demo. Each step verifies one feature and returns a line of evidence.
 
 mod certificates;
 mod jobs;
@@ -13,51 +13,55 @@ use trilby_cluster::until;
 use crate::{Apps, Kube, apps::LATE_COMPONENT};
 
 pub use certificates::{certificate_chain, roots};
-pub use jobs::{jobs, post, told, workflow};
+pub use jobs::{jobs, post, wait_for_event, workflow};
 pub use modes::modes;
 
-/// Long enough for what happens within a second or two.
-const SOON: Duration = Duration::from_secs(30);
+/// Timeout for operations that normally take a second or two.
+const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A step: what is claimed, and how it is proved.
+/// A demo step: a title, and a function that verifies one feature. The function returns a line of
+/// text that describes what it observed.
 pub type Step = (&'static str, fn(&Apps<'_>) -> Result<String>);
 
-/// All steps, in the order in which they tell a story.
+/// All steps, in the order in which the demo runs them. Each title must fit into 38 characters in
+/// the demo's table.
 pub const STEPS: [Step; 16] = [
-    ("annotated pods have a sidecar", sidecars),
-    ("other pods are untouched", untouched),
-    ("a wrong annotation is named", wrong_annotation),
-    ("sidecars have our certificates", certificate_chain),
-    ("the sidecar reads its Configuration", configuration),
-    ("a Component gets its secret", secret_reference),
-    ("state through localhost:3500", state),
-    ("front invokes back", invocation),
+    ("annotated pods get a sidecar", sidecars),
+    ("other pods are not modified", plain_pod_is_unmodified),
+    ("an invalid annotation is reported", wrong_annotation),
+    ("sentry issues sidecar certificates", certificate_chain),
+    ("a sidecar loads its Configuration", configuration),
+    ("a Component reads a Secret", secret_reference),
+    ("an app saves and reads state", state),
+    ("one app invokes another", invocation),
     ("a message is published and received", publish_subscribe),
     ("an actor counts to 100", actor),
-    ("a job and a reminder come when due", jobs),
-    ("a workflow outlives its pod", workflow),
-    ("a new Component is loaded at once", hot_reload),
-    ("each app has its Service", service),
-    ("one app, cold start and memory by mode", modes),
-    ("a deleted app takes its Service along", service_goes),
+    ("a job and a reminder are delivered", jobs),
+    ("a workflow survives pod deletion", workflow),
+    ("a new Component is hot-reloaded", hot_reload),
+    ("each app gets a Service", service),
+    ("cold start time and memory per mode", modes),
+    ("deleting an app deletes its Service", service_deletion),
 ];
 
-/// The name of an application's newest ready pod.
+/// Returns the name of a ready pod of an app. If there are several, returns the last one listed.
 ///
 /// # Errors
-/// If there is none.
+/// Fails if the pods cannot be listed or none is ready.
 pub fn pod(kube: &Kube, app: &str) -> Result<String> {
     let pods = kube.pods(&format!("app={app}"))?;
     let live = |pod: &&Value| {
         let ready = pod["status"]["containerStatuses"]
             .as_array()
-            .is_some_and(|all| !all.is_empty() && all.iter().all(|one| one["ready"] == true));
+            .is_some_and(|statuses| {
+                !statuses.is_empty() && statuses.iter().all(|container| container["ready"] == true)
+            });
         pod["metadata"]["deletionTimestamp"].is_null() && ready
     };
     let found = pods.iter().rfind(live);
     let name = found.and_then(|pod| pod["metadata"]["name"].as_str());
     Ok(name
-        .with_context(|| format!("no ready pod of {app}"))?
+        .with_context(|| format!("app {app} has no ready pod"))?
         .to_owned())
 }
 
@@ -71,27 +75,29 @@ fn sidecars(apps: &Apps<'_>) -> Result<String> {
         let pod = apps.kube.json(&["get", "pod", name])?;
         let containers = pod["spec"]["containers"]
             .as_array()
-            .context("no containers")?;
+            .context("the pod has no containers")?;
         ensure!(
-            containers.iter().any(|one| one["name"] == "daprd"),
-            "{name} has no daprd"
+            containers
+                .iter()
+                .any(|container| container["name"] == "daprd"),
+            "pod {name} has no daprd container"
         );
     }
-    Ok(format!("{front} 2/2, {back} 2/2"))
+    Ok(format!("pods {front} and {back} have 2/2 containers ready"))
 }
 
-fn untouched(apps: &Apps<'_>) -> Result<String> {
+fn plain_pod_is_unmodified(apps: &Apps<'_>) -> Result<String> {
     apps.plain()?;
     let pod = apps.kube.json(&["get", "pod", "plain"])?;
     let containers = pod["spec"]["containers"]
         .as_array()
-        .context("no containers")?;
+        .context("the pod has no containers")?;
     ensure!(
         containers.len() == 1,
-        "plain has {} containers",
+        "pod plain has {} containers, expected 1",
         containers.len()
     );
-    let ours = |key: &String| key.starts_with("dapr.io/");
+    let is_dapr_key = |key: &String| key.starts_with("dapr.io/");
     let metadata = [&pod["metadata"]["annotations"], &pod["metadata"]["labels"]];
     let keys: Vec<_> = metadata
         .iter()
@@ -99,23 +105,25 @@ fn untouched(apps: &Apps<'_>) -> Result<String> {
         .flatten()
         .collect();
     ensure!(
-        !keys.iter().any(|(key, _)| ours(key)),
-        "plain carries {keys:?}"
+        !keys.iter().any(|(key, _)| is_dapr_key(key)),
+        "pod plain has Dapr labels or annotations: {keys:?}"
     );
-    Ok("plain 1/1, no label or annotation of ours".to_owned())
+    Ok("pod plain has one container and no dapr.io labels or annotations".to_owned())
 }
 
 fn wrong_annotation(apps: &Apps<'_>) -> Result<String> {
-    let answer = apps
+    let response = apps
         .wrong_port()
-        .unwrap_or_else(|refusal| format!("{refusal:#}"));
-    let line = answer
+        .unwrap_or_else(|error| format!("{error:#}"));
+    let line = response
         .lines()
         .find(|line| line.contains("dapr.io/app-port"));
-    let line = line.with_context(|| format!("the answer names no annotation: {answer}"))?;
+    let line = line.with_context(|| {
+        format!("the API server's response does not name the annotation: {response}")
+    })?;
     ensure!(
         line.contains("abc"),
-        "the answer does not say what was wrong: {line}"
+        "the API server's response does not include the invalid value: {line}"
     );
     Ok(line.trim().to_owned())
 }
@@ -128,20 +136,25 @@ fn configuration(apps: &Apps<'_>) -> Result<String> {
     let features = &metadata(apps, "front")?["enabledFeatures"];
     let enabled = features
         .as_array()
-        .is_some_and(|all| all.iter().any(|one| one == "ActorStateTTL"));
-    ensure!(enabled, "the sidecar enabled {features}");
-    Ok(format!("enabled by Configuration demo: {features}"))
+        .is_some_and(|names| names.iter().any(|name| name == "ActorStateTTL"));
+    ensure!(
+        enabled,
+        "ActorStateTTL is not among the sidecar's enabled features: {features}"
+    );
+    Ok(format!(
+        "features enabled by Configuration demo: {features}"
+    ))
 }
 
 fn secret_reference(apps: &Apps<'_>) -> Result<String> {
-    let answer = call(apps, "front", "binding/back-by-secret/hello")?;
+    let response = call(apps, "front", "binding/back-by-secret/hello")?;
     let back = pod(apps.kube, "back")?;
     ensure!(
-        answer == back,
-        "the binding answered {answer:?}, not {back}"
+        response == back,
+        "the binding returned {response:?}, expected {back}"
     );
     Ok(format!(
-        "the address in Secret back-address leads to {back}"
+        "a binding reached {back} with the URL from Secret back-address"
     ))
 }
 
@@ -151,29 +164,36 @@ fn state(apps: &Apps<'_>) -> Result<String> {
         .call(&front, "state/order", Some("{\"id\": 42}"))?;
     let read = apps.kube.call(&front, "state/order", None)?;
     let value: Value = serde_json::from_str(&read)?;
-    ensure!(value["id"] == 42, "read {read}");
-    Ok(format!("wrote and read {value}"))
+    ensure!(
+        value["id"] == 42,
+        "the state store returned {read}, expected id 42"
+    );
+    Ok(format!(
+        "saved and read back {value} through localhost:3500"
+    ))
 }
 
 fn invocation(apps: &Apps<'_>) -> Result<String> {
     let back = pod(apps.kube, "back")?;
-    // The first call may meet a negative DNS answer from before the Service.
-    let answer = until("front reaches back", SOON, || {
-        let answer = call(apps, "front", "call/back/hello").ok();
-        Ok(answer.filter(|answer| *answer == back))
+    // The first call may hit a negative DNS response that was cached before the Service existed.
+    let response = until("front reaches back", TIMEOUT, || {
+        let response = call(apps, "front", "call/back/hello").ok();
+        Ok(response.filter(|response| *response == back))
     })?;
-    Ok(format!("{answer} answered through both sidecars"))
+    Ok(format!(
+        "app front called pod {response} through both sidecars"
+    ))
 }
 
 fn publish_subscribe(apps: &Apps<'_>) -> Result<String> {
     let front = pod(apps.kube, "front")?;
     apps.kube
         .call(&front, "publish/orders", Some("{\"order\": 7}"))?;
-    until("the message comes back", SOON, || {
+    until("the message is delivered", TIMEOUT, || {
         let received = apps.kube.call(&front, "received", None)?;
         Ok(received.contains("\"order\":7").then_some(()))
     })?;
-    Ok("topic orders of pubsub.in-memory: order 7 arrived".to_owned())
+    Ok("order 7 was delivered on topic orders (pubsub.in-memory)".to_owned())
 }
 
 fn actor(apps: &Apps<'_>) -> Result<String> {
@@ -183,10 +203,12 @@ fn actor(apps: &Apps<'_>) -> Result<String> {
         let counted = apps.kube.call(&front, &format!("count/{id}"), None)?;
         ensure!(
             counted.trim() == expected.to_string(),
-            "call {expected} counted {counted}"
+            "call {expected} returned the count {counted}"
         );
     }
-    Ok(format!("counter/{id} in back, called by front: 100"))
+    Ok(format!(
+        "app front called actor counter/{id} in app back 100 times"
+    ))
 }
 
 fn hot_reload(apps: &Apps<'_>) -> Result<String> {
@@ -194,29 +216,29 @@ fn hot_reload(apps: &Apps<'_>) -> Result<String> {
         let components = metadata(apps, "front")?["components"].clone();
         Ok(components
             .as_array()
-            .is_some_and(|all| all.iter().any(|one| one["name"] == "late")))
+            .is_some_and(|list| list.iter().any(|component| component["name"] == "late")))
     };
     remove_late(apps)?;
-    until("the sidecar drops Component late", SOON, || {
+    until("the sidecar unloads Component late", TIMEOUT, || {
         Ok((!loaded()?).then_some(()))
     })?;
     apps.kube.apply(LATE_COMPONENT)?;
     let applied = std::time::Instant::now();
-    until("the sidecar loads Component late", SOON, || {
+    until("the sidecar loads Component late", TIMEOUT, || {
         Ok(loaded()?.then_some(()))
     })?;
-    let taken = applied.elapsed();
+    let elapsed = applied.elapsed();
     remove_late(apps)?;
     Ok(format!(
         "loaded {:.1} s after kubectl apply, without a restart",
-        taken.as_secs_f32()
+        elapsed.as_secs_f32()
     ))
 }
 
 fn remove_late(apps: &Apps<'_>) -> Result<()> {
-    let words = ["delete", "component.dapr.io", "late"];
+    let args = ["delete", "component.dapr.io", "late"];
     apps.kube
-        .run(&[&words[..], &["--ignore-not-found"]].concat())?;
+        .run(&[&args[..], &["--ignore-not-found"]].concat())?;
     Ok(())
 }
 
@@ -225,21 +247,21 @@ fn service(apps: &Apps<'_>) -> Result<String> {
         let service = apps.kube.json(&["get", "service", app])?;
         ensure!(
             service["spec"]["clusterIP"] == "None",
-            "{app} is not headless"
+            "Service {app} is not headless"
         );
     }
-    Ok("front-dapr and back-dapr, headless".to_owned())
+    Ok("headless Services front-dapr and back-dapr exist".to_owned())
 }
 
-fn service_goes(apps: &Apps<'_>) -> Result<String> {
+fn service_deletion(apps: &Apps<'_>) -> Result<String> {
     apps.kube.run(&["delete", "deployment", "front"])?;
-    until("Service front-dapr goes", SOON, || {
-        let words = ["get", "service", "front-dapr"];
-        match apps.kube.run(&words) {
+    until("Service front-dapr is deleted", TIMEOUT, || {
+        let args = ["get", "service", "front-dapr"];
+        match apps.kube.run(&args) {
             Ok(_) => Ok(None),
             Err(error) if format!("{error:#}").contains("NotFound") => Ok(Some(())),
             Err(error) => bail!(error),
         }
     })?;
-    Ok("Deployment front deleted; Service front-dapr is gone".to_owned())
+    Ok("Service front-dapr was removed with Deployment front".to_owned())
 }

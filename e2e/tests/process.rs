@@ -1,6 +1,6 @@
-//! The built binaries as black boxes: flags, exit codes, health, metrics, signals.
+//! Black-box tests of the built binaries: flags, exit codes, health, metrics and signals.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail loudly")]
+#![allow(clippy::unwrap_used, clippy::panic, reason = "tests may panic")]
 
 mod service;
 
@@ -12,7 +12,7 @@ use trilby_cluster::free_ports;
 use service::{Service, program};
 
 #[rstest]
-fn an_unknown_flag_ends_with_2_and_the_usage(
+fn unknown_flag_exits_with_2_and_names_the_flag(
     #[values(
         "operator",
         "injector",
@@ -23,13 +23,13 @@ fn an_unknown_flag_ends_with_2_and_the_usage(
     )]
     name: &str,
 ) {
-    let ended = program(name).arg("-nonsense").output().unwrap();
-    assert_eq!(ended.status.code(), Some(2));
-    assert!(String::from_utf8_lossy(&ended.stderr).contains("nonsense"));
+    let result = program(name).arg("-nonsense").output().unwrap();
+    assert_eq!(result.status.code(), Some(2));
+    assert!(String::from_utf8_lossy(&result.stderr).contains("nonsense"));
 }
 
 #[rstest]
-fn an_unknown_log_level_ends_with_1_and_names_the_flag(
+fn unknown_log_level_exits_with_1_and_names_the_flag(
     #[values(
         "operator",
         "injector",
@@ -40,21 +40,32 @@ fn an_unknown_log_level_ends_with_1_and_names_the_flag(
     )]
     name: &str,
 ) {
-    let ended = program(name).arg("-log-level=chatty").output().unwrap();
-    assert_eq!(ended.status.code(), Some(1));
-    let said = [ended.stdout, ended.stderr].concat();
-    assert!(String::from_utf8_lossy(&said).contains("--log-level"));
+    let result = program(name).arg("-log-level=chatty").output().unwrap();
+    assert_eq!(result.status.code(), Some(1));
+    let printed = [result.stdout, result.stderr].concat();
+    assert!(String::from_utf8_lossy(&printed).contains("--log-level"));
 }
 
-/// `UPDATE_GENERATED=1` writes the list anew.
+/// Checks that `docs/reference/flags.md` matches the `--help` output of the programs. Set
+/// `UPDATE_GENERATED=1` to regenerate the page.
 #[test]
-fn the_list_of_flags_is_what_the_programs_say() {
+fn list_of_flags_is_up_to_date() {
     let file = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/flags.md");
-    let mut list =
-        "# Flags\n\nWritten from what the programs say. In a cluster the chart sets them: \
+    let mut list = "# Command-line flags\n\nThis page is generated from the `--help` output of each program.\n\
+                    On Kubernetes, the Helm chart sets the flags from its \
                     [values](values.md).\n"
-            .to_owned();
+        .to_owned();
     for name in [
+        "trilby",
+        "trilby check",
+        "trilby console",
+        "trilby dev",
+        "trilby server",
+        "trilby token",
+        "trilby revoke-tokens",
+        "trilby join-token",
+        "trilby join",
+        "trilby status",
         "sentry",
         "operator",
         "injector",
@@ -62,30 +73,25 @@ fn the_list_of_flags_is_what_the_programs_say() {
         "scheduler",
         "shared-instances",
         "proxy",
-        "trilby dev",
-        "trilby server",
-        "trilby token",
-        "trilby revoke-tokens",
-        "trilby status",
     ] {
         let (program_name, command) = name.split_once(' ').unwrap_or((name, ""));
         let command = command.split_terminator(' ');
-        let said = program(program_name).args(command).arg("--help").output();
-        let said = said.unwrap().stdout;
-        let said = String::from_utf8(said).unwrap();
-        let lines: Vec<&str> = said.trim().lines().map(str::trim_end).collect();
-        list.extend(["\n## ", name, "\n\n```\n", &lines.join("\n"), "\n```\n"]);
+        let help = program(program_name).args(command).arg("--help").output();
+        let help = help.unwrap().stdout;
+        let help = String::from_utf8(help).unwrap();
+        let lines: Vec<&str> = help.trim().lines().map(str::trim_end).collect();
+        list.extend(["\n## ", name, "\n\n```text\n", &lines.join("\n"), "\n```\n"]);
     }
     if std::env::var_os("UPDATE_GENERATED").is_some() {
         std::fs::write(&file, &list).unwrap();
     }
     assert!(
         std::fs::read_to_string(file).unwrap() == list,
-        "it is stale"
+        "docs/reference/flags.md is stale; run this test with UPDATE_GENERATED=1"
     );
 }
 
-fn sentry(folder: &std::path::Path, more: &[&str]) -> Service {
+fn sentry(folder: &std::path::Path, extra_flags: &[&str]) -> Service {
     let [port, healthz, metrics] = free_ports().unwrap();
     std::fs::write(folder.join("config.yaml"), "").unwrap();
     let flags = [
@@ -96,8 +102,8 @@ fn sentry(folder: &std::path::Path, more: &[&str]) -> Service {
         format!("-issuer-credentials={}", folder.display()),
         format!("-config={}", folder.join("config.yaml").display()),
     ];
-    let more = more.iter().map(ToString::to_string);
-    let flags: Vec<_> = flags.into_iter().chain(more).collect();
+    let extra_flags = extra_flags.iter().map(ToString::to_string);
+    let flags: Vec<_> = flags.into_iter().chain(extra_flags).collect();
     Service::start("sentry", &flags, port, healthz, metrics)
 }
 
@@ -117,7 +123,7 @@ fn placement(folder: &std::path::Path, sentry: u16) -> Service {
 }
 
 #[test]
-fn sentry_becomes_healthy_counts_and_ends_with_0() {
+fn sentry_becomes_healthy_serves_metrics_and_exits_with_0() {
     let folder = tempfile::tempdir().unwrap();
     let mut sentry = sentry(folder.path(), &[]);
     sentry.healthy();
@@ -148,25 +154,30 @@ fn placement_gets_its_identity_from_sentry() {
     assert_eq!(placement.interrupt(), Some(0));
 }
 
-/// Until then Kubernetes still sends connections here.
+/// Checks that a service accepts connections during its shutdown delay. Kubernetes may still route
+/// connections to the pod in that time.
 #[test]
-fn serves_on_until_the_shutdown_delay_has_passed() {
+fn keeps_serving_during_shutdown_delay() {
     let folder = tempfile::tempdir().unwrap();
     let mut sentry = sentry(folder.path(), &["-shutdown-delay-duration=15s"]);
     sentry.healthy();
     sentry.signal("TERM");
-    sentry.answers(503);
+    sentry.wait_for_health_status(503);
     assert!(TcpStream::connect(("127.0.0.1", sentry.port())).is_ok());
-    assert_eq!(sentry.interrupt(), Some(0), "another signal ends the delay");
+    assert_eq!(
+        sentry.interrupt(),
+        Some(0),
+        "a second signal should end the delay"
+    );
 }
 
 #[test]
-fn a_service_without_sentry_waits_unready_and_still_ends_with_0() {
+fn service_without_sentry_stays_unready_and_exits_with_0() {
     let folder = tempfile::tempdir().unwrap();
     let unused_port = 1;
     let mut placement = placement(folder.path(), unused_port);
-    placement.answers(503);
+    placement.wait_for_health_status(503);
     std::thread::sleep(Duration::from_millis(300));
-    placement.answers(503);
+    placement.wait_for_health_status(503);
     assert_eq!(placement.interrupt(), Some(0));
 }

@@ -1,4 +1,5 @@
-//! Events about pods that asked for a sidecar and have none, written aside from the reviews.
+//! Publishes Events about pods that requested a sidecar but did not get one. Publishing runs in a
+//! background task, so it never delays an admission review.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -12,27 +13,30 @@ use trilby_injector_core::{Notice, PodOwner};
 
 use crate::Kubernetes;
 
-/// Owners of pods that may wait; more are left out.
-const QUEUE: usize = 256;
-/// Until the API server has the pod that it asked about, and the others of a rollout.
+/// Maximum number of pod owners (controllers) in the queue. If the queue is full, new entries are
+/// dropped.
+const QUEUE_CAPACITY: usize = 256;
+/// How long to wait before listing pods. The wait gives the API server time to store the reviewed
+/// pod and the other pods of the same rollout.
 const LOOKUP_DELAY: Duration = Duration::from_secs(2);
-/// Between two calls, so that a flood of reviews doesn't become one of calls.
+/// Pause between API calls, so that a flood of reviews does not cause a flood of API calls.
 const CALL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Where reviews leave who made a pod without a sidecar. Never waits.
+/// The sending side of a queue of pod owners. Each owner is a controller whose pod did not get a
+/// sidecar. Sending never blocks.
 #[derive(Clone, Debug)]
 pub struct Events(mpsc::Sender<PodOwner>);
 
-/// A queue of owners: where reviews leave them, and what [`publish`] takes them from.
+/// Creates the queue of pod owners. The webhook uses the sender, and [`publish`] uses the receiver.
 pub fn queue() -> (Events, mpsc::Receiver<PodOwner>) {
-    let (sender, receiver) = mpsc::channel(QUEUE);
+    let (sender, receiver) = mpsc::channel(QUEUE_CAPACITY);
     (Events(sender), receiver)
 }
 
-/// Writes Events until `stopping`.
+/// Publishes Events for the queued pod owners until `stopping` is canceled.
 ///
 /// # Errors
-/// Never.
+/// This function never returns an error.
 pub async fn publish(
     kubernetes: Kubernetes,
     mut owners: mpsc::Receiver<PodOwner>,
@@ -52,7 +56,8 @@ pub async fn publish(
     Ok(())
 }
 
-/// The UIDs of all owners that wait.
+/// Empties the queue and returns the UIDs of the pod owners, grouped by namespace. The result also
+/// includes `first`.
 fn by_namespace(
     first: PodOwner,
     others: &mut mpsc::Receiver<PodOwner>,
@@ -71,19 +76,19 @@ async fn write(
     namespace: &str,
     owners: BTreeSet<String>,
 ) {
-    match kubernetes.bare_pods(namespace).await {
+    match kubernetes.pods_without_sidecar(namespace).await {
         Ok(pods) => {
             for notice in Notice::about(&pods, namespace, owners) {
-                let about = &notice.regarding;
+                let object = &notice.regarding;
                 events
-                    .warn(about, "Inject", "SidecarSkipped", &notice.note)
+                    .warn(object, "Inject", "SidecarSkipped", &notice.note)
                     .await;
                 sleep(CALL_INTERVAL).await;
             }
         }
         Err(error) => {
             let error = trilby_runtime::chain(&error);
-            tracing::warn!(error, namespace, "cannot list the pods without a sidecar");
+            tracing::warn!(error, namespace, "failed to list pods without a sidecar");
         }
     }
     sleep(CALL_INTERVAL).await;
@@ -92,11 +97,11 @@ async fn write(
 // === impl Events ===
 
 impl Events {
-    /// Leaves the owner of a pod, if anybody but the caller made it and the queue is not full.
+    /// Queues the owner of a pod. Does nothing if `owner` is `None` or the queue is full.
     pub(crate) fn enqueue(&self, owner: Option<PodOwner>) {
         let Some(owner) = owner else { return };
         if self.0.try_send(owner).is_err() {
-            tracing::debug!("too many Events are waiting; leaving one out");
+            tracing::debug!("Event queue is full; dropping an Event");
         }
     }
 }

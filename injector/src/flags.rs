@@ -1,4 +1,4 @@
-//! The command line.
+//! Command-line flags of the injector.
 
 use std::path::PathBuf;
 
@@ -6,36 +6,36 @@ use clap::{Parser, Subcommand};
 
 use crate::preview::Preview;
 
-/// The mutating webhook that gives annotated pods their Dapr sidecar.
+/// Run the mutating admission webhook that injects the Dapr sidecar into annotated pods
 #[derive(Clone, Debug, Parser)]
 #[command(name = "injector", version)]
 pub struct Flags {
-    /// Port of the webhook
+    /// Port to serve the webhook on
     #[arg(long, default_value_t = 4000)]
     pub port: u16,
-    /// Address of the webhook; all when empty
+    /// Address to serve the webhook on; listens on all addresses if empty
     #[arg(long, default_value = "")]
     pub listen_address: String,
-    /// Tell sidecars where the scheduler is
+    /// Configure injected sidecars to connect to the scheduler
     #[arg(long, env, default_value_t = true)]
     pub scheduler_enabled: bool,
-    /// The webhook configuration that leads to this injector
+    /// Name of the mutating webhook configuration whose CA bundle the injector keeps up to date
     #[arg(long, default_value = "dapr-sidecar-injector")]
     pub webhook_name: String,
-    /// Kubeconfig to use instead of the pod's service account
+    /// Path of a kubeconfig file to use instead of the pod's service account
     #[arg(long)]
     pub kubeconfig: Option<PathBuf>,
-    /// Something else than to serve
+    /// Subcommand to run instead of serving the webhook
     #[command(subcommand)]
     pub command: Option<Command>,
-    /// Logs, health and metrics.
+    /// Logging, health check and metrics flags.
     #[command(flatten)]
     pub process: trilby_runtime::Flags,
 }
 
-/// What the program does instead of serving.
+/// Subcommands that run instead of the webhook server.
 #[derive(Clone, Debug, Subcommand)]
 pub enum Command {
-    /// Shows what would become of a manifest.
+    /// Preview sidecar injection for a manifest, and show where each setting comes from
     Preview(Preview),
 }

@@ -1,4 +1,5 @@
-//! The few calls to the Kubernetes API, read as permissively as what they answer.
+//! The injector's Kubernetes API calls. Responses are parsed leniently: only the fields that the
+//! injector needs are read.
 
 use std::time::Duration;
 
@@ -16,42 +17,43 @@ use trilby_sidecar::Component;
 
 use crate::namespaces::Metadata;
 
-/// A webhook has ten seconds in all, and a start as well.
+/// Timeout of one API call. The timeout is short because startup and each admission review must
+/// finish within ten seconds.
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// Objects per page of a list.
-const PAGE: usize = 500;
-/// Lists without specs and states.
+/// Maximum number of objects per page of a list request.
+const PAGE_SIZE: usize = 500;
+/// `Accept` header value that requests a list with only the metadata of each object.
 const METADATA: &str = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1";
-/// The Configuration of the control plane.
+/// Name of the control plane's Configuration.
 const CONFIGURATION: &str = "daprsystem";
 
-/// The API as the injector uses it.
+/// A Kubernetes API client with the calls that the injector needs.
 #[derive(Clone)]
 pub struct Kubernetes(Client);
 
-/// A failed call.
+/// A failed Kubernetes API call.
 #[derive(Debug, thiserror::Error)]
-#[error("{what} failed")]
+#[error("failed to {action}")]
 pub struct CallError {
-    what: &'static str,
+    action: &'static str,
     #[source]
     source: CallCause,
 }
 
-/// Why a call failed.
+/// The cause of a failed API call.
 #[derive(Debug, thiserror::Error)]
 enum CallCause {
     #[error("{0}")]
     Api(Box<kube::Error>),
     #[error("the request is malformed")]
     Request(#[source] http::Error),
-    #[error("the namespace in the review can't be one")]
+    #[error("the admission request has an invalid namespace name")]
     Namespace,
-    #[error("no answer within {} seconds", TIMEOUT.as_secs())]
+    #[error("no response within {} seconds", TIMEOUT.as_secs())]
     Timeout,
 }
 
-/// A list as the API server answers it.
+/// One page of a list response.
 #[derive(Deserialize)]
 pub(crate) struct List<T> {
     #[serde(default)]
@@ -81,14 +83,14 @@ struct AccountMetadata {
     uid: String,
 }
 
-/// A version as the API server tells it; some append a sign to the minor part.
+/// The version that the API server reports. Some distributions append `+` to the minor version.
 #[derive(Deserialize)]
 struct Version {
     major: String,
     minor: String,
 }
 
-/// The part of a Configuration that says whether sidecars speak mTLS.
+/// The fields of a Configuration that determine whether sidecars use mTLS.
 #[derive(Default, Deserialize)]
 struct Configuration {
     spec: Option<ConfigurationSpec>,
@@ -107,21 +109,21 @@ struct Mtls {
 // === impl Kubernetes ===
 
 impl Kubernetes {
-    /// Speaks through `client`.
+    /// Wraps a Kubernetes client.
     pub const fn new(client: Client) -> Self {
         Self(client)
     }
 
-    /// All service accounts of the cluster.
+    /// Lists the service accounts of all namespaces.
     ///
     /// # Errors
-    /// The call fails, or takes too long.
+    /// Returns an error if an API call fails or times out.
     pub async fn service_accounts(&self) -> Result<Vec<Account>, CallError> {
         let mut accounts = Vec::new();
         let mut token = String::new();
         loop {
-            let path = format!("/api/v1/serviceaccounts?limit={PAGE}&continue={token}");
-            let page: List<ServiceAccount> = self.get("listing service accounts", &path).await?;
+            let path = format!("/api/v1/serviceaccounts?limit={PAGE_SIZE}&continue={token}");
+            let page: List<ServiceAccount> = self.get("list service accounts", &path).await?;
             accounts.extend(
                 page.items
                     .unwrap_or_default()
@@ -135,69 +137,71 @@ impl Kubernetes {
         }
     }
 
-    /// A writer of Events.
+    /// Returns an Event publisher for the injector.
     pub fn events(&self) -> trilby_k8s::Events {
         trilby_k8s::Events::new(self.0.clone(), "dapr.io/sidecar-injector")
     }
 
-    /// All namespaces, and their changes, without end.
+    /// Watches the metadata of all namespaces. The stream never ends.
     pub fn namespaces(&self) -> impl Stream<Item = Event<Metadata>> + Send + use<> {
         trilby_k8s::watch(Api::all(self.0.clone()), ListParams::default())
     }
 
-    /// Major and minor version of the cluster.
+    /// Returns the major and minor Kubernetes version of the cluster.
     ///
     /// # Errors
-    /// The call fails, or takes too long.
+    /// Returns an error if the API call fails or times out.
     pub async fn version(&self) -> Result<(u32, u32), CallError> {
-        let version: Version = self.get("reading the version", "/version").await?;
+        let version: Version = self.get("get the Kubernetes version", "/version").await?;
         Ok(version.number())
     }
 
-    /// The Components of a namespace.
+    /// Lists the Components in `namespace`.
     ///
     /// # Errors
-    /// The call fails, or takes too long.
+    /// Returns an error if `namespace` is not a valid name, or if the API call fails or times out.
     pub async fn components(&self, namespace: &str) -> Result<Vec<Component>, CallError> {
-        let what = "listing components";
-        in_path(what, namespace)?;
+        let action = "list Components";
+        validate_namespace(action, namespace)?;
         let path = format!("/apis/dapr.io/v1alpha1/namespaces/{namespace}/components");
-        let list: List<Component> = self.get(what, &path).await?;
+        let list: List<Component> = self.get(action, &path).await?;
         Ok(list.items.unwrap_or_default())
     }
 
-    /// Pods of a namespace that have neither a sidecar nor a shared one; of very many some.
+    /// Lists the pods in `namespace` that have no sidecar and are not bound to a shared instance.
+    /// Returns only the first page of results.
     ///
     /// # Errors
-    /// The call fails, or takes too long.
-    pub async fn bare_pods(&self, namespace: &str) -> Result<Vec<BarePod>, CallError> {
-        let what = "listing pods";
-        in_path(what, namespace)?;
+    /// Returns an error if `namespace` is not a valid name, or if the API call fails or times out.
+    pub async fn pods_without_sidecar(&self, namespace: &str) -> Result<Vec<BarePod>, CallError> {
+        let action = "list pods";
+        validate_namespace(action, namespace)?;
         let path = format!(
-            "/api/v1/namespaces/{namespace}/pods?limit={PAGE}&labelSelector={WITHOUT_DAPR}"
+            "/api/v1/namespaces/{namespace}/pods?limit={PAGE_SIZE}&labelSelector={WITHOUT_DAPR}"
         );
         let request = Request::builder().uri(path).header(ACCEPT, METADATA);
-        let list: List<BarePod> = self.read(what, request.body(Vec::new())).await?;
+        let list: List<BarePod> = self.read(action, request.body(Vec::new())).await?;
         Ok(list.items.unwrap_or_default())
     }
 
-    /// Whether the Configuration of the control plane leaves mTLS on; it does if it is silent or
-    /// does not exist.
+    /// Returns true if mTLS is enabled in the control plane's Configuration. Also returns true if
+    /// the field or the whole Configuration is missing.
     ///
     /// # Errors
-    /// The call fails, or takes too long.
+    /// Returns an error if the API call fails or times out.
     pub async fn mtls(&self, namespace: &str) -> Result<bool, CallError> {
         let path =
             format!("/apis/dapr.io/v1alpha1/namespaces/{namespace}/configurations/{CONFIGURATION}");
-        let configuration: Configuration = match self.get("reading daprsystem", &path).await {
-            Err(error) if error.is_not_found() => Configuration::default(),
-            read => read?,
-        };
+        let configuration: Configuration =
+            match self.get("get Configuration daprsystem", &path).await {
+                Err(error) if error.is_not_found() => Configuration::default(),
+                read => read?,
+            };
         let mtls = configuration.spec.and_then(|spec| spec.mtls);
         Ok(mtls.and_then(|mtls| mtls.enabled).unwrap_or(true))
     }
 
-    /// The same Configuration whenever it changes, without end.
+    /// Watches the control plane's Configuration. The stream never ends.
     pub fn configuration(
         &self,
         namespace: &str,
@@ -206,51 +210,53 @@ impl Kubernetes {
         let kind = ApiResource::from_gvk(&kind);
         let api = Api::namespaced_with(self.0.clone(), namespace, &kind);
         let name = format!("metadata.name={CONFIGURATION}");
-        let one = ListParams::default().fields(&name);
-        trilby_k8s::watch_reduced(api, "Configuration", one, Some)
+        let params = ListParams::default().fields(&name);
+        trilby_k8s::watch_reduced(api, "Configuration", params, Some)
     }
 
     pub(crate) async fn get<T: DeserializeOwned>(
         &self,
-        what: &'static str,
+        action: &'static str,
         path: &str,
     ) -> Result<T, CallError> {
-        self.read(what, Request::builder().uri(path).body(Vec::new()))
+        self.read(action, Request::builder().uri(path).body(Vec::new()))
             .await
     }
 
     async fn read<T: DeserializeOwned>(
         &self,
-        what: &'static str,
+        action: &'static str,
         request: http::Result<Request<Vec<u8>>>,
     ) -> Result<T, CallError> {
-        let text = self.text(what, request).await?;
+        let text = self.text(action, request).await?;
         serde_json::from_str(&text).map_err(|error| CallError {
-            what,
+            action,
             source: CallCause::Api(Box::new(kube::Error::SerdeError(error))),
         })
     }
 
     async fn text(
         &self,
-        what: &'static str,
+        action: &'static str,
         request: http::Result<Request<Vec<u8>>>,
     ) -> Result<String, CallError> {
-        let failed = |source| CallError { what, source };
+        let failed = |source| CallError { action, source };
         let request = request.map_err(|error| failed(CallCause::Request(error)))?;
-        let answer = tokio::time::timeout(TIMEOUT, self.0.request_text(request)).await;
-        let answer = answer.map_err(|_| failed(CallCause::Timeout))?;
-        answer.map_err(|error| failed(CallCause::Api(Box::new(error))))
+        let response = tokio::time::timeout(TIMEOUT, self.0.request_text(request)).await;
+        let response = response.map_err(|_| failed(CallCause::Timeout))?;
+        response.map_err(|error| failed(CallCause::Api(Box::new(error))))
     }
 }
 
-/// The name of a namespace comes with a review, and must not lead to another path.
-fn in_path(what: &'static str, namespace: &str) -> Result<(), CallError> {
-    let refused = || CallError {
-        what,
+/// Validates a namespace name before it is used in a URL path. The name comes from an untrusted
+/// admission request. Without validation, a crafted name could redirect the call to another API
+/// path.
+fn validate_namespace(action: &'static str, namespace: &str) -> Result<(), CallError> {
+    let invalid = || CallError {
+        action,
         source: CallCause::Namespace,
     };
-    is_label(namespace).then_some(()).ok_or_else(refused)
+    is_label(namespace).then_some(()).ok_or_else(invalid)
 }
 
 // === impl Version ===
@@ -278,7 +284,7 @@ impl CallError {
         self.status() == Some(403)
     }
 
-    /// The HTTP status, if the API server answered.
+    /// Returns the HTTP status code, if the API server responded with an error.
     fn status(&self) -> Option<u16> {
         let CallCause::Api(error) = &self.source else {
             return None;
@@ -315,7 +321,11 @@ mod tests {
     #[case("1", "30", (1, 30))]
     #[case("1", "34+", (1, 34))]
     #[case("", "x", (0, 0))]
-    fn reads_versions(#[case] major: &str, #[case] minor: &str, #[case] expected: (u32, u32)) {
+    fn parses_version_numbers(
+        #[case] major: &str,
+        #[case] minor: &str,
+        #[case] expected: (u32, u32),
+    ) {
         let (major, minor) = (major.to_owned(), minor.to_owned());
         assert_eq!(Version { major, minor }.number(), expected);
     }

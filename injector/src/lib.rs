@@ -1,16 +1,19 @@
-//! The injector: the mutating webhook that gives annotated pods their sidecar.
+//! The injector: a mutating admission webhook that injects the Dapr sidecar into annotated pods.
+//!
+//! This crate does the I/O. `trilby-injector-core` makes the admission decisions.
 //!
 //! ```text
-//! API server ── POST /mutate ──> webhook ── injector-core decides
-//!                                  ├─ anchors   the file of trust anchors, followed
-//!                                  ├─ namespaces  their annotations, watched
-//!                                  ├─ mtls      the Configuration daprsystem, polled
-//!                                  ├─ events    reasons, queued for whoever made the pod
-//!                                  └─ API       Components, only for pods that ask for them
-//! start ── trust anchors ──> the webhook configuration, at each change and now and then
+//! API server ── POST /mutate ──> webhook ── trilby-injector-core decides
+//!                                  ├─ anchors     reloads the trust anchors file
+//!                                  ├─ namespaces  watches namespace annotations
+//!                                  ├─ mtls        watches and polls the Configuration daprsystem
+//!                                  ├─ events      queues Events for the owners of skipped pods
+//!                                  └─ API         lists Components, only for pods that request them
+//! start ── trust anchors ──> caBundle of the webhook configuration, on change and periodically
 //! ```
 //!
-//! A review waits for no peer, except for a pod that asks for the Components of its namespace.
+//! An admission review makes no network calls, unless the pod requests the pluggable Components of
+//! its namespace.
 
 pub mod events;
 mod flags;

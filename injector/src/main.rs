@@ -1,4 +1,4 @@
-//! The injector's process.
+//! Entry point of the `injector` binary.
 
 use std::process::ExitCode;
 
@@ -7,8 +7,8 @@ use trilby_injector::{Command, Flags, preview};
 fn main() -> ExitCode {
     trilby_identity::install_crypto_provider();
     let flags: Flags = trilby_config::args::parse();
-    if let Some(Command::Preview(wanted)) = flags.command {
-        return preview::block_on(&wanted, flags.scheduler_enabled);
+    if let Some(Command::Preview(args)) = flags.command {
+        return preview::block_on(&args, flags.scheduler_enabled);
     }
     let service = trilby_runtime::Service {
         name: "injector",

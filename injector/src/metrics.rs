@@ -1,4 +1,5 @@
-//! What is counted, under the names that dashboards know (Dapr: `pkg/injector/service/metrics.go`).
+//! The injector's metrics. The names match Dapr's (`pkg/injector/service/metrics.go`), so existing
+//! dashboards keep working.
 
 use prometheus_client::{
     encoding::{EncodeLabelSet, EncodeLabelValue, LabelValueEncoder},
@@ -34,21 +35,22 @@ struct Bound {
     mode: &'static str,
 }
 
-/// Why a pod that asked for a sidecar has none.
+/// The `reason` label of a failed injection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Reason {
-    /// It was left as it is: no pod at all, or a caller without the right.
+    /// The object was admitted unchanged, because it is not a pod or the requester is not
+    /// authorized.
     PodPatch,
-    /// It was refused.
+    /// The request was rejected.
     Patch,
-    /// The answer could not be written as JSON.
+    /// The response could not be serialized as JSON.
     Response,
 }
 
 // === impl Metrics ===
 
 impl Metrics {
-    /// Makes the counters visible in `registry`.
+    /// Registers the counters in `registry`.
     pub fn register(&self, registry: &mut Registry) {
         let requests = "The total number of sidecar injection requests";
         let succeeded = "The total number of successful sidecar injections";

@@ -1,7 +1,8 @@
-//! Whether sidecars speak mTLS, looked up aside from the reviews.
+//! A background task that tracks whether new sidecars should use mTLS.
 //!
-//! The Configuration is read anew when a watch says that it changed. The service account of Dapr's
-//! own chart may `get` it but not watch it, so it is read now and then, too.
+//! The injector reads the control plane's Configuration again whenever a watch reports a change.
+//! The injector also polls, because Dapr's chart grants `get` permission on the Configuration but
+//! not `watch`.
 
 use std::{convert::Infallible, pin::pin, time::Duration};
 
@@ -11,20 +12,23 @@ use tokio_util::sync::CancellationToken;
 
 use crate::Kubernetes;
 
-/// How long a change of the Configuration may go unseen where it can't be watched.
+/// Interval between reads of the Configuration. Polling is the fallback for when the Configuration
+/// cannot be watched.
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The state as first read; a failed read counts as "on", the safe side.
+/// Reads the initial mTLS setting. If the read fails, mTLS is assumed to be enabled, which is the
+/// safe default.
 pub async fn read(kubernetes: &Kubernetes, namespace: &str) -> watch::Sender<bool> {
     let enabled = watch::Sender::new(true);
     refresh(kubernetes, namespace, &enabled).await;
     enabled
 }
 
-/// Follows the Configuration until `stopping`. A failed read leaves the state as it is.
+/// Keeps `enabled` in sync with the Configuration until `stopping` is canceled. If a read fails,
+/// `enabled` keeps its previous value.
 ///
 /// # Errors
-/// Never.
+/// This function never returns an error.
 pub async fn follow(
     kubernetes: Kubernetes,
     namespace: String,
@@ -44,14 +48,20 @@ pub async fn follow(
 
 async fn refresh(kubernetes: &Kubernetes, namespace: &str, enabled: &watch::Sender<bool>) {
     match kubernetes.mtls(namespace).await {
-        Ok(now) => {
-            if enabled.send_replace(now) != now {
-                tracing::info!(mtls = now, "daprsystem changed mTLS for new sidecars");
+        Ok(current) => {
+            if enabled.send_replace(current) != current {
+                tracing::info!(
+                    mtls = current,
+                    "mTLS setting for new sidecars changed in Configuration daprsystem"
+                );
             }
         }
         Err(error) => {
             let error = trilby_runtime::chain(&error);
-            tracing::warn!(error, "mTLS of new sidecars stays as it is");
+            tracing::warn!(
+                error,
+                "failed to read mTLS setting; keeping the previous value"
+            );
         }
     }
 }

@@ -1,4 +1,5 @@
-//! The defaults that namespaces have in their annotations, followed aside from the reviews.
+//! A cache of the sidecar defaults from namespace annotations. A background watch keeps the cache
+//! up to date.
 
 use std::{collections::HashMap, convert::Infallible, pin::pin, sync::Arc};
 
@@ -11,36 +12,37 @@ use tokio_util::sync::CancellationToken;
 use trilby_k8s::Event;
 use trilby_sidecar::Defaults;
 
-/// A namespace without all that is not metadata.
+/// The metadata of a namespace.
 pub type Metadata = PartialObjectMeta<Namespace>;
 
-/// What is known of all namespaces. Those without defaults take no place.
+/// The sidecar defaults of all namespaces. Namespaces without defaults are not stored.
 #[derive(Clone, Debug)]
 pub struct Namespaces {
     defaults: Arc<RwLock<HashMap<String, Arc<Defaults>>>>,
     none: Arc<Defaults>,
-    known: watch::Sender<bool>,
+    synced: watch::Sender<bool>,
 }
 
 // === impl Namespaces ===
 
 impl Namespaces {
-    /// The defaults of the namespace `name`; none while it is not known.
+    /// Returns the sidecar defaults of the namespace `name`. Returns empty defaults if the
+    /// namespace is not in the cache.
     pub fn defaults(&self, name: &str) -> Arc<Defaults> {
         let defaults = self.defaults.read().get(name).cloned();
         defaults.unwrap_or_else(|| self.none.clone())
     }
 
-    /// Waits until all namespaces were listed once.
-    pub async fn known(&self) {
+    /// Waits until the initial list of namespaces has been loaded.
+    pub async fn synced(&self) {
         // The sender lives as long as `self`.
-        let _ = self.known.subscribe().wait_for(|known| *known).await;
+        let _ = self.synced.subscribe().wait_for(|synced| *synced).await;
     }
 
-    /// Takes up `events` until `stopping`.
+    /// Updates the cache from the watch stream `events`. Runs until `stopping` is canceled.
     ///
     /// # Errors
-    /// Never.
+    /// This function never returns an error.
     pub async fn follow(
         self,
         events: impl Stream<Item = Event<Metadata>>,
@@ -48,29 +50,29 @@ impl Namespaces {
     ) -> Result<(), Infallible> {
         let mut events = pin!(events.take_until(stopping.cancelled_owned()));
         while let Some(event) = events.next().await {
-            self.take(event);
+            self.apply(event);
         }
         Ok(())
     }
 
-    fn take(&self, event: Event<Metadata>) {
+    fn apply(&self, event: Event<Metadata>) {
         match event {
             Event::Reset(all) => {
                 let all: HashMap<_, _> = all.into_iter().filter_map(read).collect();
                 *self.defaults.write() = all;
-                self.known.send_replace(true);
+                self.synced.send_replace(true);
             }
-            Event::Apply(one) => {
-                let name = one.name_any();
-                let read = read(one);
+            Event::Apply(namespace) => {
+                let name = namespace.name_any();
+                let read = read(namespace);
                 let mut defaults = self.defaults.write();
                 match read {
                     Some((name, read)) => defaults.insert(name, read),
                     None => defaults.remove(&name),
                 };
             }
-            Event::Delete(one) => {
-                self.defaults.write().remove(&one.name_any());
+            Event::Delete(namespace) => {
+                self.defaults.write().remove(&namespace.name_any());
             }
         }
     }
@@ -81,21 +83,21 @@ impl Default for Namespaces {
         Self {
             defaults: Arc::default(),
             none: Arc::default(),
-            known: watch::Sender::new(false),
+            synced: watch::Sender::new(false),
         }
     }
 }
 
-/// The name and the defaults of a namespace that has any.
+/// Returns the name and defaults of a namespace, or `None` if it sets no defaults.
 fn read(namespace: Metadata) -> Option<(String, Arc<Defaults>)> {
     let name = namespace.name_any();
     let annotations = namespace.metadata.annotations.unwrap_or_default();
-    let (defaults, refused) = Defaults::new(annotations);
-    for annotation in refused {
+    let (defaults, ignored) = Defaults::new(annotations);
+    for annotation in ignored {
         tracing::warn!(
             namespace = name,
             annotation,
-            "only a pod can have this annotation; ignoring it on the namespace"
+            "ignoring namespace annotation that is only valid on pods"
         );
     }
     (!defaults.is_empty()).then(|| (name, Arc::new(defaults)))

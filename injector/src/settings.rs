@@ -1,4 +1,4 @@
-//! What the environment says.
+//! Settings that the injector reads from environment variables.
 
 use std::path::PathBuf;
 
@@ -10,50 +10,53 @@ use crate::Kubernetes;
 
 const TRUST_ANCHORS: &str = "/var/run/dapr.io/tls/ca.crt";
 
-/// All settings of the injector that don't come by flag.
+/// The injector's settings from environment variables.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// What shapes the sidecars.
+    /// Configuration of the injected sidecars.
     pub config: SidecarConfig,
-    /// Who may have pods injected.
+    /// Users and service accounts that may request sidecar injection.
     pub callers: Callers,
     /// Trust domain of the control plane.
     pub trust_domain: TrustDomain,
-    /// The file of the trust anchors.
+    /// Path of the trust anchors file.
     pub trust_anchors: PathBuf,
-    /// `host:port` of sentry.
+    /// Address of sentry, as `host:port`.
     pub sentry_address: String,
 }
 
-/// Why the environment can't be used.
+/// An error in the injector's environment variables.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum SettingsError {
-    /// What shapes the sidecars can't be read.
+    /// A variable of the sidecar configuration is missing or invalid.
     #[error(transparent)]
     Environment(#[from] EnvironmentError),
-    /// The trust domain is none.
+    /// The trust domain is not a valid SPIFFE trust domain.
     #[error(
         "the environment variable DAPR_CONTROL_PLANE_TRUST_DOMAIN is \"{0}\", which is not a \
          SPIFFE trust domain"
     )]
     TrustDomain(String),
-    /// The allowed service accounts can't be read.
-    #[error("the allowed service accounts could not be read")]
+    /// The list of allowed service accounts is invalid.
+    #[error("failed to parse the allowed service accounts")]
     Callers(#[source] PatternError),
 }
 
-/// The environment: a variable's value, if it is set.
+/// A function that returns the value of an environment variable, if it is set.
 type Lookup<'a> = &'a dyn Fn(&str) -> Option<String>;
 
 // === impl Settings ===
 
 impl Settings {
-    /// Reads the variables that `env` looks up. `resolv_conf` tells the cluster's domain where no
-    /// variable does; `scheduler` says whether sidecars are told of the scheduler.
+    /// Reads the settings from the variables that `env` returns.
+    ///
+    /// `resolv_conf` is the content of `/etc/resolv.conf`. If no environment variable sets the
+    /// cluster domain, the domain is taken from `resolv_conf`. If `scheduler` is true, sidecars are
+    /// configured to use the scheduler.
     ///
     /// # Errors
-    /// A variable is missing, or its value can't be read.
+    /// Returns an error if a required variable is missing or a value is invalid.
     pub fn read(
         env: Lookup<'_>,
         resolv_conf: &str,
@@ -74,10 +77,11 @@ impl Settings {
         })
     }
 
-    /// Takes back what `kubernetes` is too old for; it would refuse the pods.
+    /// Disables the features that the cluster's Kubernetes version does not support. The API server
+    /// would reject pods that use those features.
     pub(crate) async fn fit_to(self, kubernetes: &Kubernetes) -> Self {
         let version = kubernetes.version().await.unwrap_or_else(|error| {
-            tracing::warn!(%error, "the cluster's version is not known; taking it for an old one");
+            tracing::warn!(%error, "failed to get Kubernetes version; assuming an old version");
             (0, 0)
         });
         Self {
@@ -123,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn refuses_what_it_can_not_use() {
+    fn rejects_invalid_values() {
         let domain = read(&[("DAPR_CONTROL_PLANE_TRUST_DOMAIN", "Not A Domain")]).unwrap_err();
         assert!(domain.to_string().contains("\"Not A Domain\""), "{domain}");
         let user = read(&[("SIDECAR_RUN_AS_USER", "root")]).unwrap_err();

@@ -1,4 +1,4 @@
-//! From flags and environment to a webhook that answers.
+//! Starts the webhook server and its background tasks.
 
 use std::{convert::Infallible, env, fs, net::SocketAddr, path::Path, time::Duration};
 
@@ -19,54 +19,57 @@ use crate::{
     webhook::{self, Webhook},
 };
 
-/// This service's name in its SPIFFE ID.
+/// App ID in the injector's SPIFFE ID.
 const APP_ID: &str = "dapr-injector";
-/// How long a start waits for the namespaces: the rights of an older chart don't reach them.
+/// Maximum time that startup waits for the list of namespaces. The list may never arrive, because
+/// older charts do not grant permission to list namespaces.
 const NAMESPACES_TIMEOUT: Duration = Duration::from_secs(2);
 const RESOLV_CONF: &str = "/etc/resolv.conf";
-/// One of these in our own container means that tokens are mounted in this cluster.
-const TOKENS: [&str; 2] = [
+/// Paths at which a service account token may be mounted. If one of these files exists in the
+/// injector's own container, the injector assumes that sidecars can get a token too.
+const TOKEN_PATHS: [&str; 2] = [
     "/var/run/secrets/dapr.io/sentrytoken/token",
     "/var/run/secrets/kubernetes.io/serviceaccount/token",
 ];
 
-/// Why the injector could not start.
+/// An error that prevents the injector from starting.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StartError {
-    /// The environment can't be used.
-    #[error("the settings could not be read")]
+    /// The environment variables are invalid.
+    #[error("failed to read settings")]
     Settings(#[from] SettingsError),
     /// The process runs as root.
     #[error(transparent)]
     Root(#[from] RootRefused),
-    /// There is no Kubernetes API.
-    #[error("the Kubernetes API could not be reached")]
+    /// The Kubernetes client cannot be created.
+    #[error("failed to connect to the Kubernetes API")]
     Client(#[from] trilby_k8s::ClientError),
-    /// The service accounts can't be listed.
-    #[error("the service accounts that may have pods injected could not be resolved")]
+    /// The service accounts cannot be listed.
+    #[error("failed to resolve the allowed service accounts")]
     Accounts(#[from] CallError),
-    /// No identity can be asked for.
-    #[error("the identity could not be set up")]
+    /// The identity provider cannot be created.
+    #[error("failed to set up the injector's identity")]
     Identity(#[from] trilby_identity::ProviderError),
-    /// The listen address can't be read.
-    #[error("--listen-address could not be used")]
+    /// The listen address is invalid.
+    #[error("invalid --listen-address")]
     Address(#[from] trilby_config::listen::ListenAddressError),
-    /// The port can't be had.
-    #[error("the webhook could not listen on {addresses:?}")]
+    /// The webhook's port cannot be bound.
+    #[error("failed to listen on {addresses:?} for the webhook")]
     Listen {
         /// The addresses that were tried.
         addresses: Vec<SocketAddr>,
-        /// Why.
+        /// The underlying I/O error.
         #[source]
         source: std::io::Error,
     },
 }
 
-/// Starts all tasks of the injector; returns when the webhook listens.
+/// Starts all tasks of the injector, and returns once the webhook is listening.
 ///
 /// # Errors
-/// If a setting can't be used, or the API server is not there.
+/// Returns an error if a setting is invalid, the process runs as root, the API server is
+/// unreachable, or the port cannot be bound.
 pub async fn start(flags: Flags, process: Process) -> Result<(), StartError> {
     let settings = settings(&flags)?;
     trilby_runtime::refuse_root()?;
@@ -74,10 +77,11 @@ pub async fn start(flags: Flags, process: Process) -> Result<(), StartError> {
     start_with(settings, client, flags, process).await
 }
 
-/// The same with settings that were read, and a client that is there.
+/// Starts the injector like [`start`], but with the given settings and Kubernetes client.
 ///
 /// # Errors
-/// As [`start`].
+/// Returns an error if the identity cannot be set up, the service accounts cannot be listed, or the
+/// webhook cannot listen on its address.
 pub async fn start_with(
     settings: Settings,
     client: Client,
@@ -90,17 +94,19 @@ pub async fn start_with(
     let anchors = TrustAnchors::follow(&settings.trust_anchors)
         .or_config_map(client.clone(), &settings.config.namespace);
     anchors.spawn(&process);
-    // First, for it takes longest: the key is made while the API server answers.
+    // Start the slowest step first, so that key generation overlaps with the API calls below.
     let identity = request_identity(&process, &settings, anchors.clone())?;
     let kubernetes = Kubernetes::new(client.clone());
     let settings = settings.fit_to(&kubernetes).await;
 
     let webhook = webhook(&process, &kubernetes, settings, anchors.clone()).await?;
-    if timeout(NAMESPACES_TIMEOUT, webhook.namespaces.known())
+    if timeout(NAMESPACES_TIMEOUT, webhook.namespaces.synced())
         .await
         .is_err()
     {
-        tracing::warn!("cannot list namespaces; ignoring their defaults");
+        tracing::warn!(
+            "failed to list namespaces in time; ignoring their defaults until they are listed"
+        );
     }
     identity.ready().await;
     provided.ready();
@@ -121,13 +127,14 @@ pub async fn start_with(
 fn settings(flags: &Flags) -> Result<Settings, SettingsError> {
     let lookup = |name: &str| env::var(name).ok();
     let resolv_conf = fs::read_to_string(RESOLV_CONF).unwrap_or_else(|error| {
-        tracing::warn!(%error, "{RESOLV_CONF} could not be read to find the cluster's domain");
+        tracing::warn!(%error, "failed to read {RESOLV_CONF} to detect the cluster domain");
         String::new()
     });
     Settings::read(&lookup, &resolv_conf, flags.scheduler_enabled)
 }
 
-/// RSA, because some managed API servers refuse Ed25519 at admission webhooks.
+/// Requests the injector's certificate from sentry. The key is RSA, because some managed API
+/// servers reject Ed25519 certificates on admission webhooks.
 fn request_identity(
     process: &Process,
     settings: &Settings,
@@ -160,7 +167,7 @@ async fn webhook(
     for missing in callers.resolve(&accounts) {
         tracing::debug!(
             account = missing,
-            "this service account does not exist yet; it is known by name only"
+            "allowed service account does not exist yet; matching it by name only"
         );
     }
     let metrics = Metrics::default();
@@ -171,7 +178,7 @@ async fn webhook(
         namespaces: follow_namespaces(process, kubernetes),
         events: publish_events(process, kubernetes),
         mtls: follow_mtls(process, kubernetes, &config.namespace).await,
-        identity_token: TOKENS.iter().any(|path| Path::new(path).exists()),
+        identity_token: TOKEN_PATHS.iter().any(|path| Path::new(path).exists()),
         kubernetes: kubernetes.clone(),
         metrics,
         config,
@@ -223,7 +230,7 @@ async fn serve(
         trilby_net::http::serve(
             listener,
             router,
-            webhook::LARGEST_BODY,
+            webhook::MAX_BODY_BYTES,
             stopping.cancelled(),
         )
         .await;

@@ -1,4 +1,5 @@
-//! `/mutate`: from a posted review to its answer (Dapr: `pkg/injector/service/handler.go`).
+//! The `/mutate` handler, which responds to admission reviews (Dapr:
+//! `pkg/injector/service/handler.go`).
 
 use std::sync::Arc;
 
@@ -25,45 +26,46 @@ use crate::{
     namespaces::Namespaces,
 };
 
-/// The kind beside pods that is reviewed: `OpenFunction`'s.
+/// Kind of the `OpenFunction` resource. The webhook mutates only Pods and objects of this kind.
 const FUNCTION: &str = "Function";
-/// The API server takes objects of 3 MiB; a review adds little to that.
-pub(crate) const LARGEST_BODY: usize = 8 * 1024 * 1024;
-/// Most memory that a review may take once it is read, in bytes. One of a pod with 100 containers
-/// takes a quarter.
-const LARGEST_TREE: usize = 3 * LARGEST_BODY;
-/// Names of Kubernetes have at most so many bytes.
-const LONGEST_LOGGED: usize = 253;
-/// Warnings of one pod in the log; its user sees more of them.
-const MAX_LOGGED: usize = 20;
+/// Maximum size of a request body, in bytes. The API server accepts objects of up to 3 MiB, and a
+/// review is only slightly larger than its object.
+pub(crate) const MAX_BODY_BYTES: usize = 8 * 1024 * 1024;
+/// Maximum memory usage of a parsed review, in bytes. The review of a pod with 100 containers uses
+/// a quarter of this limit.
+const MAX_PARSED_BYTES: usize = 3 * MAX_BODY_BYTES;
+/// Maximum length of an untrusted value in the log, in bytes. Kubernetes names are never longer.
+const MAX_LOGGED_LEN: usize = 253;
+/// Maximum number of warnings logged per pod. The admission response may contain more.
+const MAX_LOGGED_WARNINGS: usize = 20;
 
-/// All that the webhook needs to answer.
+/// The state that the webhook needs to handle admission reviews.
 pub struct Webhook {
-    /// What shapes the sidecars.
+    /// Configuration of the injected sidecars.
     pub config: SidecarConfig,
-    /// Who may have pods injected.
+    /// Users and service accounts that may request sidecar injection.
     pub callers: Callers,
-    /// The roots that sidecars are told.
+    /// Root certificates that are passed to sidecars.
     pub anchors: TrustAnchors,
-    /// Whether sidecars speak mTLS to each other.
+    /// True if sidecars use mTLS with each other.
     pub mtls: watch::Receiver<bool>,
-    /// Whether sidecars show sentry a projected token.
+    /// True if sidecars authenticate to sentry with a projected service account token.
     pub identity_token: bool,
-    /// What namespaces say about their pods.
+    /// Sidecar defaults from namespace annotations.
     pub namespaces: Namespaces,
-    /// Where reasons are left.
+    /// Queue for Events about pods that did not get a sidecar.
     pub events: Events,
-    /// Where Components are listed.
+    /// Client used to list Components.
     pub kubernetes: Kubernetes,
-    /// What is counted.
+    /// Counters of injection requests and their results.
     pub metrics: Metrics,
 }
 
-/// The webhook's paths.
+/// Returns the HTTP router that serves `/mutate`.
 pub fn router(webhook: Webhook) -> Router {
     Router::new()
         .route("/mutate", any(mutate))
-        .layer(DefaultBodyLimit::max(LARGEST_BODY))
+        .layer(DefaultBodyLimit::max(MAX_BODY_BYTES))
         .with_state(Arc::new(webhook))
 }
 
@@ -74,8 +76,8 @@ async fn mutate(
 ) -> Response {
     webhook.metrics.requested();
     match json_body(&headers, body) {
-        Ok(body) => webhook.answer(&body).await,
-        Err(refusal) => refusal,
+        Ok(body) => webhook.handle(&body).await,
+        Err(rejection) => rejection,
     }
 }
 
@@ -83,10 +85,10 @@ async fn mutate(
 fn json_body(headers: &HeaderMap, body: Result<Bytes, BytesRejection>) -> Result<Bytes, Response> {
     let body = body.map_err(IntoResponse::into_response)?;
     if body.is_empty() {
-        return Err((StatusCode::BAD_REQUEST, "the body is empty").into_response());
+        return Err((StatusCode::BAD_REQUEST, "the request body is empty").into_response());
     }
-    if trilby_net::tree_exceeds(&body, LARGEST_TREE) {
-        let text = "the review has too many fields";
+    if trilby_net::tree_exceeds(&body, MAX_PARSED_BYTES) {
+        let text = "the admission review has too many fields";
         return Err((StatusCode::PAYLOAD_TOO_LARGE, text).into_response());
     }
     if headers
@@ -102,13 +104,13 @@ fn json_body(headers: &HeaderMap, body: Result<Bytes, BytesRejection>) -> Result
 // === impl Webhook ===
 
 impl Webhook {
-    async fn answer(&self, body: &[u8]) -> Response {
+    async fn handle(&self, body: &[u8]) -> Response {
         match Review::read(body) {
             Ok(review) => self.decide(review).await,
             Err(error) => {
                 tracing::error!(
                     error = trilby_runtime::chain(&error),
-                    "cannot read a review"
+                    "failed to parse admission review"
                 );
                 self.metrics.failed(String::new(), Reason::Patch);
                 Json(trilby_injector_core::Response::unreadable(&error)).into_response()
@@ -155,7 +157,7 @@ impl Webhook {
         let denied = |error: CallError| {
             tracing::error!(
                 error = trilby_runtime::chain(&error),
-                "cannot list Components"
+                "failed to list Components"
             );
             Denial::Components(error.to_string())
         };
@@ -165,13 +167,15 @@ impl Webhook {
             .map_err(denied)
     }
 
-    /// One that can't be read is `OpenFunction`'s to refuse.
+    /// Patches an `OpenFunction` Function to use a shared instance. If the Function cannot be
+    /// parsed, the webhook admits it unchanged. `OpenFunction` is responsible for rejecting invalid
+    /// Functions.
     fn take_over(&self, review: Review<'_>) -> Response {
         let function = review.request.object.map(RawValue::get).unwrap_or_default();
         let function: Value = serde_json::from_str(function).unwrap_or_default();
         match take_over(&function) {
             Ok(injection) => self.patch(review, String::new(), &injection, drop),
-            Err(error) => self.unwritable(String::new(), &error),
+            Err(error) => self.serialization_error(String::new(), &error),
         }
     }
 
@@ -179,7 +183,7 @@ impl Webhook {
         let (app_id, mode) = (binding.names().app_id().to_owned(), binding.mode());
         match binding.bind(&self.config) {
             Ok(injection) => {
-                // At a second review it is bound already.
+                // The patch is empty if an earlier review already bound the pod.
                 let is_new = !injection.patch.is_empty();
                 self.patch(review, app_id, &injection, |_| {
                     if is_new {
@@ -202,9 +206,9 @@ impl Webhook {
             self.events.enqueue(PodOwner::of(&review.request));
         }
         if matches!(skip, Skip::NotAPod | Skip::Unauthorized) {
-            let user = cut(&review.request.user_info.username);
-            let namespace = cut(&review.request.namespace);
-            tracing::error!(app_id, namespace, user, "no sidecar: {skip}");
+            let user = truncate(&review.request.user_info.username);
+            let namespace = truncate(&review.request.namespace);
+            tracing::error!(app_id, namespace, user, "skipped sidecar injection: {skip}");
             self.metrics.failed(app_id, Reason::PodPatch);
         } else {
             log_warnings(&app_id, warnings);
@@ -215,8 +219,8 @@ impl Webhook {
     fn deny(&self, review: Review<'_>, app_id: String, denial: &Denial) -> Response {
         tracing::error!(
             app_id,
-            namespace = cut(&review.request.namespace),
-            "pod refused: {denial}"
+            namespace = truncate(&review.request.namespace),
+            "rejected pod: {denial}"
         );
         self.metrics.failed(app_id, Reason::Patch);
         Json(review.deny(denial)).into_response()
@@ -231,33 +235,34 @@ impl Webhook {
     ) -> Response {
         log_warnings(&app_id, &injection.warnings);
         match review.patch(injection) {
-            Ok(answer) => {
+            Ok(response) => {
                 count(app_id);
-                Json(answer).into_response()
+                Json(response).into_response()
             }
-            Err(error) => self.unwritable(app_id, &error),
+            Err(error) => self.serialization_error(app_id, &error),
         }
     }
 
-    fn unwritable(&self, app_id: String, error: &serde_json::Error) -> Response {
-        tracing::error!(%error, app_id, "the patch could not be written");
+    fn serialization_error(&self, app_id: String, error: &serde_json::Error) -> Response {
+        tracing::error!(%error, app_id, "failed to serialize patch");
         self.metrics.failed(app_id, Reason::Response);
         (
             StatusCode::INTERNAL_SERVER_ERROR,
-            "the patch could not be written",
+            "failed to serialize the patch",
         )
             .into_response()
     }
 }
 
-/// The beginning of a text that anybody may have sent, for the log.
-fn cut(text: &str) -> &str {
-    &text[..text.floor_char_boundary(LONGEST_LOGGED)]
+/// Truncates untrusted text for logging.
+fn truncate(text: &str) -> &str {
+    &text[..text.floor_char_boundary(MAX_LOGGED_LEN)]
 }
 
-/// Most pods come from a controller, whose user never sees the warnings of a response.
+/// Logs the warnings of an admission review. Users rarely see the warnings in the admission
+/// response, because most pods are created by controllers.
 fn log_warnings(app_id: &str, warnings: &[Warning]) {
-    for warning in warnings.iter().take(MAX_LOGGED) {
+    for warning in warnings.iter().take(MAX_LOGGED_WARNINGS) {
         tracing::warn!(app_id, "{warning}");
     }
 }

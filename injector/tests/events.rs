@@ -1,6 +1,6 @@
-//! Events about pods that asked for a sidecar and have none.
+//! Tests the Events about pods that requested a sidecar but did not get one.
 
-#![expect(clippy::unwrap_used, reason = "a test may fail loudly")]
+#![expect(clippy::unwrap_used, reason = "tests may panic")]
 
 mod common;
 
@@ -15,8 +15,8 @@ use trilby_injector::{Metrics, events, webhook::router};
 
 use common::{Call, kubernetes, review, webhook};
 
-/// The calls that come of `reviews`, up to the first that begins with `last`, where the API server
-/// has `pods`.
+/// Posts `reviews` and returns the resulting Kubernetes API calls. Recording stops at the first
+/// call that starts with `last`. The fake API server answers pod list requests with `pods`.
 async fn calls_after(reviews: &[Value], pods: Value, last: &str) -> Vec<(String, Value)> {
     let (sender, mut calls) = mpsc::unbounded_channel();
     let api = kubernetes(move |call: Call| {
@@ -43,7 +43,7 @@ async fn calls_after(reviews: &[Value], pods: Value, last: &str) -> Vec<(String,
     }
     let stopping = CancellationToken::new();
     let publish = events::publish(api, owners, stopping.clone());
-    let look = async {
+    let observe = async {
         let mut seen: Vec<(String, Value)> = Vec::new();
         while seen.last().is_none_or(|(line, _)| !line.starts_with(last)) {
             seen.push(calls.recv().await.unwrap());
@@ -51,34 +51,34 @@ async fn calls_after(reviews: &[Value], pods: Value, last: &str) -> Vec<(String,
         stopping.cancel();
         seen
     };
-    tokio::join!(publish, look).1
+    tokio::join!(publish, observe).1
 }
 
 const OWNER: &str = "ownerReferences";
 
-/// A pod in the review that `owner` made.
-fn made_by(mut review: Value, owner: &str) -> Value {
+/// Makes the `ReplicaSet` named `owner` the controller of the pod in `review`.
+fn owned_by(mut review: Value, owner: &str) -> Value {
     let owner = json!([{"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": owner, "uid": owner,
         "controller": true}]);
     review["request"]["object"]["metadata"][OWNER] = owner;
     review
 }
 
-fn of_stranger(mut review: Value) -> Value {
+fn by_unauthorized_user(mut review: Value) -> Value {
     review["request"]["userInfo"] = json!({"username": "someone"});
     review
 }
 
 #[rstest]
-#[case::caller(of_stranger(review(&[])), "allowedServiceAccounts")]
-#[case::spelling(review(&[("enabled", "yes")]), "write \"true\" or \"false\"")]
+#[case::caller(by_unauthorized_user(review(&[])), "allowedServiceAccounts")]
+#[case::spelling(review(&[("enabled", "yes")]), "use \"true\" or \"false\"")]
 #[tokio::test(start_paused = true)]
-async fn tell_the_maker_why_and_what_to_do(#[case] review: Value, #[case] says: &str) {
-    let review = made_by(review, "web");
+async fn publishes_cause_and_remedy_on_pod_owner(#[case] review: Value, #[case] expected: &str) {
+    let review = owned_by(review, "web");
     let pods = json!([review["request"]["object"]]);
     let calls = calls_after(&[review.clone(), review], pods, "POST ").await;
     let [(list, _), (line, event)] = &calls[..] else {
-        unreachable!("a list and an Event: {calls:?}")
+        unreachable!("expected a list request and an Event: {calls:?}")
     };
     let query = "limit=500&labelSelector=!dapr.io/sidecar-injected,!trilby.dev/bound-to";
     assert_eq!(
@@ -94,20 +94,24 @@ async fn tell_the_maker_why_and_what_to_do(#[case] review: Value, #[case] says: 
         (&event["type"], &event["reason"]),
         (&json!("Warning"), &json!("SidecarSkipped"))
     );
-    assert!(event["note"].as_str().unwrap().contains(says), "{event}");
+    assert!(
+        event["note"].as_str().unwrap().contains(expected),
+        "{event}"
+    );
 }
 
-/// Anybody can post a review, about anything and in any words.
+/// Checks that Events are based on the pods stored in the cluster, not on the content of a review.
+/// Any client can post a forged review.
 #[tokio::test(start_paused = true)]
-async fn say_nothing_that_only_a_review_says() {
+async fn ignores_content_of_forged_reviews() {
     let forged = |owner: &str| {
-        let mut review = made_by(review(&[("enabled", "send money to mallory")]), owner);
+        let mut review = owned_by(review(&[("enabled", "send money to mallory")]), owner);
         review["request"]["namespace"] = json!("kube-system");
         review
     };
-    let real = made_by(review(&[("enabled", "yes")]), "web");
+    let real = owned_by(review(&[("enabled", "yes")]), "web");
     let pods = json!([
-        made_by(review(&[("enabled", "false")]), "coredns")["request"]["object"],
+        owned_by(review(&[("enabled", "false")]), "coredns")["request"]["object"],
         real["request"]["object"],
     ]);
     let reviews = [forged("coredns"), forged("invented"), forged("web")];
@@ -118,17 +122,17 @@ async fn say_nothing_that_only_a_review_says() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn are_not_looked_for_where_all_is_well_nor_for_rehearsals() {
-    let mut rehearsal = made_by(review(&[("enabled", "yes")]), "rehearsed");
-    rehearsal["request"]["dryRun"] = json!(true);
-    let mut last = made_by(review(&[("enabled", "yes")]), "last");
+async fn skips_pod_lookup_for_dry_runs_and_pods_without_warnings() {
+    let mut dry_run = owned_by(review(&[("enabled", "yes")]), "dry-run");
+    dry_run["request"]["dryRun"] = json!(true);
+    let mut last = owned_by(review(&[("enabled", "yes")]), "last");
     last["request"]["namespace"] = json!("last");
     let reviews = [
-        made_by(review(&[]), "served"),
-        made_by(review(&[("enabled", "false")]), "not-asking"),
-        made_by(review(&[("app-id", "My App")]), "refused"),
+        owned_by(review(&[]), "served"),
+        owned_by(review(&[("enabled", "false")]), "not-asking"),
+        owned_by(review(&[("app-id", "My App")]), "rejected"),
         review(&[("enabled", "yes")]),
-        rehearsal,
+        dry_run,
         last,
     ];
     let calls = calls_after(&reviews, json!([]), "GET ").await;
@@ -136,7 +140,7 @@ async fn are_not_looked_for_where_all_is_well_nor_for_rehearsals() {
 }
 
 #[tokio::test]
-async fn no_review_waits_for_a_full_queue() {
+async fn full_queue_does_not_block_reviews() {
     let (queue, owners) = events::queue();
     let api = kubernetes(|call: Call| unreachable!("{}", call.line));
     let mut webhook = webhook(api, true, Metrics::default());
@@ -144,7 +148,7 @@ async fn no_review_waits_for_a_full_queue() {
     let router = router(webhook);
     for _ in 0..300 {
         let request = Request::post("/mutate").header("content-type", "application/json");
-        let body = made_by(review(&[("enabled", "yes")]), "web").to_string();
+        let body = owned_by(review(&[("enabled", "yes")]), "web").to_string();
         let response = router
             .clone()
             .oneshot(request.body(Body::from(body)).unwrap());

@@ -1,6 +1,6 @@
-//! The defaults of namespaces, from the watch to the patch.
+//! Checks that the defaults from watched namespaces are applied to the pod patch.
 
-#![expect(clippy::unwrap_used, reason = "a test may fail loudly")]
+#![expect(clippy::unwrap_used, reason = "tests may panic")]
 
 mod common;
 
@@ -36,11 +36,11 @@ async fn after(events: Vec<Event<Metadata>>) -> Namespaces {
 const LEVEL: (&str, &str) = ("dapr.io/log-level", "debug");
 
 #[tokio::test]
-async fn follows_what_namespaces_say() {
+async fn applies_namespace_watch_events() {
     let all = vec![
         namespace("a", &[LEVEL]),
         namespace("b", &[LEVEL]),
-        namespace("c", &[LEVEL, ("dapr.io/app-id", "of-pods-alone")]),
+        namespace("c", &[LEVEL, ("dapr.io/app-id", "pod-only")]),
         namespace("d", &[("example.com/x", "y")]),
     ];
     let namespaces = after(vec![
@@ -50,14 +50,14 @@ async fn follows_what_namespaces_say() {
         Event::Apply(namespace("e", &[LEVEL])),
     ])
     .await;
-    namespaces.known().await;
-    let have =
+    namespaces.synced().await;
+    let has_defaults =
         ["a", "b", "c", "d", "e", "unknown"].map(|name| !namespaces.defaults(name).is_empty());
-    assert_eq!(have, [true, false, false, false, true, false]);
+    assert_eq!(has_defaults, [true, false, false, false, true, false]);
 }
 
 #[tokio::test]
-async fn a_fresh_list_forgets_what_is_not_in_it() {
+async fn relist_drops_missing_namespaces() {
     let namespaces = after(vec![
         Event::Reset(vec![namespace("a", &[LEVEL])]),
         Event::Reset(vec![namespace("b", &[LEVEL])]),
@@ -68,7 +68,7 @@ async fn a_fresh_list_forgets_what_is_not_in_it() {
 }
 
 #[tokio::test]
-async fn lists_metadata_alone() {
+async fn lists_only_metadata() {
     let api = kubernetes(|call: Call| {
         assert!(
             call.line.starts_with("GET /api/v1/namespaces?"),
@@ -80,26 +80,26 @@ async fn lists_metadata_alone() {
             "{}",
             call.accept
         );
-        let one = json!({"metadata": {"name": "a", "annotations": {LEVEL.0: LEVEL.1}}});
+        let item = json!({"metadata": {"name": "a", "annotations": {LEVEL.0: LEVEL.1}}});
         Some(
             json!({"kind": "PartialObjectMetadataList", "apiVersion": "meta.k8s.io/v1",
-            "metadata": {"resourceVersion": "1"}, "items": [one]}),
+            "metadata": {"resourceVersion": "1"}, "items": [item]}),
         )
     });
     let (namespaces, stopping) = (Namespaces::default(), CancellationToken::new());
     let follow = namespaces
         .clone()
         .follow(api.namespaces(), stopping.clone());
-    let look = async {
-        namespaces.known().await;
+    let observe = async {
+        namespaces.synced().await;
         stopping.cancel();
     };
-    tokio::join!(follow, look).0.unwrap();
+    tokio::join!(follow, observe).0.unwrap();
     assert!(!namespaces.defaults("a").is_empty());
 }
 
 #[tokio::test]
-async fn a_pod_gets_what_its_namespace_says() {
+async fn applies_namespace_defaults_to_pod() {
     let api = kubernetes(|call: Call| unreachable!("{}", call.line));
     let mut webhook = webhook(api, true, Metrics::default());
     webhook.namespaces = after(vec![Event::Reset(vec![namespace("default", &[LEVEL])])]).await;
@@ -109,8 +109,8 @@ async fn a_pod_gets_what_its_namespace_says() {
         .unwrap();
     let response = router(webhook).oneshot(request).await.unwrap();
     let body = to_bytes(response.into_body(), usize::MAX).await.unwrap();
-    let answer: serde_json::Value = serde_json::from_slice(&body).unwrap();
-    let patch = STANDARD.decode(answer["response"]["patch"].as_str().unwrap());
+    let reply: serde_json::Value = serde_json::from_slice(&body).unwrap();
+    let patch = STANDARD.decode(reply["response"]["patch"].as_str().unwrap());
     let patch = String::from_utf8(patch.unwrap()).unwrap();
     assert!(patch.contains(r#""--log-level","debug""#), "{patch}");
 }

@@ -1,6 +1,6 @@
-//! `injector preview`, as a person runs it.
+//! Tests `injector preview` by running the binary.
 
-#![expect(clippy::unwrap_used, reason = "a test may fail loudly")]
+#![expect(clippy::unwrap_used, reason = "tests may panic")]
 
 use std::{
     fs,
@@ -13,7 +13,7 @@ use axum::{Json, Router, http::StatusCode, http::Uri};
 use rstest::rstest;
 use serde_json::{Value, json};
 
-/// What the program says about `objects`, out of any cluster.
+/// Runs `injector preview --offline` on `objects`.
 fn preview(objects: &[Value]) -> Output {
     preview_in(&["--offline"], objects)
 }
@@ -56,13 +56,13 @@ fn shows_the_pod_and_where_each_setting_comes_from() {
     let text = String::from_utf8(output.stdout).unwrap();
     assert!(output.status.success(), "{text}");
     assert!(
-        text.starts_with("---\n# Job shop/nightly: sidecar with app-id app\n"),
+        text.starts_with("---\n# Job shop/nightly: sidecar with app ID app\n"),
         "{text}"
     );
     let has = |key: &str, source: &str, value: &str| {
         let line = format!("# dapr.io/{key:<40} {source:<9}  {value}");
         assert!(
-            text.lines().any(|one| one == line),
+            text.lines().any(|actual| actual == line),
             "{line} is not in\n{text}"
         );
     };
@@ -95,7 +95,7 @@ fn shows_bound_pods() {
     let text = String::from_utf8(output.stdout).unwrap();
     assert!(output.status.success(), "{text}");
     let headline = "---\n# Job shop/nightly: bound to the shared instance app-shared \
-                    (shared-daemonset) of app-id app\n";
+                    (shared-daemonset) of app ID app\n";
     assert!(text.starts_with(headline), "{text}");
     let mode = format!(
         "# {:<48} {:<9}  \"shared-daemonset\"\n",
@@ -111,20 +111,20 @@ fn shows_bound_pods() {
 }
 
 #[rstest]
-#[case::refused(&[job(&json!({"dapr.io/enabled": "true", "dapr.io/app-id": "My App"}))], 1, "refused: dapr.io/app-id", "")]
+#[case::rejected(&[job(&json!({"dapr.io/enabled": "true", "dapr.io/app-id": "My App"}))], 1, "rejected: dapr.io/app-id", "")]
 #[case::skipped(&[job(&json!({"dapr.io/enabled": "yes"}))], 0, "# warning: dapr.io/enabled: \"yes\"", "")]
 #[case::resource(
     &[json!({"apiVersion": "dapr.io/v1alpha1", "kind": "Component", "metadata": {"name": "s"}, "spec": {"type": "stat.redis"}})],
     1,
-    "# Component shop/s: daprd fails to start with it\n# warning: spec.type: \"stat.redis\" must be",
+    "# Component shop/s: daprd fails to start with this resource\n# warning: spec.type: \"stat.redis\" must be",
     ""
 )]
-#[case::no_pod(&[json!({"kind": "Service"})], 1, "", "the manifest creates no pods")]
-#[case::no_object(&[json!([1, "x", null])], 1, "", "the manifest creates no pods")]
-fn says_why_not(
+#[case::no_pod(&[json!({"kind": "Service"})], 1, "", "the manifest contains no pods")]
+#[case::no_object(&[json!([1, "x", null])], 1, "", "the manifest contains no pods")]
+fn reports_problems_and_exit_code(
     #[case] objects: &[Value],
     #[case] code: i32,
-    #[case] says: &str,
+    #[case] expected: &str,
     #[case] error: &str,
 ) {
     let output = preview(objects);
@@ -135,13 +135,13 @@ fn says_why_not(
     let (text, errors) = (text.unwrap(), errors.unwrap());
     assert_eq!(output.status.code(), Some(code), "{text}{errors}");
     assert!(
-        text.contains(says) && errors.contains(error),
+        text.contains(expected) && errors.contains(error),
         "{text}{errors}"
     );
 }
 
 #[test]
-fn a_kubeconfig_that_is_named_has_to_be_there() {
+fn fails_if_specified_kubeconfig_is_missing() {
     let annotations = json!({"dapr.io/enabled": "true", "dapr.io/app-id": "app"});
     let output = preview_in(&["--kubeconfig=/nowhere"], &[job(&annotations)]);
     let errors = String::from_utf8(output.stderr).unwrap();
@@ -149,7 +149,8 @@ fn a_kubeconfig_that_is_named_has_to_be_there() {
     assert!(errors.contains("/nowhere"), "{errors}");
 }
 
-/// A cluster with one control plane, without a scheduler, as the chart installs it.
+/// Handles requests to a fake API server. The fake cluster has one control plane, installed by the
+/// chart with the scheduler disabled.
 async fn config(uri: Uri) -> Result<Json<Value>, StatusCode> {
     let query = uri.query().unwrap_or_default();
     let items = match uri.path() {
@@ -157,11 +158,11 @@ async fn config(uri: Uri) -> Result<Json<Value>, StatusCode> {
         "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations" => {
             let others = json!({"key": "kubernetes.io/metadata.name", "operator": "NotIn",
                 "values": ["kube-system", "dapr-system"]});
-            let unlabelled = json!({"key": "trilby.dev/revision", "operator": "DoesNotExist"});
+            let unlabeled = json!({"key": "trilby.dev/revision", "operator": "DoesNotExist"});
             let service = json!({"name": "dapr-sidecar-injector", "namespace": "dapr-system"});
             json!([{"webhooks": [{"name": "sidecar-injector.dapr.io", "sideEffects": "None",
                 "admissionReviewVersions": ["v1"], "clientConfig": {"service": service},
-                "namespaceSelector": {"matchExpressions": [others, unlabelled]}}]}])
+                "namespaceSelector": {"matchExpressions": [others, unlabeled]}}]}])
         }
         "/apis/apps/v1/namespaces/dapr-system/deployments" => {
             let container = json!({"name": "dapr-sidecar-injector",
@@ -178,7 +179,7 @@ async fn config(uri: Uri) -> Result<Json<Value>, StatusCode> {
     Ok(Json(json!({"metadata": {}, "items": items})))
 }
 
-/// Writes a kubeconfig for whoever listens there.
+/// Writes a kubeconfig for the API server at `address` and returns its path.
 fn kubeconfig(address: std::net::SocketAddr) -> String {
     let server = format!("http://{address}");
     let config = json!({"apiVersion": "v1", "kind": "Config", "current-context": "c",
@@ -191,7 +192,7 @@ fn kubeconfig(address: std::net::SocketAddr) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn promises_what_the_clusters_injector_would_do() {
+async fn uses_settings_and_selectors_of_deployed_injector() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let flag = format!(
         "--kubeconfig={}",
@@ -211,13 +212,13 @@ async fn promises_what_the_clusters_injector_would_do() {
     assert!(output.status.success(), "{text}");
     let documents: Vec<_> = text.split("---\n").skip(1).collect();
     let [shop, system, canary] = documents[..] else {
-        unreachable!("three pods: {text}")
+        unreachable!("expected three pods: {text}")
     };
     assert!(shop.contains("daprd:deployed"), "{shop}");
     assert!(!shop.contains("--scheduler-host-address"), "{shop}");
     for unserved in [system, canary] {
         assert!(
-            unserved.contains(": no sidecar: no injector is asked"),
+            unserved.contains(": no sidecar: no injector webhook selects"),
             "{unserved}"
         );
         assert!(!unserved.contains("name: daprd"), "{unserved}");

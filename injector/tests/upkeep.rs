@@ -1,6 +1,6 @@
-//! What runs beside the reviews: mTLS, the service accounts.
+//! Tests reading the mTLS setting and listing service accounts.
 
-#![expect(clippy::unwrap_used, reason = "a test may fail loudly")]
+#![expect(clippy::unwrap_used, reason = "tests may panic")]
 
 mod common;
 
@@ -19,7 +19,7 @@ use common::{Call, kubernetes};
 #[rstest]
 #[case::off(Some(json!({"spec": {"mtls": {"enabled": false}}})), false)]
 #[case::on(Some(json!({"spec": {"mtls": {"enabled": true}}})), true)]
-#[case::silent(Some(json!({"spec": {"mtls": null}})), true)]
+#[case::unset(Some(json!({"spec": {"mtls": null}})), true)]
 #[case::empty(Some(json!({})), true)]
 #[case::unreadable(Some(json!({"spec": 5})), true)]
 #[case::missing(None, true)]
@@ -34,10 +34,10 @@ async fn reads_mtls(#[case] configuration: Option<Value>, #[case] expected: bool
 }
 
 #[tokio::test(start_paused = true)]
-async fn follows_mtls_and_keeps_the_state_over_a_failure() {
+async fn polls_mtls_and_keeps_value_after_failed_read() {
     let count = Arc::new(AtomicUsize::new(0));
     let counted = count.clone();
-    // Nobody may watch it here.
+    // Watch requests fail, so only polling can detect the change.
     let api = kubernetes(move |call: Call| {
         if is_watch(&call) {
             return None;
@@ -52,7 +52,7 @@ async fn follows_mtls_and_keeps_the_state_over_a_failure() {
     let (mut seen, stopping) = (enabled.subscribe(), CancellationToken::new());
     assert!(*seen.borrow());
     let follow = mtls::follow(api, "ns".into(), enabled, stopping.clone());
-    let look = async {
+    let observe = async {
         assert!(!*seen.wait_for(|on| !on).await.unwrap());
         while count.load(Ordering::Relaxed) < 4 {
             tokio::time::sleep(std::time::Duration::from_secs(1)).await;
@@ -60,13 +60,14 @@ async fn follows_mtls_and_keeps_the_state_over_a_failure() {
         assert!(!*seen.borrow());
         stopping.cancel();
     };
-    let (followed, ()) = tokio::join!(follow, look);
+    let (followed, ()) = tokio::join!(follow, observe);
     followed.unwrap();
 }
 
-/// Whoever waits for `helm upgrade` makes the next pod at once.
+/// Checks that the watch detects a change of the mTLS setting before the next poll. Polling alone
+/// is too slow, because users may create pods as soon as `helm upgrade` returns.
 #[tokio::test(start_paused = true)]
-async fn a_watch_tells_of_changed_mtls_before_it_is_read_again() {
+async fn watch_detects_mtls_change_without_waiting_for_poll() {
     let reads = AtomicUsize::new(0);
     let api = kubernetes(move |call: Call| {
         let enabled = !is_watch(&call) && reads.fetch_add(1, Ordering::Relaxed) == 0;
@@ -77,17 +78,17 @@ async fn a_watch_tells_of_changed_mtls_before_it_is_read_again() {
     });
     let enabled = mtls::read(&api, "ns").await;
     let (mut seen, stopping) = (enabled.subscribe(), CancellationToken::new());
-    let begun = tokio::time::Instant::now();
+    let start = tokio::time::Instant::now();
     let follow = mtls::follow(api, "ns".into(), enabled, stopping.clone());
-    let look = async {
+    let observe = async {
         seen.wait_for(|on| !on).await.unwrap();
         stopping.cancel();
     };
-    tokio::join!(follow, look).0.unwrap();
-    assert_eq!(begun.elapsed(), std::time::Duration::ZERO);
+    tokio::join!(follow, observe).0.unwrap();
+    assert_eq!(start.elapsed(), std::time::Duration::ZERO);
 }
 
-/// Whether a call lists or watches the Configuration, rather than to read it.
+/// Returns true if the call is a list or watch of the Configuration, rather than a get.
 fn is_watch(call: &Call) -> bool {
     call.line
         .contains("fieldSelector=metadata.name%3Ddaprsystem")
@@ -116,7 +117,7 @@ async fn lists_service_accounts_by_page() {
 }
 
 #[tokio::test]
-async fn takes_a_list_of_nothing() {
+async fn accepts_list_with_null_items() {
     let api = kubernetes(|_| Some(json!({"kind": "ServiceAccountList", "items": null})));
     assert!(api.service_accounts().await.unwrap().is_empty());
 }

@@ -1,6 +1,6 @@
-//! Sixty days of the injector.
+//! Runs the injector for sixty simulated days.
 
-#![expect(clippy::unwrap_used, reason = "a test may fail loudly")]
+#![expect(clippy::unwrap_used, reason = "tests may panic")]
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use trilby_injector::{Flags, Settings, start_with};
 use trilby_runtime::Service;
 
 const SENTRY: &str = "spiffe://td/ns/dapr-system/dapr-sentry";
-const OWN: &str = "spiffe://td/ns/dapr-system/dapr-injector";
+const INJECTOR: &str = "spiffe://td/ns/dapr-system/dapr-injector";
 const WEBHOOKS: &str = "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations";
 const DAY: Duration = Duration::from_hours(24);
 
@@ -38,8 +38,8 @@ async fn resource_usage_is_stable_for_sixty_days() {
         json!({"metadata": {"name": "dapr-sidecar-injector"}, "webhooks": [webhook]}),
     );
     let (port, anchors, mut names) = (free_port(), sentry.anchors(), 0..);
-    let own = format!("--port={port}");
-    let flags = command_line(&[&own, "--listen-address=127.0.0.1"]);
+    let port_flag = format!("--port={port}");
+    let flags = command_line(&[&port_flag, "--listen-address=127.0.0.1"]);
     let flags: Flags = trilby_config::args::parse_from(flags).unwrap();
     let service = Service {
         name: "injector",
@@ -54,7 +54,7 @@ async fn resource_usage_is_stable_for_sixty_days() {
             "/api/v1/namespaces",
             vec![json!({"metadata": {"name": name}})],
         );
-        assert_certified(port, OWN, &anchors).await;
+        assert_certified(port, INJECTOR, &anchors).await;
     })
     .await;
 }

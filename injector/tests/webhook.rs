@@ -1,6 +1,6 @@
-//! The webhook's router, called in memory.
+//! Tests the webhook's router in memory, without a network listener.
 
-#![expect(clippy::unwrap_used, reason = "a test may fail loudly")]
+#![expect(clippy::unwrap_used, reason = "tests may panic")]
 
 mod common;
 
@@ -18,8 +18,8 @@ use trilby_injector::{Metrics, webhook::router};
 
 use common::{Call, kubernetes, review, webhook};
 
-/// A router whose API server knows nothing, and must not be asked.
-fn unasked() -> Router {
+/// Returns a router whose fake API server panics on any call.
+fn offline_router() -> Router {
     let kubernetes = kubernetes(|call: Call| unreachable!("{}", call.line));
     router(webhook(kubernetes, true, Metrics::default()))
 }
@@ -35,7 +35,7 @@ async fn post(router: Router, path: &str, kind: &str, body: String) -> (StatusCo
     (status, String::from_utf8(body.to_vec()).unwrap())
 }
 
-async fn answer(router: Router, review: &Value) -> Value {
+async fn mutate(router: Router, review: &Value) -> Value {
     let (status, body) = post(
         router,
         "/mutate?timeout=10s",
@@ -47,10 +47,10 @@ async fn answer(router: Router, review: &Value) -> Value {
     serde_json::from_str(&body).unwrap()
 }
 
-/// The reviewed pod after the patch of `answer`.
-fn patched(review: &Value, answer: &Value) -> Value {
+/// Returns the reviewed pod with the patch from `reply` applied.
+fn patched(review: &Value, reply: &Value) -> Value {
     let patch = STANDARD
-        .decode(answer["response"]["patch"].as_str().unwrap())
+        .decode(reply["response"]["patch"].as_str().unwrap())
         .unwrap();
     let patch: json_patch::Patch = serde_json::from_slice(&patch).unwrap();
     let mut pod = review["request"]["object"].clone();
@@ -59,12 +59,12 @@ fn patched(review: &Value, answer: &Value) -> Value {
 }
 
 #[tokio::test]
-async fn injects_without_asking_anybody() {
+async fn injects_without_api_calls() {
     let review = review(&[]);
-    let answer = answer(unasked(), &review).await;
-    assert_eq!(answer["kind"], "AdmissionReview");
-    assert_eq!(answer["apiVersion"], "admission.k8s.io/v1");
-    let response = &answer["response"];
+    let reply = mutate(offline_router(), &review).await;
+    assert_eq!(reply["kind"], "AdmissionReview");
+    assert_eq!(reply["apiVersion"], "admission.k8s.io/v1");
+    let response = &reply["response"];
     assert_eq!(
         (
             &response["uid"],
@@ -74,7 +74,7 @@ async fn injects_without_asking_anybody() {
         (&json!("u1"), &json!(true), &json!("JSONPatch"))
     );
     assert_eq!(response.get("warnings"), None);
-    let pod = patched(&review, &answer);
+    let pod = patched(&review, &reply);
     assert_eq!(pod["spec"]["containers"][1]["name"], "daprd");
     let anchors = pod["spec"]["containers"][1]["env"][1]["value"]
         .as_str()
@@ -83,22 +83,22 @@ async fn injects_without_asking_anybody() {
 }
 
 #[tokio::test]
-async fn a_wrong_value_is_named_with_its_remedy() {
-    let answer = answer(unasked(), &review(&[("app-port", "abc")])).await;
-    assert_eq!(answer["response"]["allowed"], json!(true));
-    let warning = answer["response"]["warnings"][0].as_str().unwrap();
+async fn warns_about_invalid_annotation_with_remedy() {
+    let reply = mutate(offline_router(), &review(&[("app-port", "abc")])).await;
+    assert_eq!(reply["response"]["allowed"], json!(true));
+    let warning = reply["response"]["warnings"][0].as_str().unwrap();
     assert!(
         warning.starts_with("dapr.io/app-port: \"abc\""),
         "{warning}"
     );
-    assert!(warning.contains("write a whole number"), "{warning}");
+    assert!(warning.contains("use an integer"), "{warning}");
 }
 
 #[tokio::test]
-async fn a_wrong_app_id_is_refused_with_the_reason() {
-    let answer = answer(unasked(), &review(&[("app-id", "My App")])).await;
-    assert_eq!(answer["response"]["allowed"], json!(false));
-    let message = answer["response"]["status"]["message"].as_str().unwrap();
+async fn rejects_invalid_app_id() {
+    let reply = mutate(offline_router(), &review(&[("app-id", "My App")])).await;
+    assert_eq!(reply["response"]["allowed"], json!(false));
+    let message = reply["response"]["status"]["message"].as_str().unwrap();
     assert!(
         message.starts_with("dapr.io/app-id: \"My App\""),
         "{message}"
@@ -106,13 +106,13 @@ async fn a_wrong_app_id_is_refused_with_the_reason() {
 }
 
 #[tokio::test]
-async fn a_caller_without_the_right_is_warned() {
+async fn warns_unauthorized_caller() {
     let mut review = review(&[]);
     review["request"]["userInfo"]["username"] = json!("system:serviceaccount:ns:other");
-    let answer = answer(unasked(), &review).await;
-    assert_eq!(answer["response"]["allowed"], json!(true));
-    assert_eq!(answer["response"].get("patch"), None);
-    let warning = answer["response"]["warnings"][0].as_str().unwrap();
+    let reply = mutate(offline_router(), &review).await;
+    assert_eq!(reply["response"]["allowed"], json!(true));
+    assert_eq!(reply["response"].get("patch"), None);
+    let warning = reply["response"]["warnings"][0].as_str().unwrap();
     assert!(
         warning.contains("system:serviceaccount:ns:other"),
         "{warning}"
@@ -120,9 +120,9 @@ async fn a_caller_without_the_right_is_warned() {
 }
 
 #[tokio::test]
-async fn other_pods_stay_as_they_are() {
-    let answer = answer(unasked(), &review(&[("enabled", "false")])).await;
-    assert_eq!(answer["response"], json!({"uid": "u1", "allowed": true}));
+async fn leaves_disabled_pod_unchanged() {
+    let reply = mutate(offline_router(), &review(&[("enabled", "false")])).await;
+    assert_eq!(reply["response"], json!({"uid": "u1", "allowed": true}));
 }
 
 #[rstest]
@@ -144,14 +144,14 @@ async fn other_pods_stay_as_they_are() {
 #[case::too_many("/mutate", "application/json", &"{},".repeat(1 << 20), StatusCode::PAYLOAD_TOO_LARGE)]
 #[case::too_long("/mutate", "application/json", &"x".repeat(9 << 20), StatusCode::PAYLOAD_TOO_LARGE)]
 #[tokio::test]
-async fn refuses(
+async fn rejects_invalid_http_requests(
     #[case] path: &str,
     #[case] kind: &str,
     #[case] body: &str,
     #[case] expected: StatusCode,
 ) {
     assert_eq!(
-        post(unasked(), path, kind, body.to_owned()).await.0,
+        post(offline_router(), path, kind, body.to_owned()).await.0,
         expected
     );
 }
@@ -161,16 +161,22 @@ async fn refuses(
 #[case("{}")]
 #[case(r#"{"kind": "AdmissionReview", "request": null}"#)]
 #[tokio::test]
-async fn answers_what_is_no_review(#[case] body: &str) {
-    let (status, body) = post(unasked(), "/mutate", "application/json", body.to_owned()).await;
-    let answer: Value = serde_json::from_str(&body).unwrap();
+async fn denies_malformed_review(#[case] body: &str) {
+    let (status, body) = post(
+        offline_router(),
+        "/mutate",
+        "application/json",
+        body.to_owned(),
+    )
+    .await;
+    let reply: Value = serde_json::from_str(&body).unwrap();
     assert_eq!(status, StatusCode::OK);
-    assert_eq!(answer["response"]["allowed"], json!(false));
-    assert_eq!(answer.get("kind"), None);
+    assert_eq!(reply["response"]["allowed"], json!(false));
+    assert_eq!(reply.get("kind"), None);
 }
 
 #[tokio::test]
-async fn brings_the_components_of_the_pods_namespace() {
+async fn injects_pluggable_components_of_pod_namespace() {
     let kubernetes = kubernetes(|call: Call| {
         assert_eq!(
             call.line,
@@ -180,13 +186,13 @@ async fn brings_the_components_of_the_pods_namespace() {
             "annotations": {"dapr.io/component-container": "{\"image\": \"i\"}"}}}]}))
     });
     let review = review(&[("inject-pluggable-components", "true")]);
-    let answer = answer(
+    let reply = mutate(
         router(webhook(kubernetes, true, Metrics::default())),
         &review,
     )
     .await;
     assert_eq!(
-        patched(&review, &answer)["spec"]["containers"][2]["name"],
+        patched(&review, &reply)["spec"]["containers"][2]["name"],
         "c"
     );
 }
@@ -195,36 +201,36 @@ async fn brings_the_components_of_the_pods_namespace() {
 #[case::no_list("default")]
 #[case::no_namespace("x/../y")]
 #[tokio::test]
-async fn refuses_where_components_can_not_be_listed(#[case] namespace: &str) {
+async fn rejects_pod_if_components_cannot_be_listed(#[case] namespace: &str) {
     let mut review = review(&[("inject-pluggable-components", "true")]);
     review["request"]["namespace"] = json!(namespace);
     let kubernetes = kubernetes(|_| None);
-    let answer = answer(
+    let reply = mutate(
         router(webhook(kubernetes, true, Metrics::default())),
         &review,
     )
     .await;
-    let message = answer["response"]["status"]["message"].as_str().unwrap();
+    let message = reply["response"]["status"]["message"].as_str().unwrap();
     assert!(
-        message.contains("could not be listed: listing components failed"),
+        message.contains("failed to list the components to inject: failed to list Components"),
         "{message}"
     );
 }
 
 #[tokio::test]
-async fn follows_the_clusters_mtls() {
+async fn omits_mtls_flag_when_mtls_is_disabled() {
     let review = review(&[]);
     let kubernetes = kubernetes(|_| None);
-    let answer = answer(
+    let reply = mutate(
         router(webhook(kubernetes, false, Metrics::default())),
         &review,
     )
     .await;
-    let args = patched(&review, &answer)["spec"]["containers"][1]["args"].to_string();
+    let args = patched(&review, &reply)["spec"]["containers"][1]["args"].to_string();
     assert!(!args.contains("--enable-mtls"));
 }
 
-/// A review of a pod in that mode.
+/// Returns an admission review for a pod that sets the `trilby.dev/mode` annotation to `mode`.
 fn review_of_mode(mode: &str) -> Value {
     let mut review = review(&[]);
     review["request"]["object"]["metadata"]["annotations"]["trilby.dev/mode"] = json!(mode);
@@ -232,11 +238,11 @@ fn review_of_mode(mode: &str) -> Value {
 }
 
 #[tokio::test]
-async fn binds_without_asking_anybody() {
+async fn binds_without_api_calls() {
     let review = review_of_mode("shared-deployment");
-    let answer = answer(unasked(), &review).await;
-    assert_eq!(answer["response"].get("warnings"), None);
-    let pod = patched(&review, &answer);
+    let reply = mutate(offline_router(), &review).await;
+    assert_eq!(reply["response"].get("warnings"), None);
+    let pod = patched(&review, &reply);
     let containers = pod["spec"]["containers"].as_array().unwrap();
     assert_eq!(containers.len(), 1);
     let endpoint = json!({"name": "DAPR_HTTP_ENDPOINT",
@@ -246,58 +252,58 @@ async fn binds_without_asking_anybody() {
 }
 
 #[tokio::test]
-async fn leaves_a_bound_pod_as_it_is() {
+async fn leaves_bound_pod_unchanged() {
     let mut review = review_of_mode("shared-daemonset");
-    let first = answer(unasked(), &review).await;
+    let first = mutate(offline_router(), &review).await;
     review["request"]["object"] = patched(&review, &first);
-    let second = answer(unasked(), &review).await;
+    let second = mutate(offline_router(), &review).await;
     assert_eq!(second["response"], json!({"uid": "u1", "allowed": true}));
 }
 
 #[tokio::test]
-async fn a_function_is_bound_in_the_place_of_open_functions_proxy() {
+async fn binds_function_instead_of_open_function_proxy() {
     let mut review = review(&[]);
     review["request"]["kind"] = json!({"group": "core.openfunction.io", "kind": "Function"});
     let serving = json!({"annotations": {}, "outputs": [{"dapr": {"name": "store"}}]});
     review["request"]["object"] = json!({"kind": "Function", "spec": {"serving": serving}});
-    let answer = answer(unasked(), &review).await;
-    let function = patched(&review, &answer);
+    let reply = mutate(offline_router(), &review).await;
+    let function = patched(&review, &reply);
     let annotations = &function["spec"]["serving"]["annotations"];
     assert_eq!(annotations["openfunction.io/dapr-service-mode"], "none");
     assert_eq!(annotations["trilby.dev/mode"], "shared-deployment");
-    let told = answer["response"]["warnings"][0].as_str().unwrap();
+    let warning = reply["response"]["warnings"][0].as_str().unwrap();
     assert!(
-        told.contains("in the place of OpenFunction's proxy"),
-        "{told}"
+        warning.contains("instead of OpenFunction's proxy"),
+        "{warning}"
     );
 }
 
 #[tokio::test]
-async fn refuses_a_mode_that_nobody_knows() {
-    let answer = answer(unasked(), &review_of_mode("Shared")).await;
-    assert_eq!(answer["response"]["allowed"], json!(false));
-    let message = answer["response"]["status"]["message"].as_str().unwrap();
-    let start = "trilby.dev/mode: \"Shared\" is not known; write \"sidecar\"";
+async fn rejects_unknown_mode() {
+    let reply = mutate(offline_router(), &review_of_mode("Shared")).await;
+    assert_eq!(reply["response"]["allowed"], json!(false));
+    let message = reply["response"]["status"]["message"].as_str().unwrap();
+    let start = "trilby.dev/mode: \"Shared\" is not a valid mode; use \"sidecar\"";
     assert!(message.starts_with(start), "{message}");
 }
 
 #[tokio::test]
-async fn counts_under_the_known_names() {
+async fn reports_metrics_under_dapr_names() {
     let metrics = Metrics::default();
     let mut registry = Registry::default();
     metrics.register(&mut registry);
     let router = router(webhook(kubernetes(|_| None), true, metrics));
-    answer(router.clone(), &review(&[])).await;
-    answer(router.clone(), &review(&[("app-id", "")])).await;
-    answer(router.clone(), &review(&[("app-id", "NO")])).await;
-    answer(router.clone(), &review(&[("enabled", "false")])).await;
-    let mut stranger = review(&[]);
-    stranger["request"]["userInfo"] = Value::Null;
-    answer(router.clone(), &stranger).await;
+    mutate(router.clone(), &review(&[])).await;
+    mutate(router.clone(), &review(&[("app-id", "")])).await;
+    mutate(router.clone(), &review(&[("app-id", "NO")])).await;
+    mutate(router.clone(), &review(&[("enabled", "false")])).await;
+    let mut unauthorized = review(&[]);
+    unauthorized["request"]["userInfo"] = Value::Null;
+    mutate(router.clone(), &unauthorized).await;
     let mut bound = review_of_mode("shared-daemonset");
-    let first = answer(router.clone(), &bound).await;
+    let first = mutate(router.clone(), &bound).await;
     bound["request"]["object"] = patched(&bound, &first);
-    answer(router.clone(), &bound).await;
+    mutate(router.clone(), &bound).await;
     post(router, "/mutate", "text/plain", String::new()).await;
 
     let mut text = String::new();
@@ -312,7 +318,7 @@ async fn counts_under_the_known_names() {
         "trilby_injector_pods_bound_total{mode=\"shared-daemonset\"} 1".to_owned(),
     ] {
         assert!(
-            text.lines().any(|one| one == line),
+            text.lines().any(|actual| actual == line),
             "{line} is not in\n{text}"
         );
     }

@@ -1,4 +1,5 @@
-//! Reads what the pods of an app say: metadata only, and only when it matters.
+//! Reads the metadata of an app's pods on demand. The operator uses the metadata to count the pods
+//! and to find their Configurations.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -18,19 +19,20 @@ use trilby_model::APP_ID;
 use trilby_operator_core::configuration_refs::ConfigurationRefs;
 use trilby_runtime::BoxError;
 
-/// What a pod was seen to name is its app's for so long: sidecars that start together cost one read. A
-/// denial is never made of an old read.
+/// How long a pod list is cached. The cache lets sidecars that start together share one read. A
+/// request is never denied based on a cached list.
 const CACHE_TIME: Duration = Duration::from_mins(1);
 
-/// A read of all pods of a big namespace takes seconds.
+/// Timeout for listing pods. Listing all pods of a large namespace takes several seconds.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Why it is not known what the pods say.
+/// Error for a failed pod list.
 #[derive(Debug, thiserror::Error)]
-#[error("list the pods of namespace {0}")]
+#[error("failed to list pods in namespace {0}")]
 pub(crate) struct PodsError(String, #[source] BoxError);
 
-/// Reads what the pods of an app say when it matters: not what they said when a stream began.
+/// Reads the metadata of an app's pods on demand. Reading it once per update stream would not be
+/// enough, because pods can change while the stream is open.
 #[derive(Clone)]
 pub(crate) struct AppPods {
     client: Client,
@@ -38,13 +40,14 @@ pub(crate) struct AppPods {
     reads: Arc<Mutex<HashMap<Scope, Read>>>,
 }
 
-/// Whose pods are read: those of a namespace, or of one app of it by their label.
+/// The pods to list: a namespace, and optionally the value of the app ID label.
 type Scope = (String, Option<String>);
 
-/// The metadata of pods.
+/// A stream of pod metadata.
 type Pods = BoxStream<'static, Result<PartialObjectMeta<Pod>, kube::Error>>;
 
-/// A read that all who wait for it share. It goes on when the first of them gives up.
+/// A pod list request whose result is shared by all waiting callers. The request continues even if
+/// the first caller is canceled.
 #[derive(Clone)]
 struct Read {
     begun: Instant,
@@ -54,7 +57,7 @@ struct Read {
 // === impl AppPods ===
 
 impl AppPods {
-    /// Reads through a client, in one namespace if it is given.
+    /// Creates a reader, restricted to the `watched` namespace if it is set.
     pub(crate) fn new(client: Client, watched: Option<String>) -> Self {
         Self {
             client,
@@ -63,20 +66,23 @@ impl AppPods {
         }
     }
 
-    /// Whether a pod of the app refers to a Configuration. A "no" comes from pods that were read after
-    /// the question: callers who get one share these reads, and there is one at a time.
+    /// Returns true if a pod of the app references the Configuration.
+    ///
+    /// Before returning false, this method always waits for a pod list request that started after
+    /// this call. Concurrent callers share the list requests, and only one request is in flight at
+    /// a time.
     ///
     /// # Errors
     ///
-    /// If the pods cannot be listed.
+    /// Returns an error if listing the pods fails or times out.
     pub(crate) async fn refer_to(
         &self,
         app: &Workload,
         name: &str,
     ) -> Result<bool, Arc<PodsError>> {
-        let asked = Instant::now();
-        // The label is asked for where the namespace seems to have no pod of the app, and only then: who is
-        // denied must not cause a read for each of its calls.
+        let requested_at = Instant::now();
+        // Query by label only if the namespace list has no pod of the app. A denied caller must not
+        // cause a separate read for each of its calls.
         let scopes = [None, Some(app.app_id.clone())];
         let scopes = scopes.map(|app_id| (app.namespace.clone(), app_id));
         let mut known = scopes.iter().filter_map(|scope| self.known(scope));
@@ -84,7 +90,7 @@ impl AppPods {
             return Ok(true);
         }
         for scope in scopes {
-            let refs = self.read_since(asked, &scope).await?;
+            let refs = self.read_since(requested_at, &scope).await?;
             if refs.pods(&app.app_id) > 0 {
                 return Ok(refs.contains(&app.app_id, name));
             }
@@ -92,11 +98,11 @@ impl AppPods {
         Ok(false)
     }
 
-    /// How many pods the app has, or had not long ago.
+    /// Returns the number of pods of the app. The result may be cached.
     ///
     /// # Errors
     ///
-    /// If the pods cannot be listed.
+    /// Returns an error if listing the pods fails or times out.
     pub(crate) async fn count(&self, app: &Workload) -> Result<usize, Arc<PodsError>> {
         let scope = (app.namespace.clone(), None);
         let refs = match self.known(&scope) {
@@ -106,7 +112,8 @@ impl AppPods {
         Ok(refs.pods(&app.app_id))
     }
 
-    /// What was read not too long ago.
+    /// Returns the cached Configuration references of the pods in `scope`, unless the cache entry
+    /// has expired.
     fn known(&self, scope: &Scope) -> Option<Arc<ConfigurationRefs>> {
         let mut reads = self.reads.lock();
         reads.retain(|_, read| read.refs.peek().is_none() || read.begun.elapsed() < CACHE_TIME);
@@ -114,33 +121,37 @@ impl AppPods {
         read.as_ref().ok().cloned()
     }
 
-    /// What pods say in a read that began at `asked` or later.
+    /// Returns the result of a pod list that started at or after `requested_at`.
     async fn read_since(
         &self,
-        asked: Instant,
+        requested_at: Instant,
         scope: &Scope,
     ) -> Result<Arc<ConfigurationRefs>, Arc<PodsError>> {
         loop {
-            let read = self.current(asked, scope);
+            let read = self.current(requested_at, scope);
             let refs = read.refs.await?;
-            if read.begun >= asked {
+            if read.begun >= requested_at {
                 return Ok(refs);
             }
         }
     }
 
-    /// The read under way, or one that is new enough, or a new one.
-    fn current(&self, asked: Instant, scope: &Scope) -> Read {
+    /// Returns the pod list request that is in flight or recent enough. If there is none, starts a
+    /// new request.
+    fn current(&self, requested_at: Instant, scope: &Scope) -> Read {
         let mut reads = self.reads.lock();
         if let Some(read) = reads.get(scope)
-            && (read.begun >= asked || read.refs.peek().is_none())
+            && (read.begun >= requested_at || read.refs.peek().is_none())
         {
             return read.clone();
         }
         let reading = read(self.pods(scope), scope.0.clone());
         let read = Read {
             begun: Instant::now(),
-            refs: reading.map(|it| it.map_err(Arc::new)).boxed().shared(),
+            refs: reading
+                .map(|result| result.map_err(Arc::new))
+                .boxed()
+                .shared(),
         };
         reads.insert(scope.clone(), read.clone());
         read
@@ -171,7 +182,7 @@ async fn read(pods: Pods, namespace: String) -> Result<Arc<ConfigurationRefs>, P
 async fn refs(mut pods: Pods, namespace: &str) -> Result<ConfigurationRefs, kube::Error> {
     let (mut refs, none) = (ConfigurationRefs::default(), BTreeMap::new());
     while let Some(PartialObjectMeta { metadata, .. }) = pods.try_next().await? {
-        // Servers may pass over selectors, so the namespace is compared again.
+        // Check the namespace again, because a server may ignore the field selector.
         if let Some(name) = &metadata.name
             && metadata.namespace.as_deref() == Some(namespace)
         {

@@ -1,4 +1,4 @@
-//! Has one sidecar of each app take up a changed resource before the others.
+//! Runs canary rollouts: one sidecar of each app loads a changed resource before the others.
 
 use std::borrow::Borrow;
 use std::collections::HashMap;
@@ -21,22 +21,23 @@ use trilby_operator_core::{
 };
 use trilby_runtime::{chain, now};
 
-/// A namespace is forgotten whose sidecars have not asked for so long: running ones do so each minute.
-const FORGET_TIME: Duration = Duration::from_hours(1);
+/// How long the canary state of a namespace is kept without any request from its sidecars. Running
+/// sidecars make a request every minute.
+const IDLE_TIMEOUT: Duration = Duration::from_hours(1);
 
-/// A read of all pods of a big namespace takes seconds.
+/// Timeout for listing pods. Listing all pods of a large namespace takes several seconds.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How far changed resources have come.
+/// Canary rollout state of all namespaces.
 pub(crate) struct Canaries {
     client: Client,
     events: Events,
-    /// By name.
-    namespaces: parking_lot::Mutex<HashMap<String, Known>>,
+    /// Canary state by namespace name.
+    namespaces: parking_lot::Mutex<HashMap<String, Entry>>,
 }
 
-/// A namespace, and when its sidecars asked last.
-type Known = (Instant, Arc<Mutex<Namespace>>);
+/// A pair for one namespace: the time of the last request, and the canary state.
+type Entry = (Instant, Arc<Mutex<Namespace>>);
 
 // === impl Canaries ===
 
@@ -49,7 +50,7 @@ impl Canaries {
         }
     }
 
-    /// Returns the first of the resources that the sidecar at an address may not load yet.
+    /// Returns the first resource that the sidecar at the given address is not allowed to load yet.
     ///
     /// Publishes an Event if one of the resources has made a sidecar of the app fail.
     pub(crate) async fn first_withheld<'r, R: Borrow<Resource>>(
@@ -67,38 +68,40 @@ impl Canaries {
                 continue;
             }
             if namespace.is_outdated(resource, now) {
-                // Boxed, so that the thousands of streams that never come here are small.
+                // Boxed to keep the futures small for the thousands of streams that never take this
+                // branch.
                 Box::pin(self.read(&app.namespace, &mut namespace)).await;
             }
             let failure = namespace.failure(&app.app_id, resource);
             failures.extend(failure.map(|failure| (resource, failure)));
-            if !namespace.may_take(&app.app_id, address, resource) {
+            if !namespace.may_load(&app.app_id, address, resource) {
                 withheld = Some(resource);
                 break;
             }
         }
         drop(namespace);
         for (resource, (reason, note)) in failures {
-            tracing::warn!("{resource:?} is not sent to all sidecars: {note}");
+            tracing::warn!("withholding {resource:?} from some sidecars: {note}");
             let about = resource.object_ref();
             Box::pin(self.events.warn(&about, "Rollout", reason, &note)).await;
         }
         withheld
     }
 
-    /// A namespace. Others are forgotten before the map would grow.
+    /// Returns the canary state of a namespace. Removes idle namespaces before adding a new
+    /// namespace.
     fn namespace(&self, name: &str) -> Arc<Mutex<Namespace>> {
         let mut namespaces = self.namespaces.lock();
         if namespaces.len() == namespaces.capacity() {
-            namespaces.retain(|_, (asked, _)| asked.elapsed() < FORGET_TIME);
+            namespaces.retain(|_, (last_used, _)| last_used.elapsed() < IDLE_TIMEOUT);
         }
         let entry = namespaces.entry(name.to_owned());
-        let (asked, namespace) = entry.or_insert_with(|| (Instant::now(), Arc::default()));
-        *asked = Instant::now();
+        let (last_used, namespace) = entry.or_insert_with(|| (Instant::now(), Arc::default()));
+        *last_used = Instant::now();
         Arc::clone(namespace)
     }
 
-    /// Reads the pods of a namespace. Where that fails, they are taken to be as they were.
+    /// Lists the pods of a namespace and updates its state. On failure, the previous state is kept.
     async fn read(&self, name: &str, namespace: &mut Namespace) {
         let (read, api) = (now(), Api::<Pod>::namespaced(self.client.clone(), name));
         let pods = list(api, ListParams::default().labels(APP_ID));
@@ -108,27 +111,23 @@ impl Canaries {
             Ok(Err(error)) => chain(&error),
             Err(error) => chain(&error),
         };
-        tracing::warn!(
-            error,
-            namespace = name,
-            "cannot list the pods that have a sidecar"
-        );
+        tracing::warn!(error, namespace = name, "failed to list pods with sidecars");
     }
 }
 
 #[cfg(test)]
 mod tests {
     use serde_json::json;
-    use trilby_k8s::testing::answers;
+    use trilby_k8s::testing::scripted_api;
 
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn namespaces_that_are_gone_are_forgotten() {
-        let canaries = Canaries::new(answers(|_, _| (200, json!({}))).client());
+    async fn drops_idle_namespaces() {
+        let canaries = Canaries::new(scripted_api(|_, _| (200, json!({}))).client());
         for number in 0..1000 {
             canaries.namespace(&number.to_string());
-            tokio::time::advance(FORGET_TIME / 10).await;
+            tokio::time::advance(IDLE_TIMEOUT / 10).await;
         }
         assert!(canaries.namespaces.lock().len() < 50);
     }

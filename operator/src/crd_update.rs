@@ -1,4 +1,4 @@
-//! Brings the CRDs up to this release. Only the leader does, once.
+//! Updates the CRDs to this release. Runs once, on the leader only.
 
 use std::time::Duration;
 
@@ -12,29 +12,33 @@ use trilby_runtime::{Backoff, chain};
 
 type Api = kube::Api<CustomResourceDefinition>;
 
-/// The first and the longest wait after a failure.
+/// Minimum and maximum delay before a retry.
 const RETRY_INTERVALS: [Duration; 2] = [Duration::from_secs(5), Duration::from_mins(10)];
 
-/// Applies what is missing or older, and tries again what failed. Conversions are made in the
-/// namespace of the control plane. Most starts find nothing to do, and don't need the memory that
-/// these take.
+/// Applies missing or outdated CRDs, and retries on failure. `namespace` is the control plane
+/// namespace, where the conversion webhook runs.
+///
+/// The CRD definitions are built in memory only if an update is needed. Most starts need no update,
+/// so this saves memory.
 pub(crate) async fn run(client: Client, namespace: String) {
     let api = Api::all(client);
     if are_current(&api).await {
         return;
     }
     match trilby_crds::definitions(&namespace) {
-        Ok(ours) => update(&api, &ours).await,
-        Err(error) => tracing::error!(error = chain(&error), "cannot generate the CRDs"),
+        Ok(desired) => update(&api, &desired).await,
+        Err(error) => tracing::error!(error = chain(&error), "failed to generate CRDs"),
     }
 }
 
-/// Whether all are annotated with this release. What cannot be told is not so.
+/// Returns true if all CRDs are annotated with this release. A CRD that cannot be read counts as
+/// outdated.
 async fn are_current(api: &Api) -> bool {
     for name in trilby_crds::names() {
         let existing = api.get_metadata(&name).await;
         let version = existing.as_ref().ok().map(ResourceExt::annotations);
-        let version = version.and_then(|it| it.get(trilby_crds::VERSION_ANNOTATION));
+        let version =
+            version.and_then(|annotations| annotations.get(trilby_crds::VERSION_ANNOTATION));
         if version.is_none_or(|version| version != trilby_crds::VERSION) {
             return false;
         }
@@ -42,40 +46,42 @@ async fn are_current(api: &Api) -> bool {
     true
 }
 
-/// Goes through all again if one failed: what is done is kept.
-async fn update(api: &Api, ours: &[CustomResourceDefinition]) {
+/// Applies all CRDs, and starts over if applying a CRD fails. CRDs that were already updated are
+/// left unchanged.
+async fn update(api: &Api, desired: &[CustomResourceDefinition]) {
     let mut backoff = Backoff::new(RETRY_INTERVALS[0], RETRY_INTERVALS[1]);
     let mut is_logged = false;
-    while let Err(error) = apply_all(api, ours).await {
-        // Once: without the right to it, they stay as they are.
+    while let Err(error) = apply_all(api, desired).await {
+        // Log only once: without RBAC permission, every retry fails and the CRDs stay as they are.
         if !std::mem::replace(&mut is_logged, true) {
             let error = chain(&error);
-            tracing::warn!(error, "cannot update a CustomResourceDefinition; retrying");
+            tracing::warn!(error, "failed to update CustomResourceDefinition; retrying");
         }
         backoff.wait().await;
     }
 }
 
-async fn apply_all(api: &Api, ours: &[CustomResourceDefinition]) -> Result<(), kube::Error> {
+async fn apply_all(api: &Api, desired: &[CustomResourceDefinition]) -> Result<(), kube::Error> {
     let mut result = Ok(());
-    for crd in ours {
+    for crd in desired {
         result = result.and(apply(api, crd).await);
     }
     result
 }
 
-async fn apply(api: &Api, ours: &CustomResourceDefinition) -> Result<(), kube::Error> {
-    let name = ours.name_any();
-    let existing = api.get_opt(&name).await?.map(|it| json!(it));
-    match plan(existing.as_ref(), &json!(ours)) {
+async fn apply(api: &Api, desired: &CustomResourceDefinition) -> Result<(), kube::Error> {
+    let name = desired.name_any();
+    let existing = api.get_opt(&name).await?.map(|crd| json!(crd));
+    match plan(existing.as_ref(), &json!(desired)) {
         CrdPlan::Keep => {}
         CrdPlan::KeepUnknownField(field) => tracing::warn!(
             field,
-            "CustomResourceDefinition {name} has a field that this release does not know; keeping it"
+            "not updating CustomResourceDefinition {name}: it has a field that this release does \
+             not know"
         ),
         CrdPlan::Apply => {
             let params = PatchParams::apply(FIELD_MANAGER).force();
-            api.patch(&name, &params, &Patch::Apply(ours)).await?;
+            api.patch(&name, &params, &Patch::Apply(desired)).await?;
             tracing::info!("updated CustomResourceDefinition {name} to this release");
         }
     }
@@ -92,18 +98,18 @@ mod tests {
 
     const CRDS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
 
-    /// Names of the definitions that were applied, or would have been.
+    /// Runs the update and returns the CRD name of each patch request, successful or not.
     async fn applied(server: &ApiServer) -> Vec<String> {
         run(server.client(), "elsewhere".to_owned()).await;
         let requests = server.take_requests().into_iter();
-        let patches = requests.filter(|it| it.method == "PATCH");
+        let patches = requests.filter(|request| request.method == "PATCH");
         patches
-            .map(|it| it.path.replace(&format!("{CRDS}/"), ""))
+            .map(|request| request.path.replace(&format!("{CRDS}/"), ""))
             .collect()
     }
 
     #[tokio::test]
-    async fn what_is_missing_is_applied_with_conversions_at_home() {
+    async fn applies_missing_crds_with_webhook_in_own_namespace() {
         let server = ApiServer::new();
         assert_eq!(applied(&server).await, trilby_crds::names());
         let crd = server
@@ -114,7 +120,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_of_this_release_is_kept() {
+    async fn skips_crds_of_this_release() {
         let server = ApiServer::new();
         server.put(
             CRDS,
@@ -124,12 +130,12 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn what_was_refused_is_tried_again() {
+    async fn retries_rejected_update() {
         let (server, patches) = (ApiServer::new(), AtomicUsize::new(0));
         server.react(move |request| {
             let is_refused =
                 request.method == "PATCH" && patches.fetch_add(1, Ordering::Relaxed) < 3;
-            is_refused.then_some(Reaction::Answer(403, json!({"code": 403})))
+            is_refused.then_some(Reaction::Respond(403, json!({"code": 403})))
         });
         assert_eq!(applied(&server).await.len(), trilby_crds::names().len() + 3);
     }

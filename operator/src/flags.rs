@@ -1,4 +1,4 @@
-//! What the operator is told on its command line.
+//! Command-line flags of the operator.
 
 use std::num::ParseIntError;
 use std::path::PathBuf;
@@ -8,72 +8,74 @@ use trilby_config::GoDuration;
 use trilby_model::shared::Mode;
 use trilby_operator_core::watchdog::Schedule;
 
-/// The operator of Dapr's control plane
+/// Run the Dapr operator
 #[derive(Parser, Clone, Debug)]
 #[command(name = "operator")]
-// The flags of the process would make another group of this name.
+// The flattened `trilby_runtime::Flags` would otherwise create a second group with this name.
 #[group(skip)]
 #[expect(clippy::struct_excessive_bools, reason = "one field for each flag")]
 pub struct Flags {
-    /// Name of the Configuration with the settings of the control plane
+    /// Name of the Configuration resource that holds the control plane settings
     #[arg(long, default_value = "daprsystem")]
     pub config: String,
-    /// How often to evict pods without a sidecar: a duration, once, or 0 for never
+    /// Interval for evicting pods that are missing their sidecar: a duration such as 1m, "once", or
+    /// 0 to disable eviction
     #[arg(long, default_value = "0")]
     pub watch_interval: Schedule,
-    /// Most pods without a sidecar to evict in a minute; 0 or less for no limit
+    /// Maximum number of pods without a sidecar to evict per minute; 0 or less means no limit
     #[arg(long, default_value_t = 20, allow_negative_numbers = true)]
     pub max_pod_restarts_per_minute: i64,
     /// Run the controllers without leader election
     #[arg(long)]
     pub disable_leader_election: bool,
-    /// Create no Services for workloads
+    /// Do not create Services for Dapr-enabled workloads
     #[arg(long)]
     pub disable_service_reconciler: bool,
     /// Do not update CRDs that are older than this release
     #[arg(long)]
     pub disable_crd_updates: bool,
-    /// Do not validate resources when they are written
+    /// Do not validate Dapr resources in the admission webhook
     #[arg(long)]
     pub disable_resource_validation: bool,
-    /// Write no conditions, and no Events about resources, pod templates and pods without a sidecar
+    /// Do not write status conditions, and do not publish Events about resources, pod templates or
+    /// missing sidecars
     #[arg(long)]
     pub disable_resource_status: bool,
-    /// trilby.dev/mode of workloads that have none, and whose namespace has none; give it only
-    /// where shared instances are on
+    /// Default mode if neither a workload nor its namespace has the trilby.dev/mode annotation. Set
+    /// this flag only if shared instances are enabled
     #[arg(long)]
     pub default_mode: Option<Mode>,
-    /// Watch this namespace only
+    /// Namespace to watch; all namespaces if empty
     #[arg(long, default_value = "")]
     pub watch_namespace: String,
-    /// Create Services for Argo Rollouts too
+    /// Also create Services for Argo Rollouts
     #[arg(long)]
     pub enable_argo_rollout_service_reconciler: bool,
-    /// Label pods that have a sidecar, so that they are not checked again
+    /// Label pods that have a sidecar, so that the watchdog does not check them again
     #[arg(long)]
     pub watchdog_can_patch_pod_labels: bool,
-    /// File with the trust anchors
+    /// Path of the PEM file with the trust anchors (root CA certificates)
     #[arg(long, default_value = "/var/run/secrets/dapr.io/tls/ca.crt")]
     pub trust_anchors_file: PathBuf,
-    /// Port of the API for sidecars
+    /// Port of the gRPC API for sidecars
     #[arg(long, default_value_t = 6500)]
     pub port: u16,
-    /// Address of the API for sidecars; all when empty
+    /// Listen address of the gRPC API for sidecars; all interfaces if empty
     #[arg(long, default_value = "")]
     pub listen_address: String,
-    /// Port of the conversion webhook; 9443 when zero or less
+    /// Port of the conversion and validation webhooks; 0 or less means 9443
     #[arg(long, default_value = "19443", value_parser = webhook_port)]
     pub webhook_server_port: u16,
-    /// Address of the conversion webhook; all when empty
+    /// Listen address of the conversion and validation webhooks; all interfaces if empty
     #[arg(long, default_value = "")]
     pub webhook_server_listen_address: String,
-    /// Accepted for compatibility: watches are never replayed
+    /// Ignored; accepted for compatibility with Dapr. The operator never resyncs its watches
     #[arg(long, default_value = "0s")]
     pub cache_sync_period: GoDuration,
-    /// Path of a kubeconfig
+    /// Path of the kubeconfig file
     #[arg(long)]
     pub kubeconfig: Option<PathBuf>,
-    /// Logs, health and metrics
+    /// Logging, health and metrics flags
     #[command(flatten)]
     pub process: trilby_runtime::Flags,
 }
@@ -81,13 +83,13 @@ pub struct Flags {
 // === impl Flags ===
 
 impl Flags {
-    /// The one namespace to watch; all if there is none.
+    /// Returns the namespace to watch, or `None` to watch all namespaces.
     pub(crate) fn watched(&self) -> Option<&str> {
-        Some(&*self.watch_namespace).filter(|it| !it.is_empty())
+        Some(&*self.watch_namespace).filter(|namespace| !namespace.is_empty())
     }
 }
 
-/// What the original's webhook server falls back to.
+/// Parses the webhook port. As in Dapr's operator, zero or less falls back to 9443.
 fn webhook_port(text: &str) -> Result<u16, ParseIntError> {
     match text.parse::<i32>() {
         Ok(..=0) => Ok(9443),
@@ -108,7 +110,8 @@ mod tests {
         trilby_config::args::parse_from(["operator"].into_iter().chain(args).map(OsString::from))
     }
 
-    /// Flags as Dapr's own tests, and its chart, write them.
+    /// Checks that the command lines used by Dapr's integration tests and by Dapr's Helm chart are
+    /// accepted.
     #[rstest]
     #[case(
         "-log-level=debug -port=1 -listen-address=127.0.0.1 -healthz-port=2 \
@@ -124,7 +127,7 @@ mod tests {
          --metrics-port 9090 --watchdog-can-patch-pod-labels",
         [6500, 19443]
     )]
-    fn flags_are_those_of_the_original(#[case] args: &str, #[case] ports: [u16; 2]) {
+    fn accepts_flags_of_dapr_operator(#[case] args: &str, #[case] ports: [u16; 2]) {
         let flags = parse(args).unwrap();
         assert_eq!([flags.port, flags.webhook_server_port], ports);
         let is_set = |flag| args.contains(flag);
@@ -137,7 +140,7 @@ mod tests {
     #[case("-webhook-server-port=0", 9443)]
     #[case("-webhook-server-port=-1", 9443)]
     #[case("-webhook-server-port=65535", 65535)]
-    fn the_webhook_has_a_port_to_fall_back_to(#[case] arg: &str, #[case] port: u16) {
+    fn webhook_port_falls_back_to_default(#[case] arg: &str, #[case] port: u16) {
         assert_eq!(parse(arg).unwrap().webhook_server_port, port);
     }
 
@@ -145,7 +148,7 @@ mod tests {
     #[case("-config-path=x")]
     #[case("-webhook-server-port=65536")]
     #[case("-port=many")]
-    fn what_is_unknown_is_refused(#[case] arg: &str) {
+    fn rejects_unknown_flags_and_invalid_values(#[case] arg: &str) {
         assert_eq!(parse(arg).unwrap_err().exit_code(), 2);
     }
 }

@@ -1,12 +1,15 @@
-//! The operator: what sidecars read from Kubernetes, and the Services in front of them.
+//! The Dapr operator. It serves Dapr resources from Kubernetes to sidecars and manages the Services
+//! in front of the sidecars.
+//!
+//! This crate performs the I/O. The decision logic is in `trilby-operator-core`.
 //!
 //! ```text
 //! API server -> watch (of each kind) -> Store -> api (gRPC over mTLS) -> sidecars
 //!            -> services (leader only): workloads and Services -> apply, delete
 //!            -> status (leader only): conditions and Events about resources and pod templates
-//!            -> watchdog (leader only): pods that should have a sidecar and have none -> Events, evict
-//!            -> crd_update (leader only): CRDs, as of this release
-//!            <- webhook: conversion of Subscriptions, validation, and the trust anchors for them
+//!            -> watchdog (leader only): pods that are missing their sidecar -> Events, evict
+//!            -> crd_update (leader only): updates the CRDs to this release
+//!            <- webhook: Subscription conversion, validation, and their CA bundles
 //! ```
 
 pub mod api;

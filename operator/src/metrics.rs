@@ -1,4 +1,4 @@
-//! What the operator counts. The names are those of Dapr's operator.
+//! Prometheus metrics of the operator. The names match those of Dapr's operator.
 
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
@@ -6,13 +6,13 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
 use trilby_runtime::LabelValues;
 
-/// Label of all counters. Its values are those of Services in the cluster, not of requests.
+/// Label set of all counters. The values come from Services in the cluster, never from requests.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct App {
     app_id: String,
 }
 
-/// What was done to Services.
+/// Counters for the operations on Services.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Metrics {
     pub(crate) created: Services,
@@ -20,7 +20,7 @@ pub(crate) struct Metrics {
     pub(crate) deleted: Services,
 }
 
-/// Services by their app.
+/// A counter of Services, labeled by app ID.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Services {
     counter: Family<App, Counter>,
@@ -30,7 +30,7 @@ pub(crate) struct Services {
 // === impl Metrics ===
 
 impl Metrics {
-    /// Counters under their names in the registry.
+    /// Creates the counters and registers them.
     pub(crate) fn register(registry: &mut Registry) -> Self {
         let mut register = |name: &str, help: &str| {
             let services = Services::default();
@@ -38,9 +38,18 @@ impl Metrics {
             services
         };
         Self {
-            created: register("dapr_operator_service_created", "Services created"),
-            updated: register("dapr_operator_service_updated", "Services updated"),
-            deleted: register("dapr_operator_service_deleted", "Services deleted"),
+            created: register(
+                "dapr_operator_service_created",
+                "Number of Services created",
+            ),
+            updated: register(
+                "dapr_operator_service_updated",
+                "Number of Services updated",
+            ),
+            deleted: register(
+                "dapr_operator_service_deleted",
+                "Number of Services deleted",
+            ),
         }
     }
 }
@@ -61,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_those_of_the_original() {
+    fn metric_names_match_dapr_operator() {
         let mut registry = Registry::default();
         let metrics = Metrics::register(&mut registry);
         metrics.created.count("a");

@@ -1,4 +1,4 @@
-//! Objects of the API server, of any kind.
+//! Helpers for Kubernetes objects of any kind.
 
 use k8s_openapi::api::core::v1::ObjectReference;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
@@ -6,7 +6,7 @@ use kube::{Api, Client};
 use trilby_crds::ResourceType;
 use trilby_k8s::Object;
 
-/// The objects of a kind, in all namespaces or in one.
+/// Returns an API client for a resource type, in one namespace or in all namespaces.
 pub(crate) fn api<T>(
     client: Client,
     resource: ResourceType,
@@ -19,7 +19,7 @@ pub(crate) fn api<T>(
     }
 }
 
-/// An owner as what an Event is about.
+/// Converts an owner reference to an object reference for use in an Event.
 pub(crate) fn reference(owner: OwnerReference, namespace: &str) -> ObjectReference {
     ObjectReference {
         api_version: Some(owner.api_version),

@@ -1,4 +1,4 @@
-//! The other replicas of the operator: sidecars are spread over all of them.
+//! Discovers the other operator replicas. Sidecar connections are spread over all replicas.
 
 use std::env;
 use std::sync::Arc;
@@ -11,15 +11,16 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 use trilby_operator_core::rolling_restart::TimeSlot;
 
-/// What the chart labels the pods of the operator with.
+/// Label selector for the operator pods, as labeled by the Helm chart.
 const LABEL: &str = "app=dapr-operator";
 
-/// How long the time slot of this replica is taken for known.
+/// How long this replica caches its time slot for restarting sidecars.
 const CACHE_TIME: Duration = Duration::from_mins(1);
 
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Tells when this replica may have sidecars restart their runtime, so that no two do at once.
+/// Decides when this operator replica may trigger sidecar restarts. No two operator replicas may
+/// trigger restarts at the same time.
 #[derive(Clone)]
 pub(crate) struct OperatorReplicas {
     pods: Api<Pod>,
@@ -30,7 +31,8 @@ pub(crate) struct OperatorReplicas {
 // === impl OperatorReplicas ===
 
 impl OperatorReplicas {
-    /// Those in the namespace of the control plane. This one is the pod that is named like the host.
+    /// Creates a tracker that looks for operator pods in the control plane namespace. This replica
+    /// is the pod whose name equals `HOSTNAME`.
     pub(crate) fn new(client: Client, namespace: &str) -> Self {
         Self {
             pods: Api::namespaced(client, namespace),
@@ -39,7 +41,8 @@ impl OperatorReplicas {
         }
     }
 
-    /// Whether this one may now. Where the others can't be listed, there are none.
+    /// Returns true if this replica may notify sidecars now. If the operator pods cannot be listed,
+    /// this replica assumes that it is the only one.
     pub(crate) async fn may_notify(&self) -> bool {
         let since_epoch = trilby_runtime::now().as_duration().unsigned_abs();
         self.slot().await.may_notify(since_epoch)
@@ -73,14 +76,14 @@ impl OperatorReplicas {
 #[cfg(test)]
 mod tests {
     use serde_json::json;
-    use trilby_k8s::testing::answers;
+    use trilby_k8s::testing::scripted_api;
 
     use super::*;
 
     #[tokio::test]
-    async fn the_slot_is_that_of_the_own_pod_by_name() {
+    async fn slot_is_position_of_own_pod_sorted_by_name() {
         let items = ["c", "a", "b"].map(|name| json!({"metadata": {"name": name}}));
-        let script = answers(move |_, path| {
+        let script = scripted_api(move |_, path| {
             assert_eq!(path, "/api/v1/namespaces/dapr-system/pods");
             (200, json!({"items": items}))
         });
@@ -92,8 +95,8 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn one_that_can_not_see_others_asks_seldom() {
-        let script = answers(|_, _| (403, json!({"code": 403})));
+    async fn caches_slot_when_pods_cannot_be_listed() {
+        let script = scripted_api(|_, _| (403, json!({"code": 403})));
         let replicas = OperatorReplicas::new(script.client(), "dapr-system");
         assert!(replicas.may_notify().await && replicas.may_notify().await);
         assert_eq!(script.calls().len(), 1);

@@ -1,4 +1,5 @@
-//! Reads Kubernetes Secrets when a resource refers to them, and keeps them no longer than needed.
+//! Reads Kubernetes Secrets on demand when a resource references them. The Secrets are cached only
+//! briefly.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -13,33 +14,35 @@ use trilby_config::name::is_subdomain;
 use trilby_k8s::is_forbidden;
 use trilby_operator_core::{secrets::Secret, status::Presence};
 
-/// Many sidecars that start together share one read; a changed secret is seen soon after.
+/// How long a Secret is cached. Sidecars that start together share one read, and changes are still
+/// seen quickly.
 const CACHE_TIME: Duration = Duration::from_secs(2);
 
-/// Between two calls of a controller, so that many objects are no flood of them.
+/// Pause between a controller's API calls. The pause keeps a controller with many objects from
+/// flooding the API server.
 pub(crate) const CALL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// A read that failed for a reason other than the absence of the secret.
+/// Error for a failed Secret read. A Secret that does not exist is not an error.
 #[derive(Debug, thiserror::Error)]
-#[error("read Secret {0}")]
+#[error("failed to read Secret {0}")]
 pub(crate) struct SecretError(String, #[source] kube::Error);
 
-/// Reads Secrets from the API server, at most once for each in a short time.
+/// Reads Secrets from the API server, with a short-lived cache.
 #[derive(Clone)]
 pub(crate) struct Secrets {
     client: Client,
-    /// By namespace and name.
+    /// Recent reads by namespace and Secret name.
     recent: Arc<Mutex<HashMap<(String, String), Read>>>,
 }
 
-/// When a read began, and what is shared of it.
+/// The start time of a read and its shared result.
 type Read = (Instant, SharedSecret);
 type SharedSecret = Arc<OnceCell<Option<Secret>>>;
 
 // === impl Secrets ===
 
 impl Secrets {
-    /// Reads through a client.
+    /// Creates a reader with an empty cache.
     pub(crate) fn new(client: Client) -> Self {
         Self {
             client,
@@ -47,11 +50,11 @@ impl Secrets {
         }
     }
 
-    /// One secret; none if there is no such secret.
+    /// Returns a Secret, or `None` if it does not exist.
     ///
     /// # Errors
     ///
-    /// If it cannot be told whether there is one.
+    /// Returns an error if the request fails for any reason other than `NotFound`.
     pub(crate) async fn read(
         &self,
         namespace: &str,
@@ -63,11 +66,11 @@ impl Secrets {
             .map_err(|source| SecretError(format!("{namespace}/{name}"), source))
     }
 
-    /// Whether each secret is there, and which keys it has. Takes its time.
+    /// Looks up whether each Secret exists and which keys it has. Pauses after each read.
     ///
     /// # Errors
     ///
-    /// If it cannot be told of one.
+    /// Returns an error if a request fails for any reason other than `NotFound` or `Forbidden`.
     pub(crate) async fn presence<'a>(
         &self,
         namespace: &str,
@@ -95,8 +98,8 @@ impl Secrets {
         Arc::clone(secret)
     }
 
-    /// What can't be the name of a secret is not asked for: users write it, and it would lead to
-    /// other objects.
+    /// Fetches a Secret from the API server. An invalid name is treated as not found. Without this
+    /// check, users could choose a Secret name that reaches other API paths.
     async fn fetch(&self, namespace: &str, name: &str) -> Result<Option<Secret>, kube::Error> {
         if !is_subdomain(name) {
             return Ok(None);
@@ -114,24 +117,24 @@ impl Secrets {
 mod tests {
     use rstest::rstest;
     use serde_json::json;
-    use trilby_k8s::testing::answers;
+    use trilby_k8s::testing::scripted_api;
 
     use super::*;
 
     #[rstest]
     #[case::found(200, "redis", Ok(true), 1)]
     #[case::missing(404, "redis", Ok(false), 1)]
-    #[case::forbidden(403, "redis", Err("read Secret shop/redis"), 1)]
-    #[case::failed(500, "redis", Err("read Secret shop/redis"), 1)]
+    #[case::forbidden(403, "redis", Err("failed to read Secret shop/redis"), 1)]
+    #[case::failed(500, "redis", Err("failed to read Secret shop/redis"), 1)]
     #[case::path(200, "../../bank/secrets/x", Ok(false), 0)]
     #[tokio::test]
-    async fn only_doubt_is_an_error(
+    async fn only_failed_reads_are_errors(
         #[case] code: u16,
         #[case] name: &str,
         #[case] expected: Result<bool, &str>,
         #[case] calls: usize,
     ) {
-        let script = answers(move |_, path| {
+        let script = scripted_api(move |_, path| {
             assert_eq!(path, "/api/v1/namespaces/shop/secrets/redis");
             let reason = if code == 404 { "NotFound" } else { "" };
             let data = json!({"key": "c3VwZXI="});
@@ -142,15 +145,15 @@ mod tests {
         let secret = Secret::new([("key".to_owned(), b"super".to_vec())].into());
         let expected = expected.map(|is_found| is_found.then_some(secret));
         assert_eq!(
-            read.map_err(|it| it.to_string()),
+            read.map_err(|error| error.to_string()),
             expected.map_err(str::to_owned)
         );
         assert_eq!(script.calls().len(), calls);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn reads_close_together_are_one() {
-        let script = answers(|_, _| (200, json!({"metadata": {}})));
+    async fn reads_within_cache_time_share_one_request() {
+        let script = scripted_api(|_, _| (200, json!({"metadata": {}})));
         let secrets = Secrets::new(script.client());
         for calls in [1, 1, 2] {
             secrets.read("shop", "redis").await.unwrap();

@@ -1,4 +1,4 @@
-//! Puts the parts together.
+//! Starts the operator's servers and controllers.
 
 use std::env;
 use std::sync::Arc;
@@ -19,10 +19,10 @@ use crate::system::{self, System};
 use crate::watch::follow;
 use crate::{Flags, api, crd_update, services, status, watchdog, webhook};
 
-/// The Lease that the leader holds; its name is that of Dapr's operator.
+/// Name of the leader election Lease. Dapr's operator uses the same name.
 const LEASE: &str = "operator.dapr.io";
 
-/// What all parts of the operator need.
+/// State shared by all parts of the operator.
 struct Operator {
     process: Process,
     flags: Flags,
@@ -30,34 +30,37 @@ struct Operator {
     namespace: String,
 }
 
-/// Starts all parts of the operator and returns once they run.
+/// Starts all parts of the operator and returns once they are running.
 ///
 /// # Errors
 ///
-/// If a flag, the environment or the settings of the control plane make no sense.
+/// Returns an error if the process runs as root, `NAMESPACE` is not set, the Kubernetes client
+/// cannot be created, or a flag or the control plane Configuration is invalid.
 pub async fn start(process: Process, flags: Flags) -> Result<()> {
     trilby_runtime::refuse_root()?;
-    let namespace = env::var("NAMESPACE").ok().filter(|it| !it.is_empty());
-    let namespace = namespace.context(
-        "the environment variable NAMESPACE must name the namespace of the control plane",
-    )?;
+    let namespace = env::var("NAMESPACE")
+        .ok()
+        .filter(|namespace| !namespace.is_empty());
+    let namespace = namespace
+        .context("environment variable NAMESPACE must be set to the control plane namespace")?;
     let client = trilby_k8s::client(flags.kubeconfig.as_deref()).await;
-    let client = client.context("connect to the API server")?;
+    let client = client.context("failed to connect to the API server")?;
     start_with(namespace, client, process, flags).await
 }
 
-/// The same in a namespace that is known, and with a client that is there.
+/// Starts the operator like [`start`], but with the given namespace and Kubernetes client.
 ///
 /// # Errors
 ///
-/// As [`start`].
+/// Returns an error if a flag or the control plane Configuration is invalid.
 pub async fn start_with(
     namespace: String,
     client: Client,
     process: Process,
     flags: Flags,
 ) -> Result<()> {
-    // All conditions exist from the beginning, so that none is overlooked before it is met.
+    // Register all health targets first, so that the process cannot report ready before one of them
+    // exists.
     for name in TARGETS {
         process.health().target(name);
     }
@@ -111,7 +114,7 @@ impl Operator {
             namespace: self.namespace.clone(),
             trust_domain: system.trust_domain,
             sentry_address: system.sentry_address,
-            // Some API servers refuse other keys where a webhook presents them.
+            // Some API servers reject other key types in webhook certificates.
             key: KeyKind::Rsa2048,
             kubernetes: true,
             token_file: None,
@@ -126,8 +129,11 @@ impl Operator {
         Ok(identity)
     }
 
-    /// Subscriptions are left out of readiness: listing those of the older version needs the
-    /// conversion webhook, which is reached only when this process is ready.
+    /// Starts a watch for each resource kind and returns the stores.
+    ///
+    /// The operator becomes ready without waiting for the list of Subscriptions. Listing
+    /// Subscriptions of the older API version needs the conversion webhook. That webhook is
+    /// reachable only after this process is ready.
     fn follow_kinds(&self) -> Stores {
         let stores = Stores::default();
         for store in stores.all() {

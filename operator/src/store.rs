@@ -1,4 +1,5 @@
-//! What is known of one kind, and the streams of its changes.
+//! In-memory stores of Dapr resources, one per kind. Callers can subscribe to the changes in a
+//! store.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
@@ -10,26 +11,29 @@ use tokio::sync::{Notify, watch};
 use trilby_model::Kind;
 use trilby_operator_core::{
     change::Change, change_queue::ChangeQueue, index::Index, resource::Resource,
-    rolling_restart::LONGEST_ROLLOUT,
+    rolling_restart::MAX_ROLLING_RESTART,
 };
 use trilby_runtime::now;
 
-/// How many deletions are remembered, and of up to how many bytes each.
+/// Maximum number of deleted resources that are kept, so that missed deletions can be replayed to
+/// sidecars.
 const MAX_DELETED: usize = 100;
+/// Maximum size of a deleted resource that is kept for replay to sidecars, in bytes.
 const MAX_DELETED_BYTES: usize = 64 * 1024;
 
-/// Whether there is something to read.
+/// Whether a store has been filled from the API server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Availability {
-    /// The API server has not answered yet.
+    /// The API server has not responded yet.
     Unknown,
-    /// The API server does not know the kind.
+    /// The API server does not serve the kind, because its CRD is not installed.
     Missing,
-    /// Everything was listed.
+    /// The initial list is complete.
     Listed,
 }
 
-/// What is known of one kind, and the streams of its changes.
+/// An in-memory store of all resources of one kind. Callers can subscribe to changes of these
+/// resources.
 #[derive(Debug)]
 pub struct Store {
     kind: Kind,
@@ -40,36 +44,36 @@ pub struct Store {
 #[derive(Debug, Default)]
 struct State {
     index: Index,
-    /// By namespace.
+    /// The namespace and queue of each subscription.
     streams: Vec<(Box<str>, Weak<Queue>)>,
-    /// Oldest first.
+    /// Recently deleted resources with their deletion times, oldest first.
     deleted: VecDeque<(Timestamp, Arc<Resource>)>,
     observers: Vec<UnboundedSender<ResourceName>>,
 }
 
-/// A store for each kind.
+/// The set of stores, one for each resource kind.
 #[derive(Clone, Debug)]
 pub struct Stores([Arc<Store>; Kind::ALL.len()]);
 
-/// Which resource.
+/// The kind, namespace and name that identify a resource.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ResourceName {
-    /// Its kind.
+    /// Kind of the resource.
     pub kind: Kind,
-    /// Its namespace.
+    /// Namespace of the resource.
     pub namespace: Box<str>,
-    /// Its name.
+    /// Name of the resource.
     pub name: Box<str>,
 }
 
-/// The changes that wait for one stream.
+/// The pending changes of one update stream.
 #[derive(Debug, Default)]
 struct Queue {
     changes: Mutex<ChangeQueue>,
     filled: Notify,
 }
 
-/// The changes of a namespace, for one stream.
+/// A subscription to the changes in one namespace, used by one update stream.
 #[derive(Debug)]
 pub struct Subscription {
     queue: Arc<Queue>,
@@ -84,12 +88,12 @@ impl Default for Stores {
 }
 
 impl Stores {
-    /// Those of all kinds.
+    /// Returns the stores of all kinds.
     pub fn all(&self) -> &[Arc<Store>] {
         &self.0
     }
 
-    /// That of a kind.
+    /// Returns the store of a kind.
     pub fn of(&self, kind: Kind) -> &Arc<Store> {
         &self.0[kind as usize]
     }
@@ -98,7 +102,7 @@ impl Stores {
 // === impl Store ===
 
 impl Store {
-    /// Nothing is known of the kind yet.
+    /// Creates an empty store for a kind.
     pub fn new(kind: Kind) -> Arc<Self> {
         Arc::new(Self {
             kind,
@@ -107,12 +111,12 @@ impl Store {
         })
     }
 
-    /// The kind it is for.
+    /// Returns the kind of resource that this store holds.
     pub fn kind(&self) -> Kind {
         self.kind
     }
 
-    /// Replaces everything.
+    /// Replaces all resources with the result of a list.
     pub fn reset(&self, resources: Vec<Resource>) {
         let mut state = self.state.lock();
         let resources = resources.into_iter();
@@ -123,7 +127,10 @@ impl Store {
                 state.notify(resource);
             }
         }
-        state.index.all().for_each(|it| state.notify(it));
+        state
+            .index
+            .all()
+            .for_each(|resource| state.notify(resource));
         self.availability.send_replace(Availability::Listed);
     }
 
@@ -146,54 +153,67 @@ impl Store {
         }
     }
 
-    /// Sends the name of everything that is there, and from now on of each resource that an event of the
-    /// watch is about, even if sidecars don't hear of it.
+    /// Registers an observer. The observer first receives the names of all current resources. It
+    /// then receives the resource name of each watch event, even if the event is not sent to
+    /// sidecars.
     pub fn notify(&self, observer: UnboundedSender<ResourceName>) {
         let mut state = self.state.lock();
         state.observers.push(observer);
-        state.index.all().for_each(|it| state.notify(it));
+        state
+            .index
+            .all()
+            .for_each(|resource| state.notify(resource));
     }
 
-    /// Sends the name of a resource to observers once more.
+    /// Sends the name of a resource to all observers again.
     pub fn notify_of(&self, resource: &Resource) {
         self.state.lock().notify(resource);
     }
 
-    /// Remembers that the API server does not know the kind.
+    /// Records that the API server does not serve this kind.
     pub fn set_missing(&self) {
         self.availability.send_replace(Availability::Missing);
     }
 
-    /// Waits for the first answer of the API server.
+    /// Waits for the first response from the API server and returns the resulting availability.
     pub async fn available(&self) -> Availability {
         let mut changes = self.availability.subscribe();
-        let known = changes.wait_for(|it| *it != Availability::Unknown).await;
+        let known = changes
+            .wait_for(|state| *state != Availability::Unknown)
+            .await;
         // The sender lives in self, so the wait cannot fail.
         known.map_or(Availability::Unknown, |availability| *availability)
     }
 
-    /// The resources of a namespace, by name.
+    /// Returns the resources of a namespace, sorted by name.
     pub fn list(&self, namespace: &str) -> Vec<Arc<Resource>> {
         self.state.lock().index.list(namespace).cloned().collect()
     }
 
-    /// The names of all resources.
+    /// Returns the names of all resources.
     pub fn names(&self) -> Vec<ResourceName> {
         let state = self.state.lock();
-        state.index.all().map(|it| ResourceName::of(it)).collect()
+        state
+            .index
+            .all()
+            .map(|resource| ResourceName::of(resource))
+            .collect()
     }
 
-    /// One resource.
+    /// Returns the resource with the given namespace and name.
     pub fn get(&self, namespace: &str, name: &str) -> Option<Arc<Resource>> {
         self.state.lock().index.get(namespace, name).cloned()
     }
 
-    /// All further changes in a namespace, and those that a sidecar may have missed since a time.
+    /// Subscribes to all future changes in a namespace. If `since` is set, also replays the changes
+    /// that a sidecar may have missed since that time.
     pub fn subscribe(&self, namespace: &str, since: Option<Timestamp>) -> Subscription {
         let mut state = self.state.lock();
         let queue = Arc::<Queue>::default();
         if let Some(since) = since {
-            state.missed(namespace, since).for_each(|it| queue.push(it));
+            state
+                .missed(namespace, since)
+                .for_each(|change| queue.push(change));
         }
         state.streams.retain(|(_, queue)| queue.strong_count() > 0);
         let stream = (namespace.into(), Arc::downgrade(&queue));
@@ -212,27 +232,30 @@ impl State {
 
     fn notify(&self, resource: &Resource) {
         for observer in &self.observers {
-            // One that is gone needs no names.
+            // Sending fails only if the observer was dropped, which is harmless.
             let _ = observer.send(ResourceName::of(resource));
         }
     }
 
-    /// What was deleted and written in a namespace since then. A sidecar ignores what it knows.
+    /// Returns the deletions and writes in a namespace since the given time. A sidecar ignores
+    /// changes that it already has.
     fn missed(&self, namespace: &str, since: Timestamp) -> impl Iterator<Item = Change> {
-        let is_gone = move |it: &Resource| {
-            it.namespace() == namespace && self.index.get(namespace, it.name()).is_none()
+        let is_gone = move |resource: &Resource| {
+            resource.namespace() == namespace
+                && self.index.get(namespace, resource.name()).is_none()
         };
         let deleted = self.deleted.iter();
         let deleted = deleted.filter(move |(at, old)| *at >= since && is_gone(old));
         let written = self.index.list(namespace);
-        let written = written.filter(move |it| it.written() >= Some(since) && it.is_recognised());
+        let written = written
+            .filter(move |resource| resource.written() >= Some(since) && resource.is_recognized());
         let deleted = deleted.map(|(_, old)| Change::missed_deletion(Arc::clone(old)));
         deleted.chain(written.cloned().map(Change::missed))
     }
 
     fn remember_deleted(&mut self, resource: &Arc<Resource>) {
-        let is_over = |(at, _): &(Timestamp, _)| *at < now() - LONGEST_ROLLOUT;
-        while self.deleted.len() >= MAX_DELETED || self.deleted.front().is_some_and(is_over) {
+        let is_expired = |(at, _): &(Timestamp, _)| *at < now() - MAX_ROLLING_RESTART;
+        while self.deleted.len() >= MAX_DELETED || self.deleted.front().is_some_and(is_expired) {
             self.deleted.pop_front();
         }
         if resource.json().len() <= MAX_DELETED_BYTES {
@@ -244,7 +267,7 @@ impl State {
         let Some(resource) = change.resource() else {
             return;
         };
-        // Sidecars list the other kinds each minute.
+        // Other kinds need no replay, because sidecars list them every minute.
         if let (Some(old), None) = (&change.old, &change.new)
             && change.restarts_sidecars()
         {
@@ -264,7 +287,7 @@ impl State {
 // === impl ResourceName ===
 
 impl ResourceName {
-    /// The name of a resource.
+    /// Returns the kind, namespace and name of a resource.
     pub fn of(resource: &Resource) -> Self {
         Self {
             kind: resource.kind(),
@@ -286,7 +309,7 @@ impl Queue {
 // === impl Subscription ===
 
 impl Subscription {
-    /// Waits for the next change. None is lost if the wait is given up.
+    /// Waits for the next change. This method is cancel safe.
     pub async fn next(&mut self) -> Change {
         loop {
             let change = self.queue.changes.lock().pop();
@@ -297,7 +320,8 @@ impl Subscription {
         }
     }
 
-    /// Takes back the last change, to be returned again later, joined with what comes meanwhile.
+    /// Puts the last returned change back into the queue. The change is merged with later changes
+    /// of the same resource and returned again.
     pub fn put_back(&mut self, change: Change) {
         self.queue.changes.lock().put_back(change);
     }
@@ -325,7 +349,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn streams_have_the_changes_of_their_namespace_and_end_when_dropped() {
+    async fn subscription_receives_own_namespace_and_is_removed_when_dropped() {
         let store = Store::new(Kind::Component);
         store.reset(vec![component("shop", "old")]);
         drop(store.subscribe("shop", None));
@@ -337,7 +361,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_stream_has_what_was_written_since_a_time_after_the_news() {
+    async fn replays_recent_writes_after_fresh_changes() {
         let written = |name: &str, time: &str| {
             let metadata = json!({"namespace": "shop", "name": name, "creationTimestamp": time});
             Resource::new(Kind::Resiliency, json!({"metadata": metadata})).unwrap()
@@ -356,9 +380,11 @@ mod tests {
         }
     }
 
-    /// As for a sidecar that listed a resource just before, or whose operator ended before it told of this.
+    /// Checks that recent deletions are replayed, unless the resource was recreated. A sidecar can
+    /// miss a deletion in two cases. The sidecar listed the resource just before the deletion, or
+    /// the operator exited before sending the deletion.
     #[tokio::test(start_paused = true)]
-    async fn a_stream_has_what_was_deleted_since_a_time_and_is_still_gone() {
+    async fn replays_recent_deletions_unless_recreated() {
         let store = Store::new(Kind::Resiliency);
         store.reset(Vec::new());
         let named = |name| {
@@ -379,7 +405,7 @@ mod tests {
         assert_eq!(stream.queue.changes.lock().pop(), None);
         (0..2 * MAX_DELETED).for_each(|_| delete("many"));
         assert_eq!(store.state.lock().deleted.len(), MAX_DELETED);
-        advance(2 * LONGEST_ROLLOUT).await;
+        advance(2 * MAX_ROLLING_RESTART).await;
         delete("last");
         assert_eq!(store.state.lock().deleted.len(), 1);
     }
@@ -390,7 +416,7 @@ mod tests {
         let mut notified = || {
             let names = std::iter::from_fn(|| names.try_recv().ok());
             names
-                .map(|it: ResourceName| it.name.into_string())
+                .map(|resource: ResourceName| resource.name.into_string())
                 .collect::<Vec<_>>()
         };
         store.reset(vec![component("shop", "a"), component("shop", "b")]);
@@ -405,7 +431,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn waits_for_the_answer_of_the_api_server() {
+    async fn available_waits_for_api_server_response() {
         let store = Store::new(Kind::McpServer);
         let (availability, ()) = tokio::join!(store.available(), async { store.set_missing() });
         assert_eq!(availability, Availability::Missing);

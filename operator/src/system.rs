@@ -1,4 +1,4 @@
-//! The settings of the control plane, from its Configuration.
+//! Reads the control plane settings from the system Configuration.
 
 use std::time::Duration;
 
@@ -8,27 +8,27 @@ use trilby_crds::configuration::Configuration;
 use trilby_identity_core::TrustDomain;
 use trilby_runtime::{Backoff, chain};
 
-/// Waits between attempts double from here.
-const FIRST_WAIT: Duration = Duration::from_millis(500);
-const LONGEST_WAIT: Duration = Duration::from_secs(15);
+/// Initial retry delay. It doubles with each attempt, up to `MAX_BACKOFF`.
+const INITIAL_BACKOFF: Duration = Duration::from_millis(500);
+const MAX_BACKOFF: Duration = Duration::from_secs(15);
 
-/// The settings of the control plane, as they were when this process started.
+/// The control plane settings, read once at startup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct System {
-    /// Whether sidecars talk to each other over TLS. This process always does.
+    /// True if sidecar-to-sidecar traffic uses mTLS. The operator's own API always uses mTLS.
     pub(crate) mtls: bool,
     pub(crate) trust_domain: TrustDomain,
-    /// Host and port.
+    /// Address of sentry, as `host:port`.
     pub(crate) sentry_address: String,
 }
 
-/// Where a Configuration says nothing, as the manifests of Dapr's documentation do.
+/// Default trust domain. The manifests in Dapr's documentation do not set one.
 const TRUST_DOMAIN: &str = "cluster.local";
 
-/// Reads the Configuration, until the API server gives it.
+/// Reads the system Configuration, retrying until the API server returns it.
 pub(crate) async fn read(client: Client, namespace: &str, name: &str) -> Result<System> {
     let api: Api<Configuration> = Api::namespaced(client, namespace);
-    let mut backoff = Backoff::new(FIRST_WAIT, LONGEST_WAIT);
+    let mut backoff = Backoff::new(INITIAL_BACKOFF, MAX_BACKOFF);
     loop {
         match api.get(name).await {
             Ok(configuration) => return system(namespace, name, configuration),
@@ -36,7 +36,7 @@ pub(crate) async fn read(client: Client, namespace: &str, name: &str) -> Result<
                 let error = chain(&error);
                 tracing::warn!(
                     error,
-                    "cannot read Configuration {namespace}/{name}; retrying"
+                    "failed to read Configuration {namespace}/{name}; retrying"
                 );
             }
         }
@@ -53,8 +53,8 @@ fn system(namespace: &str, name: &str, configuration: Configuration) -> Result<S
     let address = given(mtls.sentry_address);
     let trust_domain = TrustDomain::new(&domain).with_context(|| {
         format!(
-            "the Configuration {name} has {domain:?} as mtls.controlPlaneTrustDomain: use lower-case \
-             letters, digits, dots, dashes and underscores, such as {TRUST_DOMAIN}"
+            "invalid mtls.controlPlaneTrustDomain {domain:?} in Configuration {name}: use only \
+             lowercase letters, digits, dots, dashes and underscores, such as {TRUST_DOMAIN}"
         )
     })?;
     Ok(System {
@@ -78,17 +78,17 @@ mod tests {
     }
 
     #[test]
-    fn a_domain_that_cannot_be_one_is_named() {
+    fn error_names_invalid_trust_domain() {
         let error = read(&json!({"controlPlaneTrustDomain": "a b"})).unwrap_err();
         let text = error.to_string();
-        assert!(text.contains("daprsystem has \"a b\" as mtls.controlPlaneTrustDomain"));
+        assert!(text.contains("mtls.controlPlaneTrustDomain \"a b\" in Configuration daprsystem"));
     }
 
     #[rstest]
     #[case::nothing(json!(null), true)]
     #[case::empty(json!({"controlPlaneTrustDomain": "", "sentryAddress": ""}), true)]
     #[case::off(json!({"enabled": false}), false)]
-    fn what_is_missing_has_a_default(#[case] mtls: Value, #[case] is_on: bool) {
+    fn missing_settings_use_defaults(#[case] mtls: Value, #[case] is_on: bool) {
         let system = read(&mtls).unwrap();
         assert_eq!(system.mtls, is_on);
         assert_eq!(system.trust_domain.as_str(), "cluster.local");

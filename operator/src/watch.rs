@@ -1,4 +1,4 @@
-//! Watches of what sidecars read.
+//! Watches the Dapr resources that are served to sidecars.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -12,15 +12,15 @@ use trilby_operator_core::resource::Resource;
 use crate::object::api;
 use crate::store::Store;
 
-/// Keeps a store up to date, for ever.
+/// Keeps a store in sync with the API server. Never returns.
 pub(crate) async fn follow(client: Client, store: Arc<Store>, namespace: Option<String>) {
     let kind = store.kind();
     let api = api(client, kind.resource_type(), namespace.as_deref());
-    // One object that cannot be used must not hide the others.
+    // Skip an invalid object, so that it does not hide the valid ones.
     let read = move |object: Object| {
         let resource = Resource::new(kind, object.content);
         if resource.is_none() {
-            tracing::warn!("a {} without a name or namespace is ignored", kind.name());
+            tracing::warn!("ignoring {} without a name or namespace", kind.name());
         }
         resource
     };
@@ -39,15 +39,15 @@ pub(crate) async fn follow(client: Client, store: Arc<Store>, namespace: Option<
 #[cfg(test)]
 mod tests {
     use serde_json::json;
-    use trilby_k8s::testing::answers;
+    use trilby_k8s::testing::scripted_api;
     use trilby_model::Kind;
 
     use super::*;
 
     #[tokio::test]
-    async fn one_object_without_a_name_hides_no_other() {
+    async fn object_without_name_does_not_hide_others() {
         let objects = json!([{}, {"metadata": {"name": "a", "namespace": "n"}}]);
-        let script = answers(move |_, _| {
+        let script = scripted_api(move |_, _| {
             let metadata = json!({"resourceVersion": "1"});
             (200, json!({"metadata": metadata, "items": objects}))
         });

@@ -1,6 +1,6 @@
-//! The API in memory: who may call what, and what they get.
+//! In-memory tests of the operator API: authorization, list responses and update streams.
 
-#![expect(clippy::unwrap_used, reason = "a test may fail loudly")]
+#![expect(clippy::unwrap_used, reason = "tests may panic")]
 
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tonic::{Code, Request, Response, Status};
 use trilby_identity_core::SpiffeId;
-use trilby_k8s::testing::answers;
+use trilby_k8s::testing::scripted_api;
 use trilby_model::Kind;
 use trilby_net::Peer;
 use trilby_operator::{
@@ -27,7 +27,7 @@ use trilby_proto::operator::v1::{self as v1, ResourceEventType, operator_server:
 
 type Events<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
-/// What happened, and the resource.
+/// An event type and the resource that it applies to.
 type Update = (ResourceEventType, Value);
 
 const APP: &str = "spiffe://public/ns/shop/app";
@@ -36,26 +36,26 @@ struct Fixture {
     api: Api,
     stores: Stores,
     stopping: CancellationToken,
-    /// Those of the cluster. If they are text, they cannot be listed.
+    /// The pods in the cluster. If the value is a JSON string, listing the pods fails.
     pods: Arc<Mutex<Value>>,
 }
 
-/// The resources that an app of the namespace `shop` gets by an rpc.
+/// Calls an RPC as an app in the namespace `shop` and returns the resources in the response.
 macro_rules! call {
     ($fixture:expr, $rpc:ident($request:ident $(, $name:ident)?)) => {{
         let message = v1::$request { namespace: "shop".into(), $($name: $name.into())? };
         let response = $fixture.api.$rpc(request(Some(APP), 1, message)).await;
-        response.map(|it| resources(it.get_ref()))
+        response.map(|response| resources(response.get_ref()))
     }};
 }
 
 impl Fixture {
-    /// An API over empty stores, in a cluster with these pods. Of Secrets there are `redis` and `large`;
-    /// `broken` cannot be read.
+    /// Creates an API with empty stores in a cluster with the given pods. The Secrets `redis` and
+    /// `large` exist, and reading the Secret `broken` fails.
     fn new(pods: Value) -> Self {
         let pods = Arc::new(Mutex::new(pods));
         let known = Arc::clone(&pods);
-        let client = answers(move |_, path| match path {
+        let client = scripted_api(move |_, path| match path {
             "/api/v1/pods" | "/api/v1/namespaces/shop/pods" => {
                 let pods = known.lock().unwrap().clone();
                 let code = if pods.is_string() { 500 } else { 200 };
@@ -103,10 +103,10 @@ impl Fixture {
 
     async fn configuration(&self, name: &str) -> Result<Value, Status> {
         let response = call!(self, get_configuration(GetConfigurationRequest, name));
-        response.map(|mut it| it.remove(0))
+        response.map(|mut resources| resources.remove(0))
     }
 
-    /// The stream of a replica of `app`, which is known by its address.
+    /// Opens an update stream for a replica of `app`. The replica number determines its address.
     async fn watch(&self, kind: Kind, replica: u8) -> Result<Events<Update>, Status> {
         macro_rules! watch {
             ($rpc:ident($request:ident)) => {{
@@ -123,7 +123,8 @@ impl Fixture {
         }
     }
 
-    /// The streams of two replicas after a change of Resiliency `r`: one was sent it, the other waits.
+    /// Opens streams for two replicas and changes the Resiliency `r`. On return, the first replica
+    /// has received the change and the second is waiting.
     async fn restart_first(&self, change: impl FnOnce(&Store, Resource)) -> [Events<Update>; 2] {
         let kind = Kind::Resiliency;
         let mut first = self.watch(kind, 1).await.unwrap();
@@ -141,7 +142,8 @@ fn resource(kind: Kind, name: &str, mut fields: Value) -> Resource {
     Resource::new(kind, fields).unwrap()
 }
 
-/// A request from a peer with this ID in its certificate, or from one without a certificate.
+/// Builds a request from a peer with the given SPIFFE ID, or without a certificate if `id` is
+/// `None`.
 fn request<T>(id: Option<&str>, replica: u8, message: T) -> Request<T> {
     let address = SocketAddr::from(([10, 0, 0, replica], 1));
     let id = id.map(|id| SpiffeId::new(id).unwrap());
@@ -150,16 +152,16 @@ fn request<T>(id: Option<&str>, replica: u8, message: T) -> Request<T> {
     request
 }
 
-/// The resources of any response: all have them in the same place.
+/// Extracts the resources from any response type. All types use the same protobuf field number.
 fn resources(response: &impl Message) -> Vec<Value> {
     let list = v1::ListComponentResponse::decode(&*response.encode_to_vec()).unwrap();
     let documents = list.components.iter();
     documents
-        .map(|it| serde_json::from_slice(it).unwrap())
+        .map(|document| serde_json::from_slice(document).unwrap())
         .collect()
 }
 
-/// All events are alike, too.
+/// Decodes a stream of any event type. All event types have the same protobuf layout.
 fn updates<T: Message + 'static>(events: Response<Events<T>>) -> Events<Update> {
     let update = |event: T| {
         let event = v1::ComponentUpdateEvent::decode(&*event.encode_to_vec()).unwrap();
@@ -181,7 +183,8 @@ fn secret_reference(secret: &str) -> Value {
     json!([{"name": "a", "secretKeyRef": {"name": secret, "key": "key"}}])
 }
 
-/// Calls every rpc for a namespace with this ID, if any, and returns how each went.
+/// Calls every RPC as the given SPIFFE ID, requesting the resources of `namespace`. Returns the
+/// status code of each call.
 async fn call_all(api: &Api, id: Option<&str>, namespace: &str) -> Vec<(&'static str, Code)> {
     let namespace = namespace.to_owned();
     let mut codes = Vec::new();
@@ -227,7 +230,7 @@ async fn call_all(api: &Api, id: Option<&str>, namespace: &str) -> Vec<(&'static
 #[case::no_app(Some("spiffe://public/ns/shop"), "shop")]
 #[case::no_certificate(None, "shop")]
 #[tokio::test]
-async fn every_rpc_denies_what_is_not_the_callers(
+async fn every_rpc_denies_other_namespaces_and_unidentified_callers(
     #[case] id: Option<&str>,
     #[case] namespace: &str,
 ) {
@@ -243,7 +246,7 @@ async fn every_rpc_denies_what_is_not_the_callers(
 #[case(APP)]
 #[case("spiffe://other.domain/ns/shop/app/and/more")]
 #[tokio::test]
-async fn every_rpc_serves_the_callers_own(#[case] id: &str) {
+async fn every_rpc_serves_own_namespace(#[case] id: &str) {
     let fixture = Fixture::new(json!([]));
     for (rpc, code) in call_all(&fixture.api, Some(id), "shop").await {
         let expected = match rpc {
@@ -255,7 +258,8 @@ async fn every_rpc_serves_the_callers_own(#[case] id: &str) {
     }
 }
 
-/// Clients look for the phrase about namespaces.
+/// Checks that the message of a denied request gives the reason. Clients depend on the exact
+/// wording of the namespace mismatch message.
 #[rstest]
 #[case(
     Some(APP),
@@ -263,16 +267,17 @@ async fn every_rpc_serves_the_callers_own(#[case] id: &str) {
 )]
 #[case(None, "the identity of the caller could not be determined")]
 #[tokio::test]
-async fn a_denial_says_why(#[case] id: Option<&str>, #[case] text: &str) {
+async fn denial_message_gives_reason(#[case] id: Option<&str>, #[case] text: &str) {
     let namespace = "bank".into();
     let request = request(id, 1, v1::ListComponentsRequest { namespace });
     let denied = Fixture::new(json!([])).api.list_components(request).await;
     assert_eq!(denied.unwrap_err().message(), text);
 }
 
-/// The secrets of what is for others are not even read: one that can't be would fail the list.
+/// Checks that lists omit resources scoped to other apps, without reading their Secrets. Reading
+/// the Secret `broken` would make the list fail.
 #[tokio::test]
-async fn no_list_has_what_is_for_other_apps() {
+async fn lists_omit_resources_scoped_to_other_apps() {
     let fixture = Fixture::new(json!([]));
     let headers = secret_reference("broken");
     let spec = json!({
@@ -295,15 +300,19 @@ async fn no_list_has_what_is_for_other_apps() {
         ),
     ] {
         let list = list.unwrap();
-        let names: Vec<&Value> = list.iter().map(|it| &it["metadata"]["name"]).collect();
+        let names: Vec<&Value> = list
+            .iter()
+            .map(|resource| &resource["metadata"]["name"])
+            .collect();
         assert_eq!(names, ["all", "mine"], "{list:?}");
-        let is_typed = |it: &Value| it["apiVersion"].is_string() && it["kind"].is_string();
+        let is_typed =
+            |resource: &Value| resource["apiVersion"].is_string() && resource["kind"].is_string();
         assert!(list.iter().all(is_typed), "{list:?}");
     }
 }
 
 #[tokio::test]
-async fn a_resiliency_for_other_apps_is_not_there() {
+async fn resiliency_scoped_to_other_apps_is_not_found() {
     let fixture = Fixture::new(json!([]));
     fixture.add(Kind::Resiliency, "mine", json!({"scopes": ["app"]}));
     fixture.add(Kind::Resiliency, "others", json!({"scopes": ["other"]}));
@@ -319,24 +328,25 @@ async fn a_resiliency_for_other_apps_is_not_there() {
     }
 }
 
-/// A pod of an app in the namespace `shop`, or another.
+/// Builds a pod of the app `app` that references a Configuration.
 fn pod(namespace: &str, name: &str, configuration: &str) -> Value {
     json!({"metadata": {"name": name, "namespace": namespace, "annotations": {
         "dapr.io/enabled": "true", "dapr.io/app-id": "app", "dapr.io/config": configuration,
     }}})
 }
 
-/// daprd ends when it is denied its Configuration, and asks again when nobody knows.
+/// Checks that an app can read only a Configuration that its pods reference. When daprd requests
+/// its Configuration, it exits on `PERMISSION_DENIED` and retries on `UNAVAILABLE`.
 #[rstest]
 #[case::own(json!([pod("shop", "p", "mine")]), Code::Ok, "")]
-#[case::of_others(json!([pod("shop", "p", "other")]), Code::PermissionDenied,
+#[case::not_referenced(json!([pod("shop", "p", "other")]), Code::PermissionDenied,
     "configuration shop/mine is not assigned to app app")]
 #[case::other_namespace(json!([pod("bank", "p", "mine")]), Code::PermissionDenied,
     "configuration shop/mine is not assigned to app app")]
-#[case::doubt(json!("no answer"), Code::Unavailable,
+#[case::pod_list_fails(json!("list fails"), Code::Unavailable,
     "failed to resolve assigned configuration for app app in namespace shop: ")]
 #[tokio::test]
-async fn an_app_gets_the_configuration_that_its_pods_name(
+async fn serves_only_configuration_that_app_pods_reference(
     #[case] pods: Value,
     #[case] expected: Code,
     #[case] text: &str,
@@ -358,7 +368,7 @@ async fn an_app_gets_the_configuration_that_its_pods_name(
 }
 
 #[tokio::test]
-async fn a_denial_is_no_longer_true_when_a_pod_comes() {
+async fn denial_is_not_cached() {
     let fixture = Fixture::new(json!([pod("shop", "p-1", "old")]));
     fixture.add(Kind::Configuration, "new", json!({}));
     assert!(fixture.configuration("new").await.is_err());
@@ -366,9 +376,11 @@ async fn a_denial_is_no_longer_true_when_a_pod_comes() {
     assert!(fixture.configuration("new").await.is_ok());
 }
 
-/// A component that is left out would be unloaded, so a secret that may exist fails the call.
+/// Checks two cases: a missing Secret omits its Component from the list, and an unreadable Secret
+/// fails the whole list. An unreadable Secret may still exist. Omitting its Component would make
+/// sidecars unload the Component.
 #[tokio::test]
-async fn a_missing_secret_leaves_the_others_and_an_unreadable_one_fails_the_call() {
+async fn missing_secret_omits_component_and_unreadable_secret_fails_list() {
     let fixture = Fixture::new(json!([]));
     for (name, secret) in [("a", "redis"), ("b", "missing"), ("c", "redis")] {
         fixture.add_with_secret(name, secret);
@@ -382,16 +394,20 @@ async fn a_missing_secret_leaves_the_others_and_an_unreadable_one_fails_the_call
     let status = fixture.components().await.unwrap_err();
     assert_eq!(status.code(), Code::Unknown);
     let text = status.message();
-    assert!(text.starts_with("read Secret shop/broken: "), "{text}");
+    assert!(
+        text.starts_with("failed to read Secret shop/broken: "),
+        "{text}"
+    );
 }
 
-/// The resource was created at midnight.
+/// Checks that running sidecars keep a Component whose Secret was deleted. The Component was
+/// created at midnight. `since` is the transition time of its `SecretsResolved` condition.
 #[rstest]
 #[case::deleted_just_now("True", "00:00:02", true)]
 #[case::deleted_a_while_ago("False", "09:00:00", true)]
-#[case::never_there("False", "00:00:02", false)]
+#[case::never_existed("False", "00:00:02", false)]
 #[tokio::test]
-async fn running_sidecars_keep_what_has_lost_its_secret(
+async fn running_sidecars_keep_component_whose_secret_was_deleted(
     #[case] status: &str,
     #[case] since: &str,
     #[case] is_kept: bool,
@@ -407,12 +423,12 @@ async fn running_sidecars_keep_what_has_lost_its_secret(
     assert_eq!(
         fixture.components().await.unwrap().len(),
         0,
-        "one that starts does without"
+        "a starting sidecar must get the list without the Component"
     );
 }
 
 #[tokio::test]
-async fn references_do_not_multiply_a_secret_without_bound() {
+async fn limits_total_size_of_resolved_secrets() {
     let fixture = Fixture::new(json!([]));
     let spec = json!({"metadata": vec![&secret_reference("large")[0]; 5]});
     fixture.add(Kind::Component, "many", json!({"spec": spec}));
@@ -420,12 +436,12 @@ async fn references_do_not_multiply_a_secret_without_bound() {
     for name in 0..33 {
         fixture.add_with_secret(&name.to_string(), "large");
     }
-    let code = fixture.components().await.err().map(|it| it.code());
+    let code = fixture.components().await.err().map(|status| status.code());
     assert_eq!(code, Some(Code::ResourceExhausted));
 }
 
 #[tokio::test]
-async fn a_kind_that_came_later_may_be_missing() {
+async fn optional_kinds_may_have_no_crd() {
     let fixture = Fixture::new(json!([]));
     for store in fixture.stores.all() {
         store.set_missing();
@@ -442,7 +458,7 @@ async fn a_kind_that_came_later_may_be_missing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stream_has_changes_as_they_came() {
+async fn stream_sends_changes_in_order() {
     let fixture = Fixture::new(json!([]));
     fixture.add(Kind::Component, "before", json!({}));
     let mut events = fixture.watch(Kind::Component, 1).await.unwrap();
@@ -476,7 +492,7 @@ async fn a_stream_continues_after_a_missing_secret_and_ends_if_one_cannot_be_rea
 }
 
 #[tokio::test]
-async fn streams_end_quietly_when_the_process_stops() {
+async fn streams_close_without_error_on_shutdown() {
     let fixture = Fixture::new(json!([]));
     let mut events = fixture.watch(Kind::Component, 1).await.unwrap();
     fixture.stopping.cancel();
@@ -485,9 +501,10 @@ async fn streams_end_quietly_when_the_process_stops() {
     assert_eq!(refused.err().unwrap().code(), Code::Unavailable);
 }
 
-/// In a rollout these are those of old and new pods.
+/// Checks that the stream sends the Configurations that the app's pods currently reference. During
+/// a rollout, the stream sends the Configurations of both the old and the new pods.
 #[tokio::test(start_paused = true)]
-async fn a_stream_has_the_configurations_that_the_pods_name_then() {
+async fn stream_sends_configurations_that_pods_currently_reference() {
     let fixture = Fixture::new(json!(null));
     let mut events = fixture.watch(Kind::Configuration, 1).await.unwrap();
     fixture.add(Kind::Configuration, "first", json!({}));
@@ -517,7 +534,9 @@ async fn replicas_restart_one_after_the_other() {
     assert_eq!(resiliency["spec"], "newer");
 }
 
-/// The canary is replica 0. Replica 1 lists Components, first while it runs and then while it restarts.
+/// Checks that a Component goes to the canary (replica 0) first, even if the Component was written
+/// while the operator was down. Replica 1 lists Components twice: once while running and once while
+/// restarting.
 #[tokio::test(start_paused = true)]
 async fn a_component_written_while_the_operator_was_down_goes_to_the_canary_first() {
     let pod = |replica: u8| {
@@ -537,8 +556,8 @@ async fn a_component_written_while_the_operator_was_down_goes_to_the_canary_firs
     fixture.add(Kind::Component, "c", json!({"metadata": metadata}));
     next(&mut canary).await;
     assert!(is_quiet_for(&mut other, Duration::from_secs(5)).await);
-    let refusal = fixture.components().await.unwrap_err();
-    assert_eq!(refusal.code(), Code::Unavailable);
+    let status = fixture.components().await.unwrap_err();
+    assert_eq!(status.code(), Code::Unavailable);
     drop(other);
     assert_eq!(fixture.components().await.unwrap().len(), 1);
 }
@@ -579,34 +598,35 @@ async fn no_replica_restarts_while_it_would_lose_a_component(#[values(false, tru
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_makes_no_replica_restart_is_sent_to_all_at_once() {
+async fn sends_non_restarting_change_to_all_replicas_immediately() {
     let fixture = Fixture::new(json!([]));
     fixture.add(Kind::Resiliency, "r", json!({}));
     let mut streams = Vec::new();
     for replica in 0..3 {
         streams.push(fixture.watch(Kind::Resiliency, replica).await.unwrap());
     }
-    let labelled = json!({"metadata": {"labels": {"a": "b"}}});
-    fixture.add(Kind::Resiliency, "r", labelled);
+    let labeled = json!({"metadata": {"labels": {"a": "b"}}});
+    fixture.add(Kind::Resiliency, "r", labeled);
     for stream in &mut streams {
         assert!(!is_quiet_for(stream, Duration::from_millis(1)).await);
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_deletion_that_waits_is_sent_when_the_process_stops() {
+async fn sends_pending_deletion_on_shutdown() {
     let fixture = Fixture::new(json!([]));
     fixture.add(Kind::Resiliency, "r", json!({}));
-    let delete = |store: &Store, it| store.delete(&it);
+    let delete = |store: &Store, resource| store.delete(&resource);
     let [_first, mut second] = fixture.restart_first(delete).await;
     fixture.stopping.cancel();
     assert_eq!(next(&mut second).await.0, ResourceEventType::Deleted);
     assert!(second.next().await.is_none());
 }
 
-/// The operator that the sidecar connects to next sends what was written lately.
+/// Checks that a pending update is not lost when an operator shuts down. The sidecar connects to
+/// another operator, which replays recent writes.
 #[tokio::test(start_paused = true)]
-async fn an_update_that_waits_is_sent_by_the_next_operator() {
+async fn next_operator_sends_pending_update() {
     let fixture = Fixture::new(json!([]));
     let [_first, mut second] = fixture.restart_first(Store::apply).await;
     fixture.stopping.cancel();

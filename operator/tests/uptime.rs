@@ -1,6 +1,6 @@
-//! Sixty days of the operator.
+//! Runs the operator for sixty days of simulated time and checks that its resource usage is stable.
 
-#![expect(clippy::unwrap_used, reason = "a test may fail loudly")]
+#![expect(clippy::unwrap_used, reason = "tests may panic")]
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use trilby_operator::{Flags, start_with};
 use trilby_runtime::Service;
 
 const SENTRY: &str = "spiffe://td/ns/dapr-system/dapr-sentry";
-const OWN: &str = "spiffe://td/ns/dapr-system/dapr-operator";
+const OPERATOR: &str = "spiffe://td/ns/dapr-system/dapr-operator";
 const DAY: Duration = Duration::from_hours(24);
 
 fn flags(port: u16) -> Flags {
@@ -35,7 +35,7 @@ fn annotations() -> Value {
     json!({"dapr.io/enabled": "true", "dapr.io/app-id": "cart"})
 }
 
-/// An app whose pod and component are others with each release.
+/// Deploys a release of an app. Each release replaces the pod and the Component.
 fn deploy(server: &ApiServer, release: u32) {
     let name = format!("cart-{release}");
     let pod = json!({
@@ -75,7 +75,7 @@ async fn resource_usage_is_stable_for_sixty_days() {
     let start = |process| start_with("dapr-system".to_owned(), client, process, flags);
     sixty_days(&server, service, start, async || {
         deploy(&server, releases.next().unwrap());
-        assert_certified(port, OWN, &anchors).await;
+        assert_certified(port, OPERATOR, &anchors).await;
     })
     .await;
     let service = server.get("/api/v1/namespaces/shop/services/cart-dapr");

@@ -1,10 +1,12 @@
-# Settings of `trilby server`, for `systemctl restart trilby`. All are in docs/guides/self-hosted.md; these are the defaults.
+# Settings of `trilby server`. Run `systemctl restart trilby` to apply changes. See
+# docs/guides/self-hosted.md for all settings and their defaults.
 
-# An address of this machine; all when empty
+# Address of this host to listen on. The default is empty, which means all addresses.
 #listen: ""
 
-# Of the control plane
+# SPIFFE trust domain of the control plane. The default is localhost.
 #trust-domain: localhost
 
-# The machines that share the work, by host name: the same on each, an odd number
+# Hosts of a multi-host control plane, as a map of host names to addresses. List an odd number of
+# hosts, and use the same map on each of them. By default, the control plane runs on one host.
 #peers: {vm1: 10.0.0.1, vm2: 10.0.0.2, vm3: 10.0.0.3}

@@ -1,19 +1,21 @@
-//! The room that the actor types of a namespace take: whoever has an identity there may tell any number.
+//! Limits the memory used by the actor types of a namespace. Any client with an identity in the
+//! namespace can report an arbitrary number of types.
 
 use tonic::Status;
 use trilby_net::{Quota, Share};
 use trilby_placement_core::Host;
 
-/// What the actor types of a namespace may take, in KiB: those of 10,000 hosts with 30 types each.
+/// The maximum size of the actor types of one namespace, in KiB. This is enough for 10,000 hosts
+/// with 30 types each.
 const MAX_KIB: usize = 32 << 10;
-/// What each takes beside its name, in bytes.
-const TYPE_BYTES: usize = 64;
+/// The overhead of one actor type in addition to its name, in bytes.
+const TYPE_OVERHEAD_BYTES: usize = 64;
 
-/// The room for actor types, by namespace.
+/// The memory quota for actor types, by namespace.
 #[derive(Debug)]
 pub(crate) struct TypesQuota(Quota<String>);
 
-/// What the actor types of a stream take of it.
+/// The part of the quota that is reserved for the actor types of one stream.
 #[derive(Debug)]
 pub(crate) struct ActorTypes {
     kib: usize,
@@ -29,13 +31,14 @@ impl Default for TypesQuota {
 }
 
 impl TypesQuota {
-    /// Takes what the types of a host need, until it is dropped. Fails if that is not left.
+    /// Reserves quota for the actor types of a host until the result is dropped. Fails with
+    /// `RESOURCE_EXHAUSTED` if the namespace does not have enough quota left.
     pub(crate) fn take(&self, host: &Host) -> Result<ActorTypes, Status> {
         let (kib, namespace) = (kib(host), &host.namespace);
         match self.0.try_take_many(namespace.clone(), kib) {
             Some(share) => Ok(ActorTypes { kib, _share: share }),
             None => Err(Status::resource_exhausted(format!(
-                "the actor types of namespace {namespace} take more than {} MiB",
+                "the actor types of namespace {namespace} exceed the limit of {} MiB",
                 MAX_KIB >> 10
             ))),
         }
@@ -45,14 +48,17 @@ impl TypesQuota {
 // === impl ActorTypes ===
 
 impl ActorTypes {
-    /// Whether there is room for the types of a host.
+    /// Returns true if this reservation is large enough for the actor types of `host`.
     pub(crate) fn covers(&self, host: &Host) -> bool {
         kib(host) <= self.kib
     }
 }
 
 fn kib(host: &Host) -> usize {
-    let bytes = host.entities.iter().map(|name| name.len() + TYPE_BYTES);
+    let bytes = host
+        .entities
+        .iter()
+        .map(|name| name.len() + TYPE_OVERHEAD_BYTES);
     bytes.sum::<usize>().div_ceil(1 << 10)
 }
 
@@ -61,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_one_namespace_fills_is_not_anothers() {
+    fn quota_is_enforced_per_namespace() {
         let quota = TypesQuota::default();
         let host = |namespace: &str, types| Host {
             namespace: namespace.into(),
@@ -71,8 +77,8 @@ mod tests {
         let mut taken: Vec<_> = (0..10)
             .map(|_| quota.take(&host("greedy", 3000)).unwrap())
             .collect();
-        let refused = quota.take(&host("greedy", 3000)).unwrap_err();
-        assert_eq!(refused.code(), tonic::Code::ResourceExhausted);
+        let status = quota.take(&host("greedy", 3000)).unwrap_err();
+        assert_eq!(status.code(), tonic::Code::ResourceExhausted);
         assert!(quota.take(&host("other", 3000)).is_ok());
         let last = taken.pop().unwrap();
         assert!(last.covers(&host("greedy", 2999)) && !last.covers(&host("greedy", 3001)));

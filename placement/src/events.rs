@@ -1,25 +1,28 @@
-//! The Kubernetes Events of placement (docs/reference/events.md). Each is also logged.
+//! The Kubernetes Events that placement publishes (docs/reference/events.md). Each Event is also
+//! logged.
 
 use std::time::Duration;
 
 use tokio::{sync::watch, time::timeout};
 use trilby_k8s::PodEvents;
 
-use crate::election::Role;
+use crate::role::Role;
 
-/// How long a replica may know no leader before that is reported. An election takes up to 5 s.
+/// How long a replica can be without a leader before it reports lost quorum. An election takes up
+/// to five seconds.
 const NO_QUORUM_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Reports that these hosts are held.
+/// Reports that these hosts are unreachable and keep their actors for now.
 pub(crate) fn hosts_held(events: &PodEvents, namespace: &str, hosts: &str) {
-    let text = "hosts are unreachable; their actors stay assigned to them until they reconnect, \
-                are proved to be gone, or --unreachable-host-timeout passes";
+    let text = "hosts are unreachable; their actors stay assigned to them until they reconnect, they are \
+         confirmed to have stopped, or --unreachable-host-timeout expires";
     tracing::warn!(namespace, hosts, "{text}");
     let note = format!("namespace {namespace}, {hosts}: {text}");
     events.warning("Disseminate", "ActorHostUnreachable", note);
 }
 
-/// Reports that the holds of these hosts have expired.
+/// Reports that these hosts were unreachable for longer than the timeout. Their actors now move to
+/// other hosts.
 pub(crate) fn holds_expired(events: &PodEvents, namespace: &str, hosts: &str) {
     let text = "removed unreachable hosts after --unreachable-host-timeout; if they are still \
                 running, their actors can run twice: stop or restart these sidecars";
@@ -28,12 +31,12 @@ pub(crate) fn holds_expired(events: &PodEvents, namespace: &str, hosts: &str) {
     events.warning("Disseminate", "ActorHostRemoved", note);
 }
 
-/// Reports each time that this replica is elected, or knows no leader for too long.
+/// Publishes an Event whenever this replica is elected, or has no leader for too long.
 pub(crate) async fn report_roles(role: watch::Receiver<Role>, events: PodEvents) {
     let elected = || events.normal("Elect", "LeaderElected", "this replica is now the leader");
     let no_quorum = || {
-        let text = "placement has no leader, so actors are unavailable; a majority of its \
-                    replicas must run and reach each other";
+        let text = "placement has no leader, so actors are unavailable; a majority of its replicas must \
+             be running and able to reach each other";
         tracing::warn!("{text}");
         events.warning("Elect", "PlacementQuorumLost", text);
     };
@@ -71,7 +74,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn reports_each_election_and_each_long_time_without_a_leader_once() {
+    async fn reports_each_election_and_each_quorum_loss_once() {
         let (role, receiver) = watch::channel(Role::Candidate);
         let changes = async move {
             sleep(NO_QUORUM_TIMEOUT / 2).await;

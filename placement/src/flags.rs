@@ -1,4 +1,4 @@
-//! Flags and environment variables, as Dapr's placement has them.
+//! Command-line flags and environment variables, compatible with Dapr's placement.
 
 use std::{path::PathBuf, time::Duration};
 
@@ -6,138 +6,144 @@ use clap::{ArgAction, Args, Parser, ValueEnum};
 use trilby_config::{GoDuration, args::boolean};
 use trilby_placement_core::{Peers, Settings};
 
-use crate::{election::RECONNECT_TIME, state::Trusted};
+use crate::{election::RECONNECT_TIME, state::TrustedCallers};
 
-/// Placement: maps actor types to the sidecars that host them
+/// Run the placement service, which maps actor types to the sidecars that host them
 #[derive(Clone, Debug, Parser)]
 #[command(name = "placement", version)]
 pub struct Flags {
-    /// ID of this replica; must be in --initial-cluster
+    /// ID of this replica, which must be listed in --initial-cluster
     #[arg(long, default_value = "dapr-placement-0")]
     pub id: String,
-    /// The replicas, as id=host:port
+    /// Comma-separated list of all placement replicas, each as id=host:port
     #[arg(
         long,
         value_delimiter = ',',
         default_value = "dapr-placement-0=127.0.0.1:8201"
     )]
     pub initial_cluster: Vec<String>,
-    /// Go on as a follower when the leadership is lost, instead of exiting
+    /// Continue as a follower after losing leadership, instead of exiting
     #[arg(long)]
     pub step_down: bool,
-    /// Port of the gRPC server
+    /// Port of the gRPC server that sidecars connect to
     #[arg(long, default_value_t = 50005)]
     pub port: u16,
-    /// Address of the gRPC and the metrics server; all when empty
+    /// Address on which the gRPC and metrics servers listen (empty for all addresses)
     #[arg(long, default_value = "")]
     pub listen_address: String,
-    /// Serve gRPC with mTLS, by a certificate of sentry
+    /// Enable mTLS for the gRPC server, using a certificate issued by sentry
     #[arg(long)]
     pub tls_enabled: bool,
     /// Serve /placement/state on the health port
     ///
-    /// The default is what `DAPR_PLACEMENT_METADATA_ENABLED` says.
+    /// Defaults to the value of `DAPR_PLACEMENT_METADATA_ENABLED`.
     #[arg(long, action = ArgAction::Set, num_args = 0..=1,
           require_equals = true, default_missing_value = "true", value_parser = boolean)]
     metadata_enabled: Option<bool>,
-    /// File of a bearer token that shows the state of several namespaces
+    /// File with the bearer token for /placement/state. The token is required if there are multiple
+    /// namespaces
     ///
-    /// Outside of Kubernetes callers on the same machine see it without.
+    /// Outside Kubernetes, clients on the same host do not need the token.
     #[arg(long)]
     pub metadata_token_file: Option<PathBuf>,
-    /// Virtual nodes of each host in the hash ring of the sidecars
+    /// Number of virtual nodes per host in the sidecars' hash rings
     #[arg(long = "replicationFactor", default_value_t = 100)]
     pub replication_factor: i64,
-    /// How long a connection is quiet before it is pinged (1s to 10s)
+    /// Idle time after which a keepalive ping is sent on a connection (1s to 10s)
     #[arg(long, default_value = "2s")]
     keepalive_time: GoDuration,
-    /// How long the answer to a ping may take (1s to 10s)
+    /// Time to wait for the response to a keepalive ping (1s to 10s)
     #[arg(long, default_value = "3s")]
     keepalive_timeout: GoDuration,
-    /// How long a sidecar may leave a dissemination unanswered
+    /// Time allowed for a sidecar to acknowledge each step of a table update. Slower sidecars are
+    /// disconnected
     #[arg(long, default_value = "8s")]
     disseminate_timeout: GoDuration,
-    /// Pause after a dissemination, for joins and leaves to gather; 0 for none
+    /// Time for which sidecar joins and leaves are batched after a table update (0 for an automatic
+    /// delay of up to 250ms)
     #[arg(long, default_value = "0s")]
     disseminate_coalesce_window: GoDuration,
-    /// Keep the actors of an unreachable sidecar assigned to it for at most this long
+    /// Maximum time that an unreachable sidecar keeps its actors
     ///
-    /// Calls to these actors can fail meanwhile. Afterwards the actors move, and can run twice if
-    /// the sidecar is still running. They move earlier if the sidecar reconnects, its port refuses
-    /// connections or its pod is deleted. With 0 they move at once, as in Dapr.
+    /// Calls to these actors can fail during this time. Afterward, the actors move. If the sidecar
+    /// is still running, they can then be active on two sidecars at once. The actors move earlier
+    /// if the sidecar reconnects, its port refuses connections, or its pod is deleted. If the value
+    /// is 0, the actors move immediately, as in Dapr.
     #[arg(long, default_value = "2m")]
     unreachable_host_timeout: GoDuration,
     /// Trust domain of the control plane
     #[arg(long, default_value = "localhost")]
     pub trust_domain: String,
-    /// PEM file of the trust anchors; followed when it changes
+    /// PEM file with the trust anchors, reloaded when it changes
     #[arg(long, default_value = "/var/run/secrets/dapr.io/tls/ca.crt")]
     pub trust_anchors_file: PathBuf,
     /// Address of sentry [default: dapr-sentry.<namespace>.svc:443]
     #[arg(long)]
     sentry_address: Option<String>,
-    /// File of a token that tells sentry who this is, outside of Kubernetes [default: `DAPR_SENTRY_TOKEN_FILE`]
+    /// File with the token for authenticating to sentry outside Kubernetes [default:
+    /// `DAPR_SENTRY_TOKEN_FILE`]
     #[arg(long)]
     pub sentry_token_file: Option<PathBuf>,
-    /// Where the process runs
+    /// Environment in which placement runs
     #[arg(long, value_enum, default_value_t = Mode::Standalone)]
     pub mode: Mode,
-    /// Watch pods, to move actors away from pods that are terminating or deleted, and publish
-    /// Events; requires permission to list and watch pods and to create Events
+    /// Watch pods to move actors off terminating or deleted pods, and publish Events (requires
+    /// permission to list and watch pods and to create Events)
     #[arg(long)]
     pub follow_pods: bool,
-    /// The namespace whose pods are followed; all when empty
+    /// Namespace in which --follow-pods watches pods (empty for all namespaces)
     #[arg(long, default_value = "")]
     pub watch_namespace: String,
-    /// A kubeconfig, outside of a cluster
+    /// Path of the kubeconfig file to use when running outside a cluster
     #[arg(long)]
     pub kubeconfig: Option<PathBuf>,
-    /// Logs, health and metrics.
+    /// Flags for logging, health checks and metrics.
     #[command(flatten)]
     process: trilby_runtime::Flags,
-    /// Accepted for compatibility.
+    /// Flags that are accepted only for compatibility.
     #[command(flatten)]
-    pub retired: Retired,
+    pub retired: RetiredFlags,
 }
 
-/// Flags that existing charts pass and that no longer do anything, in Dapr as here.
+/// Flags that existing charts still pass, but that have no effect in either Dapr or Trilby.
 #[derive(Args, Clone, Debug)]
-pub struct Retired {
-    /// No effect: membership is in memory only
+pub struct RetiredFlags {
+    /// Ignored, because membership is always kept in memory
     #[arg(long, default_value_t = true)]
     pub inmem_store_enabled: bool,
-    /// No effect: membership is in memory only
+    /// Ignored, because membership is always kept in memory
     #[arg(long, default_value = "")]
     pub raft_logstore_path: String,
-    /// No effect: API levels are no longer negotiated
+    /// Ignored, because API levels are no longer negotiated
     #[arg(long, default_value_t = 10, hide = true)]
     pub max_api_level: i64,
-    /// No effect: API levels are no longer negotiated
+    /// Ignored, because API levels are no longer negotiated
     #[arg(long, default_value_t = 0, hide = true)]
     pub min_api_level: i64,
 }
 
-/// Where the process runs.
+/// The environment in which placement runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Mode {
-    /// On a machine.
+    /// Run directly on a host or VM.
     Standalone,
-    /// In a pod: an identity is always fetched, and root is refused.
+    /// Run in a pod. Placement always requests a certificate from sentry, and refuses to run as
+    /// root.
     Kubernetes,
 }
 
-/// How often connections are pinged, and how long the answer may take.
+/// The HTTP/2 keepalive settings of the gRPC server.
 #[derive(Clone, Copy, Debug)]
 pub struct Keepalive {
-    /// The quiet time before a ping.
+    /// The idle time after which a ping is sent.
     pub time: Duration,
-    /// The wait for its answer.
+    /// The time to wait for the response to a ping.
     pub timeout: Duration,
 }
 
-/// A flag whose value is out of range.
+/// The error for a keepalive flag whose value is out of range.
 #[derive(Debug, thiserror::Error)]
-#[error("invalid value for {flag}: {value} is not within 1s and 10s")]
+#[error("invalid value for {flag}: {value} is not between 1s and 10s")]
 pub struct InvalidFlag {
     flag: &'static str,
     value: GoDuration,
@@ -146,7 +152,8 @@ pub struct InvalidFlag {
 // === impl Flags ===
 
 impl Flags {
-    /// The common flags; metrics are served on the address of the gRPC server, as Dapr does.
+    /// Returns the flags common to all services. As in Dapr, metrics are served on the same address
+    /// as the gRPC server.
     pub fn process(&self) -> trilby_runtime::Flags {
         trilby_runtime::Flags {
             metrics_listen_address: self.listen_address.clone(),
@@ -154,22 +161,22 @@ impl Flags {
         }
     }
 
-    /// Whether `/placement/state` is served.
+    /// Returns true if `/placement/state` is enabled by the flag or the environment variable.
     pub fn metadata_enabled(&self) -> bool {
         let variable = || std::env::var("DAPR_PLACEMENT_METADATA_ENABLED").unwrap_or_default();
         self.metadata_enabled
             .unwrap_or_else(|| trilby_config::truthy(&variable()))
     }
 
-    /// Which callers may see the state of several namespaces.
-    pub(crate) fn trusted_with_state(&self) -> Trusted {
-        Trusted {
+    /// Returns the callers that may read the state of multiple namespaces.
+    pub(crate) fn trusted_callers(&self) -> TrustedCallers {
+        TrustedCallers {
             token: self.metadata_token_file.clone(),
             loopback: self.mode == Mode::Standalone,
         }
     }
 
-    /// The timeouts of rounds; a negative duration counts as 0.
+    /// Returns the settings for dissemination rounds. Negative durations are treated as 0.
     pub fn settings(&self) -> Settings {
         Settings {
             timeout: self.disseminate_timeout.as_std().unwrap_or_default(),
@@ -182,10 +189,10 @@ impl Flags {
         }
     }
 
-    /// The keep-alive of connections.
+    /// Returns the keepalive settings.
     ///
     /// # Errors
-    /// If a value is out of range.
+    /// Returns an error if `--keepalive-time` or `--keepalive-timeout` is not between 1s and 10s.
     pub fn keepalive(&self) -> Result<Keepalive, InvalidFlag> {
         Ok(Keepalive {
             time: keepalive("keepalive-time", self.keepalive_time)?,
@@ -193,8 +200,9 @@ impl Flags {
         })
     }
 
-    /// How long a leader of several replicas keeps its pod after it has stopped. Without a shutdown
-    /// delay it is not in one.
+    /// Returns how long a leader with peers delays its exit after it stops serving. The delay keeps
+    /// the leader's pod alive. The delay is zero if no shutdown delay is configured, because that
+    /// means the process is not running in a pod.
     pub(crate) fn linger(&self) -> Duration {
         if self.has_peers() {
             self.process.shutdown_delay().min(RECONNECT_TIME)
@@ -208,12 +216,12 @@ impl Flags {
         Peers::parse(&self.id, entries).is_ok_and(|peers| peers.count() > 1)
     }
 
-    /// The namespace of the control plane.
+    /// Returns the namespace of the control plane, from the `NAMESPACE` environment variable.
     pub fn namespace() -> String {
         std::env::var("NAMESPACE").unwrap_or_else(|_| "default".into())
     }
 
-    /// Where sentry is.
+    /// Returns the `host:port` of sentry.
     pub fn sentry_address(&self) -> String {
         let default = || format!("dapr-sentry.{}.svc:443", Self::namespace());
         self.sentry_address.clone().unwrap_or_else(default)
@@ -237,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn has_the_defaults_of_dapr() {
+    fn defaults_match_dapr() {
         let flags = flags(&[]).unwrap();
         assert_eq!(flags.id, "dapr-placement-0");
         assert_eq!(flags.initial_cluster, ["dapr-placement-0=127.0.0.1:8201"]);
@@ -251,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn takes_what_the_chart_passes() {
+    fn accepts_flags_passed_by_chart() {
         let flags = flags(&[
             "--id",
             "p-1",
@@ -286,13 +294,13 @@ mod tests {
     #[case(&["--keepalive-time=999ms"], "invalid value for keepalive-time")]
     #[case(&["--keepalive-timeout=11s"], "invalid value for keepalive-timeout")]
     #[case(&["--keepalive-timeout=-1s"], "invalid value for keepalive-timeout")]
-    fn refuses_keepalives_out_of_range(#[case] args: &[&str], #[case] message: &str) {
+    fn rejects_keepalive_out_of_range(#[case] args: &[&str], #[case] message: &str) {
         let error = flags(args).unwrap().keepalive().unwrap_err();
         assert!(error.to_string().contains(message), "{error}");
     }
 
     #[test]
-    fn refuses_what_it_does_not_know() {
+    fn rejects_unknown_flags_and_values() {
         assert_eq!(flags(&["--nonsense"]).unwrap_err().exit_code(), 2);
         assert_eq!(flags(&["--mode=elsewhere"]).unwrap_err().exit_code(), 2);
     }

@@ -1,4 +1,5 @@
-//! Looks for proof that the held hosts of a namespace are gone, and reports the holds.
+//! Checks whether the held hosts of a namespace have stopped, and publishes Kubernetes Events about
+//! these hosts. A host is *held* while it is unreachable but may still run actors.
 
 use std::{collections::HashMap, io, net::SocketAddr, sync::Arc, time::Duration};
 
@@ -17,23 +18,24 @@ use trilby_placement_core::Release;
 
 use crate::{events, shared::Shared};
 
-/// The pause between two checks of a host, and the timeout of one connection attempt.
+/// The interval between two checks of a host, and the timeout of one connection attempt.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
-/// The maximum number of connection attempts that one namespace begins per [`PROBE_INTERVAL`],
-/// not counting those that are refused.
+/// The maximum number of connection attempts that one namespace starts per [`PROBE_INTERVAL`].
+/// Refused attempts do not count.
 const MAX_PROBES: usize = 128;
 /// The maximum number of host names in one report.
 const MAX_REPORTED_NAMES: usize = 5;
 
-/// The held hosts of one namespace.
+/// The held hosts of one namespace: hosts that are unreachable but may still run actors.
 pub(crate) struct HeldHosts {
     probe: Arc<Probe>,
-    /// Each future resolves to the name of its host when that host is gone.
+    /// One future for each watched host. The future returns the host's name when the host has
+    /// stopped.
     watches: FuturesUnordered<Abortable<BoxFuture<'static, String>>>,
     handles: HashMap<String, AbortHandle>,
-    /// The hosts whose hold began since the last report.
+    /// The hosts that have become held (unreachable) since the last report.
     newly_held: Vec<String>,
-    /// The hosts whose hold expired since the last report.
+    /// The hosts that have exceeded the timeout for unreachable hosts since the last report.
     expired: Vec<String>,
 }
 
@@ -61,7 +63,8 @@ impl HeldHosts {
         }
     }
 
-    /// Starts to watch a host. Clients choose their names, so DNS names are not resolved.
+    /// Starts watching an unreachable host. If `name` is a DNS name, it is neither resolved nor
+    /// watched, because a client can choose any name.
     pub(crate) fn hold(&mut self, name: String, is_verified: bool) {
         self.newly_held.push(name.clone());
         let Ok(address) = name.parse() else { return };
@@ -86,7 +89,7 @@ impl HeldHosts {
         }
     }
 
-    /// Returns the name of the next host that is proved to be gone. Cancel safe.
+    /// Waits for the next host that is confirmed to be gone, and returns its name. Cancel safe.
     pub(crate) async fn next_gone(&mut self) -> String {
         while let Some(result) = self.watches.next().await {
             if let Ok(name) = result {
@@ -96,7 +99,8 @@ impl HeldHosts {
         std::future::pending().await
     }
 
-    /// Reports the holds that began or expired since the last call, in one message each.
+    /// Reports two lists of hosts, each in one message: the hosts that became unreachable, and the
+    /// hosts that stayed unreachable for too long. Both lists cover the time since the last call.
     pub(crate) fn report(&mut self, pod_events: &PodEvents) {
         let namespace = &self.probe.namespace;
         if let Some(hosts) = take_summary(&mut self.newly_held) {
@@ -108,7 +112,8 @@ impl HeldHosts {
     }
 }
 
-/// Empties the list. Returns its first names and the number of the others, if it had any names.
+/// Empties the list and returns a summary: the first few names, followed by the number of remaining
+/// names. Returns `None` if the list was empty.
 fn take_summary(names: &mut Vec<String>) -> Option<String> {
     let mut names = std::mem::take(names);
     let others = names.len().saturating_sub(MAX_REPORTED_NAMES);
@@ -136,10 +141,12 @@ impl Probe {
         }
     }
 
-    /// Only a refusal is proof. A timeout or an unreachable network can be a partition.
+    /// Waits until the host refuses a connection. Only a refused connection proves that the host
+    /// has stopped. A timeout or a "network unreachable" error proves nothing, because a network
+    /// partition can cause either one.
     ///
-    /// Connects only to an address that the tenant is known to have. Otherwise a tenant could scan
-    /// ports from placement's position in the network.
+    /// Connects only to an address that is known to belong to the tenant. Otherwise a tenant could
+    /// use placement to scan ports.
     async fn wait_until_refused(&self, address: SocketAddr, is_verified: bool) {
         let pods = &self.shared.pods;
         while !is_verified && !pods.lock().is_in_use(&self.namespace, address.ip()) {
@@ -188,7 +195,7 @@ mod tests {
     async fn an_unverified_address_is_probed_only_if_a_pod_of_the_namespace_has_it() {
         let (namespaces, _supervisor) = Namespaces::new(test_config(LeaderLease::unlimited()));
         let mut held = HeldHosts::new("shop".into(), namespaces.shared());
-        // Nothing listens on this port, so a probe is refused at once.
+        // Nothing listens on this port, so a probe is refused immediately.
         let name = "127.0.0.1:1".to_owned();
         held.hold(name.clone(), false);
         assert!(timeout(PROBE_INTERVAL, held.next_gone()).await.is_err());

@@ -1,4 +1,4 @@
-//! Until when this replica may send tables.
+//! The lease that limits how long this replica may send tables.
 
 use std::{
     sync::{
@@ -10,24 +10,24 @@ use std::{
 
 use tokio::time::Instant;
 
-/// The lease under which a leader sends tables. Clones share it.
+/// The lease that a leader must hold to send tables. Clones share the same lease.
 ///
-/// It is checked right before each write to a sidecar. So a leader that was paused, or partitioned
-/// from its peers, stops before another can have been elected.
+/// The lease is checked immediately before each write to a sidecar. A paused or partitioned leader
+/// cannot renew its lease. It therefore stops sending before another leader can be elected.
 #[derive(Clone, Debug)]
 pub struct LeaderLease {
     since: Instant,
-    /// Nanoseconds after `since`.
+    /// The expiry time, in nanoseconds after `since`.
     until: Arc<AtomicU64>,
 }
 
-/// A lease that does not expire.
+/// The expiry value of a lease that never expires.
 const UNLIMITED: u64 = u64::MAX;
 
 // === impl LeaderLease ===
 
 impl LeaderLease {
-    /// An expired lease.
+    /// Returns a lease that has already expired.
     pub fn none() -> Self {
         Self {
             since: Instant::now(),
@@ -35,7 +35,7 @@ impl LeaderLease {
         }
     }
 
-    /// The lease of a replica that has no peers.
+    /// Returns a lease that never expires, for a replica without peers.
     pub fn unlimited() -> Self {
         let lease = Self::none();
         lease.renew_unlimited();
@@ -46,7 +46,7 @@ impl LeaderLease {
         self.until.store(UNLIMITED, Ordering::Release);
     }
 
-    /// Renews the lease; an earlier end changes nothing.
+    /// Extends the lease to `until`. Does nothing if the lease already expires later.
     pub(crate) fn renew(&self, until: Instant) {
         let nanoseconds = until.saturating_duration_since(self.since).as_nanos();
         let until = u64::try_from(nanoseconds).unwrap_or(UNLIMITED);
@@ -57,7 +57,7 @@ impl LeaderLease {
         self.until.store(0, Ordering::Release);
     }
 
-    /// Whether tables may be sent now.
+    /// Returns true if the lease has not expired, so tables may be sent.
     pub fn is_valid(&self) -> bool {
         match self.until.load(Ordering::Acquire) {
             UNLIMITED => true,
@@ -65,7 +65,7 @@ impl LeaderLease {
         }
     }
 
-    /// Returns when the lease has expired.
+    /// Waits until the lease expires.
     pub(crate) async fn expired(&self) {
         while self.is_valid() {
             let until = Duration::from_nanos(self.until.load(Ordering::Acquire));
@@ -89,7 +89,7 @@ mod tests {
         lease.renew(now + Duration::from_millis(300));
         lease.renew(now + Duration::from_millis(1));
         sleep_until(now + Duration::from_millis(2)).await;
-        assert!(lease.is_valid(), "an earlier end changes nothing");
+        assert!(lease.is_valid(), "renewal must not shorten the lease");
         lease.expired().await;
         assert_eq!(now.elapsed().as_millis(), 300);
     }

@@ -1,4 +1,4 @@
-//! The leader is the one replica that sends tables.
+//! Determines the leader, which is the only replica that sends tables.
 
 mod single_replica;
 
@@ -14,26 +14,26 @@ use crate::{
     security::Tls,
 };
 
-/// This replica's part in the election.
+/// The way in which this replica becomes the leader.
 #[derive(Debug)]
 pub(crate) enum Leadership {
-    /// There is no other replica.
+    /// This is the only replica, so no election is needed.
     Single(SingleReplica),
-    /// A majority elects the leader.
+    /// A majority of the replicas elects the leader.
     Elected(Box<Replicas>),
 }
 
-/// Why a replica cannot take part in the election, or lost its leadership.
+/// The reason why a replica cannot take part in the election, or has lost leadership.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum LeadershipError {
     /// The list of peers is not valid.
     #[error(transparent)]
     Peers(#[from] PeersError),
-    /// The address of this replica cannot be used.
+    /// This replica's peer address cannot be resolved or bound.
     #[error(transparent)]
     OwnAddress(#[from] OwnAddressError),
-    /// The replica cannot take part in the election.
+    /// The Raft election failed, or this replica lost leadership.
     #[error(transparent)]
     Replicas(#[from] ReplicasError),
 }
@@ -41,11 +41,12 @@ pub enum LeadershipError {
 // === impl Leadership ===
 
 impl Leadership {
-    /// For a replica with these peers, which are connected to with `tls` if it is given, and serve
-    /// sidecars on port `api`, as this one does. The replica cannot lead while `health` is not live.
+    /// Prepares the election among `peers`. Connections to peers use `tls`, if set. All replicas
+    /// must serve sidecars on port `api`. This replica cannot be the leader while the liveness
+    /// check in `health` fails.
     ///
     /// # Errors
-    /// If the election cannot be prepared.
+    /// Returns an error if the Raft configuration is invalid.
     pub(crate) fn new(
         peers: Peers,
         api: u16,
@@ -59,10 +60,11 @@ impl Leadership {
         })
     }
 
-    /// Takes part until `stopping`.
+    /// Takes part in the election until `stopping` is canceled.
     ///
     /// # Errors
-    /// If this replica cannot take part, or lost the leadership it had.
+    /// Returns an error if the peer port cannot be opened, the Raft node fails, or this replica
+    /// loses leadership.
     pub(crate) async fn run(
         self,
         election: ElectionHandle,

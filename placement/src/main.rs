@@ -1,4 +1,4 @@
-//! Placement: maps actor types to the sidecars that host them.
+//! The placement service, which maps actor types to the sidecars that host them.
 
 fn main() -> std::process::ExitCode {
     trilby_identity::install_crypto_provider();

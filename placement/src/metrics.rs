@@ -1,4 +1,4 @@
-//! The metrics, with the names and rules of Dapr's `pkg/placement/monitoring/metrics.go`.
+//! Prometheus metrics. Names and semantics follow Dapr's `pkg/placement/monitoring/metrics.go`.
 
 use prometheus_client::{
     encoding::EncodeLabelSet,
@@ -7,7 +7,7 @@ use prometheus_client::{
 };
 use trilby_placement_core::Counts;
 
-/// The gauges; clones show the same figures.
+/// The gauges that placement exports. Clones share the same values.
 #[derive(Clone, Debug, Default)]
 pub struct Gauges {
     runtimes: Family<HostNamespace, Gauge>,
@@ -32,20 +32,20 @@ impl Gauges {
         };
         add(
             "dapr_placement_runtimes_total",
-            "Sidecars connected",
+            "Number of connected sidecars",
             &self.runtimes,
         );
         add(
             "dapr_placement_actor_runtimes_total",
-            "Sidecars connected that host actors",
+            "Number of connected sidecars that host actors",
             &self.actor_runtimes,
         );
         add(
             "dapr_placement_table_size_bytes",
-            "Size of the last table sent; sidecars accept up to 4 MiB",
+            "Size of the last actor table sent, in bytes (sidecars accept up to 4 MiB)",
             &self.table_bytes,
         );
-        let leader = "Whether this replica leads";
+        let leader = "Whether this replica is the placement leader (1) or not (0)";
         registry.register("dapr_placement_leader_status", leader, self.leader.clone());
         registry.register(
             "dapr_placement_raft_leader_status",
@@ -93,7 +93,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn leader_gauges_exist_from_the_start_and_once() {
+    fn leader_gauges_have_one_sample_from_the_start() {
         let gauges = Gauges::default();
         let samples = |text: &str| {
             let lines = text.lines().filter(|line| !line.starts_with('#'));

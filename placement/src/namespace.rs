@@ -1,5 +1,5 @@
-//! The task of one namespace: passes the messages of its streams to the core, and executes its
-//! commands.
+//! The task of one namespace. It passes stream messages to the state machine in
+//! `trilby-placement-core`, and executes the resulting commands.
 
 use std::{collections::HashMap, sync::Arc};
 
@@ -22,7 +22,7 @@ use crate::{
 
 pub(crate) struct Task {
     name: String,
-    /// The epoch of the registry in which the namespace was opened.
+    /// The value of the registry's `epoch` counter when the namespace was opened.
     epoch: u64,
     shared: Arc<Shared>,
     messages: mpsc::UnboundedReceiver<Message>,
@@ -34,11 +34,12 @@ pub(crate) struct Task {
     stopped: bool,
 }
 
-/// The frames of the last order of each step, encoded once for all streams, with the version and
-/// the revision of the hosts that they were encoded for.
+/// A cache of encoded placement orders, shared by all streams. It keeps the latest order of each
+/// kind (LOCK, reset, UPDATE, UNLOCK). Each entry records the table version and the `Hosts`
+/// revision at the time of encoding.
 type FrameCache = [Option<(u64, u64, Frames)>; 4];
 
-/// How many messages are handled before the core is flushed.
+/// The maximum number of messages that are handled before `flush` is called on the state machine.
 const MAX_BATCH: usize = 256;
 
 // === impl Task ===
@@ -65,7 +66,8 @@ impl Task {
         }
     }
 
-    /// Runs until the namespace has neither streams nor held hosts, or is stopped.
+    /// Runs until the task is stopped, or until the namespace has no streams and no unreachable
+    /// hosts that keep their actors.
     pub(crate) async fn run(mut self, events: PodEvents) {
         let mut batch = Vec::new();
         while self.receive(&mut batch).await {
@@ -88,8 +90,8 @@ impl Task {
         }
     }
 
-    /// Waits for messages, a held host that is gone, or the core's deadline. Returns false when
-    /// the channel is closed.
+    /// Waits for one of three events: messages arrive, an unreachable host is confirmed to have
+    /// stopped, or the state machine's deadline passes. Returns false if the channel is closed.
     async fn receive(&mut self, batch: &mut Vec<Message>) -> bool {
         let messages = async {
             tokio::select! {
@@ -137,7 +139,7 @@ impl Task {
             }
             Message::Event(event) => self.event(event),
             // The receiver may have been dropped.
-            Message::State(answer) => drop(answer.send(StateTable::from(&self.core))),
+            Message::State(reply) => drop(reply.send(StateTable::from(&self.core))),
             Message::Stop(status) => self.stop(&status),
         }
     }
@@ -147,8 +149,8 @@ impl Task {
         self.execute(commands);
     }
 
-    /// Handles the messages that are in the mailbox now. Later ones wait, so that a client that
-    /// keeps sending cannot postpone a deadline.
+    /// Handles the messages that are already queued. Messages that arrive later are left in the
+    /// queue, so that a client cannot postpone a deadline by sending continuously.
     fn handle_queued_messages(&mut self) {
         for _ in 0..self.messages.len() {
             if let Ok(message) = self.messages.try_recv() {
@@ -157,7 +159,8 @@ impl Task {
         }
     }
 
-    /// Ends a batch. Answers that arrived in time are handled before a deadline that has passed.
+    /// Finishes a batch of messages. If a deadline has passed, queued acknowledgments are handled
+    /// first. This avoids closing streams that responded in time.
     fn flush(&mut self) {
         let now = self.now();
         if self.core.deadline().is_some_and(|deadline| deadline <= now) {
@@ -176,7 +179,7 @@ impl Task {
                 Command::Close { stream, timeout } => {
                     tracing::warn!(
                         namespace = self.name,
-                        "closing a stream that did not answer: {timeout}"
+                        "closing unresponsive stream: {timeout}"
                     );
                     if let Some(queue) = self.queues.remove(&stream) {
                         queue.end(Status::deadline_exceeded(timeout.to_string()));
@@ -203,18 +206,18 @@ impl Task {
     }
 
     fn frames(&mut self, order: Order) -> &Frames {
-        let made_for = (order.version, self.core.hosts().revision());
+        let key = (order.version, self.core.hosts().revision());
         let slot = &mut self.frames[order.step as usize];
-        let made = slot
+        let cached = slot
             .take()
-            .filter(|(version, revision, _)| (*version, *revision) == made_for);
-        let (.., frames) = slot.insert(made.unwrap_or_else(|| {
+            .filter(|(version, revision, _)| (*version, *revision) == key);
+        let (.., frames) = slot.insert(cached.unwrap_or_else(|| {
             let config = &self.shared.config;
             let frames = Frames::new(order, self.core.hosts().table(), config.replication_factor);
             if order.step == Step::Update {
                 report_table_size(config, &self.name, frames.uncompressed_len());
             }
-            (made_for.0, made_for.1, frames)
+            (key.0, key.1, frames)
         }));
         frames
     }
@@ -227,7 +230,8 @@ impl Task {
     }
 }
 
-/// Sidecars close a stream whose table is too big, and reconnect to get the same one.
+/// Updates the table size gauge, and logs if the table is near or above the limit. A sidecar that
+/// receives an oversized table closes its stream, reconnects, and receives the same table again.
 fn report_table_size(config: &Config, namespace: &str, bytes: usize) {
     config.gauges.table(namespace, bytes);
     let limit = MESSAGE_LIMIT;
@@ -237,18 +241,19 @@ fn report_table_size(config: &Config, namespace: &str, bytes: usize) {
             namespace,
             bytes,
             limit,
-            "the actor table is near the size limit of sidecars: use more namespaces"
+            "the actor table is close to the size limit of sidecars; spread apps across more \
+             namespaces"
         ),
         TableSize::TooBig => tracing::error!(
             namespace,
             bytes,
             limit,
-            "the actor table exceeds the size limit of sidecars, which cannot receive it"
+            "the actor table exceeds the size limit of sidecars, so they cannot receive it"
         ),
     }
 }
 
-/// The size of a table, compared to the limit of a message.
+/// The size of a table relative to the message size limit of sidecars.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum TableSize {
     Ok,
@@ -308,7 +313,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn answers_in_the_mailbox_are_handled_before_the_timeout() {
+    async fn queued_acknowledgments_are_handled_before_the_timeout() {
         let (namespaces, supervisor) = Namespaces::new(test_config(LeaderLease::unlimited()));
         let _supervisor = run(supervisor);
         let join = |entities: &[&str]| {
@@ -323,13 +328,19 @@ mod tests {
         members.push(join(&["counter"]));
         namespaces.state().await;
 
-        let answer = async |member: &mut Membership| member.send(Host::default()).await.unwrap();
-        // Without a budget this task does not yield, so the answers accumulate in the mailbox.
-        unconstrained(join_all(members.iter_mut().map(answer))).await;
+        let acknowledge =
+            async |member: &mut Membership| member.send(Host::default()).await.unwrap();
+        // `unconstrained` keeps this task from yielding, so the acknowledgments pile up in the
+        // mailbox.
+        unconstrained(join_all(members.iter_mut().map(acknowledge))).await;
         advance(namespaces.config().settings.timeout).await;
 
         let state = namespaces.state().await;
-        assert_eq!(state.tables[""].hosts.len(), 1, "the host was closed");
+        assert_eq!(
+            state.tables[""].hosts.len(),
+            1,
+            "the host's stream must not be closed"
+        );
     }
 
     fn run(supervisor: Supervisor) -> JoinSet<Result<(), JoinError>> {
@@ -338,7 +349,8 @@ mod tests {
         tasks
     }
 
-    /// Weak point 5 of the original: it makes a table, and its bytes, for each stream.
+    /// Checks that all streams share one encoded copy of the table. Dapr's implementation builds
+    /// and encodes the table separately for each stream.
     #[tokio::test]
     async fn all_streams_share_the_same_bytes() {
         let (namespaces, supervisor) = Namespaces::new(test_config(LeaderLease::unlimited()));

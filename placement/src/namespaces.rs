@@ -1,4 +1,4 @@
-//! The open namespaces, and how streams join them.
+//! Tracks the open namespaces and registers streams in them.
 
 use std::{
     collections::{BTreeSet, HashMap},
@@ -24,17 +24,22 @@ use crate::{
     namespace::Task,
     pods::PodEvent,
     send_queue::SendQueue,
-    shared::{Config, Message, Open, Registry, SettledTable, Shared},
+    shared::{Config, Message, OpenNamespace, Registry, SettledTable, Shared},
 };
 
-/// The open namespaces. Clones share them.
+/// The set of open namespaces. Clones share the same set.
 ///
-/// Each namespace has a task of its own, so that none delays another. It is open as long as it has
-/// a stream or a held host, and its state is dropped afterwards.
+/// Each namespace runs in its own task, so that namespaces do not delay each other. A namespace
+/// stays open while it has a stream or a held (unreachable) host. When the namespace closes, its
+/// state is dropped.
 #[derive(Clone, Debug)]
-pub struct Namespaces(Arc<Shared>);
+pub struct Namespaces {
+    shared: Arc<Shared>,
+    /// Passes the task of each newly opened namespace to the [`Supervisor`].
+    tasks: mpsc::UnboundedSender<Task>,
+}
 
-/// Runs the tasks of namespaces; see [`Namespaces::new`].
+/// Runs the task of each namespace. Created by [`Namespaces::new`].
 #[derive(Debug)]
 pub struct Supervisor {
     queue: mpsc::UnboundedReceiver<Task>,
@@ -42,7 +47,8 @@ pub struct Supervisor {
     events: PodEvents,
 }
 
-/// The registration of a stream in its namespace. Dropping it closes the stream there.
+/// The registration of a stream in its namespace. Dropping it removes the stream from the
+/// namespace.
 #[derive(Debug)]
 pub(crate) struct Membership {
     namespaces: Namespaces,
@@ -51,23 +57,25 @@ pub(crate) struct Membership {
     mailbox: mpsc::UnboundedSender<Message>,
     permits: Arc<Semaphore>,
     types: ActorTypes,
-    /// The name in the first message, if it is verified.
+    /// The host name in the first message, if it matches the client's IP address.
     verified_name: Option<String>,
     is_lost: bool,
 }
 
-/// How many messages of one stream may wait for the namespace's task; beyond, it is not read.
+/// The maximum number of messages from one stream that can wait for the namespace's task. At this
+/// limit, the stream is no longer read.
 const MAX_PENDING_MESSAGES: usize = 4;
-/// How long a new leader waits for the hosts of the previous one. Sidecars reconnect at once, or
-/// within 750 ms if they tried a replica that has exited.
+/// How long a new leader waits for the hosts of the previous leader. Sidecars normally reconnect
+/// immediately. If they first try a replica that has exited, they reconnect within 750 ms.
 const WARM_UP_TIMEOUT: Duration = Duration::from_secs(2);
-/// The same wait if the hosts are unknown, because a majority of the replicas has restarted.
+/// How long a new leader waits for hosts if it does not know the previous leader's hosts. This
+/// happens, for example, after a majority of the replicas has restarted.
 const UNKNOWN_HOSTS_TIMEOUT: Duration = Duration::from_millis(750);
 
 // === impl Namespaces ===
 
 impl Namespaces {
-    /// Starts without open namespaces. Their tasks run in the supervisor.
+    /// Creates an empty set of namespaces, and the supervisor that runs their tasks.
     pub fn new(config: Config) -> (Self, Supervisor) {
         let (tasks, queue) = mpsc::unbounded_channel();
         let shared = Shared {
@@ -76,30 +84,35 @@ impl Namespaces {
             table_settled: Notify::new(),
             pods: Mutex::default(),
             types: TypesQuota::default(),
-            tasks,
         };
         let supervisor = Supervisor {
             queue,
             monitor: LoopMonitor::default(),
             events: PodEvents::default(),
         };
-        (Self(Arc::new(shared)), supervisor)
+        (
+            Self {
+                shared: Arc::new(shared),
+                tasks,
+            },
+            supervisor,
+        )
     }
 
     pub(crate) fn config(&self) -> &Config {
-        &self.0.config
+        &self.shared.config
     }
 
     #[cfg(test)]
     pub(crate) fn shared(&self) -> Arc<Shared> {
-        Arc::clone(&self.0)
+        Arc::clone(&self.shared)
     }
 
-    /// Registers a stream in the namespace of its first message.
+    /// Registers a stream in its namespace. The namespace comes from the stream's first message.
     pub(crate) fn join(&self, host: Host, queue: Arc<SendQueue>) -> Result<Membership, Status> {
-        let (namespace, types) = (host.namespace.clone(), self.0.types.take(&host)?);
+        let (namespace, types) = (host.namespace.clone(), self.shared.types.take(&host)?);
         let verified_name = host.is_verified.then(|| host.name.clone());
-        let mut registry = self.0.registry.lock();
+        let mut registry = self.shared.registry.lock();
         if registry.stopped {
             return Err(shutting_down());
         }
@@ -140,36 +153,38 @@ impl Namespaces {
         }
     }
 
-    /// Starts the task of a namespace. The time of `core` starts at zero now.
-    fn start_task(&self, registry: &Registry, namespace: &str, core: Namespace) -> Open {
+    /// Starts the task of a namespace. `core` is the namespace's state machine, and its clock
+    /// starts at zero.
+    fn start_task(&self, registry: &Registry, namespace: &str, core: Namespace) -> OpenNamespace {
         let (mailbox, messages) = mpsc::unbounded_channel();
         if let Some(addresses) = registry.terminating.get(namespace) {
             let _ = mailbox.send(terminating_message(addresses));
         }
-        let shared = Arc::clone(&self.0);
+        let shared = Arc::clone(&self.shared);
         let task = Task::new(namespace.into(), registry.epoch, core, shared, messages);
         // The supervisor runs as long as the process.
-        let _ = self.0.tasks.send(task);
-        Open {
+        let _ = self.tasks.send(task);
+        OpenNamespace {
             mailbox,
             streams: 0,
         }
     }
 
-    /// A stream from before the leadership was lost is of another task.
+    /// Removes a stream from its namespace. Does nothing if this replica has lost leadership since
+    /// the stream was opened. Such a stream belongs to an earlier task.
     fn leave(&self, member: &Membership) {
-        let (mut registry, stream) = (self.0.registry.lock(), member.stream);
+        let (mut registry, stream) = (self.shared.registry.lock(), member.stream);
         let open = registry.open.get_mut(&member.namespace);
-        if let Some(open) = open.filter(|it| it.mailbox.same_channel(&member.mailbox)) {
+        if let Some(open) = open.filter(|open| open.mailbox.same_channel(&member.mailbox)) {
             open.streams -= 1;
             let is_lost = member.is_lost;
             let _ = open.mailbox.send(Message::Ended { stream, is_lost });
         }
     }
 
-    /// Records a change of the pods that have a sidecar.
+    /// Records a pod event. Only pods that have a sidecar are watched.
     pub(crate) fn handle_pod_event(&self, event: PodEvent) {
-        let mut pods = self.0.pods.lock();
+        let mut pods = self.shared.pods.lock();
         if pods.handle_event(event) {
             let terminating = pods.terminating();
             drop(pods);
@@ -177,10 +192,10 @@ impl Namespaces {
         }
     }
 
-    /// Sets the addresses of pods that are being deleted, and notifies the namespaces for which
-    /// that is a change.
+    /// Sets the addresses of pods that are being deleted, and notifies each namespace whose
+    /// addresses changed.
     fn set_terminating(&self, terminating: HashMap<String, Arc<BTreeSet<IpAddr>>>) {
-        let mut registry = self.0.registry.lock();
+        let mut registry = self.shared.registry.lock();
         let before = std::mem::replace(&mut registry.terminating, terminating);
         let none = Arc::default();
         for (namespace, open) in &registry.open {
@@ -191,11 +206,11 @@ impl Namespaces {
         }
     }
 
-    /// Accepts streams as a new leader, and opens each namespace of the previous leader to hold
-    /// its hosts until they reconnect.
+    /// Starts accepting streams as the new leader. Also opens each namespace that the previous
+    /// leader had. The hosts in these namespaces then keep their actors until they reconnect.
     pub(crate) fn take_over(&self, roster: &Roster) {
         let settings = self.config().settings;
-        let mut registry = self.0.registry.lock();
+        let mut registry = self.shared.registry.lock();
         registry.stopped = false;
         registry.unknown_hosts_until =
             (roster.count() == 0).then(|| Instant::now() + UNKNOWN_HOSTS_TIMEOUT);
@@ -212,17 +227,17 @@ impl Namespaces {
     /// Waits for tables that have to be replicated, and returns them by namespace.
     pub(crate) async fn unreplicated_tables(&self) -> HashMap<String, SettledTable> {
         loop {
-            let tables = std::mem::take(&mut self.0.registry.lock().unreplicated);
+            let tables = std::mem::take(&mut self.shared.registry.lock().unreplicated);
             if !tables.is_empty() {
                 return tables;
             }
-            self.0.table_settled.notified().await;
+            self.shared.table_settled.notified().await;
         }
     }
 
-    /// Ends all streams at once with this status, and refuses new ones.
+    /// Closes all streams immediately with this status, and rejects new streams.
     pub fn stop(&self, status: &Status) {
-        let mut registry = self.0.registry.lock();
+        let mut registry = self.shared.registry.lock();
         registry.stopped = true;
         registry.epoch += 1;
         registry.unreplicated.clear();
@@ -231,19 +246,19 @@ impl Namespaces {
             actor_runtimes: Some(0),
         };
         for (namespace, open) in registry.open.drain() {
-            self.0.config.gauges.count(&namespace, none);
+            self.shared.config.gauges.count(&namespace, none);
             let _ = open.mailbox.send(Message::Stop(status.clone()));
         }
     }
 
-    /// The state of all namespaces.
+    /// Returns the state of all namespaces that have a stream.
     pub async fn state(&self) -> StateTables {
         let mut state = StateTables::default();
         for (namespace, mailbox) in self.mailboxes() {
-            let (sender, answer) = oneshot::channel();
-            // A namespace that closes meanwhile does not answer, and is not listed.
+            let (sender, reply) = oneshot::channel();
+            // A namespace that closes in the meantime does not reply, and is omitted.
             let _ = mailbox.send(Message::State(sender));
-            if let Ok(table) = answer.await {
+            if let Ok(table) = reply.await {
                 state.tables.insert(namespace, table);
             }
         }
@@ -251,7 +266,7 @@ impl Namespaces {
     }
 
     fn mailboxes(&self) -> Vec<(String, mpsc::UnboundedSender<Message>)> {
-        let registry = self.0.registry.lock();
+        let registry = self.shared.registry.lock();
         let used = registry.open.iter().filter(|(_, open)| open.streams > 0);
         used.map(|(namespace, open)| (namespace.clone(), open.mailbox.clone()))
             .collect()
@@ -261,7 +276,7 @@ impl Namespaces {
 // === impl Supervisor ===
 
 impl Supervisor {
-    /// Makes the tasks report their stalls to `monitor`, and their held hosts to `events`.
+    /// Makes the namespace tasks report stalls to `monitor`, and unreachable hosts to `events`.
     pub(crate) fn reporting_to(self, monitor: LoopMonitor, events: PodEvents) -> Self {
         Self {
             monitor,
@@ -275,10 +290,12 @@ impl Supervisor {
         tasks.spawn(self.monitor.clone().instrument(running));
     }
 
-    /// Runs every task until `stopping` and, after [`Namespaces::stop`], to its end.
+    /// Runs the namespace tasks. After `stopping` is canceled, waits for all tasks to exit. The
+    /// tasks exit after [`Namespaces::stop`] is called.
     ///
     /// # Errors
-    /// If a task panicked. Its streams would hang, so the process has to be stopped.
+    /// Returns an error if a task panicked. The streams of that task would hang, so the process
+    /// must exit.
     pub async fn run(mut self, stopping: CancellationToken) -> Result<(), JoinError> {
         let mut tasks = JoinSet::new();
         loop {
@@ -302,12 +319,12 @@ impl Supervisor {
 // === impl Membership ===
 
 impl Membership {
-    /// Forwards a message; waits while too many of this stream are pending. Refuses one with more actor
-    /// types than there is room for.
+    /// Forwards a message to the namespace, and waits if this stream has too many pending messages.
+    /// Fails if the actor types in the message exceed the quota of the namespace.
     pub(crate) async fn send(&mut self, mut host: Host) -> Result<(), Status> {
         host.is_verified = self.verified_name.as_ref() == Some(&host.name);
         if !self.types.covers(&host) {
-            self.types = self.namespaces.0.types.take(&host)?;
+            self.types = self.namespaces.shared.types.take(&host)?;
         }
         // The semaphore is never closed.
         if let Ok(permit) = Arc::clone(&self.permits).acquire_owned().await {
@@ -321,7 +338,8 @@ impl Membership {
         Ok(())
     }
 
-    /// Records that the sidecar may not learn of the end of this stream, so its host is held.
+    /// Records that the sidecar may be unaware that this stream has closed. The host is then held,
+    /// which means that it keeps its actors for now.
     pub(crate) fn mark_lost(&mut self) {
         self.is_lost = true;
     }
@@ -338,17 +356,17 @@ fn terminating_message(addresses: &Arc<BTreeSet<IpAddr>>) -> Message {
     Message::Event(Event::Terminating { addresses })
 }
 
-/// The status of streams that are opened during the shutdown.
+/// Returns the status for streams that are opened during shutdown.
 pub(crate) fn shutting_down() -> Status {
     Status::unavailable("the server is shutting down")
 }
 
-/// The status of open streams at the signal to stop.
+/// Returns the status that closes open streams on a shutdown signal.
 pub(crate) fn stopped_by_signal() -> Status {
-    Status::unknown("placement received a signal to stop")
+    Status::unknown("placement received a shutdown signal")
 }
 
-/// The status of open streams when another replica leads, or a majority is unreachable.
+/// Returns the status that closes open streams when this replica loses leadership or quorum.
 pub(crate) fn lost_leadership() -> Status {
     Status::unknown("lost leadership")
 }

@@ -1,10 +1,12 @@
-//! Watches the pods that have a sidecar. Hosts are named by address, so pods are matched by address.
+//! Watches the pods that have a sidecar. Hosts are identified by address, so pods are matched to
+//! hosts by IP address.
 //!
-//! Sidecars do not report that they are terminating: they serve until the end of the grace period,
-//! and then abort running calls. The actors of a terminating pod therefore move early. The deletion
-//! of a pod also ends the hold of its host.
+//! Sidecars do not report that they are terminating. They serve until the grace period expires, and
+//! then abort the calls in flight. Placement therefore moves actors off a terminating pod early.
+//! When a pod is deleted, placement also stops reserving actors for the pod's unreachable host.
 //!
-//! Followers watch too, so that a new leader knows which pods were deleted during the election.
+//! Followers also watch pods, so that a new leader knows which pods were deleted during the
+//! election.
 
 use std::{
     collections::{BTreeSet, HashMap},
@@ -21,18 +23,17 @@ use serde::{Deserialize, Deserializer};
 use tokio::time::Instant;
 use trilby_k8s::{Event, scoped_api};
 
-use crate::namespaces::Namespaces;
-
 /// The injector's label on pods that have a sidecar.
 const SIDECAR_LABEL: &str = "dapr.io/app-id";
-/// How long the address of a stopped pod is remembered. A hold begins within seconds of a pod's
-/// stop, or at the next election.
+/// How long the address of a stopped pod is remembered. Placement needs the address when it detects
+/// that the pod's sidecar is unreachable. This detection happens within seconds after the pod
+/// stops, or at the next election.
 const STOPPED_RETENTION: Duration = Duration::from_mins(10);
 
-/// A change of the watched pods.
+/// A change to the watched pods.
 pub(crate) type PodEvent = Event<SidecarPod>;
 
-/// The fields that are read of a pod.
+/// The subset of a pod's fields that placement reads.
 #[derive(Clone, Debug, Deserialize, kube::Resource)]
 #[resource(inherit = Pod)]
 pub(crate) struct SidecarPod {
@@ -56,15 +57,17 @@ struct Address {
 
 /// The addresses of running, terminating and recently stopped pods.
 ///
-/// An address that no watched pod ever had does not count as stopped, because the host may be a VM
-/// or a pod outside the watch.
+/// An address counts as stopped only if a watched pod once had it. Any other address may belong to
+/// a VM, or to a pod that is not watched.
 #[derive(Debug, Default)]
 pub(crate) struct PodAddresses {
     /// The pods that may be running, by namespace and name.
     running: HashMap<(String, String), RunningPod>,
-    /// When the last pod with an address stopped, by namespace and address.
+    /// For each namespace and IP address, the time at which the last pod that used this address
+    /// stopped.
     stopped: HashMap<(String, IpAddr), Instant>,
-    /// The number of running pods by namespace and address. Pods on the host network share one.
+    /// The number of running pods by namespace and address. Pods on the host network share an
+    /// address.
     users: HashMap<(String, IpAddr), usize>,
 }
 
@@ -74,13 +77,14 @@ struct RunningPod {
     is_terminating: bool,
 }
 
-/// Passes the changes of pods in `scope` to the namespaces. An empty scope means all namespaces.
-pub(crate) async fn watch(client: Client, scope: String, namespaces: Namespaces) {
+/// Forwards pod changes in the namespace `scope` to `on_event`. An empty scope means all
+/// namespaces.
+pub(crate) async fn watch(client: Client, scope: String, on_event: impl Fn(PodEvent)) {
     let pods = scoped_api(client, Some(scope.as_str()).filter(|name| !name.is_empty()));
     let selector = ListParams::default().labels(SIDECAR_LABEL);
     let mut events = pin!(trilby_k8s::watch(pods, selector));
     while let Some(event) = events.next().await {
-        namespaces.handle_pod_event(event);
+        on_event(event);
     }
 }
 
@@ -167,7 +171,7 @@ impl SidecarPod {
         (text(&metadata.namespace), text(&metadata.name))
     }
 
-    /// Returns `None` if all containers of the pod have terminated for good.
+    /// Returns the state of the pod, or `None` if it has completed and will not run again.
     fn running(&self) -> Option<RunningPod> {
         let has_completed = matches!(self.status.phase.as_deref(), Some("Succeeded" | "Failed"));
         let addresses = self.status.addresses.iter().flatten();
@@ -179,7 +183,8 @@ impl SidecarPod {
     }
 }
 
-/// Drops annotations and managed fields, because a list of all pods is in memory at once.
+/// Deserializes pod metadata without annotations and managed fields. Dropping them saves memory,
+/// because placement caches all pods.
 fn reduced_metadata<'de, D: Deserializer<'de>>(deserializer: D) -> Result<ObjectMeta, D::Error> {
     Ok(ObjectMeta {
         annotations: None,
@@ -213,7 +218,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn knows_the_pods_that_are_being_deleted() {
+    fn tracks_terminating_pods() {
         let mut pods = PodAddresses::default();
         let all = vec![pod("a", "10.0.0.1", false), pod("b", "10.0.0.2", true)];
         assert!(pods.handle_event(Event::Reset(all)));
@@ -226,7 +231,7 @@ pub(crate) mod tests {
         assert_eq!(terminating(&pods), ["10.0.0.1"]);
         assert!(
             pods.handle_event(Event::Apply(pod("a", "10.0.0.1", false))),
-            "another pod of that name"
+            "a new pod with the same name must replace the terminating one"
         );
         assert!(pods.terminating().is_empty());
     }

@@ -1,4 +1,4 @@
-//! The election among several replicas, by openraft (docs/adr/0008).
+//! Leader election among several replicas, using openraft (docs/adr/0008).
 //!
 //! ```text
 //!     other replicas ──► [peer_server] ──► Raft ◄── [log], [state_machine]: in memory
@@ -9,13 +9,14 @@
 //!     replicas of Dapr's placement ◄─► [migration]
 //! ```
 //!
-//! Nothing is stored on disk, as in Dapr. Two rules make up for it:
+//! As in Dapr, nothing is stored on disk. Two rules keep the election safe without persistence:
 //!
-//! - A leader serves for [`QUORUM_TIMEOUT`] after it sent the last message that a majority
-//!   answered. A follower does not vote for [`VOTE_HOLDOFF`], which is longer, after it heard from a
-//!   leader. So two leaders never serve at the same time.
-//! - A replica does not vote for [`VOTE_HOLDOFF`] after its start either, since it does not know its
-//!   earlier votes.
+//! - After a majority acknowledges a message, the leader may serve for [`QUORUM_TIMEOUT`], measured
+//!   from when it sent the message. After a follower hears from a leader, the follower refuses to
+//!   vote for the duration of [`VOTE_HOLDOFF`]. The holdoff is longer than the timeout, so two
+//!   leaders never serve at the same time.
+//! - After a replica starts, it also refuses to vote for the duration of [`VOTE_HOLDOFF`], because
+//!   it does not remember its earlier votes.
 
 mod leader_loop;
 mod log;
@@ -54,7 +55,7 @@ use crate::{
 };
 
 openraft::declare_raft_types!(
-    /// The types of openraft's messages.
+    /// The type configuration for openraft.
     pub(crate) Types:
         D = Changes,
         R = (),
@@ -65,19 +66,21 @@ openraft::declare_raft_types!(
 /// This replica's Raft node.
 type RaftNode = Raft<Types, StateMachine>;
 
-/// How long a replica does not vote after it heard from a leader, or started.
+/// The time for which a replica does not vote after it starts or hears from a leader.
 const VOTE_HOLDOFF: Duration = Duration::from_secs(2);
-/// How long a leader goes on without answers of a majority, from when it sent the last message that
-/// one answered; shorter than [`VOTE_HOLDOFF`] by more than two clocks can differ.
+/// How long a leader may keep serving after a majority has acknowledged a message. The time is
+/// measured from when the leader sent that message. It is shorter than [`VOTE_HOLDOFF`] to allow
+/// for clock drift.
 const QUORUM_TIMEOUT: Duration = Duration::from_millis(1800);
-/// Between two heartbeats of a leader; also the timeout of a message between replicas.
+/// The interval between the leader's heartbeats, and the timeout of a request between replicas.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(400);
-/// After the holdoff each follower waits for a random time up to this before it begins an election.
+/// The minimum time that a follower waits after [`VOTE_HOLDOFF`] before it starts an election. The
+/// actual delay is random.
 const MIN_ELECTION_TIMEOUT: Duration = Duration::from_millis(600);
-/// Connections of other replicas without a request for this long are closed.
+/// The time after which an idle connection from another replica is closed.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// This replica among its peers.
+/// This replica's participation in a Raft election with its peers.
 #[derive(Debug)]
 pub(crate) struct Replicas {
     peers: Arc<Peers>,
@@ -87,21 +90,21 @@ pub(crate) struct Replicas {
     health: Health,
 }
 
-/// Why this replica cannot take part in the election.
+/// The reason why this replica cannot take part in the election, or has lost leadership.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ReplicasError {
-    /// The settings of the election are inconsistent.
-    #[error("preparing the election")]
+    /// The Raft configuration is invalid.
+    #[error("failed to configure leader election")]
     Config(#[from] ConfigError),
-    /// The address of this replica cannot be used.
+    /// This replica's peer address cannot be resolved or bound.
     #[error(transparent)]
     OwnAddress(#[from] OwnAddressError),
-    /// The Raft node stopped.
-    #[error("taking part in the election: {0}")]
+    /// The Raft node failed to start, or stopped.
+    #[error("failed to run leader election: {0}")]
     Broken(String),
-    /// Another replica leads now, or a majority of them is unreachable. The state of this one is
-    /// outdated, so it restarts.
+    /// Another replica is now the leader, or a majority of the replicas is unreachable. This
+    /// replica's state is now outdated. The replica exits so that it can be restarted.
     #[error("lost leadership")]
     Lost,
 }
@@ -109,7 +112,7 @@ pub enum ReplicasError {
 // === impl Replicas ===
 
 impl Replicas {
-    /// All replicas serve sidecars on port `api`.
+    /// Prepares the election. All replicas must serve sidecars on port `api`.
     pub(crate) fn new(
         peers: Peers,
         api: u16,
@@ -126,7 +129,8 @@ impl Replicas {
         })
     }
 
-    /// Takes part until `stopping`, then transfers the leadership if it has it.
+    /// Takes part in the election until `stopping` is canceled. Then transfers leadership, if this
+    /// replica is the leader.
     pub(crate) async fn run(
         self,
         election: ElectionHandle,
@@ -157,10 +161,10 @@ impl Replicas {
             LeaderLoop::new(raft.clone(), election, state_machine, contact, migration);
         let result = stopping.run_until_cancelled(leader_loop.run()).await;
         leader_loop.transfer_leadership().await;
-        // Peers see a closed port at once, rather than a timeout.
+        // Close the port now, so that peers get a connection error instead of a timeout.
         tasks.shutdown().await;
         if let Err(error) = raft.shutdown().await {
-            tracing::debug!(%error, "the Raft node did not stop cleanly");
+            tracing::debug!(%error, "failed to shut down Raft node");
         }
         result.unwrap_or(Ok(()))
     }
@@ -196,20 +200,21 @@ fn config() -> Result<Config, ConfigError> {
         cluster_name: "placement".into(),
         heartbeat_interval: milliseconds(HEARTBEAT_INTERVAL),
         election_timeout_min: milliseconds(MIN_ELECTION_TIMEOUT),
-        // Also the time in which followers of a leader do not vote.
+        // openraft also uses this as the time for which the followers of a leader do not vote.
         election_timeout_max: milliseconds(VOTE_HOLDOFF),
         install_snapshot_timeout: milliseconds(VOTE_HOLDOFF),
         enable_pre_vote: Some(true),
-        // Until the holdoff is over.
+        // Elections are enabled when the startup holdoff is over.
         enable_elect: false,
         // A replica has an empty log after a restart.
         allow_log_reversion: Some(true),
-        // Entries are at most 256 KiB; replicas of the previous release accept messages of 4 MiB.
+        // Entries are at most 256 KiB, and replicas of the previous release accept messages of 4
+        // MiB.
         max_payload_entries: 8,
         snapshot_policy: SnapshotPolicy::LogsSinceLast(64),
         max_in_snapshot_log_to_keep: 16,
         replication_lag_threshold: 128,
-        // A few messages a second: longer queues would only take memory.
+        // There are only a few messages per second, so longer queues would waste memory.
         api_channel_size: Some(64),
         notification_channel_size: Some(256),
         state_machine_channel_size: Some(64),
@@ -224,22 +229,23 @@ fn milliseconds(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// Lets a replica stand for election once it may vote; at once, if it has not heard from a leader by then.
+/// Enables elections at `holdoff_end`, when the no-voting period after startup ends. Starts an
+/// election immediately if this replica has not heard from a leader by then.
 async fn enable_elections(raft: RaftNode, holdoff_end: Instant) -> Infallible {
-    // By then replicas that started a little later vote as well.
+    // Wait slightly longer, so that replicas that started a little later can also vote.
     sleep_until(holdoff_end + HEARTBEAT_INTERVAL).await;
     raft.runtime_config().elect(true);
     let with_pre_vote = true;
-    // It fails if the Raft node has stopped, which the leader loop reports.
+    // This fails only if the Raft node has stopped, which the leader loop reports.
     let _ = raft.trigger().elect(with_pre_vote).await;
     std::future::pending().await
 }
 
-/// Fails liveness if the main loop of the Raft node, which openraft spawns, stops handling requests.
+/// Fails the liveness check if openraft's main loop stops handling requests.
 async fn monitor_raft(raft: RaftNode, monitor: LoopMonitor) -> Infallible {
     loop {
         let iteration = monitor.iteration();
-        // It fails if the Raft node has stopped, which the leader loop reports.
+        // This fails only if the Raft node has stopped, which the leader loop reports.
         let _ = raft.with_raft_state(|_| ()).await;
         drop(iteration);
         sleep(VOTE_HOLDOFF).await;
@@ -254,14 +260,17 @@ mod tests {
     use super::*;
     use crate::{LeaderLease, Namespaces, Role, shared::test_config};
 
-    /// Waits until exactly one replica leads, and that is not `former`.
+    /// Waits until there is exactly one leader and it is not `former`. Returns the leader's index.
     async fn sole_leader(roles: &[watch::Receiver<Role>], former: Option<usize>) -> usize {
         let deadline = Instant::now() + Duration::from_mins(1);
         loop {
             let leads = |replica: &usize| *roles[*replica].borrow() == Role::Leader;
             match (0..roles.len()).filter(leads).collect::<Vec<_>>()[..] {
                 [leader] if Some(leader) != former => return leader,
-                _ => assert!(Instant::now() < deadline, "no other replica leads"),
+                _ => assert!(
+                    Instant::now() < deadline,
+                    "timed out waiting for a new leader"
+                ),
             }
             sleep(HEARTBEAT_INTERVAL).await;
         }
@@ -292,9 +301,10 @@ mod tests {
         assert!(healths[next].is_live());
     }
 
-    /// With a term of its own it would depose a leader as soon as that reaches it.
+    /// Checks that an isolated replica does not start a new Raft term. With a higher term, the
+    /// replica would force the leader to step down when it reconnects.
     #[tokio::test(start_paused = true)]
-    async fn a_replica_that_reaches_nobody_begins_no_term() {
+    async fn isolated_replica_does_not_start_a_new_term() {
         let entries = ["a=127.0.0.1:1", "b=127.0.0.1:2", "c=127.0.0.1:3"];
         let peers = Peers::parse("c", entries).unwrap();
         let replicas = Replicas::new(peers, 0, None, Health::default()).unwrap();

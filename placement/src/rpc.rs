@@ -24,11 +24,11 @@ use crate::{send_queue::SendQueue, session::Sessions, stream_body::StreamBody};
 
 const REPORT_DAPR_STATUS: &str = "/dapr.proto.placement.v1.Placement/ReportDaprStatus";
 
-/// Most messages of a sidecar are short; with tonic's default, the buffers would take most of the
-/// memory of the process.
-const READ_BUFFER: usize = 256;
+/// The initial size of a stream's read buffer, in bytes. Most sidecar messages are short. With
+/// tonic's default size, these buffers would account for most of the process's memory.
+const READ_BUFFER_BYTES: usize = 256;
 
-/// The service as tonic serves it.
+/// The placement gRPC service, as a tower service for tonic.
 #[derive(Clone, Debug)]
 pub struct Rpc {
     sessions: Sessions,
@@ -38,8 +38,8 @@ pub struct Rpc {
 // === impl Rpc ===
 
 impl Rpc {
-    /// With `tls`, clients are identified by their certificates; otherwise their messages are
-    /// trusted.
+    /// Creates the service. With `tls`, clients are identified by their certificates. Otherwise the
+    /// identity in their messages is trusted.
     pub fn new(sessions: Sessions, tls: bool) -> Self {
         Self { sessions, tls }
     }
@@ -48,7 +48,7 @@ impl Rpc {
         let peer = request.extensions().get::<Peer>().cloned();
         let client = self.client(peer.as_ref());
         let gzip = accepts_gzip(request.headers());
-        let buffers = BufferSettings::new(READ_BUFFER, READ_BUFFER);
+        let buffers = BufferSettings::new(READ_BUFFER_BYTES, READ_BUFFER_BYTES);
         let decoder = <ProstCodec<v1::PlacementOrder, v1::Host> as Codec>::Decoder::new(buffers);
         let limit = Some(MESSAGE_LIMIT);
         let inbound = Streaming::new_request(decoder, request.into_body(), None, limit);
@@ -71,7 +71,8 @@ impl Rpc {
     }
 }
 
-/// Whether the client accepts gzip. Sidecars do, since grpc-go's compressor is linked into them.
+/// Returns true if the client accepts gzip. Sidecars accept gzip, because their binary includes
+/// grpc-go's compressor.
 fn accepts_gzip(headers: &HeaderMap) -> bool {
     let encodings = headers.get_all("grpc-accept-encoding");
     let mut encodings = encodings.iter().filter_map(|value| value.to_str().ok());

@@ -12,63 +12,65 @@ use trilby_runtime::{Process, RootRefused};
 
 use crate::flags::{Flags, Mode};
 
-/// The app ID in placement's SPIFFE ID; sidecars expect it.
+/// The app ID that sidecars expect in placement's SPIFFE ID.
 const APP_ID: &str = "dapr-placement";
 
-/// Why the identity cannot be set up.
+/// The reason why this replica's identity cannot be set up.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum SecurityError {
     /// The process runs as root in a pod.
     #[error(transparent)]
     Root(#[from] RootRefused),
-    /// No API server is configured.
+    /// No Kubernetes client can be configured.
     #[error(transparent)]
     Client(#[from] trilby_k8s::ClientError),
     /// The trust domain is not valid.
     #[error("invalid value for trust-domain")]
     TrustDomain(#[from] SpiffeIdError),
-    /// There is no SPIFFE ID for this replica.
-    #[error("naming this replica by its namespace")]
+    /// No valid SPIFFE ID can be built for this replica.
+    #[error("failed to build this replica's SPIFFE ID from its namespace")]
     Name(#[from] WorkloadError),
-    /// Sentry cannot be asked.
-    #[error("preparing to get an identity from sentry")]
+    /// The client that requests certificates from sentry cannot be created.
+    #[error("failed to set up certificate requests to sentry")]
     Provider(#[from] trilby_identity::ProviderError),
-    /// TLS cannot be served.
-    #[error("setting up TLS")]
+    /// The TLS configuration cannot be built.
+    #[error("failed to set up TLS")]
     Tls(#[from] rustls::Error),
 }
 
-/// Where the identity will be, and what for.
+/// This replica's identity, which may not have been issued yet.
 #[derive(Debug)]
 pub(crate) enum Security {
-    /// Plain text, and no identity is needed.
+    /// The server uses plaintext and needs no identity.
     Plain,
-    /// An identity is needed; it serves TLS if the flag says so.
+    /// The replica requests an identity from sentry. The replica serves TLS only if `--tls-enabled`
+    /// is set.
     Identified {
         identity: Identity,
         anchors: TrustAnchors,
-        /// This replica's SPIFFE ID, which is that of all replicas.
+        /// The SPIFFE ID that all placement replicas share.
         own: SpiffeId,
         tls: bool,
     },
 }
 
-/// What to speak TLS with.
+/// The TLS configuration of this replica.
 #[derive(Clone, Debug)]
 pub(crate) struct Tls {
-    /// To whoever dials.
+    /// The configuration for incoming connections from sidecars and peers.
     pub(crate) server: Arc<ServerConfig>,
-    /// To other replicas.
+    /// The configuration for outgoing connections to other replicas.
     pub(crate) client: Arc<ClientConfig>,
-    /// What other replicas are known by.
+    /// The SPIFFE ID that other replicas must present.
     pub(crate) own: SpiffeId,
 }
 
-/// Starts to get an identity, if one is needed.
+/// Starts requesting an identity from sentry, if one is needed.
 ///
 /// # Errors
-/// If the process runs as root in a pod or finds no API server there, or the flags make no identity.
+/// Returns an error if the flags do not describe a valid identity. In Kubernetes mode, also returns
+/// an error if the process runs as root or no Kubernetes client can be configured.
 pub(crate) async fn start(process: &Process, flags: &Flags) -> Result<Security, SecurityError> {
     let kubernetes = flags.mode == Mode::Kubernetes;
     if kubernetes {
@@ -106,7 +108,8 @@ pub(crate) async fn start(process: &Process, flags: &Flags) -> Result<Security, 
 // === impl Security ===
 
 impl Security {
-    /// Waits for the identity; what to speak TLS with, if TLS is to be spoken.
+    /// Waits for the identity to be issued. Returns the TLS configuration, or `None` if TLS is
+    /// disabled.
     pub(crate) async fn ready(self) -> Result<Option<Tls>, SecurityError> {
         let Self::Identified {
             identity,

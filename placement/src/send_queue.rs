@@ -8,9 +8,9 @@ use parking_lot::Mutex;
 use tonic::Status;
 use trilby_placement_core::{Order, Outbox};
 
-/// The frames that wait to be written to a stream, and the status that ends it.
+/// The frames that are waiting to be written to a stream, and the status that closes the stream.
 ///
-/// The namespace's task pushes and never waits; only the stream's own task polls.
+/// The namespace's task pushes frames without waiting. Only the stream's own task polls the queue.
 #[derive(Debug, Default)]
 pub(crate) struct SendQueue {
     gzip: bool,
@@ -28,7 +28,7 @@ struct State {
 // === impl SendQueue ===
 
 impl SendQueue {
-    /// With `gzip`, the sidecar accepts compressed messages.
+    /// Creates an empty queue. `gzip` is true if the sidecar accepts compressed messages.
     pub(crate) fn new(gzip: bool) -> Self {
         Self {
             gzip,
@@ -48,7 +48,7 @@ impl SendQueue {
         self.waker.wake();
     }
 
-    /// Ends the stream at once, without the unsent frames.
+    /// Closes the stream immediately with `status`, and discards unsent frames.
     pub(crate) fn end(&self, status: Status) {
         let mut state = self.state.lock();
         state.outbox.clear();
@@ -61,7 +61,8 @@ impl SendQueue {
         self.poll(context, |state| state.outbox.pop())
     }
 
-    /// Ready after the first order.
+    /// Returns `Ready` once the stream is registered. A stream counts as registered as soon as its
+    /// first placement order is queued.
     pub(crate) fn poll_registered(&self, context: &Context<'_>) -> Poll<()> {
         self.poll(context, |state| state.registered.then_some(()))
     }
@@ -71,7 +72,7 @@ impl SendQueue {
     }
 
     fn poll<T>(&self, context: &Context<'_>, get: impl Fn(&mut State) -> Option<T>) -> Poll<T> {
-        // The waker comes first, so that no change in between is missed.
+        // Register the waker before reading the state, so that no update is missed.
         self.waker.register(context.waker());
         get(&mut self.state.lock()).map_or(Poll::Pending, Poll::Ready)
     }

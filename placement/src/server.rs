@@ -1,4 +1,4 @@
-//! The gRPC server: connections, their keep-alive, and their end.
+//! The gRPC server, including keepalive and graceful shutdown.
 
 use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 
@@ -13,38 +13,39 @@ use trilby_net::CallLimit;
 
 use crate::{flags::Keepalive, rpc::Rpc};
 
-/// Concurrent streams of one app; each sidecar has one, and a second while it reconnects.
+/// The maximum number of concurrent streams per app. Each sidecar has one stream, or two while it
+/// reconnects.
 const MAX_STREAMS_PER_APP: usize = 10_000;
 
-/// How long connections may take to end after their streams. A client that does not read would
-/// otherwise delay the shutdown.
+/// How long connections may take to close during shutdown. Without this limit, a client that stops
+/// reading would delay the shutdown.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Why the server cannot serve.
+/// The reason why the gRPC server could not start, or stopped with an error.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ServerError {
-    /// The address is not valid.
+    /// The listen address is invalid.
     #[error(transparent)]
     Address(#[from] ListenAddressError),
-    /// The address cannot be listened on.
-    #[error("listening for sidecars on {addresses:?}")]
+    /// The listen address cannot be bound.
+    #[error("failed to listen for sidecars on {addresses:?}")]
     Listen {
-        /// What was tried.
+        /// The addresses that the server tried to bind.
         addresses: Vec<SocketAddr>,
-        /// The failure.
+        /// The underlying I/O error.
         #[source]
         source: io::Error,
     },
-    /// The server failed.
-    #[error("serving sidecars")]
+    /// The server failed while it was running.
+    #[error("failed to serve sidecars")]
     Serve(#[source] tonic::transport::Error),
 }
 
-/// Listens, with mTLS if `tls` is given; on all addresses if `address` is empty.
+/// Binds the gRPC port, on all addresses if `address` is empty. Uses mTLS if `tls` is set.
 ///
 /// # Errors
-/// If the address is not valid or in use.
+/// Returns an error if the address is invalid or cannot be bound.
 pub async fn listen(
     address: &str,
     port: u16,
@@ -56,10 +57,10 @@ pub async fn listen(
     listener.map_err(|source| ServerError::Listen { addresses, source })
 }
 
-/// Serves until `stopping`, then drains the connections for up to three seconds.
+/// Serves until `stopping` is canceled, then drains the connections for up to three seconds.
 ///
 /// # Errors
-/// If the server fails.
+/// Returns an error if the gRPC transport fails.
 pub async fn serve<C>(
     incoming: impl Stream<Item = io::Result<C>>,
     rpc: Rpc,

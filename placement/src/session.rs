@@ -1,4 +1,4 @@
-//! Serves one stream: reads and authorises the client's messages.
+//! Serves one stream by reading and authorizing the client's messages.
 
 use std::{
     future::poll_fn,
@@ -10,35 +10,36 @@ use std::{
 use tokio::{sync::watch, time::timeout};
 use tonic::{Status, Streaming};
 use trilby_net::Peer;
-use trilby_placement_core::{Client, Host, Refusal, authorize};
+use trilby_placement_core::{AuthorizeError, Client, Host, authorize};
 use trilby_proto::placement::v1;
 
 use crate::{
-    election::Role,
     namespaces::{Membership, Namespaces},
+    role::Role,
     send_queue::SendQueue,
     wire,
 };
 
-/// What all streams share.
+/// The state and settings that all streams share.
 #[derive(Clone, Debug)]
 pub struct Sessions {
     /// The ID of this replica.
     pub id: Arc<str>,
-    /// Whether this replica leads.
+    /// This replica's current role in the election.
     pub role: watch::Receiver<Role>,
-    /// Where streams join.
+    /// The namespaces in which streams are registered.
     pub namespaces: Namespaces,
-    /// The timeout of the first message.
+    /// The time that a client has to send its first message.
     pub first_message_timeout: Duration,
-    /// How long the response to a keep-alive ping may take.
+    /// The time to wait for the response to a keepalive ping.
     pub keepalive_timeout: Duration,
 }
 
-/// A registered stream. Dropping it reports to the namespace how the stream ended.
+/// A registered stream. Dropping the session tells the namespace how the stream ended.
 ///
-/// hyper reports a keep-alive timeout to a stream in the same way as a cancellation, and can drop
-/// the stream without polling it. Only the connection shows whether the client ended the stream.
+/// Only the activity on the connection shows whether the client itself closed the stream. hyper
+/// cannot provide this information. It reports a keepalive timeout in the same way as a
+/// cancellation, and can drop the stream without polling it.
 struct Session {
     membership: Membership,
     peer: Option<Peer>,
@@ -49,11 +50,11 @@ struct Session {
 
 impl Drop for Session {
     fn drop(&mut self) {
-        // A client that ends its stream has just sent something. Half of the timeout allows for
-        // data that was in flight when the unanswered ping was sent.
+        // A client that closes its stream has just sent data. Using half the timeout allows for
+        // data that was in flight when the unacknowledged ping was sent.
         let silence = self.peer.as_ref().map_or(Duration::ZERO, Peer::silence);
         let is_silent = silence >= self.sessions.keepalive_timeout / 2;
-        // A leader without a lease ends streams regardless of whether their clients notice.
+        // A leader without a lease closes streams regardless of whether their clients notice.
         if is_silent || !self.sessions.namespaces.config().lease.is_valid() {
             self.membership.mark_lost();
         }
@@ -63,7 +64,7 @@ impl Drop for Session {
 // === impl Sessions ===
 
 impl Sessions {
-    /// Serves a stream until one side ends it; returns the final status.
+    /// Serves a stream until either side closes it, and returns the final status.
     pub(crate) async fn serve(
         self,
         client: Client,
@@ -96,11 +97,11 @@ impl Sessions {
         inbound: &mut Streaming<v1::Host>,
         queue: &Arc<SendQueue>,
     ) -> Result<Membership, Status> {
-        self.refuse_unless_leading()?;
+        self.require_leadership()?;
         let first = timeout(self.first_message_timeout, next(client, inbound)).await;
         let mut host = first.map_err(|_| no_first_message())??;
         host.is_verified = peer.is_some_and(|peer| is_name_of(&host.name, peer.address()));
-        // Operators and Dapr's tests look for this line.
+        // Do not reword this message. Administrators and Dapr's tests search for it.
         tracing::info!(
             "Received status report connection from new namespace={} id={} host={}",
             host.namespace,
@@ -110,8 +111,9 @@ impl Sessions {
         self.namespaces.join(host, Arc::clone(queue))
     }
 
-    /// Sidecars retry at once until they find the leader, so this is cheap.
-    fn refuse_unless_leading(&self) -> Result<(), Status> {
+    /// Rejects the stream unless this replica is the leader. This check has to be cheap, because
+    /// sidecars retry immediately until they find the leader.
+    fn require_leadership(&self) -> Result<(), Status> {
         if *self.role.borrow() == Role::Leader && self.namespaces.config().lease.is_valid() {
             return Ok(());
         }
@@ -122,8 +124,9 @@ impl Sessions {
     }
 }
 
-/// Forwards the client's messages to the namespace. A stream is not read before it is registered,
-/// so that early answers count for its first round.
+/// Forwards the client's messages to the namespace. The stream is not read until it is registered.
+/// Acknowledgments that the client sends early therefore still count toward the stream's first
+/// dissemination round.
 async fn forward_messages(
     client: &Client,
     inbound: &mut Streaming<v1::Host>,
@@ -142,19 +145,20 @@ async fn forward_messages(
     }
 }
 
-/// The next message, authorised. The client's end of its side ends the stream.
+/// Reads and authorizes the next message. Returns an error if the client has half-closed the
+/// stream.
 async fn next(client: &Client, inbound: &mut Streaming<v1::Host>) -> Result<Host, Status> {
     let message = inbound
         .message()
         .await?
         .ok_or_else(|| Status::unknown("EOF"))?;
     let host = wire::host(message)?;
-    authorize(client, &host).map_err(|refusal| refused(&refusal))?;
+    authorize(client, &host).map_err(|error| error_status(&error))?;
     Ok(host)
 }
 
-/// Returns true if the name is an address of the machine that `source` belongs to. A sidecar on
-/// placement's own machine connects over loopback, but names the address of another interface.
+/// Returns true if `name` and `source` are addresses of the same machine. If a sidecar runs on
+/// placement's machine, it connects over loopback but reports the address of another interface.
 fn is_name_of(name: &str, source: SocketAddr) -> bool {
     let Ok(named) = name.parse::<SocketAddr>() else {
         return false;
@@ -163,20 +167,20 @@ fn is_name_of(name: &str, source: SocketAddr) -> bool {
     named == source || (source.is_loopback() && UdpSocket::bind((named, 0)).is_ok())
 }
 
-fn refused(refusal: &Refusal) -> Status {
-    let text = refusal.to_string();
-    match refusal {
-        Refusal::Unidentified => Status::unauthenticated(text),
-        Refusal::VersionWithoutOperation
-        | Refusal::Anonymous
-        | Refusal::TooLong(_)
-        | Refusal::Types => Status::invalid_argument(text),
+fn error_status(error: &AuthorizeError) -> Status {
+    let text = error.to_string();
+    match error {
+        AuthorizeError::Unidentified => Status::unauthenticated(text),
+        AuthorizeError::VersionWithoutOperation
+        | AuthorizeError::Anonymous
+        | AuthorizeError::TooLong(_)
+        | AuthorizeError::TooManyTypes => Status::invalid_argument(text),
         _ => Status::permission_denied(text),
     }
 }
 
 fn no_first_message() -> Status {
-    Status::deadline_exceeded("the stream was opened, but no host was reported")
+    Status::deadline_exceeded("timed out waiting for the first host message on the stream")
 }
 
 #[cfg(test)]
@@ -186,10 +190,10 @@ mod tests {
     use super::*;
 
     #[rstest]
-    #[case::own("192.0.2.1:50002", "192.0.2.1:9", true)]
+    #[case::same_address("192.0.2.1:50002", "192.0.2.1:9", true)]
     #[case::dual_stack_listener("192.0.2.1:50002", "[::ffff:192.0.2.1]:9", true)]
-    #[case::same_machine("127.0.0.1:50002", "[::1]:9", true)]
-    #[case::other_machine("192.0.2.2:22", "192.0.2.1:9", false)]
+    #[case::same_host("127.0.0.1:50002", "[::1]:9", true)]
+    #[case::other_host("192.0.2.2:22", "192.0.2.1:9", false)]
     #[case::loopback_of_placement("127.0.0.1:22", "192.0.2.1:9", false)]
     #[case::through_a_local_proxy("203.0.113.77:22", "127.0.0.1:9", false)]
     fn only_an_address_of_the_client_is_verified(

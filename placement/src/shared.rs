@@ -1,4 +1,5 @@
-//! What the streams and the tasks of namespaces share: the settings, and the open mailboxes.
+//! The state shared by streams and namespace tasks: the settings and the registry of open
+//! namespaces.
 
 use std::{
     collections::{BTreeSet, HashMap},
@@ -15,11 +16,11 @@ use tonic::Status;
 use trilby_placement_core::{Event, Host, Rings, Settings, StateTable, StreamId};
 
 use crate::{
-    actor_types::TypesQuota, leader_lease::LeaderLease, metrics::Gauges, namespace::Task,
-    pods::PodAddresses, send_queue::SendQueue,
+    actor_types::TypesQuota, leader_lease::LeaderLease, metrics::Gauges, pods::PodAddresses,
+    send_queue::SendQueue,
 };
 
-/// The state behind [`Namespaces`](crate::Namespaces), which the task of each namespace holds too.
+/// The state behind [`Namespaces`](crate::Namespaces). Each namespace task also holds a reference.
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) config: Config,
@@ -28,35 +29,35 @@ pub(crate) struct Shared {
     pub(crate) table_settled: Notify,
     pub(crate) pods: Mutex<PodAddresses>,
     pub(crate) types: TypesQuota,
-    pub(crate) tasks: mpsc::UnboundedSender<Task>,
 }
 
-/// The settings of all namespaces.
+/// The settings that apply to all namespaces.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// The timeouts of rounds.
+    /// The settings of dissemination rounds.
     pub settings: Settings,
     /// The replication factor in every table (`--replicationFactor`).
     pub replication_factor: i64,
-    /// The metrics.
+    /// The gauges that namespaces update.
     pub gauges: Gauges,
-    /// The lease under which tables are sent.
+    /// The lease that must be valid for tables to be sent.
     pub lease: LeaderLease,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct Registry {
-    pub(crate) open: HashMap<String, Open>,
+    pub(crate) open: HashMap<String, OpenNamespace>,
     pub(crate) streams: u64,
-    /// Until when a new leader that knows no hosts delays the first round of a namespace.
+    /// The time until which the first dissemination round of each namespace is delayed. Set if a
+    /// new leader does not know the previous leader's hosts.
     pub(crate) unknown_hosts_until: Option<Instant>,
-    /// The latest table of each namespace that has not been replicated yet.
+    /// For each namespace, the latest table that is still waiting to be replicated.
     pub(crate) unreplicated: HashMap<String, SettledTable>,
     /// Addresses of pods that are being deleted, by namespace.
     pub(crate) terminating: HashMap<String, Arc<BTreeSet<IpAddr>>>,
     pub(crate) stopped: bool,
-    /// The number of times that all namespaces were stopped. Tasks from before must not change
-    /// the registry.
+    /// A counter that increases each time all namespaces are stopped. A task that started in an
+    /// earlier epoch must not change the registry.
     pub(crate) epoch: u64,
 }
 
@@ -69,7 +70,7 @@ pub(crate) struct SettledTable {
 }
 
 #[derive(Debug)]
-pub(crate) struct Open {
+pub(crate) struct OpenNamespace {
     pub(crate) mailbox: mpsc::UnboundedSender<Message>,
     pub(crate) streams: usize,
 }
@@ -89,7 +90,7 @@ pub(crate) enum Message {
     },
     Ended {
         stream: StreamId,
-        /// Whether the sidecar may not know that the stream has ended.
+        /// True if the sidecar may not know that the stream has closed.
         is_lost: bool,
     },
     Event(Event),
@@ -100,8 +101,9 @@ pub(crate) enum Message {
 // === impl Shared ===
 
 impl Shared {
-    /// Closes a namespace if it has no stream left; its task then ends. The task itself calls this,
-    /// so that it has finished before the next task of the namespace begins.
+    /// Closes a namespace if it has no streams left. Returns true if the namespace's task should
+    /// exit. Only that task calls this method. This ensures that the old task finishes its work
+    /// before a new task starts for the same namespace.
     pub(crate) fn close_unused(&self, namespace: &str, epoch: u64) -> bool {
         let mut registry = self.registry.lock();
         let Some(open) = registry.open_in(namespace, epoch) else {
@@ -118,7 +120,8 @@ impl Shared {
         true
     }
 
-    /// Queues the table of a namespace for replication. It replaces an older one that is queued.
+    /// Queues the table of a namespace for replication, replacing any older table that is queued
+    /// for that namespace.
     pub(crate) fn replicate(&self, namespace: &str, epoch: u64, rings: Arc<Rings>, version: u64) {
         let mut registry = self.registry.lock();
         registry.queue_table(namespace, epoch, rings, version);
@@ -129,7 +132,7 @@ impl Shared {
 // === impl Registry ===
 
 impl Registry {
-    fn open_in(&self, namespace: &str, epoch: u64) -> Option<&Open> {
+    fn open_in(&self, namespace: &str, epoch: u64) -> Option<&OpenNamespace> {
         self.open.get(namespace).filter(|_| epoch == self.epoch)
     }
 
@@ -158,7 +161,7 @@ impl SettledTable {
     }
 }
 
-/// The settings in tests.
+/// Returns the configuration used in tests.
 #[cfg(test)]
 pub(crate) fn test_config(lease: LeaderLease) -> Config {
     Config {

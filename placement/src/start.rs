@@ -1,4 +1,4 @@
-//! Starts the parts of the process in order.
+//! Starts the components of the placement service in order.
 
 use std::{convert::Infallible, time::Duration};
 
@@ -9,7 +9,7 @@ use trilby_placement_core::{Peers, PeersError};
 use trilby_runtime::{Process, Service, Target};
 
 use crate::{
-    election::{ElectionHandle, Role},
+    election::ElectionHandle,
     events::report_roles,
     flags::{Flags, InvalidFlag, Keepalive},
     leader_lease::LeaderLease,
@@ -17,6 +17,7 @@ use crate::{
     metrics::Gauges,
     namespaces::{Namespaces, Supervisor, stopped_by_signal},
     pods,
+    role::Role,
     rpc::Rpc,
     security::{self, SecurityError},
     server::{self, ServerError},
@@ -25,10 +26,10 @@ use crate::{
     state,
 };
 
-/// The timeout of the first message on a stream. Sidecars send it at once.
+/// The time that a client has to send its first message on a stream. Sidecars send it immediately.
 const FIRST_MESSAGE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Placement before its start.
+/// A placement service that is configured but not yet started.
 #[derive(Debug)]
 pub struct Placement {
     flags: Flags,
@@ -39,7 +40,7 @@ pub struct Placement {
     lease: LeaderLease,
 }
 
-/// Why placement cannot start.
+/// The reason why placement cannot start.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StartError {
@@ -66,7 +67,7 @@ pub enum StartError {
 // === impl Placement ===
 
 impl Placement {
-    /// Creates what the parts share; opens no port.
+    /// Creates the shared state of the service, without opening any port.
     pub fn new(flags: Flags) -> Self {
         let (gauges, lease) = (Gauges::default(), LeaderLease::none());
         let (namespaces, supervisor) = Namespaces::new(Config {
@@ -86,10 +87,10 @@ impl Placement {
         }
     }
 
-    /// The name, flags and HTTP routes for the process shell.
+    /// Returns the name, flags and HTTP routes that `trilby_runtime` needs to run the service.
     pub fn service(&self) -> Service {
         let routes = if self.flags.metadata_enabled() {
-            let trusted = self.flags.trusted_with_state();
+            let trusted = self.flags.trusted_callers();
             state::routes(self.role.subscribe(), self.namespaces.clone(), trusted)
         } else {
             axum::Router::new()
@@ -101,12 +102,14 @@ impl Placement {
         }
     }
 
-    /// Starts all parts; returns early if the process is stopped before it has an identity.
+    /// Starts all components. Returns early if the process is stopped before it has an identity.
     ///
     /// # Errors
-    /// If a flag is not valid or a port is in use.
+    /// Returns an error if a flag is invalid, the identity or the Kubernetes client cannot be set
+    /// up, or the gRPC port cannot be bound.
     pub async fn start(self, process: Process) -> Result<(), StartError> {
-        // All at once: health must not be good in a gap between two of them.
+        // Register all health targets first, so that the process cannot appear ready between two
+        // steps.
         let [identity_ready, leader_known, serving] = [
             "security-provider",
             "placement-raft-leadership",
@@ -138,14 +141,17 @@ impl Placement {
         Ok(())
     }
 
-    /// Starts the watch of pods and the publisher of Events, if `--follow-pods` is set.
+    /// Starts the pod watch and the Event publisher, if `--follow-pods` is set.
     async fn connect_to_kubernetes(&self, process: &Process) -> Result<PodEvents, ClientError> {
         if !self.flags.follow_pods {
             return Ok(PodEvents::default());
         }
         let client = client(self.flags.kubeconfig.as_deref()).await?;
         let scope = self.flags.watch_namespace.clone();
-        let watching = pods::watch(client.clone(), scope, self.namespaces.clone());
+        let namespaces = self.namespaces.clone();
+        let watching = pods::watch(client.clone(), scope, move |event| {
+            namespaces.handle_pod_event(event);
+        });
         process.spawn_until_stopping("pods", watching);
         Ok(PodEvents::start(process, Some(client), "dapr-placement"))
     }
@@ -160,7 +166,7 @@ impl Placement {
         }
     }
 
-    /// Starts what goes on beside the server, until `stopping`.
+    /// Spawns the background tasks, which run until `stopping` is canceled.
     fn spawn_tasks(
         self,
         process: &Process,
@@ -195,7 +201,8 @@ impl Placement {
     }
 }
 
-/// Ends the streams at once, so that sidecars reconnect before the connections have drained.
+/// Closes all streams as soon as shutdown starts, so that sidecars reconnect without waiting for
+/// their connections to drain.
 async fn end_streams(
     namespaces: Namespaces,
     stopping: CancellationToken,
@@ -205,7 +212,9 @@ async fn end_streams(
     Ok(())
 }
 
-/// Keeps the pod of a leader that has stopped, so that its address refuses sidecars while they look for the next.
+/// Delays the exit of a leader that has stopped serving, so that its pod keeps its IP address.
+/// Sidecars may try this address while they look for the next leader. They then get a refused
+/// connection instead of waiting for a timeout.
 async fn linger(
     role: watch::Receiver<Role>,
     time: Duration,
@@ -218,7 +227,8 @@ async fn linger(
     Ok(())
 }
 
-/// Shows the role in metrics and health. A replica that knows no leader is not ready.
+/// Reflects this replica's role in the metrics and in readiness. A replica that knows of no leader
+/// is not ready.
 async fn publish_role(
     mut role: watch::Receiver<Role>,
     gauges: Gauges,
@@ -249,9 +259,10 @@ mod tests {
     use super::*;
     use crate::metrics::tests::text;
 
-    /// Its metrics are scraped for as long as it keeps its pod.
+    /// Checks that the leader gauge is cleared on shutdown. Prometheus still scrapes a former
+    /// leader while that replica delays its exit.
     #[tokio::test]
-    async fn a_leader_that_stops_no_longer_counts_as_one() {
+    async fn leader_gauge_is_cleared_on_shutdown() {
         let (role, gauges) = (watch::Sender::new(Role::Leader), Gauges::default());
         let (known, stopping) = (Health::default().target("leader"), CancellationToken::new());
         let publishing = publish_role(role.subscribe(), gauges.clone(), known, stopping.clone());

@@ -1,4 +1,4 @@
-//! `/placement/state` shows the tables of the leader.
+//! The `/placement/state` endpoint, which returns the leader's tables.
 
 use std::{net::SocketAddr, path::PathBuf};
 
@@ -13,49 +13,53 @@ use axum::{
 use tokio::sync::watch;
 use trilby_placement_core::StateTables;
 
-use crate::{election::Role, namespaces::Namespaces};
+use crate::{namespaces::Namespaces, role::Role};
 
 #[derive(Clone)]
-struct Source {
+struct StateEndpoint {
     role: watch::Receiver<Role>,
     namespaces: Namespaces,
-    trusted: Trusted,
+    trusted: TrustedCallers,
 }
 
-/// Which callers may see the state of more than one namespace.
+/// The callers that may read the state when there is more than one namespace.
 #[derive(Clone, Debug)]
-pub struct Trusted {
-    /// Callers with the bearer token in this file.
+pub struct TrustedCallers {
+    /// The file with the bearer token that grants access.
     pub token: Option<PathBuf>,
-    /// Callers on this machine. Not for pods: behind a service mesh all calls come from the
-    /// loopback address.
+    /// True if callers on the loopback address need no token. This must be false in a pod, because
+    /// behind a service mesh all requests come from the loopback address.
     pub loopback: bool,
 }
 
-/// The endpoint, for the health port.
-pub fn routes(role: watch::Receiver<Role>, namespaces: Namespaces, trusted: Trusted) -> Router {
+/// Returns the router for `/placement/state`, which is served on the health port.
+pub fn routes(
+    role: watch::Receiver<Role>,
+    namespaces: Namespaces,
+    trusted: TrustedCallers,
+) -> Router {
     Router::new()
         .route("/placement/state", any(state))
-        .with_state(Source {
+        .with_state(StateEndpoint {
             role,
             namespaces,
             trusted,
         })
 }
 
-/// A replica that does not lead has no state, and returns `null` as Dapr's does.
-async fn state(State(source): State<Source>, request: Request) -> Response {
-    if !source.leads() {
+/// Handles a state request. As in Dapr, a replica that is not the leader returns `null`.
+async fn state(State(endpoint): State<StateEndpoint>, request: Request) -> Response {
+    if !endpoint.leads() {
         return Json(None::<StateTables>).into_response();
     }
     let (caller, _) = request.into_parts();
-    let state = source.namespaces.state().await;
-    if state.tables.len() < 2 || source.trusted.includes(&caller).await {
+    let state = endpoint.namespaces.state().await;
+    if state.tables.len() < 2 || endpoint.trusted.includes(&caller).await {
         return Json(state).into_response();
     }
-    let why = "the state of several namespaces is shown by the bearer token in \
-               --metadata-token-file, outside of Kubernetes also to callers on this machine\n";
-    (StatusCode::FORBIDDEN, why).into_response()
+    let message = "reading the state of multiple namespaces requires the bearer token from \
+         --metadata-token-file or, outside Kubernetes, a request from the same host\n";
+    (StatusCode::FORBIDDEN, message).into_response()
 }
 
 fn calls_from_loopback(caller: &Parts) -> bool {
@@ -65,7 +69,7 @@ fn calls_from_loopback(caller: &Parts) -> bool {
 
 // === impl Source ===
 
-impl Source {
+impl StateEndpoint {
     fn leads(&self) -> bool {
         *self.role.borrow() == Role::Leader && self.namespaces.config().lease.is_valid()
     }
@@ -73,12 +77,13 @@ impl Source {
 
 // === impl Trusted ===
 
-impl Trusted {
+impl TrustedCallers {
     async fn includes(&self, caller: &Parts) -> bool {
         (self.loopback && calls_from_loopback(caller)) || self.has_token(caller).await
     }
 
-    /// The file is read each time, so that the token can be changed.
+    /// Returns true if the request has the bearer token. The file is read for each request, so that
+    /// the token can be rotated.
     async fn has_token(&self, caller: &Parts) -> bool {
         let given = caller.headers.get(AUTHORIZATION);
         let given = given.and_then(|value| value.as_bytes().strip_prefix(b"Bearer "));

@@ -1,7 +1,8 @@
-//! The HTTP body of a stream: yields orders and ends with a status.
+//! The HTTP response body of a stream. It yields placement orders (LOCK, UPDATE, UNLOCK) and then a
+//! final status.
 //!
-//! The generated server of tonic would copy every table into a buffer of each stream. Here all
-//! streams of a namespace are given the same bytes.
+//! The server that tonic generates would copy every table into a separate buffer for each stream.
+//! With this body, all streams of a namespace share the same bytes.
 
 use std::{
     pin::Pin,
@@ -17,7 +18,7 @@ use tonic::{Status, body::Body};
 
 use crate::{leader_lease::LeaderLease, namespaces::lost_leadership, send_queue::SendQueue};
 
-/// The response body of one stream; polling it also reads the client's messages.
+/// The response body of one stream. Polling it also reads the client's messages.
 pub(crate) struct StreamBody {
     session: BoxFuture<'static, Status>,
     queue: Arc<SendQueue>,
@@ -26,9 +27,9 @@ pub(crate) struct StreamBody {
 }
 
 enum Progress {
-    /// Nothing was sent yet.
+    /// The stream is open, and the next item comes from the queue.
     Open,
-    /// The first order, to be sent after the headers.
+    /// The first placement order, to be sent after the headers.
     First(Bytes),
     Ended,
 }
@@ -41,7 +42,8 @@ enum Item {
 // === impl StreamBody ===
 
 impl StreamBody {
-    /// `session` serves the stream whose orders are in `queue`, and are sent under `lease`.
+    /// Creates a body that drives `session` and yields the placement orders in `queue`. The body
+    /// yields them only while `lease` is valid.
     pub(crate) fn new(
         session: BoxFuture<'static, Status>,
         queue: Arc<SendQueue>,
@@ -55,7 +57,8 @@ impl StreamBody {
         }
     }
 
-    /// The response: its headers go with the first order, or with the refusal.
+    /// Returns the HTTP response once the first placement order is ready, or once the stream is
+    /// rejected.
     pub(crate) async fn respond(mut self) -> Response<Body> {
         match std::future::poll_fn(|context| self.poll_item(context)).await {
             Item::End(status) => status.into_http(),
@@ -66,7 +69,7 @@ impl StreamBody {
                 let kind = HeaderValue::from_static("application/grpc");
                 response.headers_mut().insert(CONTENT_TYPE, kind);
                 if gzip {
-                    // Each message has a flag that says whether it is compressed.
+                    // Each message has a flag that indicates whether it is compressed.
                     let encoding = HeaderValue::from_static("gzip");
                     response.headers_mut().insert("grpc-encoding", encoding);
                 }

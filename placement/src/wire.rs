@@ -1,4 +1,4 @@
-//! Converts messages of the gRPC contract, and encodes orders.
+//! Converts protobuf messages from sidecars, and encodes placement orders (LOCK, UPDATE, UNLOCK).
 
 use std::{cell::OnceCell, io::Write};
 
@@ -9,11 +9,14 @@ use tonic::Status;
 use trilby_placement_core::{Address, Host, Operation, Order, Step, Table};
 use trilby_proto::placement::v1;
 
-/// Reads a client's message.
-#[expect(deprecated, reason = "echoed by the state endpoint")]
+/// Converts a client's protobuf message. Fails if the operation is unknown.
+#[expect(
+    deprecated,
+    reason = "the state endpoint returns the deprecated fields"
+)]
 pub(crate) fn host(message: v1::Host) -> Result<Host, Status> {
     let operation = Operation::from_wire(message.operation).ok_or_else(|| {
-        Status::invalid_argument(format!("host operation {} is not known", message.operation))
+        Status::invalid_argument(format!("unknown host operation {}", message.operation))
     })?;
     Ok(Host {
         name: message.name,
@@ -30,22 +33,22 @@ pub(crate) fn host(message: v1::Host) -> Result<Host, Status> {
     })
 }
 
-/// An order as a gRPC message, encoded once for all streams of a namespace.
+/// A placement order as a gRPC message, encoded once for all streams of a namespace.
 pub(crate) struct Frames {
     plain: Bytes,
-    /// Compressed for the first stream that accepts it.
+    /// The compressed frame, created for the first stream that accepts gzip.
     gzip: OnceCell<Option<Bytes>>,
 }
 
-/// In bytes: the compression flag and the length before each gRPC message.
-const PREFIX: usize = 5;
-/// In bytes; shorter messages are not compressed.
+/// The size of the compression flag and the length that precede each gRPC message, in bytes.
+const PREFIX_BYTES: usize = 5;
+/// The minimum size of a message that is compressed, in bytes.
 const MIN_COMPRESSED_SIZE: usize = 512;
 
 // === impl Frames ===
 
 impl Frames {
-    /// Writes an order, which carries the table if it is an UPDATE or a reset.
+    /// Encodes a placement order. An UPDATE or a reset includes the table.
     pub(crate) fn new(order: Order, table: &Table, replication_factor: i64) -> Self {
         let mut message = Vec::new();
         let factor = match order.step {
@@ -64,12 +67,14 @@ impl Frames {
         }
     }
 
-    /// The uncompressed size in bytes, which sidecars limit.
+    /// Returns the uncompressed size in bytes. The message size limit of sidecars applies to this
+    /// size.
     pub(crate) fn uncompressed_len(&self) -> usize {
-        self.plain.len() - PREFIX
+        self.plain.len() - PREFIX_BYTES
     }
 
-    /// The frame for a stream, compressed if it accepts gzip.
+    /// Returns the frame to send. It is compressed if `gzip` is true and the message is large
+    /// enough.
     pub(crate) fn bytes(&self, gzip: bool) -> Bytes {
         let compressed = gzip && self.uncompressed_len() >= MIN_COMPRESSED_SIZE;
         let short = compressed.then(|| self.gzip.get_or_init(|| self.compress()).clone());
@@ -78,16 +83,17 @@ impl Frames {
 
     fn compress(&self) -> Option<Bytes> {
         let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
-        // Writing to memory does not fail; if it did, the message goes out as it is.
-        encoder.write_all(self.plain.get(PREFIX..)?).ok()?;
+        // Writing to memory cannot fail. If it did, the message would be sent uncompressed.
+        encoder.write_all(self.plain.get(PREFIX_BYTES..)?).ok()?;
         Some(prefixed(true, &encoder.finish().ok()?))
     }
 }
 
 fn prefixed(compressed: bool, message: &[u8]) -> Bytes {
-    let mut bytes = BytesMut::with_capacity(PREFIX + message.len());
+    let mut bytes = BytesMut::with_capacity(PREFIX_BYTES + message.len());
     bytes.put_u8(compressed.into());
-    // A table beyond 4 GiB cannot be: reports are bounded, and streams by memory long before.
+    // A table cannot exceed 4 GiB, because reports are bounded and memory limits the number of
+    // streams.
     bytes.put_u32(u32::try_from(message.len()).unwrap_or(u32::MAX));
     bytes.put_slice(message);
     bytes.freeze()
@@ -101,13 +107,14 @@ fn operation(step: Step) -> &'static str {
     }
 }
 
-/// The lowest other number of virtual nodes, which changes each hash ring at the least cost.
+/// Returns the smallest replication factor other than the given one. Any other factor changes every
+/// hash ring. The smallest factor is chosen because its rings are the cheapest to build.
 fn different_factor(replication_factor: i64) -> i64 {
     if replication_factor == 1 { 2 } else { 1 }
 }
 
-/// The message `PlacementTables`. Written by hand, since prost would first want a copy of every
-/// name: with thousands of hosts that is most of the work of a round.
+/// Encodes the `PlacementTables` message by hand. prost would need a copy of every name. With
+/// thousands of hosts, that copying would dominate the cost of a dissemination round.
 fn tables(order: Order, table: &Table, replication_factor: i64) -> Vec<u8> {
     let (mut tables, mut entry, mut hosts) = (Vec::new(), Vec::new(), Vec::new());
     let mut pair = Vec::new();
@@ -124,14 +131,14 @@ fn tables(order: Order, table: &Table, replication_factor: i64) -> Vec<u8> {
         put_bytes(&mut entry, 2, &hosts);
         put_bytes(&mut tables, 1, &entry);
     }
-    // Sidecars read the version from here if the order's is 0.
+    // Sidecars read the version from this field if the order's version is 0.
     put_bytes(&mut tables, 2, order.version.to_string().as_bytes());
     put_number(&mut tables, 4, replication_factor.cast_unsigned());
     tables
 }
 
-/// Only what a sidecar reads. The types of a host in each of its entries would make the table
-/// grow with their square.
+/// Encodes only the host fields that sidecars read. The host's actor types are omitted. Repeating
+/// them in each of the host's entries would make the table grow quadratically.
 fn put_host(out: &mut Vec<u8>, address: &Address) {
     let (name, id) = (address.name.as_bytes(), address.id.as_bytes());
     let port = address.port.cast_unsigned();
@@ -192,7 +199,7 @@ mod tests {
         v1::PlacementOrder::decode(frame.slice(5..)).unwrap()
     }
 
-    /// One with all these hosts in its table.
+    /// Returns a namespace whose table contains these hosts.
     fn namespace(hosts: impl IntoIterator<Item = Host>) -> Namespace {
         let timeout = std::time::Duration::from_secs(8);
         let settings = test_config(LeaderLease::unlimited()).settings;
@@ -205,8 +212,8 @@ mod tests {
     }
 
     #[test]
-    #[expect(deprecated, reason = "the field is part of the contract")]
-    fn an_update_carries_what_sidecars_read_and_no_more() {
+    #[expect(deprecated, reason = "the deprecated field is still part of the API")]
+    fn update_contains_only_fields_that_sidecars_read() {
         let host = Host {
             name: "1.2.3.4:5".into(),
             id: "app".into(),
@@ -274,11 +281,15 @@ mod tests {
             gzip.len(),
             plain.len()
         );
-        assert_eq!(gzip.as_ptr(), frames.bytes(true).as_ptr(), "the same bytes");
+        assert_eq!(
+            gzip.as_ptr(),
+            frames.bytes(true).as_ptr(),
+            "the compressed frame must be reused"
+        );
         let mut inflated = Vec::new();
-        let mut decoder = flate2::read::GzDecoder::new(&gzip[PREFIX..]);
+        let mut decoder = flate2::read::GzDecoder::new(&gzip[PREFIX_BYTES..]);
         decoder.read_to_end(&mut inflated).unwrap();
-        assert_eq!(inflated, plain[PREFIX..]);
+        assert_eq!(inflated, plain[PREFIX_BYTES..]);
         let lock = Order {
             step: Step::Lock,
             version: 1,
@@ -305,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn a_version_of_zero_is_not_an_absent_one() {
+    fn distinguishes_version_zero_from_missing_version() {
         let message = v1::Host {
             version: Some(0),
             ..Default::default()
@@ -319,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_operation_is_refused() {
+    fn rejects_unknown_operation() {
         let status = host(v1::Host {
             operation: 9,
             ..Default::default()

@@ -1,11 +1,7 @@
-//! Clients that do not answer, do not read, or send too much. Time passes only while nobody has anything
-//! to do, so that a slow machine fails nothing.
+//! Tests clients that do not acknowledge, do not read, or send too much. The clock is paused and
+//! advances only while all tasks are idle, so a slow host does not cause failures.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    reason = "a test may fail loudly"
-)]
+#![allow(clippy::unwrap_used, clippy::expect_used, reason = "tests may panic")]
 
 mod common;
 
@@ -21,20 +17,20 @@ use common::{Client, Server, TEST_TIMEOUT, host, sample};
 const TIMEOUT: Duration = Duration::from_secs(8);
 
 #[tokio::test(start_paused = true)]
-async fn a_client_that_does_not_answer_is_closed_and_the_others_go_on() {
+async fn closes_unresponsive_client_and_continues_with_the_others() {
     let server = Server::start(TIMEOUT).await;
     let mut silent = server.join(host("a", &["x"])).await;
     silent.unlocked(1).await;
-    let mut lively = server.join(host("b", &["x"])).await;
+    let mut responsive = server.join(host("b", &["x"])).await;
     silent.expect("lock", 2).await;
-    lively.unlocked(3).await;
+    responsive.unlocked(3).await;
     let timeout = "dissemination timeout after 8s for version 2".to_owned();
     assert_eq!(silent.end().await, (Code::DeadlineExceeded, timeout));
-    server.lists(&["b"]).await;
+    server.wait_for_hosts(&["b"]).await;
 }
 
-/// A registered stream of a narrow connection, which is not read from now on; and one more with
-/// a table of a megabyte, far beyond what that connection takes unread.
+/// Returns two registered clients. The first has a small flow-control window and has stopped
+/// reading. The second has grown the table to about 1 MB, which far exceeds that window.
 async fn unread_and_large(server: &Server) -> (Client, Client) {
     let types: Vec<_> = (0..20_000)
         .map(|n| format!("a-type-with-a-long-name-{n:06}"))
@@ -42,34 +38,35 @@ async fn unread_and_large(server: &Server) -> (Client, Client) {
     let types: Vec<_> = types.iter().map(String::as_str).collect();
     let narrow = server.endpoint().initial_stream_window_size(65_535);
     let mut narrow = server.connect_with(narrow).await;
-    let mut deaf = Client::open(&mut narrow, host("deaf", &["x"]))
+    let mut stalled = Client::open(&mut narrow, host("deaf", &["x"]))
         .await
         .unwrap();
-    deaf.unlocked(1).await;
+    stalled.unlocked(1).await;
     let big = server.join(host("big", &types)).await;
-    // It answers the LOCK unread, so that it is sent the table.
-    deaf.answer(HostOperation::Lock, 2).await;
-    (deaf, big)
+    // Acknowledge the LOCK without reading it, so that the server sends the table.
+    stalled.acknowledge(HostOperation::Lock, 2).await;
+    (stalled, big)
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_client_that_does_not_read_delays_nobody_beyond_the_timeout() {
+async fn client_that_does_not_read_delays_others_at_most_by_the_timeout() {
     let server = Server::in_memory(TIMEOUT).await;
-    let (_deaf, mut big) = unread_and_large(&server).await;
+    let (_stalled, mut big) = unread_and_large(&server).await;
     let table = timeout(TEST_TIMEOUT, big.unlocked(3))
         .await
-        .expect("the others go on");
+        .expect("the other client must be unlocked");
     assert_eq!(table.tables.unwrap().entries.len(), 20_000);
-    server.lists(&["big"]).await;
+    server.wait_for_hosts(&["big"]).await;
     assert!(table_size(&server) > 1 << 20, "{}", table_size(&server));
 }
 
-/// Weak points 6 and 7 of the original: one loop for all, which waits for who does not read.
+/// Checks that a client that stops reading does not delay other namespaces. In Dapr's
+/// implementation, such a client blocks the single loop that serves all namespaces.
 #[tokio::test(start_paused = true)]
 async fn a_client_that_does_not_read_does_not_delay_other_namespaces() {
     let server = Server::in_memory(TIMEOUT).await;
-    let (_deaf, big) = unread_and_large(&server).await;
-    big.answer(HostOperation::Lock, 2).await;
+    let (_stalled, big) = unread_and_large(&server).await;
+    big.acknowledge(HostOperation::Lock, 2).await;
     let elsewhere = async {
         let other = Host {
             namespace: "other".into(),
@@ -85,30 +82,30 @@ async fn a_client_that_does_not_read_does_not_delay_other_namespaces() {
         }
     };
     let done = timeout(TIMEOUT / 2, elsewhere).await;
-    done.expect("a round, the state and an end meanwhile");
+    done.expect("the other namespace must not be blocked");
 }
 
-/// The others wait for the one that says nothing until its timeout, and no longer.
+/// Checks that one unresponsive stream delays the other streams only until its timeout expires.
 #[tokio::test(start_paused = true)]
 async fn one_frozen_stream_of_500_holds_up_the_others_for_its_timeout() {
     const STREAMS: usize = 500;
     let server = Server::in_memory(TIMEOUT).await;
     let mut frozen = server.join(host("frozen", &["x"])).await;
     frozen.unlocked(1).await;
-    let mut lively = JoinSet::new();
+    let mut responsive = JoinSet::new();
     for n in 0..STREAMS {
         let mut connection = server.connect().await;
-        lively.spawn(async move {
+        responsive.spawn(async move {
             let name = format!("host-{n}");
             let mut client = Client::open(&mut connection, host(&name, &["x"]))
                 .await
                 .unwrap();
             let all = |table: &PlacementOrder| hosts_of(table, "x") == STREAMS;
-            client.answer_until(all).await;
+            client.acknowledge_until(all).await;
         });
     }
-    let unlocked = tokio::time::timeout(TEST_TIMEOUT * 3, lively.join_all()).await;
-    unlocked.expect("the others get the table of all");
+    let unlocked = tokio::time::timeout(TEST_TIMEOUT * 3, responsive.join_all()).await;
+    unlocked.expect("the other streams must receive the complete table");
     assert_eq!(frozen.end().await.0, Code::DeadlineExceeded);
 }
 
@@ -125,12 +122,13 @@ async fn a_client_without_a_first_message_is_closed() {
     let call = async { server.connect().await.report_dapr_status(messages).await };
     let status = timeout(TEST_TIMEOUT, call)
         .await
-        .expect("an answer in time")
+        .expect("timed out waiting for a response")
         .unwrap_err();
     assert_eq!(status.code(), Code::DeadlineExceeded);
 }
 
-/// Half-open connections, and those that sidecars leave behind.
+/// Checks that the server closes a connection that has no stream. This covers half-open connections
+/// and connections that sidecars abandon.
 #[tokio::test(start_paused = true)]
 async fn a_connection_is_closed_unless_it_has_a_stream() {
     let server = Server::start(TIMEOUT).await;
@@ -144,21 +142,24 @@ async fn a_connection_is_closed_unless_it_has_a_stream() {
     held.expect("lock", 2).await;
 }
 
-/// Thousands of connections that say nothing take nothing from those that do.
+/// Checks that active clients are served even if thousands of connections are idle.
 #[tokio::test(start_paused = true)]
-async fn many_idle_connections_delay_no_other() {
+async fn idle_connections_do_not_delay_active_clients() {
     let server = Server::start(TIMEOUT).await;
     let mut flood = Vec::new();
     for _ in 0..2_000 {
         flood.push(TcpStream::connect(server.address).await.unwrap());
     }
     let join = async { server.join(host("a", &["x"])).await.unlocked(1).await };
-    timeout(TEST_TIMEOUT, join).await.expect("served meanwhile");
+    timeout(TEST_TIMEOUT, join)
+        .await
+        .expect("the active client must be served");
 }
 
-/// All connections are open before the first client sends its request, as after a failover.
+/// Checks that all sidecars are served if 5,000 of them connect simultaneously. All connections are
+/// open before the first client sends its request, as after a failover.
 #[tokio::test(start_paused = true)]
-async fn five_thousand_sidecars_that_connect_at_once_are_all_served() {
+async fn serves_five_thousand_sidecars_that_connect_simultaneously() {
     let _clock = trilby_faults::uptime::hold_clock();
     let server = Server::start(TIMEOUT).await;
     let mut connections = Vec::new();
@@ -173,7 +174,8 @@ async fn five_thousand_sidecars_that_connect_at_once_are_all_served() {
     assert_eq!(server.accepted(), 5_000, "a client had to reconnect");
 }
 
-/// Whatever a stream says when it was not asked, others get their table.
+/// Checks that unsolicited acknowledgments from one stream do not prevent other streams from
+/// receiving their table.
 #[tokio::test(start_paused = true)]
 async fn unexpected_messages_are_ignored() {
     let server = Server::start(TIMEOUT).await;
@@ -184,7 +186,7 @@ async fn unexpected_messages_are_ignored() {
             HostOperation::Update,
             HostOperation::Lock,
         ] {
-            odd.answer(operation, version).await;
+            odd.acknowledge(operation, version).await;
         }
     }
     let other = Host {
@@ -202,14 +204,14 @@ async fn unexpected_messages_are_ignored() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_host_with_more_types_than_a_table_holds_is_refused() {
+async fn rejects_host_with_too_many_actor_types() {
     let server = Server::in_memory(TIMEOUT).await;
     let mut greedy = host("10.0.0.1:50002", &[]);
     greedy.entities = (0..120_000)
         .map(|number| format!("type-{number}"))
         .collect();
-    let refused = Client::open(&mut server.connect().await, greedy.clone()).await;
-    assert_eq!(refused.err().unwrap().code(), Code::InvalidArgument);
+    let result = Client::open(&mut server.connect().await, greedy.clone()).await;
+    assert_eq!(result.err().unwrap().code(), Code::InvalidArgument);
     assert_eq!(server.state().await, json!({}));
     greedy.entities.truncate(10_000);
     let table = server.join(greedy).await.unlocked(1).await;

@@ -1,6 +1,6 @@
-//! Clients are identified by their certificates.
+//! Tests that clients are identified by their certificates.
 
-#![allow(clippy::unwrap_used, reason = "a test may fail loudly")]
+#![allow(clippy::unwrap_used, reason = "tests may panic")]
 
 mod common;
 
@@ -17,17 +17,17 @@ use trilby_proto::placement::v1::Host;
 
 use common::{Server, host, sessions};
 
-const OWN: &str = "spiffe://elsewhere/ns/default/app";
+const APP_SPIFFE_ID: &str = "spiffe://elsewhere/ns/default/app";
 
 #[rstest]
 #[case::no_certificate(None, host("a", &[]), Code::Unauthenticated)]
 #[case::no_workload(Some("spiffe://elsewhere/other"), host("a", &[]), Code::Unauthenticated)]
 #[case::other_app(Some("spiffe://elsewhere/ns/default/b"), host("a", &[]), Code::PermissionDenied)]
 #[case::other_namespace(Some("spiffe://elsewhere/ns/b/app"), host("a", &[]), Code::PermissionDenied)]
-#[case::no_namespace(Some(OWN), Host { namespace: String::new(), ..host("a", &[]) },
+#[case::no_namespace(Some(APP_SPIFFE_ID), Host { namespace: String::new(), ..host("a", &[]) },
     Code::InvalidArgument)]
 #[tokio::test]
-async fn refuses_reports_for_another_identity(
+async fn rejects_reports_for_another_identity(
     #[case] id: Option<&str>,
     #[case] message: Host,
     #[case] code: Code,
@@ -40,11 +40,14 @@ async fn refuses_reports_for_another_identity(
 async fn accepts_clients_of_any_trust_domain() {
     let server = Server::start(Duration::from_secs(8)).await;
     let host = host("a", &["dapr.internal.default.app.x"]);
-    // It was served until it ended its side.
-    assert_eq!(call(&server, Some(OWN), &host).await, Some(Code::Unknown));
+    // The stream was accepted, and closed with EOF when the client half-closed it.
+    assert_eq!(
+        call(&server, Some(APP_SPIFFE_ID), &host).await,
+        Some(Code::Unknown)
+    );
 }
 
-/// The status of a call from a client with this SPIFFE ID that sends one message.
+/// Sends one message as a client with this SPIFFE ID, and returns the status code.
 async fn call(server: &Server, id: Option<&str>, message: &Host) -> Option<Code> {
     let rpc = Rpc::new(sessions(&server.role, &server.namespaces), true);
     let mut bytes = BytesMut::new();

@@ -1,10 +1,7 @@
-//! Streams over a real connection: orders, refusals, ends.
+//! Tests placement orders (LOCK, UPDATE, UNLOCK), rejected streams and closed streams over real
+//! connections.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    reason = "a test may fail loudly"
-)]
+#![allow(clippy::unwrap_used, clippy::expect_used, reason = "tests may panic")]
 
 mod common;
 
@@ -31,12 +28,12 @@ async fn a_host_gets_its_table_and_is_listed() {
     let server = Server::start(TIMEOUT).await;
     let mut client = server.join(host("1.2.3.4:5", &["b", "a"])).await;
     client.expect("lock", 1).await;
-    client.answer(HostOperation::Lock, 1).await;
+    client.acknowledge(HostOperation::Lock, 1).await;
     let update = client.expect("update", 1).await;
     let tables = update.tables.unwrap();
     assert_eq!(tables.entries.keys().collect::<Vec<_>>(), ["a", "b"]);
     assert_eq!(tables.entries["a"].load_map["1.2.3.4:5"].id, "app");
-    client.answer(HostOperation::Update, 1).await;
+    client.acknowledge(HostOperation::Update, 1).await;
     client.expect("unlock", 1).await;
     let host = json!({"name": "1.2.3.4:5", "entities": ["a", "b"], "id": "app",
                       "namespace": "default", "operation": 1});
@@ -45,7 +42,7 @@ async fn a_host_gets_its_table_and_is_listed() {
 }
 
 #[tokio::test]
-async fn messages_without_an_operation_are_understood() {
+async fn accepts_messages_without_an_operation() {
     let server = Server::start(TIMEOUT).await;
     let report = Host {
         operation: 0,
@@ -54,9 +51,9 @@ async fn messages_without_an_operation_are_understood() {
     let mut client = server.join(report.clone()).await;
     for operation in ["lock", "update", "unlock"] {
         client.expect(operation, 1).await;
-        client.say(report.clone()).await;
+        client.send(report.clone()).await;
     }
-    server.lists(&["a"]).await;
+    server.wait_for_hosts(&["a"]).await;
 }
 
 #[tokio::test]
@@ -75,63 +72,63 @@ async fn namespaces_are_isolated() {
 }
 
 #[rstest]
-#[case::nobody(Host { id: String::new(), ..host("a", &[]) }, Code::InvalidArgument, "app ID")]
+#[case::no_app_id(Host { id: String::new(), ..host("a", &[]) }, Code::InvalidArgument, "app ID")]
 #[case::no_operation(Host { operation: 0, version: Some(1), ..host("a", &[]) },
-    Code::InvalidArgument, "needs an operation")]
-#[case::odd_operation(Host { operation: 77, ..host("a", &[]) }, Code::InvalidArgument, "77")]
+    Code::InvalidArgument, "must specify an operation")]
+#[case::unknown_operation(Host { operation: 77, ..host("a", &[]) }, Code::InvalidArgument, "77")]
 #[case::internal_type(host("a", &["dapr.internal.default.other.workflow"]), Code::PermissionDenied,
     "entity dapr.internal.default.other.workflow is not allowed for app ID app in namespace default")]
 #[tokio::test]
-async fn unauthorised_reports_are_refused(
+async fn rejects_unauthorized_reports(
     #[case] message: Host,
     #[case] code: Code,
     #[case] text: &str,
 ) {
     let server = Server::start(TIMEOUT).await;
-    let refused = Client::open(&mut server.connect().await, message.clone()).await;
-    let status = refused.err().expect("a refusal of the first message");
+    let result = Client::open(&mut server.connect().await, message.clone()).await;
+    let status = result.err().expect("the first message must be rejected");
     assert_eq!(status.code(), code);
     assert!(status.message().contains(text), "{status:?}");
     assert_eq!(
         server.state().await,
         json!({}),
-        "a refused stream opens no namespace"
+        "a rejected stream must not open a namespace"
     );
 
     let mut client = server.join(host("a", &["x"])).await;
     client.expect("lock", 1).await;
-    client.say(message).await;
+    client.send(message).await;
     let status = client
         .next()
         .await
-        .expect_err("a refusal of a later one, and no order before");
+        .expect_err("a later message must be rejected before any further order");
     assert_eq!(status.code(), code);
     assert!(status.message().contains(text), "{status:?}");
-    server.lists(&[]).await;
+    server.wait_for_hosts(&[]).await;
 }
 
 #[tokio::test]
-async fn a_follower_refuses_before_reading() {
+async fn follower_rejects_stream_before_reading() {
     let server = Server::start(TIMEOUT).await;
     server.role.send_replace(Role::Follower);
-    let refused = Client::open(&mut server.connect().await, Host::default()).await;
-    let status = refused.err().expect("a refusal");
+    let result = Client::open(&mut server.connect().await, Host::default()).await;
+    let status = result.err().expect("a follower must reject the stream");
     assert_eq!(status.code(), Code::FailedPrecondition);
     assert_eq!(status.message(), "node id=replica-1 is not a leader");
     assert_eq!(server.state().await, json!(null));
 }
 
 #[tokio::test]
-async fn a_client_that_ends_its_side_ends_the_stream() {
+async fn half_close_by_client_closes_the_stream() {
     let server = Server::start(TIMEOUT).await;
     let mut client = server.join(host("a", &["x"])).await;
     client.close();
     assert_eq!(client.end().await, (Code::Unknown, "EOF".into()));
-    server.lists(&[]).await;
+    server.wait_for_hosts(&[]).await;
     assert_eq!(
         server.state().await,
         json!({}),
-        "the last stream takes the namespace along"
+        "the namespace must close with its last stream"
     );
     server.join(host("b", &["x"])).await.expect("lock", 1).await;
 }
@@ -139,18 +136,18 @@ async fn a_client_that_ends_its_side_ends_the_stream() {
 #[tokio::test]
 async fn a_client_that_disconnects_is_removed_from_the_table() {
     let server = Server::start(TIMEOUT).await;
-    let mut stays = server.join(host("a", &["x"])).await;
-    stays.unlocked(1).await;
-    let goes = server.join(host("b", &["x"])).await;
-    stays.expect("lock", 2).await;
-    drop(goes);
-    stays.answer(HostOperation::Lock, 2).await;
-    let table = stays.unlocked(3).await.tables.unwrap();
+    let mut staying = server.join(host("a", &["x"])).await;
+    staying.unlocked(1).await;
+    let leaving = server.join(host("b", &["x"])).await;
+    staying.expect("lock", 2).await;
+    drop(leaving);
+    staying.acknowledge(HostOperation::Lock, 2).await;
+    let table = staying.unlocked(3).await.tables.unwrap();
     assert_eq!(
         table.entries["x"].load_map.keys().collect::<Vec<_>>(),
         ["a"]
     );
-    server.lists(&["a"]).await;
+    server.wait_for_hosts(&["a"]).await;
 }
 
 #[tokio::test]
@@ -161,7 +158,7 @@ async fn a_queued_client_that_disconnects_is_removed() {
     let open = Client::open(&mut connection, host("b", &["y"]));
     assert!(
         timeout(Duration::from_millis(100), open).await.is_err(),
-        "it is not answered yet"
+        "a queued stream must not get a response yet"
     );
     drop(connection);
     let mut connection = server.connect().await;
@@ -172,7 +169,7 @@ async fn a_queued_client_that_disconnects_is_removed() {
         last.settled(&["x", "z"]).await;
     };
     tokio::join!(first.settled(&["x", "z"]), last);
-    server.lists(&["a", "c"]).await;
+    server.wait_for_hosts(&["a", "c"]).await;
 }
 
 #[tokio::test]
@@ -195,7 +192,7 @@ async fn one_connection_carries_many_streams() {
 }
 
 #[tokio::test]
-async fn a_stop_ends_all_streams_and_refuses_new_ones() {
+async fn stop_closes_all_streams_and_rejects_new_ones() {
     let mut server = Server::start(TIMEOUT).await;
     let mut registered = server.join(host("a", &["x"])).await;
     registered.expect("lock", 1).await;
@@ -221,7 +218,7 @@ async fn a_stop_ends_all_streams_and_refuses_new_ones() {
     let all = async { while server.tasks.join_next().await.is_some() {} };
     timeout(TEST_TIMEOUT, all)
         .await
-        .expect("server and namespaces end");
+        .expect("the server and namespace tasks must exit");
 }
 
 #[tokio::test]
@@ -243,7 +240,7 @@ async fn streams_are_counted() {
     assert_eq!(gauge(&server, "runtimes"), Some("1".into()));
     assert_eq!(gauge(&server, "actor_runtimes"), Some("1".into()));
     drop(client);
-    server.lists(&[]).await;
+    server.wait_for_hosts(&[]).await;
     let zero = async {
         while gauge(&server, "runtimes") != Some("0".into()) {
             tokio::time::sleep(Duration::from_millis(5)).await;
@@ -251,10 +248,10 @@ async fn streams_are_counted() {
     };
     timeout(TEST_TIMEOUT, zero)
         .await
-        .expect("the gauge stays, at 0");
+        .expect("the gauge must remain and drop to 0");
 }
 
-/// Sidecars say that they take gzip; the headers must say that it may come.
+/// Checks that the response headers announce gzip compression if the sidecar accepts gzip.
 #[tokio::test]
 async fn the_response_announces_gzip_to_clients_that_accept_it() {
     let server = Server::start(TIMEOUT).await;
@@ -265,7 +262,7 @@ async fn the_response_announces_gzip_to_clients_that_accept_it() {
         body.extend(report);
         let request = http::Request::post("/dapr.proto.placement.v1.Placement/ReportDaprStatus")
             .header("grpc-accept-encoding", accepts);
-        // The stream goes on after the message.
+        // Keep the request stream open after the message.
         let message = futures::stream::once(async { Ok::<_, std::io::Error>(body) });
         let body = axum::body::Body::from_stream(message.chain(futures::stream::pending()));
         let request = request.body(tonic::body::Body::new(body)).unwrap();
@@ -276,15 +273,15 @@ async fn the_response_announces_gzip_to_clients_that_accept_it() {
 }
 
 #[rstest]
-#[case::here(true, "127.0.0.1:1", None, StatusCode::OK)]
-#[case::here_by_ipv6(true, "[::1]:1", None, StatusCode::OK)]
-#[case::here_by_both(true, "[::ffff:127.0.0.1]:1", None, StatusCode::OK)]
-#[case::by_a_mesh_into_a_pod(false, "127.0.0.1:1", None, StatusCode::FORBIDDEN)]
-#[case::by_a_mesh_with_the_token(false, "127.0.0.1:1", Some("s3cret"), StatusCode::OK)]
-#[case::elsewhere(true, "10.0.0.1:1", None, StatusCode::FORBIDDEN)]
-#[case::elsewhere_with_the_token(true, "10.0.0.1:1", Some("s3cret"), StatusCode::OK)]
-#[case::elsewhere_with_a_part_of_it(true, "10.0.0.1:1", Some("s3"), StatusCode::FORBIDDEN)]
-#[case::elsewhere_with_nothing(true, "10.0.0.1:1", Some(""), StatusCode::FORBIDDEN)]
+#[case::loopback(true, "127.0.0.1:1", None, StatusCode::OK)]
+#[case::loopback_ipv6(true, "[::1]:1", None, StatusCode::OK)]
+#[case::loopback_ipv4_mapped(true, "[::ffff:127.0.0.1]:1", None, StatusCode::OK)]
+#[case::service_mesh_without_token(false, "127.0.0.1:1", None, StatusCode::FORBIDDEN)]
+#[case::service_mesh_with_token(false, "127.0.0.1:1", Some("s3cret"), StatusCode::OK)]
+#[case::remote_without_token(true, "10.0.0.1:1", None, StatusCode::FORBIDDEN)]
+#[case::remote_with_token(true, "10.0.0.1:1", Some("s3cret"), StatusCode::OK)]
+#[case::remote_with_token_prefix(true, "10.0.0.1:1", Some("s3"), StatusCode::FORBIDDEN)]
+#[case::remote_with_empty_token(true, "10.0.0.1:1", Some(""), StatusCode::FORBIDDEN)]
 #[tokio::test]
 async fn several_namespaces_are_shown_to_local_or_trusted_callers(
     #[case] trusts_loopback: bool,
@@ -301,7 +298,7 @@ async fn several_namespaces_are_shown_to_local_or_trusted_callers(
     assert_eq!(
         server.state_for("10.0.0.1:1", None).await.0,
         StatusCode::OK,
-        "one tenant is shown to all"
+        "a single namespace must be visible to any caller"
     );
     let other = Host {
         namespace: "other".into(),

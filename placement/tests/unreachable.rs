@@ -1,10 +1,6 @@
-//! Sidecars whose connection to placement fails, over real sockets.
+//! Tests sidecars whose connection to placement fails, using real sockets.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    reason = "a test may fail loudly"
-)]
+#![allow(clippy::unwrap_used, clippy::expect_used, reason = "tests may panic")]
 
 mod common;
 
@@ -25,7 +21,7 @@ use common::{Client, Server, host};
 const TIMEOUT: Duration = Duration::from_secs(8);
 const STAYING: &str = "10.0.0.1:50002";
 
-/// Two hosts of one type. The second reaches placement through a proxy.
+/// Two hosts of the same actor type. The second connects to placement through a proxy.
 struct Setup {
     server: Server,
     staying: Client,
@@ -73,10 +69,10 @@ fn ring(table: &PlacementOrder) -> Vec<&str> {
 }
 
 #[tokio::test]
-async fn a_host_that_is_cut_off_stays_in_the_ring_until_its_port_refuses_connections() {
+async fn partitioned_host_stays_in_the_ring_until_its_port_refuses_connections() {
     let mut setup = setup().await;
     setup.cut.send(()).unwrap();
-    setup.server.lists(&[STAYING]).await;
+    setup.server.wait_for_hosts(&[STAYING]).await;
 
     let newcomer = async {
         let mut newcomer = setup.server.join(host("10.0.0.3:50002", &["x", "y"])).await;
@@ -92,19 +88,20 @@ async fn a_host_that_is_cut_off_stays_in_the_ring_until_its_port_refuses_connect
     assert_eq!(ring(&table), [STAYING, "10.0.0.3:50002"]);
 }
 
-/// The port stays open in each case, so only the end of the stream can be the proof.
+/// Checks that a host that closes its stream is removed from the table immediately. The host's port
+/// stays open in each case, so only the closed stream can cause the removal.
 #[rstest]
 #[case::half_close(|setup: &mut Setup| setup.proxied.close())]
 #[case::closed_connection(|setup: &mut Setup| setup.proxy.abort_all())]
 #[tokio::test]
-async fn a_host_that_ends_its_stream_is_removed_at_once(#[case] end: fn(&mut Setup)) {
+async fn host_that_closes_its_stream_is_removed_immediately(#[case] end: fn(&mut Setup)) {
     let mut setup = setup().await;
     end(&mut setup);
     assert_eq!(ring(&setup.staying.unlocked(3).await), [STAYING]);
 }
 
 #[tokio::test]
-async fn a_host_that_cancels_its_stream_is_removed_at_once() {
+async fn host_that_cancels_its_stream_is_removed_immediately() {
     let mut setup = setup().await;
     drop(setup.proxied);
     assert_eq!(ring(&setup.staying.unlocked(3).await), [STAYING]);

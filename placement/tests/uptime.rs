@@ -1,6 +1,6 @@
-//! Sixty days of placement.
+//! Checks that placement's resource usage stays stable over sixty simulated days.
 
-#![expect(clippy::unwrap_used, reason = "a test may fail loudly")]
+#![expect(clippy::unwrap_used, reason = "tests may panic")]
 
 mod common;
 
@@ -17,16 +17,21 @@ use trilby_proto::placement::v1::placement_client::PlacementClient;
 use common::{Client, host};
 
 const SENTRY: &str = "spiffe://td/ns/default/dapr-sentry";
-const OWN: &str = "spiffe://td/ns/default/dapr-placement";
+const PLACEMENT: &str = "spiffe://td/ns/default/dapr-placement";
 const APP: &str = "spiffe://td/ns/default/app";
 const DAY: Duration = Duration::from_hours(24);
 
-/// A sidecar that hosts actors comes, gets its table, and goes.
+/// Connects a sidecar that hosts actors, waits for its table, and disconnects.
 async fn visit(port: u16, authority: &Authority, name: &str) {
     let _held = hold_clock();
     let identity = Identity::empty();
     identity.set(authority.svid(APP));
-    let tls = tls::client(Some(&identity), &authority.anchors(), OWN.parse().unwrap()).unwrap();
+    let tls = tls::client(
+        Some(&identity),
+        &authority.anchors(),
+        PLACEMENT.parse().unwrap(),
+    )
+    .unwrap();
     let address = format!("127.0.0.1:{port}");
     let channel = channel(&address, Some(tls), Duration::from_secs(3)).await;
     let mut placement = PlacementClient::new(channel.unwrap());

@@ -1,4 +1,4 @@
-//! What sidecars are told to connect to.
+//! Determines the address that this replica advertises to sidecars.
 
 use std::{
     env,
@@ -9,13 +9,14 @@ use anyhow::{Context, Result};
 
 use crate::flags::Flags;
 
-/// From where the kernel would send to addresses that are nobody's (RFC 5737, RFC 3849). Nothing is sent.
-const ROUTES: [(&str, &str); 2] = [
+/// Pairs of bind address and destination, used to find the source address of the default route. The
+/// destinations are reserved for documentation (RFC 5737, RFC 3849). No packet is sent.
+const ROUTE_PROBES: [(&str, &str); 2] = [
     ("0.0.0.0:0", "192.0.2.1:80"),
     ("[::]:0", "[2001:db8::1]:80"),
 ];
 
-/// The address of this replica's rpcs, as host:port.
+/// Returns the host:port at which sidecars can reach this replica's gRPC server.
 pub(crate) fn broadcast(flags: &Flags) -> Result<String> {
     if let Some(address) = &flags.override_broadcast_host_port {
         return Ok(address.clone());
@@ -24,19 +25,23 @@ pub(crate) fn broadcast(flags: &Flags) -> Result<String> {
     if listen == "localhost" {
         return Ok(format!("{listen}:{port}"));
     }
-    let only: Option<IpAddr> = listen.trim_matches(['[', ']']).parse().ok();
-    let only = only.filter(|address| !address.is_unspecified());
-    if let Some(loopback) = only.filter(IpAddr::is_loopback) {
+    let bound_ip: Option<IpAddr> = listen.trim_matches(['[', ']']).parse().ok();
+    let bound_ip = bound_ip.filter(|address| !address.is_unspecified());
+    if let Some(loopback) = bound_ip.filter(IpAddr::is_loopback) {
         return Ok(SocketAddr::new(loopback, port).to_string());
     }
-    let given = env::var("DAPR_HOST_IP")
+    let host_ip = env::var("DAPR_HOST_IP")
         .ok()
-        .filter(|given| !given.is_empty());
-    let host = match given {
-        Some(given) => given.parse().context("DAPR_HOST_IP is not an address")?,
-        None if flags.etcd.etcd_in_process => only.or_else(own_address).unwrap_or_else(loopback),
-        None => only.or_else(own_address).context(
-            "this machine has no address that others reach; set --override-broadcast-host-port",
+        .filter(|host_ip| !host_ip.is_empty());
+    let host = match host_ip {
+        Some(host_ip) => host_ip
+            .parse()
+            .context("DAPR_HOST_IP is not a valid IP address")?,
+        None if flags.etcd.etcd_in_process => bound_ip
+            .or_else(default_route_address)
+            .unwrap_or_else(loopback),
+        None => bound_ip.or_else(default_route_address).context(
+            "failed to find a routable address for this host; set --override-broadcast-host-port",
         )?,
     };
     Ok(SocketAddr::new(host, port).to_string())
@@ -44,19 +49,19 @@ pub(crate) fn broadcast(flags: &Flags) -> Result<String> {
 
 fn loopback() -> IpAddr {
     tracing::warn!(
-        "this machine has no default route, so only its own sidecars get jobs; \
-         for others, listen on the address that they reach"
+        "this host has no default route, so only local sidecars receive jobs; to serve remote \
+         sidecars, listen on an address that they can reach"
     );
     Ipv4Addr::LOCALHOST.into()
 }
 
-fn own_address() -> Option<IpAddr> {
+fn default_route_address() -> Option<IpAddr> {
     let source = |(from, to)| {
         let socket = UdpSocket::bind(from).ok()?;
         socket.connect(to).ok()?;
         Some(socket.local_addr().ok()?.ip())
     };
-    ROUTES.into_iter().find_map(source)
+    ROUTE_PROBES.into_iter().find_map(source)
 }
 
 #[cfg(test)]
@@ -71,7 +76,7 @@ mod tests {
     #[case(&["--listen-address=::1"], "[::1]:50006")]
     #[case(&["--listen-address=192.0.2.7"], "192.0.2.7:50006")]
     #[case(&["--override-broadcast-host-port=there:2", "--listen-address=::1"], "there:2")]
-    fn the_only_address_is_told_as_it_is(#[case] args: &[&str], #[case] expected: &str) {
+    fn advertises_the_configured_address(#[case] args: &[&str], #[case] expected: &str) {
         let args = ["scheduler"].iter().chain(args).map(Into::into);
         let flags = trilby_config::args::parse_from(args).unwrap();
         assert_eq!(broadcast(&flags).unwrap(), expected);

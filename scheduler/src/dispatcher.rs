@@ -1,4 +1,5 @@
-//! The task that owns jobs and streams, and does what the core decides.
+//! The task that owns the in-memory jobs and the sidecar streams. The task passes events to the
+//! state machine in `trilby-scheduler-core` and executes the resulting commands.
 
 use std::{
     collections::HashMap,
@@ -27,23 +28,23 @@ use trilby_scheduler_core::{
 
 use crate::{events, metrics::Metrics};
 
-/// Events of one source that are not handled yet.
+/// Maximum number of unhandled events per event source.
 const MAX_UNHANDLED: usize = 1024;
-/// Messages that are handled before jobs are looked at again.
-const BATCH: usize = 256;
-/// Between two counts of all jobs; and that much longer for each job, so that counting takes about a
-/// thousandth of the time.
+/// Maximum number of messages to handle before checking for due jobs again.
+const BATCH_SIZE: usize = 256;
+/// Base interval at which all jobs are counted for the metrics. The interval grows by
+/// [`COUNT_INTERVAL_PER_JOB`] for each job, so that counting takes about 0.1% of the time.
 const COUNT_INTERVAL: Duration = Duration::from_secs(2);
 const COUNT_INTERVAL_PER_JOB: Duration = Duration::from_micros(200);
 
-/// The way to the dispatcher. Clones are one source of events, which waits while too many of its own
-/// are not handled.
+/// A handle for sending events to the dispatcher. A handle and its clones form one event source.
+/// Sending waits while that source has too many unhandled events.
 #[derive(Clone, Debug)]
 pub(crate) struct Events {
     messages: UnboundedSender<Message>,
     room: Arc<Semaphore>,
     streams: Arc<AtomicU64>,
-    /// The end of this replica's lease, in Unix milliseconds.
+    /// Expiry time of this replica's lease, in Unix milliseconds.
     leased_until: Arc<AtomicI64>,
 }
 
@@ -53,10 +54,11 @@ enum Message {
     Open(StreamId, Subscription, UnboundedSender<Delivered>),
 }
 
-/// A job for a stream, with what it is acknowledged by; or why there will be none.
+/// A message for a stream: either a due job and its delivery ID, or the reason why the stream was
+/// rejected. The sidecar uses the ID to acknowledge the job.
 type Delivered = Result<(u64, Trigger), SubscriptionError>;
 
-/// A stream of due jobs; closed when it is dropped.
+/// A stream of due jobs for one sidecar. Dropping it closes the stream.
 #[derive(Debug)]
 pub(crate) struct JobStream {
     id: StreamId,
@@ -64,7 +66,7 @@ pub(crate) struct JobStream {
     deliveries: UnboundedReceiver<Delivered>,
 }
 
-/// See the module's text.
+/// The task that tracks jobs and streams and delivers each job when it is due.
 #[derive(Debug)]
 pub(crate) struct Dispatcher {
     scheduler: Scheduler,
@@ -78,7 +80,7 @@ pub(crate) struct Dispatcher {
 // === impl Events ===
 
 impl Events {
-    /// Another source.
+    /// Returns a new event source with its own limit on unhandled events.
     #[must_use]
     pub(crate) fn source(&self) -> Self {
         let room = Arc::new(Semaphore::new(MAX_UNHANDLED));
@@ -88,15 +90,15 @@ impl Events {
         }
     }
 
-    /// Sends an event, and waits if too many are not handled.
+    /// Sends an event. Waits first if this source has too many unhandled events.
     pub(crate) async fn send(&self, event: Event) {
         let room = Arc::clone(&self.room).acquire_owned().await;
         let _ = self.messages.send(Message::Event(event, room.ok()));
     }
 
-    /// Sends an event at once.
+    /// Sends an event immediately, ignoring the limit on unhandled events.
     pub(crate) fn send_now(&self, event: Event) {
-        // Without a dispatcher the process is about to end.
+        // Sending fails only if the dispatcher has stopped, so the process is about to exit.
         let _ = self.messages.send(Message::Event(event, None));
     }
 
@@ -107,7 +109,7 @@ impl Events {
         self.send_now(Event::Leased { until });
     }
 
-    /// Opens a stream.
+    /// Opens a stream of the due jobs that match a subscription.
     pub(crate) fn open(&self, subscription: Subscription) -> JobStream {
         let id = StreamId(self.streams.fetch_add(1, Ordering::Relaxed));
         let (sender, deliveries) = mpsc::unbounded_channel();
@@ -126,11 +128,11 @@ impl JobStream {
     /// Returns the next job and its delivery ID, or `None` if the process is about to exit.
     /// This method is cancel safe.
     ///
-    /// A job can wait here for as long as the sidecar does not read. It is skipped if it has been
-    /// deleted or overwritten since, or if another replica may own it by now.
+    /// A job stays queued while the sidecar is not reading the stream. A queued job is skipped if
+    /// it has been deleted or overwritten, or if another replica may now own it.
     ///
     /// # Errors
-    /// If the stream is refused.
+    /// Returns an error if the dispatcher rejects the subscription.
     pub(crate) async fn next(&mut self) -> Result<Option<(u64, Delivery)>, SubscriptionError> {
         while let Some((id, trigger)) = self.deliveries.recv().await.transpose()? {
             let leased_until = self.events.leased_until.load(Ordering::Relaxed);
@@ -147,7 +149,7 @@ impl JobStream {
         Ok(None)
     }
 
-    /// Says how a delivery went.
+    /// Reports the outcome of a delivery to the dispatcher.
     pub(crate) async fn acknowledge(&self, id: u64, outcome: Outcome) {
         let stream = self.id;
         let event = Event::Acknowledged {
@@ -168,7 +170,8 @@ impl Drop for JobStream {
 // === impl Dispatcher ===
 
 impl Dispatcher {
-    /// A dispatcher that does nothing until it runs, the way to it, and what it wants written.
+    /// Returns a new dispatcher, a handle for sending it events, and a receiver for the writes that
+    /// it requests. The dispatcher does nothing until [`Self::run`] is called.
     pub(crate) fn new(
         in_flight_quota: u64,
         metrics: Metrics,
@@ -193,15 +196,15 @@ impl Dispatcher {
         (dispatcher, events, written)
     }
 
-    /// Handles events, and hands over jobs when they are due.
+    /// Handles events and delivers jobs when they are due.
     pub(crate) async fn run(mut self) -> Infallible {
-        let mut batch = Vec::with_capacity(BATCH);
+        let mut batch = Vec::with_capacity(BATCH_SIZE);
         let mut next_count = Instant::now();
         loop {
             let wait = self.scheduler.wait(now());
             tokio::select! {
                 biased;
-                _ = self.messages.recv_many(&mut batch, BATCH) => {}
+                _ = self.messages.recv_many(&mut batch, BATCH_SIZE) => {}
                 () = sleep(wait) => {}
             }
             for message in batch.drain(..) {
@@ -216,10 +219,13 @@ impl Dispatcher {
         }
     }
 
-    /// Counts all jobs for the metrics, and says how many there are.
+    /// Updates the job count metrics and returns the total number of jobs.
     fn count(&self) -> u32 {
         let summaries = self.scheduler.summaries(now());
-        let jobs = summaries.values().flat_map(|it| it.jobs.values()).sum();
+        let jobs = summaries
+            .values()
+            .flat_map(|summary| summary.jobs.values())
+            .sum();
         self.metrics.stored.set(summaries);
         jobs
     }
@@ -254,7 +260,7 @@ impl Dispatcher {
                     id,
                     trigger,
                 } => self.deliver(stream, Ok((id, trigger))),
-                Command::Refuse { stream, error } => self.deliver(stream, Err(error)),
+                Command::Reject { stream, error } => self.deliver(stream, Err(error)),
                 Command::Skip { name, error } => {
                     self.metrics.invalid_job();
                     events::job_invalid(&self.pod_events, &name, &chain(&error));
@@ -269,7 +275,8 @@ impl Dispatcher {
         }
     }
 
-    /// One whose other end is gone will be closed, and what it had is delivered again.
+    /// Queues a job or an error for a stream. A dropped receiver is harmless: the stream is about
+    /// to be closed, and its unacknowledged jobs will be redelivered.
     fn deliver(&self, stream: StreamId, delivered: Delivered) {
         if let Some(deliveries) = self.streams.get(&stream) {
             let _ = deliveries.send(delivered);

@@ -1,11 +1,12 @@
-//! The conditions that an operator must know about. Each is logged and published as an Event.
+//! Reports conditions that a cluster operator must know about. Each is logged and published as a
+//! Kubernetes Event.
 //!
 //! `docs/reference/events.md` lists the reasons.
 
 use trilby_k8s::PodEvents;
 
 pub(crate) fn store_full(events: &PodEvents, explanation: &str) {
-    tracing::error!(explanation, "the store is full; refusing new jobs");
+    tracing::error!(explanation, "the store is full; rejecting new jobs");
     events.warning("Store", "StoreFull", explanation);
 }
 
@@ -15,13 +16,15 @@ pub(crate) fn store_recovered(events: &PodEvents) {
     events.normal("Store", "StoreRecovered", note);
 }
 
-/// The caller logs this condition, in the words that Dapr's integration suite expects.
+/// Publishes a Kubernetes Event about an etcd restart. Logging is left to the caller, which uses
+/// the wording that Dapr's integration suite expects.
 pub(crate) fn etcd_restarted(events: &PodEvents, cause: &str) {
     let note = format!("restarting the etcd member of this replica: {cause}");
     events.warning("Store", "EtcdRestarted", note);
 }
 
-/// A tenant can cause this at any rate, so the caller decides whether it is logged.
+/// Reports that a namespace has reached a limit. The report is logged only if `is_logged` is true,
+/// because a tenant can cause any number of these reports.
 pub(crate) fn namespace_limit_reached(events: &PodEvents, explanation: &str, is_logged: bool) {
     if is_logged {
         tracing::warn!(explanation, "a namespace has reached a limit");
@@ -43,18 +46,21 @@ pub(crate) fn group_commit_disabled(events: &PodEvents, rewritten_jobs: usize) {
 
 pub(crate) fn job_invalid(events: &PodEvents, name: &str, error: &str) {
     tracing::error!(name, error, "failed to schedule a stored job; skipping it");
-    let note = format!("job {name} never fires: {error}; delete it or schedule it again");
+    let note = format!("job {name} will never fire: {error}; delete it or schedule it again");
     events.warning("Load", "JobInvalid", note);
 }
 
 pub(crate) fn jobs_load_failed(events: &PodEvents, error: &str) {
     tracing::warn!(error, "failed to watch the stored jobs; reloading them");
-    let note = format!("this replica fires no jobs until it has reloaded them: {error}");
+    let note = format!(
+        "failed to watch the stored jobs; this replica fires no jobs until it has reloaded them: \
+         {error}"
+    );
     events.warning("Load", "JobsLoadFailed", note);
 }
 
 pub(crate) fn membership_lost(events: &PodEvents, error: &str) {
     tracing::warn!(error, "this replica left the cluster; rejoining");
-    let note = format!("this replica fires no jobs until it has rejoined the others: {error}");
+    let note = format!("this replica fires no jobs until it has rejoined the cluster: {error}");
     events.warning("Join", "MembershipLost", note);
 }

@@ -1,4 +1,4 @@
-//! The command line of the scheduler, as Dapr's has it.
+//! Command-line flags of the scheduler, compatible with those of Dapr's scheduler.
 
 use std::{env, path::PathBuf};
 
@@ -8,176 +8,185 @@ use trilby_config::{GoDuration, Quantity, args::boolean};
 
 use crate::LimitFlags;
 
-/// The scheduler: stores jobs and reminders, and hands them to sidecars when they are due
+/// Store jobs and actor reminders and deliver them to sidecars when they are due
 #[derive(Parser, Clone, Debug)]
 #[command(name = "scheduler", version)]
-// The flags of the process would make another group of this name.
+// The flattened `trilby_runtime::Flags` would create a second argument group with this name.
 #[group(skip)]
 pub struct Flags {
-    /// Port of the gRPC server
+    /// Port for the gRPC server
     #[arg(long, default_value_t = 50006)]
     pub port: u16,
-    /// Address of the gRPC and the metrics server; all when empty
+    /// Address for the gRPC and metrics servers to listen on; all interfaces if empty
     #[arg(long, default_value = "")]
     pub listen_address: String,
-    /// What sidecars are told to connect to, host:port, instead of the address found
+    /// Address (host:port) to advertise to sidecars instead of the detected address
     #[arg(long)]
     pub override_broadcast_host_port: Option<String>,
-    /// Serve gRPC with mTLS, by a certificate of sentry; always so in kubernetes mode
+    /// Serve gRPC with mTLS, using a certificate issued by sentry; always enabled in kubernetes
+    /// mode
     #[arg(long, default_value_t = false, action = ArgAction::Set, num_args = 0..=1,
           require_equals = true, default_missing_value = "true", value_parser = boolean)]
     pub tls_enabled: bool,
     /// Trust domain of the control plane
     #[arg(long, default_value = "localhost")]
     pub trust_domain: String,
-    /// PEM file of the trust anchors; needed for TLS, and followed when it changes
+    /// Path to the trust anchors PEM file; required for mTLS and reloaded when it changes
     #[arg(long)]
     pub trust_anchors_file: Option<PathBuf>,
-    /// Address of sentry [default: dapr-sentry.<namespace>.svc:443]
+    /// Address of the sentry service [default: dapr-sentry.<namespace>.svc:443]
     #[arg(long)]
     sentry_address: Option<String>,
-    /// File of a token that tells sentry who this is, outside of Kubernetes [default: `DAPR_SENTRY_TOKEN_FILE`]
+    /// Path to the token file for authenticating to sentry outside Kubernetes [default:
+    /// `DAPR_SENTRY_TOKEN_FILE`]
     #[arg(long)]
     pub sentry_token_file: Option<PathBuf>,
-    /// Where the process runs
+    /// Environment in which the scheduler runs
     #[arg(long, value_enum, default_value_t = Mode::Standalone)]
     pub mode: Mode,
-    /// Delete the jobs of namespaces that are deleted, in kubernetes mode; needs to list and watch them
+    /// Delete a namespace's jobs when the namespace is deleted (kubernetes mode only); requires
+    /// permission to list and watch namespaces
     #[arg(long, default_value_t = true, action = ArgAction::Set, num_args = 0..=1,
           require_equals = true, default_missing_value = "true", value_parser = boolean)]
     pub follow_namespaces: bool,
-    /// A kubeconfig, outside of a cluster
+    /// Path to a kubeconfig file, for running outside the cluster
     #[arg(long, hide = true)]
     pub kubeconfig: Option<PathBuf>,
     /// ID of this replica
     #[arg(long, default_value = "dapr-scheduler-server-0")]
     pub id: String,
-    /// Where the certificate is written that replicas of etcd show each other
+    /// Directory in which to write the certificate that etcd members use for mTLS with each other
     #[arg(long, hide = true)]
     identity_directory_write: Option<PathBuf>,
-    /// Jobs whose progress is stored at once
+    /// Approximate number of jobs whose progress is written to the store concurrently
     #[arg(long, default_value_t = 2048)]
     pub workers: u32,
-    /// Store concurrent jobs in one transaction; disable this before you go back to Dapr's scheduler
+    /// Store concurrently scheduled jobs in one transaction; disable this before rolling back to
+    /// Dapr's scheduler
     #[arg(long, default_value_t = true, action = ArgAction::Set, num_args = 0..=1,
           require_equals = true, default_missing_value = "true", value_parser = boolean)]
     pub group_commit: bool,
-    /// The limits for each namespace
+    /// Per-namespace limits
     #[command(flatten)]
     pub limits: LimitFlags,
-    /// The store
+    /// Job store settings
     #[command(flatten)]
     pub etcd: EtcdFlags,
-    /// Logs, health and metrics
+    /// Logging, health check and metrics settings
     #[command(flatten)]
     process: trilby_runtime::Flags,
 }
 
-/// The store: an etcd of its own for each replica, or one that is there.
+/// Flags for the job store: an embedded etcd per replica, an in-process store or an external etcd.
 #[derive(Args, Clone, Debug)]
 pub struct EtcdFlags {
-    /// Start an etcd with each replica
+    /// Run an embedded etcd member with each replica
     #[arg(long, default_value_t = true, action = ArgAction::Set, num_args = 0..=1,
           require_equals = true, default_missing_value = "true", value_parser = boolean)]
     pub etcd_embed: bool,
-    /// Keep the jobs in this process instead, for a scheduler that is alone
+    /// Store jobs in the scheduler process instead of etcd; supports only a single replica
     #[arg(long)]
     pub etcd_in_process: bool,
-    /// Move the jobs that were kept with --etcd-in-process and this --etcd-data-dir to etcd
+    /// Migrate jobs from this directory to etcd; set it to the former --etcd-data-dir of a
+    /// scheduler that ran with --etcd-in-process
     #[arg(long)]
     pub etcd_migrate_from: Option<PathBuf>,
-    /// The replicas of etcd, as id=scheme://host:port
+    /// Members of the etcd cluster, as a comma-separated list of id=scheme://host:port
     #[arg(
         long,
         value_delimiter = ',',
         default_value = "dapr-scheduler-server-0=http://localhost:2380"
     )]
     pub etcd_initial_cluster: Vec<String>,
-    /// Follow the replica count of this StatefulSet when adding and removing etcd members, in kubernetes mode
+    /// Add and remove etcd members to match the replica count of this StatefulSet (kubernetes mode
+    /// only)
     #[arg(long, value_name = "NAME")]
     pub etcd_stateful_set: Option<String>,
-    /// Directory of the data
+    /// Directory in which to store job data
     #[arg(long, default_value = "./data")]
     pub etcd_data_dir: PathBuf,
-    /// Port of etcd's API
+    /// Port for etcd's client API
     #[arg(long, default_value_t = 2379)]
     pub etcd_client_port: u16,
-    /// Address of etcd's API
+    /// Address for etcd's client API to listen on
     #[arg(long, default_value = "localhost")]
     pub etcd_client_listen_address: String,
-    /// Serve etcd's API on this Unix socket instead of a TCP port; its directory must have mode 0700
+    /// Serve etcd's client API on this Unix socket instead of a TCP port; the socket's directory
+    /// must have mode 0700
     #[arg(long, value_name = "FILE", value_parser = crate::etcd::socket::parse)]
     pub etcd_client_socket: Option<PathBuf>,
-    /// Most bytes that are stored
+    /// Maximum size of the store, in bytes (for example 2Gi)
     #[arg(long, default_value = "9.2E")]
     pub etcd_space_quota: Quantity,
-    /// How old revisions are found: revision or periodic
+    /// Auto-compaction mode of etcd: revision or periodic
     #[arg(long, default_value = "revision")]
     pub etcd_compaction_mode: String,
-    /// How many old revisions are kept, or for how long
+    /// History that etcd keeps when it compacts: a number of revisions, or a duration in periodic
+    /// mode
     #[arg(long, default_value = "10000")]
     pub etcd_compaction_retention: String,
-    /// Transactions from one snapshot to the next
+    /// Number of committed transactions between etcd snapshots
     #[arg(long, default_value_t = 1_000)]
     pub etcd_snapshot_count: u64,
-    /// Snapshots that are kept; 0 for all
+    /// Maximum number of etcd snapshot files to keep; 0 for unlimited
     #[arg(long, default_value_t = 10)]
     pub etcd_max_snapshots: u32,
-    /// Log files that are kept; 0 for all
+    /// Maximum number of etcd write-ahead log files to keep; 0 for unlimited
     #[arg(long, default_value_t = 5)]
     pub etcd_max_wals: u32,
-    /// Most operations from one write to the disk to the next
+    /// Maximum number of operations that etcd batches before committing them to disk
     #[arg(long, default_value_t = 10_000)]
     pub etcd_backend_batch_limit: u32,
-    /// Longest time from one write to the disk to the next
+    /// Maximum time that etcd batches operations before committing them to disk
     #[arg(long, default_value = "100ms")]
     pub etcd_backend_batch_interval: GoDuration,
-    /// Most operations of a transaction
+    /// Maximum number of operations in one etcd transaction
     #[arg(long, default_value_t = 10_000)]
     pub etcd_max_txn_ops: u32,
-    /// Free megabytes from which on the data is defragmented at the start
+    /// Defragment etcd at startup if that frees at least this many megabytes
     #[arg(long, default_value_t = 100)]
     pub etcd_experimental_bootstrap_defrag_threshold_megabytes: u32,
-    /// Shorten the first election
+    /// Advance etcd's election timer at startup to speed up the first leader election
     #[arg(long, default_value_t = false, action = ArgAction::Set, num_args = 0..=1,
           require_equals = true, default_missing_value = "true", value_parser = boolean)]
     pub etcd_initial_election_tick_advance: bool,
-    /// Which metrics etcd has: basic or extensive
+    /// Detail level of etcd's metrics: basic or extensive
     #[arg(long, default_value = "basic")]
     pub etcd_metrics: String,
-    /// URLs of an etcd that is there, for --etcd-embed=false
+    /// Comma-separated URLs of an external etcd cluster; requires --etcd-embed=false
     #[arg(long, value_delimiter = ',')]
     pub etcd_client_endpoints: Vec<String>,
-    /// User of that etcd
+    /// Username for the external etcd
     #[arg(long, default_value = "")]
     pub etcd_client_username: String,
-    /// Password of that user
+    /// Password for the external etcd
     #[arg(long, env, hide_env_values = true, default_value = "")]
     pub etcd_client_password: String,
-    /// PEM file of the CA of that etcd, for https URLs
+    /// Path to the CA certificate (PEM) of the external etcd; required for https endpoints
     #[arg(long)]
     pub etcd_client_ca_file: Option<PathBuf>,
-    /// PEM file of the certificate that this replica shows to that etcd
+    /// Path to the client certificate (PEM) to present to the external etcd
     #[arg(long)]
     pub etcd_client_cert_file: Option<PathBuf>,
-    /// PEM file of the certificate's key
+    /// Path to the private key (PEM) for --etcd-client-cert-file
     #[arg(long)]
     pub etcd_client_key_file: Option<PathBuf>,
 }
 
-/// Where the process runs.
+/// The environment in which the scheduler runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Mode {
-    /// On a machine.
+    /// Run self-hosted, outside Kubernetes.
     Standalone,
-    /// In a pod: gRPC is served with mTLS, and root is refused.
+    /// Run in a Kubernetes pod. Requires mTLS for gRPC and a non-root user.
     Kubernetes,
 }
 
 // === impl Flags ===
 
 impl Flags {
-    /// The common flags; metrics are served on the address of the gRPC server, as Dapr does.
+    /// Returns the flags common to all services. As in Dapr, metrics are served on the gRPC
+    /// server's listen address.
     pub fn process(&self) -> trilby_runtime::Flags {
         trilby_runtime::Flags {
             metrics_listen_address: self.listen_address.clone(),
@@ -185,10 +194,11 @@ impl Flags {
         }
     }
 
-    /// Checks what clap can't see: which flags fit together. The texts are those of Dapr.
+    /// Validates combinations of flags, which clap does not check. For flags that Dapr also has,
+    /// the error messages match Dapr's.
     ///
     /// # Errors
-    /// Names the flags that do not.
+    /// Returns an error that names the conflicting or missing flags.
     pub fn check(&self) -> Result<()> {
         ensure!(
             self.kubeconfig.is_none() || self.is_in_kubernetes(),
@@ -197,25 +207,26 @@ impl Flags {
         self.etcd.check()
     }
 
-    /// Whether the process runs in a pod.
+    /// Returns true if the scheduler runs in a Kubernetes pod.
     pub fn is_in_kubernetes(&self) -> bool {
         self.mode == Mode::Kubernetes
     }
 
-    /// The namespace of the control plane.
+    /// Returns the control plane's namespace from the `NAMESPACE` environment variable, or
+    /// `default`.
     pub fn namespace() -> String {
         let namespace = env::var("NAMESPACE").ok();
         let namespace = namespace.filter(|namespace| !namespace.is_empty());
         namespace.unwrap_or_else(|| "default".to_owned())
     }
 
-    /// Where sentry is.
+    /// Returns the address of the sentry service.
     pub fn sentry_address(&self) -> String {
         let default = || format!("dapr-sentry.{}.svc:443", Self::namespace());
         self.sentry_address.clone().unwrap_or_else(default)
     }
 
-    /// Where the certificate for etcd is written.
+    /// Returns the directory in which etcd's peer certificate is written.
     pub fn identity_directory(&self) -> PathBuf {
         let default = || env::temp_dir().join("secrets/dapr.io/tls");
         self.identity_directory_write
@@ -227,7 +238,7 @@ impl Flags {
 // === impl EtcdFlags ===
 
 impl EtcdFlags {
-    /// Whether each replica starts an etcd, which are members of one cluster.
+    /// Returns true if each replica runs a member of an embedded etcd cluster.
     pub(crate) fn has_members(&self) -> bool {
         self.etcd_embed && !self.etcd_in_process
     }
@@ -235,10 +246,13 @@ impl EtcdFlags {
     fn check(&self) -> Result<()> {
         ensure!(
             !self.etcd_in_process || self.etcd_embed && self.etcd_initial_cluster.len() == 1,
-            "--etcd-in-process is for a scheduler that is alone: without --etcd-embed=false, and \
-             with one entry in --etcd-initial-cluster"
+            "--etcd-in-process supports only a single replica: it requires exactly one entry in \
+             --etcd-initial-cluster and cannot be used with --etcd-embed=false"
         );
-        let has_endpoints = self.etcd_client_endpoints.iter().any(|it| !it.is_empty());
+        let has_endpoints = self
+            .etcd_client_endpoints
+            .iter()
+            .any(|endpoint| !endpoint.is_empty());
         if !self.etcd_embed {
             ensure!(
                 has_endpoints,
@@ -271,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn has_the_defaults_of_dapr() {
+    fn defaults_match_dapr() {
         let flags = flags(&[]).unwrap();
         flags.check().unwrap();
         assert_eq!((flags.port, flags.workers), (50006, 2048));
@@ -287,7 +301,8 @@ mod tests {
         assert_eq!(etcd.etcd_initial_cluster, cluster);
     }
 
-    /// The chart sets this variable from a Secret.
+    /// Checks that the etcd password can be set through `ETCD_CLIENT_PASSWORD`. The Helm chart sets
+    /// this variable from a Secret.
     #[test]
     fn the_etcd_password_can_come_from_the_environment() {
         let command = <Flags as clap::CommandFactory>::command();
@@ -296,7 +311,8 @@ mod tests {
         assert_eq!(password.unwrap().get_env().unwrap(), "ETCD_CLIENT_PASSWORD");
     }
 
-    /// The texts are read by Dapr's integration suite.
+    /// Checks the error messages for conflicting flags. Dapr's integration suite expects these
+    /// messages.
     #[rstest]
     #[case(&["--etcd-client-endpoints=x"], "cannot use --etcd-client-endpoints with --etcd-embed")]
     #[case(&["--etcd-client-username=x"], "cannot use --etcd-client-username with --etcd-embed")]
@@ -304,7 +320,7 @@ mod tests {
     #[case(&["--etcd-embed=false"],
         "must specify --etcd-client-endpoints when not using embedded etcd")]
     #[case(&["--kubeconfig=x"], "--kubeconfig is only valid with --mode=kubernetes")]
-    fn refuses_flags_that_do_not_fit(#[case] args: &[&str], #[case] text: &str) {
+    fn rejects_conflicting_flags(#[case] args: &[&str], #[case] text: &str) {
         let error = flags(args).unwrap().check().unwrap_err();
         assert_eq!(error.to_string(), text);
     }
@@ -313,7 +329,7 @@ mod tests {
     #[case(&["--nonsense"])]
     #[case(&["--etcd-space-quota=much"])]
     #[case(&["--etcd-backend-batch-interval=soon"])]
-    fn refuses_what_it_cannot_read(#[case] args: &[&str]) {
+    fn rejects_unknown_flags_and_invalid_values(#[case] args: &[&str]) {
         assert_eq!(flags(args).unwrap_err().exit_code(), 2);
     }
 }

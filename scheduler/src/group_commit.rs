@@ -1,15 +1,16 @@
 //! Controls whether several jobs may be written in one transaction.
 //!
-//! The jobs of one transaction have the same revision. Dapr's scheduler identifies a job by its
-//! revision, and would fire only one of them (`go-etcd-cron`, `internal/engine/queue`). Before it
-//! gets the store back, each job must be given its own revision again. One key holds the state for
-//! all replicas (docs/adr/0018):
+//! Jobs written in one transaction have the same revision. Dapr's scheduler identifies a job by its
+//! revision, and would fire only one of these jobs (`go-etcd-cron`, `internal/engine/queue`).
+//! Before a rollback to Dapr's scheduler, each job must therefore get its own revision again. One
+//! key holds the group commit state for all replicas (docs/adr/0018):
 //!
 //! ```text
 //!  off, or absent ──► on ◄──► separating ──► off
 //! ```
 //!
-//! etcd applies a group only in the state `on`, so a replica that lags cannot add another one.
+//! etcd applies a group of job writes only in the state `on`. In the other states, even a replica
+//! that has missed the state change cannot write a group.
 
 use std::{
     collections::HashSet,
@@ -34,19 +35,20 @@ use crate::{
 };
 
 const KEY: &str = "trilby/group-commit";
-/// Jobs may share revisions, and replicas may write more such jobs.
+/// Group commit state in which jobs may share revisions. Replicas may write several jobs in one
+/// transaction.
 const ON: &str = "on";
-/// Jobs may still share revisions, but replicas write each job alone.
+/// State in which jobs may still share revisions, but replicas write each job separately.
 const SEPARATING: &str = "separating";
-/// No jobs share a revision.
+/// State in which no jobs share a revision.
 const OFF: &str = "off";
-/// A key that is written together with each job that gets a new revision.
+/// A key that is written whenever a job is rewritten to give it a new revision.
 const REWRITE_KEY: &str = "trilby/last-rewrite";
 const PAGE_KEYS: usize = 1000;
 /// The number of jobs that are rewritten concurrently, so that they share an `fsync`.
 const CONCURRENCY: usize = 64;
 
-/// Reads and changes the state. Clones share this replica's view of it.
+/// Reads and changes the group commit state. Clones share this replica's view of the state.
 #[derive(Clone, Debug)]
 pub(crate) struct GroupCommit {
     etcd: Client,
@@ -56,7 +58,8 @@ pub(crate) struct GroupCommit {
 
 /// Makes a transaction with nested job writes conditional on the state `on`.
 ///
-/// It also adds a put at the top level, without which etcd would ignore its space quota.
+/// Also adds a put operation at the top level of the transaction, because etcd does not apply its
+/// space quota to nested puts.
 pub(crate) fn guard(mut transaction: TxnRequest) -> TxnRequest {
     let is_on = expect(KEY, TargetUnion::Value(ON.into()));
     transaction.compare.push(is_on);
@@ -64,11 +67,11 @@ pub(crate) fn guard(mut transaction: TxnRequest) -> TxnRequest {
     transaction
 }
 
-/// Returns true if jobs were given new revisions after `revision`. A newer revision then
-/// does not prove that a client has written the job.
+/// Returns true if any jobs were rewritten after `revision` because they shared a revision. A job
+/// can then have a newer revision even though no client has written it.
 ///
 /// # Errors
-/// If etcd rejects the request.
+/// Returns an error if etcd rejects the request.
 pub(crate) async fn has_rewritten_since(etcd: &Client, revision: i64) -> Result<bool, Status> {
     let last = etcd.get(REWRITE_KEY.to_owned()).await?;
     Ok(last.is_some_and(|last| last.mod_revision > revision))
@@ -77,7 +80,7 @@ pub(crate) async fn has_rewritten_since(etcd: &Client, revision: i64) -> Result<
 // === impl GroupCommit ===
 
 impl GroupCommit {
-    /// Creates a view in which group commit is disabled.
+    /// Creates a handle with group commit initially disabled.
     pub(crate) fn new(etcd: Client, pod_events: PodEvents) -> Self {
         Self {
             etcd,
@@ -86,16 +89,17 @@ impl GroupCommit {
         }
     }
 
-    /// Returns true if this replica expects etcd to accept groups.
+    /// Returns true if this replica expects etcd to accept grouped job writes.
     pub(crate) fn is_enabled(&self) -> bool {
         self.is_enabled.load(Ordering::Relaxed)
     }
 
-    /// Enables group commit, which all replicas allowed at `revision`. Returns false, and changes
-    /// nothing, if the replicas may have changed since.
+    /// Enables group commit. All replicas must have allowed group commit at `revision`. If the set
+    /// of replicas may have changed since then, returns false and leaves the stored state
+    /// unchanged.
     ///
     /// # Errors
-    /// If etcd rejects the request.
+    /// Returns an error if etcd rejects the request.
     pub(crate) async fn enable(&self, revision: i64) -> Result<bool, Status> {
         let response = self.etcd.transact(TxnRequest {
             compare: vec![fence::not_raised_since(revision)],
@@ -107,7 +111,7 @@ impl GroupCommit {
         Ok(is_enabled)
     }
 
-    /// Stops this replica from sending groups.
+    /// Stops this replica from grouping job writes.
     pub(crate) fn disable(&self) {
         self.is_enabled.store(false, Ordering::Relaxed);
     }
@@ -115,17 +119,17 @@ impl GroupCommit {
     /// Returns true if no jobs share a revision.
     ///
     /// # Errors
-    /// If etcd rejects the request.
+    /// Returns an error if etcd rejects the request.
     pub(crate) async fn is_off(&self) -> Result<bool, Status> {
         let state = self.etcd.get(KEY.to_owned()).await?;
         Ok(state.is_none_or(|state| state.value == OFF))
     }
 
-    /// Stops the groups of all replicas, and returns when no jobs share a revision. Several
-    /// replicas can run this at once. If it is canceled, the next call finishes the work.
+    /// Disables group commit for all replicas, and returns once no jobs share a revision. Several
+    /// replicas can run this concurrently. If a call is canceled, the next call finishes the work.
     ///
     /// # Errors
-    /// If etcd rejects a request.
+    /// Returns an error if etcd rejects a request.
     pub(crate) async fn separate(&self) -> Result<(), Status> {
         tracing::info!("disabling group commit; rewriting the jobs that share a revision");
         self.change_state(ON, SEPARATING).await?;
@@ -135,7 +139,8 @@ impl GroupCommit {
         Ok(())
     }
 
-    /// Rewrites all but the first job of each revision, and returns their number.
+    /// Gives each job its own revision. Where jobs share a revision, all but the first are
+    /// rewritten. Returns the number of rewritten jobs.
     async fn rewrite_all(&self) -> Result<usize, Status> {
         let mut pages = Pages::new(&self.etcd, JOBS, PAGE_KEYS);
         let (mut revisions, mut count) = (HashSet::new(), 0);
@@ -149,7 +154,8 @@ impl GroupCommit {
         Ok(count)
     }
 
-    /// The record is unchanged, so the counter of the job stays valid.
+    /// Gives a job a new revision, unless the job was modified since it was read. The record is
+    /// unchanged, so the job's counter stays valid.
     async fn rewrite(&self, job: KeyValue) -> Result<(), Status> {
         let transaction = TxnRequest {
             compare: vec![expect(
@@ -165,7 +171,7 @@ impl GroupCommit {
         self.etcd.transact(transaction).await.map(drop)
     }
 
-    /// Does nothing if the state is not `from`.
+    /// Changes the stored state from `from` to `to`. Does nothing if the state is not `from`.
     async fn change_state(&self, from: &'static str, to: &'static str) -> Result<(), Status> {
         let attempt = || TxnRequest {
             compare: vec![expect(KEY, TargetUnion::Value(from.into()))],

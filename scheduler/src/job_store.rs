@@ -1,6 +1,6 @@
-//! Writes and deletes of jobs in etcd.
+//! Reads, writes and deletes jobs in etcd.
 //!
-//! A transaction that times out is sent again, although the first attempt may have been applied or
+//! A transaction that times out is sent again. However, the first attempt may have been applied, or
 //! may still be applied later. Every transaction here is therefore conditional on a revision, so
 //! that no attempt can undo a later write by another client.
 
@@ -25,19 +25,21 @@ use crate::{
     writer::{Commit, JobWriter},
 };
 
-/// The most jobs that one transaction deletes. An external etcd allows 128 operations by default.
+/// Maximum number of jobs deleted per transaction. An external etcd allows 128 operations by
+/// default.
 const MAX_DELETES: usize = 100;
-/// The number of times that a write can lose a race before it fails.
+/// Number of conflicts with concurrent writes after which a write fails.
 const MAX_CONFLICTS: usize = 5;
 
-/// The stored jobs. All names are composed names. Methods fail with the status that etcd returned.
+/// Provides access to the stored jobs. All job names are composed names, which include the
+/// namespace and target. Methods fail with the status that etcd returned.
 #[derive(Clone, Debug)]
 pub(crate) struct JobStore {
     etcd: Client,
     writer: JobWriter,
     /// Set if this replica runs an etcd member.
     capacity: Option<Capacity>,
-    /// Set if jobs can be moved to etcd from the file of an in-process store.
+    /// The migration of jobs from an in-process store to etcd, if one is configured.
     migration: Option<Migration>,
 }
 
@@ -69,12 +71,12 @@ impl JobStore {
         Ok(found.map(|found| found.value))
     }
 
-    /// Starts to read the jobs whose names have a prefix.
+    /// Starts a paginated read of the jobs whose names start with `prefix`.
     pub(crate) fn list(&self, prefix: &str, page_keys: usize) -> Pages {
         Pages::new(&self.etcd, &format!("{JOBS}{prefix}"), page_keys)
     }
 
-    /// Stores a job unless its name is taken. Returns whether it was stored.
+    /// Stores a job unless a job with that name exists. Returns true if the job was stored.
     pub(crate) async fn create(
         &self,
         name: &str,
@@ -88,7 +90,7 @@ impl JobStore {
         Ok(is_created(response, &record))
     }
 
-    /// Stores a job, and deletes the counter of the job that it replaces.
+    /// Stores a job. If the job replaces an existing job, also deletes the old job's counter.
     pub(crate) async fn overwrite(
         &self,
         name: &str,
@@ -105,10 +107,11 @@ impl JobStore {
         self.replace(name, None, Commit::Grouped).await
     }
 
-    /// Deletes the jobs whose names have a prefix, and returns their number.
+    /// Deletes the jobs whose names start with `prefix`, and returns the number of deleted jobs.
     ///
-    /// Jobs written after the revision `up_to` are kept; by default, those written after the start
-    /// of this call. The deletion takes one transaction per page, so that it cannot block etcd.
+    /// Jobs written after revision `up_to` are kept. If `up_to` is `None`, jobs written after the
+    /// start of this call are kept. Each page is deleted in its own transaction, so that a large
+    /// delete cannot block etcd.
     pub(crate) async fn delete_all(
         &self,
         prefix: &str,
@@ -135,16 +138,18 @@ impl JobStore {
         Ok(deleted)
     }
 
-    /// Puts or deletes a job, on the condition that its key is older than this call.
+    /// Writes or deletes a job, unless its key was modified after this call began.
     ///
-    /// The last revision that this replica has seen usually proves that without another request.
+    /// The first attempt is conditional on the last revision that this replica has seen. That
+    /// revision is usually recent enough, so no extra read is needed.
     async fn replace(
         &self,
         name: &str,
         record: Option<Bytes>,
         commit: Commit,
     ) -> Result<(), Status> {
-        // A conflict would send a large record through Raft twice, so it is worth a read.
+        // A conflict would send a large record through Raft twice, so read the current revision
+        // first.
         let mut is_current = record
             .as_ref()
             .is_some_and(|record| record.len() > LARGE_JOB);
@@ -163,8 +168,8 @@ impl JobStore {
             if Some(found.value) == record {
                 return Ok(());
             }
-            // A write during this call can be ordered after it, unless that write required the
-            // name to be free.
+            // Another write that happened during this call can be treated as the later one, unless
+            // it required that the job did not exist.
             let is_superseded = is_current && (record.is_none() || found.version > 1);
             if is_superseded && !has_rewritten_since(&self.etcd, revision).await? {
                 return Ok(());
@@ -194,7 +199,9 @@ impl JobStore {
     }
 }
 
-/// Returns a transaction that reads the job instead if it was modified after `revision`.
+/// Returns a transaction that overwrites or deletes a job. In both cases, the transaction also
+/// deletes the job's counter. If the job was modified after `revision`, the transaction only reads
+/// the job.
 fn replacement(name: &str, record: Option<Bytes>, revision: i64) -> TxnRequest {
     let key = Bytes::from(format!("{JOBS}{name}"));
     let job = match record {

@@ -1,4 +1,4 @@
-//! Follows the stored jobs: all of them, then their changes.
+//! Loads all stored jobs and then watches them for changes.
 
 use std::{collections::HashMap, convert::Infallible, sync::Arc, time::Duration};
 
@@ -23,29 +23,32 @@ use crate::{
     events,
 };
 
-/// After a failure, before all jobs are read again.
+/// Delay after a failure before all jobs are reloaded.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
-/// Keys that are read in one transaction; an etcd of others allows 128.
-const BATCH: usize = 100;
-/// The most keys per page when all jobs are loaded.
+/// Maximum number of keys read per transaction. An external etcd allows 128 operations by default.
+const BATCH_SIZE: usize = 100;
+/// Maximum number of keys per page when loading all jobs.
 const PAGE_KEYS: usize = 1000;
-/// The most batches of changes between two pages, so that constant writes cannot stop a load.
+/// Maximum number of batches of watch events to apply before the next page of jobs is read. The
+/// limit prevents constant writes from stalling the initial load.
 const MAX_CATCH_UP_BATCHES: usize = 20;
 
-/// The addresses of all replicas while this one is a member, and of the others once it has left.
+/// The replica addresses to advertise to sidecars, or `None` while there is no quorum. After this
+/// replica has left, the list contains only the other replicas.
 pub(crate) type Hosts = watch::Receiver<Option<Vec<String>>>;
 
-/// By the name of the job.
+/// Stored counters, keyed by job name.
 type Counters = HashMap<String, StoredCounter>;
 
 /// The end key and the revision of each page that has been loaded, in the order of the keys.
 ///
 /// Pages are read at different revisions while the watch is already running. A change is applied
-/// only if it is newer than the page of its key.
+/// only if it is newer than the page that covers the changed key.
 #[derive(Debug, Default)]
 struct LoadedPages(Vec<(Bytes, i64)>);
 
-/// Tells the dispatcher of the stored jobs whenever the replicas agree.
+/// The task that sends the stored jobs and their changes to the dispatcher. It does so only while
+/// the replicas have a quorum.
 #[derive(Debug)]
 pub(crate) struct Jobs {
     etcd: Client,
@@ -59,7 +62,8 @@ pub(crate) struct Jobs {
 // === impl LoadedPages ===
 
 impl LoadedPages {
-    /// Returns false if a page includes the change, or if the page of its key is still to be read.
+    /// Returns true if a change is newer than the loaded page that covers its key. Returns false if
+    /// that page already includes the change or has not been read yet.
     fn lacks(&self, change: &KeyValue) -> bool {
         let page = self.0.partition_point(|(end, _)| *end <= change.key);
         self.0
@@ -71,7 +75,8 @@ impl LoadedPages {
 // === impl Jobs ===
 
 impl Jobs {
-    /// With the replicas' agreement, as it changes.
+    /// Creates the task. `quorum` provides the replicas' current quorum, or `None` while they have
+    /// none.
     pub(crate) fn new(
         etcd: Client,
         events: &Events,
@@ -88,26 +93,27 @@ impl Jobs {
         }
     }
 
-    /// Returns the replicas. They are published before the jobs are loaded, so that a long load
-    /// does not block requests.
+    /// Returns a receiver of the replica addresses. The addresses are published before the jobs are
+    /// loaded, so that slow loading does not block requests.
     pub(crate) fn hosts(&self) -> Hosts {
         self.hosts.subscribe()
     }
 
-    /// What they take, as long as there are replicas.
+    /// Returns the storage used by each namespace's jobs. It is updated only while there is a
+    /// quorum.
     pub(crate) fn usage(&self) -> Arc<Mutex<Usage>> {
         self.usage.clone()
     }
 
-    /// Follows them until the replica takes no part any more, and then sends sidecars to the others until
-    /// `closing`.
+    /// Loads and watches the jobs until this replica leaves the cluster. Then advertises only the
+    /// other replicas to sidecars until `closing` is canceled.
     pub(crate) async fn run(mut self, closing: CancellationToken) {
         let mut others = Vec::new();
         while let Some(quorum) = self.wait_for_quorum().await {
             others = quorum.others();
             let mut changes = self.quorum.clone();
             tokio::select! {
-                // First, so that nothing is fired by an agreement that is over.
+                // Check for a quorum change first, so that no job fires under an outdated quorum.
                 biased;
                 _ = changes.changed() => {}
                 Err(status) = self.follow(quorum) => {
@@ -144,8 +150,8 @@ impl Jobs {
         }
     }
 
-    /// Reads all jobs with their counters. It keeps up with the watch meanwhile, because etcd
-    /// cancels a watch that falls behind a compaction.
+    /// Reads all jobs with their counters. Also keeps reading from the watch, because etcd cancels
+    /// a watch that falls behind a compaction.
     async fn load(&self, watch: &mut Watch, own: Partition) -> Result<LoadedPages, Status> {
         let mut pages = Pages::new(&self.etcd, JOBS, PAGE_KEYS);
         // The quotas apply to the previous usage until the new one is complete.
@@ -163,7 +169,8 @@ impl Jobs {
         Ok(loaded)
     }
 
-    /// Applies the changes that have arrived, so that a job deleted during the load does not fire.
+    /// Applies the changes that the watch has received so far. This prevents a job from firing if
+    /// it was deleted while the jobs were loading.
     async fn catch_up(
         &self,
         watch: &mut Watch,
@@ -181,7 +188,7 @@ impl Jobs {
         Ok(())
     }
 
-    /// The counters of the jobs of a page.
+    /// Reads the counters of the jobs in a page.
     async fn counters(&self, page: &Page) -> Result<Counters, Status> {
         let [Some(first), Some(last)] = [page.keys.first(), page.keys.last()] else {
             return Ok(Counters::new());
@@ -198,7 +205,7 @@ impl Jobs {
         usage: &Mutex<Usage>,
     ) -> Result<(), Status> {
         changes.retain(|change| change.kv.as_ref().is_some_and(|job| loaded.lacks(job)));
-        for changes in changes.chunks(BATCH) {
+        for changes in changes.chunks(BATCH_SIZE) {
             let mut counters = self.counters_of(changes, own).await?;
             for change in changes {
                 let job = change.kv.clone().unwrap_or_default();
@@ -215,10 +222,11 @@ impl Jobs {
         Ok(())
     }
 
-    /// Reads the counters of this replica's repeating jobs, which an import brings along.
+    /// Reads the counters of the repeating jobs in `changes` that this replica owns. Even a newly
+    /// written job can have a counter, if the job was imported.
     ///
-    /// The counter of a job that fires once holds only its failed attempts. Every step of a
-    /// workflow is such a job, so it is not delayed by this read.
+    /// One-time jobs are skipped, because their counters hold only failed attempts. Workflows use
+    /// only one-time jobs, so they are not delayed by this read.
     async fn counters_of(&self, changes: &[Change], own: Partition) -> Result<Counters, Status> {
         let written = changes
             .iter()
@@ -237,10 +245,10 @@ impl Jobs {
             success,
             ..TxnRequest::default()
         };
-        let answers = self.etcd.transact(transaction).await?.responses;
-        let found = answers
+        let responses = self.etcd.transact(transaction).await?.responses;
+        let found = responses
             .into_iter()
-            .flat_map(|answer| match answer.response {
+            .flat_map(|operation| match operation.response {
                 Some(Response::ResponseRange(found)) => found.kvs,
                 _ => Vec::new(),
             });
@@ -256,7 +264,8 @@ impl Jobs {
     ) {
         let name = name(&job, JOBS).to_owned();
         usage.lock().put(&name, size(&name, &job.value));
-        // The payload of another replica's job is not copied. An older version may have been ours.
+        // Do not copy the payload of a job that another replica owns. Report the job as deleted,
+        // because this replica may have owned an older version.
         let event = if partition_id(&job.value).is_ok_and(|id| !own.owns(id)) {
             Event::Deleted { name }
         } else {
@@ -271,12 +280,12 @@ impl Jobs {
     }
 }
 
-/// The bytes that a job takes, by its composed name and its record.
+/// Returns the size of a job in bytes: the length of its composed name plus its record.
 pub(crate) fn size(name: &str, value: &[u8]) -> usize {
     name.len() + value.len()
 }
 
-/// Where it is stored how far a job has come.
+/// Returns the key of a job's counter, which stores the job's progress.
 pub(crate) fn counter_key(job: &KeyValue) -> String {
     format!("{COUNTERS}{}", name(job, JOBS))
 }
@@ -293,7 +302,8 @@ fn by_name(counters: impl IntoIterator<Item = KeyValue>) -> Counters {
     counters.into_iter().map(named).collect()
 }
 
-/// A key without what it begins with. One that is no text is of no scheduler, and fits no metadata.
+/// Returns the key of `found` without `prefix`. Returns an empty name if the key is not UTF-8. No
+/// scheduler writes such a key, and the empty name matches no job metadata.
 fn name<'k>(found: &'k KeyValue, prefix: &str) -> &'k str {
     let key = std::str::from_utf8(&found.key).unwrap_or_default();
     key.strip_prefix(prefix).unwrap_or_default()

@@ -1,4 +1,5 @@
-//! The scheduler: stores jobs and reminders, and hands them to sidecars when they are due.
+//! The scheduler service, which stores jobs and actor reminders and delivers them to sidecars when
+//! they are due.
 //!
 //! ```text
 //!  sidecar ── RPCs ──► [api] ── schedule, delete ──► [writer] ── groups ──► etcd
@@ -11,8 +12,9 @@
 //!     └── the replicas ◄── [membership]: which replica owns which jobs ────────┘
 //! ```
 //!
-//! The rules are in `scheduler-core`. What the dispatcher is told of a job comes from etcd alone, so it
-//! does not matter which replica a sidecar asks, or whether someone writes to etcd directly.
+//! The scheduling logic is in `trilby-scheduler-core`; this crate does the I/O. The dispatcher
+//! learns about jobs only by watching etcd. It therefore does not matter which replica a sidecar
+//! calls, or whether a client writes to etcd directly.
 
 mod address;
 mod api;
@@ -40,7 +42,7 @@ pub use flags::{EtcdFlags, Flags, Mode};
 pub use limits::LimitFlags;
 pub use start::start;
 
-/// Runs the service with the command line of this process, until it is asked to end.
+/// Runs the scheduler with this process's command-line arguments until it is asked to shut down.
 pub fn run() -> std::process::ExitCode {
     let flags: Flags = trilby_config::args::parse();
     let service = trilby_runtime::Service {

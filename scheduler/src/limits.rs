@@ -6,29 +6,34 @@ use trilby_scheduler_core::usage::Space;
 
 const MIB: u64 = 1024 * 1024;
 
-/// The limits for each namespace.
+/// Flags for the per-namespace limits.
 #[derive(Args, Clone, Debug)]
 #[expect(
     clippy::struct_field_names,
     reason = "the fields are the names of flags"
 )]
 pub struct LimitFlags {
-    /// Limit the bytes that the jobs of a namespace occupy
+    /// Limit the total size of a namespace's jobs, in bytes
     #[arg(long, default_value = "1Gi")]
     namespace_space_quota: Quantity,
-    /// Limit the bytes that the jobs of a namespace larger than 64 KiB occupy [default: 64Mi with mTLS, otherwise unlimited]
+    /// Limit the total size of a namespace's jobs that are larger than 64 KiB, in bytes [default:
+    /// 64Mi with mTLS, otherwise unlimited]
     #[arg(long)]
     namespace_large_job_quota: Option<Quantity>,
-    /// Limit the bytes per second that a namespace writes, not counting the first KiB of each job [default: 2Mi with mTLS, otherwise unlimited]
+    /// Limit the bytes per second that a namespace writes, not counting the first KiB of each job
+    /// [default: 2Mi with mTLS, otherwise unlimited]
     #[arg(long)]
     namespace_write_rate: Option<Quantity>,
-    /// Limit the bytes per second that a namespace gets or lists [default: 16Mi with mTLS, otherwise unlimited]
+    /// Limit the bytes per second that a namespace reads with get and list requests [default: 16Mi
+    /// with mTLS, otherwise unlimited]
     #[arg(long)]
     namespace_read_rate: Option<Quantity>,
-    /// Limit the bytes of responses that a replica holds for a namespace [default: 32Mi with mTLS, otherwise unlimited]
+    /// Limit the total size of the responses that a replica buffers for a namespace, in bytes
+    /// [default: 32Mi with mTLS, otherwise unlimited]
     #[arg(long)]
     namespace_response_quota: Option<Quantity>,
-    /// Limit the bytes of unacknowledged jobs that a replica has sent to a namespace
+    /// Limit the total size of the unacknowledged jobs that a replica has sent to a namespace, in
+    /// bytes
     #[arg(long, default_value = "64Mi")]
     namespace_in_flight_quota: Quantity,
 }
@@ -37,9 +42,9 @@ pub struct LimitFlags {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Limits {
     pub(crate) space: Space,
-    /// For all replicas together.
+    /// Write rate per namespace, summed over all replicas.
     pub(crate) write_rate: u64,
-    /// For all replicas together.
+    /// Read rate per namespace, summed over all replicas.
     pub(crate) read_rate: u64,
     pub(crate) responses: u64,
     pub(crate) in_flight: u64,
@@ -63,8 +68,8 @@ impl LimitFlags {
         flags.into_iter().filter_map(argument)
     }
 
-    /// Without mTLS a client can claim any namespace, so the limits that only separate tenants
-    /// apply only if their flags are set.
+    /// Returns the effective limits. Without mTLS, the limits that only isolate tenants are off by
+    /// default, because a client can claim any namespace. Their flags can still enable them.
     pub(crate) fn limits(&self, has_mtls: bool) -> Limits {
         let or_default = |flag: Option<Quantity>, mib: u64| {
             flag.map_or(if has_mtls { mib * MIB } else { u64::MAX }, bytes)
@@ -82,13 +87,14 @@ impl LimitFlags {
     }
 }
 
-/// As for etcd's quota, 0 does not mean that nothing is allowed.
+/// Converts a flag value to bytes. Returns `u64::MAX` (unlimited) if the value is not positive or
+/// overflows. As with etcd's quota, 0 does not mean "zero bytes".
 fn bytes(quantity: Quantity) -> u64 {
     let positive = quantity.units().filter(|bytes| *bytes > 0);
     positive.map_or(u64::MAX, i64::unsigned_abs)
 }
 
-/// Formats a limit as a flag accepts it.
+/// Formats a number of bytes in the syntax that the flags accept, such as `2Mi`.
 pub(crate) fn quantity(bytes: u64) -> String {
     let units = [("Gi", 1024 * MIB), ("Mi", MIB), ("Ki", 1024)];
     let unit = units

@@ -1,4 +1,7 @@
-//! Takes part in sharing the jobs among replicas.
+//! Coordinates with the other replicas to partition the jobs.
+//!
+//! Each replica keeps a leadership key in etcd, attached to its lease. The replicas have a quorum
+//! when all of them agree on the set of keys. A replica fires jobs only while there is a quorum.
 
 use std::{convert::Infallible, time::Duration};
 
@@ -27,27 +30,31 @@ use crate::{
     group_commit::GroupCommit,
 };
 
-/// Between attempts, if etcd can't be reached.
+/// Minimum and maximum backoff between attempts to join, for example while etcd is unreachable.
 const RETRY_INTERVALS: [Duration; 2] = [Duration::from_millis(100), Duration::from_secs(3)];
 
-/// After the death of a replica the others fire its jobs for this long, even if it is back at once:
-/// sidecars are connected to them, and come back to this one only within seconds.
-const TAKEOVER: Duration = Duration::from_secs(2);
-/// The time between two checks that no task of this process is stalled.
+/// How long a replica that restarted after a crash waits before it takes its jobs back. Sidecars
+/// need a few seconds to reconnect to the restarted replica. Meanwhile, they are still connected to
+/// the other replicas.
+const TAKEOVER_DELAY: Duration = Duration::from_secs(2);
+/// Interval between checks for stalled tasks in this process.
 const LIVENESS_INTERVAL: Duration = Duration::from_secs(2);
-/// How long a shutdown waits to learn whether it must rewrite jobs. etcd may have no quorum by then.
+/// Timeout for the shutdown check that decides whether jobs with a shared revision must be
+/// rewritten. etcd may already have lost its quorum at that point.
 const EXIT_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long a shutdown waits for that rewrite. The whole shutdown may take 20 s.
+/// Timeout for giving each job its own revision during a shutdown. The whole shutdown may take at
+/// most 20 s.
 const EXIT_REWRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// This replica among the others.
+/// The task that maintains this replica's membership in the scheduler cluster.
 #[derive(Debug)]
 pub(crate) struct Membership {
     id: String,
-    /// Whether no other process can have the ID, since this one runs its replica of etcd.
+    /// True if this replica ID is known to be unique among running processes. This is the case if
+    /// this process runs the replica's store.
     is_unique: bool,
     allows_group_commit: bool,
-    /// Whether the store is an etcd, which Dapr's scheduler could take over.
+    /// True if the store is etcd, so that Dapr's scheduler could take over the data.
     has_etcd: bool,
     address: String,
     etcd: Client,
@@ -58,16 +65,16 @@ pub(crate) struct Membership {
     pod_events: PodEvents,
 }
 
-/// Why a replica has to begin anew.
+/// The reason why a replica has to rejoin the cluster.
 #[derive(Debug, thiserror::Error)]
 enum Failure {
-    #[error("the lease was lost")]
+    #[error("the etcd lease was lost")]
     Lease,
     #[error("a task is stalled, so the other replicas take over the jobs: {0}")]
     Stalled(String),
-    #[error("etcd: {0}")]
+    #[error("etcd request failed: {0}")]
     Etcd(String),
-    #[error("a key below {LEADERSHIP} is not of a scheduler; remove it")]
+    #[error("a key under {LEADERSHIP} was not written by a scheduler; delete it")]
     Key(#[from] DecodeError),
 }
 
@@ -80,7 +87,7 @@ impl From<Status> for Failure {
 // === impl Membership ===
 
 impl Membership {
-    /// A replica whose rpcs are served at this address.
+    /// Creates the task for a replica whose gRPC server is reachable at `address`.
     pub(crate) fn new(
         flags: &Flags,
         address: String,
@@ -105,20 +112,21 @@ impl Membership {
         }
     }
 
-    /// What the replicas agree on; nothing while they do not.
+    /// Returns a receiver of the current quorum, which is `None` while the replicas do not agree.
     pub(crate) fn quorum(&self) -> watch::Receiver<Option<Quorum>> {
         self.quorum.subscribe()
     }
 
-    /// Takes part until `stopping`, then leaves.
+    /// Keeps this replica in the cluster until `stopping` is canceled, then leaves. Rejoins after
+    /// any failure.
     pub(crate) async fn run(self, stopping: CancellationToken) {
         let mut backoff = Backoff::new(RETRY_INTERVALS[0], RETRY_INTERVALS[1]);
         while !stopping.is_cancelled() {
-            let begun = Instant::now();
+            let started = Instant::now();
             if let Err(failure) = self.join(&stopping).await {
                 self.stop_firing();
                 events::membership_lost(&self.pod_events, &chain(&failure));
-                if begun.elapsed() > RETRY_INTERVALS[1] {
+                if started.elapsed() > RETRY_INTERVALS[1] {
                     backoff.reset();
                 }
                 stopping.run_until_cancelled(backoff.wait()).await;
@@ -126,7 +134,8 @@ impl Membership {
         }
     }
 
-    /// Ends without an error only when it is `stopping`.
+    /// Acquires a lease and participates in the cluster. Returns `Ok` only after `stopping` is
+    /// canceled.
     async fn join(&self, stopping: &CancellationToken) -> Result<(), Failure> {
         let granted = stopping.run_until_cancelled(async {
             self.wait_for_liveness(true).await;
@@ -136,10 +145,10 @@ impl Membership {
         let Some(lease) = granted.transpose()? else {
             return Ok(());
         };
-        let renewed = |left| self.events.leased(now() + left);
+        let renewed = |remaining| self.events.leased(now() + remaining);
         let result = tokio::select! {
             () = lease.lost(renewed) => return Err(Failure::Lease),
-            result = self.take_part(lease.id(), stopping) => result,
+            result = self.participate(lease.id(), stopping) => result,
             () = self.wait_for_liveness(false) => {
                 Err(Failure::Stalled(self.health.stalled().join(", ")))
             }
@@ -149,14 +158,15 @@ impl Membership {
         result
     }
 
-    /// A replica that is not live must not hold a lease: it would own jobs and fire none of them.
+    /// Waits until the result of the process's liveness check equals `is_live`. A replica that
+    /// fails this check must not hold a lease, because it would own jobs without firing them.
     async fn wait_for_liveness(&self, is_live: bool) {
         while self.health.is_live() != is_live {
             sleep(LIVENESS_INTERVAL).await;
         }
     }
 
-    async fn take_part(&self, lease: i64, stopping: &CancellationToken) -> Result<(), Failure> {
+    async fn participate(&self, lease: i64, stopping: &CancellationToken) -> Result<(), Failure> {
         let replica = Replica::new(&self.id, rand::random(), self.address.clone())
             .with_group_commit(self.allows_group_commit);
         let running = stopping.run_until_cancelled(self.run_membership(&replica, lease));
@@ -170,7 +180,8 @@ impl Membership {
         Ok(())
     }
 
-    /// Leaves the store ready for Dapr's scheduler, unless another replica takes care of that.
+    /// Gives each job its own revision, so that Dapr's scheduler can use the store. Does nothing if
+    /// a remaining replica can do this later.
     async fn separate_before_exit(&self, replica: &Replica) {
         let is_needed = timeout(EXIT_CHECK_TIMEOUT, async {
             let (keys, _) = leadership_keys(&self.etcd).await?;
@@ -191,7 +202,7 @@ impl Membership {
 
     async fn run_membership(&self, replica: &Replica, lease: i64) -> Result<Infallible, Failure> {
         if self.is_unique {
-            self.end_predecessor(replica).await?;
+            self.revoke_predecessor(replica).await?;
         }
         let (mut keys, mut revision) = leadership_keys(&self.etcd).await?;
         let mut changes = Watch::open(&self.etcd, LEADERSHIP, revision).await?;
@@ -203,8 +214,8 @@ impl Membership {
         }
     }
 
-    /// Acts on the leadership keys of a revision. Returns true if nothing is left to do until they
-    /// change.
+    /// Performs the next action of the membership protocol, based on the leadership keys at one
+    /// revision. Returns true if nothing is left to do until the keys change.
     async fn react(
         &self,
         replica: &Replica,
@@ -215,7 +226,7 @@ impl Membership {
         let (step, may_group) = (replica.next_step(keys)?, replica.may_group_commit(keys));
         if !may_group {
             self.group_commit.disable();
-            // A replica of Dapr must not load the jobs while they share revisions.
+            // A Dapr scheduler replica must not load the jobs while they share revisions.
             if let Some(veto) = replica.veto(keys)
                 && !self.group_commit.is_off().await?
             {
@@ -232,15 +243,16 @@ impl Membership {
         Ok(true)
     }
 
-    /// Whoever had the ID before was killed, and would be waited for until its lease ends.
-    async fn end_predecessor(&self, replica: &Replica) -> Result<(), Status> {
+    /// Revokes the lease of a crashed process that had the same ID. Otherwise this replica would
+    /// have to wait for that lease to expire.
+    async fn revoke_predecessor(&self, replica: &Replica) -> Result<(), Status> {
         let Some(key) = self.etcd.get(replica.key().to_owned()).await? else {
             return Ok(());
         };
         Lease::of(&self.etcd, &key).revoke().await;
         let (others, _) = leadership_keys(&self.etcd).await?;
         if !others.is_empty() {
-            sleep(TAKEOVER).await;
+            sleep(TAKEOVER_DELAY).await;
         }
         Ok(())
     }
@@ -248,16 +260,19 @@ impl Membership {
     async fn take_step(&self, replica: &Replica, lease: i64, step: Step) -> Result<(), Failure> {
         if let Step::Quorum(quorum) = step {
             self.quorum.send_if_modified(|current| {
-                let is_other = current.as_ref() != Some(&quorum);
-                if is_other {
-                    tracing::info!(replicas = quorum.hosts.len(), "the replicas agree");
+                let has_changed = current.as_ref() != Some(&quorum);
+                if has_changed {
+                    tracing::info!(
+                        replicas = quorum.hosts.len(),
+                        "scheduler replicas reached a quorum"
+                    );
                     *current = Some(quorum);
                 }
-                is_other
+                has_changed
             });
             return Ok(());
         }
-        // Before the others may learn that this one agrees with them.
+        // Stop firing jobs before the other replicas can see that this replica agrees with them.
         self.stop_firing();
         let key = replica.key().to_owned();
         match step {
@@ -267,7 +282,8 @@ impl Membership {
             Step::Update { previous, value } => {
                 let transaction = TxnRequest {
                     compare: vec![expect(key.clone(), TargetUnion::Value(previous.into()))],
-                    // A replica that was cut off cannot raise the fence behind its own writes.
+                    // Raise the fence to invalidate the pending writes of a disconnected replica,
+                    // which cannot raise the fence itself.
                     success: vec![put_despite_alarm(key, value, lease), fence::raise()],
                     failure: Vec::new(),
                 };
@@ -324,7 +340,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_replica_of_dapr_gets_its_quorum_only_when_no_jobs_share_a_revision() {
+    async fn dapr_replica_gets_a_quorum_only_when_no_jobs_share_a_revision() {
         with_test_store(async |etcd| {
             let membership = membership(&etcd, &Health::default());
             let (mut quorum, stopping) = (membership.quorum(), CancellationToken::new());
@@ -336,10 +352,11 @@ mod tests {
                 let dapr = Replica::new("dapr", 1, "localhost:50007".to_owned());
                 let (keys, _) = leadership_keys(&etcd).await.unwrap();
                 let Ok(Step::Join(value)) = dapr.next_step(&keys) else {
-                    unreachable!("a new replica joins");
+                    unreachable!("the first step of a new replica is to join");
                 };
                 etcd.create(dapr.key().into(), value, 0).await.unwrap();
-                let agreed = |quorum: &Option<Quorum>| quorum.iter().any(|it| it.hosts.len() == 2);
+                let agreed =
+                    |quorum: &Option<Quorum>| quorum.iter().any(|current| current.hosts.len() == 2);
                 quorum.wait_for(agreed).await.unwrap();
                 let agreement = etcd.snapshot(LEADERSHIP).await.unwrap().0;
                 let agreed_at = agreement.iter().map(|key| key.mod_revision).max().unwrap();
@@ -355,7 +372,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_replica_gives_up_its_jobs_while_its_dispatcher_is_stalled() {
+    async fn replica_releases_its_jobs_while_its_dispatcher_is_stalled() {
         with_test_store(async |etcd| {
             let health = Health::default();
             let membership = membership(&etcd, &health);

@@ -1,4 +1,5 @@
-//! The metrics, with the names and rules of Dapr's `pkg/scheduler/monitoring/metrics.go`.
+//! Prometheus metrics, with the names and semantics of Dapr's
+//! `pkg/scheduler/monitoring/metrics.go`.
 
 mod stored;
 
@@ -16,10 +17,11 @@ use trilby_scheduler_core::{
 
 use self::stored::{StoredJobs, type_name};
 
-/// Upper bounds of the latency, in milliseconds.
-const LATENCIES: [f64; 5] = [100.0, 500.0, 1_000.0, 5_000.0, 10_000.0];
+/// Upper bounds of the trigger latency histogram's buckets, in milliseconds.
+const LATENCY_BUCKETS: [f64; 5] = [100.0, 500.0, 1_000.0, 5_000.0, 10_000.0];
 
-/// The figures; clones show the same. A series appears when it is counted first.
+/// The scheduler's metrics. Clones share their values. A labeled series appears when it is first
+/// updated.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Metrics {
     pub(crate) stored: StoredJobs,
@@ -37,7 +39,8 @@ pub(crate) struct Metrics {
     in_flight: Family<ByGate, Gauge>,
     pending: Family<ByGate, Gauge>,
     throttled: Family<ByGate, Counter>,
-    /// Actor types come from apps.
+    /// Limits the number of distinct values of the `concurrency_key` label. The values contain
+    /// actor type names, and apps can choose these names freely.
     gates: LabelValues,
 }
 
@@ -59,81 +62,93 @@ struct ByGate {
 #[derive(Clone, Debug)]
 struct Latency(Family<ByTarget, Histogram, fn() -> Histogram>);
 
-/// What went wrong with a sidecar.
+/// The kind of a sidecar error, for the `reason` label.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum SidecarError {
-    /// It broke off a stream.
+    /// Receiving from the sidecar's stream failed.
     Receive,
-    /// It claimed to be another.
-    Authorisation,
+    /// The sidecar's request failed authorization, for example because it named another app.
+    Authorization,
 }
 
 impl Default for Latency {
     fn default() -> Self {
-        Self(Family::new_with_constructor(|| Histogram::new(LATENCIES)))
+        Self(Family::new_with_constructor(|| {
+            Histogram::new(LATENCY_BUCKETS)
+        }))
     }
 }
 
 // === impl Metrics ===
 
 impl Metrics {
-    /// Registers all of them.
+    /// Registers all scheduler metrics.
     pub(crate) fn register(&self, registry: &mut Registry) {
         registry.register_collector(Box::new(self.stored.clone()));
-        let help = "Times that a stored job was skipped because it cannot be scheduled";
+        let help = "Number of times a stored job was skipped because it cannot be scheduled";
         registry.register("trilby_scheduler_invalid_jobs", help, self.invalid.clone());
         let to = registry;
         add(
             to,
             "jobs_created",
-            "Jobs that were scheduled",
+            "Number of jobs scheduled successfully",
             &self.created,
         );
         add(
             to,
             "jobs_created_failed",
-            "Jobs that could not be scheduled",
+            "Number of jobs that failed to be scheduled",
             &self.not_created,
         );
         add(
             to,
             "jobs_triggered",
-            "Deliveries that succeeded",
+            "Number of job deliveries that succeeded",
             &self.triggered,
         );
-        add(to, "jobs_failed", "Deliveries that failed", &self.failed);
+        add(
+            to,
+            "jobs_failed",
+            "Number of job deliveries that failed",
+            &self.failed,
+        );
         add(
             to,
             "jobs_undelivered",
-            "Deliveries that no sidecar took",
+            "Number of due jobs that could not be delivered to any sidecar",
             &self.undelivered,
         );
         add(
             to,
             "jobs_deleted",
-            "Jobs that were deleted one by one",
+            "Number of jobs deleted individually",
             &self.deleted,
         );
         add(
             to,
             "jobs_bulk_deleted",
-            "Calls that deleted many jobs",
+            "Number of bulk delete requests completed",
             &self.bulk_deleted,
         );
         add(
             to,
             "sidecars_connected",
-            "Open streams of sidecars",
+            "Number of open job streams from sidecars",
             &self.sidecars,
         );
-        add(to, "sidecar_errors", "Errors of sidecars", &self.errors);
-        let help = "Milliseconds from when a job is due to its acknowledgement";
+        add(
+            to,
+            "sidecar_errors",
+            "Number of sidecar errors, by reason",
+            &self.errors,
+        );
+        let help = "Time from when a job is due until it is acknowledged, in milliseconds";
         add(to, "trigger_latency", help, &self.latency.0);
-        let help = "Reminders under way that count for a concurrency limit";
+        let help = "Number of in-flight reminders that count toward a concurrency limit";
         add(to, "concurrency_inflight", help, &self.in_flight);
-        let help = "Reminders that wait for a concurrency limit";
+        let help = "Number of reminders currently waiting because of a concurrency limit";
         add(to, "concurrency_pending", help, &self.pending);
-        let help = "Reminders that had to wait for a concurrency limit";
+        let help = "Number of reminders that were delayed by a concurrency limit";
         add(to, "concurrency_throttled", help, &self.throttled);
     }
 
@@ -165,7 +180,7 @@ impl Metrics {
     pub(crate) fn error(&self, error: SidecarError) {
         let reason = match error {
             SidecarError::Receive => "recv_failed",
-            SidecarError::Authorisation => "auth_failed",
+            SidecarError::Authorization => "auth_failed",
         };
         self.errors.get_or_create(&ByReason { reason }).inc();
     }

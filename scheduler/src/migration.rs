@@ -1,4 +1,4 @@
-//! Moves the jobs of a scheduler that was alone from its file to etcd.
+//! Migrates jobs from the in-process store of a single-replica scheduler to etcd.
 
 use std::{
     convert::Infallible,
@@ -34,21 +34,26 @@ use crate::{
     jobs::counter_key,
 };
 
-/// Jobs that are moved at once. If the process dies, so many may come twice.
-const AT_ONCE: usize = 64;
+/// Number of jobs migrated concurrently. If the process crashes, up to this many jobs may be
+/// delivered twice.
+const CONCURRENCY: usize = 64;
 const PAGE_KEYS: usize = 1000;
 const RETRY_INTERVAL: Duration = Duration::from_mins(1);
-/// The prefix of the leased key by which a replica announces that it is moving jobs.
+/// Prefix of the keys that announce running migrations. While a replica moves jobs, it keeps one
+/// such key in etcd, attached to a lease.
 const ANNOUNCEMENTS: &str = "trilby/migration/";
-/// The longest that a delete waits for a migration, and the time between its checks.
+/// Maximum time that a delete request waits for a migration to finish.
 const DELETE_TIMEOUT: Duration = Duration::from_secs(20);
+/// Interval at which a waiting delete request checks whether the migration has finished.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// The migration of this replica, and a view of those of the others. Clones share their state.
+/// Runs this replica's job migration, and tracks the migrations of other replicas. Clones share
+/// their state.
 #[derive(Clone, Debug)]
 pub(crate) struct Migration {
     etcd: Client,
-    /// Covers the time before this replica has announced its migration.
+    /// True until this replica's first migration attempt has finished. The flag covers the period
+    /// before the replica has announced the migration in etcd.
     is_pending: Arc<AtomicBool>,
 }
 
@@ -60,7 +65,8 @@ impl Migration {
         Self { etcd, is_pending }
     }
 
-    /// Empties and removes the stores below this `--etcd-data-dir`, if there are any.
+    /// Migrates the jobs of all in-process stores under `root`, and then removes those stores.
+    /// `root` is the former `--etcd-data-dir`. Retries until the migration succeeds.
     pub(crate) async fn run(self, root: PathBuf) -> Infallible {
         loop {
             let moved = move_stores(&root, &self.etcd).await;
@@ -73,16 +79,18 @@ impl Migration {
             tracing::error!(
                 error,
                 path,
-                "cannot move jobs to etcd, so they are not delivered; retrying"
+                "failed to migrate jobs to etcd; retrying, and the jobs are not delivered until \
+                 then"
             );
             sleep(RETRY_INTERVAL).await;
         }
     }
 
-    /// Waits until no replica is moving jobs. A job that is deleted earlier would come back.
+    /// Waits until no replica is migrating jobs. Deletes must wait, because a running migration
+    /// would restore the deleted job.
     ///
     /// # Errors
-    /// `UNAVAILABLE` if the migration takes longer than a request can wait.
+    /// Returns `UNAVAILABLE` if the migration does not finish within [`DELETE_TIMEOUT`].
     pub(crate) async fn finished(&self) -> Result<(), Status> {
         let finished = timeout(DELETE_TIMEOUT, async {
             while self.is_pending.load(Ordering::Relaxed)
@@ -92,12 +100,13 @@ impl Migration {
             }
             Ok(())
         });
-        let late = "jobs cannot be deleted while they are moved to etcd; retry later";
-        finished.await.map_err(|_| Status::unavailable(late))?
+        let message = "jobs cannot be deleted while they are being migrated to etcd; retry later";
+        finished.await.map_err(|_| Status::unavailable(message))?
     }
 }
 
-/// Each ID that a scheduler had there has a directory.
+/// Migrates every store under `root`. That directory has one subdirectory for each scheduler ID
+/// that was used.
 async fn move_stores(root: &Path, etcd: &Client) -> Result<()> {
     let replicas = match fs::read_dir(root) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
@@ -108,7 +117,7 @@ async fn move_stores(root: &Path, etcd: &Client) -> Result<()> {
         if directory.exists() {
             move_store(&directory, etcd).await?;
             fs::remove_dir_all(&directory)?;
-            tracing::info!(from = %directory.display(), "all jobs have moved to etcd");
+            tracing::info!(from = %directory.display(), "migrated all jobs to etcd");
         }
     }
     Ok(())
@@ -127,7 +136,7 @@ async fn move_store(directory: &Path, etcd: &Client) -> Result<()> {
     moved.await?
 }
 
-/// Opens the store in a directory, and runs `work` with a client of it.
+/// Opens the in-process store in `directory` and runs `work` with a client for it.
 pub(crate) async fn with_store<F: Future>(
     directory: &Path,
     work: impl FnOnce(Client) -> F,
@@ -149,19 +158,20 @@ async fn move_jobs(source: &Client, etcd: &Client) -> Result<(), Status> {
     let mut pages = Pages::new(source, JOBS, PAGE_KEYS);
     while let Some(page) = pages.next().await? {
         let jobs = stream::iter(page.keys).map(Ok);
-        jobs.try_for_each_concurrent(AT_ONCE, |job| move_job(job, source, etcd))
+        jobs.try_for_each_concurrent(CONCURRENCY, |job| move_job(job, source, etcd))
             .await?;
     }
     Ok(())
 }
 
-/// With how far it has come, unless its app has scheduled it anew.
+/// Moves a job and its counter to etcd. If the app has already scheduled a job with the same name
+/// in etcd, the job in etcd is kept.
 async fn move_job(job: KeyValue, source: &Client, etcd: &Client) -> Result<(), Status> {
     let (counter, key) = (source.get(counter_key(&job)).await?, job.key.clone());
     let both = [job].into_iter().chain(counter);
     let transaction = TxnRequest {
         compare: vec![expect(key.clone(), TargetUnion::CreateRevision(0))],
-        success: both.map(|it| put(it.key, it.value, 0)).collect(),
+        success: both.map(|entry| put(entry.key, entry.value, 0)).collect(),
         failure: Vec::new(),
     };
     etcd.transact(transaction).await?;

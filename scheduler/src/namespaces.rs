@@ -12,10 +12,11 @@ use trilby_scheduler_core::name;
 
 use crate::{events, job_store::JobStore};
 
-/// Between the attempts at a deletion.
+/// Minimum and maximum backoff between attempts to delete a namespace's jobs.
 const RETRY_INTERVALS: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(30)];
 
-/// Follows the namespaces of the cluster. What is deleted while no scheduler runs is not noticed.
+/// Watches the cluster's namespaces and deletes the jobs of each deleted namespace. A namespace
+/// that is deleted while no scheduler is running is not detected.
 pub(crate) async fn follow(
     client: Client,
     store: JobStore,
@@ -81,11 +82,12 @@ async fn clean_up(api: &Api<Namespace>, store: &JobStore, namespace: &str, pod_e
     }
 }
 
-/// Deletes the jobs of a namespace unless it `exists`, and returns their number.
+/// Deletes the jobs of a namespace unless `exists` resolves to true, and returns the number of
+/// deleted jobs.
 ///
-/// This can run long after the deletion, when a namespace with the same name has been created.
-/// The revision is read before the namespace is found absent, so all jobs of a new namespace have
-/// a later revision and are kept.
+/// This function can run long after the namespace was deleted, so a new namespace with the same
+/// name may exist. The function reads the store's revision first, and then checks `exists`. If the
+/// namespace is recreated after that check, its jobs have later revisions and are kept.
 async fn delete_jobs(
     store: &JobStore,
     namespace: &str,
@@ -108,7 +110,7 @@ async fn delete_jobs(
 mod tests {
     use rstest::rstest;
     use serde_json::json;
-    use trilby_k8s::testing::answers;
+    use trilby_k8s::testing::scripted_api;
 
     use super::*;
     use crate::{
@@ -130,7 +132,7 @@ mod tests {
         with_test_store(async |etcd| {
             let store = Fixture::start(&etcd).await.store;
             store.create(OLD, Vec::new(), Commit::Alone).await.unwrap();
-            let server = answers(move |_, _| (code, json!({"code": code, "metadata": {}})));
+            let server = scripted_api(move |_, _| (code, json!({"code": code, "metadata": {}})));
             clean_up(
                 &Api::all(server.client()),
                 &store,

@@ -1,4 +1,5 @@
-//! This replica's certificate as files, for its etcd to show to the others.
+//! Writes this replica's certificate to files. The replica's etcd uses these files for mTLS with
+//! the other members.
 
 use std::{
     convert::Infallible,
@@ -16,7 +17,7 @@ use trilby_identity_core::TrustBundle;
 
 use crate::security::Security;
 
-/// Files that follow the certificate.
+/// Keeps the certificate files up to date when the certificate or the trust bundle changes.
 #[derive(Debug)]
 pub(crate) struct PeerCertificate {
     security: Security,
@@ -28,10 +29,10 @@ pub(crate) struct PeerCertificate {
 // === impl PeerCertificate ===
 
 impl PeerCertificate {
-    /// Waits for the certificate, and writes it to `cert.pem`, `key.pem` and `ca.pem` of a directory.
+    /// Waits for the certificate, then writes `cert.pem`, `key.pem` and `ca.pem` to `directory`.
     ///
     /// # Errors
-    /// If the disk can't be written.
+    /// Returns an error if the files cannot be written.
     pub(crate) async fn new(security: Security, directory: PathBuf) -> io::Result<Self> {
         let written = security.identity.changed(None).await;
         let trusted = security.anchors.ready().await;
@@ -44,10 +45,11 @@ impl PeerCertificate {
         })
     }
 
-    /// Writes each new one. etcd reads the files at each handshake.
+    /// Rewrites the files whenever the certificate or the trust bundle changes. etcd reads the
+    /// files on each handshake.
     ///
     /// # Errors
-    /// If the disk can't be written.
+    /// Returns an error if the files cannot be written.
     pub(crate) async fn follow(mut self) -> io::Result<Infallible> {
         loop {
             let Security { identity, anchors } = &self.security;
@@ -60,8 +62,9 @@ impl PeerCertificate {
     }
 }
 
-/// Writes a directory beside the old one and swaps them. A handshake just then may find parts of both,
-/// fails, and is tried again.
+/// Writes the files to a new directory, and atomically updates the symlink `directory` to point
+/// there. A handshake during the update may read a mix of old and new files. Such a handshake fails
+/// and is retried.
 fn write(directory: &Path, svid: &Svid, anchors: &TrustBundle) -> io::Result<()> {
     let version = Timestamp::now().as_nanosecond();
     let new = directory.with_file_name(format!("{}-{version}", name(directory)));
@@ -69,7 +72,7 @@ fn write(directory: &Path, svid: &Svid, anchors: &TrustBundle) -> io::Result<()>
     let chain: Vec<_> = svid
         .chain()
         .iter()
-        .map(|it| Pem::new("CERTIFICATE", it.to_vec()))
+        .map(|der| Pem::new("CERTIFICATE", der.to_vec()))
         .collect();
     let key = Pem::new("PRIVATE KEY", svid.key().secret_der());
     write_file(&new.join("cert.pem"), encode(&chain).as_bytes())?;

@@ -1,8 +1,8 @@
-//! Adds replicas to etcd's cluster and removes them while it serves (ADR 15).
+//! Adds replicas to the etcd cluster and removes them without downtime (ADR 15).
 //!
-//! A replica without data asks the others how to start ([`join`]), and one of them adds it as a
-//! learner ([`api`]). Every replica promotes learners and removes surplus members ([`scaler`]).
-//! All of this requires mTLS, because any client could otherwise change the members.
+//! A replica without data asks the other replicas how to start ([`join`]). One of them adds the new
+//! replica as a learner ([`api`]). Every replica promotes learners and removes surplus members
+//! ([`scaler`]). All of this requires mTLS, because any client could otherwise change the members.
 
 mod api;
 mod join;
@@ -28,7 +28,7 @@ pub(crate) use self::{api::ReplicasApi, scaler::Scaler};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The replicas that this one is configured with, and the means to reach them.
+/// The configured set of scheduler replicas, and the credentials for connecting to them.
 #[derive(Clone, Debug)]
 pub(crate) struct Topology {
     own: Peer,
@@ -36,8 +36,9 @@ pub(crate) struct Topology {
     others: Vec<Peer>,
     /// The gRPC port, which is the same on all replicas.
     port: u16,
-    /// In Kubernetes, the source of the desired replica count. The flags of a running pod are
-    /// outdated from the moment that the StatefulSet is scaled.
+    /// The StatefulSet that provides the desired replica count in Kubernetes. The pod's flags
+    /// cannot provide that count, because they become outdated as soon as the StatefulSet is
+    /// scaled.
     stateful_set: Option<StatefulSet>,
     security: Security,
     events: PodEvents,
@@ -50,7 +51,7 @@ impl Topology {
     /// not run an etcd.
     ///
     /// # Errors
-    /// If `--etcd-initial-cluster` is invalid or lacks this replica.
+    /// Returns an error if `--etcd-initial-cluster` is invalid or does not list this replica.
     pub(crate) fn new(
         process: &Process,
         flags: &Flags,
@@ -72,10 +73,11 @@ impl Topology {
         }))
     }
 
-    /// Returns true if a scale-down of the StatefulSet has removed the member of the local etcd.
+    /// Returns true if a scale-down of the StatefulSet has removed the local etcd member from the
+    /// cluster.
     ///
     /// # Errors
-    /// If the local etcd does not respond or is a learner.
+    /// Returns an error if the local etcd does not respond or is a learner.
     pub(crate) async fn is_scaled_away(&self, etcd: Client) -> Result<bool, Status> {
         if self.stateful_set.is_none() {
             return Ok(false);
@@ -102,7 +104,7 @@ impl Topology {
         let Security { identity, anchors } = &self.security;
         let own = identity
             .current()
-            .ok_or_else(|| Status::unavailable("no certificate"))?;
+            .ok_or_else(|| Status::unavailable("this replica has no certificate yet"))?;
         let tls = tls::client(Some(identity), anchors, own.spiffe_id().clone());
         let tls = tls.map_err(|error| Status::internal(error.to_string()))?;
         let address = format!("{host}:{}", self.port);

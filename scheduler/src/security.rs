@@ -1,4 +1,4 @@
-//! This replica's identity, if it needs one.
+//! Obtains this replica's mTLS identity from sentry, if mTLS is enabled.
 
 use anyhow::{Context, Result};
 use kube::Client;
@@ -8,17 +8,17 @@ use trilby_runtime::Process;
 
 use crate::flags::Flags;
 
-/// The app ID in the scheduler's SPIFFE ID; sidecars expect it.
+/// The app ID that sidecars expect in the scheduler's SPIFFE ID.
 const APP_ID: &str = "dapr-scheduler";
 
-/// What TLS is spoken with.
+/// The identity and trust anchors used for mTLS.
 #[derive(Clone, Debug)]
 pub(crate) struct Security {
     pub(crate) identity: Identity,
     pub(crate) anchors: TrustAnchors,
 }
 
-/// Starts to get an identity of sentry; nothing without TLS.
+/// Starts requesting an identity from sentry in the background. Returns `None` if mTLS is disabled.
 pub(crate) fn start(
     process: &Process,
     flags: &Flags,
@@ -28,12 +28,15 @@ pub(crate) fn start(
         return Ok(None);
     }
     let file = flags.trust_anchors_file.as_ref();
-    let file = file.context("--trust-anchors-file is needed for mTLS")?;
+    let file = file.context("--trust-anchors-file is required for mTLS")?;
     let mut anchors = TrustAnchors::follow(file);
     if let Some(client) = client {
         anchors = anchors.or_config_map(client, &Flags::namespace());
     }
-    let trust_domain: TrustDomain = flags.trust_domain.parse().context("--trust-domain")?;
+    let trust_domain: TrustDomain = flags
+        .trust_domain
+        .parse()
+        .context("invalid --trust-domain")?;
     let request = Request {
         app_id: APP_ID,
         namespace: Flags::namespace(),

@@ -1,4 +1,4 @@
-//! The gRPC server: its connections, and their end.
+//! Runs the gRPC server, including its connection settings and graceful shutdown.
 
 use std::time::Duration;
 
@@ -16,31 +16,40 @@ use trilby_proto::{
 
 use crate::{api::Api, flags::Flags, replicas::ReplicasApi, security::Security};
 
-/// Calls of one app under way, over all its replicas: each sidecar has three streams and one call for
-/// each reminder that it sets. More wait.
+/// Maximum number of in-flight calls per app, across all of the app's replicas. Further calls wait.
+/// Each sidecar keeps three streams open, and makes one call for each reminder that it is creating.
 const MAX_CALLS: usize = 10_000;
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
-/// As Dapr has it: what a dead sidecar had is soon given to another.
+/// Interval between keepalive pings, as in Dapr. It is short so that the jobs of a dead sidecar are
+/// quickly redelivered to another sidecar.
 const PING_INTERVAL: Duration = Duration::from_secs(3);
 const PING_TIMEOUT: Duration = Duration::from_secs(5);
-/// What a client may send ahead on one call, and on a connection. Jobs of megabytes would take long with
-/// less.
+/// HTTP/2 flow control window per stream, in bytes. If the stream and connection windows were
+/// smaller, uploading a job of several megabytes would be slow.
 const STREAM_WINDOW: u32 = 256 * 1024;
 const CONNECTION_WINDOW: u32 = 1024 * 1024;
-/// A client that does not read would otherwise delay the end.
+/// Maximum time to drain connections at shutdown. Without this limit, a client that stops reading
+/// would delay the shutdown.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Listens; with mTLS if there is an identity.
+/// Binds the gRPC port. The listener uses mTLS if `security` is set.
 pub(crate) async fn listen(flags: &Flags, security: Option<&Security>) -> Result<Listener> {
-    let tls = security.map(|it| tls::server(&it.identity, Clients::Mtls(&it.anchors), &[b"h2"]));
-    let tls = tls.transpose().context("set up TLS")?;
+    let tls = security.map(|security| {
+        tls::server(
+            &security.identity,
+            Clients::Mtls(&security.anchors),
+            &[b"h2"],
+        )
+    });
+    let tls = tls.transpose().context("failed to set up TLS")?;
     let addresses = trilby_config::listen::addresses(&flags.listen_address, flags.port)?;
     let listener = Listener::bind(&addresses, tls).await;
     let listener = listener.map(Listener::with_reconnect_burst);
-    listener.with_context(|| format!("listen on port {}", flags.port))
+    listener.with_context(|| format!("failed to listen on port {}", flags.port))
 }
 
-/// Serves until `stopping`, then drains the connections for up to five seconds.
+/// Serves requests until `stopping` is canceled, then drains the connections for up to five
+/// seconds.
 pub(crate) async fn serve(
     listener: Listener,
     api: Api,
@@ -60,7 +69,7 @@ pub(crate) async fn serve(
         sleep(DRAIN_TIMEOUT).await;
     };
     tokio::select! {
-        result = server => result.context("serve sidecars"),
+        result = server => result.context("failed to serve the gRPC API"),
         () = drain_timeout => Ok(()),
     }
 }

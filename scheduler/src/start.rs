@@ -1,4 +1,4 @@
-//! Puts the parts together.
+//! Starts the scheduler's tasks and connects them to each other.
 
 use std::{convert::Infallible, time::Duration};
 
@@ -29,14 +29,15 @@ use crate::{
     writer::Writer,
 };
 
-/// What was acknowledged last may take this long to be stored, when the process stops.
-const LAST_WRITES: Duration = Duration::from_secs(3);
+/// How long a shutdown waits for the final writes, which store the progress of the last
+/// acknowledged jobs.
+const FINAL_WRITES_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// What all parts need.
+/// The dependencies shared by all of the scheduler's tasks.
 struct Scheduler {
     process: Process,
     flags: Flags,
-    /// Of the API server, in Kubernetes.
+    /// The Kubernetes API client. Set only in kubernetes mode.
     client: Option<kube::Client>,
     security: Option<Security>,
     metrics: Metrics,
@@ -44,18 +45,20 @@ struct Scheduler {
     address: String,
 }
 
-/// In the order in which they end: what jobs have come to is stored before others take them over; the port
-/// and etcd are closed when sidecars have left.
+/// Signals that put the shutdown steps in order. `written` is canceled when job progress has been
+/// stored. Other replicas can then take over the jobs. `left` is canceled when sidecars have had
+/// time to move to other replicas. The gRPC port and etcd can then be closed.
 #[derive(Clone, Default)]
 struct ShutdownTokens {
     written: CancellationToken,
     left: CancellationToken,
 }
 
-/// Starts all parts, and returns once they run.
+/// Starts all of the scheduler's tasks and returns once they are running.
 ///
 /// # Errors
-/// Says what keeps it from starting.
+/// Returns an error if the flags are invalid, or if the Kubernetes client, mTLS, the gRPC listener
+/// or the store cannot be set up.
 pub async fn start(process: Process, flags: Flags) -> Result<()> {
     flags.check()?;
     let targets = ["security-provider", "scheduler-server", etcd_target(&flags)];
@@ -94,13 +97,13 @@ async fn kubernetes(process: &Process, flags: &Flags) -> Result<Option<kube::Cli
     }
     trilby_runtime::refuse_root()?;
     if flags.follow_namespaces {
-        process.health().target(NAMESPACES);
+        process.health().target(NAMESPACES_TARGET);
     }
     let client = trilby_k8s::client(flags.kubeconfig.as_deref()).await?;
     Ok(Some(client))
 }
 
-const NAMESPACES: &str = "scheduler-controller";
+const NAMESPACES_TARGET: &str = "scheduler-controller";
 
 fn etcd_target(flags: &Flags) -> &'static str {
     if flags.etcd.etcd_embed {
@@ -110,22 +113,25 @@ fn etcd_target(flags: &Flags) -> &'static str {
     }
 }
 
-/// Dapr's own jobs of this are one for each worker, and tools look for its line in the log of its engine.
+/// Logs that the workers have started, in the same format as Dapr's scheduler. Tools look for this
+/// exact log line.
 fn report_workers(flags: &Flags) {
     let (message, id) = ("Starting queue with workers", serde_json::json!(flags.id));
     let count = flags.workers;
     eprintln!(r#"{{"level":"info","msg":"{message}","id":{id},"count":{count}}}"#);
 }
 
-/// Shares the jobs with the other replicas until the process stops, then sends sidecars to them.
+/// Keeps this replica in the scheduler cluster until the process shuts down. Then redirects
+/// sidecars to the other replicas until `delay` has passed.
 async fn run_membership(
     membership: Membership,
     stops: ShutdownTokens,
     delay: Duration,
 ) -> Result<(), Infallible> {
     membership.run(stops.written).await;
-    // In daprd all calls wait for one that can't connect, for up to 30 s. Those that come here are told to
-    // ask another replica, until each sidecar has heard which there are. The others need etcd to agree.
+    // In daprd, one call that cannot connect blocks all other calls for up to 30 s. Keep the port
+    // open and redirect calls to other replicas until every sidecar has received the new replica
+    // list. etcd also stays up, because the other replicas need it to reach a quorum.
     sleep(delay).await;
     stops.left.cancel();
     Ok(())
@@ -185,7 +191,8 @@ impl Scheduler {
         Ok(())
     }
 
-    /// Starts this replica's etcd, or finds the one that is there.
+    /// Starts this replica's etcd or in-process store, or configures the external etcd. Returns a
+    /// client for it.
     async fn start_etcd(
         &self,
         stops: &ShutdownTokens,
@@ -207,7 +214,7 @@ impl Scheduler {
         if let Some(security) = &self.security {
             let directory = self.flags.identity_directory();
             let certificate = PeerCertificate::new(security.clone(), directory).await;
-            let certificate = certificate.context("write the certificate for etcd")?;
+            let certificate = certificate.context("failed to write the etcd peer certificate")?;
             let stopping = self.process.stopping();
             self.process.spawn("peer-certificate", async move {
                 let followed = stopping.run_until_cancelled(certificate.follow()).await;
@@ -243,7 +250,8 @@ impl Scheduler {
         Some(migration)
     }
 
-    /// Joins the other replicas, and returns the task that follows this replica's share of jobs.
+    /// Joins the other replicas, and returns the task that watches this replica's share of the
+    /// jobs.
     fn join(
         &self,
         etcd: &Client,
@@ -275,7 +283,7 @@ impl Scheduler {
     fn follow_namespaces(&self, store: &JobStore) {
         let client = self.client.clone();
         if let Some(client) = client.filter(|_| self.flags.follow_namespaces) {
-            let synced = self.process.health().target(NAMESPACES);
+            let synced = self.process.health().target(NAMESPACES_TARGET);
             let follow = namespaces::follow(client, store.clone(), synced, self.pod_events.clone());
             self.spawn("namespaces", follow);
         }
@@ -284,13 +292,14 @@ impl Scheduler {
     fn write(&self, writer: Writer, progress: UnboundedReceiver<Write>, stops: &ShutdownTokens) {
         let (stopping, written) = (self.process.stopping(), stops.written.clone());
         self.process.spawn::<Infallible>("writer", async move {
-            let too_late = async {
+            let deadline = async {
                 stopping.cancelled().await;
-                sleep(LAST_WRITES).await;
+                sleep(FINAL_WRITES_TIMEOUT).await;
             };
             tokio::select! {
                 () = writer.run(progress) => {}
-                () = too_late => tracing::warn!("some jobs may be delivered again"),
+                () = deadline => tracing::warn!("failed to store all job progress before shutdown; some jobs may be delivered \
+                     again"),
             }
             written.cancel();
             Ok(())

@@ -1,8 +1,8 @@
 //! Writes jobs and their progress to etcd, with many writes per transaction.
 //!
-//! [`CommitQueue`] forms the groups. Each write is a nested transaction with its own conditions, so
-//! it succeeds or fails as it would alone. If etcd rejects a whole group, each client sends its
-//! write again by itself and receives its own error.
+//! [`CommitQueue`] forms the groups of writes. Each write is a nested transaction with its own
+//! conditions, so it succeeds or fails independently. If etcd rejects a whole group, each caller
+//! resends its write separately and receives its own error.
 
 mod progress;
 
@@ -31,14 +31,16 @@ use crate::{
     group_commit::{self, GroupCommit},
 };
 
-/// The most concurrent transactions with progress. With more, each would hold fewer jobs.
+/// Maximum number of concurrent transactions that store job progress. A higher limit would put
+/// fewer jobs into each transaction.
 const MAX_PROGRESS_TRANSACTIONS: usize = 4;
-/// The most job writes that wait for room in the [`CommitQueue`]. Further clients wait to send.
+/// Maximum number of job writes that wait for room in the [`CommitQueue`]. Callers block while this
+/// limit is reached.
 const MAX_WAITING: usize = 256;
-/// The shortest and the longest pause before rejected progress is retried.
+/// Minimum and maximum backoff before a rejected progress write is retried.
 const RETRY_INTERVALS: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(10)];
 
-/// The task that sends the transactions.
+/// The task that groups writes into transactions and sends them to etcd.
 #[derive(Debug)]
 pub(crate) struct Writer {
     transactions: Transactions,
@@ -54,7 +56,7 @@ pub(crate) struct JobWriter {
     jobs: mpsc::Sender<JobWrite>,
 }
 
-/// Whether a write may share its transaction with others.
+/// Specifies whether a write may share its transaction with other writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Commit {
     Grouped,
@@ -70,13 +72,13 @@ struct JobWrite {
 
 #[derive(Debug)]
 struct Reply {
-    /// `None` if etcd rejected the group.
+    /// The response to the write, or `None` if etcd rejected the group.
     response: Option<TxnResponse>,
-    /// Whether an attempt got no response, and may therefore have been applied.
+    /// True if an attempt got no response and may therefore have been applied.
     is_in_doubt: bool,
 }
 
-/// Executes groups, and reports the results to the clients and to the dispatcher.
+/// Executes groups of writes, and reports the results to the callers and the dispatcher.
 #[derive(Debug)]
 struct Transactions {
     etcd: Client,
@@ -86,7 +88,7 @@ struct Transactions {
 // === impl Writer ===
 
 impl Writer {
-    /// Creates a writer that stores the progress of about `workers` jobs at once.
+    /// Creates a writer that stores the progress of about `workers` jobs concurrently.
     pub(crate) fn new(
         etcd: Client,
         group_commit: GroupCommit,
@@ -143,11 +145,12 @@ impl Writer {
 // === impl JobWriter ===
 
 impl JobWriter {
-    /// Executes a transaction that concerns only the job with this composed name, with the
-    /// guarantees of [`Client::transact_fenced`]. Also returns whether an attempt got no response.
+    /// Executes a transaction for a single job, whose composed name is `name`. Gives the same
+    /// guarantees as [`Client::transact_fenced`]. Returns the response, and a flag that is true if
+    /// an attempt got no response.
     ///
     /// # Errors
-    /// If etcd rejects the transaction.
+    /// Returns an error if etcd rejects the transaction.
     pub(crate) async fn transact(
         &self,
         name: &str,
@@ -187,8 +190,9 @@ impl JobWriter {
 // === impl JobWrite ===
 
 impl JobWrite {
-    /// Returns an empty operation once the client has given up. The client may have repeated the
-    /// write on another replica, and a late resend would restore a job that has finished since.
+    /// Returns the write as a nested transaction, or an empty transaction if the client has
+    /// canceled the request. Such a client may have repeated the write on another replica.
+    /// Resending the canceled write could then restore a job that has already finished.
     fn operation(&self) -> RequestOp {
         if self.reply.is_closed() {
             return nested(TxnRequest::default());
@@ -217,8 +221,9 @@ impl Transactions {
         group.ticket
     }
 
-    /// Writes the jobs together with the progress, and replies to their clients. Returns the
-    /// response for the progress, or `None` if the progress is still to be written.
+    /// Stores `jobs` and `progress` in one transaction, and replies to the callers that submitted
+    /// the jobs. Returns the response to the progress writes, or `None` if the progress has not
+    /// been stored yet.
     async fn commit_jobs(&self, jobs: Vec<JobWrite>, progress: &[Write]) -> Option<TxnResponse> {
         if jobs.is_empty() {
             return None;
@@ -226,7 +231,7 @@ impl Transactions {
         let mut is_in_doubt = false;
         let attempt = || transaction(&jobs, progress);
         let response = self.etcd.transact_fenced(attempt, &mut is_in_doubt).await;
-        // tonic reports this for a response that is too large, after etcd has applied the group.
+        // tonic returns `OUT_OF_RANGE` for an oversized response, after etcd has applied the group.
         is_in_doubt |= response
             .as_ref()
             .is_err_and(|status| status.code() == Code::OutOfRange);
@@ -235,7 +240,7 @@ impl Transactions {
         let mut responses = take_first(response.as_mut(), jobs.len()).into_iter();
         for job in jobs {
             let response = responses.next().and_then(nested_response);
-            // The client may have given up.
+            // The client may have canceled the request.
             let _ = job.reply.send(Reply {
                 response: response.map(|response| TxnResponse { header, ..response }),
                 is_in_doubt,
@@ -244,8 +249,8 @@ impl Transactions {
         response
     }
 
-    /// Retries without limit, because a job waits until its progress is stored. Each operation is
-    /// conditional, so a late attempt has no effect.
+    /// Stores job progress. Retries indefinitely, because a job cannot fire again until its
+    /// progress is stored. Each operation is conditional, so a delayed attempt has no effect.
     async fn commit_progress(&self, progress: &[Write]) -> TxnResponse {
         let mut backoff = Backoff::new(RETRY_INTERVALS[0], RETRY_INTERVALS[1]);
         loop {
@@ -258,7 +263,8 @@ impl Transactions {
     }
 }
 
-/// Returns a transaction whose responses are those of the jobs, followed by those of the progress.
+/// Returns one transaction for all writes. In its response, the results for `jobs` come before the
+/// results for `progress`.
 fn transaction(jobs: &[JobWrite], progress: &[Write]) -> TxnRequest {
     let operations = jobs.iter().map(JobWrite::operation);
     let operations = operations.chain(progress.iter().map(progress::operation));
@@ -272,7 +278,7 @@ fn transaction(jobs: &[JobWrite], progress: &[Write]) -> TxnRequest {
     transaction
 }
 
-/// Removes the responses to the first `count` operations.
+/// Removes and returns the responses to the first `count` operations.
 fn take_first(response: Option<&mut TxnResponse>, count: usize) -> Vec<ResponseOp> {
     response.map_or_else(Vec::new, |TxnResponse { responses, .. }| {
         responses.drain(..count.min(responses.len())).collect()

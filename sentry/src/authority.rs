@@ -1,4 +1,4 @@
-//! The certificate authority in use, kept in line with its store.
+//! Holds the active CA and keeps it in sync with its store.
 
 use std::sync::Arc;
 
@@ -12,10 +12,12 @@ use trilby_sentry_core::{
 
 use crate::{metrics::Metrics, random::SystemRandom, store::Store};
 
-/// Several replicas may write at once; one wins, the others read again.
+/// Maximum number of attempts to reconcile the CA. When several replicas write concurrently, one
+/// succeeds and the others read the store again.
 const MAX_ATTEMPTS: usize = 5;
 
-/// The certificate authority in use. Signing threads read it without a lock while it is replaced.
+/// Holds the active CA. Request handlers read the CA without locking, even while the CA is being
+/// replaced.
 pub struct Authority {
     context: Context,
     current: ArcSwap<Ca>,
@@ -30,10 +32,11 @@ struct Context {
 // === impl Authority ===
 
 impl Authority {
-    /// Takes the authority from the store; generates one if the store is empty.
+    /// Loads the CA from the store, or generates one if the store is empty.
     ///
     /// # Errors
-    /// If the store can't be used, or holds something that is no authority.
+    /// Fails if the store cannot be read or written, or holds an invalid or incomplete trust
+    /// bundle. Also fails if the Secret is empty while sidecars still depend on the lost CA.
     pub async fn open(store: Store, config: CaConfig, metrics: Metrics) -> Result<Self> {
         let context = Context {
             store,
@@ -45,25 +48,28 @@ impl Authority {
         Ok(Self { context, current })
     }
 
-    /// What signs now.
+    /// Returns the active CA.
     pub fn current(&self) -> Arc<Ca> {
         self.current.load_full()
     }
 
-    /// Brings what is in use and the store in line, and says whether something else is in use now.
-    /// If this fails, the authority in use stays.
+    /// Reconciles the active CA with the store, and returns true if the active CA changed. On
+    /// failure, the previous CA stays active.
     ///
     /// # Errors
-    /// As [`Authority::open`].
+    /// Fails for the same reasons as [`Authority::open`].
     pub async fn reload(&self) -> Result<bool> {
         self.reconcile(false, None).await
     }
 
-    /// The same, and takes the steps of a rotation that are due. `known` is what each running
-    /// sidecar knows, once that is known.
+    /// Reconciles the CA like [`Authority::reload`], and also performs the rotation steps that are
+    /// due.
+    ///
+    /// `known` holds the sets of root certificates that running sidecars trust. It is `None` until
+    /// the pods have been listed.
     ///
     /// # Errors
-    /// As [`Authority::open`].
+    /// Fails for the same reasons as [`Authority::open`].
     pub async fn rotate(&self, known: Option<&[KnownRoots]>) -> Result<bool> {
         self.reconcile(true, known).await
     }
@@ -73,7 +79,8 @@ impl Authority {
         let ca = self.context.reconcile(Some(&in_use), rotates, known);
         let ca = ca.await?;
         let is_new = !ca.is_same(&in_use);
-        // Even if only what is remembered changed: the Secret may lose it.
+        // Store the CA even if only its rotation state changed, in case the Secret loses that
+        // state.
         self.current.store(Arc::new(ca));
         Ok(is_new)
     }
@@ -82,7 +89,8 @@ impl Authority {
 // === impl Context ===
 
 impl Context {
-    /// Reads, has it decided, and carries that out, until nobody else writes meanwhile.
+    /// Reads the store, computes a plan and applies it. Retries if the write conflicts with another
+    /// writer.
     async fn reconcile(
         &self,
         in_use: Option<&Ca>,
@@ -90,10 +98,11 @@ impl Context {
         known: Option<&[KnownRoots]>,
     ) -> Result<Ca> {
         for _ in 0..MAX_ATTEMPTS {
-            let (observed, read) = self.store.read().await?;
+            let (observed, objects) = self.store.read().await?;
             let now = trilby_runtime::now();
             let plan = {
-                // Apart, since randomness can't move between threads.
+                // The inputs are not `Send` because of the random source, so drop them before the
+                // next await.
                 let inputs = Inputs {
                     config: &self.config,
                     in_use,
@@ -112,23 +121,23 @@ impl Context {
             {
                 bail!(
                     "Secret dapr-trust-bundle is empty, but the control plane and the sidecar of \
-                     pod {pod} still use the CA that it held, and a new one would cut them off: \
-                     restore the Secret (with Helm, repeat the release with its dapr_sentry.tls \
-                     values), or, to start over with a new CA, annotate it with \
-                     trilby.dev/forget-roots=true"
+                     pod {pod} still use the CA that it held. A new CA would break their \
+                     connections. Restore the Secret (with Helm, repeat the release with its \
+                     dapr_sentry.tls values), or annotate it with trilby.dev/forget-roots=true to \
+                     start over with a new CA"
                 );
             }
-            if self.store.write(&plan, read).await? {
+            if self.store.write(&plan, objects).await? {
                 self.notify(&plan, in_use).await;
                 return Ok(plan.ca);
             }
         }
-        bail!("the trust bundle kept changing while it was written")
+        bail!("failed to write the trust bundle: too many conflicting updates")
     }
 
     async fn notify(&self, plan: &Plan, in_use: Option<&Ca>) {
         if plan.origin != Origin::Store {
-            tracing::warn!(origin = ?plan.origin, "the trust bundle was missing; wrote one");
+            tracing::warn!(origin = ?plan.origin, "no trust bundle found; wrote a new or restored one");
         }
         if plan.origin != Origin::Store || in_use.is_some_and(|ca| !ca.is_same(&plan.ca)) {
             self.metrics.bundle_changed.inc();

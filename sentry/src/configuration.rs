@@ -1,34 +1,37 @@
-//! The Configuration, from a file or from the cluster. Read once: a change needs a restart.
+//! Loads the Dapr Configuration from a file or from Kubernetes. The Configuration is read only at
+//! startup, so changes require a restart.
 
 use anyhow::{Context as _, Result};
 use kube::{Api, Client};
 use trilby_config::yaml;
 use trilby_crds::configuration::Configuration;
 
-/// Reads a Configuration file; an empty one holds the defaults. Variables of the environment are
-/// filled in before it is parsed, as daprd does with the same file.
+/// Reads a Configuration file. An empty file yields the defaults. Environment variables are
+/// expanded before parsing, as daprd does for the same file.
 ///
 /// # Errors
-/// If the file is missing, unreadable or no Configuration.
+/// Fails if the file cannot be read or is not a valid Configuration.
 pub fn from_file(path: &str) -> Result<Configuration> {
     let text = std::fs::read_to_string(path);
-    let text = text.with_context(|| format!("read the Configuration file {path}"))?;
+    let text = text.with_context(|| format!("failed to read the Configuration file {path}"))?;
     let text = expand(&text, |name| std::env::var(name).unwrap_or_default());
     let documents = yaml::documents::<Configuration>(&text);
-    let documents = documents.with_context(|| format!("parse the Configuration file {path}"))?;
+    let documents =
+        documents.with_context(|| format!("failed to parse the Configuration file {path}"))?;
     Ok(documents.into_iter().next().unwrap_or_default())
 }
 
-/// Reads a Configuration of the cluster.
+/// Reads a Configuration from the API server.
 ///
 /// # Errors
-/// If there is none, or the API server refuses.
+/// Fails if the Configuration does not exist or the request fails.
 pub async fn from_cluster(client: Client, namespace: &str, name: &str) -> Result<Configuration> {
     let found = Api::namespaced(client, namespace).get(name).await;
-    found.with_context(|| format!("get Configuration {namespace}/{name}"))
+    found.with_context(|| format!("failed to get Configuration {namespace}/{name}"))
 }
 
-/// Replaces `$NAME` and `${NAME}` by what `lookup` says; any other dollar sign stays.
+/// Replaces `$NAME` and `${NAME}` with the result of `lookup`. Other dollar signs are left
+/// unchanged.
 fn expand(text: &str, lookup: impl Fn(&str) -> String) -> String {
     let mut parts = text.split('$');
     let first = parts.next().unwrap_or_default().to_owned();
@@ -38,7 +41,7 @@ fn expand(text: &str, lookup: impl Fn(&str) -> String) -> String {
     })
 }
 
-/// The name at the start of the text behind a dollar sign, and what follows it.
+/// Splits the text after a dollar sign into a variable name and the remainder.
 fn variable(text: &str) -> Option<(&str, &str)> {
     if let Some(braced) = text.strip_prefix('{') {
         return braced.split_once('}').filter(|(name, _)| !name.is_empty());
@@ -53,13 +56,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fills_in_variables() {
+    fn expands_variables() {
         let expanded = expand("a: $A\nb: ${B}x\nc: 5$ $\nd: ${\n", str::to_lowercase);
         assert_eq!(expanded, "a: a\nb: bx\nc: 5$ $\nd: ${\n");
     }
 
     #[test]
-    fn takes_an_empty_file_but_no_missing_one() {
+    fn accepts_empty_file_and_rejects_missing_file() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let path = file.path().to_str().unwrap().to_owned();
         assert_eq!(from_file(&path).unwrap(), Configuration::default());
@@ -68,6 +71,9 @@ mod tests {
         assert_eq!(mtls.workload_cert_ttl.as_deref(), Some("10s"));
         drop(file);
         let error = from_file(&path).unwrap_err().to_string();
-        assert!(error.starts_with("read the Configuration file "), "{error}");
+        assert!(
+            error.starts_with("failed to read the Configuration file "),
+            "{error}"
+        );
     }
 }

@@ -1,4 +1,4 @@
-//! The command line of sentry.
+//! Command-line flags of sentry.
 
 use std::path::{Path, PathBuf};
 
@@ -20,93 +20,97 @@ use trilby_sentry_core::{
 
 use crate::{kubernetes::Namespaces, oidc::CertificateFiles};
 
-/// Sentry: the SPIFFE certificate authority of the control plane
+/// Run sentry, the control plane's SPIFFE certificate authority (CA)
 #[derive(Parser, Clone, Debug)]
 #[command(name = "sentry", version)]
 pub struct Flags {
-    /// Logs, health and metrics
+    /// Logging, health check and metrics options
     #[command(flatten)]
     pub process: trilby_runtime::Flags,
-    /// Configuration: a file, or in kubernetes mode the name of the resource
+    /// Path of the Dapr Configuration file, or name of the Configuration resource in kubernetes
+    /// mode
     #[arg(long, default_value = "daprsystem")]
     pub config: String,
-    /// Directory of the credential files
+    /// Directory that contains the CA certificates and keys
     #[arg(long, default_value = "/var/run/secrets/dapr.io/credentials")]
     pub issuer_credentials: PathBuf,
-    /// File, or key of the Secret, of the trust anchors
+    /// File name or Secret key of the root certificates (trust anchors)
     #[arg(long, default_value = "ca.crt")]
     pub issuer_ca_filename: PathBuf,
-    /// File, or key of the Secret, of the issuer's certificate chain
+    /// File name or Secret key of the issuer certificate chain
     #[arg(long, default_value = "issuer.crt")]
     pub issuer_certificate_filename: PathBuf,
-    /// File, or key of the Secret, of the issuer's private key
+    /// File name or Secret key of the issuer private key
     #[arg(long, default_value = "issuer.key")]
     pub issuer_key_filename: PathBuf,
     /// Trust domain of the control plane
     #[arg(long, default_value = "localhost")]
     pub trust_domain: String,
-    /// Port of the gRPC server
+    /// Port on which the gRPC server listens
     #[arg(long, default_value_t = 50001)]
     pub port: u16,
-    /// Address of the gRPC server; all when empty
+    /// Address on which the gRPC server listens; all interfaces if empty
     #[arg(long, default_value = "")]
     pub listen_address: String,
-    /// Host names and addresses of schedulers outside of a cluster, whose etcds know each other by them
+    /// Comma-separated host names and IP addresses of schedulers outside Kubernetes. They are added
+    /// to scheduler certificates, so that etcd members can verify each other
     #[arg(long, value_delimiter = ',', hide = true)]
     pub schedulers: Vec<String>,
-    /// Where sentry runs: standalone or kubernetes
+    /// Hosting mode: standalone or kubernetes
     #[arg(long, default_value = "standalone")]
     pub mode: String,
-    /// The one namespace whose pods are watched; all when empty
+    /// Namespace in which to watch pods; all namespaces if empty
     #[arg(long, default_value = "")]
     pub watch_namespace: String,
-    /// Kubeconfig, if not run inside the cluster
+    /// Path of the kubeconfig file to use when running outside the cluster
     #[arg(long)]
     pub kubeconfig: Option<PathBuf>,
-    /// How the CA is rotated
+    /// CA rotation options
     #[command(flatten)]
     pub rotation: RotationFlags,
-    /// Tokens beside certificates
+    /// JWT SVID options
     #[command(flatten)]
     pub jwt: JwtFlags,
-    /// The server that publishes the tokens' keys
+    /// Options of the OIDC server, which publishes the keys for verifying JWT SVIDs
     #[command(flatten)]
     pub oidc: OidcFlags,
 }
 
-/// How the CA is rotated, in a cluster.
+/// CA rotation options, which apply in Kubernetes mode.
 #[derive(Args, Clone, Debug)]
 pub struct RotationFlags {
-    /// Rotate the CA by age, if sentry or Dapr created it
+    /// Rotate the CA automatically, if sentry or the Dapr CLI generated it
     #[arg(long, default_value_t = true)]
     pub root_rotation: bool,
-    /// Lifetime of a new root certificate
+    /// Lifetime of generated root certificates
     #[arg(long, default_value = "8760h")]
     pub root_lifetime: GoDuration,
-    /// Age at which the CA is rotated; at most half of the root certificate's lifetime
+    /// Time between automatic CA rotations; at most half of --root-lifetime
     #[arg(long, default_value = "2920h")]
     pub root_rotation_interval: GoDuration,
 }
 
-/// Tokens beside certificates.
+/// Options for the JWT SVIDs that sentry issues alongside certificates.
 #[derive(Args, Clone, Debug)]
 pub struct JwtFlags {
-    /// Issue JWT SVIDs
+    /// Issue JWT SVIDs in addition to X.509 certificates
     #[arg(long)]
     pub jwt_enabled: bool,
-    /// File of the JWT signing key; ignored unless absolute
+    /// Absolute path of the JWT signing key. If the path is relative, sentry ignores it and uses
+    /// jwt.key in --issuer-credentials
     #[arg(long, default_value = "jwt.key")]
     pub jwt_key_filename: PathBuf,
-    /// File of the published key set; ignored unless absolute
+    /// Absolute path of the published JSON Web Key Set. If the path is relative, sentry ignores it
+    /// and uses jwks.json in --issuer-credentials
     #[arg(long, default_value = "jwks.json")]
     pub jwks_filename: PathBuf,
-    /// Issuer claim of JWT SVIDs
+    /// Value of the issuer (iss) claim in JWT SVIDs
     #[arg(long)]
     pub jwt_issuer: Option<String>,
     /// Signature algorithm of JWT SVIDs
     #[arg(long, default_value = "RS256")]
     pub jwt_signing_algorithm: jwt::Algorithm,
-    /// Key ID of JWT SVIDs
+    /// Key ID (kid) of JWT SVIDs; defaults to the thumbprint of the signing key
     #[arg(long)]
     pub jwt_key_id: Option<String>,
     /// Lifetime of JWT SVIDs
@@ -114,34 +118,34 @@ pub struct JwtFlags {
     pub jwt_ttl: GoDuration,
 }
 
-/// The server that publishes the tokens' keys.
+/// Options of the OIDC server, which publishes the keys for verifying JWT SVIDs.
 #[derive(Args, Clone, Debug)]
 pub struct OidcFlags {
-    /// Serve OIDC discovery, if JWT SVIDs are issued
+    /// Serve the OIDC discovery document and JWKS; has no effect without --jwt-enabled
     #[arg(long)]
     pub oidc_enabled: bool,
-    /// Port of the OIDC server
+    /// Port on which the OIDC server listens
     #[arg(long, default_value_t = 9080)]
     pub oidc_server_listen_port: u16,
-    /// Address of the OIDC server
+    /// Address on which the OIDC server listens
     #[arg(long, default_value = "localhost")]
     pub oidc_server_listen_address: String,
-    /// Require a certificate for the OIDC server
+    /// Require a TLS certificate and key for the OIDC server
     #[arg(long, default_value_t = true)]
     pub oidc_server_tls_enabled: bool,
-    /// File of the OIDC server's certificate
+    /// Path of the OIDC server's TLS certificate
     #[arg(long)]
     pub oidc_server_tls_cert_file: Option<PathBuf>,
-    /// File of the OIDC server's private key
+    /// Path of the OIDC server's TLS private key
     #[arg(long)]
     pub oidc_server_tls_key_file: Option<PathBuf>,
-    /// URL at which the key set is published, if not by this server
+    /// JWKS URL to advertise in the discovery document; defaults to jwks.json on the issuer's host
     #[arg(long)]
     pub oidc_jwks_uri: Option<String>,
-    /// Path in front of the OIDC endpoints
+    /// URL path prefix of the OIDC endpoints
     #[arg(long)]
     pub oidc_path_prefix: Option<String>,
-    /// Host names that the OIDC server accepts; all when empty
+    /// Comma-separated host names that the OIDC server accepts; all hosts if empty
     #[arg(long, value_delimiter = ',')]
     pub oidc_allowed_hosts: Vec<String>,
 }
@@ -149,7 +153,7 @@ pub struct OidcFlags {
 // === impl Flags ===
 
 impl Flags {
-    /// Which namespaces matter to a sentry in this one.
+    /// Returns the namespaces that sentry works with when it runs in the namespace `own`.
     pub fn namespaces(&self, own: &str) -> Namespaces {
         let watched = Some(self.watch_namespace.clone());
         Namespaces {
@@ -158,10 +162,10 @@ impl Flags {
         }
     }
 
-    /// The mode.
+    /// Parses `--mode`.
     ///
     /// # Errors
-    /// If it is none of the two.
+    /// Fails if the mode is neither `standalone` nor `kubernetes`.
     pub fn mode(&self) -> Result<Mode> {
         match self.mode.as_str() {
             "standalone" => Ok(Mode::Standalone),
@@ -170,18 +174,19 @@ impl Flags {
         }
     }
 
-    /// The trust domain of the control plane; it beats the Configuration's.
+    /// Parses `--trust-domain`, which takes precedence over the trust domain in the Configuration.
     ///
     /// # Errors
-    /// If it is none.
+    /// Fails if the value is not a valid trust domain.
     pub fn trust_domain(&self) -> Result<TrustDomain> {
-        trust_domain::parse(&self.trust_domain).context("--trust-domain is not a trust domain")
+        trust_domain::parse(&self.trust_domain)
+            .context("--trust-domain is not a valid trust domain")
     }
 
-    /// Checks what clap can't see: which flags fit together.
+    /// Validates the combinations of flags that clap cannot check.
     ///
     /// # Errors
-    /// Names the flags that do not.
+    /// Fails if flags conflict or a dependent flag is missing. The error names the flags.
     pub fn check(&self) -> Result<()> {
         let (jwt, oidc, rotation) = (&self.jwt, &self.oidc, &self.rotation);
         let certificate = oidc.oidc_server_tls_cert_file.is_some();
@@ -189,15 +194,15 @@ impl Flags {
         let interval = rotation.root_rotation_interval.as_nanos();
         ensure!(
             certificate && key || !(oidc.oidc_enabled && oidc.oidc_server_tls_enabled),
-            "--oidc-server-tls-cert-file and --oidc-server-tls-key-file are needed for OIDC over \
-             TLS; --oidc-server-tls-enabled=false serves it without"
+            "--oidc-server-tls-cert-file and --oidc-server-tls-key-file are required for OIDC \
+             over TLS; set --oidc-server-tls-enabled=false to serve plain HTTP"
         );
         ensure!(
             certificate == key,
             "--oidc-server-tls-cert-file and --oidc-server-tls-key-file must be given together"
         );
-        let jwt_fits = jwt.jwt_issuer.is_none() || jwt.jwt_enabled;
-        ensure!(jwt_fits, "--jwt-issuer needs --jwt-enabled");
+        let is_jwt_valid = jwt.jwt_issuer.is_none() || jwt.jwt_enabled;
+        ensure!(is_jwt_valid, "--jwt-issuer requires --jwt-enabled");
         ensure!(
             interval > 0 && interval <= rotation.root_lifetime.as_nanos() / 2,
             "--root-rotation-interval must be positive and at most half of --root-lifetime"
@@ -205,11 +210,12 @@ impl Flags {
         Ok(())
     }
 
-    /// How authorities and tokens are made for this control plane.
+    /// Builds the CA and JWT settings for this control plane.
     ///
     /// # Errors
-    /// If a file has no name.
-    pub fn ca_config(&self, own: &ControlPlane, validity: Validity) -> Result<CaConfig> {
+    /// Fails if `--mode` is invalid. In Kubernetes mode, also fails if a credential path has no
+    /// file name.
+    pub fn ca_config(&self, control_plane: &ControlPlane, validity: Validity) -> Result<CaConfig> {
         let duration = |go: GoDuration| SignedDuration::from_nanos(go.as_nanos());
         Ok(CaConfig {
             names: match self.mode()? {
@@ -217,8 +223,8 @@ impl Flags {
                 Mode::Kubernetes => self.keys()?,
             },
             profile: Profile {
-                trust_domain: own.trust_domain.clone(),
-                namespace: own.namespace.clone(),
+                trust_domain: control_plane.trust_domain.clone(),
+                namespace: control_plane.namespace.clone(),
                 skew: validity.skew,
                 lifetime: self.rotation.root_lifetime,
             },
@@ -240,10 +246,11 @@ impl Flags {
         })
     }
 
-    /// What the OIDC server says, if there is one: without tokens nobody needs it.
+    /// Returns the OIDC server's configuration, or `None` unless both OIDC and JWT SVIDs are
+    /// enabled.
     ///
     /// # Errors
-    /// If no path can begin with the prefix.
+    /// Fails if `--oidc-path-prefix` is not a valid path prefix.
     pub fn oidc(&self) -> Result<Option<Oidc>> {
         let flags = &self.oidc;
         let prefix = flags.oidc_path_prefix.as_deref().unwrap_or_default();
@@ -253,17 +260,18 @@ impl Flags {
         Ok(Some(Oidc {
             issuer: self.jwt.jwt_issuer.clone(),
             key_set_uri: flags.oidc_jwks_uri.clone(),
-            prefix: oidc::prefix(prefix).context("--oidc-path-prefix")?,
+            prefix: oidc::prefix(prefix).context("invalid --oidc-path-prefix")?,
             allowed_hosts: flags.oidc_allowed_hosts.clone(),
             algorithm: self.jwt.jwt_signing_algorithm,
             tls: flags.certificate().is_some(),
         }))
     }
 
-    /// The paths of the credential files; absolute names stand for themselves.
+    /// Returns the paths of the credential files. Relative names are resolved against
+    /// `--issuer-credentials`.
     pub fn files(&self) -> Names {
         let path = |name: &Path| self.issuer_credentials.join(name).display().to_string();
-        // Relative names of these two mean nothing, as in the original.
+        // Like Dapr, ignore relative names for the JWT signing key and the JWKS.
         let absolute = |name: &Path, default: &str| {
             path(
                 Some(name)
@@ -280,12 +288,12 @@ impl Flags {
         }
     }
 
-    /// The keys of the Secret: the last parts of the paths.
+    /// Returns the Secret keys, which are the file names of the credential paths.
     fn keys(&self) -> Result<Names> {
         let key = |path: &String, flag| {
             let name = Path::new(path).file_name().and_then(|name| name.to_str());
             name.map(str::to_owned)
-                .with_context(|| format!("{flag} names no file"))
+                .with_context(|| format!("{flag} must end in a file name"))
         };
         let files = self.files();
         Ok(Names {
@@ -301,8 +309,8 @@ impl Flags {
 // === impl OidcFlags ===
 
 impl OidcFlags {
-    /// The certificate, if both of its files are named; it counts even where TLS is said to be
-    /// off, as in the original.
+    /// Returns the TLS certificate and key files if the flags for both files are set. As in Dapr,
+    /// the files are used even with `--oidc-server-tls-enabled=false`.
     pub fn certificate(&self) -> Option<CertificateFiles> {
         let chain = self.oidc_server_tls_cert_file.clone()?;
         let key = self.oidc_server_tls_key_file.clone()?;

@@ -1,17 +1,18 @@
-//! Sentry: the SPIFFE certificate authority of the control plane.
+//! Sentry, the control plane's SPIFFE certificate authority (CA).
 //!
 //! ```text
-//!  files | Secret --> store --> authority (the CA in use) <-- server_cert (renews, reconciles)
+//!  files | Secret --> store --> authority (the active CA) <-- server_cert (renews, reconciles)
 //!                                   |                             |
 //!  gRPC SignCertificate --> server -+                        TLS identity
 //!                             |
 //!                        validators --> kubernetes (TokenReview, pods, Configuration)
-//!                                   \-> jwks (key set of a file, a server, the Configuration)
+//!                                   \-> jwks (key set from a file, URL or the Configuration)
 //!
-//!  OIDC discovery, key set --> oidc --> authority (what signs tokens)
+//!  OIDC discovery, key set --> oidc --> authority (JWT signing key)
 //! ```
 //!
-//! What is decided is decided in `sentry-core`; this crate reads, writes and answers.
+//! This crate performs sentry's I/O and serves requests. The logic that needs no I/O is in
+//! `trilby-sentry-core`.
 
 pub mod authority;
 pub mod configuration;
@@ -27,7 +28,7 @@ pub mod start;
 pub mod store;
 pub mod validators;
 
-/// Runs the service with the command line of this process, until it is asked to end.
+/// Parses the command line and runs sentry until it is signaled to shut down.
 pub fn run() -> std::process::ExitCode {
     let flags: flags::Flags = trilby_config::args::parse();
     let service = trilby_runtime::Service {

@@ -1,4 +1,4 @@
-//! Sentry: the SPIFFE certificate authority of the control plane.
+//! Entry point of sentry, the control plane's SPIFFE certificate authority (CA).
 
 fn main() -> std::process::ExitCode {
     trilby_identity::install_crypto_provider();

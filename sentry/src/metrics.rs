@@ -1,4 +1,4 @@
-//! Metrics under the names that Dapr's dashboards use.
+//! Sentry's Prometheus metrics. The `dapr_sentry_*` names match those that Dapr's dashboards use.
 
 use jiff::Timestamp;
 use prometheus_client::metrics::{counter::Counter, family::Family, gauge::Gauge};
@@ -15,7 +15,7 @@ struct Within {
     within: &'static str,
 }
 
-/// What sentry counts.
+/// Sentry's Prometheus metrics.
 #[derive(Clone, Debug, Default)]
 pub struct Metrics {
     pub(crate) received: Counter,
@@ -33,7 +33,7 @@ pub struct Metrics {
 // === impl Metrics ===
 
 impl Metrics {
-    /// Makes the metrics known under their names.
+    /// Registers all metrics with `registry`.
     pub fn register(&self, registry: &mut Registry) {
         macro_rules! register {
             ($($metric:ident $name:literal $help:literal)*) => {
@@ -41,57 +41,59 @@ impl Metrics {
             };
         }
         register! {
-            received "dapr_sentry_cert_sign_request_received" "Requests for a certificate"
-            succeeded "dapr_sentry_cert_sign_success" "Certificates issued"
-            failed "dapr_sentry_cert_sign_failure" "Requests that got no certificate"
+            received "dapr_sentry_cert_sign_request_received" "Number of certificate signing requests received"
+            succeeded "dapr_sentry_cert_sign_success" "Number of certificates issued"
+            failed "dapr_sentry_cert_sign_failure" "Number of certificate signing requests that failed or were rejected"
             server_cert_failed "dapr_sentry_servercert_issue_failed"
-                "Times that sentry could not issue its own certificate"
-            bundle_changed "dapr_sentry_issuercert_changed" "Changes of the trust bundle"
+                "Number of failures to issue sentry's own server certificate"
+            bundle_changed "dapr_sentry_issuercert_changed" "Number of times the active trust bundle changed"
             issuer_expiry "dapr_sentry_issuercert_expiry_timestamp"
-                "Expiry of the issuer certificate, in seconds since 1970"
+                "Expiry time of the issuer certificate, in seconds since the Unix epoch"
             chain_expiry "trilby_sentry_chain_expiry_timestamp"
-                "Expiry of issuer or root certificate, whichever is first, in seconds since 1970"
+                "Expiry time of the issuer or its root, whichever is earlier, in seconds since \
+                 the Unix epoch"
             last_root_expiry "trilby_sentry_last_root_expiry_timestamp"
-                "Expiry of the longest-lived published root certificate, in seconds since 1970"
+                "Expiry time of the longest-lived published root, in seconds since the Unix epoch"
             bundle_events "trilby_sentry_bundle_changes"
-                "What happened to the trust bundle, by reason as in Events"
+                "Number of trust bundle Events, by reason"
             sidecars "trilby_sentry_sidecars_with_expiring_trust_anchors"
-                "Running sidecars whose last known root certificate expires soon or has expired"
+                "Number of running sidecars whose last trusted root expires soon or has expired"
         }
     }
 
-    /// A request got, or did not get, its certificate.
-    pub fn answered(&self, success: bool) {
+    /// Counts a signing request as succeeded or failed.
+    pub fn record_request(&self, success: bool) {
         if success {
             self.succeeded.inc();
         } else {
-            // The only reason that dashboards know.
+            // Dapr's dashboards only use this reason.
             self.failed.get_or_create(&Reason { reason: "sign" }).inc();
         }
     }
 
-    /// Sentry could not issue its own certificate; the original counts that without a reason.
+    /// Counts a failure to issue sentry's own certificate. The `reason` label is empty, as in Dapr.
     pub fn server_cert_failed(&self) {
         let reason = Reason { reason: "" };
         self.server_cert_failed.get_or_create(&reason).inc();
     }
 
-    /// What is in use.
+    /// Sets the expiry gauges from the active CA.
     pub fn bundle(&self, ca: &Ca) {
-        let last_root_ends = ca.roots().end().map_or(0, Timestamp::as_second);
+        let last_root_expiry = ca.roots().not_after().map_or(0, Timestamp::as_second);
         self.issuer_expiry
             .set(ca.bundle.issuer_not_after().as_second());
         self.chain_expiry
             .set(ca.bundle.path_not_after().as_second());
-        self.last_root_expiry.set(last_root_ends);
+        self.last_root_expiry.set(last_root_expiry);
     }
 
-    /// Something happened to the bundle; `reason` is that of the Event.
+    /// Increments the counter of Events about the trust bundle, labeled with `reason`.
     pub fn bundle_event(&self, reason: &'static str) {
         self.bundle_events.get_or_create(&Reason { reason }).inc();
     }
 
-    /// So many running sidecars are that near to the end of their last root.
+    /// Sets the number of running sidecars in the given expiry stage. For each sidecar, the trusted
+    /// root certificate that expires last determines the stage.
     pub fn sidecars(&self, stage: ExpiryStage, count: usize) {
         let within = stage.name();
         let count = i64::try_from(count).unwrap_or(i64::MAX);
@@ -104,12 +106,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn has_the_names_of_the_original() {
+    fn uses_dapr_metric_names() {
         let (metrics, mut registry) = (Metrics::default(), Registry::default());
         metrics.register(&mut registry);
         metrics.received.inc();
-        metrics.answered(true);
-        metrics.answered(false);
+        metrics.record_request(true);
+        metrics.record_request(false);
         metrics.server_cert_failed();
         metrics.bundle_changed.inc();
         metrics.issuer_expiry.set(7);

@@ -1,4 +1,4 @@
-//! The OIDC server: others find here what they verify JWT SVIDs with.
+//! The OIDC server, which publishes the discovery document and the keys for verifying JWT SVIDs.
 
 use std::{future::pending, net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 
@@ -15,54 +15,56 @@ use trilby_sentry_core::oidc::{self, Oidc};
 
 use crate::authority::Authority;
 
-/// How often files that are not there yet are looked for.
+/// Interval between checks for certificate files that do not exist yet.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 const FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
 
-/// The files of the server's certificate.
+/// Paths of the OIDC server's TLS certificate and key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CertificateFiles {
-    /// Certificate chain, PEM.
+    /// Path of the PEM certificate chain.
     pub chain: PathBuf,
-    /// Private key, PEM.
+    /// Path of the PEM private key.
     pub key: PathBuf,
 }
 
-/// The server before it listens.
+/// An OIDC server that has not been started yet.
 pub struct Server {
-    /// What to say to whom.
+    /// Configuration of the endpoints and allowed hosts.
     pub oidc: Oidc,
-    /// Whose key set is published.
+    /// The CA whose JWKS is published.
     pub authority: Arc<Authority>,
-    /// Where to listen; the first that can be bound.
+    /// Candidate listen addresses. The first one that can be bound is used.
     pub addresses: Vec<SocketAddr>,
-    /// Its certificate; without one it speaks plain HTTP.
+    /// TLS certificate of the server, or `None` to serve plain HTTP.
     pub certificate: Option<CertificateFiles>,
 }
 
 // === impl Server ===
 
 impl Server {
-    /// Serves until the process stops. A certificate that is not there yet is waited for.
+    /// Waits for the TLS certificate files to exist, then serves requests until the process shuts
+    /// down.
     ///
     /// # Errors
-    /// If the certificate is wrong, or the port can't be bound.
+    /// Fails if the certificate is invalid or the port cannot be bound.
     pub async fn run(self, target: Target, stopping: CancellationToken) -> Result<()> {
         let certificate = stopping.run_until_cancelled(certificate(self.certificate));
         let Some(certificate) = certificate.await else {
             return Ok(());
         };
-        let certificate = certificate.context("prepare TLS for OIDC")?;
-        let tls = certificate.as_ref().map(|it| it.server(&[b"http/1.1"]));
+        let certificate =
+            certificate.context("failed to load the OIDC server's TLS certificate")?;
+        let tls = certificate.as_ref().map(|cert| cert.server(&[b"http/1.1"]));
         let tls = tls.transpose()?;
         let listener = Listener::bind(&self.addresses, tls).await;
-        let listener =
-            listener.with_context(|| format!("listen for OIDC on {:?}", self.addresses))?;
+        let listener = listener
+            .with_context(|| format!("failed to listen for OIDC on {:?}", self.addresses))?;
         tracing::info!(tls = certificate.is_some(), "serving OIDC");
         target.ready();
         let routes = routes(self.oidc, self.authority);
-        let following = async {
+        let reloading = async {
             match certificate {
                 Some(certificate) => certificate.follow().await,
                 None => pending().await,
@@ -70,29 +72,30 @@ impl Server {
         };
         tokio::select! {
             () = trilby_net::http::serve(listener, routes, 0, stopping.cancelled()) => {}
-            () = following => {}
+            () = reloading => {}
         }
         target.unready();
         Ok(())
     }
 }
 
-/// The certificate, if there is to be one, as soon as both of its files are there.
+/// Waits until both certificate files exist and loads them. Returns `None` if TLS is not
+/// configured.
 async fn certificate(files: Option<CertificateFiles>) -> Result<Option<FileCertificate>> {
     let Some(CertificateFiles { chain, key }) = files else {
         return Ok(None);
     };
-    let is_there = || chain.exists() && key.exists();
-    if !is_there() {
+    let files_exist = || chain.exists() && key.exists();
+    if !files_exist() {
         tracing::warn!("waiting for the certificate files of the OIDC server");
     }
-    while !is_there() {
+    while !files_exist() {
         sleep(POLL_INTERVAL).await;
     }
     Ok(Some(FileCertificate::read(chain, key).await?))
 }
 
-/// The endpoints.
+/// Returns the router for the OIDC discovery and JWKS endpoints.
 pub fn routes(oidc: Oidc, authority: Arc<Authority>) -> Router {
     let oidc = Arc::new(oidc);
     Router::new().fallback(async move |request: Request| {
@@ -106,13 +109,14 @@ pub fn routes(oidc: Oidc, authority: Arc<Authority>) -> Router {
     })
 }
 
-/// A host that is no text is nobody's, and no list has it.
+/// Returns a header's value. If the value contains anything other than visible ASCII characters,
+/// returns `?` instead. No allowed host matches `?`.
 fn text<'h>(headers: &'h HeaderMap, name: &HeaderName) -> Option<&'h str> {
     headers.get(name).map(|value| value.to_str().unwrap_or("?"))
 }
 
 fn respond(response: oidc::Response, authority: &Authority) -> Response {
-    let refused = match response {
+    let rejection = match response {
         oidc::Response::Discovery(document) => return json(document),
         oidc::Response::KeySet => match &authority.current().tokens {
             Some(signer) => return json(signer.key_set().to_owned()),
@@ -124,7 +128,7 @@ fn respond(response: oidc::Response, authority: &Authority) -> Response {
             (StatusCode::METHOD_NOT_ALLOWED, "Method not allowed\n")
         }
     };
-    refused.into_response()
+    rejection.into_response()
 }
 
 fn json(text: String) -> Response {

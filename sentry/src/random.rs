@@ -1,4 +1,4 @@
-//! The randomness of the operating system.
+//! The operating system's secure random source.
 
 use aws_lc_rs::encoding::{AsDer as _, Pkcs8V1Der};
 use aws_lc_rs::rand;
@@ -6,7 +6,7 @@ use aws_lc_rs::rsa::{KeyPair, KeySize};
 use trilby_sentry_core::{Random, Result};
 use zeroize::Zeroizing;
 
-/// The randomness of the operating system.
+/// A [`Random`] implementation that uses the operating system's secure random source.
 #[derive(Clone, Copy, Debug)]
 pub struct SystemRandom;
 

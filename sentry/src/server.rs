@@ -13,27 +13,28 @@ use trilby_sentry_core::{CertificateSpec, PublicKey, Validity, dns};
 
 use crate::{authority::Authority, metrics::Metrics, random::SystemRandom, validators::Validators};
 
-/// Each audience costs a signature, so nobody may name endlessly many.
+/// Maximum number of JWT audiences per request. Each audience costs one signature.
 const MAX_AUDIENCES: usize = 100;
 
-/// Where a call comes from that no [`trilby_identity::Listener`] accepted.
-const UNKNOWN: IpAddr = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
+/// Fallback client address for requests that did not arrive through a
+/// [`trilby_identity::Listener`].
+const UNKNOWN_ADDRESS: IpAddr = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
 
-/// The gRPC service.
+/// Implementation of the gRPC service that signs workload certificates.
 pub struct Signer {
-    /// What signs.
+    /// The CA that signs certificates and JWTs.
     pub authority: Arc<Authority>,
-    /// Who may ask.
+    /// The validators that authenticate callers.
     pub validators: Validators,
-    /// Of the certificates.
+    /// Validity period of issued certificates.
     pub validity: Validity,
     /// Sentry's own namespace.
     pub namespace: String,
     /// DNS domain of the cluster.
     pub domain: String,
-    /// Where schedulers are, outside of one.
+    /// Host names and IP addresses of schedulers that run outside Kubernetes.
     pub schedulers: Vec<String>,
-    /// What is counted.
+    /// Metrics in which signing requests are counted.
     pub metrics: Metrics,
 }
 
@@ -45,14 +46,14 @@ impl Ca for Signer {
     ) -> Result<Response<SignCertificateResponse>, Status> {
         self.metrics.received.inc();
         let peer = request.extensions().get::<Peer>();
-        let source = peer.map_or(UNKNOWN, |peer| peer.address().ip());
+        let source = peer.map_or(UNKNOWN_ADDRESS, |peer| peer.address().ip());
         let request = request.into_inner();
         let response = self.sign(&request, source).await;
-        self.metrics.answered(response.is_ok());
+        self.metrics.record_request(response.is_ok());
         if let Err(status) = &response {
             let (namespace, app_id) = (&request.namespace, &request.id);
             let reason = status.message();
-            tracing::debug!(namespace, app_id, "refused a certificate: {reason}");
+            tracing::debug!(namespace, app_id, "rejected signing request: {reason}");
         }
         response.map(Response::new)
     }
@@ -106,14 +107,16 @@ impl Signer {
         })
     }
 
-    /// One token for the trust domain and all audiences, and one for each of them.
+    /// Issues JWTs for `audiences`. The trust domain is added as a further audience. Returns one
+    /// JWT that covers all audiences, plus a separate JWT for each audience. Returns no tokens if
+    /// JWT SVIDs are disabled.
     fn tokens(
         &self,
         workload: &Workload,
         audiences: &[String],
     ) -> Result<(Option<String>, HashMap<String, String>)> {
         let ca = self.authority.current();
-        // Without a SPIFFE ID there would be no certificate either.
+        // The SPIFFE ID is valid here, because issuing the certificate would have failed otherwise.
         let (Some(signer), Ok(id)) = (&ca.tokens, workload.spiffe_id()) else {
             return Ok(Default::default());
         };
@@ -131,7 +134,7 @@ impl Signer {
     }
 }
 
-/// The caller learns nothing of what went wrong inside.
+/// Logs an internal error and returns a status that hides its details from the client.
 fn failed(workload: &Workload, error: &(dyn Error + 'static), action: &str) -> Status {
     let (namespace, app_id) = (&workload.namespace, &workload.app_id);
     tracing::error!(error, namespace, app_id, "failed to {action}");

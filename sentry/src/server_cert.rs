@@ -1,4 +1,4 @@
-//! Sentry's own certificate, and the watch over its authority's store.
+//! Renews sentry's own server certificate and periodically reconciles the CA with its store.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -14,15 +14,18 @@ use zeroize::Zeroizing;
 
 use crate::{authority::Authority, kubernetes::Pods, metrics::Metrics, random::SystemRandom};
 
-/// How often the clock and the files are read.
+/// How often sentry checks whether the credential files have changed and whether its certificate is
+/// due for renewal.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How often the store is read without a hint, and a rotation goes on. In a cluster the files
-/// arrive about a minute after the Secret changed, and a `ConfigMap` that somebody edited gives no
-/// hint.
+/// Interval at which sentry reconciles the store and performs rotation steps, even if no file
+/// changed.
+///
+/// Checking files is not enough in Kubernetes. Mounted files lag about a minute behind the Secret,
+/// and an edit to the `ConfigMap` changes no file.
 const RECONCILE_INTERVAL: Duration = Duration::from_mins(1);
 
-/// Keeps sentry's own certificate fresh, and its authority in line with the store.
+/// Background task that renews sentry's own certificate and keeps the CA in sync with its store.
 pub struct ServerCert {
     authority: Arc<Authority>,
     identity: Identity,
@@ -36,10 +39,10 @@ pub struct ServerCert {
 // === impl ServerCert ===
 
 impl ServerCert {
-    /// Issues the first certificate.
+    /// Issues sentry's initial server certificate.
     ///
     /// # Errors
-    /// If it could not be issued.
+    /// Fails if the CA has expired, sentry's SPIFFE ID is invalid, or signing fails.
     pub fn new(
         authority: Arc<Authority>,
         workload: Workload,
@@ -58,17 +61,17 @@ impl ServerCert {
             pods,
         };
         cert.issue()
-            .context("sentry could not issue its own certificate")?;
+            .context("failed to issue sentry's server certificate")?;
         Ok(cert)
     }
 
-    /// Where servers find the certificate.
+    /// Returns a handle through which TLS servers get the current certificate.
     pub fn identity(&self) -> Identity {
         self.identity.clone()
     }
 
-    /// Renews and reconciles, for ever. Failures are logged and tried again: what is in use goes on
-    /// being used.
+    /// Renews the certificate and reconciles the CA until the task is cancelled. Failures are
+    /// logged and retried, and the current certificate and CA stay in use.
     pub async fn run(mut self) {
         let mut ticks = interval(POLL_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -85,12 +88,12 @@ impl ServerCert {
             if let Some(Err(error)) = issued {
                 self.metrics.server_cert_failed();
                 let error = chain(&*error);
-                tracing::error!(error, "sentry could not renew its own certificate");
+                tracing::error!(error, "failed to renew sentry's server certificate");
             }
         }
     }
 
-    /// Whether the authority is another one now.
+    /// Reconciles the CA and returns true if it changed.
     async fn reconcile(&self, rotates: bool) -> bool {
         let reconciled = if rotates {
             let known = self.pods.as_ref().and_then(|pods| pods.roots());
@@ -100,13 +103,14 @@ impl ServerCert {
         };
         reconciled.unwrap_or_else(|error| {
             let error = chain(&*error);
-            let text = "the trust bundle could not be reloaded; using the old one";
+            let text = "failed to reload the trust bundle; keeping the previous one";
             tracing::error!(error, "{text}");
             false
         })
     }
 
-    /// At half of its life, as every client of sentry renews.
+    /// Returns true once half of the certificate's lifetime has passed. Sentry's clients use the
+    /// same rule to renew their certificates.
     fn is_due(&self) -> bool {
         let svid = self.identity.current();
         svid.is_none_or(|svid| SystemTime::from(trilby_runtime::now()) >= svid.renew_at())

@@ -1,4 +1,4 @@
-//! From flags to a running sentry.
+//! Starts sentry's tasks and servers from its flags.
 
 use std::{env, path::Path, sync::Arc, time::Duration};
 
@@ -15,24 +15,25 @@ use trilby_sentry_core::{
     validator::kubernetes::ControlPlane,
 };
 
-use crate::kubernetes::{Kubernetes, Pods, TrustAnchorMonitor, follow_api_server, until_ready};
+use crate::kubernetes::{Kubernetes, Pods, TrustAnchorMonitor, monitor_api_server, until_ready};
 use crate::store::{Secret, Store};
 use crate::{
     authority::Authority, configuration, flags::Flags, jwks::Jwks, metrics::Metrics, oidc,
     server::Signer, server_cert::ServerCert, validators::Validators,
 };
 
-/// Where the system writes the search list of host names.
+/// File with the DNS search domains, from which the cluster domain is derived.
 const RESOLV_CONF: &str = "/etc/resolv.conf";
-/// Requests of one source address that are answered at once. Each costs the API server a review,
-/// and others must get theirs; more wait, since all sidecars of a node may have one address.
-const MAX_CALLS: usize = 32;
-/// With the wait for others of its source. Sidecars ask again after it.
+/// Maximum number of concurrent requests per client address. Each request costs a `TokenReview`,
+/// and one client must not starve the others. Excess requests are queued instead of rejected,
+/// because all sidecars of a node may share one address.
+const MAX_CONCURRENT_CALLS: usize = 32;
+/// Timeout of a signing request, including the time in the queue. Sidecars retry after a timeout.
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
-/// A signing request and a token, in bytes.
-const MAX_REQUEST: usize = 64 * 1024;
+/// Maximum size of a signing request, including the CSR and the token, in bytes.
+const MAX_REQUEST_BYTES: usize = 64 * 1024;
 
-/// Flags and Configuration, checked, and what is there once.
+/// Validated flags and settings, and the handles that all startup steps share.
 struct Context {
     flags: Flags,
     process: Process,
@@ -42,10 +43,13 @@ struct Context {
     metrics: Metrics,
 }
 
-/// Starts sentry: Configuration, authority, own certificate, validators, server.
+/// Starts sentry. Loads the Configuration and the CA, issues sentry's own certificate, and starts
+/// the validators and servers.
 ///
 /// # Errors
-/// Says what keeps it from starting.
+/// Fails if the flags, the Configuration, the trust bundle or the JWKS are invalid, or the gRPC
+/// port cannot be bound. In Kubernetes mode, problems with the Configuration or the trust bundle do
+/// not cause an error. Sentry retries loading them instead.
 pub async fn start(flags: Flags, process: Process) -> Result<()> {
     flags.check()?;
     let own = ControlPlane {
@@ -59,10 +63,11 @@ pub async fn start(flags: Flags, process: Process) -> Result<()> {
     start_with(own, client, flags, process).await
 }
 
-/// The same as a sentry that knows itself; in a cluster, if there is a client of one.
+/// Starts sentry with an explicit control plane identity and Kubernetes client. Without a client,
+/// the Configuration and the CA are read from files.
 ///
 /// # Errors
-/// As [`start`].
+/// Fails for the same reasons as [`start`].
 pub async fn start_with(
     own: ControlPlane,
     client: Option<Client>,
@@ -88,7 +93,8 @@ impl Context {
         process: Process,
     ) -> Result<Self> {
         let configuration = match &client {
-            None => configuration::from_file(&flags.config).context("load the Configuration")?,
+            None => configuration::from_file(&flags.config)
+                .context("failed to load the Configuration")?,
             Some(client) => {
                 let (namespace, name) = (&own.namespace, &flags.config);
                 let read = || configuration::from_cluster(client.clone(), namespace, name);
@@ -96,7 +102,7 @@ impl Context {
             }
         };
         let settings = Settings::read(&configuration, flags.mode()?);
-        let settings = settings.context("load the Configuration")?;
+        let settings = settings.context("failed to load the Configuration")?;
         let metrics = Metrics::default();
         process.metrics(|registry| metrics.register(registry));
         Ok(Self {
@@ -120,7 +126,8 @@ impl Context {
         Ok(until_ready(client, &self.own.namespace, || open(secret())).await)
     }
 
-    /// Issues sentry's own certificate and keeps it, and the authority, fresh.
+    /// Issues sentry's own certificate. Also spawns the task that renews the certificate and
+    /// reconciles the CA.
     async fn identity(
         &self,
         authority: &Arc<Authority>,
@@ -168,10 +175,13 @@ impl Context {
 
     fn id(&self) -> Result<SpiffeId> {
         let workload = generate::sentry(&self.own.trust_domain, &self.own.namespace);
-        workload.spiffe_id().context("sentry has no SPIFFE ID")
+        workload
+            .spiffe_id()
+            .context("failed to build sentry's SPIFFE ID")
     }
 
-    /// Follows the pods of the cluster, if there is one, and tells of those that need a restart.
+    /// In Kubernetes mode, spawns the pod watch and the monitor that reports expiring trust
+    /// anchors.
     fn pods(&self, authority: &Arc<Authority>) -> Option<Arc<Pods>> {
         let client = self.client.clone()?;
         let namespaces = self.flags.namespaces(&self.own.namespace);
@@ -185,8 +195,8 @@ impl Context {
 
     fn kubernetes(&self, client: Client, pods: Arc<Pods>) -> Result<Kubernetes> {
         let target = self.process.health().target("api-server");
-        let following = follow_api_server(client.clone(), target);
-        self.spawn("api-server", following);
+        let probe = monitor_api_server(client.clone(), target);
+        self.spawn("api-server", probe);
         let (synced, target) = (Arc::clone(&pods), "sentry-kubernetes-validator");
         let target = self.process.health().target(target);
         self.spawn("pods-synced", async move {
@@ -196,7 +206,7 @@ impl Context {
         Ok(Kubernetes::new(client, pods, self.own.clone(), &self.id()?))
     }
 
-    /// Publishes what tokens are verified with, if that is wanted.
+    /// Spawns the OIDC server if it is enabled.
     fn serve_oidc(&self, authority: &Arc<Authority>) -> Result<()> {
         let Some(oidc) = self.flags.oidc()? else {
             return Ok(());
@@ -234,19 +244,20 @@ impl Context {
         let port = self.flags.port;
         let addresses = trilby_config::listen::addresses(&self.flags.listen_address, port)?;
         let listener = Listener::bind_tls(&addresses, identity, Clients::Any, &[b"h2"]).await;
-        let listener = listener.with_context(|| format!("listen on port {port}"))?;
-        tracing::info!(port, "serving certificates");
+        let listener = listener.with_context(|| format!("failed to listen on port {port}"))?;
+        tracing::info!(port, "listening for certificate signing requests");
         let stopping = self.process.stopping();
-        let server = trilby_net::grpc(CallLimit::new(MAX_CALLS, CALL_TIMEOUT))
+        let server = trilby_net::grpc(CallLimit::new(MAX_CONCURRENT_CALLS, CALL_TIMEOUT))
             .timeout(CALL_TIMEOUT)
-            .add_service(CaServer::new(signer).max_decoding_message_size(MAX_REQUEST))
+            .add_service(CaServer::new(signer).max_decoding_message_size(MAX_REQUEST_BYTES))
             .serve_with_incoming_shutdown(listener.incoming(), stopping.cancelled_owned());
         self.process.spawn("sentry-server", server);
         self.process.health().target("sentry-server").ready();
         Ok(())
     }
 
-    /// The DNS domain of the cluster; outside one, the trust domain, as the scheduler has it.
+    /// Returns the cluster's DNS domain. Outside Kubernetes, falls back to the trust domain, as the
+    /// scheduler does.
     fn domain(&self) -> String {
         let client = self.client.as_ref();
         let text = client.map(|_| std::fs::read_to_string(RESOLV_CONF));
@@ -258,7 +269,7 @@ impl Context {
 
 async fn client(flags: &Flags) -> Result<Client> {
     trilby_runtime::refuse_root()?;
-    let is_set = env::var("NAMESPACE").is_ok_and(|it| !it.is_empty());
+    let is_set = env::var("NAMESPACE").is_ok_and(|namespace| !namespace.is_empty());
     ensure!(is_set, "NAMESPACE must be set in kubernetes mode");
     let kubeconfig = flags.kubeconfig.as_deref();
     let kubeconfig = kubeconfig.filter(|path| *path != Path::new(""));

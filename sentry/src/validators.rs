@@ -1,4 +1,4 @@
-//! Which validator decides about a call.
+//! Selects the validator that authenticates a signing request.
 
 use std::net::IpAddr;
 
@@ -11,24 +11,25 @@ use trilby_sentry_core::{
 
 use crate::{jwks::Jwks, kubernetes::Kubernetes};
 
-/// The validators that are on.
+/// The enabled validators.
 #[derive(Clone, Default)]
 pub struct Validators {
-    /// For calls that name no validator; `None` if they must name one.
+    /// Default authentication method, used if a request does not specify a validator. If `None`,
+    /// every request must specify a validator.
     pub default: Option<Method>,
-    /// Whether anybody is believed who asks for that.
+    /// True if the insecure validator, which performs no authentication, is enabled.
     pub insecure: bool,
-    /// The API server, if it is asked.
+    /// The Kubernetes validator, if enabled.
     pub kubernetes: Option<Kubernetes>,
-    /// The key set, if there is one.
+    /// The JWKS validator, if enabled.
     pub jwks: Option<Jwks>,
 }
 
 // === impl Validators ===
 
 impl Validators {
-    /// What the validator that the call names grants it. Numbers that no validator has are refused
-    /// like validators that are off.
+    /// Authenticates `request` with the validator that it specifies. An unknown validator number is
+    /// rejected in the same way as a disabled validator.
     pub(crate) async fn validate(
         &self,
         request: &SignCertificateRequest,
@@ -60,6 +61,6 @@ impl Validators {
                 return Err(Status::invalid_argument(text));
             }
         };
-        granted.map_err(|refusal| Status::permission_denied(format!("{refusal:#}")))
+        granted.map_err(|error| Status::permission_denied(format!("{error:#}")))
     }
 }

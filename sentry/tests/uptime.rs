@@ -1,6 +1,6 @@
-//! Sixty days of sentry, in which the CA is rotated several times.
+//! Runs sentry for sixty simulated days, during which the CA is rotated several times.
 
-#![expect(clippy::unwrap_used, reason = "a test may fail loudly")]
+#![expect(clippy::unwrap_used, reason = "tests may panic")]
 
 use std::time::Duration;
 
@@ -18,11 +18,12 @@ use trilby_runtime::Service;
 use trilby_sentry::{flags::Flags, start::start_with};
 use trilby_sentry_core::validator::kubernetes::ControlPlane;
 
-const OWN: &str = "spiffe://td/ns/dapr-system/dapr-sentry";
+const SENTRY_ID: &str = "spiffe://td/ns/dapr-system/dapr-sentry";
 const TRUST_BUNDLE: &str = "/api/v1/namespaces/dapr-system/configmaps/dapr-trust-bundle";
 const TOKEN: &str = r#"{"kubernetes.io":{"pod":{"name":"cart"}}}"#;
 
-/// What the chart makes, and a pod whose token is good.
+/// Returns an API server with the objects that the Helm chart creates, and a pod with a valid
+/// token.
 fn cluster() -> ApiServer {
     let server = ApiServer::new();
     let bundle = json!({"metadata": {"name": "dapr-trust-bundle"}});
@@ -43,23 +44,24 @@ fn cluster() -> ApiServer {
     server.react(|request| {
         let user = json!({"username": "system:serviceaccount:shop:cart"});
         let review = json!({"status": {"authenticated": true, "user": user}});
-        let asks = request.path.ends_with("/tokenreviews");
-        asks.then_some(Reaction::Answer(201, review))
+        let is_review = request.path.ends_with("/tokenreviews");
+        is_review.then_some(Reaction::Respond(201, review))
     });
     server
 }
 
-/// The roots that sidecars learn which start now.
+/// Returns the roots that a newly started sidecar would receive.
 fn published(server: &ApiServer) -> TrustBundle {
     let bundle = server.get(TRUST_BUNDLE).unwrap();
     TrustBundle::from_pem(bundle["data"]["ca.crt"].as_str().unwrap()).unwrap()
 }
 
-/// A certificate, got as a sidecar with these roots gets one.
+/// Requests a certificate in the same way as a sidecar. The client trusts the root certificates in
+/// `roots`.
 async fn sign(port: u16, roots: TrustBundle) -> Svid {
     let _held = hold_clock();
     let anchors = TrustAnchors::fixed(roots).unwrap();
-    let tls = tls::client(None, &anchors, OWN.parse().unwrap()).unwrap();
+    let tls = tls::client(None, &anchors, SENTRY_ID.parse().unwrap()).unwrap();
     let address = format!("127.0.0.1:{port}");
     let channel = channel(&address, Some(tls), Duration::from_secs(3)).await;
     let key = KeyPair::generate_for(&rcgen::PKCS_ED25519).unwrap();
@@ -72,9 +74,9 @@ async fn sign(port: u16, roots: TrustBundle) -> Svid {
         ..SignCertificateRequest::default()
     };
     let mut sentry = CaClient::new(channel.unwrap());
-    let answer = sentry.sign_certificate(request).await.unwrap();
+    let response = sentry.sign_certificate(request).await.unwrap();
     let key = PrivateKeyDer::Pkcs8(key.serialize_der().into());
-    Svid::from_pem(&answer.into_inner().workload_certificate, &key).unwrap()
+    Svid::from_pem(&response.into_inner().workload_certificate, &key).unwrap()
 }
 
 #[tokio::test(start_paused = true)]
@@ -105,12 +107,12 @@ async fn resource_usage_is_stable_for_sixty_days() {
     sixty_days(&server, service, start, async || {
         let published = published(&server);
         let certificate = sign(port, published.clone()).await;
-        let left = certificate
+        let remaining = certificate
             .not_after()
             .duration_since(trilby_runtime::now().into());
-        assert!(left.unwrap() > Duration::from_hours(23));
+        assert!(remaining.unwrap() > Duration::from_hours(23));
         changes += usize::from(roots.replace(published.clone()) != Some(published));
     })
     .await;
-    assert!(changes > 2, "the roots never changed");
+    assert!(changes > 2, "the CA was rotated too few times");
 }

@@ -1,4 +1,4 @@
-//! Makes the objects of an instance what they should be, and writes what came of it into its status.
+//! Applies the Kubernetes objects of a shared instance and reports the result in its status.
 
 use std::time::Duration;
 
@@ -8,31 +8,36 @@ use kube::api::{DeleteParams, Patch, PatchParams, Preconditions};
 use trilby_k8s::is_missing;
 use trilby_runtime::chain;
 use trilby_shared_instances_core::{
-    DesiredObject, ENTROPY, FIELD_MANAGER, ObjectKey, ObservedObject, Outcome, Plan,
+    DesiredObject, ENTROPY_BYTES, FIELD_MANAGER, ObjectKey, ObservedObject, Outcome, Plan,
     RotationInputs, Step, TemplateInputs, Tokens, objects, secret,
 };
 use trilby_sidecar::InjectionInputs;
 
-use crate::reconcile::{Job, ReconcileError, Reconciler, failed};
+use crate::reconcile::{ReconcileError, ReconcileJob, Reconciler, failed};
 
-/// How long until something in the way is looked at again.
-const BLOCKED_WAIT: Duration = Duration::from_secs(5);
+/// Time to wait before checking again whether an object's name is still taken.
+const BLOCKED_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 // === impl Reconciler ===
 
 impl Reconciler<'_> {
-    /// What the API server refuses is told in the status, too; then it is tried again.
-    pub(crate) async fn apply(&mut self, plan: &Plan, job: &Job) -> Result<(), ReconcileError> {
+    /// Applies the plan and updates the status. If applying fails, the error is written to the
+    /// status. The error is also returned, so that the reconciliation is retried.
+    pub(crate) async fn apply(
+        &mut self,
+        plan: &Plan,
+        job: &ReconcileJob,
+    ) -> Result<(), ReconcileError> {
         let mut outcome = Outcome {
             domain: self.context.environment.sidecars.domain.clone(),
             ..Outcome::default()
         };
-        let made = self.build(plan, job, &mut outcome).await;
-        if let Err(error) = &made {
-            outcome.refused = Some(chain(error));
+        let applied = self.build(plan, job, &mut outcome).await;
+        if let Err(error) = &applied {
+            outcome.error = Some(chain(error));
         }
         if !outcome.blocked.is_empty() {
-            self.requeue(BLOCKED_WAIT);
+            self.requeue(BLOCKED_RETRY_INTERVAL);
         }
         let status = plan.status(&outcome, trilby_runtime::now());
         let written = if plan.changes_status(&status) {
@@ -40,21 +45,21 @@ impl Reconciler<'_> {
         } else {
             Ok(())
         };
-        made.and(written)
+        applied.and(written)
     }
 
     async fn build(
         &mut self,
         plan: &Plan,
-        job: &Job,
+        job: &ReconcileJob,
         outcome: &mut Outcome,
     ) -> Result<(), ReconcileError> {
         let inputs = TemplateInputs {
             secrets: self.context.may_read_secrets(plan).await,
             ..job.decision.inputs.clone()
         };
-        let wanted = match self.wanted(plan, job, &inputs, outcome)? {
-            Some(wanted) if self.rotate_tokens(plan).await? => wanted,
+        let desired = match self.desired(plan, job, &inputs, outcome)? {
+            Some(desired) if self.rotate_tokens(plan).await? => desired,
             Some(_) => {
                 let name = plan.names.token_secret();
                 outcome.blocked.push(format!("Secret {name}"));
@@ -62,9 +67,10 @@ impl Reconciler<'_> {
             }
             None => return Ok(()),
         };
-        let steps = self.applied.steps(plan.uid(), wanted, &job.observed);
+        let steps = self.applied.steps(plan.uid(), desired, &job.observed);
         self.find_blocked(plan, &steps, outcome).await?;
-        // Pods with another's account, or without their NetworkPolicy, are worse than none.
+        // Apply nothing if any name is taken. Running pods with an unrelated service account or
+        // without their NetworkPolicy is worse than running no pods.
         if outcome.blocked.is_empty() {
             for step in steps {
                 self.step(step).await?;
@@ -73,11 +79,12 @@ impl Reconciler<'_> {
         Ok(())
     }
 
-    /// The objects of the instance; none if it can't be made, which the outcome then says.
-    fn wanted(
+    /// Builds the desired objects of the instance. Returns `None` and records the error in
+    /// `outcome` if the pod template cannot be built.
+    fn desired(
         &self,
         plan: &Plan,
-        job: &Job,
+        job: &ReconcileJob,
         inputs: &TemplateInputs,
         outcome: &mut Outcome,
     ) -> Result<Option<Vec<DesiredObject>>, ReconcileError> {
@@ -92,7 +99,7 @@ impl Reconciler<'_> {
         let template = match instance.template(&environment.sidecars, &injection, &job.defaults) {
             Ok(template) => template,
             Err(error) => {
-                outcome.refused = Some(error.to_string());
+                outcome.error = Some(error.to_string());
                 return Ok(None);
             }
         };
@@ -101,7 +108,7 @@ impl Reconciler<'_> {
         let warnings = warnings.chain(inputs.exclusive.warnings.iter().cloned());
         let configured = inputs.configuration.is_some();
         outcome.warnings = warnings
-            .chain(plan.lacks_configuration(configured))
+            .chain(plan.missing_configuration_warning(configured))
             .collect();
         Ok(Some(objects(plan, template.template, inputs)?))
     }
@@ -115,9 +122,9 @@ impl Reconciler<'_> {
         for step in steps {
             match step {
                 Step::Blocked(key) => outcome.blocked.push(label(key)),
-                Step::Apply { wanted, known } if !known => {
-                    if !self.is_free(plan, &wanted.key).await? {
-                        outcome.blocked.push(label(&wanted.key));
+                Step::Apply { desired, is_owned } if !is_owned => {
+                    if !self.is_free(plan, &desired.key).await? {
+                        outcome.blocked.push(label(&desired.key));
                     }
                 }
                 Step::Apply { .. } | Step::Delete { .. } => {}
@@ -128,13 +135,14 @@ impl Reconciler<'_> {
 
     async fn step(&mut self, step: Step) -> Result<(), ReconcileError> {
         match step {
-            Step::Apply { wanted, .. } => self.apply_object(wanted).await,
+            Step::Apply { desired, .. } => self.apply_object(desired).await,
             Step::Delete { key, uid } => self.delete_object(&key, &uid).await,
             Step::Blocked(_) => Ok(()),
         }
     }
 
-    /// Whether there is nothing of that name, or something of the instance's.
+    /// Returns true if no object with this name exists, or if the existing object belongs to the
+    /// shared instance.
     async fn is_free(&self, plan: &Plan, key: &ObjectKey) -> Result<bool, ReconcileError> {
         let existing = self.objects(key).get_opt(&key.name).await;
         let existing = existing.map_err(|error| failed(format!("read {}", label(key)), error))?;
@@ -142,17 +150,17 @@ impl Reconciler<'_> {
         Ok(observed.is_none_or(|observed| observed.owner.as_deref() == Some(plan.uid())))
     }
 
-    async fn apply_object(&mut self, wanted: DesiredObject) -> Result<(), ReconcileError> {
+    async fn apply_object(&mut self, desired: DesiredObject) -> Result<(), ReconcileError> {
         let params = PatchParams::apply(FIELD_MANAGER).force();
-        let api = self.objects(&wanted.key);
+        let api = self.objects(&desired.key);
         let applied = api
-            .patch(&wanted.key.name, &params, &Patch::Apply(&wanted.body))
+            .patch(&desired.key.name, &params, &Patch::Apply(&desired.body))
             .await;
         let applied =
-            applied.map_err(|error| failed(format!("apply {}", label(&wanted.key)), error))?;
-        tracing::debug!(app = %self.app, object = label(&wanted.key), "applied an object");
-        if let Some(became) = ObservedObject::of(&applied.metadata) {
-            self.applied.insert(wanted, became);
+            applied.map_err(|error| failed(format!("apply {}", label(&desired.key)), error))?;
+        tracing::debug!(app = %self.app, object = label(&desired.key), "applied an object");
+        if let Some(result) = ObservedObject::of(&applied.metadata) {
+            self.applied.insert(desired, result);
         }
         Ok(())
     }
@@ -172,7 +180,8 @@ impl Reconciler<'_> {
         }
     }
 
-    /// Makes the Secret, or the next step of its rotation. Whether it is the instance's.
+    /// Creates the token Secret or advances its rotation. If the Secret exists but belongs to
+    /// someone else, changes nothing and returns false.
     async fn rotate_tokens(&mut self, plan: &Plan) -> Result<bool, ReconcileError> {
         let (name, now) = (plan.names.token_secret(), trilby_runtime::now());
         let api: Api<Secret> = Api::namespaced(self.context.client.clone(), &plan.namespace);
@@ -198,13 +207,15 @@ impl Reconciler<'_> {
         };
         if before.as_ref() != Some(&tokens) {
             let params = PatchParams::apply(FIELD_MANAGER).force();
-            let wanted = secret(plan, &tokens)?;
-            let applied = api.patch(&name, &params, &Patch::Apply(&wanted.body)).await;
+            let desired = secret(plan, &tokens)?;
+            let applied = api
+                .patch(&name, &params, &Patch::Apply(&desired.body))
+                .await;
             applied.map_err(|error| failed(format!("apply Secret {name}"), error))?;
-            tracing::info!(app = %self.app, "changed the tokens of a shared instance");
+            tracing::info!(app = %self.app, "updated the tokens of a shared instance");
         }
-        let left = tokens.due(plan.rotate_after()).duration_since(now);
-        self.requeue(left.try_into().unwrap_or_default());
+        let remaining = tokens.due(plan.rotate_after()).duration_since(now);
+        self.requeue(remaining.try_into().unwrap_or_default());
         Ok(true)
     }
 }
@@ -213,8 +224,8 @@ fn label(key: &ObjectKey) -> String {
     format!("{} {}", key.kind.resource_type().kind, key.name)
 }
 
-fn entropy() -> Result<[[u8; ENTROPY]; 2], ReconcileError> {
-    let mut entropy = [[0; ENTROPY]; 2];
+fn entropy() -> Result<[[u8; ENTROPY_BYTES]; 2], ReconcileError> {
+    let mut entropy = [[0; ENTROPY_BYTES]; 2];
     for bytes in &mut entropy {
         aws_lc_rs::rand::fill(bytes).map_err(|_| ReconcileError::Random)?;
     }

@@ -1,4 +1,4 @@
-//! What all instances depend on.
+//! Configuration and clients that are used to reconcile all shared instances.
 
 use std::path::Path;
 use std::time::Duration;
@@ -17,25 +17,27 @@ use trilby_shared_instances_core::{Peers, Plan};
 use trilby_sidecar::{EnvironmentError, SidecarConfig};
 
 const RESOLV_CONF: &str = "/etc/resolv.conf";
-/// This in our own container means that tokens are mounted in this cluster.
-const TOKEN: &str = "/var/run/secrets/kubernetes.io/serviceaccount/token";
+/// Path of the service account token. If this file exists in the controller's own container, the
+/// controller assumes that the cluster mounts such tokens in pods.
+const TOKEN_PATH: &str = "/var/run/secrets/kubernetes.io/serviceaccount/token";
 const MIN_BACKOFF: Duration = Duration::from_secs(1);
 const MAX_BACKOFF: Duration = Duration::from_secs(30);
 
-/// What the environment says about instances.
+/// Settings for shared instances, read from the controller's environment.
 #[derive(Clone, Debug)]
 pub struct Environment {
-    /// What shapes daprd, as the injector has it.
+    /// The daprd settings. They come from the same environment variables that the injector reads.
     pub(crate) sidecars: SidecarConfig,
-    /// Image of the proxy.
+    /// Container image of the proxy that runs in front of daprd.
     pub(crate) proxy_image: String,
-    /// Whether daprd shows a token of its account to sentry.
+    /// True if daprd authenticates to sentry with a service account token.
     pub(crate) identity_token: bool,
-    /// Who may connect to instances beside the pods that use them; none for no policies.
+    /// Additional clients that may connect to a shared instance. The app's pods that use the
+    /// instance may always connect. If `None`, no network policies are created.
     pub(crate) peers: Option<Peers>,
 }
 
-/// What all instances depend on.
+/// Configuration and clients that all reconciliations share.
 pub(crate) struct Context {
     pub(crate) client: Client,
     pub(crate) environment: Environment,
@@ -46,10 +48,11 @@ pub(crate) struct Context {
 // === impl Environment ===
 
 impl Environment {
-    /// Reads the variables that `env` looks up. `scheduler` says whether daprd is told of it.
+    /// Reads the settings from environment variables, using `env` to look up each variable. If
+    /// `scheduler` is true, daprd is configured with the scheduler's address.
     ///
     /// # Errors
-    /// A variable is missing, or its value can't be read.
+    /// Returns an error if a required variable is missing or a value is invalid.
     pub fn read(
         env: &dyn Fn(&str) -> Option<String>,
         scheduler: bool,
@@ -64,17 +67,18 @@ impl Environment {
         Ok(Self {
             sidecars,
             proxy_image: proxy_image.ok_or(EnvironmentError::Missing(PROXY))?,
-            identity_token: Path::new(TOKEN).exists(),
+            identity_token: Path::new(TOKEN_PATH).exists(),
             peers: peers(env)?,
         })
     }
 
-    /// The same, of this process.
-    pub(crate) fn own(scheduler: bool) -> Result<Self, EnvironmentError> {
+    /// Reads the settings from the environment variables of this process.
+    pub(crate) fn from_process_env(scheduler: bool) -> Result<Self, EnvironmentError> {
         Self::read(&|name| env::var(name).ok(), scheduler)
     }
 
-    /// How the pods of workloads get their daprd where neither they nor their namespace say.
+    /// Returns the cluster's default `trilby.dev/mode`, which applies if neither a workload nor its
+    /// namespace sets one.
     pub(crate) fn mode(&self) -> Option<String> {
         self.sidecars.defaults.get(MODE).map(str::to_owned)
     }
@@ -87,7 +91,8 @@ fn peers(env: &dyn Fn(&str) -> Option<String>) -> Result<Option<Peers>, Environm
         serde_json::from_str(&json).map_err(|_| EnvironmentError::Invalid {
             name: NAME,
             value: json,
-            expected: "a JSON object of callers and monitoring, each a list of NetworkPolicyPeers",
+            expected: "a JSON object with the keys callers and monitoring, each a list of \
+                 NetworkPolicyPeers",
         })
     });
     peers.transpose()
@@ -113,31 +118,41 @@ impl Context {
         }
     }
 
-    /// Whether the accounts of all bound workloads may read any Secret of the namespace. In doubt
-    /// they may not.
+    /// Returns true if the service accounts of all workloads that use the instance may read all
+    /// Secrets in the namespace. Returns false if no workload uses the instance, or if an access
+    /// review fails.
     pub(crate) async fn may_read_secrets(&self, plan: &Plan) -> bool {
         for account in plan.accounts() {
-            if !self.may(&plan.namespace, account).await {
+            if !self
+                .account_may_read_secrets(&plan.namespace, account)
+                .await
+            {
                 return false;
             }
         }
         !plan.accounts().is_empty()
     }
 
-    async fn may(&self, namespace: &str, account: &str) -> bool {
-        self.ask(namespace, account).await.unwrap_or_else(|error| {
-            let error = chain(&error);
-            tracing::warn!(
-                error,
-                namespace,
-                account,
-                "cannot tell whether an account may read Secrets; assuming that it may not"
-            );
-            false
-        })
+    async fn account_may_read_secrets(&self, namespace: &str, account: &str) -> bool {
+        self.review_secret_access(namespace, account)
+            .await
+            .unwrap_or_else(|error| {
+                let error = chain(&error);
+                tracing::warn!(
+                    error,
+                    namespace,
+                    account,
+                    "failed to check whether service account may read Secrets; assuming it may not"
+                );
+                false
+            })
     }
 
-    async fn ask(&self, namespace: &str, account: &str) -> Result<bool, kube::Error> {
+    async fn review_secret_access(
+        &self,
+        namespace: &str,
+        account: &str,
+    ) -> Result<bool, kube::Error> {
         let review = SubjectAccessReview {
             spec: SubjectAccessReviewSpec {
                 user: Some(format!("system:serviceaccount:{namespace}:{account}")),
@@ -153,12 +168,12 @@ impl Context {
             ..SubjectAccessReview::default()
         };
         let api: Api<SubjectAccessReview> = Api::all(self.client.clone());
-        let answered = api.create(&PostParams::default(), &review).await?;
-        Ok(answered.status.is_some_and(|status| status.allowed))
+        let response = api.create(&PostParams::default(), &review).await?;
+        Ok(response.status.is_some_and(|status| status.allowed))
     }
 }
 
-/// The groups that every account of a namespace is in.
+/// Returns the groups that every service account in the namespace belongs to.
 fn groups(namespace: &str) -> Vec<String> {
     vec![
         "system:serviceaccounts".to_owned(),
@@ -167,7 +182,7 @@ fn groups(namespace: &str) -> Vec<String> {
     ]
 }
 
-/// Version of the API server: major, minor. Asks until it answers.
+/// Returns the major and minor version of the API server. Retries until the request succeeds.
 pub(crate) async fn version(client: &Client) -> (u32, u32) {
     let mut backoff = Backoff::new(MIN_BACKOFF, MAX_BACKOFF);
     loop {
@@ -175,14 +190,15 @@ pub(crate) async fn version(client: &Client) -> (u32, u32) {
             Ok(info) => return (number(&info.major), number(&info.minor)),
             Err(error) => {
                 let error = chain(&error);
-                tracing::warn!(error, "cannot read the version of the API server; retrying");
+                tracing::warn!(error, "failed to read the API server version; retrying");
             }
         }
         backoff.wait().await;
     }
 }
 
-/// Some append a sign to the minor part.
+/// Parses the leading digits of a version number. Some distributions append `+` to the minor
+/// version.
 fn number(text: &str) -> u32 {
     let digits: String = text.chars().take_while(char::is_ascii_digit).collect();
     digits.parse().unwrap_or_default()

@@ -1,5 +1,5 @@
-//! Reconciles the instance of each app whenever something changes that decides about it, and again
-//! after a while. Only the leader does.
+//! The control loop for shared instances. It reconciles an app whenever a relevant object changes,
+//! and periodically. Only the elected leader runs it.
 
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -11,17 +11,18 @@ use kube::api::DynamicObject;
 use kube::runtime::watcher::{self, Event};
 use trilby_k8s::WorkQueue;
 use trilby_runtime::chain;
-use trilby_shared_instances_core::{AppKey, Apps, Registry, Source};
+use trilby_shared_instances_core::{AppKey, Apps, Registry, WatchedKind};
 
 use crate::context::Context;
-use crate::reconcile::{Job, Reconciled, State, reconcile};
-use crate::watch::{changes, whole};
+use crate::reconcile::{ReconcileJob, Reconciled, State, reconcile};
+use crate::watch::{changes, into_json};
 
-/// Apps that are reconciled at once.
+/// Maximum number of apps that are reconciled concurrently.
 const MAX_CONCURRENT: usize = 8;
-/// How long until an app is reconciled without an event: Secrets and permissions are not watched.
-const RESYNC: Duration = Duration::from_mins(10);
-/// The first and the longest backoff after a failed reconciliation.
+/// Maximum time between successful reconciliations of an app. A periodic resync is needed because
+/// Secrets and permissions are not watched.
+const RESYNC_INTERVAL: Duration = Duration::from_mins(10);
+/// Initial and maximum backoff after a failed reconciliation.
 const RETRY_INTERVALS: [Duration; 2] = [Duration::from_secs(1), Duration::from_mins(5)];
 
 struct Controller {
@@ -31,7 +32,7 @@ struct Controller {
     states: BTreeMap<AppKey, State>,
 }
 
-/// Reconciles for ever, in one namespace if it is given.
+/// Runs the control loop forever. If `namespace` is given, only that namespace is watched.
 pub(crate) async fn run(context: Arc<Context>, registry: Registry, namespace: Option<String>) {
     let mut changes = pin!(changes(&context.client, namespace.as_deref()));
     let mut reconciling = FuturesUnordered::new();
@@ -41,7 +42,7 @@ pub(crate) async fn run(context: Arc<Context>, registry: Registry, namespace: Op
     loop {
         let is_ready = controller.registry.is_ready();
         tokio::select! {
-            Some((source, event)) = changes.next() => controller.handle_event(source, event),
+            Some((watched, event)) = changes.next() => controller.handle_event(watched, event),
             app = controller.queue.next(), if is_ready => {
                 reconciling.push(controller.start(app));
             }
@@ -68,45 +69,44 @@ impl Controller {
 
     fn handle_event(
         &mut self,
-        source: Source,
+        watched: WatchedKind,
         event: Result<Event<DynamicObject>, watcher::Error>,
     ) {
         let apps = match event {
             Ok(Event::Init) => {
-                self.registry.begin_list(source);
+                self.registry.begin_list(watched);
                 Apps::new()
             }
             Ok(Event::InitApply(object) | Event::Apply(object)) => {
-                self.registry.apply(source, &whole(object))
+                self.registry.apply(watched, &into_json(object))
             }
-            Ok(Event::Delete(object)) => self.registry.delete(source, &whole(object)),
-            Ok(Event::InitDone) => self.registry.end_list(source),
-            Err(error) => self.fail(source, &error),
+            Ok(Event::Delete(object)) => self.registry.delete(watched, &into_json(object)),
+            Ok(Event::InitDone) => self.registry.end_list(watched),
+            Err(error) => self.handle_watch_error(watched, &error),
         };
         self.enqueue(apps);
     }
 
-    /// A kind that the API server does not know, or does not show to this process, has no objects
-    /// until it can be listed. Without `SharedInstance`s there is nothing to do.
-    fn fail(&mut self, source: Source, error: &watcher::Error) -> Apps {
-        let kind = source.resource_type().kind;
+    /// Handles a watch error and returns the apps to reconcile.
+    ///
+    /// If the initial list request fails with 403 or 404, the kind is treated as empty until it can
+    /// be listed. This rule does not apply to `SharedInstance`, because the controller cannot work
+    /// without that kind.
+    fn handle_watch_error(&mut self, watched: WatchedKind, error: &watcher::Error) -> Apps {
+        let kind = watched.resource_type().kind;
         let is_missing = matches!(error, watcher::Error::InitialListFailed(kube::Error::Api(status))
             if matches!(status.code, 403 | 404));
-        if !is_missing || source == Source::Instances {
-            tracing::warn!(
-                error = chain(error),
-                kind,
-                "cannot watch this kind; retrying"
-            );
-            self.registry.skip(source);
+        if !is_missing || watched == WatchedKind::Instances {
+            tracing::warn!(error = chain(error), kind, "failed to watch kind; retrying");
+            self.registry.skip(watched);
             return Apps::new();
         }
-        if self.registry.is_listed(source) {
+        if self.registry.is_listed(watched) {
             return Apps::new();
         }
-        tracing::info!(kind, "cannot read this kind; skipping it: {error}");
-        self.registry.begin_list(source);
-        self.registry.end_list(source)
+        tracing::info!(kind, "failed to list kind; skipping it: {error}");
+        self.registry.begin_list(watched);
+        self.registry.end_list(watched)
     }
 
     fn enqueue(&self, apps: Apps) {
@@ -119,8 +119,8 @@ impl Controller {
         let mut state = self.states.remove(&app).unwrap_or_default();
         let decision = self.registry.decide(&app, trilby_runtime::now());
         let published = std::mem::replace(&mut state.notices, decision.notices.clone());
-        let job = Job {
-            news: decision
+        let job = ReconcileJob {
+            new_notices: decision
                 .notices
                 .iter()
                 .filter(|notice| !published.contains(notice))
@@ -133,7 +133,8 @@ impl Controller {
         reconcile(Arc::clone(&self.context), app, job, state)
     }
 
-    /// Retries a failed reconciliation with backoff.
+    /// Records the result of a reconciliation and schedules the next one. Failures are retried with
+    /// backoff.
     fn finish(&mut self, reconciled: Reconciled) {
         let Reconciled { app, state, result } = reconciled;
         if !self.registry.knows(&app) {
@@ -144,11 +145,12 @@ impl Controller {
         match result {
             Ok(after) => {
                 self.queue.succeeded(&app);
-                self.queue.add(app, after.unwrap_or(RESYNC).min(RESYNC));
+                self.queue
+                    .add(app, after.unwrap_or(RESYNC_INTERVAL).min(RESYNC_INTERVAL));
             }
             Err(error) => {
                 let error = chain(&error);
-                tracing::warn!(error, %app, "cannot reconcile a shared instance; retrying");
+                tracing::warn!(error, %app, "failed to reconcile shared instance; retrying");
                 self.queue.failed(app);
             }
         }

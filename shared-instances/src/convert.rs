@@ -1,4 +1,5 @@
-//! `shared-instances convert`: the `SharedInstance` for a values file of Dapr Shared's chart.
+//! The `shared-instances convert` command, which converts a values file of the Dapr Shared Helm
+//! chart to a `SharedInstance`.
 
 use std::fs;
 use std::io::{self, Read, Write};
@@ -8,37 +9,38 @@ use std::process::ExitCode;
 use serde_json::Value;
 use trilby_shared_instances_core::values::{ValuesError, convert};
 
-/// Print the `SharedInstance` for a values file of Dapr Shared's chart; what has no place in it is
-/// told on standard error
+/// Convert a values file of the Dapr Shared Helm chart to a `SharedInstance`; unsupported values
+/// are reported on standard error
 #[derive(clap::Args, Clone, Debug)]
 pub struct Convert {
-    /// The values file; - for standard input
+    /// Path of the Helm values file, or - to read standard input
     #[arg(short = 'f', long)]
     filename: PathBuf,
-    /// Namespace of the `SharedInstance`
+    /// Namespace to set on the generated `SharedInstance`
     #[arg(short, long)]
     namespace: Option<String>,
 }
 
-/// Why there is no `SharedInstance`.
+/// Error returned if a values file cannot be converted to a `SharedInstance`.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ConvertError {
-    /// The values can't be read, or the result not be written.
-    #[error("{} could not be read, or the result not be written", .0.display())]
+    /// Reading the values file or writing the result failed.
+    #[error("failed to read {} or to write the result", .0.display())]
     Io(PathBuf, #[source] io::Error),
-    /// The values are no YAML.
-    #[error("the values could not be read")]
+    /// The values file is not valid YAML.
+    #[error("failed to parse the values file")]
     Yaml(#[from] trilby_config::yaml::YamlError),
-    /// The values make no `SharedInstance`.
+    /// The values are invalid or contain unknown keys.
     #[error(transparent)]
     Values(#[from] ValuesError),
 }
 
-/// Converts, and says how it went.
-pub fn run(wanted: &Convert) -> ExitCode {
+/// Runs the `convert` command and returns its exit code. Prints the `SharedInstance` to standard
+/// output, and warnings and errors to standard error.
+pub fn run(args: &Convert) -> ExitCode {
     let output = |text: &str| io::stdout().write_all(text.as_bytes());
-    match written(wanted, output) {
+    match convert_and_write(args, output) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             print_error(&format!("error: {}", trilby_runtime::chain(&error)));
@@ -47,15 +49,15 @@ pub fn run(wanted: &Convert) -> ExitCode {
     }
 }
 
-fn written(
-    wanted: &Convert,
+fn convert_and_write(
+    args: &Convert,
     mut output: impl FnMut(&str) -> io::Result<()>,
 ) -> Result<(), ConvertError> {
-    let failed = |error| ConvertError::Io(wanted.filename.clone(), error);
-    let values: Value = trilby_config::yaml::from_str(&read(&wanted.filename).map_err(failed)?)?;
-    let (instance, remarks) = convert(values, wanted.namespace.as_deref())?;
-    for remark in remarks {
-        print_error(&format!("warning: {}: {}", remark.key, remark.text));
+    let failed = |error| ConvertError::Io(args.filename.clone(), error);
+    let values: Value = trilby_config::yaml::from_str(&read(&args.filename).map_err(failed)?)?;
+    let (instance, warnings) = convert(values, args.namespace.as_deref())?;
+    for warning in warnings {
+        print_error(&format!("warning: {}: {}", warning.key, warning.text));
     }
     output(&trilby_config::yaml::to_string(&instance)?).map_err(failed)
 }
@@ -69,7 +71,8 @@ fn read(path: &Path) -> io::Result<String> {
     fs::read_to_string(path)
 }
 
-/// Nobody can be told of an error on standard error.
+/// Prints a line to standard error. Write errors are ignored because there is nowhere to report
+/// them.
 fn print_error(text: &str) {
     let _ = writeln!(io::stderr(), "{text}");
 }
@@ -83,12 +86,12 @@ mod tests {
         fs::create_dir_all(&folder).unwrap();
         let filename = folder.join(format!("{}.yaml", text.len()));
         fs::write(&filename, text).unwrap();
-        let wanted = Convert {
+        let args = Convert {
             filename,
             namespace: Some("bank".to_owned()),
         };
         let mut printed = String::new();
-        written(&wanted, |text| {
+        convert_and_write(&args, |text| {
             printed.push_str(text);
             Ok(())
         })?;
@@ -96,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn prints_what_can_be_applied() {
+    fn prints_shared_instance_manifest() {
         let printed = convert_file("shared:\n  appId: till\n  strategy: deployment\n").unwrap();
         let object: Value = trilby_config::yaml::from_str(&printed).unwrap();
         assert_eq!(object["apiVersion"], "trilby.dev/v1alpha1");
@@ -105,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn says_what_is_wrong_once() {
+    fn reports_missing_app_id_and_invalid_yaml() {
         let error = convert_file("shared:\n  appID: till\n").unwrap_err();
         assert!(
             trilby_runtime::chain(&error).contains("dapr.io/app-id is missing"),

@@ -1,4 +1,4 @@
-//! What tests of instances are about: the app `checkout` in the namespace `shop`.
+//! Test fixtures for the app `checkout` in the namespace `shop`.
 
 use std::sync::Arc;
 
@@ -7,10 +7,10 @@ use serde_json::{Value, json};
 use trilby_identity::TrustAnchors;
 use trilby_identity_core::TrustBundle;
 use trilby_k8s::testing::Script;
-use trilby_shared_instances_core::{AppKey, Peers, Registry, Settings, Source};
+use trilby_shared_instances_core::{AppKey, Peers, Registry, Settings, WatchedKind};
 
 use crate::context::{Context, Environment};
-use crate::reconcile::Job;
+use crate::reconcile::ReconcileJob;
 
 pub(crate) const APPLY: &str = "PATCH application/apply-patch+yaml trilby-shared";
 
@@ -18,7 +18,7 @@ pub(crate) fn app() -> AppKey {
     AppKey::new("shop", "checkout")
 }
 
-/// A registry that knows this `SharedInstance`.
+/// Returns a registry that holds one `SharedInstance` with the given labels and spec.
 pub(crate) fn with_instance(labels: &Value, spec: &Value) -> Registry {
     let mut registry = Registry::new(Settings {
         peers: Some(Peers::default()),
@@ -29,17 +29,18 @@ pub(crate) fn with_instance(labels: &Value, spec: &Value) -> Registry {
         "labels": labels,
     });
     let instance = json!({"metadata": metadata, "spec": spec});
-    registry.apply(Source::Instances, &instance);
+    registry.apply(WatchedKind::Instances, &instance);
     registry
 }
 
-/// What is to be done, long after 1970.
-pub(crate) fn job(registry: &Registry) -> Job {
-    Job {
+/// Returns the reconciliation job for the app. The job's decision is computed with a fixed
+/// timestamp.
+pub(crate) fn job(registry: &Registry) -> ReconcileJob {
+    ReconcileJob {
         decision: registry.decide(&app(), Timestamp::from_second(1_000_000).unwrap()),
         defaults: registry.defaults("shop"),
         observed: registry.objects(&app()),
-        news: Vec::new(),
+        new_notices: Vec::new(),
     }
 }
 
@@ -48,12 +49,12 @@ pub(crate) fn not_found() -> (u16, Value) {
     (404, status)
 }
 
-/// Before the trust anchors were read.
-pub(crate) fn unanchored(script: &Script) -> Arc<Context> {
+/// Returns a context whose trust anchors have not been loaded yet.
+pub(crate) fn context_without_anchors(script: &Script) -> Arc<Context> {
     context(script, TrustAnchors::follow("/dev/null"))
 }
 
-pub(crate) fn anchored(script: &Script) -> Arc<Context> {
+pub(crate) fn context_with_anchors(script: &Script) -> Arc<Context> {
     let root = rcgen::generate_simple_self_signed(["root".to_owned()]).unwrap();
     let bundle = TrustBundle::from_pem(root.cert.pem()).unwrap();
     context(script, TrustAnchors::fixed(bundle).unwrap())

@@ -1,5 +1,5 @@
-//! What the program is told on its command line. What shapes daprd is in its environment, as the
-//! injector has it.
+//! Command-line flags of the shared-instances controller. The daprd settings come from environment
+//! variables instead, as they do in the injector.
 
 use std::path::PathBuf;
 
@@ -7,39 +7,39 @@ use clap::Parser;
 
 use crate::convert::Convert;
 
-/// Runs shared instances of daprd for the workloads that ask for them
+/// Run shared daprd instances for workloads that request them
 #[derive(Parser, Clone, Debug)]
 #[command(name = "shared-instances")]
 pub struct Flags {
-    /// Name of the Configuration with the settings of the control plane
+    /// Name of the Dapr Configuration that holds the control plane settings
     #[arg(long, default_value = "daprsystem")]
     pub config: String,
-    /// Act without being elected
+    /// Disable leader election and start reconciling immediately
     #[arg(long)]
     pub disable_leader_election: bool,
-    /// Tell daprd where the scheduler is
+    /// Configure daprd with the address of the scheduler
     #[arg(long, default_value_t = true)]
     pub scheduler_enabled: bool,
-    /// Look at this namespace only
+    /// Watch only this namespace; if empty, watch all namespaces
     #[arg(long, default_value = "")]
     pub watch_namespace: String,
-    /// File with the trust anchors
+    /// Path of the PEM file with the trust anchors (root CA certificates)
     #[arg(long, default_value = "/var/run/secrets/dapr.io/tls/ca.crt")]
     pub trust_anchors_file: PathBuf,
-    /// Path of a kubeconfig
+    /// Path of the kubeconfig file
     #[arg(long)]
     pub kubeconfig: Option<PathBuf>,
-    /// Something else than to run instances
+    /// Subcommand to run instead of the controller
     #[command(subcommand)]
     pub command: Option<Command>,
-    /// Logs, health and metrics
+    /// Logging, health check and metrics flags
     #[command(flatten)]
     pub process: trilby_runtime::Flags,
 }
 
-/// What the program does instead of running instances.
+/// Subcommands that run instead of the controller.
 #[derive(clap::Subcommand, Clone, Debug)]
 pub enum Command {
-    /// Prints the `SharedInstance` for a values file of Dapr Shared's chart.
+    /// Convert a values file of the Dapr Shared Helm chart to a `SharedInstance`
     Convert(Convert),
 }

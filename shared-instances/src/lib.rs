@@ -1,10 +1,14 @@
-//! Shared instances: one daprd in pods of its own for all pods of an app, made for the workloads that
-//! ask for one, and for each `SharedInstance`.
+//! The Kubernetes controller for shared instances.
+//!
+//! A shared instance replaces the sidecars of an app. It runs daprd in separate pods that serve all
+//! of the app's pods. The controller runs one shared instance for each `SharedInstance` resource.
+//! It also creates that resource for workloads whose annotations request a shared instance. This
+//! crate performs the I/O, and `trilby-shared-instances-core` makes the decisions.
 //!
 //! ```text
 //! API server -> watch (one for each kind) -> Registry -> decide(app) -> reconcile -> API server
 //!                                               ^                          |
-//!                                 work queue ---+<------- again, later ----+
+//!                                 work queue ---+<--------- requeue -------+
 //! ```
 
 mod apply;

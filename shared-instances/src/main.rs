@@ -1,4 +1,4 @@
-//! The binary that runs shared instances.
+//! Entry point of the `shared-instances` controller binary.
 
 use std::process::ExitCode;
 
@@ -7,8 +7,8 @@ use trilby_shared_instances::{Command, Flags, convert, start};
 fn main() -> ExitCode {
     trilby_identity::install_crypto_provider();
     let flags: Flags = trilby_config::args::parse();
-    if let Some(Command::Convert(wanted)) = &flags.command {
-        return convert::run(wanted);
+    if let Some(Command::Convert(args)) = &flags.command {
+        return convert::run(args);
     }
     let service = trilby_runtime::Service {
         name: "shared-instances",

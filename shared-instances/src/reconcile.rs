@@ -1,4 +1,4 @@
-//! Does what was decided about the instance of an app.
+//! Carries out the actions that were decided for the shared instance of an app.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use trilby_crds::shared_instance::{SharedInstance, SharedInstanceStatus, Strateg
 use trilby_k8s::{is_conflict, is_missing};
 use trilby_shared_instances_core::{
     Action, AppKey, AppliedObjects, Decision, FIELD_MANAGER, Notice, ObjectKey, ObservedObject,
-    ServicePatch, strategy_is_ours,
+    ServicePatch, may_set_strategy,
 };
 use trilby_sidecar::Defaults;
 
@@ -25,80 +25,81 @@ use crate::context::Context;
 #[derive(Debug, Default)]
 pub(crate) struct State {
     pub(crate) applied: AppliedObjects,
-    /// The published Events.
+    /// The Events of the previous reconciliation, kept so that they are not published twice.
     pub(crate) notices: Vec<Notice>,
 }
 
-/// What is to be done.
-pub(crate) struct Job {
+/// The inputs of one reconciliation.
+pub(crate) struct ReconcileJob {
     pub(crate) decision: Decision,
-    /// What the namespace says about daprd.
+    /// Default daprd settings from the annotations of the app's namespace.
     pub(crate) defaults: Defaults,
-    /// What is known of the objects.
+    /// The observed objects of the shared instance.
     pub(crate) observed: BTreeMap<ObjectKey, ObservedObject>,
-    /// What people were not told of yet.
-    pub(crate) news: Vec<Notice>,
+    /// Events that have not been published yet.
+    pub(crate) new_notices: Vec<Notice>,
 }
 
-/// What came of it.
+/// The result of one reconciliation.
 pub(crate) struct Reconciled {
     pub(crate) app: AppKey,
     pub(crate) state: State,
-    /// How long until the app has to be reconciled again, if time alone decides that.
+    /// The error, if the reconciliation failed. Otherwise, the time until the app must be
+    /// reconciled again even if no object changes.
     pub(crate) result: Result<Option<Duration>, ReconcileError>,
 }
 
-/// Why it could not be done.
+/// Error returned if a reconciliation fails.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ReconcileError {
-    /// The API server refused, or could not be reached.
-    #[error("could not {what}")]
+    /// The API server rejected a request or could not be reached.
+    #[error("failed to {operation}")]
     Api {
-        what: String,
+        operation: String,
         #[source]
         source: kube::Error,
     },
-    /// An object makes no JSON.
-    #[error("could not write an object as JSON")]
+    /// An object could not be serialized to JSON.
+    #[error("failed to serialize an object to JSON")]
     Json(#[from] serde_json::Error),
-    /// There is no randomness.
-    #[error("could not make a token")]
+    /// The system's random number generator failed.
+    #[error("failed to generate a token")]
     Random,
-    /// Too early.
-    #[error("the trust anchors are not known yet")]
+    /// The trust anchors, which the pod template needs, have not been loaded yet.
+    #[error("the trust anchors have not been loaded yet")]
     Anchors,
 }
 
-/// One app that is being reconciled.
+/// Reconciles the shared instance of one app.
 pub(crate) struct Reconciler<'a> {
     pub(crate) context: &'a Context,
     pub(crate) app: &'a AppKey,
     pub(crate) applied: &'a mut AppliedObjects,
-    /// How long until it has to be reconciled again.
-    pub(crate) again: Option<Duration>,
+    /// Time until the app must be reconciled again.
+    pub(crate) requeue_after: Option<Duration>,
 }
 
-/// Does what was decided.
+/// Publishes the job's new Events, then runs its actions in order.
 pub(crate) async fn reconcile(
     context: Arc<Context>,
     app: AppKey,
-    job: Job,
+    job: ReconcileJob,
     mut state: State,
 ) -> Reconciled {
-    for notice in &job.news {
+    for notice in &job.new_notices {
         publish(&context, notice).await;
     }
     let mut reconciler = Reconciler {
         context: &context,
         app: &app,
         applied: &mut state.applied,
-        again: job.decision.again.map(SignedDuration::unsigned_abs),
+        requeue_after: job.decision.requeue_after.map(SignedDuration::unsigned_abs),
     };
-    let result = reconciler.run(job).await.map(|()| reconciler.again);
+    let result = reconciler.run(job).await.map(|()| reconciler.requeue_after);
     Reconciled { app, state, result }
 }
 
-/// What cannot be written is in the log, and in the status.
+/// Publishes a Warning Event. A failure to publish is logged and does not fail the reconciliation.
 async fn publish(context: &Context, notice: &Notice) {
     let Notice { reason, note, .. } = notice;
     context
@@ -110,7 +111,7 @@ async fn publish(context: &Context, notice: &Notice) {
 // === impl Reconciler ===
 
 impl Reconciler<'_> {
-    async fn run(&mut self, mut job: Job) -> Result<(), ReconcileError> {
+    async fn run(&mut self, mut job: ReconcileJob) -> Result<(), ReconcileError> {
         let mut result = Ok(());
         for action in std::mem::take(&mut job.decision.actions) {
             let done = match action {
@@ -126,39 +127,46 @@ impl Reconciler<'_> {
         result
     }
 
-    /// Reconciles the app after so long at the latest.
+    /// Schedules the next reconciliation of the app to run within `after`.
     pub(crate) fn requeue(&mut self, after: Duration) {
-        self.again = Some(self.again.map_or(after, |again| again.min(after)));
+        self.requeue_after = Some(
+            self.requeue_after
+                .map_or(after, |current| current.min(after)),
+        );
     }
 
-    /// One that a person made at the same moment stays theirs, so it is created and not applied.
+    /// Creates a `SharedInstance` with a create request. Server-side apply is not used, because it
+    /// could overwrite a `SharedInstance` that a user has just created.
     async fn create(&self, instance: &SharedInstance) -> Result<(), ReconcileError> {
         let params = PostParams {
             field_manager: Some(FIELD_MANAGER.to_owned()),
             ..PostParams::default()
         };
-        let object: DynamicObject = serde_json::from_value(whole(&json!(instance)))?;
+        let object: DynamicObject = serde_json::from_value(with_type_meta(&json!(instance)))?;
         match self.instances().create(&params, &object).await {
-            Ok(_) => tracing::info!(app = %self.app, "made a SharedInstance for annotations"),
+            Ok(_) => {
+                tracing::info!(app = %self.app, "created a SharedInstance from workload annotations");
+            }
             Err(error) if is_conflict(&error) => {}
-            Err(source) => return Err(failed("make a SharedInstance", source)),
+            Err(source) => return Err(failed("create a SharedInstance", source)),
         }
         Ok(())
     }
 
-    /// The version makes sure that nobody sets the strategy in between.
+    /// Sets `spec.strategy` unless another field manager owns that field. The patch includes the
+    /// resource version, to avoid overwriting a concurrent change.
     async fn set_strategy(&self, name: &str, strategy: Strategy) -> Result<(), ReconcileError> {
-        let what = "change a SharedInstance";
+        let operation = "update the strategy of a SharedInstance";
         let api = self.instances();
         let existing = api
             .get_opt(name)
             .await
-            .map_err(|error| failed(what, error))?;
+            .map_err(|error| failed(operation, error))?;
         let Some(existing) = existing else {
             return Ok(());
         };
         let entries = existing.metadata.managed_fields.unwrap_or_default();
-        if !strategy_is_ours(&entries) {
+        if !may_set_strategy(&entries) {
             return Ok(());
         }
         let version = existing.metadata.resource_version;
@@ -170,10 +178,11 @@ impl Reconciler<'_> {
             ..PatchParams::default()
         };
         let patched = api.patch(name, &params, &Patch::Merge(patch)).await;
-        patched.map(drop).map_err(|error| failed(what, error))
+        patched.map(drop).map_err(|error| failed(operation, error))
     }
 
-    /// One that is gone, or another by now, leads nobody to the instance.
+    /// Patches Services so that they route to the app's sidecars. A Service that was deleted or
+    /// replaced is skipped, because it no longer routes to the shared instance.
     async fn hand_over(&self, patches: &[ServicePatch]) -> Result<(), ReconcileError> {
         let params = PatchParams {
             field_manager: Some(FIELD_MANAGER.to_owned()),
@@ -199,7 +208,7 @@ impl Reconciler<'_> {
         name: &str,
         status: &SharedInstanceStatus,
     ) -> Result<(), ReconcileError> {
-        let object = whole(&json!({
+        let object = with_type_meta(&json!({
             "metadata": {"name": name, "namespace": self.app.namespace}, "status": status,
         }));
         let params = PatchParams::apply(FIELD_MANAGER).force();
@@ -211,7 +220,7 @@ impl Reconciler<'_> {
             Err(error) if is_missing(&error) => Ok(()),
             written => written
                 .map(drop)
-                .map_err(|error| failed("write a status", error)),
+                .map_err(|error| failed("update the status of a SharedInstance", error)),
         }
     }
 
@@ -229,7 +238,7 @@ impl Reconciler<'_> {
             ..DeleteParams::default()
         };
         match self.instances().delete(name, &params).await {
-            Ok(_) => tracing::info!(app = %self.app, "deleted a SharedInstance that nothing uses"),
+            Ok(_) => tracing::info!(app = %self.app, "deleted an idle SharedInstance"),
             Err(error) if is_missing(&error) || is_conflict(&error) => {}
             Err(source) => return Err(failed("delete a SharedInstance", source)),
         }
@@ -247,18 +256,18 @@ impl Reconciler<'_> {
     }
 }
 
-/// A `SharedInstance` with the kind that its type implies.
-fn whole(object: &Value) -> Value {
+/// Returns a copy of `object` with the `apiVersion` and `kind` of a `SharedInstance`.
+fn with_type_meta(object: &Value) -> Value {
     let resource = ApiResource::erase::<SharedInstance>(&());
-    let mut whole = object.clone();
-    whole["apiVersion"] = resource.api_version.into();
-    whole["kind"] = resource.kind.into();
-    whole
+    let mut typed = object.clone();
+    typed["apiVersion"] = resource.api_version.into();
+    typed["kind"] = resource.kind.into();
+    typed
 }
 
-pub(crate) fn failed(what: impl Into<String>, source: kube::Error) -> ReconcileError {
+pub(crate) fn failed(operation: impl Into<String>, source: kube::Error) -> ReconcileError {
     ReconcileError::Api {
-        what: what.into(),
+        operation: operation.into(),
         source,
     }
 }

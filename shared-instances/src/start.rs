@@ -1,4 +1,4 @@
-//! Puts the parts together.
+//! Starts the shared-instances controller.
 
 use std::sync::Arc;
 
@@ -13,37 +13,38 @@ use crate::Flags;
 use crate::context::{Context, Environment, version};
 use crate::controller;
 
-/// The Lease that the leader holds.
+/// Name of the Lease for the controller's leader election.
 const LEASE: &str = "shared-instances.trilby.dev";
 
-/// Why shared instances are not run.
+/// Error returned if the controller cannot start.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// Runs as root.
+    /// The process runs as root, which is not allowed.
     #[error(transparent)]
     Root(#[from] trilby_runtime::RootRefused),
-    /// The environment makes no sense.
+    /// An environment variable is missing or invalid.
     #[error(transparent)]
     Environment(#[from] EnvironmentError),
-    /// There is no way to the API server.
-    #[error("connect to the API server")]
+    /// The Kubernetes client could not be created.
+    #[error("failed to connect to the API server")]
     Client(#[from] trilby_k8s::ClientError),
 }
 
-/// Starts all parts and returns once they run.
+/// Starts the controller's background tasks and returns without waiting for them.
 ///
 /// # Errors
 ///
-/// If a flag or the environment makes no sense.
+/// Returns an error if the process runs as root, an environment variable is missing or invalid, or
+/// the Kubernetes client cannot be created.
 pub async fn start(process: Process, flags: Flags) -> Result<(), StartError> {
     trilby_runtime::refuse_root()?;
-    let environment = Environment::own(flags.scheduler_enabled)?;
+    let environment = Environment::from_process_env(flags.scheduler_enabled)?;
     let client = trilby_k8s::client(flags.kubeconfig.as_deref()).await?;
     start_with(environment, client, &process, flags);
     Ok(())
 }
 
-/// The same with an environment that was read, and a client that is there.
+/// Starts the controller like [`start`], but with the given environment and Kubernetes client.
 pub fn start_with(environment: Environment, client: Client, process: &Process, flags: Flags) {
     let namespace = &environment.sidecars.namespace;
     let anchors = TrustAnchors::follow(&flags.trust_anchors_file);
@@ -62,7 +63,7 @@ pub fn start_with(environment: Environment, client: Client, process: &Process, f
         configuration: flags.config,
         peers: environment.peers.clone(),
     };
-    let watched = Some(flags.watch_namespace).filter(|it| !it.is_empty());
+    let watched = Some(flags.watch_namespace).filter(|name| !name.is_empty());
     let running = run(client, environment, anchors, settings, watched);
     process.spawn_until_stopping("instances", leadership.then(running));
 }

@@ -1,4 +1,4 @@
-//! Watches all that decides about instances.
+//! Watches the Kubernetes objects that affect shared instances.
 
 use futures::stream::{BoxStream, Stream, StreamExt, select_all};
 use kube::api::DynamicObject;
@@ -6,31 +6,32 @@ use kube::runtime::watcher::{self, Config, Event};
 use kube::{Api, Client};
 use serde_json::Value;
 use trilby_k8s::events;
-use trilby_shared_instances_core::Source;
+use trilby_shared_instances_core::WatchedKind;
 
-/// What was seen of a kind.
-pub(crate) type Change = (Source, Result<Event<DynamicObject>, watcher::Error>);
+/// A watch event or error, together with the kind that it belongs to.
+pub(crate) type Change = (WatchedKind, Result<Event<DynamicObject>, watcher::Error>);
 
-/// All that decides about instances, for ever, in one namespace if it is given.
+/// Returns an endless stream of watch events for all watched kinds. If `namespace` is given, only
+/// that namespace is watched.
 pub(crate) fn changes(
     client: &Client,
     namespace: Option<&str>,
 ) -> impl Stream<Item = Change> + Send + use<> {
-    select_all(Source::all().map(|source| changes_of(client, source, namespace)))
+    select_all(WatchedKind::all().map(|watched| changes_of(client, watched, namespace)))
 }
 
 fn changes_of(
     client: &Client,
-    source: Source,
+    watched: WatchedKind,
     namespace: Option<&str>,
 ) -> BoxStream<'static, Change> {
     let mut config = Config::default();
-    if let Some(label) = source.label() {
+    if let Some(label) = watched.label() {
         config = config.labels(label);
     }
-    let resource = source.resource_type().into();
-    let api = match (source, namespace) {
-        (Source::Namespaces, Some(namespace)) => {
+    let resource = watched.resource_type().into();
+    let api = match (watched, namespace) {
+        (WatchedKind::Namespaces, Some(namespace)) => {
             config = config.fields(&format!("metadata.name={namespace}"));
             Api::all_with(client.clone(), &resource)
         }
@@ -38,14 +39,14 @@ fn changes_of(
         (_, None) => Api::all_with(client.clone(), &resource),
     };
     let events = events(api, config);
-    events.map(move |event| (source, event)).boxed()
+    events.map(move |event| (watched, event)).boxed()
 }
 
-/// An object as the API server wrote it.
-pub(crate) fn whole(object: DynamicObject) -> Value {
-    let mut whole = object.data;
-    whole["metadata"] = serde_json::to_value(object.metadata).unwrap_or_default();
-    whole
+/// Converts a dynamic object to JSON that holds its metadata and data.
+pub(crate) fn into_json(object: DynamicObject) -> Value {
+    let mut value = object.data;
+    value["metadata"] = serde_json::to_value(object.metadata).unwrap_or_default();
+    value
 }
 
 #[cfg(test)]
@@ -54,17 +55,17 @@ mod tests {
 
     use serde_json::json;
     use tokio::time::timeout;
-    use trilby_k8s::testing::answers;
+    use trilby_k8s::testing::scripted_api;
 
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn what_can_not_be_listed_is_asked_for_less_and_less_often() {
-        let script = answers(|_, _| (500, json!({"kind": "Status", "code": 500})));
-        let changes = changes_of(&script.client(), Source::Instances, None);
+    async fn backs_off_when_list_fails() {
+        let script = scripted_api(|_, _| (500, json!({"kind": "Status", "code": 500})));
+        let changes = changes_of(&script.client(), WatchedKind::Instances, None);
         let listening = changes.for_each(async |_| {});
         let _ = timeout(Duration::from_mins(10), listening).await;
-        let asked = script.calls().len();
-        assert!((20..50).contains(&asked), "{asked}");
+        let requests = script.calls().len();
+        assert!((20..50).contains(&requests), "{requests}");
     }
 }

@@ -1,6 +1,6 @@
-//! Sixty days of a shared instance, whose tokens are replaced each day.
+//! Simulates sixty days of uptime for a shared instance whose token is rotated daily.
 
-#![expect(clippy::unwrap_used, reason = "a test may fail loudly")]
+#![expect(clippy::unwrap_used, reason = "tests may panic on failure")]
 
 use serde_json::{Value, json};
 use trilby_faults::{
@@ -22,7 +22,7 @@ fn environment() -> Environment {
     Environment::read(&env, true).unwrap()
 }
 
-/// The token that new pods of the app get.
+/// Returns the token that is issued to the app's new pods.
 fn token(server: &ApiServer) -> Value {
     server.get(TOKENS).unwrap()["data"]["token"].clone()
 }
@@ -54,7 +54,7 @@ async fn resource_usage_is_stable_for_sixty_days() {
         start_with(environment(), client, &process, flags);
         Ok::<(), BoxError>(())
     };
-    // A collection of all tokens would count as a leak.
+    // Count the tokens instead of collecting them, because a growing list would look like a leak.
     let (mut last, mut tokens) = (Value::Null, 0);
     sixty_days(&server, service, start, async || {
         let token = token(&server);
@@ -62,5 +62,5 @@ async fn resource_usage_is_stable_for_sixty_days() {
         last = token;
     })
     .await;
-    assert!(tokens >= 15, "{tokens} tokens in 30 days");
+    assert!(tokens >= 30, "{tokens} tokens in 60 days");
 }

@@ -1,4 +1,4 @@
-//! `cargo xtask bench` and `compare`: our services and Dapr's own, side by side.
+//! `cargo xtask bench` and `cargo xtask compare`: compare Trilby's services with Dapr's.
 
 use std::{path::Path, process::Command};
 
@@ -8,13 +8,14 @@ use trilby_cluster::{Group, Progress, Tools};
 
 use crate::build::{self, Profile};
 
-/// The options of `cargo xtask bench`.
+/// Arguments of `cargo xtask bench`.
 #[derive(Debug, Args)]
 pub(crate) struct Bench {
-    /// Measure only these services; `proxy`, `console` and `standalone` are measured only if named alone
+    /// Benchmark only this service (repeatable). `proxy`, `console` and `standalone` cannot be
+    /// combined with any other service
     #[arg(long = "service")]
     services: Vec<String>,
-    /// Measure only whole workloads through daprd, and any service that is named
+    /// Benchmark only end-to-end workloads through daprd, plus any service selected with --service
     #[arg(long)]
     workloads: bool,
     /// Run a short benchmark, and fail unless it meets the limits in e2e/bench/limits.yaml
@@ -25,7 +26,7 @@ pub(crate) struct Bench {
     flood: bool,
 }
 
-/// Builds the programs and runs the benchmark.
+/// Builds the binaries and runs the benchmark.
 pub(crate) fn run(workspace: &Path, bench: &Bench) -> Result<()> {
     let is_separate = |service: &str| ["proxy", "console", "standalone"].contains(&service);
     let arguments = match &*bench.services {
@@ -44,12 +45,13 @@ pub(crate) fn run(workspace: &Path, bench: &Bench) -> Result<()> {
     start(workspace, &arguments)
 }
 
-/// Compares what both injectors make of the same pods.
+/// Compares how Trilby's and Dapr's injectors patch the same pods.
 pub(crate) fn compare(workspace: &Path) -> Result<()> {
     start(workspace, &["compare".into()])
 }
 
-/// Builds both sides, then starts the program; one of its own has what no other command needs.
+/// Builds Trilby and Dapr, then runs the `bench` binary. `bench` is a separate binary, because it
+/// has dependencies that no other xtask command needs.
 fn start(workspace: &Path, arguments: &[String]) -> Result<()> {
     Tools::ensure(
         workspace,
@@ -65,16 +67,16 @@ fn start(workspace: &Path, arguments: &[String]) -> Result<()> {
     build::programs(
         workspace,
         Profile::Release,
-        "the bench",
+        "the benchmark",
         &["bench"],
         Progress,
     )?;
     let mut bench = Command::new(Profile::Release.folder(workspace).join("bench"));
     bench.current_dir(workspace).args(arguments);
-    let status = bench.status().context("start the bench")?;
+    let status = bench.status().context("failed to start the benchmark")?;
     ensure!(
         status.success(),
-        "the bench failed ({status}); what it said is above"
+        "the benchmark failed ({status}); see the output above"
     );
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! What is compiled, always with the one set of features (docs/adr/0004).
+//! Compiles workspace binaries, always with the same set of features (docs/adr/0004).
 
 use std::{
     hash::{DefaultHasher, Hash, Hasher},
@@ -7,25 +7,28 @@ use std::{
 };
 
 use anyhow::{Context, Result};
-use trilby_cluster::{Progress, followed, images::PROGRAMS, output};
+use trilby_cluster::{Progress, output, stream_stderr};
+use trilby_packaging::image::PROGRAMS;
 
-/// The features that all crates of the workspace ask for together, with those of their tests: these
-/// count only where examples are wanted too, though there are none.
-const ALIKE: [&str; 3] = ["--locked", "--workspace", "--examples"];
+/// Cargo flags that enable every feature that any workspace crate uses. `--examples` makes Cargo
+/// include the features of dev-dependencies too.
+const UNIFIED_FEATURES: [&str; 3] = ["--locked", "--workspace", "--examples"];
 
-/// One of cargo's profiles.
+/// A Cargo profile.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Profile {
-    /// Compiles in half the time; for a first look.
+    /// The development profile, which compiles in half the time of the release profile. The demo
+    /// uses this profile on its first run.
     Dev,
-    /// What ships, and is tested and measured.
+    /// The profile that is shipped, tested and benchmarked.
     Release,
 }
 
 // === impl Profile ===
 
 impl Profile {
-    /// The one that takes less time here: release if it was compiled before.
+    /// Returns the profile that builds fastest. That is `Release` if a release build already
+    /// exists, and `Dev` otherwise.
     pub(crate) fn quickest(workspace: &Path) -> Self {
         let is_compiled = Self::Release.folder(workspace).join(PROGRAMS[0]).exists();
         if is_compiled {
@@ -35,7 +38,7 @@ impl Profile {
         }
     }
 
-    /// Where its programs are.
+    /// Returns the directory of the profile's binaries.
     pub(crate) fn folder(self, workspace: &Path) -> PathBuf {
         workspace.join(match self {
             Self::Dev => "target/debug",
@@ -51,49 +54,53 @@ impl Profile {
     }
 }
 
-/// Compiles the services, the proxy and the test application.
+/// Compiles the services, the proxy, the CLI and the test app.
 pub(crate) fn services(workspace: &Path, profile: Profile, progress: Progress) -> Result<()> {
     programs(workspace, profile, "the services", &PROGRAMS, progress)
 }
 
-/// Compiles programs of the workspace; `what` names them to people.
+/// Compiles the named workspace binaries. `label` describes them in messages.
 pub(crate) fn programs(
     workspace: &Path,
     profile: Profile,
-    what: &str,
+    label: &str,
     names: &[&str],
     progress: Progress,
 ) -> Result<()> {
     let mut cargo = Command::new("cargo");
-    cargo.current_dir(workspace).arg("build").args(ALIKE);
+    cargo
+        .current_dir(workspace)
+        .arg("build")
+        .args(UNIFIED_FEATURES);
     cargo.arg(profile.flag());
     cargo.args(names.iter().flat_map(|name| ["--bin", name]));
-    compile(&mut cargo, what, progress)
+    compile(&mut cargo, label, progress)
 }
 
-/// Runs a Cargo command and shows its progress; `what` names the programs in messages.
-pub(crate) fn compile(cargo: &mut Command, what: &str, progress: Progress) -> Result<()> {
-    // What would speed up a second build makes the first a tenth longer.
+/// Runs a Cargo command and shows its progress. `label` describes the binaries in messages.
+pub(crate) fn compile(cargo: &mut Command, label: &str, progress: Progress) -> Result<()> {
+    // Incremental compilation makes the first build 10% slower.
     cargo.env("CARGO_INCREMENTAL", "0");
-    // Its bar says how much is left, but only to those who insist.
+    // Force Cargo's progress bar, which is off without a terminal, to read the counts from it.
     cargo.env("CARGO_TERM_PROGRESS_WHEN", "always");
     cargo.env("CARGO_TERM_PROGRESS_WIDTH", "80");
-    progress.counted(&format!("compile {what}"), |count| {
-        let see = |line: &str| bar(line).map(|(done, all)| count.set(done, all));
-        followed(cargo, |line| see(line).unwrap_or_default())
-            .with_context(|| format!("{what} do not compile"))
+    progress.counted(&format!("compile {label}"), |count| {
+        let update = |line: &str| bar(line).map(|(done, all)| count.set(done, all));
+        stream_stderr(cargo, |line| update(line).unwrap_or_default())
+            .with_context(|| format!("failed to compile {label}"))
     })
 }
 
-/// Reads the last `Building [====>    ] 12/340: serde` of a line.
+/// Returns the completed and total counts from the last Cargo progress bar in `line`. An example of
+/// a bar is `Building [====> ] 12/340: serde`.
 fn bar(line: &str) -> Option<(usize, usize)> {
     let (_, bar) = line.rsplit_once("] ")?;
     let (done, all) = bar.split_once(':')?.0.split_once('/')?;
     Some((done.parse().ok()?, all.parse().ok()?))
 }
 
-/// A tag that changes with the programs, so that an upgrade replaces the pods of changed ones.
-/// It stays a version, since tools of Dapr read it as one.
+/// Returns an image tag that changes whenever the binaries change. The new tag makes an upgrade
+/// replace the pods. The tag is formatted as a version, because Dapr's tools parse it as one.
 pub(crate) fn tag(workspace: &Path, profile: Profile) -> Result<String> {
     let mut sums = Command::new("cksum");
     sums.current_dir(profile.folder(workspace)).args(PROGRAMS);
@@ -109,7 +116,7 @@ pub(crate) fn tag(workspace: &Path, profile: Profile) -> Result<String> {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn cargo_s_bar_says_how_much_is_left() {
+    fn parses_cargo_progress_bar() {
         let line = "    Building [==>   ] 1/9: a\r    Building [===>  ] 12/340: serde, kube\r   Compiling b v1";
         assert_eq!(super::bar(line), Some((12, 340)));
         assert_eq!(super::bar("   Compiling serde v1.0.0"), None);

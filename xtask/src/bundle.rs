@@ -1,29 +1,31 @@
-//! `cargo xtask bundle`: what `dapr init --slim --from-dir` takes, so that it needs no network.
+//! `cargo xtask bundle`: builds an offline bundle for `dapr init --slim --from-dir`.
 
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 use clap::Args;
-use trilby_cluster::{Group, Progress, Tools, bundle};
+use trilby_cluster::Progress;
+use trilby_packaging::bundle;
 
-use crate::build::{self, Profile};
+use crate::{images, packages::Inputs};
 
-/// Where it goes.
+/// Arguments of `cargo xtask bundle`.
 #[derive(Debug, Args)]
 pub(crate) struct Bundle {
-    /// A folder, which is emptied first
+    /// Output directory. Its existing contents are deleted
     #[arg(default_value = ".cache/bundle")]
     folder: PathBuf,
+    #[command(flatten)]
+    inputs: Inputs,
 }
 
-/// Builds what goes into the bundle, writes it, and says how it is used.
-pub(crate) fn run(workspace: &Path, wanted: &Bundle) -> Result<()> {
-    let (profile, folder) = (Profile::Release, std::path::absolute(&wanted.folder)?);
-    build::programs(workspace, profile, "trilby", &bundle::programs(), Progress)?;
-    let tools = Tools::ensure(workspace, &[Group::Daprd, Group::Etcd], Progress)?;
-    let programs = profile.folder(workspace);
+/// Builds the binaries, writes the bundle, and prints how to use it.
+pub(crate) fn run(workspace: &Path, args: &Bundle) -> Result<()> {
+    let folder = std::path::absolute(&args.folder)?;
+    let base = images::base(workspace)?;
+    let binaries = args.inputs.prepare(workspace, &bundle::programs())?;
     Progress.step("write the bundle", || {
-        bundle::write(&folder, &programs, &tools)
+        bundle::write(&folder, &base, &binaries)
     })?;
     let folder = folder.display();
     println!("\n  dapr init --slim --from-dir {folder}\n  {folder}/trilby dev --components\n");

@@ -8,16 +8,17 @@ use trilby_cluster::{Group, Progress, Tools};
 
 use crate::build::{self, Profile};
 
-/// The command line of the fault test. The `chaos` program parses it and prints the help.
+/// Arguments of `cargo xtask chaos`. They are passed unchanged to the `chaos` binary, which also
+/// handles `--help`.
 #[derive(Debug, Args)]
 #[command(disable_help_flag = true)]
 pub(crate) struct Chaos {
-    /// Options of the fault test
+    /// Options to pass to the fault test
     #[arg(allow_hyphen_values = true)]
     options: Vec<String>,
 }
 
-/// Fails if the test finds a violation.
+/// Builds and runs the fault test. Fails if the test finds a violation.
 pub(crate) fn run(workspace: &Path, chaos: &Chaos) -> Result<()> {
     Tools::ensure(workspace, &[Group::Daprd, Group::Etcd], Progress)?;
     let (profile, programs) = (

@@ -1,4 +1,4 @@
-//! `cargo xtask cluster`: the local Kubernetes by hand.
+//! `cargo xtask cluster`: manages the local Kubernetes cluster.
 
 use std::path::Path;
 
@@ -7,7 +7,7 @@ use clap::{Args, Subcommand};
 use trilby_cluster::{Cluster, Lock, Progress};
 use trilby_e2e::{Kube, disks};
 
-/// What to do with the local Kubernetes.
+/// Arguments of `cargo xtask cluster`.
 #[derive(Debug, Args)]
 pub(crate) struct Command {
     #[command(subcommand)]
@@ -16,21 +16,21 @@ pub(crate) struct Command {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Bring it up, or make sure that it is; builds and installs what is missing
+    /// Start the local cluster if it is not running. Builds and installs missing tools
     Up {
-        /// How many nodes, 1 or 2
+        /// Number of nodes, 1 or 2
         #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=2))]
         nodes: u8,
     },
-    /// End it and remove its mounts, network and cgroups
+    /// Stop the local cluster and remove its mounts, network and cgroups
     Down,
-    /// Say what of it runs; fails if it is not healthy
+    /// Show the status of the local cluster. Exits non-zero if it is not healthy
     Status,
     /// Print the path of the administrator's kubeconfig
     Kubeconfig,
 }
 
-/// Does it.
+/// Runs the selected cluster action.
 pub(crate) fn run(workspace: &Path, command: &Command) -> Result<()> {
     let cluster = Cluster::new(workspace)?;
     let is_change = matches!(command.action, Action::Up { .. } | Action::Down);
@@ -48,8 +48,9 @@ pub(crate) fn run(workspace: &Path, command: &Command) -> Result<()> {
 
 fn up(workspace: &Path, cluster: &Cluster, nodes: u8) -> Result<()> {
     cluster.up(nodes, Progress)?;
-    // It has no StorageClass, and the chart's scheduler would stay pending.
-    disks::provide(&Kube::local(cluster), workspace)?;
+    // The cluster has no StorageClass, so without these volumes the scheduler's pods would stay
+    // Pending.
+    disks::provision(&Kube::local(cluster), workspace)?;
     println!("export KUBECONFIG={}", cluster.kubeconfig().display());
     Ok(())
 }
@@ -57,10 +58,13 @@ fn up(workspace: &Path, cluster: &Cluster, nodes: u8) -> Result<()> {
 fn status(cluster: &Cluster) -> Result<()> {
     let status = cluster.status();
     if status.started && !status.is_healthy() {
-        // Without root it only seems so.
+        // Without root, a healthy cluster looks unhealthy, so report missing prerequisites first.
         cluster.check()?;
     }
     print!("{status}");
-    ensure!(status.is_healthy(), "run `cargo xtask cluster up`");
+    ensure!(
+        status.is_healthy(),
+        "no healthy cluster for this checkout; run `cargo xtask cluster up`"
+    );
     Ok(())
 }

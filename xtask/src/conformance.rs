@@ -1,9 +1,12 @@
-//! Dapr's own integration suite against the release binaries.
+//! `cargo xtask conformance`: runs Dapr's integration suite against the release binaries.
 //!
-//! The suite starts each binary against an API server of its own making, which lacks what every real
-//! one has; so ours are started behind one that adds it (`e2e/faults/src/bin`). The suite runs as an
-//! ordinary user, since Dapr's services refuse root in Kubernetes, and from a folder that this user
-//! may read, wherever the checkout is.
+//! The suite runs each binary against a mock API server that lacks some features of a real API
+//! server. Trilby's services are therefore started through an adapter that adds the missing
+//! features (`e2e/faults/src/bin`).
+//!
+//! The suite runs as an unprivileged user, because Dapr's services refuse to run as root in
+//! Kubernetes. That user may not be able to read the checkout, so the suite runs from a staging
+//! directory.
 
 mod report;
 
@@ -22,126 +25,135 @@ use trilby_cluster::{DaprModule, Group, Progress, Tools};
 use crate::build::{self, Profile};
 use report::Report;
 
-/// The suites of what exists here. Of the chart's, one compares descriptions of resources word for
-/// word with those of Dapr's source, so it is left out: the words here are others.
+/// Default filter, which selects the test cases for the features that Trilby implements. The filter
+/// excludes one Helm test case. That case requires the CRD descriptions to match Dapr's source
+/// verbatim, but Trilby's wording differs.
 const DEFAULT: &str = "^(operator|sentry|placement|injector|scheduler|healthz|ports|actors\
     |helm/(containers|service)|daprd/(workflow|jobs|scheduler|metadata/scheduler|actors))/";
-/// The user `nobody` of every Linux.
+/// UID and GID of the Linux user `nobody`.
 const NOBODY: u32 = 65534;
-/// The program that stands before each service.
+/// Name of the wrapper binary that starts each service behind the API server adapter.
 const API_SERVER: &str = "behind-api-server";
-const OURS: [&str; 5] = ["operator", "sentry", "placement", "injector", "scheduler"];
-/// Programs that the suite wants for cases that need its own source tree; such cases fail.
+const SERVICES: [&str; 5] = ["operator", "sentry", "placement", "injector", "scheduler"];
+/// Helper binaries that must be configured before the suite can run. Each helper is replaced with
+/// `/bin/false`, so the test cases that use a helper fail. Those cases need Dapr's source tree
+/// anyway.
 const HELPERS: [&str; 2] = ["MCPSTDIOSERVER", "CONTROLLERGEN"];
-/// What the cases of the chart ask to render it. They take the scheduler for granted, and count Services,
-/// so they don't see the one more that is there.
+/// Script that renders the chart for the Helm test cases. The script enables the scheduler, because
+/// the test cases expect a scheduler. The script also hides Trilby's extra `dapr-placement`
+/// Service, because the test cases count Services.
 const RENDERER: &str = r#"#!/bin/sh
 rendered=$(./helm template release-name --include-crds --set global.scheduler.enabled=true "$@") || exit
 printf '%s\n' "$rendered" | awk 'BEGIN { RS = "---\n" }
     !(/\nkind: Service\n/ && /\n  name: dapr-placement\n/) { printf "%s%s", separator, $0; separator = RS }'
 "#;
 
-/// Which cases, and whose binaries.
+/// Arguments of `cargo xtask conformance`.
 #[derive(Debug, Args)]
 pub(crate) struct Conformance {
-    /// Which cases, as a regular expression over names such as `operator/api/getconfiguration`
+    /// Regular expression that selects test cases by name, such as `operator/api/getconfiguration`
     #[arg(default_value = DEFAULT)]
     focus: String,
-    /// Dapr's own binaries instead of ours, to compare
+    /// Test Dapr's binaries instead of Trilby's, for comparison
     #[arg(long)]
     originals: bool,
-    /// The program `trilby` under the names of placement, scheduler and sentry
+    /// Run placement, scheduler and sentry from the all-in-one `trilby` binary
     #[arg(long, conflicts_with = "originals")]
     all_in_one: bool,
-    /// How many cases at once
+    /// Number of test cases to run in parallel
     #[arg(long, default_value_t = 4)]
     parallel: u8,
 }
 
-/// Runs the suite, prints a table by group and the failed cases, and fails if any failed.
-pub(crate) fn run(workspace: &Path, wanted: &Conformance) -> Result<()> {
+/// Runs the suite, then prints a table of results by group and a list of the failed cases. Returns
+/// an error if any case failed.
+pub(crate) fn run(workspace: &Path, args: &Conformance) -> Result<()> {
     let groups = [Group::Originals, Group::Suite, Group::Helm, Group::Etcd];
     let tools = Tools::ensure(workspace, &groups, Progress)?;
-    if !wanted.originals {
+    if !args.originals {
         build::services(workspace, Profile::Release, Progress)?;
-        let before = "the API server before the suite's";
-        build::programs(workspace, Profile::Release, before, &[API_SERVER], Progress)?;
+        let label = "the API server adapter";
+        build::programs(workspace, Profile::Release, label, &[API_SERVER], Progress)?;
     }
-    let stage = Stage::prepare(workspace, &tools, wanted.originals)?;
-    if wanted.all_in_one {
+    let staging = StagingDir::prepare(workspace, &tools, args.originals)?;
+    if args.all_in_one {
         let trilby = Profile::Release.folder(workspace).join("trilby");
         for name in ["placement", "scheduler", "sentry"] {
-            stage.copy(&trilby, &format!("served/{name}"))?;
+            staging.copy(&trilby, &format!("served/{name}"))?;
         }
     }
     let log = workspace.join(".cache/conformance/log.txt");
-    let report = stage.run(wanted, &log)?;
+    let report = staging.run(args, &log)?;
     println!("{report}");
     println!("Log: {}", log.display());
     if report.is_clean() {
         Ok(())
     } else {
-        bail!("some cases failed")
+        bail!("some test cases failed")
     }
 }
 
-/// A folder with everything that the suite needs, readable by an ordinary user.
-struct Stage {
+/// A directory with everything that the suite needs, readable by an unprivileged user.
+struct StagingDir {
     folder: PathBuf,
 }
 
-// === impl Stage ===
+// === impl StagingDir ===
 
-impl Stage {
+impl StagingDir {
     fn prepare(workspace: &Path, tools: &Tools, originals: bool) -> Result<Self> {
-        let stage = Self {
+        let staging = Self {
             folder: std::env::temp_dir().join("trilby-conformance"),
         };
-        let _ = fs::remove_dir_all(&stage.folder);
+        let _ = fs::remove_dir_all(&staging.folder);
         for folder in ["tmp", "served"] {
-            fs::create_dir_all(stage.folder.join(folder))?;
+            fs::create_dir_all(staging.folder.join(folder))?;
         }
         fs::create_dir_all(workspace.join(".cache/conformance"))?;
         for name in ["dapr-integration", "helm"] {
-            fs::copy(tools.path(name), stage.folder.join(name))?;
+            fs::copy(tools.path(name), staging.folder.join(name))?;
         }
-        stage.copy(&tools.path("original/daprd"), "daprd")?;
-        stage.copy(&tools.path("scheduler/etcd"), "served/etcd")?;
-        for name in OURS {
+        staging.copy(&tools.path("original/daprd"), "daprd")?;
+        staging.copy(&tools.path("scheduler/etcd"), "served/etcd")?;
+        for name in SERVICES {
             if originals {
-                stage.copy(&tools.path("original").join(name), name)?;
+                staging.copy(&tools.path("original").join(name), name)?;
             } else {
                 let built = Profile::Release.folder(workspace);
-                stage.copy(&built.join(name), &format!("served/{name}"))?;
-                stage.copy(&built.join(API_SERVER), name)?;
+                staging.copy(&built.join(name), &format!("served/{name}"))?;
+                staging.copy(&built.join(API_SERVER), name)?;
             }
         }
-        stage.copy_charts(workspace, originals)?;
-        stage.write_renderer()?;
-        fs::set_permissions(stage.folder.join("tmp"), fs::Permissions::from_mode(0o777))?;
-        Ok(stage)
+        staging.copy_charts(workspace, originals)?;
+        staging.write_renderer()?;
+        fs::set_permissions(
+            staging.folder.join("tmp"),
+            fs::Permissions::from_mode(0o777),
+        )?;
+        Ok(staging)
     }
 
     fn copy(&self, from: &Path, to: &str) -> Result<()> {
         let copied = fs::copy(from, self.folder.join(to));
-        copied.with_context(|| format!("copy {}", from.display()))?;
+        copied.with_context(|| format!("failed to copy {}", from.display()))?;
         Ok(())
     }
 
-    /// The definitions that came with the suite, since its mock API server serves those, and the
-    /// chart to judge at the place where the cases look for it: beside their own source, whose
-    /// path the compiler cut down to module and version.
+    /// Copies Dapr's CRDs and the chart under test into the staging directory. The suite's mock API
+    /// server serves the CRDs. The chart is placed under `MODULE@VERSION`, because the test cases
+    /// look for it relative to their source path. Go's `-trimpath` flag shortens that source path
+    /// to `MODULE@VERSION`.
     fn copy_charts(&self, workspace: &Path, originals: bool) -> Result<()> {
         let module = DaprModule::find(workspace)?;
-        let theirs = module.chart();
-        copy_folder(&theirs.join("crds"), &self.folder.join("crds"))?;
-        let judged = if originals {
-            theirs
+        let dapr_chart = module.chart();
+        copy_folder(&dapr_chart.join("crds"), &self.folder.join("crds"))?;
+        let chart = if originals {
+            dapr_chart
         } else {
             workspace.join("charts/dapr")
         };
-        let looked_for = format!("{}@{}/charts/dapr", module.path, module.version);
-        copy_folder(&judged, &self.folder.join(looked_for))
+        let expected_path = format!("{}@{}/charts/dapr", module.path, module.version);
+        copy_folder(&chart, &self.folder.join(expected_path))
     }
 
     fn write_renderer(&self) -> Result<()> {
@@ -155,16 +167,16 @@ impl Stage {
         self.folder.join("helmtemplate")
     }
 
-    /// Runs the cases, and once more by itself each that did not end: a case that panics takes
-    /// the whole suite with it.
-    fn run(&self, wanted: &Conformance, log: &Path) -> Result<Report> {
+    /// Runs the test cases, then reruns each unfinished case on its own. Cases can remain
+    /// unfinished because a panic in one case aborts the whole suite.
+    fn run(&self, args: &Conformance, log: &Path) -> Result<Report> {
         let (mut report, mut log) = (Report::default(), File::create(log)?);
-        self.run_once(&wanted.focus, wanted.parallel, &mut report, &mut log)?;
-        for name in report.unended() {
+        self.run_once(&args.focus, args.parallel, &mut report, &mut log)?;
+        for name in report.unfinished() {
             self.run_once(&format!("^{name}$"), 1, &mut report, &mut log)?;
         }
         if report.is_empty() {
-            bail!("no case has a name like {}", wanted.focus);
+            bail!("no test case matches {}", args.focus);
         }
         Ok(report)
     }
@@ -179,8 +191,14 @@ impl Stage {
         let mut child = self
             .command(focus, parallel)
             .spawn()
-            .context("start the suite")?;
-        let lines = BufReader::new(child.stdout.take().context("the suite has no output")?).lines();
+            .context("failed to start the suite")?;
+        let lines = BufReader::new(
+            child
+                .stdout
+                .take()
+                .context("failed to capture the suite's output")?,
+        )
+        .lines();
         for line in lines {
             let line = line?;
             writeln!(log, "{line}")?;
@@ -211,7 +229,7 @@ impl Stage {
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(Stdio::null());
-        let programs = OURS.into_iter().chain(["daprd"]);
+        let programs = SERVICES.into_iter().chain(["daprd"]);
         for (name, path) in programs.map(|name| (name.to_uppercase(), self.folder.join(name))) {
             suite.env(format!("DAPR_INTEGRATION_{name}_PATH"), path);
         }
@@ -223,10 +241,10 @@ impl Stage {
     }
 }
 
-/// Copies the files of a folder and of those below it, without their permissions.
+/// Copies a directory recursively. File permissions are not preserved.
 fn copy_folder(from: &Path, to: &Path) -> Result<()> {
     fs::create_dir_all(to)?;
-    for entry in fs::read_dir(from).with_context(|| format!("read {}", from.display()))? {
+    for entry in fs::read_dir(from).with_context(|| format!("failed to read {}", from.display()))? {
         let entry = entry?;
         let (from, to) = (entry.path(), to.join(entry.file_name()));
         if from.is_dir() {

@@ -1,4 +1,4 @@
-//! `cargo xtask demo`: the whole product at work, for a person to watch.
+//! `cargo xtask demo`: installs Trilby with sample apps and demonstrates its features.
 
 use std::{path::Path, thread, time::Instant};
 
@@ -9,32 +9,33 @@ use trilby_e2e::{Apps, Images, Install, Kube, steps::STEPS};
 
 use crate::{
     build::{self, Profile},
-    images::{REGISTRY, registry, tag},
+    images::{REGISTRY, base, registry, tag},
 };
 
-/// Where to show it.
+/// Arguments of `cargo xtask demo`.
 #[derive(Debug, Args)]
 pub(crate) struct Demo {
-    /// A context of your kubeconfig instead of the local cluster: one without Dapr, which can pull images
+    /// Use this kubeconfig context instead of the local cluster. The cluster must not have Dapr
+    /// installed and must be able to pull images
     #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     context: Option<String>,
-    /// Registry of the images, with --context
+    /// Registry to pull Trilby's images from. Requires --context
     #[arg(long, default_value = REGISTRY, value_parser = registry, requires = "context")]
     registry: String,
-    /// Their tag, with --context
+    /// Tag of Trilby's images. Requires --context
     #[arg(long, default_value = env!("CARGO_PKG_VERSION"), value_parser = tag, requires = "context")]
     tag: String,
-    /// Remove what the demo made; the local cluster too
+    /// Remove everything that the demo created, including the local cluster
     #[arg(long)]
     down: bool,
 }
 
-/// What stands before the names of images that no node pulls.
+/// Registry prefix of images that are loaded into the nodes instead of pulled.
 const LOCAL: &str = "docker.io/local";
-/// The sidecar's image where images are pulled.
+/// Sidecar image for clusters that pull their images.
 const PUBLISHED_DAPRD: &str = "ghcr.io/dapr/daprd:1.18.9";
 
-/// Shows it, or cleans up.
+/// Runs the demo, or cleans up after it.
 pub(crate) fn run(workspace: &Path, demo: &Demo) -> Result<()> {
     let _lock = demo.context.is_none().then(Lock::command).transpose()?;
     match (&demo.context, demo.down) {
@@ -47,18 +48,19 @@ pub(crate) fn run(workspace: &Path, demo: &Demo) -> Result<()> {
                 tag,
                 daprd: PUBLISHED_DAPRD.to_owned(),
             };
-            let stage = Stage {
+            let environment = Environment {
                 kube: Kube::context(context),
                 workspace,
                 images,
             };
-            stage.install().ensure_ours()?;
-            // Also before another run: a release that was upgraded counts as the user's.
-            stage.clean()?;
+            environment.install().ensure_owned_by_demo()?;
+            // Also clean up before a new run, because an upgraded release would be treated as the
+            // user's own.
+            environment.clean()?;
             if down {
                 return Ok(());
             }
-            stage.show(&format!(
+            environment.show(&format!(
                 "  kubectl --context {context} get pods -A\n  cargo xtask demo --context {context} --down\n"
             ))
         }
@@ -69,16 +71,18 @@ pub(crate) fn run(workspace: &Path, demo: &Demo) -> Result<()> {
 pub(crate) fn prepare(workspace: &Path, profile: Profile, nodes: u8) -> Result<(Cluster, Images)> {
     let cluster = Cluster::new(workspace)?;
     cluster.check()?;
+    let base = base(workspace)?;
     let mut groups = vec![Group::Kubernetes, Group::Daprd];
     let etcd = match profile {
-        // The cluster's own may have been downloaded, which saves more than a minute.
+        // Reuse the cluster's etcd. It may have been downloaded, which saves over a minute of
+        // compiling.
         Profile::Dev => "etcd",
         Profile::Release => {
             groups.push(Group::Etcd);
             "scheduler/etcd"
         }
     };
-    let tools = both(
+    let tools = concurrently(
         || {
             let tools = Tools::ensure(workspace, &groups, Progress)?;
             cluster.up(nodes, Progress)?;
@@ -87,11 +91,12 @@ pub(crate) fn prepare(workspace: &Path, profile: Profile, nodes: u8) -> Result<(
         || build::services(workspace, profile, Progress),
     )?;
     let tag = build::tag(workspace, profile)?;
-    let mut needed = images::programs(&profile.folder(workspace), &tools.path(etcd), LOCAL, &tag)?;
+    let (programs, etcd) = (profile.folder(workspace), tools.path(etcd));
+    let mut needed = base.program_images(&programs, &etcd, LOCAL, &tag)?;
     let daprd = images::daprd(&tools)?;
     let name = daprd.name.clone();
     needed.extend([daprd, images::redis()?]);
-    images::load(&cluster, &needed, Progress)?;
+    cluster.load(&needed, Progress)?;
     Ok((
         cluster,
         Images {
@@ -102,8 +107,9 @@ pub(crate) fn prepare(workspace: &Path, profile: Profile, nodes: u8) -> Result<(
     ))
 }
 
-/// Does both at once, so that one has the processors while the other waits for the network.
-pub(crate) fn both<T>(
+/// Runs two tasks concurrently. One task can then use the CPU while the other waits for the
+/// network.
+pub(crate) fn concurrently<T>(
     one: impl FnOnce() -> Result<T>,
     other: impl FnOnce() -> Result<()> + Send,
 ) -> Result<T> {
@@ -112,7 +118,7 @@ pub(crate) fn both<T>(
         let done = one();
         let other = other
             .join()
-            .map_err(|_| anyhow!("a part of the preparations panicked"))?;
+            .map_err(|_| anyhow!("a setup thread panicked"))?;
         other.and(done)
     })
 }
@@ -120,59 +126,61 @@ pub(crate) fn both<T>(
 fn local(workspace: &Path) -> Result<()> {
     let profile = Profile::quickest(workspace);
     let (cluster, images) = prepare(workspace, profile, 1)?;
-    let stage = Stage {
+    let environment = Environment {
         kube: Kube::local(&cluster),
         workspace,
         images,
     };
-    stage.install().remove_pending()?;
+    environment.install().remove_pending()?;
     let (tools, programs) = (workspace.join(".cache/bin"), profile.folder(workspace));
     let (tools, programs) = (tools.display(), programs.display());
     let kubeconfig = cluster.kubeconfig();
-    stage.show(&format!(
+    environment.show(&format!(
         "  export KUBECONFIG={}\n  export PATH=$PATH:{tools}:{programs}\n{NEXT}",
         kubeconfig.display()
     ))
 }
 
-struct Stage<'a> {
+struct Environment<'a> {
     kube: Kube,
     workspace: &'a Path,
     images: Images,
 }
 
-// === impl Stage ===
+// === impl Environment ===
 
-impl Stage<'_> {
+impl Environment<'_> {
     fn show(&self, next: &str) -> Result<()> {
-        let begun = Instant::now();
+        let start = Instant::now();
         Progress.step("install the chart", || self.install().up())?;
         let apps = self.apps();
-        Progress.step("start the applications", || apps.up())?;
-        let proofs = prove(&apps);
+        Progress.step("start the sample apps", || apps.up())?;
+        let results = run_steps(&apps);
         println!(
-            "\nWhat runs where\n\n{}\n{}",
+            "\nPods\n\n{}\n{}",
             self.kube.control_plane().pod_table(),
             self.kube.pod_table()
         );
-        println!("What was shown in {:.0} s\n", begun.elapsed().as_secs_f32());
-        for (claim, proof) in &proofs {
-            let (mark, text) = match proof {
+        println!("Results ({:.0} s)\n", start.elapsed().as_secs_f32());
+        for (name, result) in &results {
+            let (mark, text) = match result {
                 Ok(text) => ("ok", text.clone()),
                 Err(error) => ("FAILED", format!("{error:#}")),
             };
-            println!("  {mark:<6}  {claim:<38}  {text}");
+            println!("  {mark:<6}  {name:<38}  {text}");
         }
-        println!("\nWhat to try next\n\n{next}");
-        if proofs.iter().any(|(_, proof)| proof.is_err()) {
-            bail!("some steps failed; the sidecars' and services' logs say more");
+        println!("\nNext steps\n\n{next}");
+        if results.iter().any(|(_, result)| result.is_err()) {
+            bail!(
+                "some demo steps failed; see the logs of the sidecars and control plane services"
+            );
         }
         Ok(())
     }
 
     fn clean(&self) -> Result<()> {
-        Progress.step("remove the applications", || self.apps().down())?;
-        Progress.step("remove the release", || self.install().down())
+        Progress.step("remove the sample apps", || self.apps().down())?;
+        Progress.step("uninstall the Helm release", || self.install().down())
     }
 
     fn install(&self) -> Install<'_> {
@@ -192,20 +200,20 @@ impl Stage<'_> {
     }
 }
 
-fn prove(apps: &Apps<'_>) -> Vec<(&'static str, Result<String>)> {
-    let show = |(claim, step): &(&'static str, fn(&Apps<'_>) -> Result<String>)| {
-        (*claim, Progress.step(claim, || step(apps)))
+fn run_steps(apps: &Apps<'_>) -> Vec<(&'static str, Result<String>)> {
+    let show = |(name, step): &(&'static str, fn(&Apps<'_>) -> Result<String>)| {
+        (*name, Progress.step(name, || step(apps)))
     };
     STEPS.iter().map(show).collect()
 }
 
 const NEXT: &str = "
-  trilby console                                       all of it as web pages, at the URL that it prints
-  trilby check --all                                   what could be better
-  kubectl get pods -A                                  everything that runs
-  kubectl -n dapr-system logs deploy/dapr-operator     what a service says
-  kubectl apply -f config/samples                      one of each kind; `trilby check` then says what they lack
-  kubectl -n trilby-demo logs deploy/back -c daprd     what a sidecar says
-  cargo xtask demo                                     again, without building what is built
+  trilby console                                       start the web console and print its URL
+  trilby check --all                                   list problems and recommendations
+  kubectl get pods -A                                  list all pods
+  kubectl -n dapr-system logs deploy/dapr-operator     show the operator's logs
+  kubectl apply -f config/samples                      create sample resources to try `trilby check` on
+  kubectl -n trilby-demo logs deploy/back -c daprd     show a sidecar's logs
+  cargo xtask demo                                     run the demo again, reusing the build
   cargo xtask demo --down                              remove everything
 ";

@@ -1,4 +1,5 @@
-//! `cargo xtask fuzz`: coverage-guided fuzzing of the targets in `e2e/fuzz` (docs/testing/fuzzing.md).
+//! `cargo xtask fuzz`: coverage-guided fuzzing of the targets in `e2e/fuzz`
+//! (docs/testing/fuzzing.md).
 
 use std::{
     fs,
@@ -8,31 +9,35 @@ use std::{
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
-use trilby_cluster::{Progress, followed};
+use trilby_cluster::{Progress, stream_stderr};
 
 use crate::build::{self, Profile};
 
 const CORPUS: &str = "e2e/fuzz/corpus";
 
-/// The crates whose coverage guides the fuzzer. All others come from the release build. Generic
-/// code, such as serde's and prost's, is instrumented in the crate that uses it.
-const INSTRUMENTED: [&str; 14] = [
-    "fuzz",
-    "config",
-    "crds",
-    "identity-core",
-    "injector-core",
-    "lint",
-    "operator-core",
-    "proxy-core",
-    "scheduler-core",
-    "scheduler-store",
-    "sentry-core",
+/// The crates that are instrumented so that their coverage guides the fuzzer. All other crates are
+/// reused from the release build. Generic code from libraries such as serde and prost is
+/// instrumented as part of the crate that calls it.
+const INSTRUMENTED: [&str; 16] = [
+    "trilby-fuzz",
+    "trilby-config",
+    "trilby-crds",
+    "trilby-diagnostics",
+    "trilby-identity-core",
+    "trilby-injector-core",
+    "trilby-model",
+    "trilby-operator-core",
+    "trilby-proxy-core",
+    "trilby-scheduler-core",
+    "trilby-scheduler-store",
+    "trilby-sentry-core",
+    "trilby-sidecar",
     "asn1-rs",
     "x509-parser",
     "jsonwebtoken",
 ];
-/// The profile of these crates. `e2e/fuzz/rustc-with-coverage` recognizes them by the first setting.
+/// Cargo profile settings for the instrumented crates. `e2e/fuzz/rustc-with-coverage` uses the
+/// first setting to recognize these crates.
 const SETTINGS: [&str; 4] = [
     "debug-assertions=true",
     "overflow-checks=true",
@@ -40,14 +45,14 @@ const SETTINGS: [&str; 4] = [
     "strip=false",
 ];
 
-/// Limits in libFuzzer's syntax: seconds and bytes for each input, and MiB for the process.
-/// `e2e/fuzz/examples/fuzzer.rs` limits the heap for each input.
+/// libFuzzer flags that limit the time per input (seconds), the input size (bytes) and the process
+/// memory (MiB). `e2e/fuzz/examples/fuzzer.rs` limits the heap for each input.
 const LIMITS: [&str; 3] = ["-timeout=5", "-max_len=16384", "-rss_limit_mb=1024"];
 
 /// Arguments of `cargo xtask fuzz`.
 #[derive(Debug, Args)]
 pub(crate) struct Fuzz {
-    /// Run only this target, which is the name of a directory in e2e/fuzz/corpus
+    /// Run only this target. Targets are named after the directories in e2e/fuzz/corpus
     target: Option<String>,
     /// Run each target for this many seconds
     #[arg(long, value_name = "N", default_value_t = 120, value_parser = clap::value_parser!(u32).range(1..))]
@@ -58,15 +63,16 @@ pub(crate) struct Fuzz {
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Report {
     executions: u64,
-    /// Covered edges of the control flow graph, before the first mutation.
+    /// Number of control flow edges that were covered before the fuzzer mutated any input.
     initial_edges: u64,
-    /// Covered edges at the end.
+    /// Number of control flow edges that were covered at the end of the run.
     edges: u64,
-    /// The file with the input that failed. libFuzzer stops at the first one.
+    /// Path of the input that failed. libFuzzer stops at the first failure.
     finding: Option<String>,
 }
 
-/// Fuzzes the targets one after the other, prints a table, and fails if there is a finding.
+/// Fuzzes the targets one after the other and prints a table of results. Returns an error if the
+/// fuzzer finds a failing input.
 pub(crate) fn run(workspace: &Path, args: &Fuzz) -> Result<()> {
     let targets = targets(workspace, args.target.as_deref())?;
     let fuzzer = compile(workspace)?;
@@ -115,7 +121,7 @@ fn compile(workspace: &Path) -> Result<PathBuf> {
     cargo.current_dir(workspace);
     // An example of the workspace gets the same features as the release build (docs/adr/0004).
     cargo.args(["build", "--release", "--locked", "--workspace"]);
-    cargo.args(["--example=fuzzer", "--features=fuzz/libfuzzer"]);
+    cargo.args(["--example=fuzzer", "--features=trilby-fuzz/libfuzzer"]);
     cargo.env(
         "RUSTC_WRAPPER",
         workspace.join("e2e/fuzz/rustc-with-coverage"),
@@ -129,7 +135,8 @@ fn compile(workspace: &Path) -> Result<PathBuf> {
     Ok(Profile::Release.folder(workspace).join("examples/fuzzer"))
 }
 
-/// Runs libFuzzer. It adds new inputs to the first corpus directory, and only reads the second.
+/// Runs libFuzzer on one target. libFuzzer adds new inputs to the first corpus directory, and
+/// treats the second directory as read-only.
 fn fuzz(workspace: &Path, fuzzer: &Path, target: &str, seconds: u32) -> Result<Report> {
     let output = format!("target/fuzz/{target}");
     let directory = workspace.join(&output);
@@ -143,7 +150,7 @@ fn fuzz(workspace: &Path, fuzzer: &Path, target: &str, seconds: u32) -> Result<R
     command.arg(format!("-artifact_prefix={output}/"));
     command.args([format!("{output}/corpus"), format!("{CORPUS}/{target}")]);
     let mut log = String::new();
-    let exited = followed(&mut command, |line| log.extend([line, "\n"]));
+    let exited = stream_stderr(&mut command, |line| log.extend([line, "\n"]));
     fs::write(directory.join("log"), &log)?;
     let report = Report::parse(&log);
     if report.finding.is_none() {

@@ -1,4 +1,5 @@
-//! Files written from others: CRDs, wire contracts, and the chart's copy of the CRDs.
+//! `cargo xtask generate`: regenerates the CRDs, the protobuf code and the chart's copy of the
+//! CRDs.
 
 use std::{
     collections::BTreeMap,
@@ -14,7 +15,7 @@ const SOURCE: &str = "crds/yaml";
 const COPY: &str = "charts/dapr/crds";
 const REMEDY: &str = "run `cargo xtask generate` and commit the result";
 
-/// Writes everything anew.
+/// Regenerates all generated files.
 pub(crate) fn run(workspace: &Path) -> Result<()> {
     let mut cargo = Command::new("cargo");
     cargo.current_dir(workspace).env("UPDATE_GENERATED", "1");
@@ -33,7 +34,8 @@ pub(crate) fn run(workspace: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Fails if the chart's CRDs are not those of `crds`; the packages test their own files.
+/// Checks that the chart's copy of the CRDs matches the CRDs in `crds`. Other generated files are
+/// checked by the tests of their own crates.
 pub(crate) fn check(workspace: &Path) -> Result<()> {
     if files(&workspace.join(SOURCE))? == files(&workspace.join(COPY))? {
         return Ok(());
@@ -47,6 +49,7 @@ fn files(folder: &Path) -> Result<BTreeMap<PathBuf, String>> {
 }
 
 fn names(folder: &Path) -> Result<Vec<PathBuf>> {
-    let entries = fs::read_dir(folder).with_context(|| format!("read {}", folder.display()))?;
+    let entries =
+        fs::read_dir(folder).with_context(|| format!("failed to read {}", folder.display()))?;
     entries.map(|entry| Ok(entry?.file_name().into())).collect()
 }

@@ -1,7 +1,7 @@
 //! Checks the dependencies between the crates against the rules in `docs/concepts/architecture.md`.
 //!
-//! A crate that cannot reach tokio or an HTTP client cannot do network I/O, so these rules also
-//! keep the cores pure.
+//! The rules also keep the `-core` crates free of I/O. They forbid these crates to depend on tokio
+//! or an HTTP client, without which a crate cannot do network I/O.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -13,7 +13,7 @@ use anyhow::{Context, Result, bail};
 use serde::Deserialize;
 use trilby_cluster::output;
 
-/// External crates that do I/O. A pure crate must not reach them, even indirectly.
+/// External crates that do I/O. A pure (I/O-free) crate must not depend on them, even indirectly.
 const IO: [&str; 7] = [
     "tokio",
     "tonic",
@@ -23,7 +23,7 @@ const IO: [&str; 7] = [
     "kube-client",
     "reqwest",
 ];
-/// The pure crates besides those whose name ends in `-core`.
+/// Crates that must not do I/O, in addition to the crates whose name ends in `-core`.
 const PURE: [&str; 5] = [
     "trilby-config",
     "trilby-crds",
@@ -31,10 +31,12 @@ const PURE: [&str; 5] = [
     "trilby-model",
     "trilby-sidecar",
 ];
-/// Crates that may depend only on the listed crates of this workspace.
-const RESTRICTED: [(&str, &[&str]); 6] = [
+/// Crates with restricted dependencies. Each entry has a crate and the complete list of workspace
+/// crates that it may depend on.
+const RESTRICTED: [(&str, &[&str]); 7] = [
     ("trilby-config", &[]),
     ("trilby-crds", &[]),
+    ("trilby-packaging", &[]),
     ("trilby-proto", &[]),
     ("trilby-net", &["trilby-identity-core"]),
     ("trilby-runtime", &["trilby-config", "trilby-net"]),
@@ -45,17 +47,17 @@ const RESTRICTED: [(&str, &[&str]); 6] = [
     ),
 ];
 
-/// The layer of a crate, which follows from its top-level folder.
+/// The architectural layer of a crate. The crate's top-level folder determines the layer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Layer<'m> {
     Library,
-    /// Holds the name of the service's folder.
+    /// A crate that belongs to a service. The value is the name of the service's folder.
     Service(&'m str),
     Cli,
     Tooling,
 }
 
-/// The part of `cargo metadata` that the rules look at.
+/// The fields of `cargo metadata` that the rules need.
 #[derive(Debug, Deserialize)]
 pub(crate) struct Metadata {
     packages: Vec<Package>,
@@ -90,11 +92,11 @@ struct Dependency {
 
 #[derive(Debug, Deserialize)]
 struct Kind {
-    /// `dev` or `build`. Absent for a normal dependency.
+    /// Kind of the dependency: `dev` or `build`. Absent for a normal dependency.
     kind: Option<String>,
 }
 
-/// Fails with a list of all violations in the workspace.
+/// Checks the workspace's dependency graph. The error lists all violations.
 pub(crate) fn check(workspace: &Path) -> Result<()> {
     let mut cargo = Command::new("cargo");
     cargo
@@ -111,7 +113,9 @@ pub(crate) fn check(workspace: &Path) -> Result<()> {
     )
 }
 
-/// The normal dependencies of all packages, by name, and the layers of the workspace members.
+/// The workspace's dependency graph. For each package name, the graph lists the package's normal
+/// dependencies (not dev or build). It also records the architectural layer of each workspace
+/// crate.
 struct Graph<'m> {
     edges: BTreeMap<&'m str, BTreeSet<&'m str>>,
     members: BTreeMap<&'m str, Layer<'m>>,
@@ -217,20 +221,20 @@ impl<'m> Graph<'m> {
         };
         let allowed = RESTRICTED.iter().find(|(name, _)| *name == member);
         if allowed.is_some_and(|(_, allowed)| !allowed.contains(&dependency)) {
-            return Some("the dependency is not among those that this crate is restricted to");
+            return Some("the dependency is not on this crate's allowlist");
         }
         layer.forbids(other)
     }
 
-    /// Returns the crates of `wanted` that `start` depends on, directly or indirectly.
-    fn reached<'w>(&self, start: &str, wanted: &[&'w str]) -> Vec<&'w str> {
+    /// Returns those crates in `targets` that are direct or indirect dependencies of `start`.
+    fn reached<'w>(&self, start: &str, targets: &[&'w str]) -> Vec<&'w str> {
         let mut seen = BTreeSet::new();
-        let mut left = vec![start];
-        while let Some(name) = left.pop() {
+        let mut pending = vec![start];
+        while let Some(name) = pending.pop() {
             let next = self.edges.get(name).into_iter().flatten().copied();
-            left.extend(next.filter(|name| seen.insert(*name)));
+            pending.extend(next.filter(|name| seen.insert(*name)));
         }
-        wanted
+        targets
             .iter()
             .copied()
             .filter(|name| seen.contains(name))
@@ -248,8 +252,8 @@ mod tests {
 
     use super::*;
 
-    /// Checks a workspace with these edges. A member is written `folder/name`, and an external
-    /// crate by its name alone.
+    /// Returns the rule violations of a workspace with the given dependency `edges`. A workspace
+    /// member is written as `folder/name`, and an external crate as `name`.
     fn violations(edges: &[(&str, &str)], kind: Option<&str>) -> Vec<String> {
         let ids: BTreeSet<&str> = edges.iter().flat_map(|(from, to)| [*from, *to]).collect();
         let node = |id: &&str| -> Value {

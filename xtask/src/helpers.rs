@@ -1,80 +1,176 @@
-//! Cargo's helpers, installed into the ignored cache so that a fresh machine needs none.
+//! Automatically installs the tools that the checks need. The tools go into the git-ignored
+//! `.cache` directory.
 
 use std::{
-    env,
+    env, fs,
     path::{Path, PathBuf},
     process::Command,
 };
 
-use anyhow::Result;
-use trilby_cluster::{Progress, from_conda_forge, output};
+use anyhow::{Context, Result, bail};
+use trilby_cluster::{Progress, debian, from_conda_forge, output};
 
-/// Names, and versions of crates.io and of conda-forge.
-const HELPERS: [(&str, [&str; 2]); 2] = [
-    ("cargo-nextest", ["0.9.151", "0.9.132"]),
-    ("cargo-deny", ["0.20.2", "0.19.0"]),
-];
-const ROOT: &str = ".cache/cargo";
+/// A tool at a pinned version.
+pub(crate) struct Helper {
+    /// Name of the executable, and of its conda-forge package.
+    name: &'static str,
+    /// Version of the tool on conda-forge, the preferred source because installation takes only
+    /// seconds. `None` if the conda-forge package depends on anything other than system libraries.
+    conda_forge: Option<&'static str>,
+    /// The package to install if conda-forge cannot be used.
+    fallback: Package,
+}
 
-/// Installs what is missing or of another version: from conda-forge in seconds, or else from its source.
-pub(crate) fn ensure(workspace: &Path) -> Result<()> {
-    let root = workspace.join(ROOT);
-    let is_missing = |(name, versions): &(&str, [&str; 2])| {
-        on_path(name).is_none() && !installed(&path(workspace, name), versions)
-    };
-    if HELPERS.iter().any(is_missing) && !root.exists() {
-        let packages = HELPERS.map(|(name, [_, version])| format!("{name}={version}"));
-        if let Err(error) = from_conda_forge(&root, &packages.each_ref().map(String::as_str)) {
-            Progress.note(&format!("built instead: {error:#}"));
+/// A package and its version, in the syntax of its package manager.
+enum Package {
+    Cargo(&'static str),
+    Go(&'static str),
+    Npm(&'static str),
+}
+
+pub(crate) const NEXTEST: Helper =
+    Helper::of_crate("cargo-nextest", "0.9.132", "cargo-nextest@0.9.151");
+pub(crate) const DENY: Helper = Helper::of_crate("cargo-deny", "0.19.0", "cargo-deny@0.20.2");
+pub(crate) const MDBOOK: Helper = Helper::of_crate("mdbook", "0.5.2", "mdbook@0.5.2");
+pub(crate) const MERMAID: Helper =
+    Helper::of_crate("mdbook-mermaid", "0.17.0", "mdbook-mermaid@0.17.0");
+pub(crate) const TYPOS: Helper = Helper::of_crate("typos", "1.47.0", "typos-cli@1.47.0");
+pub(crate) const LYCHEE: Helper = Helper::of_crate("lychee", "0.23.0", "lychee@0.23.0");
+pub(crate) const ACTIONLINT: Helper = Helper {
+    name: "actionlint",
+    conda_forge: Some("1.7.12"),
+    fallback: Package::Go("github.com/rhysd/actionlint/cmd/actionlint@v1.7.12"),
+};
+pub(crate) const MARKDOWNLINT: Helper = Helper {
+    name: "markdownlint-cli2",
+    conda_forge: None,
+    // The last version that runs on Node.js 18, which Debian 12 has.
+    fallback: Package::Npm("markdownlint-cli2@0.17.2"),
+};
+
+// === impl Helper ===
+
+impl Helper {
+    const fn of_crate(
+        name: &'static str,
+        conda_forge: &'static str,
+        package: &'static str,
+    ) -> Self {
+        Self {
+            name,
+            conda_forge: Some(conda_forge),
+            fallback: Package::Cargo(package),
         }
     }
-    for (name, [version, _]) in HELPERS.into_iter().filter(is_missing) {
-        let step = format!("install {name} {version}");
-        Progress.step(&step, || build(&root, &format!("{name}@{version}")))?;
+
+    /// Returns a command that runs the tool in the workspace.
+    pub(crate) fn command(&self, workspace: &Path) -> Result<Command> {
+        let mut command = Command::new(self.path(workspace)?);
+        command.current_dir(workspace);
+        Ok(command)
     }
-    Ok(())
+
+    /// Returns the path of the tool, and installs it if necessary. A tool on `PATH` is preferred.
+    pub(crate) fn path(&self, workspace: &Path) -> Result<PathBuf> {
+        if let Some(program) = on_path(self.name) {
+            return Ok(program);
+        }
+        let name = format!("{}-{}", self.name, self.fallback.version());
+        let root = workspace.join(".cache/helpers").join(&name);
+        let program = root.join("bin").join(self.name);
+        if !program.is_file() {
+            Progress.step(&format!("install {}", self.name), || self.install(&root))?;
+        }
+        Ok(program)
+    }
+
+    fn install(&self, root: &Path) -> Result<()> {
+        if let Some(version) = self.conda_forge {
+            match from_conda_forge(root, &[&format!("{}={version}", self.name)]) {
+                Ok(()) => return Ok(()),
+                Err(error) => Progress.note(&format!(
+                    "download failed, building from source instead: {error:#}"
+                )),
+            }
+        }
+        fs::create_dir_all(root)?;
+        output(&mut self.fallback.installer(root)?).map(drop)
+    }
 }
 
-/// Takes minutes, and would take twice as many with optimisation. Default features, such as updates of
-/// the program itself, nobody needs here.
-fn build(root: &Path, package: &str) -> Result<()> {
-    let mut cargo = Command::new("cargo");
-    cargo.args(["install", "--locked", "--force", "--debug"]);
-    cargo.args(["--no-default-features", "--root"]).arg(root);
-    cargo.arg("--target-dir").arg(root.join("target"));
-    output(cargo.arg(package)).map(drop)
+// === impl Package ===
+
+impl Package {
+    fn version(&self) -> &'static str {
+        let (Self::Cargo(package) | Self::Go(package) | Self::Npm(package)) = self;
+        package.rsplit('@').next().unwrap_or_default()
+    }
+
+    /// Returns the command that installs the executable into `root/bin`.
+    fn installer(&self, root: &Path) -> Result<Command> {
+        let mut command;
+        match self {
+            // A debug build takes minutes, and optimization would double that.
+            Self::Cargo(package) => {
+                command = Command::new("cargo");
+                command.args(["install", "--locked", "--force", "--debug", package]);
+                command.arg("--root").arg(root);
+            }
+            Self::Go(package) => {
+                command = Command::new("go");
+                command
+                    .args(["install", package])
+                    .env("GOBIN", root.join("bin"));
+            }
+            Self::Npm(package) => {
+                debian::ensure(
+                    &[("/usr/bin/node", "nodejs"), ("/usr/bin/npm", "npm")],
+                    Progress,
+                )?;
+                command = Command::new("npm");
+                command.args([
+                    "install",
+                    "--global",
+                    "--ignore-scripts",
+                    "--no-audit",
+                    package,
+                ]);
+                command.arg("--prefix").arg(root);
+            }
+        }
+        Ok(command)
+    }
 }
 
-/// Where a helper is.
-pub(crate) fn path(workspace: &Path, name: &str) -> PathBuf {
-    on_path(name).unwrap_or_else(|| workspace.join(ROOT).join("bin").join(name))
-}
-
-/// Who has one installed need not wait for another.
 fn on_path(name: &str) -> Option<PathBuf> {
     let folders = env::var_os("PATH")?;
     env::split_paths(&folders)
-        .map(|it| it.join(name))
-        .find(|it| it.is_file())
+        .map(|folder| folder.join(name))
+        .find(|file| file.is_file())
 }
 
-/// nextest with a profile of `.config/nextest.toml`.
-pub(crate) fn nextest(workspace: &Path, profile: &str) -> Command {
-    let mut nextest = Command::new(path(workspace, "cargo-nextest"));
-    nextest
-        .current_dir(workspace)
-        .args(["nextest", "run", "--workspace", "--locked"]);
+/// Returns a nextest command for a profile in `.config/nextest.toml`.
+pub(crate) fn nextest(workspace: &Path, profile: &str) -> Result<Command> {
+    let mut nextest = NEXTEST.command(workspace)?;
+    nextest.args(["nextest", "run", "--workspace", "--locked"]);
     nextest.args(["--cargo-profile", "release", "--profile", profile]);
-    // Who has a cache of compilations keeps it.
+    // Keep the user's own wrapper, such as a compilation cache.
     if env::var_os("RUSTC_WRAPPER").is_none() {
         nextest.env("RUSTC_WRAPPER", workspace.join("xtask/rustc-for-tests"));
     }
-    nextest
+    Ok(nextest)
 }
 
-fn installed(program: &Path, versions: &[&str]) -> bool {
-    let mut command = Command::new(program);
-    // Both print their version alone, or behind their name and subcommand's.
-    let said = output(command.args(["--version"]));
-    said.is_ok_and(|said| versions.iter().any(|it| said.contains(it)))
+/// Runs a command and lets it write directly to this process's stdout and stderr. If the command
+/// fails, the error includes `remedy`.
+pub(crate) fn run_command(command: &mut Command, remedy: &'static str) -> Result<()> {
+    let program = command.get_program().to_string_lossy().into_owned();
+    let status = command
+        .status()
+        .with_context(|| format!("failed to start {program}"))?;
+    if status.success() {
+        Ok(())
+    } else {
+        bail!("{program} failed ({status}): {remedy}")
+    }
 }

@@ -1,89 +1,117 @@
-//! `cargo xtask images`: this checkout's images for any cluster, made without a container engine.
+//! `cargo xtask images`: builds this checkout's container images, without a container engine.
 
 use std::{path::Path, process::Command};
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
-use trilby_cluster::{Group, Image, Progress, Tools, debian, images, output};
+use trilby_cluster::{Group, Progress, Tools, output};
+use trilby_packaging::{
+    base::{self, Base},
+    debian,
+    image::{self, Image},
+};
 
 use crate::build::{self, Profile};
 
-/// The registry that the chart names; its tag is the version.
+/// The chart's default registry. The default tag is the workspace version.
 pub(crate) const REGISTRY: &str = "ghcr.io/trilby-dev";
 const ARCHIVE: &str = ".cache/images.tar";
 
-/// How they are called, and whether to push them.
+/// Arguments of `cargo xtask images`.
 #[derive(Debug, Args)]
 pub(crate) struct Images {
-    /// What stands before their names
+    /// Registry and path prefix of the image names
     #[arg(long, default_value = REGISTRY, value_parser = registry)]
     registry: String,
-    /// Their tag
+    /// Image tag
     #[arg(long, default_value = env!("CARGO_PKG_VERSION"), value_parser = tag)]
     tag: String,
-    /// Push them to that registry, as whom `docker login` or `skopeo login` says
+    /// Push the images to the registry, using the credentials from `docker login` or `skopeo login`
     #[arg(long)]
     push: bool,
+    /// Do not build images. Instead, pin the newest Debian packages in packaging/base.lock.json
+    #[arg(long, exclusive = true)]
+    update_base: bool,
 }
 
-/// What may stand before the name of an image.
+/// Validates the registry prefix of an image name.
 pub(crate) fn registry(text: &str) -> Result<String> {
-    let is_allowed = |it| matches!(it, 'a'..='z' | '0'..='9' | '.' | '_' | '-' | ':' | '[' | ']');
+    let is_allowed =
+        |character| matches!(character, 'a'..='z' | '0'..='9' | '.' | '_' | '-' | ':' | '[' | ']');
     let is_part = |part: &str| !part.is_empty() && part.chars().all(is_allowed);
     ensure!(
         text.split('/').all(is_part),
-        "write it as registry.example:5000/dapr: in lower case, without https:// and a last slash"
+        "expected a lowercase registry such as registry.example:5000/dapr, without https:// or a \
+         trailing slash"
     );
     Ok(text.to_owned())
 }
 
-/// A tag, as OCI's distribution specification has it.
+/// Validates an image tag according to the OCI distribution specification.
 pub(crate) fn tag(text: &str) -> Result<String> {
-    let is_word = |it: char| it.is_ascii_alphanumeric() || it == '_';
-    let is_allowed = |it| is_word(it) || it == '.' || it == '-';
+    let is_word = |character: char| character.is_ascii_alphanumeric() || character == '_';
+    let is_allowed = |character| is_word(character) || character == '.' || character == '-';
     ensure!(
         text.starts_with(is_word) && text.len() <= 128 && text.chars().all(is_allowed),
-        "write at most 128 letters, digits, '_', '.' and '-', with no '.' or '-' first"
+        "expected at most 128 letters, digits, '_', '.' or '-', not starting with '.' or '-'"
     );
     Ok(text.to_owned())
 }
 
-/// Builds the images, and pushes them or says how they get into a cluster.
-pub(crate) fn run(workspace: &Path, wanted: &Images) -> Result<()> {
+/// Builds the images, then pushes them or prints how to load them into a cluster.
+pub(crate) fn run(workspace: &Path, args: &Images) -> Result<()> {
+    if args.update_base {
+        return update_base(workspace);
+    }
+    let base = base(workspace)?;
     build::services(workspace, Profile::Release, Progress)?;
     let tools = Tools::ensure(workspace, &[Group::Etcd], Progress)?;
-    let images = images::programs(
+    let images = base.program_images(
         &Profile::Release.folder(workspace),
         &tools.path("scheduler/etcd"),
-        &wanted.registry,
-        &wanted.tag,
+        &args.registry,
+        &args.tag,
     )?;
     let archive = workspace.join(ARCHIVE);
-    Progress.step("write the images", || images::save(&images, &archive))?;
-    if wanted.push {
+    Progress.step("write the images", || image::save(&images, &archive))?;
+    if args.push {
         debian::ensure(&[("/usr/bin/skopeo", "skopeo")], Progress)?;
         for image in &images {
             let name = format!("push {}", image.name);
             Progress.step(&name, || push(&archive, image))?;
         }
     } else {
-        println!("\n{ARCHIVE} goes into a cluster by one of\n\n{LOAD}");
+        println!("\nLoad {ARCHIVE} into your cluster with one of these commands:\n\n{LOAD}");
     }
-    println!("\nThen\n\n  {}\n", wanted.helm());
+    println!("\nThen install Trilby:\n\n  {}\n", args.helm());
+    Ok(())
+}
+
+/// Builds the base layer of the images, and prints progress while doing so.
+pub(crate) fn base(workspace: &Path) -> Result<Base> {
+    Progress.step("build the base layer", || Base::build(workspace))
+}
+
+fn update_base(workspace: &Path) -> Result<()> {
+    if Progress.step("read Debian's package indexes", || base::update(workspace))? {
+        println!("Updated packaging/base.lock.json.");
+    } else {
+        println!("packaging/base.lock.json is up to date.");
+    }
     Ok(())
 }
 
 const LOAD: &str = "  kind load image-archive .cache/images.tar
   k3d image import .cache/images.tar
   minikube image load .cache/images.tar
-  ctr --namespace k8s.io images import .cache/images.tar    # on each node of any other";
+  ctr --namespace k8s.io images import .cache/images.tar    # other clusters: run on each node";
 
 const HELM: &str =
     "helm install dapr charts/dapr --namespace dapr-system --create-namespace --wait";
 
 fn push(archive: &Path, image: &Image) -> Result<()> {
     let host = image.name.split([':', '/']).next().unwrap_or_default();
-    // A registry on this machine needs no certificate.
+    // Skip TLS verification for a registry on localhost.
     let verify = !["localhost", "127.0.0.1"].contains(&host);
     let mut skopeo = Command::new("skopeo");
     skopeo.args(["copy", &format!("--dest-tls-verify={verify}")]);
@@ -92,7 +120,8 @@ fn push(archive: &Path, image: &Image) -> Result<()> {
     let pushed = output(skopeo.arg(format!("docker://{name}")));
     pushed.map(drop).with_context(|| {
         format!(
-            "{name} was not pushed; check --registry, and `skopeo login` there if it asks for that"
+            "failed to push {name}; check --registry, and run `skopeo login` if the registry \
+             requires it"
         )
     })
 }
@@ -100,7 +129,7 @@ fn push(archive: &Path, image: &Image) -> Result<()> {
 // === impl Images ===
 
 impl Images {
-    /// The line that installs the chart with these images.
+    /// Returns the Helm command that installs the chart with these images.
     fn helm(&self) -> String {
         let values = [
             ("registry", &*self.registry, REGISTRY),
@@ -108,7 +137,7 @@ impl Images {
         ];
         let set = values
             .into_iter()
-            .filter(|(_, value, usual)| value != usual);
+            .filter(|(_, value, default)| value != default);
         let set = set.map(|(name, value, _)| format!(" --set-string global.{name}={value}"));
         format!("{HELM}{}", set.collect::<String>())
     }
@@ -119,7 +148,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_names_that_a_cluster_can_pull_are_taken() {
+    fn validates_registry_and_tag() {
         for good in [REGISTRY, "localhost:5000/a/b", "[::1]:5000"] {
             assert!(registry(good).is_ok(), "{good}");
         }

@@ -1,5 +1,4 @@
-//! One entry for people and CI: demo, test, images, bundle, packages, cluster, conformance, generate,
-//! bench, compare.
+//! Development tasks for contributors and CI. Run `cargo xtask --help` for the list of commands.
 
 mod bench;
 mod build;
@@ -8,6 +7,7 @@ mod chaos;
 mod cluster;
 mod conformance;
 mod demo;
+mod docs;
 mod fuzz;
 mod generate;
 mod graph;
@@ -25,7 +25,7 @@ use std::{path::Path, process::ExitCode};
 use anyhow::Result;
 use clap::{Parser, Subcommand};
 
-/// One entry for people and CI
+/// Build, test, benchmark and package Trilby
 #[derive(Debug, Parser)]
 #[command(bin_name = "cargo xtask")]
 struct Xtask {
@@ -35,35 +35,38 @@ struct Xtask {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Show the whole product at work on a local cluster, or on one of yours
+    /// Install Trilby and sample apps on a local cluster or your own cluster, and demonstrate
+    /// Trilby's features
     Demo(demo::Demo),
-    /// Run every check: format, lints, graph, unit to cluster tests
+    /// Run all checks, from formatting and lints to cluster tests
     Test(test::Test),
-    /// Build the images, without a container engine, for a registry or for a cluster of yours
+    /// Build container images, without a container engine, and optionally push them
     Images(images::Images),
-    /// Write what `dapr init --slim --from-dir` takes, with `trilby`, for machines without a cluster
+    /// Build an offline bundle with `trilby` for `dapr init --slim --from-dir` (self-hosted mode)
     Bundle(bundle::Bundle),
-    /// Write Debian packages of `trilby server`, with its store for several machines, and of daprd
+    /// Build Debian packages for `trilby server`, its multi-host store and daprd
     Packages(packages::Packages),
-    /// The local Kubernetes: up, down, status, kubeconfig
+    /// Start, stop or inspect the local Kubernetes cluster
     Cluster(cluster::Command),
-    /// Run Dapr's own integration suite against our binaries
+    /// Run Dapr's integration suite against Trilby
     Conformance(conformance::Conformance),
-    /// Measure our services next to Dapr's own: start, memory, CPU, load
+    /// Benchmark Trilby against Dapr: startup time, memory, CPU and behavior under load
     Bench(bench::Bench),
-    /// Compare what our injector and Dapr's own make of the same pods
+    /// Compare how Trilby's and Dapr's injectors patch the same pods
     Compare,
-    /// Change and call everything for hours, and see whether anything grows, spins or fails
+    /// Run hours of changes and traffic to detect leaks, busy loops and failed calls
     Soak(soak::Soak),
     /// Inject faults into real replicas, or run a hostile tenant, and check the recorded history
     Chaos(chaos::Chaos),
-    /// Fuzz the code that reads untrusted input, guided by coverage
+    /// Run coverage-guided fuzzing on the code that reads untrusted input
     Fuzz(fuzz::Fuzz),
-    /// Write all generated files anew
+    /// Build the documentation site into target/docs
+    Docs(docs::Docs),
+    /// Regenerate the CRDs, the protobuf code and the list of findings
     Generate,
-    /// Check the rules of the dependency graph
+    /// Check the dependency rules between crates
     Graph,
-    /// Set the version of the next release everywhere
+    /// Set the version of the next release in the workspace, chart and docs
     Release(release::Release),
 }
 
@@ -83,19 +86,20 @@ fn run() -> Result<()> {
         .canonicalize()?;
     match Xtask::parse().command {
         Command::Demo(demo) => demo::run(&workspace, &demo),
-        Command::Test(wanted) => test::run(&workspace, &wanted),
-        Command::Images(wanted) => images::run(&workspace, &wanted),
-        Command::Bundle(wanted) => bundle::run(&workspace, &wanted),
-        Command::Packages(wanted) => packages::run(&workspace, &wanted),
+        Command::Test(args) => test::run(&workspace, &args),
+        Command::Images(args) => images::run(&workspace, &args),
+        Command::Bundle(args) => bundle::run(&workspace, &args),
+        Command::Packages(args) => packages::run(&workspace, &args),
         Command::Cluster(command) => cluster::run(&workspace, &command),
-        Command::Conformance(wanted) => conformance::run(&workspace, &wanted),
-        Command::Bench(wanted) => bench::run(&workspace, &wanted),
+        Command::Conformance(args) => conformance::run(&workspace, &args),
+        Command::Bench(args) => bench::run(&workspace, &args),
         Command::Compare => bench::compare(&workspace),
-        Command::Soak(wanted) => soak::run(&workspace, &wanted),
+        Command::Soak(args) => soak::run(&workspace, &args),
         Command::Chaos(chaos) => chaos::run(&workspace, &chaos),
         Command::Fuzz(args) => fuzz::run(&workspace, &args),
+        Command::Docs(args) => docs::run(&workspace, &args),
         Command::Generate => generate::run(&workspace),
         Command::Graph => graph::check(&workspace),
-        Command::Release(wanted) => release::run(&workspace, &wanted),
+        Command::Release(args) => release::run(&workspace, &args),
     }
 }

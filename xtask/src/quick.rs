@@ -1,4 +1,4 @@
-//! The tests of what has changed, for `cargo xtask test --quick`.
+//! Selects the tests of changed crates for `cargo xtask test --quick`.
 
 use std::{collections::BTreeSet, path::Path, process::Command};
 
@@ -6,24 +6,28 @@ use anyhow::{Context, Result};
 use serde_json::Value;
 use trilby_cluster::output;
 
-/// Its tests need a cluster, or the programs of a release.
+/// Package that `--quick` skips, because its tests need a cluster or release binaries.
 const WITH_CLUSTER: &str = "trilby-e2e";
 
-/// The tests of the packages with files that are not committed; if all are, of those of the last commit.
+/// Returns a command that tests every package that has uncommitted changes. If there are no
+/// uncommitted changes, the command tests the packages changed by the last commit.
 pub(crate) fn tests(workspace: &Path) -> Result<Option<Command>> {
     let metadata = ["metadata", "--no-deps", "--format-version=1", "--locked"];
     let metadata = output(Command::new("cargo").current_dir(workspace).args(metadata))?;
     let files = changed(workspace)?;
     let metadata = serde_json::from_str(&metadata)?;
     let packages = packages(&metadata, workspace, &files);
-    println!("changed: {packages:?}");
-    let left_out = dependents(&metadata, &packages);
-    if !left_out.is_empty() {
-        println!("not tested, though they use these: {left_out:?}; `--only unit` tests all");
+    println!("changed crates: {packages:?}");
+    let skipped = dependents(&metadata, &packages);
+    if !skipped.is_empty() {
+        println!(
+            "dependent crates not tested: {skipped:?}; run `cargo xtask test --only unit` to test \
+             all crates"
+        );
     }
     let packages: Vec<_> = packages
         .into_iter()
-        .filter(|it| it != WITH_CLUSTER)
+        .filter(|name| name != WITH_CLUSTER)
         .collect();
     let mut cargo = Command::new("cargo");
     cargo.current_dir(workspace).args(["test", "--locked"]);
@@ -32,10 +36,10 @@ pub(crate) fn tests(workspace: &Path) -> Result<Option<Command>> {
 }
 
 fn changed(workspace: &Path) -> Result<Vec<String>> {
-    let git = |words: &[&str]| {
-        let said = output(Command::new("git").current_dir(workspace).args(words));
-        let said = said.context("ask git what has changed")?;
-        Ok::<_, anyhow::Error>(said.lines().map(str::to_owned).collect::<Vec<_>>())
+    let git = |args: &[&str]| {
+        let stdout = output(Command::new("git").current_dir(workspace).args(args));
+        let stdout = stdout.context("failed to list changed files with git")?;
+        Ok::<_, anyhow::Error>(stdout.lines().map(str::to_owned).collect::<Vec<_>>())
     };
     let mut files = git(&["diff", "--name-only", "HEAD"])?;
     files.extend(git(&["ls-files", "--others", "--exclude-standard"])?);
@@ -45,7 +49,8 @@ fn changed(workspace: &Path) -> Result<Vec<String>> {
     Ok(files)
 }
 
-/// The packages that the files are of: of several folders the innermost.
+/// Returns the packages that contain these files. If packages are nested, a file belongs to the
+/// innermost package.
 fn packages(metadata: &Value, workspace: &Path, files: &[String]) -> BTreeSet<String> {
     let packages = metadata["packages"].as_array().into_iter().flatten();
     let folders: Vec<(&Path, &str)> = packages
@@ -55,27 +60,34 @@ fn packages(metadata: &Value, workspace: &Path, files: &[String]) -> BTreeSet<St
         })
         .collect();
     let package = |file: &String| {
-        let mut above = workspace.join(file);
-        let found = std::iter::from_fn(|| above.pop().then(|| above.clone()));
-        let mut named = found.filter_map(|at| folders.iter().find(|(folder, _)| *folder == at));
+        let mut ancestor = workspace.join(file);
+        let found = std::iter::from_fn(|| ancestor.pop().then(|| ancestor.clone()));
+        let mut named = found.filter_map(|path| folders.iter().find(|(folder, _)| *folder == path));
         named.next().map(|(_, name)| (*name).to_owned())
     };
     files.iter().filter_map(package).collect()
 }
 
-/// The other packages that name one of these as a dependency. To build their tests too takes minutes.
+/// Returns the unchanged packages that directly depend on a changed package. `--quick` does not
+/// test these dependents, because building their tests takes minutes.
 fn dependents<'m>(metadata: &'m Value, changed: &BTreeSet<String>) -> BTreeSet<&'m str> {
-    let is_changed = |it: &Value| it["name"].as_str().is_some_and(|it| changed.contains(it));
-    let uses_one = |it: &Value| {
-        it["dependencies"]
+    let is_changed = |package: &Value| {
+        package["name"]
+            .as_str()
+            .is_some_and(|name| changed.contains(name))
+    };
+    let depends_on_changed = |package: &Value| {
+        package["dependencies"]
             .as_array()
             .into_iter()
             .flatten()
             .any(is_changed)
     };
     let packages = metadata["packages"].as_array().into_iter().flatten();
-    let others = packages.filter(|it| !is_changed(it) && uses_one(it));
-    others.filter_map(|it| it["name"].as_str()).collect()
+    let others = packages.filter(|package| !is_changed(package) && depends_on_changed(package));
+    others
+        .filter_map(|package| package["name"].as_str())
+        .collect()
 }
 
 #[cfg(test)]
@@ -85,8 +97,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_is_of_the_innermost_package() {
-        let package = |name, at| json!({"name": name, "manifest_path": at});
+    fn file_belongs_to_innermost_package() {
+        let package = |name, path| json!({"name": name, "manifest_path": path});
         let metadata = json!({"packages": [
             package("operator", "/w/operator/Cargo.toml"),
             package("operator-core", "/w/operator/core/Cargo.toml"),
@@ -105,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn what_uses_a_changed_package_and_has_not_changed_is_left_out() {
+    fn finds_unchanged_dependents_of_changed_packages() {
         let package = |name, used| json!({"name": name, "dependencies": [{"name": used}]});
         let packages = [
             package("a", "serde"),

@@ -1,4 +1,4 @@
-//! Gives the workspace, the chart and the docs the version of the next release.
+//! `cargo xtask release`: sets the version of the next release in the workspace, chart and docs.
 
 use std::{fs, path::Path, process::Command};
 
@@ -6,8 +6,9 @@ use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use trilby_cluster::output;
 
-/// Where the version stands word for word. Tests elsewhere name versions that must not change.
-const PLACES: [&str; 6] = [
+/// Paths in which the release version is updated. Other paths are excluded, because their tests
+/// contain version numbers that must not change.
+const VERSIONED_PATHS: [&str; 6] = [
     "Cargo.toml",
     "Cargo.lock",
     "charts",
@@ -17,21 +18,25 @@ const PLACES: [&str; 6] = [
 ];
 const CHANGELOG: &str = "CHANGELOG.md";
 
-/// Which release.
+/// Arguments of `cargo xtask release`.
 #[derive(Debug, Args)]
 pub(crate) struct Release {
-    /// Dapr's version and ours for it, such as 1.18.2-trilby.3
+    /// New version: the Dapr version plus Trilby's release number, such as 1.18.2-trilby.3
     version: String,
 }
 
-/// Replaces the present version everywhere and says what is left to do.
+/// Replaces the current version in all versioned files and prints the next step.
 pub(crate) fn run(workspace: &Path, release: &Release) -> Result<()> {
     let (old, new) = (env!("CARGO_PKG_VERSION"), &*release.version);
-    ensure!(is_version(new), "{new} is not of the form 1.18.2-trilby.3");
+    ensure!(
+        is_version(new),
+        "invalid version {new}: expected a version such as 1.18.2-trilby.3"
+    );
     let heading = format!("## {new}, ");
-    let changelog = fs::read_to_string(workspace.join(CHANGELOG)).context("read the changelog")?;
+    let changelog =
+        fs::read_to_string(workspace.join(CHANGELOG)).context("failed to read the changelog")?;
     if !changelog.lines().any(|line| line.starts_with(&heading)) {
-        bail!("{CHANGELOG} has no line `{heading}YYYY-MM-DD`: write what people must know first");
+        bail!("{CHANGELOG} has no heading `{heading}YYYY-MM-DD`: add the release notes first");
     }
     let mut grep = Command::new("git");
     grep.current_dir(workspace).args([
@@ -41,23 +46,24 @@ pub(crate) fn run(workspace: &Path, release: &Release) -> Result<()> {
         old,
         "--",
     ]);
-    for file in output(grep.args(PLACES))?.lines() {
+    for file in output(grep.args(VERSIONED_PATHS))?.lines() {
         let path = workspace.join(file);
         fs::write(&path, fs::read_to_string(&path)?.replace(old, new))?;
         println!("{file}");
     }
-    println!("Now follow \"Releases\" in CONTRIBUTING.md from its second step.");
+    println!("Continue with the second step of \"Releases\" in CONTRIBUTING.md.");
     Ok(())
 }
 
-/// `MAJOR.MINOR.PATCH-trilby.N`: the `dapr` command and the operator read it so.
+/// Returns true if `text` has the form `MAJOR.MINOR.PATCH-trilby.N`. The Dapr CLI and the operator
+/// parse versions of this form.
 fn is_version(text: &str) -> bool {
-    let Some((dapr, ours)) = text.split_once("-trilby.") else {
+    let Some((dapr, release)) = text.split_once("-trilby.") else {
         return false;
     };
     let numbers: Vec<_> = dapr
         .split('.')
-        .chain([ours])
+        .chain([release])
         .map(str::parse::<u32>)
         .collect();
     numbers.len() == 4 && numbers.iter().all(Result::is_ok)
@@ -66,7 +72,7 @@ fn is_version(text: &str) -> bool {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn a_version_names_dapr_s_and_ours() {
+    fn version_needs_dapr_version_and_release_number() {
         assert!(super::is_version("1.18.2-trilby.10"));
         for wrong in [
             "1.18.2",

@@ -1,17 +1,21 @@
-//! The tests that took longest, from the reports that nextest writes (`.config/nextest.toml`).
+//! Lists the slowest tests from nextest's `JUnit` reports (see `.config/nextest.toml`).
 
 use std::{fs, path::Path, time::SystemTime};
 
-const SHOWN: usize = 10;
+const MAX_LISTED: usize = 10;
 
-/// Prints those of all profiles that have run since then.
+/// Prints the slowest tests across all nextest profiles that ran after `since`.
 pub(crate) fn print(workspace: &Path, since: SystemTime) {
     let profiles = fs::read_dir(workspace.join("target/nextest"));
-    let reports = profiles.into_iter().flatten().flatten().filter_map(|it| {
-        let file = it.path().join("junit.xml");
-        let is_recent = file.metadata().ok()?.modified().ok()? >= since;
-        fs::read_to_string(file).ok().filter(|_| is_recent)
-    });
+    let reports = profiles
+        .into_iter()
+        .flatten()
+        .flatten()
+        .filter_map(|entry| {
+            let file = entry.path().join("junit.xml");
+            let is_recent = file.metadata().ok()?.modified().ok()? >= since;
+            fs::read_to_string(file).ok().filter(|_| is_recent)
+        });
     let slowest = slowest(&reports.collect::<String>());
     if !slowest.is_empty() {
         println!("\nseconds  slowest tests");
@@ -29,14 +33,14 @@ fn slowest(junit: &str) -> Vec<(f32, String)> {
     });
     let mut cases: Vec<(f32, _)> = cases.collect();
     cases.sort_by(|a, b| b.0.total_cmp(&a.0));
-    cases.truncate(SHOWN);
+    cases.truncate(MAX_LISTED);
     cases
 }
 
 #[cfg(test)]
 mod tests {
     #[test]
-    fn the_slowest_comes_first() {
+    fn sorts_slowest_first() {
         let junit = r#"<testsuite name="s" time="99"><testcase name="a" classname="x" time="2.5"/>
             <testcase name="b" classname="y" timestamp="t" time="10.0"></testcase>"#;
         let expected = [(10.0, "y b".to_owned()), (2.5, "x a".to_owned())];

@@ -1,4 +1,5 @@
-//! `cargo xtask soak`: hours of changes and calls on the local cluster, then a table of trends.
+//! `cargo xtask soak`: runs hours of changes and traffic on the local cluster, then prints resource
+//! trends.
 
 use std::{path::Path, time::Duration};
 
@@ -9,15 +10,15 @@ use trilby_e2e::{Apps, Install, Kube, soak};
 
 use crate::{build::Profile, demo};
 
-/// How long.
+/// Arguments of `cargo xtask soak`.
 #[derive(Debug, Args)]
 pub(crate) struct Soak {
-    /// Hours; 0.1 is six minutes
+    /// Duration of the test, in hours. Fractions are allowed: 0.1 is six minutes
     #[arg(long, default_value_t = 2.0)]
     hours: f64,
 }
 
-/// Fails if a service grows or spins, or a call fails.
+/// Runs the soak test. Fails if a service leaks resources or busy-loops, or if a call fails.
 pub(crate) fn run(workspace: &Path, soak: &Soak) -> Result<()> {
     let time = Duration::try_from_secs_f64(soak.hours * 3600.0)?;
     let _lock = Lock::command()?;

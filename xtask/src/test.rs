@@ -1,4 +1,4 @@
-//! `cargo xtask test`: every check there is, from format to real pods.
+//! `cargo xtask test`: runs all checks, from formatting to tests with real pods.
 
 use std::{
     path::Path,
@@ -12,40 +12,47 @@ use trilby_cluster::{Cluster, Group, Lock, Progress, Tools, browser};
 
 use crate::{
     build::{self, Profile},
-    demo, generate, graph, helpers, quick, slowest,
+    demo, docs, generate, graph,
+    helpers::{self, run_command},
+    quick, slowest,
 };
 
-/// Which checks.
+/// Arguments of `cargo xtask test`.
 #[derive(Debug, Args)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub(crate) struct Test {
-    /// Only what a change needs before it is committed: format, graph, lints, and the tests of changed crates
+    /// Run only the pre-commit checks: formatting, dependency graph, lints, and tests of changed
+    /// crates
     #[arg(long, conflicts_with_all = ["no_cluster", "long", "keep_cluster"])]
     quick: bool,
-    /// Leave out the checks that need root and a local cluster
+    /// Skip the checks that need root and a local cluster
     #[arg(long)]
     no_cluster: bool,
-    /// Also switch control planes under traffic and cut off a node, which takes half an hour
+    /// Also run the long tests (about 30 minutes). These tests switch control planes during traffic
+    /// and disconnect a node
     #[arg(long, conflicts_with = "no_cluster")]
     long: bool,
-    /// Only the checks whose name begins with this, such as unit, chart or cluster
+    /// Run only the checks whose name starts with NAME, such as unit, chart or cluster
     #[arg(long, value_name = "NAME")]
     only: Option<String>,
-    /// Leave the local cluster up afterwards
+    /// Keep the local cluster running after the tests
     #[arg(long)]
     keep_cluster: bool,
 }
 
 type Check = (&'static str, fn(&Path) -> Result<()>);
 
-/// In the order in which a mistake is found soonest. No tier runs beside the cluster's, whose pods and daemons
-/// leave it too little of a slow processor.
-const CHECKS: [Check; 8] = [
+/// Checks that need no cluster, ordered to find mistakes as early as possible. These checks never
+/// run concurrently with the cluster tests. On a slow host, the cluster's pods and daemons would
+/// leave too little CPU for the checks.
+const CHECKS: [Check; 10] = [
     ("format", format),
     ("dependency graph", graph::check),
     ("generated files", generate::check),
+    ("docs: spelling, Markdown and links", docs::check),
+    ("workflows", workflows),
     ("lints", lints),
-    ("licences, bans and sources", deny),
+    ("licenses, bans and sources", deny),
     ("build programs and tests", build_all),
     ("unit, property and process tests", tests),
     ("chart, API server and browser tests", api_server_tests),
@@ -54,15 +61,20 @@ const QUICK_CHECKS: [Check; 4] = [
     ("format", format),
     ("dependency graph", graph::check),
     ("lints", lints),
-    ("tests of what has changed", changed),
+    ("tests of changed crates", changed),
 ];
-const CLUSTER_CHECK: Check = ("cluster tests", |at| cluster_tests(at, "cluster", 1));
-const LONG_CHECK: Check = ("long cluster tests", |at| cluster_tests(at, "long", 1));
-const TWO_NODE_CHECK: Check = ("two-node cluster tests", |at| {
-    cluster_tests(at, "two-nodes", 2)
+const CLUSTER_CHECK: Check = ("cluster tests", |workspace| {
+    cluster_tests(workspace, "cluster", 1)
+});
+const LONG_CHECK: Check = ("long cluster tests", |workspace| {
+    cluster_tests(workspace, "long", 1)
+});
+const TWO_NODE_CHECK: Check = ("two-node cluster tests", |workspace| {
+    cluster_tests(workspace, "two-nodes", 2)
 });
 
-/// What the process tests run beside our services.
+/// External binaries for the process tests. These tests run the binaries alongside Trilby's
+/// services.
 const PROCESS_TOOLS: [Group; 4] = [Group::Daprd, Group::DaprPlacement, Group::Etcd, Group::Cli];
 
 // === impl Test ===
@@ -80,35 +92,36 @@ impl Test {
             _ => [&CHECKS[..], &[CLUSTER_CHECK]].concat(),
         };
         let names: Vec<_> = checks.iter().map(|(name, _)| *name).collect();
-        checks.retain(|(name, _)| self.only.as_ref().is_none_or(|it| name.starts_with(it)));
+        checks.retain(|(name, _)| {
+            self.only
+                .as_ref()
+                .is_none_or(|prefix| name.starts_with(prefix))
+        });
         ensure!(
             !checks.is_empty(),
-            "--only names none of: {}",
+            "--only matches no check; available checks: {}",
             names.join("; ")
         );
         Ok(checks)
     }
 }
 
-/// Runs every check, whichever fail, and ends with a table.
-pub(crate) fn run(workspace: &Path, wanted: &Test) -> Result<()> {
-    let checks = wanted.checks()?;
+/// Runs all selected checks, even if some fail, and prints a summary table.
+pub(crate) fn run(workspace: &Path, args: &Test) -> Result<()> {
+    let checks = args.checks()?;
     let has_cluster = checks.iter().any(|(name, _)| name.contains("cluster"));
     let lock = has_cluster.then(Lock::command).transpose();
-    let _lock =
-        lock.context("no check was run (`--no-cluster` leaves out those that need the cluster)")?;
-    if !wanted.quick {
-        helpers::ensure(workspace)?;
-    }
-    let begun = SystemTime::now();
+    let _lock = lock
+        .context("no checks were run (use `--no-cluster` to skip those that need the cluster)")?;
+    let start = SystemTime::now();
     let run = |(name, check): &Check| timed(name, || check(workspace));
     let mut results: Vec<_> = checks.iter().map(run).collect();
-    if has_cluster && !wanted.keep_cluster {
-        results.push(timed("end the local cluster", || {
+    if has_cluster && !args.keep_cluster {
+        results.push(timed("stop the local cluster", || {
             Cluster::new(workspace)?.down(Progress)
         }));
     }
-    slowest::print(workspace, begun);
+    slowest::print(workspace, start);
     summary(&results)
 }
 
@@ -116,22 +129,22 @@ type Outcome = (&'static str, Duration, Result<()>);
 
 fn timed(name: &'static str, check: impl FnOnce() -> Result<()>) -> Outcome {
     eprintln!("\n== {name}");
-    let begun = Instant::now();
+    let start = Instant::now();
     let result = check();
     if let Err(error) = &result {
         eprintln!("{error:#}");
     }
-    (name, begun.elapsed(), result)
+    (name, start.elapsed(), result)
 }
 
 fn summary(results: &[Outcome]) -> Result<()> {
     println!("\n{:<34} {:>7}  result", "check", "seconds");
-    for (name, taken, result) in results {
+    for (name, duration, result) in results {
         let verdict = match result {
             Ok(()) => "passed".to_owned(),
             Err(error) => format!("FAILED: {}", first_line(&format!("{error:#}"))),
         };
-        println!("{name:<34} {:>7.1}  {verdict}", taken.as_secs_f32());
+        println!("{name:<34} {:>7.1}  {verdict}", duration.as_secs_f32());
     }
     let failed = results
         .iter()
@@ -141,7 +154,7 @@ fn summary(results: &[Outcome]) -> Result<()> {
     if failed == 0 {
         Ok(())
     } else {
-        bail!("{failed} checks failed; what they said is above")
+        bail!("{failed} checks failed; see the output above")
     }
 }
 
@@ -149,34 +162,21 @@ fn first_line(text: &str) -> &str {
     text.lines().next().unwrap_or_default()
 }
 
-/// Runs a command with its output shown.
-fn shown(command: &mut Command, remedy: &'static str) -> Result<()> {
-    let program = command.get_program().to_string_lossy().into_owned();
-    let status = command
-        .status()
-        .with_context(|| format!("start {program}"))?;
-    if status.success() {
-        Ok(())
-    } else {
-        bail!("{program} failed ({status}): {remedy}")
-    }
-}
-
-fn cargo(workspace: &Path, words: &[&str]) -> Command {
+fn cargo(workspace: &Path, args: &[&str]) -> Command {
     let mut cargo = Command::new("cargo");
-    cargo.current_dir(workspace).args(words);
+    cargo.current_dir(workspace).args(args);
     cargo
 }
 
 fn format(workspace: &Path) -> Result<()> {
-    shown(
+    run_command(
         &mut cargo(workspace, &["fmt", "--all", "--check"]),
         "run `cargo fmt --all`",
     )
 }
 
 fn lints(workspace: &Path) -> Result<()> {
-    let words = [
+    let args = [
         "clippy",
         "--release",
         "--locked",
@@ -184,41 +184,47 @@ fn lints(workspace: &Path) -> Result<()> {
         "--all-targets",
         "--",
     ];
-    let mut clippy = cargo(workspace, &words);
-    shown(
+    let mut clippy = cargo(workspace, &args);
+    run_command(
         clippy.args(["--deny", "warnings"]),
-        "mend what clippy says above",
+        "fix the Clippy findings above",
     )
 }
 
+fn workflows(workspace: &Path) -> Result<()> {
+    let mut actionlint = helpers::ACTIONLINT.command(workspace)?;
+    run_command(&mut actionlint, "fix the workflows in .github")
+}
+
 fn deny(workspace: &Path) -> Result<()> {
-    let mut deny = Command::new(helpers::path(workspace, "cargo-deny"));
-    deny.current_dir(workspace)
-        .args(["--offline", "check", "bans", "licenses", "sources"]);
-    shown(&mut deny, "see deny.toml for what is allowed and why")
+    let mut deny = helpers::DENY.command(workspace)?;
+    deny.args(["--offline", "check", "bans", "licenses", "sources"]);
+    run_command(&mut deny, "see deny.toml for what is allowed and why")
 }
 
 fn changed(workspace: &Path) -> Result<()> {
     let tests = quick::tests(workspace)?;
     tests.map_or(Ok(()), |mut tests| {
-        shown(&mut tests, "the failed tests are named above")
+        run_command(&mut tests, "see the failed tests above")
     })
 }
 
-/// Before any test runs, so that no compiler takes its processor. Go and Rust go side by side.
+/// Builds everything before any test runs, so that compilers do not compete with tests for CPU. The
+/// Go and Rust builds run concurrently.
 fn build_all(workspace: &Path) -> Result<()> {
     let others = || {
         Tools::ensure(workspace, &PROCESS_TOOLS, Progress)?;
         api_server_tools(workspace)
     };
-    demo::both(others, || {
+    demo::concurrently(others, || {
         build::services(workspace, Profile::Release, Progress)?;
-        let mut nextest = helpers::nextest(workspace, "default");
-        shown(nextest.arg("--no-run"), "mend what the compiler says above")
+        let mut nextest = helpers::nextest(workspace, "default")?;
+        run_command(nextest.arg("--no-run"), "fix the compiler errors above")
     })
 }
 
-/// The programs first, since the process tests run them: no test has the time to build any.
+/// Runs the unit, property and process tests. The binaries are built first, because building them
+/// inside a process test would make that test time out.
 fn tests(workspace: &Path) -> Result<()> {
     build::services(workspace, Profile::Release, Progress)?;
     Tools::ensure(workspace, &PROCESS_TOOLS, Progress)?;
@@ -237,20 +243,20 @@ fn api_server_tests(workspace: &Path) -> Result<()> {
 
 fn cluster_tests(workspace: &Path, profile: &str, nodes: u8) -> Result<()> {
     let (cluster, images) = demo::prepare(workspace, Profile::Release, nodes)?;
-    let mut nextest = helpers::nextest(workspace, profile);
+    let mut nextest = helpers::nextest(workspace, profile)?;
     nextest
         .env("TRILBY_TAG", images.tag)
         .env("TRILBY_DAPRD", images.daprd);
     nextest.env("KUBECONFIG", cluster.kubeconfig());
-    shown(
+    run_command(
         &mut nextest,
-        "`cargo xtask test --keep-cluster` leaves the cluster up to look at",
+        "run `cargo xtask test --keep-cluster` to keep the cluster for debugging",
     )
 }
 
 fn nextest(workspace: &Path, profile: &str) -> Result<()> {
-    shown(
-        &mut helpers::nextest(workspace, profile),
-        "the failed tests are named above",
+    run_command(
+        &mut helpers::nextest(workspace, profile)?,
+        "see the failed tests above",
     )
 }

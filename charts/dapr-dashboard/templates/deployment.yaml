@@ -1,6 +1,6 @@
 {{- $reports := .Values.reports | default dict }}
 {{- if and $reports.acceptSecret (not .Values.login.tlsSecret) }}
-{{- fail "reports.acceptSecret takes reports at the port where people log in: set login.tlsSecret" }}
+{{- fail "reports.acceptSecret requires the login port, which receives the reports: set login.tlsSecret" }}
 {{- end }}
 {{- if and (or $reports.url $reports.secret) (not (and $reports.secret (hasPrefix "https://" ($reports.url | default "")))) }}
 {{- fail "to send reports, set both reports.url (https://...) and reports.secret" }}
@@ -20,11 +20,11 @@
 apiVersion: apps/v1
 kind: Deployment
 metadata:
-  # `dapr dashboard -k` looks for a pod whose name begins so, and forwards its port 8080.
+  # `dapr dashboard -k` looks for a pod whose name has this prefix, and forwards its port 8080.
   name: dapr-dashboard
   namespace: {{ .Release.Namespace }}
   labels:
-    # `dapr status -k` lists it by this.
+    # `dapr status -k` finds the console by this label.
     app: dapr-dashboard
     app.kubernetes.io/version: {{ .Chart.AppVersion }}
 spec:
@@ -85,7 +85,8 @@ spec:
             - --accept-reports=/report-tokens
             {{- end }}
           ports:
-            # That of the pages is open on loopback alone, for kubectl port-forward.
+            # Port 8080 is not listed, because it listens only on loopback, for kubectl
+            # port-forward.
             - name: healthz
               containerPort: 8081
             - name: metrics
@@ -98,7 +99,8 @@ spec:
             httpGet:
               path: /livez
               port: healthz
-            # /livez fails 10 s after a stall begins, so the kubelet restarts the container within 30 s.
+            # /livez fails 10 s after a stall begins, so the kubelet restarts the container within
+            # 30 s.
             periodSeconds: 5
             timeoutSeconds: 5
             failureThreshold: 3

@@ -1,7 +1,7 @@
 {{- with .Values.ingress }}
 {{- if .host }}
 {{- if not $.Values.login.tlsSecret }}
-{{- fail "ingress.host opens the pages to the network, so people have to log in: set login.tlsSecret" }}
+{{- fail "ingress.host exposes the console to the network, so users must log in: set login.tlsSecret" }}
 {{- end }}
 {{- if not (or .tlsSecret .tlsTerminatedElsewhere) }}
 {{- fail "ingress.host without TLS would receive Kubernetes tokens in plain text: set ingress.tlsSecret, or set ingress.tlsTerminatedElsewhere=true if a load balancer or the controller's default certificate provides TLS" }}

@@ -4,7 +4,9 @@ metadata:
   name: dapr-dashboard
   namespace: {{ .Release.Namespace }}
 ---
-# It reads, and no Secrets. The name is not that of the chart: `dapr init -k` takes a ClusterRole `dapr-dashboard` for the old one, and stops.
+# The console has read-only access, and none to Secrets. The role is not named after the chart,
+# because `dapr init -k` aborts if it finds a ClusterRole named `dapr-dashboard`, which it assumes
+# belongs to Dapr's former dashboard.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -48,7 +50,7 @@ rules:
     resourceNames: [dapr-secret-reader]
     verbs: [get, list, watch]
   {{- if .Values.login.tlsSecret }}
-  # Who somebody is, and what they may see.
+  # Authenticate users who log in, and check which resources they may see.
   - apiGroups: [authentication.k8s.io]
     resources: [tokenreviews]
     verbs: [create]
@@ -77,7 +79,8 @@ subjects:
     namespace: {{ .Release.Namespace }}
 {{- if .Values.login.tlsSecret }}
 ---
-# For RoleBindings of teams. Not aggregated to `view`, since a Component may hold a password in plain text.
+# Bind this role to a team to let it view its namespaces in the console. The role is not aggregated
+# to `view`, because a Component may contain a plain-text password.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

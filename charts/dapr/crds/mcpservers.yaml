@@ -38,7 +38,9 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: A server of the Model Context Protocol whose tools workflows can call.
+        description: |-
+          An `MCPServer` describes a Model Context Protocol (MCP) server. Workflows can call the server's
+          tools.
         properties:
           apiVersion:
             type: string
@@ -47,75 +49,75 @@ spec:
           metadata:
             type: object
           scopes:
-            description: The app IDs that may use it; all of the namespace if empty.
+            description: App IDs that may use this MCP server. If empty, all apps in the namespace may use it.
             items:
               type: string
             type: array
           spec:
-            description: Where the server is and how it is used.
+            description: Endpoint, middleware and catalog entry of the MCP server.
             properties:
               catalog:
-                description: What people should know about the server.
+                description: Descriptive information about the MCP server, such as its purpose and owner.
                 properties:
                   description:
-                    description: What it is for.
+                    description: Description of the MCP server's purpose.
                     type: string
                   displayName:
-                    description: Name to show.
+                    description: Human-readable name of the MCP server.
                     type: string
                   links:
                     additionalProperties:
                       type: string
-                    description: Further pages by name.
+                    description: URLs of related pages, by name.
                     type: object
                   owner:
-                    description: Who looks after it.
+                    description: Team that maintains the MCP server.
                     properties:
                       contact:
-                        description: How to reach it.
+                        description: Contact information of the team.
                         type: string
                       team:
                         description: Name of the team.
                         type: string
                     type: object
                   tags:
-                    description: Words to find it by.
+                    description: Keywords for finding the MCP server.
                     items:
                       type: string
                     type: array
                 type: object
               endpoint:
-                description: How the server is reached.
+                description: Transport used to connect to the MCP server. Set exactly one of its fields.
                 properties:
                   sse:
-                    description: HTTP with server-sent events.
+                    description: Connects with HTTP and server-sent events (SSE).
                     properties:
                       auth:
-                        description: How requests are authenticated.
+                        description: Authentication settings for requests to the MCP server.
                         properties:
                           oauth2:
-                            description: OAuth 2.0 client credentials.
+                            description: Authenticates with the OAuth 2.0 client credentials flow.
                             properties:
                               audience:
-                                description: Audience asked for.
+                                description: Audience to request for the access token.
                                 type: string
                               clientID:
-                                description: ID of the client.
+                                description: OAuth 2.0 client ID.
                                 type: string
                               issuer:
                                 description: URL of the token endpoint.
                                 minLength: 1
                                 type: string
                               scopes:
-                                description: Scopes asked for.
+                                description: Scopes to request for the access token.
                                 items:
                                   type: string
                                 type: array
                               secretKeyRef:
-                                description: The secret of the client.
+                                description: Reference to the secret that contains the client secret.
                                 properties:
                                   key:
-                                    description: Key inside the secret; the name of the secret if left out.
+                                    description: Key within the secret. Defaults to the name of the secret.
                                     type: string
                                   name:
                                     description: Name of the secret.
@@ -127,24 +129,24 @@ spec:
                             - issuer
                             type: object
                           secretStore:
-                            description: Name of a secret store component; empty or `kubernetes` means Kubernetes Secrets.
+                            description: Name of a secret store Component. An empty value or `kubernetes` selects Kubernetes Secrets.
                             type: string
                           spiffe:
-                            description: A token for the identity of the sidecar.
+                            description: Authenticates with the sidecar's SPIFFE identity.
                             properties:
                               jwt:
-                                description: A JWT-SVID in a header.
+                                description: Sends a SPIFFE JWT (JWT-SVID) in a request header.
                                 properties:
                                   audience:
                                     description: Audience of the token.
                                     minLength: 1
                                     type: string
                                   header:
-                                    description: Name of the header.
+                                    description: Name of the header that carries the token.
                                     minLength: 1
                                     type: string
                                   headerValuePrefix:
-                                    description: Text before the token.
+                                    description: Text to put before the token in the header value, such as an authentication scheme.
                                     type: string
                                 required:
                                 - header
@@ -153,21 +155,23 @@ spec:
                             type: object
                         type: object
                       headers:
-                        description: Headers added to each request.
+                        description: Headers to add to each request.
                         items:
-                          description: 'A named value: given in place, by a secret, or by an environment variable of the sidecar.'
+                          description: |-
+                            A named value that is set inline, read from a secret, or read from an environment variable of
+                            the sidecar.
                           properties:
                             envRef:
-                              description: The environment variable of the sidecar that holds the value.
+                              description: Name of the sidecar's environment variable that contains the value.
                               type: string
                             name:
                               description: Name of the property.
                               type: string
                             secretKeyRef:
-                              description: The secret that holds the value.
+                              description: Reference to the secret that contains the value.
                               properties:
                                 key:
-                                  description: Key inside the secret; the name of the secret if left out.
+                                  description: Key within the secret. Defaults to the name of the secret.
                                   type: string
                                 name:
                                   description: Name of the secret.
@@ -176,53 +180,57 @@ spec:
                               - name
                               type: object
                             value:
-                              description: 'The value in place: any JSON.'
+                              description: Inline value of the property. Any JSON value is accepted.
                               x-kubernetes-preserve-unknown-fields: true
                           required:
                           - name
                           type: object
                         type: array
                       protocolVersion:
-                        description: Version of the protocol to insist on.
+                        description: MCP protocol version to require.
                         type: string
                       timeout:
-                        description: Longest duration of a call, as a Go duration.
+                        description: Timeout of each call, as a Go duration such as `30s`.
                         type: string
                       url:
-                        description: Address of the server.
+                        description: URL of the MCP server.
                         minLength: 1
                         type: string
                     required:
                     - url
                     type: object
                   stdio:
-                    description: A child process of the sidecar.
+                    description: |-
+                      Runs the MCP server as a child process of the sidecar and connects over standard input and
+                      output.
                     properties:
                       args:
-                        description: Its arguments.
+                        description: Arguments of the command.
                         items:
                           type: string
                         type: array
                       command:
-                        description: Program to run.
+                        description: Command that starts the MCP server.
                         minLength: 1
                         type: string
                       env:
-                        description: Its environment.
+                        description: Environment variables of the command.
                         items:
-                          description: 'A named value: given in place, by a secret, or by an environment variable of the sidecar.'
+                          description: |-
+                            A named value that is set inline, read from a secret, or read from an environment variable of
+                            the sidecar.
                           properties:
                             envRef:
-                              description: The environment variable of the sidecar that holds the value.
+                              description: Name of the sidecar's environment variable that contains the value.
                               type: string
                             name:
                               description: Name of the property.
                               type: string
                             secretKeyRef:
-                              description: The secret that holds the value.
+                              description: Reference to the secret that contains the value.
                               properties:
                                 key:
-                                  description: Key inside the secret; the name of the secret if left out.
+                                  description: Key within the secret. Defaults to the name of the secret.
                                   type: string
                                 name:
                                   description: Name of the secret.
@@ -231,7 +239,7 @@ spec:
                               - name
                               type: object
                             value:
-                              description: 'The value in place: any JSON.'
+                              description: Inline value of the property. Any JSON value is accepted.
                               x-kubernetes-preserve-unknown-fields: true
                           required:
                           - name
@@ -241,34 +249,34 @@ spec:
                     - command
                     type: object
                   streamableHTTP:
-                    description: Streamable HTTP.
+                    description: Connects with the Streamable HTTP transport.
                     properties:
                       auth:
-                        description: How requests are authenticated.
+                        description: Authentication settings for requests to the MCP server.
                         properties:
                           oauth2:
-                            description: OAuth 2.0 client credentials.
+                            description: Authenticates with the OAuth 2.0 client credentials flow.
                             properties:
                               audience:
-                                description: Audience asked for.
+                                description: Audience to request for the access token.
                                 type: string
                               clientID:
-                                description: ID of the client.
+                                description: OAuth 2.0 client ID.
                                 type: string
                               issuer:
                                 description: URL of the token endpoint.
                                 minLength: 1
                                 type: string
                               scopes:
-                                description: Scopes asked for.
+                                description: Scopes to request for the access token.
                                 items:
                                   type: string
                                 type: array
                               secretKeyRef:
-                                description: The secret of the client.
+                                description: Reference to the secret that contains the client secret.
                                 properties:
                                   key:
-                                    description: Key inside the secret; the name of the secret if left out.
+                                    description: Key within the secret. Defaults to the name of the secret.
                                     type: string
                                   name:
                                     description: Name of the secret.
@@ -280,24 +288,24 @@ spec:
                             - issuer
                             type: object
                           secretStore:
-                            description: Name of a secret store component; empty or `kubernetes` means Kubernetes Secrets.
+                            description: Name of a secret store Component. An empty value or `kubernetes` selects Kubernetes Secrets.
                             type: string
                           spiffe:
-                            description: A token for the identity of the sidecar.
+                            description: Authenticates with the sidecar's SPIFFE identity.
                             properties:
                               jwt:
-                                description: A JWT-SVID in a header.
+                                description: Sends a SPIFFE JWT (JWT-SVID) in a request header.
                                 properties:
                                   audience:
                                     description: Audience of the token.
                                     minLength: 1
                                     type: string
                                   header:
-                                    description: Name of the header.
+                                    description: Name of the header that carries the token.
                                     minLength: 1
                                     type: string
                                   headerValuePrefix:
-                                    description: Text before the token.
+                                    description: Text to put before the token in the header value, such as an authentication scheme.
                                     type: string
                                 required:
                                 - header
@@ -306,21 +314,23 @@ spec:
                             type: object
                         type: object
                       headers:
-                        description: Headers added to each request.
+                        description: Headers to add to each request.
                         items:
-                          description: 'A named value: given in place, by a secret, or by an environment variable of the sidecar.'
+                          description: |-
+                            A named value that is set inline, read from a secret, or read from an environment variable of
+                            the sidecar.
                           properties:
                             envRef:
-                              description: The environment variable of the sidecar that holds the value.
+                              description: Name of the sidecar's environment variable that contains the value.
                               type: string
                             name:
                               description: Name of the property.
                               type: string
                             secretKeyRef:
-                              description: The secret that holds the value.
+                              description: Reference to the secret that contains the value.
                               properties:
                                 key:
-                                  description: Key inside the secret; the name of the secret if left out.
+                                  description: Key within the secret. Defaults to the name of the secret.
                                   type: string
                                 name:
                                   description: Name of the secret.
@@ -329,20 +339,20 @@ spec:
                               - name
                               type: object
                             value:
-                              description: 'The value in place: any JSON.'
+                              description: Inline value of the property. Any JSON value is accepted.
                               x-kubernetes-preserve-unknown-fields: true
                           required:
                           - name
                           type: object
                         type: array
                       protocolVersion:
-                        description: Version of the protocol to insist on.
+                        description: MCP protocol version to require.
                         type: string
                       timeout:
-                        description: Longest duration of a call, as a Go duration.
+                        description: Timeout of each call, as a Go duration such as `30s`.
                         type: string
                       url:
-                        description: Address of the server.
+                        description: URL of the MCP server.
                         minLength: 1
                         type: string
                     required:
@@ -353,24 +363,28 @@ spec:
                 - message: set exactly one of streamableHTTP, sse and stdio
                   rule: '[has(self.streamableHTTP), has(self.sse), has(self.stdio)].exists_one(set, set)'
               ignoreErrors:
-                description: Whether a sidecar goes on if the server cannot be set up.
+                description: If true, the sidecar keeps running when it fails to set up the MCP server.
                 type: boolean
               middleware:
-                description: Workflows called around requests.
+                description: |-
+                  Workflows to run before and after requests to the MCP server. The workflows in each list run
+                  in order. If a workflow fails, the request is aborted.
                 properties:
                   afterCallTool:
-                    description: After each call of a tool.
+                    description: Workflows to run after each tool call.
                     items:
-                      description: A workflow that sees a request, and may change it.
+                      description: A workflow that inspects, and may modify, a request or its result.
                       properties:
                         mutate:
-                          description: Whether its result replaces what it was given.
+                          description: |-
+                            If true, the workflow's output replaces the data that the workflow received: either the tool
+                            arguments or the result of the request.
                           type: boolean
                         workflow:
-                          description: The workflow.
+                          description: Workflow to run.
                           properties:
                             appID:
-                              description: App that hosts it; this app if left out.
+                              description: App ID of the app that hosts the workflow. Defaults to the calling app.
                               type: string
                             workflowName:
                               description: Name of the workflow.
@@ -384,18 +398,20 @@ spec:
                       type: object
                     type: array
                   afterListTools:
-                    description: After each listing of tools.
+                    description: Workflows to run after each request to list the tools.
                     items:
-                      description: A workflow that sees a request, and may change it.
+                      description: A workflow that inspects, and may modify, a request or its result.
                       properties:
                         mutate:
-                          description: Whether its result replaces what it was given.
+                          description: |-
+                            If true, the workflow's output replaces the data that the workflow received: either the tool
+                            arguments or the result of the request.
                           type: boolean
                         workflow:
-                          description: The workflow.
+                          description: Workflow to run.
                           properties:
                             appID:
-                              description: App that hosts it; this app if left out.
+                              description: App ID of the app that hosts the workflow. Defaults to the calling app.
                               type: string
                             workflowName:
                               description: Name of the workflow.
@@ -409,18 +425,20 @@ spec:
                       type: object
                     type: array
                   beforeCallTool:
-                    description: Before each call of a tool.
+                    description: Workflows to run before each tool call.
                     items:
-                      description: A workflow that sees a request, and may change it.
+                      description: A workflow that inspects, and may modify, a request or its result.
                       properties:
                         mutate:
-                          description: Whether its result replaces what it was given.
+                          description: |-
+                            If true, the workflow's output replaces the data that the workflow received: either the tool
+                            arguments or the result of the request.
                           type: boolean
                         workflow:
-                          description: The workflow.
+                          description: Workflow to run.
                           properties:
                             appID:
-                              description: App that hosts it; this app if left out.
+                              description: App ID of the app that hosts the workflow. Defaults to the calling app.
                               type: string
                             workflowName:
                               description: Name of the workflow.
@@ -434,15 +452,15 @@ spec:
                       type: object
                     type: array
                   beforeListTools:
-                    description: Before each listing of tools.
+                    description: Workflows to run before each request to list the tools.
                     items:
-                      description: A workflow that sees a request.
+                      description: A workflow that inspects a request.
                       properties:
                         workflow:
-                          description: The workflow.
+                          description: Workflow to run.
                           properties:
                             appID:
-                              description: App that hosts it; this app if left out.
+                              description: App ID of the app that hosts the workflow. Defaults to the calling app.
                               type: string
                             workflowName:
                               description: Name of the workflow.
@@ -460,35 +478,35 @@ spec:
             - endpoint
             type: object
           status:
-            description: What the control plane found out about it.
+            description: Conditions that the operator reports for this `MCPServer`.
             properties:
               conditions:
-                description: What holds for the object, one entry for each type.
+                description: Conditions of the resource, with at most one entry per type.
                 items:
-                  description: Whether something holds for an object, and why.
+                  description: The state of one aspect of a resource.
                   properties:
                     lastTransitionTime:
-                      description: Since when the status is what it is.
+                      description: Time at which the status last changed.
                       format: date-time
                       type: string
                     message:
-                      description: Why, and what to do about it.
+                      description: Human-readable explanation of the status, including how to fix a problem.
                       type: string
                     observedGeneration:
-                      description: The generation of the object that this is about.
+                      description: Generation of the resource that this condition describes.
                       type: integer
                     reason:
-                      description: Why, in one word.
+                      description: Machine-readable reason for the status, such as `SecretNotFound`.
                       type: string
                     status:
-                      description: '`True`, `False` or `Unknown`.'
+                      description: 'Status of the condition: `True`, `False` or `Unknown`.'
                       enum:
                       - 'True'
                       - 'False'
                       - Unknown
                       type: string
                     type:
-                      description: What holds, or does not.
+                      description: Type of the condition, such as `Valid`.
                       type: string
                   required:
                   - type

@@ -35,7 +35,9 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: Timeouts, retries and circuit breakers, and what they apply to.
+        description: |-
+          A Resiliency resource defines timeout, retry and circuit breaker policies, and applies these
+          policies to apps, actors and components.
         properties:
           apiVersion:
             type: string
@@ -44,146 +46,152 @@ spec:
           metadata:
             type: object
           scopes:
-            description: The app IDs that it holds for; all of the namespace if empty.
+            description: |-
+              App IDs whose sidecars use these policies. If empty, the policies apply to all apps in the
+              namespace.
             items:
               type: string
             type: array
           spec:
-            description: The policies and their targets.
+            description: Resiliency policies and the targets that they apply to.
             properties:
               policies:
-                description: Policies by name.
+                description: Named timeout, retry and circuit breaker policies.
                 properties:
                   circuitBreakers:
                     additionalProperties:
-                      description: When calls are refused for a while.
+                      description: A circuit breaker, which temporarily rejects calls to a failing target.
                       properties:
                         interval:
-                          description: How often counts are cleared while closed, as a Go duration.
+                          description: Interval at which a closed circuit breaker resets its counters, as a Go duration.
                           type: string
                         maxRequests:
-                          description: Calls let through while half open.
+                          description: Maximum number of calls allowed while the circuit breaker is half-open.
                           type: integer
                         timeout:
-                          description: How long it stays open, as a Go duration.
+                          description: Time that the circuit breaker stays open before it becomes half-open, as a Go duration.
                           type: string
                         trip:
-                          description: CEL expression over the counts that opens it.
+                          description: |-
+                            CEL expression that opens the circuit breaker when it evaluates to true. For example:
+                            `consecutiveFailures > 5`.
                           type: string
                       type: object
-                    description: When calls are refused for a while.
+                    description: Circuit breaker policies by name.
                     type: object
                   retries:
                     additionalProperties:
-                      description: How calls are repeated.
+                      description: A policy for retrying failed calls.
                       properties:
                         duration:
-                          description: Wait between attempts, as a Go duration.
+                          description: Delay between attempts, as a Go duration such as `5s`.
                           type: string
                         matching:
-                          description: Which answers are repeated.
+                          description: Restricts retries to responses with specific status codes.
                           properties:
                             gRPCStatusCodes:
-                              description: gRPC status codes.
+                              description: gRPC status codes to retry, as comma-separated codes and ranges such as `4,8-14`.
                               type: string
                             httpStatusCodes:
-                              description: HTTP status codes.
+                              description: HTTP status codes to retry, as comma-separated codes and ranges such as `429,500-599`.
                               type: string
                           type: object
                         maxInterval:
-                          description: Longest wait of an exponential policy, as a Go duration.
+                          description: Maximum delay between attempts of an `exponential` policy, as a Go duration.
                           type: string
                         maxRetries:
-                          description: Most repetitions; -1 means no end.
+                          description: Maximum number of retries. -1 means unlimited.
                           type: integer
                         policy:
-                          description: '`constant` or `exponential`.'
+                          description: 'Backoff strategy: `constant` or `exponential`.'
                           type: string
                       type: object
-                    description: How calls are repeated.
+                    description: Retry policies by name.
                     type: object
                   timeouts:
                     additionalProperties:
                       type: string
-                    description: Longest duration of a call, as a Go duration.
+                    description: Timeouts by policy name, as Go durations such as `5s`.
                     type: object
                 type: object
               targets:
-                description: What refers to the policies.
+                description: Apps, actors and components that the policies apply to.
                 properties:
                   actors:
                     additionalProperties:
-                      description: Policies for calls to actors of a type.
+                      description: Policies for calls to the actors of one type.
                       properties:
                         circuitBreaker:
-                          description: Name of a circuit breaker.
+                          description: Name of a circuit breaker in `spec.policies.circuitBreakers`.
                           type: string
                         circuitBreakerCacheSize:
-                          description: How many breakers are kept.
+                          description: Maximum number of circuit breakers to cache.
                           type: integer
                         circuitBreakerScope:
-                          description: Whether a breaker is kept by `id`, by `type`, or `both`.
+                          description: 'Scope of a circuit breaker: `id` (one per actor ID), `type` (one per actor type) or `both`.'
                           type: string
                         retry:
-                          description: Name of a retry policy.
+                          description: Name of a retry policy in `spec.policies.retries`.
                           type: string
                         timeout:
-                          description: Name of a timeout.
+                          description: Name of a timeout in `spec.policies.timeouts`.
                           type: string
                       type: object
-                    description: Actors by type.
+                    description: Policies for actor calls, by actor type.
                     type: object
                   apps:
                     additionalProperties:
                       description: Policies for calls to an app.
                       properties:
                         circuitBreaker:
-                          description: Name of a circuit breaker.
+                          description: Name of a circuit breaker in `spec.policies.circuitBreakers`.
                           type: string
                         circuitBreakerCacheSize:
-                          description: How many breakers are kept, one for each host.
+                          description: |-
+                            Maximum number of circuit breakers to cache. Each host of the app has its own circuit
+                            breaker.
                           type: integer
                         retry:
-                          description: Name of a retry policy.
+                          description: Name of a retry policy in `spec.policies.retries`.
                           type: string
                         timeout:
-                          description: Name of a timeout.
+                          description: Name of a timeout in `spec.policies.timeouts`.
                           type: string
                       type: object
-                    description: Invoked apps by app ID.
+                    description: Policies for service invocation, keyed by the ID of the invoked app.
                     type: object
                   components:
                     additionalProperties:
                       description: Policies for calls to and from a component.
                       properties:
                         inbound:
-                          description: Calls from the component to the app.
+                          description: Policies for calls from the component to the app.
                           properties:
                             circuitBreaker:
-                              description: Name of a circuit breaker.
+                              description: Name of a circuit breaker in `spec.policies.circuitBreakers`.
                               type: string
                             retry:
-                              description: Name of a retry policy.
+                              description: Name of a retry policy in `spec.policies.retries`.
                               type: string
                             timeout:
-                              description: Name of a timeout.
+                              description: Name of a timeout in `spec.policies.timeouts`.
                               type: string
                           type: object
                         outbound:
-                          description: Calls from the sidecar to the component.
+                          description: Policies for calls from the sidecar to the component.
                           properties:
                             circuitBreaker:
-                              description: Name of a circuit breaker.
+                              description: Name of a circuit breaker in `spec.policies.circuitBreakers`.
                               type: string
                             retry:
-                              description: Name of a retry policy.
+                              description: Name of a retry policy in `spec.policies.retries`.
                               type: string
                             timeout:
-                              description: Name of a timeout.
+                              description: Name of a timeout in `spec.policies.timeouts`.
                               type: string
                           type: object
                       type: object
-                    description: Components by name.
+                    description: Policies for components, by component name.
                     type: object
                 type: object
             required:
@@ -191,35 +199,35 @@ spec:
             - targets
             type: object
           status:
-            description: What the control plane found out about it.
+            description: Conditions that the operator reports for this Resiliency.
             properties:
               conditions:
-                description: What holds for the object, one entry for each type.
+                description: Conditions of the resource, with at most one entry per type.
                 items:
-                  description: Whether something holds for an object, and why.
+                  description: The state of one aspect of a resource.
                   properties:
                     lastTransitionTime:
-                      description: Since when the status is what it is.
+                      description: Time at which the status last changed.
                       format: date-time
                       type: string
                     message:
-                      description: Why, and what to do about it.
+                      description: Human-readable explanation of the status, including how to fix a problem.
                       type: string
                     observedGeneration:
-                      description: The generation of the object that this is about.
+                      description: Generation of the resource that this condition describes.
                       type: integer
                     reason:
-                      description: Why, in one word.
+                      description: Machine-readable reason for the status, such as `SecretNotFound`.
                       type: string
                     status:
-                      description: '`True`, `False` or `Unknown`.'
+                      description: 'Status of the condition: `True`, `False` or `Unknown`.'
                       enum:
                       - 'True'
                       - 'False'
                       - Unknown
                       type: string
                     type:
-                      description: What holds, or does not.
+                      description: Type of the condition, such as `Valid`.
                       type: string
                   required:
                   - type

@@ -28,7 +28,7 @@ spec:
       name: Instances
       type: integer
     - jsonPath: .status.desiredInstances
-      name: Wanted
+      name: Desired
       type: integer
     - jsonPath: .status.boundPods
       name: Pods
@@ -45,7 +45,9 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: One daprd in pods of its own, shared by all pods of an app.
+        description: |-
+          A `SharedInstance` runs daprd in separate pods instead of as a sidecar. It serves all pods of
+          one app. The workloads that use a shared instance are called its bound workloads.
         properties:
           apiVersion:
             type: string
@@ -54,45 +56,48 @@ spec:
           metadata:
             type: object
           spec:
-            description: Desired state.
+            description: |-
+              Desired state of the shared instance. Omitted settings are derived from the workloads that
+              use the instance.
             properties:
               affinity:
-                description: Which nodes instances prefer or need, as in pods.
+                description: Scheduling affinity of the daprd pods, in the same format as in a pod spec.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               annotations:
                 additionalProperties:
                   type: string
                 description: |-
-                  Settings of daprd, by the annotations that sidecars have them from (`dapr.io/...`), and
-                  `trilby.dev/api-tls-secret`. They win over those of the bound workloads.
+                  daprd settings, given as the same `dapr.io/*` annotations that configure a sidecar.
+                  `trilby.dev/api-tls-secret` is also accepted. These values override the annotations of the
+                  workloads that use this shared instance.
                 maxProperties: 128
                 type: object
                 x-kubernetes-validations:
-                - message: 'annotations holds settings of daprd, which begin with dapr.io/, and trilby.dev/api-tls-secret: move other keys to podAnnotations'
+                - message: 'annotations accepts only daprd settings (keys that start with dapr.io/) and trilby.dev/api-tls-secret: move other keys to podAnnotations'
                   rule: self.all(key, key.startsWith('dapr.io/') || key == 'trilby.dev/api-tls-secret')
-                - message: 'dapr.io/app-id and dapr.io/enabled are no settings of an instance: remove them, and set appId instead'
+                - message: 'dapr.io/app-id and dapr.io/enabled are not allowed in annotations: remove them, and set appId instead'
                   rule: '!(''dapr.io/app-id'' in self) && !(''dapr.io/enabled'' in self)'
               app:
-                description: The app that is called; the bound pods if left out.
+                description: App that daprd calls. Defaults to the pods that use this shared instance.
                 properties:
                   host:
-                    description: Host name or address of an app that is elsewhere.
+                    description: Host name or IP address of the app. Mutually exclusive with `selector`, and requires `port`.
                     maxLength: 253
                     minLength: 1
                     type: string
                     x-kubernetes-validations:
-                    - message: 'app.host is a host name or an address: remove the scheme and the path, and set app.protocol instead'
+                    - message: 'app.host must be a host name or an IP address: remove the scheme and the path, and set app.protocol instead'
                       rule: '!self.contains(''/'')'
                   port:
-                    description: Port of the app; that of annotation `dapr.io/app-port` if left out.
+                    description: Port that the app listens on. Defaults to the `dapr.io/app-port` annotation.
                     format: int32
                     type: integer
                     x-kubernetes-validations:
-                    - message: 'app.port is a number from 1 to 65535: remove it if daprd never calls the app'
+                    - message: 'app.port must be between 1 and 65535: remove it if daprd never calls the app'
                       rule: self >= 1 && self <= 65535
                   protocol:
-                    description: What the app speaks; as annotation `dapr.io/app-protocol` says if left out.
+                    description: Protocol that daprd uses to call the app. Defaults to the `dapr.io/app-protocol` annotation.
                     enum:
                     - http
                     - https
@@ -103,55 +108,61 @@ spec:
                   selector:
                     additionalProperties:
                       type: string
-                    description: Labels of the app's pods; if left out, the label of bound pods.
+                    description: |-
+                      Labels that select the app's pods. By default, the app's pods are the pods that use this
+                      shared instance.
                     type: object
                     x-kubernetes-validations:
-                    - message: 'app.selector without labels would select nothing: name a label of the app''s pods, or remove app.selector'
+                    - message: 'app.selector must not be empty: add a label of the app''s pods, or remove app.selector'
                       rule: self.size() > 0
                 type: object
                 x-kubernetes-validations:
-                - message: 'app.selector and app.host exclude each other: remove one of them'
+                - message: 'app.selector and app.host are mutually exclusive: remove one of them'
                   rule: '!(has(self.selector) && has(self.host))'
-                - message: 'app.host needs a port: set app.port'
+                - message: 'app.host requires a port: set app.port'
                   rule: '!has(self.host) || has(self.port)'
               appId:
-                description: App ID of daprd; the name of the object if left out.
+                description: |-
+                  App ID that daprd runs with. Defaults to the name of the `SharedInstance`. Cannot be
+                  changed.
                 maxLength: 253
                 type: string
                 x-kubernetes-validations:
-                - message: 'an app ID with a shared instance has at most 50 lower case letters, digits and dashes, and begins and ends with a letter or digit: choose another'
+                - message: 'appId must consist of at most 50 lowercase letters, digits and hyphens, and must start and end with a letter or digit: choose another app ID'
                   rule: self.size() <= 50 && self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
               autoscaling:
-                description: Bounds within which the number of instances follows the load.
+                description: Scales the number of daprd replicas based on load. Mutually exclusive with `replicas`.
                 properties:
                   max:
-                    description: Most instances.
+                    description: Maximum number of replicas.
                     format: int32
                     type: integer
                   min:
                     default: 1
-                    description: Fewest instances.
+                    description: Minimum number of replicas.
                     format: int32
                     type: integer
                   targetInFlight:
                     default: 100
-                    description: Calls that run at once in each instance, on average.
+                    description: Target average number of in-flight requests per replica.
                     format: int32
                     type: integer
                     x-kubernetes-validations:
-                    - message: 'autoscaling.targetInFlight is 1 or more: remove it for 100'
+                    - message: 'autoscaling.targetInFlight must be at least 1: remove it to use the default of 100'
                       rule: self >= 1
                 required:
                 - max
                 type: object
                 x-kubernetes-validations:
-                - message: 'autoscaling.min is 1 or more and at most autoscaling.max: change one of them'
+                - message: 'autoscaling.min must be at least 1 and at most autoscaling.max: change one of them'
                   rule: self.min >= 1 && self.min <= self.max
               exclusiveBindings:
                 description: |-
-                  Input bindings that give each instance its own copy of an event, by name; one of the instances
-                  then delivers it. Those of types that always do (`bindings.cron`, `bindings.kubernetes`,
-                  `bindings.rethinkdb.statechange`) need no word; queues and consumer groups don't.
+                  Names of exclusive input bindings. Only one daprd replica delivers the events of such a
+                  binding to the app. List the bindings that send a copy of each event to every replica.
+                  Bindings of type `bindings.cron`, `bindings.kubernetes` and `bindings.rethinkdb.statechange`
+                  are included automatically. Do not list queues or consumer groups, which already send each
+                  event to a single replica.
                 items:
                   maxLength: 253
                   type: string
@@ -159,20 +170,25 @@ spec:
                 type: array
                 x-kubernetes-list-type: set
               idle:
-                description: When an instance that was made for annotations is removed.
+                description: |-
+                  Controls when an unused shared instance is deleted. Applies only to shared instances that
+                  Trilby created from workload annotations.
                 properties:
                   after:
                     description: |-
-                      How long after the last workload was gone, as a Go duration; `10m` if left out. Instances
-                      without the label `app.kubernetes.io/managed-by: trilby` stay.
+                      How long to keep the shared instance after its last workload is gone, as a Go duration.
+                      Defaults to `10m`. A `SharedInstance` without the label `app.kubernetes.io/managed-by:
+                      trilby` is never deleted automatically.
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
-                    - message: 'idle.after is a duration that is not negative: write one such as 10m'
+                    - message: idle.after must be a non-negative duration, such as 10m
                       rule: self.matches('^([0-9]+([.][0-9]+)?(ns|us|ms|s|m|h))+$') && duration(self) >= duration('0s')
                 type: object
               imagePullSecrets:
-                description: Secrets that the images are pulled with; those of the bound workloads if left out.
+                description: |-
+                  Secrets used to pull the container images. Defaults to the image pull secrets of the
+                  workloads that use this shared instance.
                 items:
                   properties:
                     name:
@@ -186,25 +202,27 @@ spec:
                 additionalProperties:
                   type: string
                 description: |-
-                  Labels of the nodes that instances may run on; with one on each node those of the oldest
-                  bound workload if left out.
+                  Node selector of the daprd pods. With the `DaemonSet` strategy, defaults to the node
+                  selector of the oldest workload that uses this shared instance.
                 type: object
               podAnnotations:
                 additionalProperties:
                   type: string
-                description: Further annotations of the instances' pods; settings of daprd go to `annotations`.
+                description: Additional annotations for the daprd pods. Put daprd settings in `annotations` instead.
                 maxProperties: 128
                 type: object
                 x-kubernetes-validations:
-                - message: 'settings of daprd have no effect in podAnnotations: move keys that begin with dapr.io/ to annotations'
+                - message: 'daprd settings have no effect in podAnnotations: move keys that start with dapr.io/ to annotations'
                   rule: self.all(key, !key.startsWith('dapr.io/') && !key.startsWith('trilby.dev/'))
               priorityClassName:
-                description: Priority class of the instances; that of the oldest bound workload if left out.
+                description: |-
+                  Priority class of the daprd pods. Defaults to the priority class of the oldest workload that
+                  uses this shared instance.
                 maxLength: 253
                 minLength: 1
                 type: string
               proxyResources:
-                description: Resources of the proxy beside daprd.
+                description: Resource requests and limits of the proxy container that runs next to daprd.
                 properties:
                   limits:
                     additionalProperties:
@@ -218,14 +236,16 @@ spec:
                     type: object
                 type: object
               replicas:
-                description: How many instances; 1 if left out.
+                description: Number of daprd replicas. Defaults to 1. Mutually exclusive with `autoscaling`.
                 format: int32
                 type: integer
                 x-kubernetes-validations:
-                - message: 'replicas is 0 or more: 0 stops the instances without forgetting them'
+                - message: 'replicas must not be negative: use 0 to stop the pods without deleting the SharedInstance'
                   rule: self >= 0
               resources:
-                description: Resources of daprd; they win over those that annotations ask for.
+                description: |-
+                  Resource requests and limits of the daprd container. Overrides the resources set by
+                  annotations.
                 properties:
                   limits:
                     additionalProperties:
@@ -239,10 +259,12 @@ spec:
                     type: object
                 type: object
               service:
-                description: The Service by which apps reach the instances.
+                description: Settings of the Service through which apps reach the shared instance.
                 properties:
                   type:
-                    description: How it is exposed; `ClusterIP` if left out. The `NetworkPolicy` holds all the same.
+                    description: |-
+                      Type of the Service. Defaults to `ClusterIP`. The shared instance's `NetworkPolicy` applies
+                      regardless of the Service type.
                     enum:
                     - ClusterIP
                     - NodePort
@@ -250,30 +272,36 @@ spec:
                     type: string
                 type: object
               serviceAccountName:
-                description: Service account of the instances; one of their own if left out.
+                description: Service account of the daprd pods. By default, a dedicated service account is created.
                 maxLength: 253
                 minLength: 1
                 type: string
               strategy:
                 default: Deployment
-                description: Replicas anywhere, or one on each node.
+                description: |-
+                  Workload kind that runs daprd: `Deployment` for replicas on any node, or `DaemonSet` for one
+                  pod on each node.
                 enum:
                 - Deployment
                 - DaemonSet
                 type: string
               tokens:
-                description: Tokens that apps show to daprd.
+                description: Settings of the API tokens that apps use to authenticate to daprd.
                 properties:
                   rotateAfter:
-                    description: How long until a token is followed by another, as a Go duration; `720h` if left out.
+                    description: |-
+                      Interval at which the API token is rotated, as a Go duration of at least `1h`. Defaults to
+                      `720h`.
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
-                    - message: 'tokens.rotateAfter is a duration of an hour or more: write one such as 720h'
+                    - message: tokens.rotateAfter must be a duration of at least 1h, such as 720h
                       rule: self.matches('^([0-9]+([.][0-9]+)?(ns|us|ms|s|m|h))+$') && duration(self) >= duration('1h')
                 type: object
               tolerations:
-                description: Taints that instances bear; those that the oldest bound workload bears if left out.
+                description: |-
+                  Tolerations of the daprd pods. Defaults to the tolerations of the oldest workload that uses
+                  this shared instance.
                 items:
                   properties:
                     effect:
@@ -296,7 +324,9 @@ spec:
                   type: object
                 type: array
               topologySpreadConstraints:
-                description: How instances are spread, as in pods; evenly over nodes, where possible, if left out.
+                description: |-
+                  Topology spread constraints of the daprd pods, in the same format as in a pod spec. By
+                  default, the pods are spread evenly across nodes where possible.
                 items:
                   properties:
                     maxSkew:
@@ -318,28 +348,28 @@ spec:
                 type: array
             type: object
             x-kubernetes-validations:
-            - message: 'replicas and autoscaling exclude each other: remove one of them'
+            - message: 'replicas and autoscaling are mutually exclusive: remove one of them'
               rule: '!(has(self.replicas) && has(self.autoscaling))'
-            - message: 'a DaemonSet has one instance on each node: remove replicas and autoscaling, or set strategy to Deployment'
+            - message: 'the DaemonSet strategy runs one pod on each node: remove replicas and autoscaling, or set strategy to Deployment'
               rule: self.strategy != 'DaemonSet' || !(has(self.replicas) || has(self.autoscaling))
-            - message: 'appId can''t be changed: make a SharedInstance for the other app ID and delete this one'
+            - message: 'appId is immutable: create a SharedInstance for the new app ID and delete this one'
               rule: has(self.appId) == has(oldSelf.appId) && (!has(self.appId) || self.appId == oldSelf.appId)
           status:
-            description: Observed state.
+            description: Observed state of the shared instance.
             properties:
               boundPods:
-                description: How many pods use it.
+                description: Number of pods that use the shared instance.
                 format: int32
                 type: integer
               boundWorkloads:
-                description: The workloads whose pods use it, as `Kind/name`; the first hundred of them.
+                description: Workloads whose pods use the shared instance, as `Kind/name`. At most 100 are listed.
                 items:
                   type: string
                 type: array
               conditions:
                 description: |-
-                  `Ready` (apps can call daprd), `AppReady` (daprd can call the app) and `Conflict` (something
-                  stands in the way).
+                  Conditions of the shared instance: `Ready` (apps can call daprd), `AppReady` (daprd can call
+                  the app) and `Conflict` (another object or setting conflicts with the shared instance).
                 items:
                   properties:
                     lastTransitionTime:
@@ -371,34 +401,34 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               desiredInstances:
-                description: How many instances there should be.
+                description: Desired number of daprd pods.
                 format: int32
                 type: integer
               idleSince:
-                description: Since when nothing uses it; absent while something does.
+                description: Time at which the shared instance became unused. Absent while the instance is in use.
                 format: date-time
                 type: string
               observedGeneration:
-                description: The generation that all of this is about.
+                description: Generation of the `SharedInstance` that this status describes.
                 type: integer
               readyInstances:
-                description: How many instances are ready.
+                description: Number of daprd pods that are ready.
                 format: int32
                 type: integer
               urls:
-                description: Where apps reach it.
+                description: URLs at which apps reach the shared instance.
                 properties:
                   grpc:
-                    description: daprd's gRPC API.
+                    description: URL of daprd's gRPC API.
                     type: string
                   http:
-                    description: daprd's HTTP API.
+                    description: URL of daprd's HTTP API.
                     type: string
                 type: object
             type: object
         type: object
         x-kubernetes-validations:
-        - message: 'without spec.appId the name is the app ID, which has at most 50 lower case letters, digits and dashes: set spec.appId or choose another name'
+        - message: 'without spec.appId, the name is used as the app ID and must consist of at most 50 lowercase letters, digits and hyphens: set spec.appId or choose another name'
           rule: (has(self.spec) && has(self.spec.appId)) || (self.metadata.name.size() <= 50 && self.metadata.name.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$'))
     served: true
     storage: true

@@ -52,7 +52,7 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: Delivery of a topic to one path of an app.
+        description: A Subscription delivers the events of a pub/sub topic to one path of an app.
         properties:
           apiVersion:
             type: string
@@ -61,43 +61,43 @@ spec:
           metadata:
             type: object
           scopes:
-            description: The app IDs that it holds for; all of the namespace if empty.
+            description: App IDs that subscribe to the topic. If empty, all apps in the namespace subscribe.
             items:
               type: string
             type: array
           spec:
-            description: The topic and the path.
+            description: Topic to subscribe to, and the app's path that receives the events.
             properties:
               bulkSubscribe:
-                description: Delivery in batches.
+                description: Settings for delivering events in batches.
                 properties:
                   enabled:
-                    description: Whether events come in batches.
+                    description: Enables delivery in batches.
                     type: boolean
                   maxAwaitDurationMs:
-                    description: Longest wait for a batch to fill, in milliseconds.
+                    description: Maximum time to wait for a batch to fill, in milliseconds.
                     format: int32
                     type: integer
                   maxMessagesCount:
-                    description: Most events in a batch.
+                    description: Maximum number of events in a batch.
                     format: int32
                     type: integer
                 required:
                 - enabled
                 type: object
               deadLetterTopic:
-                description: Topic for events that could not be delivered.
+                description: Topic to which undeliverable events are forwarded.
                 type: string
               metadata:
                 additionalProperties:
                   type: string
-                description: Settings for the broker.
+                description: Subscription settings to pass to the pub/sub component.
                 type: object
               pubsubname:
-                description: Name of the broker component.
+                description: Name of the pub/sub Component.
                 type: string
               route:
-                description: Path of the app that gets each event.
+                description: The app's URL path to which every event is delivered.
                 type: string
               topic:
                 description: Topic to subscribe to.
@@ -108,35 +108,35 @@ spec:
             - route
             type: object
           status:
-            description: What the control plane found out about it.
+            description: Conditions that the operator reports for this Subscription.
             properties:
               conditions:
-                description: What holds for the object, one entry for each type.
+                description: Conditions of the resource, with at most one entry per type.
                 items:
-                  description: Whether something holds for an object, and why.
+                  description: The state of one aspect of a resource.
                   properties:
                     lastTransitionTime:
-                      description: Since when the status is what it is.
+                      description: Time at which the status last changed.
                       format: date-time
                       type: string
                     message:
-                      description: Why, and what to do about it.
+                      description: Human-readable explanation of the status, including how to fix a problem.
                       type: string
                     observedGeneration:
-                      description: The generation of the object that this is about.
+                      description: Generation of the resource that this condition describes.
                       type: integer
                     reason:
-                      description: Why, in one word.
+                      description: Machine-readable reason for the status, such as `SecretNotFound`.
                       type: string
                     status:
-                      description: '`True`, `False` or `Unknown`.'
+                      description: 'Status of the condition: `True`, `False` or `Unknown`.'
                       enum:
                       - 'True'
                       - 'False'
                       - Unknown
                       type: string
                     type:
-                      description: What holds, or does not.
+                      description: Type of the condition, such as `Valid`.
                       type: string
                   required:
                   - type
@@ -181,7 +181,9 @@ spec:
     name: v2alpha1
     schema:
       openAPIV3Schema:
-        description: Delivery of a topic to paths of an app, by rules.
+        description: |-
+          A Subscription delivers the events of a pub/sub topic to an app. Routing rules select the path
+          that receives each event.
         properties:
           apiVersion:
             type: string
@@ -190,57 +192,57 @@ spec:
           metadata:
             type: object
           scopes:
-            description: The app IDs that it holds for; all of the namespace if empty.
+            description: App IDs that subscribe to the topic. If empty, all apps in the namespace subscribe.
             items:
               type: string
             type: array
           spec:
-            description: The topic and the rules.
+            description: Topic to subscribe to, and the routes that deliver the events to the app.
             properties:
               bulkSubscribe:
-                description: Delivery in batches.
+                description: Settings for delivering events in batches.
                 properties:
                   enabled:
-                    description: Whether events come in batches.
+                    description: Enables delivery in batches.
                     type: boolean
                   maxAwaitDurationMs:
-                    description: Longest wait for a batch to fill, in milliseconds.
+                    description: Maximum time to wait for a batch to fill, in milliseconds.
                     format: int32
                     type: integer
                   maxMessagesCount:
-                    description: Most events in a batch.
+                    description: Maximum number of events in a batch.
                     format: int32
                     type: integer
                 required:
                 - enabled
                 type: object
               deadLetterTopic:
-                description: Topic for events that could not be delivered.
+                description: Topic to which undeliverable events are forwarded.
                 type: string
               metadata:
                 additionalProperties:
                   type: string
-                description: Settings for the broker.
+                description: Subscription settings to pass to the pub/sub component.
                 type: object
               pubsubname:
-                description: Name of the broker component.
+                description: Name of the pub/sub Component.
                 type: string
               routes:
-                description: Which path of the app gets which events.
+                description: Routes that select which path of the app receives each event.
                 properties:
                   default:
                     description: Path for events that no rule matches.
                     type: string
                   rules:
-                    description: Tried in order; the first that matches decides.
+                    description: Routing rules, evaluated in order. The first matching rule is used.
                     items:
-                      description: One path and the events it gets.
+                      description: A rule that routes matching events to a path.
                       properties:
                         match:
-                          description: CEL expression over the event.
+                          description: CEL expression that an event must match, such as `event.type == "order"`.
                           type: string
                         path:
-                          description: Path of the app.
+                          description: The app's URL path to which matching events are delivered.
                           type: string
                       required:
                       - path
@@ -256,35 +258,35 @@ spec:
             - routes
             type: object
           status:
-            description: What the control plane found out about it.
+            description: Conditions that the operator reports for this Subscription.
             properties:
               conditions:
-                description: What holds for the object, one entry for each type.
+                description: Conditions of the resource, with at most one entry per type.
                 items:
-                  description: Whether something holds for an object, and why.
+                  description: The state of one aspect of a resource.
                   properties:
                     lastTransitionTime:
-                      description: Since when the status is what it is.
+                      description: Time at which the status last changed.
                       format: date-time
                       type: string
                     message:
-                      description: Why, and what to do about it.
+                      description: Human-readable explanation of the status, including how to fix a problem.
                       type: string
                     observedGeneration:
-                      description: The generation of the object that this is about.
+                      description: Generation of the resource that this condition describes.
                       type: integer
                     reason:
-                      description: Why, in one word.
+                      description: Machine-readable reason for the status, such as `SecretNotFound`.
                       type: string
                     status:
-                      description: '`True`, `False` or `Unknown`.'
+                      description: 'Status of the condition: `True`, `False` or `Unknown`.'
                       enum:
                       - 'True'
                       - 'False'
                       - Unknown
                       type: string
                     type:
-                      description: What holds, or does not.
+                      description: Type of the condition, such as `Valid`.
                       type: string
                   required:
                   - type

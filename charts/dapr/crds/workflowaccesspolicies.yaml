@@ -35,7 +35,9 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: Which apps may act on the workflows and activities of the apps in scope.
+        description: |-
+          A `WorkflowAccessPolicy` protects the apps listed in `scopes`. It controls which calling apps
+          may operate on the workflows and activities of the protected apps.
         properties:
           apiVersion:
             type: string
@@ -44,40 +46,40 @@ spec:
           metadata:
             type: object
           scopes:
-            description: The app IDs that are protected; all of the namespace if empty.
+            description: App IDs that this policy protects. If empty, it protects all apps in the namespace.
             items:
               type: string
             type: array
           spec:
-            description: What is allowed.
+            description: Access rules of the policy. An operation is denied unless a rule allows it.
             properties:
               rules:
-                description: The rules; one that fits is enough.
+                description: Access rules. An operation is allowed if at least one rule matches it.
                 items:
-                  description: What some callers may do.
+                  description: A rule that grants a set of apps access to workflows and activities.
                   properties:
                     activities:
-                      description: Activities they may schedule.
+                      description: Activities that the callers may schedule.
                       items:
-                        description: Scheduling of activities of a name.
+                        description: A rule that allows callers to schedule the activities with a matching name.
                         properties:
                           name:
-                            description: Name of the activity, or a glob.
+                            description: Name of the activity, or a glob pattern.
                             maxLength: 256
                             minLength: 1
                             type: string
                           requires:
-                            description: What must have happened before, in this order.
+                            description: Events that the caller's workflow history must contain, in this order.
                             items:
-                              description: An event that the history of the caller must hold.
+                              description: An event that the caller's workflow history must contain.
                               properties:
                                 appID:
-                                  description: App that the event came from.
+                                  description: App ID of the app that produced the event.
                                   maxLength: 256
                                   minLength: 1
                                   type: string
                                 eventType:
-                                  description: Sort of the event.
+                                  description: Type of the history event.
                                   enum:
                                   - activity.started
                                   - activity.completed
@@ -103,12 +105,12 @@ spec:
                       maxItems: 100
                       type: array
                     callers:
-                      description: Who the rule is for.
+                      description: Calling apps that the rule applies to.
                       items:
-                        description: An app that calls.
+                        description: A calling app.
                         properties:
                           appID:
-                            description: Its app ID.
+                            description: App ID of the calling app.
                             maxLength: 256
                             minLength: 1
                             type: string
@@ -119,17 +121,17 @@ spec:
                       minItems: 1
                       type: array
                     workflows:
-                      description: Workflows they may act on.
+                      description: Workflows that the callers may operate on.
                       items:
-                        description: Operations on workflows of a name.
+                        description: A rule that allows operations on the workflows with a matching name.
                         properties:
                           name:
-                            description: Name of the workflow, or a glob.
+                            description: Name of the workflow, or a glob pattern.
                             maxLength: 256
                             minLength: 1
                             type: string
                           operations:
-                            description: What may be done.
+                            description: Operations that the callers may perform on the workflow.
                             items:
                               description: An operation on a workflow.
                               enum:
@@ -147,17 +149,17 @@ spec:
                             type: array
                             x-kubernetes-list-type: set
                           requires:
-                            description: What must have happened before, in this order.
+                            description: Events that the caller's workflow history must contain, in this order.
                             items:
-                              description: An event that the history of the caller must hold.
+                              description: An event that the caller's workflow history must contain.
                               properties:
                                 appID:
-                                  description: App that the event came from.
+                                  description: App ID of the app that produced the event.
                                   maxLength: 256
                                   minLength: 1
                                   type: string
                                 eventType:
-                                  description: Sort of the event.
+                                  description: Type of the history event.
                                   enum:
                                   - activity.started
                                   - activity.completed
@@ -182,7 +184,7 @@ spec:
                         - operations
                         type: object
                         x-kubernetes-validations:
-                        - message: requires goes only with the single operation schedule
+                        - message: requires is allowed only if schedule is the only entry in operations
                           rule: '!has(self.requires) || self.requires.size() == 0 || (self.operations.size() == 1 && self.operations[0] == ''schedule'')'
                       maxItems: 100
                       type: array
@@ -190,41 +192,41 @@ spec:
                   - callers
                   type: object
                   x-kubernetes-validations:
-                  - message: a rule needs at least one entry in workflows or activities
+                  - message: a rule must have at least one entry in workflows or activities
                     rule: (has(self.workflows) && self.workflows.size() > 0) || (has(self.activities) && self.activities.size() > 0)
                 maxItems: 100
                 type: array
             type: object
           status:
-            description: What the control plane found out about it.
+            description: Conditions that the operator reports for this `WorkflowAccessPolicy`.
             properties:
               conditions:
-                description: What holds for the object, one entry for each type.
+                description: Conditions of the resource, with at most one entry per type.
                 items:
-                  description: Whether something holds for an object, and why.
+                  description: The state of one aspect of a resource.
                   properties:
                     lastTransitionTime:
-                      description: Since when the status is what it is.
+                      description: Time at which the status last changed.
                       format: date-time
                       type: string
                     message:
-                      description: Why, and what to do about it.
+                      description: Human-readable explanation of the status, including how to fix a problem.
                       type: string
                     observedGeneration:
-                      description: The generation of the object that this is about.
+                      description: Generation of the resource that this condition describes.
                       type: integer
                     reason:
-                      description: Why, in one word.
+                      description: Machine-readable reason for the status, such as `SecretNotFound`.
                       type: string
                     status:
-                      description: '`True`, `False` or `Unknown`.'
+                      description: 'Status of the condition: `True`, `False` or `Unknown`.'
                       enum:
                       - 'True'
                       - 'False'
                       - Unknown
                       type: string
                     type:
-                      description: What holds, or does not.
+                      description: Type of the condition, such as `Valid`.
                       type: string
                   required:
                   - type

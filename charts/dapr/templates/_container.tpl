@@ -1,31 +1,35 @@
-{{- /* What the containers of all services have in common; takes dict root and healthz (port). A service that waits for
-others is not healed by a restart, one that does not answer at all is. */}}
+{{- /* Renders the container fields that all services share. Takes a dict with root and healthz (the
+health port). Liveness uses /livez and readiness uses /healthz, because a restart helps an
+unresponsive service but not one that is waiting for another service. */}}
 {{- define "trilby.container" -}}
-{{- $own := .root.Values -}}
-imagePullPolicy: {{ $own.global.imagePullPolicy }}
-{{- /* So that `kubectl describe` shows why a service ended. */}}
+{{- $values := .root.Values -}}
+imagePullPolicy: {{ $values.global.imagePullPolicy }}
+{{- /* Lets `kubectl describe` show why a service exited. */}}
 terminationMessagePolicy: FallbackToLogsOnError
 securityContext:
-  {{- include "trilby.securityContext" $own | nindent 2 }}
+  {{- include "trilby.securityContext" $values | nindent 2 }}
 livenessProbe:
-  {{- /* A restart does not help a process that is slow for lack of CPU, and may cost a quorum. One that hangs does not drain, and keeps its sidecars until it is killed. */}}
-  {{- include "trilby.probe" (dict "probe" (merge (dict) ($own.livenessProbe | default dict) (dict "timeoutSeconds" 10 "terminationGracePeriodSeconds" 2)) "port" .healthz "path" "/livez") | nindent 2 }}
+  {{- /* The timeout is long, because restarting a CPU-starved process does not help and can break
+  quorum. The grace period is short, because a hung process does not drain and holds its sidecar
+  connections until it is killed. */}}
+  {{- include "trilby.probe" (dict "probe" (merge (dict) ($values.livenessProbe | default dict) (dict "timeoutSeconds" 10 "terminationGracePeriodSeconds" 2)) "port" .healthz "path" "/livez") | nindent 2 }}
 readinessProbe:
-  {{- include "trilby.probe" (dict "probe" $own.readinessProbe "port" .healthz "path" "/healthz") | nindent 2 }}
-{{- with $own.resources }}
+  {{- include "trilby.probe" (dict "probe" $values.readinessProbe "port" .healthz "path" "/healthz") | nindent 2 }}
+{{- with $values.resources }}
 resources:
   {{- toYaml . | nindent 2 }}
 {{- end }}
 {{- end }}
 
-{{- /* The restricted level of Pod Security. The scheduler has its settings in a map, as in Dapr's chart. */}}
+{{- /* Renders a container security context that meets the restricted Pod Security Standard. The
+scheduler's settings are nested under securityContext, as in Dapr's chart. */}}
 {{- define "trilby.securityContext" -}}
-{{- $own := .securityContext | default . -}}
+{{- $values := .securityContext | default . -}}
 allowPrivilegeEscalation: false
 capabilities:
   drop: [ALL]
 readOnlyRootFilesystem: true
-runAsNonRoot: {{ $own.runAsNonRoot }}
+runAsNonRoot: {{ $values.runAsNonRoot }}
 {{- if ne (toString .global.runAsUser) "" }}
 runAsUser: {{ .global.runAsUser | int64 }}
 {{- end }}
@@ -63,7 +67,7 @@ httpGet:
 {{- end }}
 {{- end }}
 
-{{- /* Until all nodes have heard that the pod is going. */}}
+{{- /* Delays shutdown until all nodes have stopped routing new connections to the pod. */}}
 {{- define "trilby.shutdownArgs" -}}
 - --shutdown-delay-duration=3s
 {{- end }}
@@ -76,7 +80,8 @@ httpGet:
 {{- end }}
 {{- end }}
 
-{{- /* Takes dict root and env, a map of names to texts; extraEnvVars win, since a name may appear only once. */}}
+{{- /* Renders a container's environment. Takes a dict with root and env (a map of names to values).
+Each name may appear only once, so extraEnvVars overrides env. */}}
 {{- define "trilby.env" -}}
 {{- $all := deepCopy .env }}
 {{- range $key, $value := omit .root.Values.extraEnvVars "NAMESPACE" }}{{ $_ := set $all $key $value }}{{ end -}}
@@ -90,7 +95,7 @@ httpGet:
 {{- end }}
 {{- end }}
 
-{{- /* Identifies the pod that the process publishes its Events about. */}}
+{{- /* Renders the environment variables that let a service publish Events about its own pod. */}}
 {{- define "trilby.podIdentityEnv" -}}
 - name: POD_NAME
   valueFrom:
@@ -102,7 +107,7 @@ httpGet:
       fieldPath: metadata.uid
 {{- end }}
 
-{{- /* Trust anchors of the mesh, and the token that proves the service to sentry. */}}
+{{- /* Mounts the trust anchors and the token that a service uses to authenticate to sentry. */}}
 {{- define "trilby.identityMounts" -}}
 - name: dapr-trust-bundle
   mountPath: /var/run/secrets/dapr.io/tls
@@ -129,7 +134,8 @@ httpGet:
 {{- end }}
 {{- end }}
 
-{{- /* A user's list for one service out of a map keyed by service; takes (list map service), prints nothing for none. */}}
-{{- define "trilby.extra" -}}
+{{- /* Renders one service's list from a map keyed by service, such as global.extraVolumes. Takes
+(list map service). Renders nothing if the service has no entry. */}}
+{{- define "trilby.serviceEntries" -}}
 {{- with get (index . 0) (index . 1) }}{{ toYaml . }}{{ end }}
 {{- end }}

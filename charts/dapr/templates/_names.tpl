@@ -1,17 +1,19 @@
-{{- /* Labels of every object; the texts in global.k8sLabels may refer to the release and the subchart's values. */}}
+{{- /* Renders the labels that every object has. The values in global.k8sLabels are templates that
+can refer to the release and to the subchart's values. */}}
 {{- define "trilby.labels" -}}
 {{ tpl (toYaml .Values.global.k8sLabels) . }}
 {{- end }}
 
-{{- /* Image reference of a name; takes (list root name). */}}
+{{- /* Expands an image name to a full image reference. Takes (list root name). */}}
 {{- define "trilby.image" -}}
 {{- $global := (index . 0).Values.global }}
 {{- $name := index . 1 }}
 {{- if contains "/" $name }}{{ $name }}{{ else }}{{ printf "%s/%s:%v" $global.registry $name $global.tag }}{{ end }}
 {{- end }}
 
-{{- /* Name of an object outside of namespaces, of which every control plane has its own; takes (list root name). */}}
-{{- define "trilby.clusterName" -}}
+{{- /* Returns the name of a cluster-scoped object. The revision is appended, so that each control
+plane has its own object. Takes (list root name). */}}
+{{- define "trilby.clusterScopedName" -}}
 {{- index . 1 }}{{ with (index . 0).Values.global.revision }}-{{ . }}{{ end }}
 {{- end }}
 
@@ -19,12 +21,13 @@
 {{ .Values.global.mtls.sentryAddress | default (printf "dapr-sentry.%s.svc%s:443" .Release.Namespace .Values.global.dnsSuffix) }}
 {{- end }}
 
-{{- /* Audience of the tokens that prove a service to sentry. */}}
+{{- /* Returns sentry's SPIFFE ID, the audience of the tokens that authenticate services to it. */}}
 {{- define "trilby.sentryID" -}}
 spiffe://{{ .Values.global.mtls.controlPlaneTrustDomain }}/ns/{{ .Release.Namespace }}/dapr-sentry
 {{- end }}
 
-{{- /* Prometheus annotations under those that the user gave; takes (list root own), prints nothing for none. */}}
+{{- /* Renders the Prometheus scrape annotations merged with the given annotations, which take
+precedence. Takes (list root annotations). Renders nothing if there are no annotations. */}}
 {{- define "trilby.annotations" -}}
 {{- $global := (index . 0).Values.global }}
 {{- $all := dict }}
@@ -32,17 +35,17 @@ spiffe://{{ .Values.global.mtls.controlPlaneTrustDomain }}/ns/{{ .Release.Namesp
 {{- $all = dict "prometheus.io/scrape" "true" "prometheus.io/port" $global.prometheus.port "prometheus.io/path" "/" }}
 {{- end }}
 {{- range $key, $value := index . 1 }}{{ $_ := set $all $key $value }}{{ end }}
-{{- include "trilby.texts" $all }}
+{{- include "trilby.stringMap" $all }}
 {{- end }}
 
-{{- /* A map whose values Kubernetes wants as text, numbers included. */}}
-{{- define "trilby.texts" -}}
+{{- /* Renders a map with every value quoted, for fields where Kubernetes requires strings. */}}
+{{- define "trilby.stringMap" -}}
 {{- range $key, $value := . }}
 {{ $key | quote }}: {{ $value | toString | quote }}
 {{- end }}
 {{- end }}
 
-{{- /* Address families of a Service. */}}
+{{- /* Renders the IP family fields of a Service. */}}
 {{- define "trilby.ipFamilies" -}}
 {{- with .Values.global.ipFamilyPolicy }}
 ipFamilyPolicy: {{ . }}
@@ -52,7 +55,7 @@ ipFamilies: {{ toJson . }}
 {{- end }}
 {{- end }}
 
-{{- /* Port of the Prometheus endpoint in a Service. */}}
+{{- /* Renders the metrics port of a Service, if metrics are enabled. */}}
 {{- define "trilby.metricsServicePort" -}}
 {{- if .Values.global.prometheus.enabled }}
 - name: metrics
@@ -63,12 +66,14 @@ ipFamilies: {{ toJson . }}
 {{- end }}
 {{- end }}
 
-{{- /* What global.sharedInstances says, also where an older release left no such values behind (--reuse-values). */}}
+{{- /* Returns global.sharedInstances with defaults applied. The values are missing after
+`helm upgrade --reuse-values` from an older release. */}}
 {{- define "trilby.sharedInstances" -}}
 {{- merge (dict) (.Values.global.sharedInstances | default dict) (dict "enabled" false "defaultMode" "sidecar") | toYaml }}
 {{- end }}
 
-{{- /* Not empty if this release runs shared instances; those of the whole cluster are run by the control plane without a revision. */}}
+{{- /* Returns "true" if this release runs the shared instances controller, and an empty string
+otherwise. The control plane without a revision runs it for the whole cluster. */}}
 {{- define "trilby.runsSharedInstances" -}}
 {{- $shared := include "trilby.sharedInstances" . | fromYaml }}
 {{- if and $shared.enabled (not .Values.global.revision) }}true{{ end }}

@@ -1,8 +1,9 @@
-{{- /* The NetworkPolicy of one service. Takes a dict with root and app, and optional lists of ports by who connects:
-sidecars, controlPlane, webhook, replicas, monitoring and public. */}}
+{{- /* Renders the NetworkPolicy of one service. Takes a dict with root, app, and an optional list
+of ports for each kind of client: sidecars, controlPlane, webhook, replicas, monitoring and
+public. */}}
 {{- define "trilby.networkPolicy" -}}
 {{- $global := .root.Values.global }}
-{{- /* Absent in the values of an older release (--reuse-values). */}}
+{{- /* This value is missing after `helm upgrade --reuse-values` from an older release. */}}
 {{- $policy := $global.networkPolicy | default dict }}
 {{- if $policy.enabled }}
 {{- $metrics := ternary (list $global.prometheus.port) list $global.prometheus.enabled }}
@@ -35,7 +36,7 @@ spec:
   policyTypes: [Ingress]
   ingress:
     {{- range $rules }}
-    {{- /* A rule without peers allows all sources, so it is rendered only where that is intended. */}}
+    {{- /* A rule without peers allows all sources, so render one only if it is marked open. */}}
     {{- if and .ports (or .from .open) }}
     - ports:
         {{- range .ports }}

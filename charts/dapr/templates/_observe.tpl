@@ -1,5 +1,6 @@
-{{- /* The head of a PrometheusRule of a service; takes dict root, app. */}}
-{{- define "trilby.rule" -}}
+{{- /* Renders the apiVersion, kind and metadata of a service's PrometheusRule. Takes a dict with
+root and app. */}}
+{{- define "trilby.prometheusRuleHeader" -}}
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
@@ -8,5 +9,5 @@ metadata:
   labels:
     app: {{ .app }}
     {{- include "trilby.labels" .root | nindent 4 }}
-    {{- include "trilby.put" (list "trilby.texts" .root.Values.alerts.labels 4) }}
+    {{- include "trilby.includeIndented" (list "trilby.stringMap" .root.Values.alerts.labels 4) }}
 {{- end }}

@@ -2,44 +2,46 @@
 {{ ternary .Values.global.ha.replicaCount .Values.replicaCount .Values.global.ha.enabled | int64 }}
 {{- end }}
 
-{{- /* Metadata of a pod; takes dict root, app, service, annotations. Sentry derives the service's SPIFFE ID from
-dapr.io/control-plane, so nothing may replace that one. */}}
+{{- /* Renders the labels and annotations of a pod. Takes a dict with root, app, service and
+annotations. Users cannot override the dapr.io/control-plane annotation, because sentry derives the
+service's SPIFFE ID from it. */}}
 {{- define "trilby.podMetadata" -}}
-{{- $own := merge (dict "dapr.io/control-plane" .service) .annotations -}}
+{{- $annotations := merge (dict "dapr.io/control-plane" .service) .annotations -}}
 labels:
   app: {{ .app }}
   {{- include "trilby.labels" .root | nindent 2 }}
-  {{- include "trilby.put" (list "trilby.texts" .root.Values.global.labels 2) }}
+  {{- include "trilby.includeIndented" (list "trilby.stringMap" .root.Values.global.labels 2) }}
 annotations:
-  {{- include "trilby.put" (list "trilby.annotations" (list .root $own) 2) }}
+  {{- include "trilby.includeIndented" (list "trilby.annotations" (list .root $annotations) 2) }}
 {{- end }}
 
-{{- /* Where and how a pod is placed; takes dict root, app, spread. */}}
-{{- define "trilby.placing" -}}
-{{- $own := .root.Values }}
-{{- $global := $own.global }}
+{{- /* Renders the scheduling fields and image pull secrets of a pod. Takes a dict with root, app
+and spread (true to add pod anti-affinity). */}}
+{{- define "trilby.podScheduling" -}}
+{{- $values := .root.Values }}
+{{- $global := $values.global }}
 {{- with include "trilby.pullSecrets" $global | trim }}
 imagePullSecrets:
   {{- . | nindent 2 }}
 {{- end }}
-{{- with $own.priorityClassName | default $global.priorityClassName }}
+{{- with $values.priorityClassName | default $global.priorityClassName }}
 priorityClassName: {{ . }}
 {{- end }}
-{{- with merge (dict) $own.nodeSelector $global.nodeSelector }}
+{{- with merge (dict) $values.nodeSelector $global.nodeSelector }}
 nodeSelector:
-  {{- include "trilby.put" (list "trilby.texts" . 2) }}
+  {{- include "trilby.includeIndented" (list "trilby.stringMap" . 2) }}
 {{- end }}
-{{- with concat $global.tolerations $own.tolerations }}
+{{- with concat $global.tolerations $values.tolerations }}
 tolerations:
   {{- toYaml . | nindent 2 }}
 {{- end }}
-{{- with $own.topologySpreadConstraints }}
+{{- with $values.topologySpreadConstraints }}
 topologySpreadConstraints:
   {{- toYaml . | nindent 2 }}
 {{- end }}
 affinity:
-  {{- if $own.affinity }}
-  {{- toYaml $own.affinity | nindent 2 }}
+  {{- if $values.affinity }}
+  {{- toYaml $values.affinity | nindent 2 }}
   {{- else }}
   {{- include "trilby.affinity" . | nindent 2 }}
   {{- end }}
@@ -71,16 +73,16 @@ nodeAffinity:
 podAntiAffinity:
   {{ $global.ha.podAntiAffinityPolicy }}:
   {{- if hasPrefix "required" $global.ha.podAntiAffinityPolicy }}
-  - {{- include "trilby.awayFromApp" . | nindent 4 }}
+  - {{- include "trilby.antiAffinityTerm" . | nindent 4 }}
   {{- else }}
   - weight: 100
     podAffinityTerm:
-      {{- include "trilby.awayFromApp" . | nindent 6 }}
+      {{- include "trilby.antiAffinityTerm" . | nindent 6 }}
   {{- end }}
 {{- end }}
 {{- end }}
 
-{{- define "trilby.awayFromApp" -}}
+{{- define "trilby.antiAffinityTerm" -}}
 topologyKey: {{ .root.Values.global.ha.topologyKey }}
 labelSelector:
   matchExpressions:
@@ -89,8 +91,9 @@ labelSelector:
     values: [{{ .app }}]
 {{- end }}
 
-{{- /* Under HA, or always: takes dict root, name, app, always. The selector has no version label, so that both sides of a rolling
-update are protected. */}}
+{{- /* Renders a PodDisruptionBudget if HA mode is enabled or `always` is true. Takes a dict with
+root, name, app and always. The selector has no version label, so that it covers both old and new
+pods during a rolling update. */}}
 {{- define "trilby.disruptionBudget" -}}
 {{- $ha := .root.Values.global.ha }}
 {{- if or .always $ha.enabled -}}

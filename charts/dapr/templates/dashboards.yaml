@@ -1,8 +1,8 @@
-{{- /* For the sidecar of Grafana that reads boards from ConfigMaps. */}}
+{{- /* Renders one ConfigMap per dashboard, for Grafana's dashboard sidecar to load. */}}
 {{- $root := . }}
 {{- $dashboards := .Values.global.grafana.dashboards }}
 {{- if $dashboards.enabled }}
-{{- range $path, $board := .Files.Glob "dashboards/*.json" }}
+{{- range $path, $dashboard := .Files.Glob "dashboards/*.json" }}
 {{- with $root.Subcharts.dapr_config }}
 ---
 apiVersion: v1
@@ -12,9 +12,9 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels:
     {{- include "trilby.labels" . | nindent 4 }}
-    {{- include "trilby.put" (list "trilby.texts" $dashboards.labels 4) }}
+    {{- include "trilby.includeIndented" (list "trilby.stringMap" $dashboards.labels 4) }}
 data:
-  {{ base $path }}: {{ toString $board | quote }}
+  {{ base $path }}: {{ toString $dashboard | quote }}
 {{- end }}
 {{- end }}
 {{- end }}

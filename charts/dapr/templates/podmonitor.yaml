@@ -8,7 +8,7 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels:
     {{- include "trilby.labels" . | nindent 4 }}
-    {{- include "trilby.put" (list "trilby.texts" $monitor.labels 4) }}
+    {{- include "trilby.includeIndented" (list "trilby.stringMap" $monitor.labels 4) }}
 spec:
   selector:
     matchExpressions:
@@ -23,7 +23,7 @@ spec:
       {{- end }}
 {{- if include "trilby.runsSharedInstances" . }}
 ---
-# The proxies of shared instances, wherever these are.
+# Scrapes the proxies of shared instances, which run in the namespaces of their apps.
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
@@ -31,7 +31,7 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels:
     {{- include "trilby.labels" . | nindent 4 }}
-    {{- include "trilby.put" (list "trilby.texts" $monitor.labels 4) }}
+    {{- include "trilby.includeIndented" (list "trilby.stringMap" $monitor.labels 4) }}
 spec:
   selector:
     matchExpressions:

@@ -1,4 +1,4 @@
-# An authority that cert-manager keeps in the Secret.
+# A CA that cert-manager maintains in the trust bundle Secret.
 global:
   issuerFilenames: {ca: ca.crt, cert: tls.crt, key: tls.key}
   mtls: {controlPlaneTrustDomain: corp.example, workloadCertTTL: 1h}

@@ -1,4 +1,4 @@
-# Everything for Prometheus and Grafana.
+# PodMonitors, alerts and Grafana dashboards.
 global:
   prometheus: {port: 9191, podMonitor: {enabled: true, labels: {release: prometheus}, interval: 30s}}
   grafana: {dashboards: {enabled: true, labels: {grafana_dashboard: "1"}}}

@@ -1,4 +1,4 @@
-# A second control plane beside another.
+# A second control plane, installed as a revision.
 global: {revision: canary, ha: {enabled: true}}
 dapr_rbac: {secretReader: {enabled: true}}
 dapr_sentry: {rotation: {restarts: true}}

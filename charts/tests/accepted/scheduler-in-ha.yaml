@@ -1,4 +1,4 @@
-# Dapr's scheduler beside this control plane, three of everything.
+# HA mode with the scheduler enabled and custom storage settings.
 global:
   ha: {enabled: true}
   scheduler: {enabled: true}

@@ -1,4 +1,4 @@
-# Each service has its own place.
+# Per-service scheduling constraints and resources.
 global: {ha: {enabled: true}, scheduler: {enabled: true}, priorityClassName: system-node-critical}
 dapr_operator: &place
   nodeSelector: {pool: control}

@@ -1,4 +1,4 @@
-# Everything that adds something.
+# Optional values that add objects or fields to the output.
 global:
   registry: registry.example/trilby
   labels: {team: platform}

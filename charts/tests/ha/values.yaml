@@ -1,4 +1,4 @@
-# Three of each, on a cluster that forbids sharing a zone.
+# HA mode, with required anti-affinity that puts each replica of a service on a different node.
 global:
   ha:
     enabled: true

@@ -155,11 +155,11 @@ rules:
   - apiGroups: [dapr.io]
     resources: [components/status, configurations/status, httpendpoints/status, mcpservers/status, resiliencies/status, subscriptions/status, workflowaccesspolicies/status]
     verbs: [patch]
-  # What it tells people about their resources.
+  # Report problems with users' resources as Events.
   - apiGroups: [events.k8s.io]
     resources: [events]
     verbs: [create, patch]
-  # By name only, where a resource refers to one.
+  # Get the Secrets that Dapr resources refer to, by name only.
   - apiGroups: [""]
     resources: [secrets]
     verbs: [get]
@@ -169,21 +169,21 @@ rules:
   - apiGroups: [""]
     resources: [pods]
     verbs: [get, list, watch]
-  # Of pods that asked for a sidecar and have none.
+  # Evict pods that requested a sidecar but have none.
   - apiGroups: [""]
     resources: [pods/eviction]
     verbs: [create]
   - apiGroups: [apps]
     resources: [deployments, statefulsets]
     verbs: [get, list, watch]
-  # To tell their authors of mistakes in pod templates.
+  # Report mistakes in the pod templates of these workloads.
   - apiGroups: [apps]
     resources: [daemonsets]
     verbs: [list, watch]
   - apiGroups: [batch]
     resources: [jobs, cronjobs]
     verbs: [list, watch]
-  # A Service may hold up the deletion of its owner only with this right.
+  # Required to set blockOwnerDeletion in the owner reference of a Service.
   - apiGroups: [apps]
     resources: [deployments/finalizers, statefulsets/finalizers]
     verbs: [update]
@@ -199,7 +199,7 @@ rules:
       - workflowaccesspolicies.dapr.io
       - sharedinstances.trilby.dev
     verbs: [get, list, watch, patch]
-  # Creation can't be limited to a name.
+  # RBAC cannot restrict `create` to a resource name.
   - apiGroups: [apiextensions.k8s.io]
     resources: [customresourcedefinitions]
     verbs: [create]
@@ -423,7 +423,7 @@ rules:
     resources: [secrets, configmaps]
     resourceNames: [dapr-trust-bundle]
     verbs: [get, list, watch, update, patch]
-  # To make them again where somebody deleted them. Creation can't be limited to a name.
+  # Recreate the trust bundle if it is deleted. RBAC cannot restrict `create` to a resource name.
   - apiGroups: [""]
     resources: [secrets, configmaps]
     verbs: [create]
@@ -577,7 +577,8 @@ metadata:
     app.kubernetes.io/version: '1.18.2-trilby.2'
 spec:
   clusterIP: None
-  # Members find each other before they are ready, and replicas without space for new jobs still deliver the others.
+  # etcd members must find each other before they are ready. Also, a replica that has no space for
+  # new jobs must stay reachable to deliver the existing ones.
   publishNotReadyAddresses: true
   selector:
     app: dapr-scheduler-server
@@ -613,7 +614,8 @@ metadata:
     app.kubernetes.io/version: '1.18.2-trilby.2'
 spec:
   type: ClusterIP
-  # Members find each other before they are ready, and replicas without space for new jobs still deliver the others.
+  # etcd members must find each other before they are ready. Also, a replica that has no space for
+  # new jobs must stay reachable to deliver the existing ones.
   publishNotReadyAddresses: true
   selector:
     app: dapr-scheduler-server
@@ -1044,7 +1046,7 @@ metadata:
     app.kubernetes.io/version: '1.18.2-trilby.2'
 webhooks:
   - name: resources.dapr.io
-    # No caBundle: the operator writes it, and Helm leaves alone what no manifest ever had.
+    # The operator sets caBundle at run time. Helm preserves fields that were never in a manifest.
     clientConfig:
       service:
         name: dapr-webhook

@@ -1,4 +1,4 @@
-# No actors, no injector, no metrics, no mTLS, no default Configuration, no priorities.
+# Disables actors, the injector, metrics, mTLS and the default Configuration.
 global:
   actors: {enabled: false}
   prometheus: {enabled: false}

@@ -168,11 +168,11 @@ rules:
   - apiGroups: [dapr.io]
     resources: [components/status, configurations/status, httpendpoints/status, mcpservers/status, resiliencies/status, subscriptions/status, workflowaccesspolicies/status]
     verbs: [patch]
-  # What it tells people about their resources.
+  # Report problems with users' resources as Events.
   - apiGroups: [events.k8s.io]
     resources: [events]
     verbs: [create, patch]
-  # By name only, where a resource refers to one.
+  # Get the Secrets that Dapr resources refer to, by name only.
   - apiGroups: [""]
     resources: [secrets]
     verbs: [get]
@@ -182,21 +182,21 @@ rules:
   - apiGroups: [""]
     resources: [pods]
     verbs: [get, list, watch]
-  # Of pods that asked for a sidecar and have none.
+  # Evict pods that requested a sidecar but have none.
   - apiGroups: [""]
     resources: [pods/eviction]
     verbs: [create]
   - apiGroups: [apps]
     resources: [deployments, statefulsets]
     verbs: [get, list, watch]
-  # To tell their authors of mistakes in pod templates.
+  # Report mistakes in the pod templates of these workloads.
   - apiGroups: [apps]
     resources: [daemonsets]
     verbs: [list, watch]
   - apiGroups: [batch]
     resources: [jobs, cronjobs]
     verbs: [list, watch]
-  # A Service may hold up the deletion of its owner only with this right.
+  # Required to set blockOwnerDeletion in the owner reference of a Service.
   - apiGroups: [apps]
     resources: [deployments/finalizers, statefulsets/finalizers]
     verbs: [update]
@@ -212,7 +212,7 @@ rules:
       - workflowaccesspolicies.dapr.io
       - sharedinstances.trilby.dev
     verbs: [get, list, watch, patch]
-  # Creation can't be limited to a name.
+  # RBAC cannot restrict `create` to a resource name.
   - apiGroups: [apiextensions.k8s.io]
     resources: [customresourcedefinitions]
     verbs: [create]
@@ -493,7 +493,7 @@ rules:
     resources: [secrets, configmaps]
     resourceNames: [dapr-trust-bundle]
     verbs: [get, list, watch, update, patch]
-  # To make them again where somebody deleted them. Creation can't be limited to a name.
+  # Recreate the trust bundle if it is deleted. RBAC cannot restrict `create` to a resource name.
   - apiGroups: [""]
     resources: [secrets, configmaps]
     verbs: [create]
@@ -685,8 +685,9 @@ metadata:
     "prometheus.io/scrape": "true"
 spec:
   clusterIP: None
-  # Several replicas find each other by it before any is ready. A single one has to leave DNS before it stops: sidecars of Dapr's injector
-  # use this Service, and wait 20 s at the address of a pod that is gone.
+  # Multiple replicas use this Service to find each other before they are ready. A single replica
+  # must instead leave DNS before it stops, because sidecars injected by Dapr's injector use this
+  # Service and wait 20 s when they connect to a deleted pod.
   publishNotReadyAddresses: false
   ipFamilyPolicy: PreferDualStack
   ipFamilies: ["IPv6","IPv4"]
@@ -710,8 +711,9 @@ spec:
       appProtocol: http
 ---
 # Source: dapr/charts/dapr_placement/templates/dapr_placement_service.yaml
-# Where sidecars are sent. Names of pods keep leading to an address that is gone for a moment, or as long as a DNS server remembers it, and daprd
-# waits 20 s for an answer from there. The address of this Service stays, and refuses connections at once while there is no pod.
+# Sidecars connect to this Service. A pod's DNS name can resolve to a stale address until DNS caches
+# expire, and daprd waits 20 s for a response from such an address. This Service has a stable
+# cluster IP, which refuses connections immediately while no pod is ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -725,7 +727,7 @@ metadata:
     app.kubernetes.io/part-of: dapr
     app.kubernetes.io/version: '1.18.2-trilby.2'
   annotations:
-    # Sidecars know it for as long as they run, also under Dapr's own chart.
+    # Running sidecars keep using this Service, even after a switch back to Dapr's chart.
     helm.sh/resource-policy: keep
 spec:
   ipFamilyPolicy: PreferDualStack
@@ -758,7 +760,8 @@ metadata:
     "prometheus.io/scrape": "true"
 spec:
   clusterIP: None
-  # Members find each other before they are ready, and replicas without space for new jobs still deliver the others.
+  # etcd members must find each other before they are ready. Also, a replica that has no space for
+  # new jobs must stay reachable to deliver the existing ones.
   publishNotReadyAddresses: true
   ipFamilyPolicy: PreferDualStack
   ipFamilies: ["IPv6","IPv4"]
@@ -805,7 +808,8 @@ metadata:
     "prometheus.io/scrape": "true"
 spec:
   type: ClusterIP
-  # Members find each other before they are ready, and replicas without space for new jobs still deliver the others.
+  # etcd members must find each other before they are ready. Also, a replica that has no space for
+  # new jobs must stay reachable to deliver the existing ones.
   publishNotReadyAddresses: true
   ipFamilyPolicy: PreferDualStack
   ipFamilies: ["IPv6","IPv4"]
@@ -1633,7 +1637,7 @@ metadata:
     app.kubernetes.io/version: '1.18.2-trilby.2'
 webhooks:
   - name: sidecar-injector.dapr.io
-    # No caBundle: the injector writes it, and Helm leaves alone what no manifest ever had.
+    # The injector sets caBundle at run time. Helm preserves fields that were never in a manifest.
     clientConfig:
       service:
         name: dapr-sidecar-injector
@@ -1665,7 +1669,7 @@ webhooks:
         operator: DoesNotExist
     failurePolicy: Fail
     reinvocationPolicy: IfNeeded
-    # Events, never about a dry run.
+    # The injector publishes Events, except for dry-run requests.
     sideEffects: NoneOnDryRun
     admissionReviewVersions: [v1, v1beta1]
 ---
@@ -1683,7 +1687,7 @@ metadata:
     app.kubernetes.io/version: '1.18.2-trilby.2'
 webhooks:
   - name: resources.dapr.io
-    # No caBundle: the operator writes it, and Helm leaves alone what no manifest ever had.
+    # The operator sets caBundle at run time. Helm preserves fields that were never in a manifest.
     clientConfig:
       service:
         name: dapr-webhook
@@ -1714,7 +1718,7 @@ metadata:
     app.kubernetes.io/version: '1.18.2-trilby.2'
 spec:
   mtls:
-    # The dapr CLI reads this field without asking whether it is there.
+    # Always set this field, because the dapr CLI reads it without checking that it exists.
     enabled: true
     workloadCertTTL: "24h"
     allowedClockSkew: "15m"

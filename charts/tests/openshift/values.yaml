@@ -1,4 +1,4 @@
-# The platform assigns users and groups.
+# OpenShift, where the platform assigns user and group IDs.
 global:
   runAsUser: ""
   runAsGroup: ""

@@ -181,11 +181,11 @@ rules:
   - apiGroups: [dapr.io]
     resources: [components/status, configurations/status, httpendpoints/status, mcpservers/status, resiliencies/status, subscriptions/status, workflowaccesspolicies/status]
     verbs: [patch]
-  # What it tells people about their resources.
+  # Report problems with users' resources as Events.
   - apiGroups: [events.k8s.io]
     resources: [events]
     verbs: [create, patch]
-  # By name only, where a resource refers to one.
+  # Get the Secrets that Dapr resources refer to, by name only.
   - apiGroups: [""]
     resources: [secrets]
     verbs: [get]
@@ -195,21 +195,21 @@ rules:
   - apiGroups: [""]
     resources: [pods]
     verbs: [get, list, watch]
-  # Of pods that asked for a sidecar and have none.
+  # Evict pods that requested a sidecar but have none.
   - apiGroups: [""]
     resources: [pods/eviction]
     verbs: [create]
   - apiGroups: [apps]
     resources: [deployments, statefulsets]
     verbs: [get, list, watch]
-  # To tell their authors of mistakes in pod templates.
+  # Report mistakes in the pod templates of these workloads.
   - apiGroups: [apps]
     resources: [daemonsets]
     verbs: [list, watch]
   - apiGroups: [batch]
     resources: [jobs, cronjobs]
     verbs: [list, watch]
-  # A Service may hold up the deletion of its owner only with this right.
+  # Required to set blockOwnerDeletion in the owner reference of a Service.
   - apiGroups: [apps]
     resources: [deployments/finalizers, statefulsets/finalizers]
     verbs: [update]
@@ -225,7 +225,7 @@ rules:
       - workflowaccesspolicies.dapr.io
       - sharedinstances.trilby.dev
     verbs: [get, list, watch, patch]
-  # Creation can't be limited to a name.
+  # RBAC cannot restrict `create` to a resource name.
   - apiGroups: [apiextensions.k8s.io]
     resources: [customresourcedefinitions]
     verbs: [create]
@@ -315,7 +315,7 @@ rules:
   - apiGroups: [trilby.dev]
     resources: [sharedinstances/status]
     verbs: [patch]
-  # What it makes may hold up the deletion of a SharedInstance only with this right.
+  # Required to set blockOwnerDeletion on the objects that a SharedInstance owns.
   - apiGroups: [trilby.dev]
     resources: [sharedinstances/finalizers]
     verbs: [update]
@@ -352,25 +352,25 @@ rules:
   - apiGroups: [autoscaling]
     resources: [horizontalpodautoscalers]
     verbs: [get, list, watch, create, patch, delete]
-  # Each instance may write its own one.
+  # Each instance gets permission to update its own Lease.
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     verbs: [get, list, watch, create, update, patch, delete]
   - apiGroups: [networking.k8s.io]
     resources: [networkpolicies]
     verbs: [get, list, watch, create, patch, delete]
-  # These go with their instance.
+  # No `delete`: Roles and RoleBindings are garbage collected with their instance.
   - apiGroups: [rbac.authorization.k8s.io]
     resources: [roles, rolebindings]
     verbs: [get, list, watch, create, patch]
-  # Never listed.
+  # The controller accesses Secrets by name and never lists them.
   - apiGroups: [""]
     resources: [secrets]
     verbs: [get, create, patch]
   - apiGroups: [discovery.k8s.io]
     resources: [endpointslices]
     verbs: [get, list, watch]
-  # What it tells people about their workloads.
+  # Report problems with users' workloads as Events.
   - apiGroups: [events.k8s.io]
     resources: [events]
     verbs: [create, patch]
@@ -613,7 +613,7 @@ rules:
     resources: [secrets, configmaps]
     resourceNames: [dapr-trust-bundle]
     verbs: [get, list, watch, update, patch]
-  # To make them again where somebody deleted them. Creation can't be limited to a name.
+  # Recreate the trust bundle if it is deleted. RBAC cannot restrict `create` to a resource name.
   - apiGroups: [""]
     resources: [secrets, configmaps]
     verbs: [create]
@@ -843,8 +843,9 @@ metadata:
     "prometheus.io/scrape": "true"
 spec:
   clusterIP: None
-  # Several replicas find each other by it before any is ready. A single one has to leave DNS before it stops: sidecars of Dapr's injector
-  # use this Service, and wait 20 s at the address of a pod that is gone.
+  # Multiple replicas use this Service to find each other before they are ready. A single replica
+  # must instead leave DNS before it stops, because sidecars injected by Dapr's injector use this
+  # Service and wait 20 s when they connect to a deleted pod.
   publishNotReadyAddresses: false
   selector:
     app: dapr-placement-server
@@ -866,8 +867,9 @@ spec:
       appProtocol: http
 ---
 # Source: dapr/charts/dapr_placement/templates/dapr_placement_service.yaml
-# Where sidecars are sent. Names of pods keep leading to an address that is gone for a moment, or as long as a DNS server remembers it, and daprd
-# waits 20 s for an answer from there. The address of this Service stays, and refuses connections at once while there is no pod.
+# Sidecars connect to this Service. A pod's DNS name can resolve to a stale address until DNS caches
+# expire, and daprd waits 20 s for a response from such an address. This Service has a stable
+# cluster IP, which refuses connections immediately while no pod is ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -881,7 +883,7 @@ metadata:
     app.kubernetes.io/part-of: dapr
     app.kubernetes.io/version: '1.18.2-trilby.2'
   annotations:
-    # Sidecars know it for as long as they run, also under Dapr's own chart.
+    # Running sidecars keep using this Service, even after a switch back to Dapr's chart.
     helm.sh/resource-policy: keep
 spec:
   selector:
@@ -912,7 +914,8 @@ metadata:
     "prometheus.io/scrape": "true"
 spec:
   clusterIP: None
-  # Members find each other before they are ready, and replicas without space for new jobs still deliver the others.
+  # etcd members must find each other before they are ready. Also, a replica that has no space for
+  # new jobs must stay reachable to deliver the existing ones.
   publishNotReadyAddresses: true
   selector:
     app: dapr-scheduler-server
@@ -957,7 +960,8 @@ metadata:
     "prometheus.io/scrape": "true"
 spec:
   type: ClusterIP
-  # Members find each other before they are ready, and replicas without space for new jobs still deliver the others.
+  # etcd members must find each other before they are ready. Also, a replica that has no space for
+  # new jobs must stay reachable to deliver the existing ones.
   publishNotReadyAddresses: true
   selector:
     app: dapr-scheduler-server
@@ -1923,7 +1927,7 @@ metadata:
     app.kubernetes.io/version: '1.18.2-trilby.2'
 webhooks:
   - name: sidecar-injector.dapr.io
-    # No caBundle: the injector writes it, and Helm leaves alone what no manifest ever had.
+    # The injector sets caBundle at run time. Helm preserves fields that were never in a manifest.
     clientConfig:
       service:
         name: dapr-sidecar-injector
@@ -1934,7 +1938,8 @@ webhooks:
         apiVersions: [v1]
         resources: [pods]
         operations: [CREATE]
-      # Functions of OpenFunction, which would run a proxy of its own for them.
+      # The injector annotates OpenFunction Functions, so that OpenFunction does not run its own
+      # Dapr proxy for them.
       - apiGroups: [core.openfunction.io]
         apiVersions: [v1beta2]
         resources: [functions]
@@ -1960,7 +1965,7 @@ webhooks:
         operator: DoesNotExist
     failurePolicy: Fail
     reinvocationPolicy: IfNeeded
-    # Events, never about a dry run.
+    # The injector publishes Events, except for dry-run requests.
     sideEffects: NoneOnDryRun
     admissionReviewVersions: [v1, v1beta1]
 ---
@@ -1978,7 +1983,7 @@ metadata:
     app.kubernetes.io/version: '1.18.2-trilby.2'
 webhooks:
   - name: resources.dapr.io
-    # No caBundle: the operator writes it, and Helm leaves alone what no manifest ever had.
+    # The operator sets caBundle at run time. Helm preserves fields that were never in a manifest.
     clientConfig:
       service:
         name: dapr-webhook
@@ -2009,7 +2014,7 @@ metadata:
     app.kubernetes.io/version: '1.18.2-trilby.2'
 spec:
   mtls:
-    # The dapr CLI reads this field without asking whether it is there.
+    # Always set this field, because the dapr CLI reads it without checking that it exists.
     enabled: true
     workloadCertTTL: "24h"
     allowedClockSkew: "15m"
@@ -2082,23 +2087,24 @@ spec:
         resources: [sharedinstances]
         operations: [CREATE, UPDATE]
   matchConditions:
-    # Those for annotated workloads: who made the workload makes pods.
+    # Exempt the instances that the controller creates for annotated workloads. A user who can
+    # create such a workload can already run pods.
     - name: not-made-for-annotations
       expression: >-
         request.userInfo.username != 'system:serviceaccount:dapr-system:dapr-shared-instances'
-    # Finalizers and labels change no pod.
+    # Skip metadata-only updates, such as finalizers and labels, which do not affect pods.
     - name: changes-spec
       expression: >-
         request.operation == 'CREATE' || has(object.spec) != has(oldObject.spec)
         || has(object.spec) && object.spec != oldObject.spec
   validations:
     - expression: authorizer.group('').resource('pods').namespace(request.namespace).check('create').allowed()
-      message: a SharedInstance runs pods, so whoever creates or changes one needs the right to create pods in its namespace
+      message: a SharedInstance runs pods, so creating or changing one requires permission to create pods in its namespace
       reason: Forbidden
     - expression: >-
         object.?spec.?service.?type.orValue('ClusterIP') == 'ClusterIP'
         || authorizer.group('').resource('services').namespace(request.namespace).check('create').allowed()
-      message: spec.service.type exposes a Service, which needs the right to create Services in this namespace; leave it out, or ask for that right
+      message: spec.service.type exposes a Service, which requires permission to create Services in this namespace; remove the field or request that permission
       reason: Forbidden
 ---
 # Source: dapr/charts/dapr_rbac/templates/webhook_policy.yaml

@@ -1,3 +1,3 @@
-# One daprd for all pods of an app where they ask for it.
+# Shared instances enabled, with shared-deployment as the default mode.
 global: {sharedInstances: {enabled: true, defaultMode: shared-deployment}}
 dapr_sidecar_injector: {sidecarDefaults: {dapr.io/log-level: debug}}

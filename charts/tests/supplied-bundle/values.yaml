@@ -1,4 +1,4 @@
-# Certificates by value (not real ones), under the file names of cert-manager; JWT and OIDC.
+# Dummy certificates passed as values, cert-manager's file names, and JWT and OIDC enabled.
 global:
   issuerFilenames: {ca: ca.crt, cert: tls.crt, key: tls.key}
 dapr_sentry:

@@ -1,4 +1,4 @@
-# Values as users of Dapr's chart have them, those without effect included.
+# Typical values from a release of Dapr's chart, including values that this chart ignores.
 global:
   tag: 1.18.2
   dnsSuffix: .example.internal

@@ -1,4 +1,4 @@
-//! Reads clusters, as whoever runs the program may.
+//! Reads facts from clusters, using the credentials of the current user.
 
 use std::cell::RefCell;
 use std::path::Path;
@@ -15,32 +15,35 @@ use kube::core::GroupVersionKind;
 use kube::{Api, Client, Error};
 use serde_json::Value;
 use tokio::time::timeout;
-use trilby_check_core::{Facts, Source};
+use trilby_check_core::{FactSource, Facts};
 use trilby_k8s::{client, context_client, is_forbidden, is_missing, list};
 use trilby_runtime::chain;
 
 use crate::flags::Flags;
 use crate::pods::{PodAccess, Pods};
 
-/// A cluster, as the kubeconfig has it.
+/// A cluster to read from, usually selected by a kubeconfig context.
 pub struct Cluster {
-    /// Its context.
+    /// The name of the kubeconfig context, or `cluster` if there is no context.
     pub name: String,
-    /// The way to it, or why there is none.
+    /// The API client, or the error that occurred while creating it.
     pub client: Result<Client, String>,
 }
 
-/// Shows on a terminal how much was read, beside whatever standard output is.
+/// Creates a spinner that counts the objects read. The spinner is drawn on standard error, and only
+/// if standard error is a terminal.
 pub(crate) fn progress() -> ProgressBar {
     let style = ProgressStyle::with_template("{spinner} {pos} objects read");
     ProgressBar::new_spinner()
         .with_style(style.unwrap_or_else(|_| ProgressStyle::default_spinner()))
 }
 
-/// Those of these contexts; the current one if none is named.
+/// Returns the cluster of each kubeconfig context, or of the current context if `contexts` is
+/// empty.
 ///
 /// # Errors
-/// The kubeconfig cannot be read, or there is neither a context nor a service account.
+/// Fails if the kubeconfig cannot be read, or if there is neither a context nor an in-cluster
+/// service account.
 pub async fn clusters(path: Option<&Path>, contexts: &[String]) -> Result<Vec<Cluster>> {
     let kubeconfig = path.map_or_else(Kubeconfig::read, Kubeconfig::read_from);
     let mut contexts = contexts.to_vec();
@@ -50,16 +53,16 @@ pub async fn clusters(path: Option<&Path>, contexts: &[String]) -> Result<Vec<Cl
         contexts.extend(kubeconfig.current_context.clone());
     }
     if contexts.is_empty() {
-        // In a pod there is a service account instead.
+        // Without a context, fall back to the in-cluster service account.
         let client = client(path).await;
-        let client = client.context("no cluster to look at: use --kubeconfig or --context")?;
+        let client = client.context("failed to find a cluster (use --kubeconfig or --context)")?;
         let name = "cluster".to_owned();
         return Ok(vec![Cluster {
             name,
             client: Ok(client),
         }]);
     }
-    let kubeconfig = kubeconfig.context("read the kubeconfig")?;
+    let kubeconfig = kubeconfig.context("failed to read the kubeconfig")?;
     let mut clusters = Vec::new();
     for name in contexts {
         let client = context_client(kubeconfig.clone(), &name).await;
@@ -69,8 +72,8 @@ pub async fn clusters(path: Option<&Path>, contexts: &[String]) -> Result<Vec<Cl
     Ok(clusters)
 }
 
-/// The objects of a source, as the API server has them; those of one namespace if that is named.
-pub fn objects(client: Client, source: Source, namespace: Option<&str>) -> Api<DynamicObject> {
+/// Returns an API handle for the objects of `source`, limited to `namespace` if one is given.
+pub fn objects(client: Client, source: FactSource, namespace: Option<&str>) -> Api<DynamicObject> {
     let known = source.resource_type();
     let kind = GroupVersionKind::gvk(known.group, known.version, known.kind);
     let resource = ApiResource::from_gvk_with_plural(&kind, known.plural);
@@ -83,36 +86,39 @@ pub fn objects(client: Client, source: Source, namespace: Option<&str>) -> Api<D
 // === impl Cluster ===
 
 impl Cluster {
-    /// Reads all that checks look at, or what tells of one namespace. What can't be read is noted; the
-    /// error is why nothing can.
+    /// Reads the facts of the whole cluster, or of one namespace if `--namespace` is set.
+    ///
+    /// Sources that cannot be read are recorded in the facts. Returns an error if no source can be
+    /// read or the namespace does not exist.
     pub(crate) async fn read(
         &self,
-        wanted: &Flags,
+        flags: &Flags,
         progress: &ProgressBar,
     ) -> Result<Facts, String> {
         let client = self.client.as_ref().map_err(Clone::clone)?;
         let mut facts = Facts::new(trilby_runtime::now());
-        let version = version(client, wanted).await?;
+        let version = version(client, flags).await?;
         let number = |field: &str| version[field].as_str().unwrap_or_default();
         facts.set_kubernetes(number("major"), number("minor"));
-        let sources: Vec<Source> = if let Some(name) = &wanted.namespace {
-            // For its exceptions. Who may not read it has the more findings.
-            let api = objects(client.clone(), Source::Namespaces, None);
-            match answer(wanted, api.get_opt(name)).await {
-                Ok(Some(namespace)) => drop(facts.apply(Source::Namespaces, value(namespace))),
-                // That of files may be yet to come.
-                Ok(None) if wanted.filename.is_empty() => {
-                    return Err(format!("there is no namespace {name}"));
+        let sources: Vec<FactSource> = if let Some(name) = &flags.namespace {
+            // Read the Namespace for its ignore annotation. A user who is not allowed to read it
+            // sees more findings.
+            let api = objects(client.clone(), FactSource::Namespaces, None);
+            match with_timeout(flags, api.get_opt(name)).await {
+                Ok(Some(namespace)) => drop(facts.apply(FactSource::Namespaces, value(namespace))),
+                // When files are checked, their namespace may not have been created yet.
+                Ok(None) if flags.filename.is_empty() => {
+                    return Err(format!("namespace {name} not found"));
                 }
                 _ => {}
             }
-            Source::of_apps().collect()
+            FactSource::of_apps().collect()
         } else {
-            Source::all().collect()
+            FactSource::all().collect()
         };
         let facts = RefCell::new(facts);
         let reads = sources.into_iter().map(async |source| {
-            let read = read(client, source, wanted, |object| {
+            let read = read(client, source, flags, |object| {
                 progress.inc(1);
                 facts.borrow_mut().apply(source, object);
             });
@@ -120,51 +126,52 @@ impl Cluster {
             let mut facts = facts.borrow_mut();
             match result {
                 Ok(()) => facts.complete(source),
-                // The kind does not exist, so there is none of it.
+                // The cluster does not serve this kind, so it has no such objects.
                 Err(error) if is_missing(&error) => facts.complete(source),
                 Err(error) => facts.fail(source, cause(&error)),
             }
         });
-        // At once: where each takes as long as it may, that is the time for all.
+        // Read all sources concurrently, so that their timeouts do not add up.
         join_all(reads).await;
         let mut facts = facts.into_inner();
         if let Some(cause) = facts.unread() {
             return Err(cause.to_owned());
         }
-        // Files are checked with what is there, but nothing of them runs yet.
-        if wanted.filename.is_empty() {
-            probe(client, wanted, &mut facts).await;
+        // Skip the probes when files are checked, because their objects are not running yet.
+        if flags.filename.is_empty() {
+            probe(client, flags, &mut facts).await;
         }
         Ok(facts)
     }
 }
 
-/// Asks pods what only they know.
-async fn probe(client: &Client, wanted: &Flags, facts: &mut Facts) {
+/// Requests sidecar metadata and control plane metrics from pods, and records the responses.
+async fn probe(client: &Client, flags: &Flags, facts: &mut Facts) {
     let (pods, now) = (
         Pods::new(client.clone(), PodAccess::Proxy),
         trilby_runtime::now(),
     );
-    let mut answers = pin!(pods.ask(facts.probes(now), wanted.timeout()));
-    while let Some(answer) = answers.next().await {
-        facts.record(&answer, now);
+    let mut responses = pin!(pods.stream(facts.probes(now), flags.timeout()));
+    while let Some(response) = responses.next().await {
+        facts.record(&response, now);
     }
 }
 
-/// Most may ask for the version. Who may not is answered all the same.
-async fn version(client: &Client, wanted: &Flags) -> Result<Value, String> {
+/// Returns the Kubernetes version, or null if the version endpoint is forbidden or missing. These
+/// two errors still show that the API server is reachable.
+async fn version(client: &Client, flags: &Flags) -> Result<Value, String> {
     let request = Request::get("/version").body(Vec::new());
     let request = request.map_err(|error| error.to_string())?;
-    match answer(wanted, client.request(request)).await {
+    match with_timeout(flags, client.request(request)).await {
         Err(error) if is_forbidden(&error) || is_missing(&error) => Ok(Value::Null),
-        answer => answer.map_err(|error| cause(&error)),
+        result => result.map_err(|error| cause(&error)),
     }
 }
 
 async fn read(
     client: &Client,
-    source: Source,
-    wanted: &Flags,
+    source: FactSource,
+    flags: &Flags,
     mut apply: impl FnMut(Value),
 ) -> Result<(), Error> {
     let (fields, labels) = source.selectors();
@@ -173,28 +180,28 @@ async fn read(
         label_selector: labels.map(str::to_owned),
         ..ListParams::default()
     };
-    let api = objects(client.clone(), source, wanted.namespace.as_deref());
+    let api = objects(client.clone(), source, flags.namespace.as_deref());
     let mut objects = pin!(list(api, params));
-    while let Some(object) = answer(wanted, objects.try_next()).await? {
+    while let Some(object) = with_timeout(flags, objects.try_next()).await? {
         apply(value(object));
     }
     Ok(())
 }
 
-/// What the API server says, unless it takes too long.
-async fn answer<T>(
-    wanted: &Flags,
+/// Awaits an API request, and fails if it takes longer than `--timeout`.
+async fn with_timeout<T>(
+    flags: &Flags,
     request: impl Future<Output = Result<T, Error>>,
 ) -> Result<T, Error> {
-    let late = |_| Error::Service("no answer in time (--timeout)".into());
-    timeout(wanted.timeout(), request).await.map_err(late)?
+    let timed_out = |_| Error::Service("request timed out (see --timeout)".into());
+    timeout(flags.timeout(), request).await.map_err(timed_out)?
 }
 
 fn value(object: DynamicObject) -> Value {
     serde_json::to_value(object).unwrap_or_default()
 }
 
-/// What the API server says, or what is in the way.
+/// Returns the API server's message for an API error, or the error chain for any other error.
 fn cause(error: &Error) -> String {
     match error {
         Error::Api(status) => status.message.clone(),

@@ -11,43 +11,45 @@ use trilby_diagnostics::{Reason, Severity};
 /// The flags of `trilby check`.
 #[derive(Debug, Args)]
 pub struct Flags {
-    /// File or folder with manifests, - for standard input; repeat it for several. Without --context no
-    /// cluster is asked
+    /// Manifest file or directory to check, or - for standard input. Can be repeated. No cluster is
+    /// contacted unless --context is set
     #[arg(short = 'f', long, value_name = "PATH")]
     pub(crate) filename: Vec<PathBuf>,
-    /// Contexts of the kubeconfig, by commas: one report for all. With -f: check the files with what is there
+    /// Comma-separated kubeconfig contexts to check in one report. With -f, check the files
+    /// together with the objects in these clusters
     #[arg(long, value_delimiter = ',', value_name = "NAMES")]
     pub(crate) context: Vec<String>,
-    /// Instead of $KUBECONFIG and ~/.kube/config
+    /// Path to the kubeconfig file [default: $KUBECONFIG or ~/.kube/config]
     #[arg(long, value_name = "PATH")]
     pub(crate) kubeconfig: Option<PathBuf>,
-    /// Only the apps and resources of one namespace, for those who may not see more; of files, the namespace of
-    /// objects that name none
+    /// Check only the apps and resources in this namespace. This requires no cluster-wide access.
+    /// With -f, this is also the default namespace for objects in the files
     #[arg(short, long)]
     pub(crate) namespace: Option<String>,
-    /// How the report is written
+    /// Output format of the report
     #[arg(short, long, value_enum, default_value_t = Format::Text)]
     pub(crate) output: Format,
-    /// Also show advice, and what is ignored
+    /// Show all findings, including advice and ignored findings
     #[arg(short, long)]
     pub(crate) all: bool,
-    /// From which severity on the exit code is 1
+    /// Exit with status 1 on findings of this severity or higher
     #[arg(long, value_parser = severity(), default_value = "critical", value_name = "SEVERITY")]
     pub(crate) fail_on: Severity,
-    /// Reasons that don't matter, by commas. Critical findings can be ignored only at the object, by the
-    /// annotation trilby.dev/ignore
+    /// Comma-separated finding reasons to ignore, such as `NoScopes`. To ignore a critical finding,
+    /// annotate the affected object with trilby.dev/ignore instead
     #[arg(long, value_parser = reason(), value_delimiter = ',', value_name = "REASONS", hide_possible_values = true)]
     pub(crate) ignore: Vec<Reason>,
-    /// Also say what an upgrade to this version of the chart would meet
+    /// Also check for problems with an upgrade to this Helm chart version
     #[arg(long, value_name = "VERSION")]
     pub(crate) to: Option<String>,
-    /// The values of that upgrade, as for helm upgrade -f; repeat it for several files
+    /// Helm values file to use for the --to upgrade check, as in `helm upgrade -f`. Can be repeated
     #[arg(long, requires = "to", value_name = "FILE")]
     pub(crate) values: Vec<PathBuf>,
-    /// How long a cluster may take for an answer
+    /// Timeout for each request to the Kubernetes API server, and for probing all pods
     #[arg(long, default_value = "30s", value_name = "DURATION")]
     timeout: GoDuration,
-    /// Look again for so long, until nothing is found that --fail-on counts: for scripts that install
+    /// Maximum time to repeat the check until all findings are below the --fail-on severity. Useful
+    /// in install scripts
     #[arg(
         long,
         default_value = "0s",
@@ -60,24 +62,24 @@ pub struct Flags {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Format {
-    /// For people
+    /// Human-readable text
     Text,
-    /// Everything, for programs
+    /// JSON with all findings, for scripts
     Json,
-    /// For code scanning, as of GitHub
+    /// SARIF, for code scanning tools such as GitHub's
     Sarif,
-    /// For the test reports of CI systems
+    /// XML test report, for CI systems
     Junit,
 }
 
 fn severity() -> impl TypedValueParser<Value = Severity> {
     let names = PossibleValuesParser::new(Severity::ALL.map(Severity::name));
-    names.try_map(|name| Severity::named(&name).ok_or("unknown"))
+    names.try_map(|name| Severity::named(&name).ok_or("unknown severity"))
 }
 
 fn reason() -> impl TypedValueParser<Value = Reason> {
-    let names = PossibleValuesParser::new(Reason::ALL.iter().map(|it| it.name()));
-    names.try_map(|name| Reason::named(&name).ok_or("unknown"))
+    let names = PossibleValuesParser::new(Reason::ALL.iter().map(|reason| reason.name()));
+    names.try_map(|name| Reason::named(&name).ok_or("unknown reason"))
 }
 
 // === impl Flags ===
@@ -91,13 +93,13 @@ impl Flags {
         self.wait.as_std().unwrap_or_default()
     }
 
-    /// The least severity that is shown.
+    /// Returns the lowest severity that the report shows.
     pub(crate) fn shown(&self) -> Severity {
-        let usual = if self.all {
+        let default = if self.all {
             Severity::Advice
         } else {
             Severity::Warning
         };
-        usual.min(self.fail_on)
+        default.min(self.fail_on)
     }
 }

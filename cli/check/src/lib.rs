@@ -26,120 +26,124 @@ use crate::manifests::Manifests;
 
 pub use crate::cluster::{Cluster, clusters, objects};
 pub use crate::flags::Flags;
-pub use crate::pods::{LARGEST_SUM, PodAccess, Pods, max_bytes};
+pub use crate::pods::{MAX_TOTAL_RESPONSE_BYTES, PodAccess, Pods, max_bytes};
 
-/// Clusters that are read at once.
-const AT_ONCE: usize = 8;
+/// Maximum number of clusters that are read concurrently.
+const CONCURRENCY: usize = 8;
 
-/// Between two looks of `--wait`.
-const PAUSE: Duration = Duration::from_secs(2);
+/// Delay between two attempts with `--wait`.
+const WAIT_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Something was found that counts.
-const FOUND: u8 = 1;
+/// Exit code for a report with a finding at or above the `--fail-on` severity.
+const EXIT_FINDINGS: u8 = 1;
 
-/// Exit code of a command that could not run.
-pub const FAILED: u8 = 2;
+/// Exit code for a command that failed to run or to read its input.
+pub const EXIT_ERROR: u8 = 2;
 
-/// Checks what the flags name, and prints a report. Returns the exit code.
+/// Checks the clusters or files that `flags` selects and prints the report. Returns the exit code.
 ///
 /// # Errors
-/// A file or the kubeconfig cannot be read, or the report cannot be written.
+/// Fails if a file or the kubeconfig cannot be read, or if the report cannot be written.
 ///
 /// # Panics
-/// The async runtime cannot be created.
+/// Panics if the async runtime cannot be created.
 #[tokio::main(flavor = "current_thread")]
-pub async fn run(wanted: &Flags) -> Result<u8> {
-    let files = files(wanted)?;
-    let until = Instant::now() + wanted.wait();
-    let mut reports = reports(wanted, &files).await?;
-    while code(&reports, wanted) > 0 && Instant::now() < until {
-        sleep(PAUSE).await;
-        reports = self::reports(wanted, &files).await?;
+pub async fn run(flags: &Flags) -> Result<u8> {
+    let files = files(flags)?;
+    let deadline = Instant::now() + flags.wait();
+    let mut reports = reports(flags, &files).await?;
+    while exit_code(&reports, flags) > 0 && Instant::now() < deadline {
+        sleep(WAIT_INTERVAL).await;
+        reports = self::reports(flags, &files).await?;
     }
-    ignore_closed_pipe(output::write(&reports, wanted))?;
+    ignore_closed_pipe(output::write(&reports, flags))?;
     let is_read = files.broken.is_empty();
     Ok(if is_read {
-        code(&reports, wanted)
+        exit_code(&reports, flags)
     } else {
-        FAILED
+        EXIT_ERROR
     })
 }
 
-fn code(reports: &[Report], wanted: &Flags) -> u8 {
+fn exit_code(reports: &[Report], flags: &Flags) -> u8 {
     let mut findings = reports.iter().flat_map(|report| &report.findings);
     if reports.iter().any(Report::is_unreachable) {
-        FAILED
-    } else if findings.any(|it| it.severity >= wanted.fail_on) {
-        FOUND
+        EXIT_ERROR
+    } else if findings.any(|finding| finding.severity >= flags.fail_on) {
+        EXIT_FINDINGS
     } else {
         0
     }
 }
 
-/// A file without an object is most often not the one that was meant.
-fn files(wanted: &Flags) -> Result<Manifests> {
+/// Reads the manifests given with `-f`. A path that contains no objects is an error, because the
+/// user probably gave the wrong path.
+fn files(flags: &Flags) -> Result<Manifests> {
     let mut files = Manifests::default();
-    for path in &wanted.filename {
+    for path in &flags.filename {
         let before = (files.objects.len(), files.broken.len());
         files.read(path)?;
         let is_empty = before == (files.objects.len(), files.broken.len());
-        ensure!(!is_empty, "there is no object in {}", path.display());
+        ensure!(!is_empty, "no objects found in {}", path.display());
     }
     Ok(files)
 }
 
-/// That of the files, or those of all clusters in the order in which they were named.
-async fn reports(wanted: &Flags, files: &Manifests) -> Result<Vec<Report>> {
-    if !wanted.filename.is_empty() && wanted.context.is_empty() {
+/// Returns one report per cluster, in the order in which `--context` lists the clusters. Returns a
+/// single report if only files are checked.
+async fn reports(flags: &Flags, files: &Manifests) -> Result<Vec<Report>> {
+    if !flags.filename.is_empty() && flags.context.is_empty() {
         let facts = Facts::new(trilby_runtime::now());
-        return Ok(vec![report("files", facts, files, wanted)?]);
+        return Ok(vec![report("files", facts, files, flags)?]);
     }
-    let clusters = cluster::clusters(wanted.kubeconfig.as_deref(), &wanted.context).await?;
+    let clusters = cluster::clusters(flags.kubeconfig.as_deref(), &flags.context).await?;
     let progress = cluster::progress();
-    let reads = clusters.iter().map(async |cluster: &Cluster| {
-        match cluster.read(wanted, &progress).await {
-            Ok(facts) => report(&cluster.name, facts, files, wanted),
-            Err(cause) => Ok(Report::unreachable(&cluster.name, &cause)),
-        }
-    });
-    let reports: Vec<_> = stream::iter(reads).buffered(AT_ONCE).collect().await;
+    let reads =
+        clusters.iter().map(
+            async |cluster: &Cluster| match cluster.read(flags, &progress).await {
+                Ok(facts) => report(&cluster.name, facts, files, flags),
+                Err(cause) => Ok(Report::unreachable(&cluster.name, &cause)),
+            },
+        );
+    let reports: Vec<_> = stream::iter(reads).buffered(CONCURRENCY).collect().await;
     progress.finish_and_clear();
     reports.into_iter().collect()
 }
 
-/// Adds files and the upgrade that is planned to what is known of a cluster.
-fn report(name: &str, mut facts: Facts, files: &Manifests, wanted: &Flags) -> Result<Report> {
+/// Adds the manifests and the planned upgrade to the facts of a cluster, then runs the checks.
+fn report(name: &str, mut facts: Facts, files: &Manifests, flags: &Flags) -> Result<Report> {
     for (place, object) in &files.objects {
-        let namespace = wanted.namespace.as_deref().unwrap_or("default");
+        let namespace = flags.namespace.as_deref().unwrap_or("default");
         facts.declare(object.clone(), namespace, place.clone());
     }
-    if let Some(version) = &wanted.to {
-        facts.set_target(version.clone(), values(wanted)?);
+    if let Some(version) = &flags.to {
+        facts.set_target(version.clone(), values(flags)?);
     }
-    let mut report = check(name, &facts, &wanted.ignore);
-    if !wanted.filename.is_empty() {
+    let mut report = check(name, &facts, &flags.ignore);
+    if !flags.filename.is_empty() {
         report.keep_files();
         report.not_read.extend(files.broken.iter().cloned());
     }
     Ok(report)
 }
 
-/// The later file wins, as with Helm.
-fn values(wanted: &Flags) -> Result<Value> {
+/// Merges the `--values` files. Later files take precedence, as in Helm.
+fn values(flags: &Flags) -> Result<Value> {
     let mut values = json!({});
-    for path in &wanted.values {
-        let named = || format!("read the values in {}", path.display());
-        let text = fs::read_to_string(path).with_context(named)?;
-        let more = trilby_config::yaml::from_str(&text).with_context(named)?;
+    for path in &flags.values {
+        let context = || format!("failed to read values file {}", path.display());
+        let text = fs::read_to_string(path).with_context(context)?;
+        let more = trilby_config::yaml::from_str(&text).with_context(context)?;
         json_patch::merge(&mut values, &more);
     }
     Ok(values)
 }
 
-/// Who reads the output may have seen enough.
+/// Returns exit code 0 if the output was written successfully. A broken pipe counts as success,
+/// because a reader such as `head` may exit early.
 ///
 /// # Errors
-/// Writing failed for another reason.
+/// Fails if the write failed with any error other than a broken pipe.
 pub fn ignore_closed_pipe(written: io::Result<()>) -> Result<u8> {
     match written {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => Err(error.into()),

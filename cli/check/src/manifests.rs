@@ -1,4 +1,4 @@
-//! Manifests: files, folders and standard input.
+//! Reads manifests from files, directories and standard input.
 
 use std::fs::{self, File};
 use std::io::{self, Read};
@@ -9,27 +9,28 @@ use serde_json::Value;
 use trilby_check_core::{FileLocation, UnreadSource};
 use trilby_runtime::chain;
 
-/// A bigger file is no manifest (bytes).
-const LARGEST: u64 = 64 << 20;
+/// Maximum size of a manifest file, in bytes.
+const MAX_FILE_BYTES: u64 = 64 << 20;
 
-/// What a folder is searched for.
-const ENDINGS: [&str; 3] = ["yaml", "yml", "json"];
+/// Extensions of the files that are read from a directory.
+const EXTENSIONS: [&str; 3] = ["yaml", "yml", "json"];
 
-/// An object, and where it is written.
+/// An object from a manifest file, with its location.
 pub(crate) type Declared = (FileLocation, Value);
 
-/// What files say.
+/// The contents of the manifest files.
 #[derive(Default)]
 pub(crate) struct Manifests {
     pub(crate) objects: Vec<Declared>,
-    /// Files, or parts of them, that are no YAML.
+    /// Files or documents that are not valid YAML.
     pub(crate) broken: Vec<UnreadSource>,
 }
 
 // === impl Manifests ===
 
 impl Manifests {
-    /// Adds a file, or all files of a folder. Links to folders are not followed, so there is an end.
+    /// Adds a file, or all manifests in a directory tree. Symbolic links to directories are not
+    /// followed, which prevents cycles.
     pub(crate) fn read(&mut self, path: &Path) -> Result<()> {
         if path == Path::new("-") {
             self.parse(&read(io::stdin())?, "stdin");
@@ -37,13 +38,13 @@ impl Manifests {
             let entries = fs::read_dir(path)?.map(|entry| Ok(entry?.path()));
             let mut paths: Vec<PathBuf> = entries.collect::<io::Result<_>>()?;
             paths.sort();
-            for path in paths.iter().filter(|path| is_wanted(path)) {
+            for path in paths.iter().filter(|path| is_manifest_or_directory(path)) {
                 self.read(path)?;
             }
         } else {
-            let named = || format!("read {}", path.display());
+            let context = || format!("failed to read {}", path.display());
             let text = File::open(path).map_err(Into::into).and_then(read);
-            self.parse(&text.with_context(named)?, &path.display().to_string());
+            self.parse(&text.with_context(context)?, &path.display().to_string());
         }
         Ok(())
     }
@@ -57,7 +58,7 @@ impl Manifests {
             match trilby_config::yaml::from_str(document) {
                 Ok(object) => {
                     let items = items(object).into_iter();
-                    self.objects.extend(items.map(|it| (place.clone(), it)));
+                    self.objects.extend(items.map(|item| (place.clone(), item)));
                 }
                 Err(_) => self.broken.push(broken(file, from, document)),
             }
@@ -65,14 +66,15 @@ impl Manifests {
     }
 }
 
-/// What is wrong with a document, in lines of its file: `from` is its first.
+/// Describes the parse error of a document, with line numbers relative to the file. `from` is the
+/// line on which the document starts.
 fn broken(file: &str, from: usize, document: &str) -> UnreadSource {
     let above = "\n".repeat(from - 1);
     let read = trilby_config::yaml::from_str::<Value>(&(above + document));
     let error = read.err().map_or_else(String::new, |error| chain(&error));
     let is_template = document.contains("{{");
     let hint = if is_template {
-        "; for a chart: helm template . | trilby check -f -"
+        "; to check a Helm chart, run: helm template . | trilby check -f -"
     } else {
         ""
     };
@@ -83,21 +85,27 @@ fn broken(file: &str, from: usize, document: &str) -> UnreadSource {
     }
 }
 
-/// Whether a folder's entry is a manifest, or a folder.
-fn is_wanted(path: &Path) -> bool {
-    let ending = path.extension().unwrap_or_default();
-    let is_folder = path.symlink_metadata().is_ok_and(|it| it.is_dir());
-    is_folder || (path.is_file() && ENDINGS.iter().any(|it| ending == *it))
+/// Returns true if a directory entry is a manifest file or a subdirectory.
+fn is_manifest_or_directory(path: &Path) -> bool {
+    let extension = path.extension().unwrap_or_default();
+    let is_folder = path
+        .symlink_metadata()
+        .is_ok_and(|metadata| metadata.is_dir());
+    is_folder || (path.is_file() && EXTENSIONS.iter().any(|known| extension == *known))
 }
 
 fn read(source: impl Read) -> Result<String> {
     let mut text = String::new();
-    let read = source.take(LARGEST + 1).read_to_string(&mut text)?;
-    ensure!(read as u64 <= LARGEST, "it is larger than 64 MiB");
+    let read = source.take(MAX_FILE_BYTES + 1).read_to_string(&mut text)?;
+    ensure!(
+        read as u64 <= MAX_FILE_BYTES,
+        "the input is larger than 64 MiB"
+    );
     Ok(text)
 }
 
-/// The documents of a YAML stream, each with the line of its first content, and its own first line.
+/// Splits a YAML stream into documents. Returns three values for each document: the line number
+/// where its content starts, the line number where the document starts, and its text.
 fn documents(text: &str) -> Vec<(usize, usize, &str)> {
     let (mut found, mut from, mut first, mut at) = (Vec::new(), (1, 0), None, 0);
     for (number, line) in (1..).zip(text.split_inclusive('\n')) {
@@ -113,7 +121,8 @@ fn documents(text: &str) -> Vec<(usize, usize, &str)> {
     found
 }
 
-/// Lists are taken apart, as `kubectl get -o yaml` writes them.
+/// Returns the items of a list, such as the output of `kubectl get -o yaml`, or else the object
+/// itself.
 fn items(mut object: Value) -> Vec<Value> {
     match object.get_mut("items").map(Value::take) {
         Some(Value::Array(items)) => items,
@@ -126,10 +135,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn documents_know_where_they_begin() {
+    fn tracks_start_lines_of_documents() {
         let text = "# of a chart\n---\n# Source: x\n\na: 1\nb: |\n  ---\n--- \n---\nc: 2\n";
         let found = documents(text);
-        let lines: Vec<_> = found.iter().map(|it| (it.0, it.1)).collect();
+        let lines: Vec<_> = found
+            .iter()
+            .map(|&(content, start, _)| (content, start))
+            .collect();
         assert_eq!(lines, [(5, 2), (10, 9)]);
         let first: Value = trilby_config::yaml::from_str(found[0].2).unwrap();
         assert_eq!(first["b"], "---\n");

@@ -1,4 +1,4 @@
-//! Asks pods what only they know.
+//! Fetches sidecar metadata, metrics and logs from running pods.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -16,36 +16,40 @@ use trilby_check_core::{PodEndpoint, PodRequest, PodResponse};
 use trilby_net::{http_get, read_body, tree_exceeds};
 use trilby_runtime::{BoxError, chain};
 
-/// Where a sidecar tells what it loaded, without a token (Dapr: `pkg/api/http`).
+/// The sidecar's public port, which serves metadata without a token (Dapr: `pkg/api/http`).
 const PUBLIC_PORT: u16 = 3501;
-/// Where sidecars and services have their metrics, unless they are told otherwise.
+/// The default metrics port of sidecars and control plane services.
 const METRICS_PORT: u16 = 9090;
-/// Characters of a refusal that are kept.
-const LONGEST_CAUSE: usize = 300;
-/// Pods that are asked at once, and how long each has.
-const AT_ONCE: usize = 20;
-const ANSWER: Duration = Duration::from_secs(5);
+/// Maximum length of the message that is kept from an error response, in characters.
+const MAX_ERROR_CHARS: usize = 300;
+/// Maximum number of concurrent requests to pods.
+const CONCURRENCY: usize = 20;
+/// Timeout for one request to a pod.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum size of one response, in bytes. Tenants control the responses.
-const LARGEST: usize = 4 << 20;
+const MAX_RESPONSE_BYTES: usize = 4 << 20;
 /// Maximum total size of the responses that are requested together, in bytes.
-pub const LARGEST_SUM: usize = 32 << 20;
-/// The lowest size limit of a response that the caller processes and drops at once, in bytes.
-const SMALLEST_STREAMED: usize = 256 << 10;
-/// What a sidecar's metadata may take once it is parsed, in bytes: some thousand entries.
-const LARGEST_TREE: usize = 2 << 20;
-/// Lines of each container.
-const LINES: i64 = 200;
+pub const MAX_TOTAL_RESPONSE_BYTES: usize = 32 << 20;
+/// Lower bound for the per-response size limit of [`Pods::stream`], in bytes. Together, streamed
+/// responses may exceed `MAX_TOTAL_RESPONSE_BYTES`. This is safe because the caller drops each
+/// response after processing it.
+const MIN_STREAMED_LIMIT_BYTES: usize = 256 << 10;
+/// Maximum memory that a parsed JSON response may take, in bytes. This allows a few thousand
+/// metadata entries.
+const MAX_PARSED_JSON_BYTES: usize = 2 << 20;
+/// Number of log lines to fetch per container.
+const LOG_LINES: i64 = 200;
 
-/// How pods are reached.
+/// The network path that is used to reach pods.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PodAccess {
-    /// By their addresses, from within the cluster.
+    /// Connect to pod IP addresses, from inside the cluster.
     Direct,
-    /// Through the API server, with the right to `pods/proxy`.
+    /// Connect through the API server, which requires access to `pods/proxy`.
     Proxy,
 }
 
-/// Who asks.
+/// A client for the metadata, metrics and logs of pods.
 #[derive(Clone)]
 pub struct Pods {
     client: Client,
@@ -55,22 +59,25 @@ pub struct Pods {
 // === impl Pods ===
 
 impl Pods {
-    /// The client is for logs, and for all else where pods are reached through the API server.
+    /// Creates a pod client. `client` is used to fetch logs. With [`PodAccess::Proxy`], `client` is
+    /// also used to fetch metadata and metrics.
     pub fn new(client: Client, pod_access: PodAccess) -> Self {
         Self { client, pod_access }
     }
 
-    /// Asks many at once; the answers have the order of the requests. No answer is waited for after the deadline.
-    pub fn ask(
+    /// Sends the requests concurrently and yields the responses in request order. Requests that
+    /// have not completed within `deadline` fail with a timeout.
+    pub fn stream(
         &self,
         requests: Vec<PodRequest>,
         deadline: Duration,
     ) -> impl Stream<Item = PodResponse> {
-        let limit = size_limit(&requests).max(SMALLEST_STREAMED);
+        let limit = size_limit(&requests).max(MIN_STREAMED_LIMIT_BYTES);
         self.responses(requests, limit, deadline)
     }
 
-    /// Returns all responses together. They take at most [`max_bytes`] of memory.
+    /// Sends the requests and returns all responses at once. The responses take at most
+    /// [`max_bytes`] of memory.
     pub async fn collect(&self, requests: Vec<PodRequest>, deadline: Duration) -> Vec<PodResponse> {
         let limit = size_limit(&requests);
         self.responses(requests, limit, deadline).collect().await
@@ -83,14 +90,14 @@ impl Pods {
         deadline: Duration,
     ) -> impl Stream<Item = PodResponse> {
         let deadline = Instant::now() + deadline;
-        let answers = stream::iter(requests).map(move |request| async move {
-            let end = deadline.min(Instant::now() + ANSWER);
-            let answer = timeout_at(end, self.get(&request, limit)).await;
-            let answer = answer.unwrap_or_else(|_| Err("no answer in time".into()));
-            let text = answer.map_err(|error| chain(&*error));
+        let responses = stream::iter(requests).map(move |request| async move {
+            let end = deadline.min(Instant::now() + REQUEST_TIMEOUT);
+            let response = timeout_at(end, self.get(&request, limit)).await;
+            let response = response.unwrap_or_else(|_| Err("request timed out".into()));
+            let text = response.map_err(|error| chain(&*error));
             PodResponse { request, text }
         });
-        answers.buffered(AT_ONCE)
+        responses.buffered(CONCURRENCY)
     }
 
     async fn get(&self, request: &PodRequest, limit: usize) -> Result<String, BoxError> {
@@ -99,7 +106,7 @@ impl Pods {
             PodEndpoint::Metadata => (PUBLIC_PORT, "/v1.0/metadata"),
             PodEndpoint::Metrics(port) => (port.unwrap_or(METRICS_PORT), "/"),
         };
-        let answer = match self.pod_access {
+        let response = match self.pod_access {
             PodAccess::Proxy => {
                 let PodRequest { namespace, pod, .. } = request;
                 let url = format!("/api/v1/namespaces/{namespace}/pods/{pod}:{port}/proxy{path}");
@@ -111,14 +118,14 @@ impl Pods {
                 http_get(&format!("http://{address}{path}"), limit).await?
             }
         };
-        let is_json = request.endpoint == PodEndpoint::Metadata || !answer.status().is_success();
-        if is_json && tree_exceeds(answer.body(), LARGEST_TREE) {
-            return Err("its answer is too large".into());
+        let is_json = request.endpoint == PodEndpoint::Metadata || !response.status().is_success();
+        if is_json && tree_exceeds(response.body(), MAX_PARSED_JSON_BYTES) {
+            return Err("the response is too large".into());
         }
-        if !answer.status().is_success() {
-            return Err(refusal(&answer).into());
+        if !response.status().is_success() {
+            return Err(error_message(&response).into());
         }
-        Ok(String::from_utf8(answer.into_body().into())?)
+        Ok(String::from_utf8(response.into_body().into())?)
     }
 
     async fn log(
@@ -130,7 +137,7 @@ impl Pods {
         let pods = Api::<Pod>::namespaced(self.client.clone(), &request.namespace);
         let params = LogParams {
             container: Some(container.to_owned()),
-            tail_lines: Some(LINES),
+            tail_lines: Some(LOG_LINES),
             limit_bytes: limit.try_into().ok(),
             timestamps: true,
             ..LogParams::default()
@@ -145,14 +152,15 @@ pub fn max_bytes(requests: &[PodRequest]) -> usize {
 }
 
 fn size_limit(requests: &[PodRequest]) -> usize {
-    LARGEST.min(LARGEST_SUM / requests.len().max(1))
+    MAX_RESPONSE_BYTES.min(MAX_TOTAL_RESPONSE_BYTES / requests.len().max(1))
 }
 
-/// The API server says why in a `Status`; a pod may have written it, too.
-fn refusal(answer: &Response<Bytes>) -> String {
-    let status: Value = serde_json::from_slice(answer.body()).unwrap_or_default();
+/// Returns the truncated message of an error response. The API server sends the message in a
+/// `Status` object. Truncation is needed because a pod can forge such an object.
+fn error_message(response: &Response<Bytes>) -> String {
+    let status: Value = serde_json::from_slice(response.body()).unwrap_or_default();
     status["message"].as_str().map_or_else(
-        || format!("it answered {}", answer.status()),
-        |message| message.chars().take(LONGEST_CAUSE).collect(),
+        || format!("unexpected HTTP status {}", response.status()),
+        |message| message.chars().take(MAX_ERROR_CHARS).collect(),
     )
 }

@@ -1,9 +1,9 @@
-// Says when the page is no longer as the cluster is.
+// Shows a notice while the live update stream is disconnected and the page may be stale.
 const note = document.getElementById("connection");
-let last = new Date();
-const on = (name, act) => document.addEventListener(`htmx:${name}`, act);
-const lost = () => { note.textContent = `No connection: this is from ${last.toLocaleTimeString()}. `; };
+let lastUpdate = new Date();
+const on = (name, handler) => document.addEventListener(`htmx:${name}`, handler);
+const showDisconnected = () => { note.textContent = `Connection lost. Last updated at ${lastUpdate.toLocaleTimeString()}. `; };
 on("sse:after:connection", () => { note.textContent = ""; });
-on("sse:after:message", () => { last = new Date(); });
-on("sse:error", lost);
-on("error", lost);
+on("sse:after:message", () => { lastUpdate = new Date(); });
+on("sse:error", showDisconnected);
+on("error", showDisconnected);

@@ -1,4 +1,5 @@
-//! What somebody may see, as the API server says: it is asked, and nobody is impersonated.
+//! Looks up a user's permissions with `SubjectAccessReview` requests. The console never
+//! impersonates users.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,28 +13,28 @@ use k8s_openapi::api::authorization::v1::{
 use kube::api::PostParams;
 use kube::{Api, Client, Error};
 use parking_lot::Mutex;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 use trilby_console_core::{Permission, Rights};
-use trilby_runtime::chain;
 
 use crate::error::Unavailable;
 use crate::limits::FairLimiter;
+use crate::reviews::await_review;
 use crate::sessions::{Session, sha256};
 use crate::tenant::Tenant;
 
-/// How long the result of a lookup is used.
+/// Time for which the result of a lookup is cached.
 const CACHE_TTL: Duration = Duration::from_mins(1);
-const REVIEW_TIMEOUT: Duration = Duration::from_secs(20);
-/// Maximum number of concurrent lookups. Each tenant can run one of them.
+/// Maximum number of concurrent permission lookups. Each tenant can run only one lookup at a time.
 const MAX_LOOKUPS: usize = 4;
 /// Maximum number of concurrent `SubjectAccessReview` requests of one lookup.
-const AT_ONCE: usize = 25;
+const REVIEW_CONCURRENCY: usize = 25;
 
 /// Looks up and caches the rights of users.
 pub(crate) struct Authorizer {
     client: Client,
     lookups: FairLimiter<Tenant>,
-    /// Rights and the time of their lookup, by [`cache_key`].
+    /// The cached rights of each user and the time when they were looked up, keyed by
+    /// [`cache_key`].
     cache: Mutex<BTreeMap<String, (Instant, Arc<Rights>)>>,
 }
 
@@ -46,7 +47,8 @@ impl Authorizer {
         }
     }
 
-    /// Returns the rights of the session's user in `namespaces`, at most [`CACHE_TTL`] old.
+    /// Returns the rights of the session's user in `namespaces`. The result may have been cached
+    /// for up to [`CACHE_TTL`].
     pub(crate) async fn rights(
         &self,
         session: &Session,
@@ -75,74 +77,74 @@ impl Authorizer {
     }
 }
 
-/// Waits up to [`REVIEW_TIMEOUT`] for reviews of this kind, and logs a failure.
-pub(crate) async fn await_review<T>(
-    kind: &str,
-    review: impl Future<Output = Result<T, Error>>,
-) -> Result<T, Unavailable> {
-    let error = match timeout(REVIEW_TIMEOUT, review).await {
-        Ok(Ok(result)) => return Ok(result),
-        Ok(Err(error)) => chain(&error),
-        Err(elapsed) => elapsed.to_string(),
-    };
-    tracing::warn!(kind, error, "failed to create review");
-    Err(Unavailable::ReviewFailed)
-}
-
-/// Covers all attributes of the user, because an authorizer can base its decision on any of them.
+/// Returns the cache key of a user. The key includes all attributes of the user, because any
+/// attribute can affect an authorization decision.
 fn cache_key(user: &UserInfo) -> String {
     sha256(&format!("{user:?}"))
 }
 
-/// Somebody's rights in these namespaces. Most may see everything or little, so a review without a
-/// namespace comes first.
+/// Looks up the rights of `user`, cluster-wide and in `namespaces`.
+///
+/// Cluster-wide permissions are reviewed first, because most users can see either everything or
+/// only a few namespaces.
 async fn rights(
     client: &Client,
     user: &UserInfo,
     namespaces: BTreeSet<String>,
 ) -> Result<Rights, Error> {
-    let all = Permission::all().map(|it| (String::new(), it));
+    let all = Permission::all().map(|permission| (String::new(), permission));
     let everywhere = allowed(client, user, all.collect()).await?.into_iter();
-    let everywhere: BTreeSet<Permission> = everywhere.map(|it| it.1).collect();
-    let missing = Permission::all().filter(|it| !everywhere.contains(it));
+    let everywhere: BTreeSet<Permission> = everywhere.map(|(_, permission)| permission).collect();
+    let missing = Permission::all().filter(|permission| !everywhere.contains(permission));
     let missing: Vec<Permission> = missing.collect();
-    let mut some = BTreeMap::<_, BTreeSet<_>>::new();
+    let mut by_namespace = BTreeMap::<_, BTreeSet<_>>::new();
     if !missing.is_empty() {
-        let pods = namespaces.into_iter().map(|it| (it, Permission::Pods));
-        let seen = allowed(client, user, pods.collect()).await?;
-        let within = |name: &String| missing.iter().map(|it| (name.clone(), *it)).collect();
-        let others: Vec<Vec<_>> = seen.iter().map(|(name, _)| within(name)).collect();
+        let pods = namespaces
+            .into_iter()
+            .map(|namespace| (namespace, Permission::Pods));
+        let visible = allowed(client, user, pods.collect()).await?;
+        let within = |name: &String| {
+            missing
+                .iter()
+                .map(|permission| (name.clone(), *permission))
+                .collect()
+        };
+        let others: Vec<Vec<_>> = visible.iter().map(|(name, _)| within(name)).collect();
         let others = allowed(client, user, others.concat()).await?;
-        for (namespace, permission) in seen.into_iter().chain(others) {
-            some.entry(namespace).or_default().insert(permission);
+        for (namespace, permission) in visible.into_iter().chain(others) {
+            by_namespace
+                .entry(namespace)
+                .or_default()
+                .insert(permission);
         }
     }
     Ok(Rights {
         everywhere,
-        namespaces: some,
+        namespaces: by_namespace,
     })
 }
 
-/// Those of the requests that are answered with yes. An empty namespace stands for all.
+/// Returns the `requests` that the API server allows for `user`. An empty namespace means all
+/// namespaces.
 async fn allowed(
     client: &Client,
     user: &UserInfo,
     requests: Vec<(String, Permission)>,
 ) -> Result<Vec<(String, Permission)>, Error> {
     let reviews = Api::all(client.clone());
-    let answers = requests.into_iter().map(async |(namespace, permission)| {
+    let responses = requests.into_iter().map(async |(namespace, permission)| {
         let review = review(user, &namespace, permission);
-        let answer = reviews.create(&PostParams::default(), &review).await?;
-        let is_allowed = answer.status.is_some_and(|it| it.allowed);
+        let response = reviews.create(&PostParams::default(), &review).await?;
+        let is_allowed = response.status.is_some_and(|status| status.allowed);
         Ok::<_, Error>(is_allowed.then_some((namespace, permission)))
     });
-    let answers = stream::iter(answers).buffer_unordered(AT_ONCE);
-    let answers: Vec<_> = answers.try_collect().await?;
-    Ok(answers.into_iter().flatten().collect())
+    let responses = stream::iter(responses).buffer_unordered(REVIEW_CONCURRENCY);
+    let responses: Vec<_> = responses.try_collect().await?;
+    Ok(responses.into_iter().flatten().collect())
 }
 
 fn review(user: &UserInfo, namespace: &str, permission: Permission) -> SubjectAccessReview {
-    let attributes = permission.attributes().map(|it| Some(it.to_owned()));
+    let attributes = permission.attributes().map(|value| Some(value.to_owned()));
     let [verb, group, resource, subresource] = attributes;
     let attributes = ResourceAttributes {
         namespace: Some(namespace.to_owned()),

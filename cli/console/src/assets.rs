@@ -1,4 +1,5 @@
-//! Files that pages need. There is nothing that a browser would have to get from elsewhere.
+//! Static files for the pages. They are embedded in the binary, so browsers load nothing from other
+//! hosts.
 
 use axum::extract::Path;
 use axum::http::StatusCode;
@@ -7,7 +8,7 @@ use axum::response::{IntoResponse, Response};
 
 const SCRIPT: &str = "text/javascript";
 
-/// Name, type and content.
+/// File name, content type and content of each asset.
 const ASSETS: [(&str, &str, &str); 5] = [
     (
         "console.css",
@@ -29,11 +30,12 @@ const ASSETS: [(&str, &str, &str); 5] = [
 ];
 
 pub(crate) async fn asset(Path(name): Path<String>) -> Response {
-    let asset = ASSETS.into_iter().find(|it| it.0 == name);
+    let asset = ASSETS.into_iter().find(|(file, ..)| *file == name);
     asset.map_or_else(
         || StatusCode::NOT_FOUND.into_response(),
         |(_, kind, content)| {
-            // Long enough for a request, and short enough for an upgrade.
+            // Cache assets only briefly, so that browsers pick up new versions soon after an
+            // upgrade.
             let headers = [(CONTENT_TYPE, kind), (CACHE_CONTROL, "max-age=600")];
             (headers, content).into_response()
         },

@@ -1,4 +1,5 @@
-//! What is known of the cluster: followed by watches, checked when it changes.
+//! The cached state of the cluster. Watches keep the state up to date, and every change triggers a
+//! new run of the checks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
@@ -16,61 +17,68 @@ use serde_json::Value;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, timeout};
 use trilby_check::Pods;
-use trilby_check_core::{Facts, ObjectKey, Report, Source, check};
+use trilby_check_core::{FactSource, Facts, ObjectKey, Report, check};
 use trilby_console_core::{AppIndex, ClusterReport, ClusterReports, Rights, View};
 use trilby_k8s::{events, is_missing};
 use trilby_runtime::{Health, LoopMonitor, Target, chain, now};
 
-/// Pages change no more often.
-const PAUSE: Duration = Duration::from_secs(1);
-/// Checking takes at most one part in so many of a processor, unless that would take longer than this.
-const SHARE: u32 = 10;
-const LATEST: Duration = Duration::from_secs(10);
-/// Time alone changes what is found.
-const LONGEST_PAUSE: Duration = Duration::from_secs(30);
-/// How often the API server is asked whether it is there, and how long that may take.
+/// Minimum pause between two runs of the checks. This pause also limits how often pages update.
+const MIN_CHECK_PAUSE: Duration = Duration::from_secs(1);
+/// Factor for the pause between two runs of the checks. The pause is the duration of the previous
+/// run multiplied by this factor. This limits the CPU usage of the checks.
+const CHECK_PAUSE_FACTOR: u32 = 10;
+/// Maximum pause between two runs of the checks while changes are pending.
+const MAX_CHECK_PAUSE: Duration = Duration::from_secs(10);
+/// Maximum time to wait for a change before the checks run anyway. Some findings depend only on the
+/// current time.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(30);
+/// Interval and timeout of the probe that checks whether the API server is reachable.
 const PROBE_INTERVAL: Duration = Duration::from_secs(10);
 
-/// How often pods are asked, and how many at most: 5,000 apps take four minutes.
+/// Interval between two batches of pod probes.
 const POD_INTERVAL: Duration = Duration::from_secs(5);
+/// Maximum number of pod probes per batch. At this rate, probing 5,000 apps takes four minutes.
 const PODS_PER_INTERVAL: usize = 100;
-/// Long enough for each of them to have its time.
+/// Timeout for a batch of pod probes. This timeout is long enough for each probe to reach its own
+/// timeout first.
 const PODS_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A cluster as it is known.
+/// The cached state of a cluster, shared by the watches, the checks and the pages.
 pub(crate) struct Cluster {
-    known: RwLock<ClusterState>,
-    /// Something is to be checked.
+    state: RwLock<ClusterState>,
+    /// Notified when the state has changed and the checks must run again.
     changed: Notify,
-    /// Something was.
+    /// Signaled after each run of the checks.
     checked: watch::Sender<()>,
-    /// All lists were read, or can't be.
+    /// The health check for startup. It passes once every initial list request has succeeded or
+    /// failed, and the checks have run.
     complete: Target,
-    /// Monitors the readers of `known`. Pages are built outside of the supervised tasks, and one
-    /// that does not finish blocks all updates.
+    /// Detects when code that reads `state` is stuck. A page build that never finishes blocks all
+    /// updates. Task supervision would not notice this, because pages are built outside the
+    /// supervised tasks.
     readers: LoopMonitor,
 }
 
-/// Facts, and what follows from them.
+/// The facts about a cluster, and the report and app index that are derived from them.
 pub(crate) struct ClusterState {
     pub(crate) facts: Facts,
     pub(crate) report: Report,
     apps: AppIndex,
     others: ClusterReports,
-    /// What was not read yet.
-    reading: BTreeSet<Source>,
-    /// Whether the report was made after all was read.
+    /// The sources for which the initial list request is still pending.
+    loading: BTreeSet<FactSource>,
+    /// True if the report was computed after all initial lists had finished.
     is_checked: bool,
-    /// When the API server answered last, if it does not now.
-    silent_since: Option<Timestamp>,
+    /// Time of the first failed probe, if the API server is currently unreachable.
+    unreachable_since: Option<Timestamp>,
 }
 
 // === impl Cluster ===
 
 impl Cluster {
-    /// Nothing is known yet; these sources will be followed.
-    pub(crate) fn new(name: &str, sources: &[Source], health: &Health) -> Self {
-        let known = ClusterState {
+    /// Creates an empty state that waits for the initial lists of `sources`.
+    pub(crate) fn new(name: &str, sources: &[FactSource], health: &Health) -> Self {
+        let state = ClusterState {
             facts: Facts::new(now()),
             report: Report {
                 name: name.to_owned(),
@@ -78,12 +86,12 @@ impl Cluster {
             },
             apps: AppIndex::default(),
             others: ClusterReports::new(),
-            reading: sources.iter().copied().collect(),
+            loading: sources.iter().copied().collect(),
             is_checked: false,
-            silent_since: None,
+            unreachable_since: None,
         };
         Self {
-            known: RwLock::new(known),
+            state: RwLock::new(state),
             changed: Notify::new(),
             checked: watch::Sender::new(()),
             complete: health.target("lists"),
@@ -91,42 +99,44 @@ impl Cluster {
         }
     }
 
-    /// What is known now. Nothing may wait while it is held.
+    /// Calls `read` with the current state. `read` holds the read lock and must not block.
     pub(crate) fn with<T>(&self, read: impl FnOnce(&ClusterState) -> T) -> T {
         let _iteration = self.readers.iteration();
-        read(&self.known.read())
+        read(&self.state.read())
     }
 
-    /// Says when pages may have changed.
+    /// Returns a receiver that is notified whenever the content of pages may have changed.
     pub(crate) fn changes(&self) -> watch::Receiver<()> {
         self.checked.subscribe()
     }
 
     fn change(&self, change: impl FnOnce(&mut ClusterState)) {
-        change(&mut self.known.write());
+        change(&mut self.state.write());
         self.changed.notify_one();
     }
 
-    /// What other consoles are told; nothing unless it says how the cluster is now.
+    /// Returns the report to send to another console, or `None` if the cached cluster state is
+    /// stale or still loading.
     pub(crate) fn current_report(&self) -> Option<ClusterReport> {
-        let known = self.known.read();
-        let is_current = known.is_checked && known.caveat().is_none();
-        is_current.then(|| ClusterReport::of(&known.report))
+        let state = self.state.read();
+        let is_current = state.is_checked && state.caveat().is_none();
+        is_current.then(|| ClusterReport::of(&state.report))
     }
 
-    /// Shows these other clusters from now on, each with its last report.
+    /// Sets the names of the clusters that may send reports to this console. If a cluster was
+    /// already allowed to send reports, its latest report is kept.
     pub(crate) fn expect_reports(&self, clusters: impl Iterator<Item = String>) {
-        let others = &mut self.known.write().others;
+        let others = &mut self.state.write().others;
         let mut before = mem::take(others);
         others.extend(clusters.map(|name| before.remove_entry(&name).unwrap_or((name, None))));
     }
 
     pub(crate) fn accept_report(&self, cluster: String, report: ClusterReport) {
-        self.change(|known| drop(known.others.insert(cluster, Some((now(), report)))));
+        self.change(|state| drop(state.others.insert(cluster, Some((now(), report)))));
     }
 
-    /// Keeps up with a source, for ever.
-    pub(crate) async fn follow(self: Arc<Self>, source: Source, objects: Api<DynamicObject>) {
+    /// Watches `source` and applies its events to the state. Runs until it is canceled.
+    pub(crate) async fn follow(self: Arc<Self>, source: FactSource, objects: Api<DynamicObject>) {
         let (fields, labels) = source.selectors();
         let config = Config {
             field_selector: fields.map(str::to_owned),
@@ -145,9 +155,9 @@ impl Cluster {
                 Ok(Event::Apply(object)) => drop(self.apply(source, &object)),
                 Ok(Event::Delete(object)) => {
                     let (key, _) = read(source, &object);
-                    self.change(|known| known.facts.delete(&key));
+                    self.change(|state| state.facts.delete(&key));
                 }
-                // The kind does not exist, so there is none of it.
+                // The API server does not serve this kind, so treat the list as empty.
                 Err(Error::InitialListFailed(error)) if is_missing(&error) => {
                     self.complete(source, &BTreeSet::new());
                 }
@@ -156,52 +166,54 @@ impl Cluster {
         }
     }
 
-    fn apply(&self, source: Source, object: &DynamicObject) -> ObjectKey {
+    fn apply(&self, source: FactSource, object: &DynamicObject) -> ObjectKey {
         let (key, object) = read(source, object);
-        if self.known.write().facts.apply(source, object) {
+        if self.state.write().facts.apply(source, object) {
             self.changed.notify_one();
         }
         key
     }
 
-    fn complete(&self, source: Source, listed: &BTreeSet<ObjectKey>) {
-        self.change(|known| {
-            known.facts.prune(source, listed);
-            known.facts.complete(source);
-            known.reading.remove(&source);
-            // Pages no longer say that something is to come.
-            known.apps = AppIndex::default();
+    fn complete(&self, source: FactSource, listed: &BTreeSet<ObjectKey>) {
+        self.change(|state| {
+            state.facts.prune(source, listed);
+            state.facts.complete(source);
+            state.loading.remove(&source);
+            // Pages stop showing this source as loading, so the app index must include its objects.
+            state.apps = AppIndex::default();
         });
     }
 
-    /// What was read before stays: the watch goes on from there.
-    fn fail(&self, source: Source, error: &Error) {
+    /// Records a watch error for `source`, unless the source has already been listed completely.
+    /// After a complete list, the objects stay in the cache and the watch resumes.
+    fn fail(&self, source: FactSource, error: &Error) {
         let cause = match error {
             Error::InitialListFailed(kube::Error::Api(status)) => status.message.clone(),
             error => chain(error),
         };
-        self.change(|known| {
-            if known.reading.remove(&source) || !known.facts.is_complete(source) {
-                known.facts.fail(source, cause);
+        self.change(|state| {
+            if state.loading.remove(&source) || !state.facts.is_complete(source) {
+                state.facts.fail(source, cause);
             }
         });
     }
 
-    /// Asks the API server for its version again and again: watches don't say that it is away.
+    /// Periodically requests the API server's version to detect outages. Watches alone do not
+    /// reveal an outage.
     pub(crate) async fn probe_api_server(self: Arc<Self>, client: Client) {
         let mut last = None;
         loop {
             let version = timeout(PROBE_INTERVAL, client.apiserver_version()).await;
             let version = version.ok().and_then(Result::ok);
             match &version {
-                // A change renders all open pages.
+                // Skip an unchanged version, because every change renders all open pages again.
                 Some(_) if version == last => {}
-                Some(version) => self.change(|known| {
-                    known.facts.set_kubernetes(&version.major, &version.minor);
-                    known.silent_since = None;
+                Some(version) => self.change(|state| {
+                    state.facts.set_kubernetes(&version.major, &version.minor);
+                    state.unreachable_since = None;
                 }),
-                None => self.change(|known| {
-                    known.silent_since.get_or_insert(now());
+                None => self.change(|state| {
+                    state.unreachable_since.get_or_insert(now());
                 }),
             }
             last = version;
@@ -209,27 +221,28 @@ impl Cluster {
         }
     }
 
-    /// Asks pods what checks need to know of them, for ever.
+    /// Periodically fetches the pod data that the checks need. Runs until it is canceled.
     pub(crate) async fn probe_pods(self: Arc<Self>, pods: Pods) {
         loop {
             sleep(POD_INTERVAL).await;
             let at = now();
-            let mut due = self.with(|it| it.facts.probes(at));
+            let mut due = self.with(|state| state.facts.probes(at));
             due.truncate(PODS_PER_INTERVAL);
-            let mut answers = pin!(pods.ask(due, PODS_TIMEOUT));
-            while let Some(answer) = answers.next().await {
-                if self.known.write().facts.record(&answer, at) {
+            let mut responses = pin!(pods.stream(due, PODS_TIMEOUT));
+            while let Some(response) = responses.next().await {
+                if self.state.write().facts.record(&response, at) {
                     self.changed.notify_one();
                 }
             }
         }
     }
 
-    /// How many findings there are, in Prometheus' text format: what alerts are made of.
+    /// Returns Prometheus metrics in the text format, for use in alerts. The metrics count the
+    /// findings by reason, severity and namespace.
     pub(crate) fn metrics(&self) -> String {
         let mut counts = BTreeMap::<_, usize>::new();
-        let known = self.known.read();
-        for finding in &known.report.findings {
+        let state = self.state.read();
+        for finding in &state.report.findings {
             let labels = (
                 finding.reason.name(),
                 finding.severity.name(),
@@ -237,7 +250,7 @@ impl Cluster {
             );
             *counts.entry(labels).or_default() += 1;
         }
-        let head = "# HELP trilby_findings What is wrong, as trilby check finds it\n# TYPE trilby_findings gauge\n";
+        let head = "# HELP trilby_findings Number of findings that trilby check reports, by reason, severity and namespace\n# TYPE trilby_findings gauge\n";
         let lines = counts.into_iter().map(|((reason, severity, namespace), count)| {
             format!("trilby_findings{{reason=\"{reason}\",severity=\"{severity}\",namespace=\"{namespace}\"}} {count}\n")
         });
@@ -245,30 +258,31 @@ impl Cluster {
     }
 
     fn publish(&self, report: Report, is_checked: bool) {
-        let mut known = self.known.write();
-        (known.report, known.is_checked) = (report, is_checked);
-        known.apps = AppIndex::default();
+        let mut state = self.state.write();
+        (state.report, state.is_checked) = (report, is_checked);
+        state.apps = AppIndex::default();
         self.complete.set(is_checked);
-        drop(known);
+        drop(state);
         self.checked.send_replace(());
     }
 
-    /// Looks for what is wrong whenever something changed, for ever.
+    /// Runs the checks after every change to the state. Runs until it is canceled.
     pub(crate) async fn run_checks(self: Arc<Self>) {
         loop {
-            let _ = timeout(LONGEST_PAUSE, self.changed.notified()).await;
-            let begun = Instant::now();
-            self.known.write().facts.set_time(now());
-            let is_read = self.with(|known| known.reading.is_empty());
-            // Pages go on while this takes its time.
-            let report = self.with(|known| check(&known.report.name, &known.facts, &[]));
-            self.publish(report, is_read);
-            sleep((begun.elapsed() * SHARE).clamp(PAUSE, LATEST)).await;
+            let _ = timeout(RECHECK_INTERVAL, self.changed.notified()).await;
+            let started = Instant::now();
+            self.state.write().facts.set_time(now());
+            let is_loaded = self.with(|state| state.loading.is_empty());
+            // The checks hold only the read lock, so pages can still be served while they run.
+            let report = self.with(|state| check(&state.report.name, &state.facts, &[]));
+            self.publish(report, is_loaded);
+            sleep((started.elapsed() * CHECK_PAUSE_FACTOR).clamp(MIN_CHECK_PAUSE, MAX_CHECK_PAUSE))
+                .await;
         }
     }
 }
 
-fn read(source: Source, object: &DynamicObject) -> (ObjectKey, Value) {
+fn read(source: FactSource, object: &DynamicObject) -> (ObjectKey, Value) {
     let object = serde_json::to_value(object).unwrap_or_default();
     (ObjectKey::of(source.resource_type().kind, &object), object)
 }
@@ -280,15 +294,19 @@ impl ClusterState {
         View::new(&self.facts, &self.report, &self.apps, rights).with_clusters(&self.others)
     }
 
-    /// Why pages don't say how the cluster is now, if they don't.
+    /// Returns a warning to show on every page if the state is stale or still loading.
     pub(crate) fn caveat(&self) -> Option<String> {
-        if let Some(since) = self.silent_since {
+        if let Some(since) = self.unreachable_since {
             return Some(format!(
-                "The API server has not answered since {since:.0}. This data may be stale."
+                "The Kubernetes API server has been unreachable since {since:.0}. This data may \
+                 be stale."
             ));
         }
-        let left = self.reading.iter().map(|it| it.resource_type().plural);
-        let left = left.collect::<Vec<_>>().join(", ");
-        (!left.is_empty()).then(|| format!("The cluster is being read. Still to come: {left}."))
+        let pending = self
+            .loading
+            .iter()
+            .map(|source| source.resource_type().plural);
+        let pending = pending.collect::<Vec<_>>().join(", ");
+        (!pending.is_empty()).then(|| format!("Loading cluster data. Waiting for: {pending}."))
     }
 }

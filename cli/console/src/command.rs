@@ -1,9 +1,9 @@
-//! `trilby console`.
+//! The entry point of the `trilby console` command.
 
+use std::env;
 use std::io::{IsTerminal, Write, stdout};
 use std::net::{Ipv4Addr, SocketAddr};
-use std::process::{Command, ExitCode, Stdio};
-use std::{env, io};
+use std::process::ExitCode;
 
 use anyhow::{Context, anyhow};
 use axum::Router;
@@ -13,22 +13,23 @@ use trilby_runtime::{BoxError, Process, Service};
 use crate::flags::{Flags, OidcFlags};
 use crate::{ClaimRules, LocalListener, Oidc, Reporter, Settings};
 
-/// Serves the pages until it is stopped.
-pub fn run(wanted: Flags) -> ExitCode {
-    let flags = if wanted.in_cluster {
+/// Runs the console until the process is asked to shut down, and returns the exit code.
+pub fn run(flags: Flags) -> ExitCode {
+    let runtime_flags = if flags.in_cluster {
         in_cluster()
     } else {
         trilby_runtime::Flags::personal()
     };
     let service = Service {
         name: "console",
-        flags,
+        flags: runtime_flags,
         routes: Router::new(),
     };
-    trilby_runtime::run(service, |process| start(process, wanted))
+    trilby_runtime::run(service, |process| start(process, flags))
 }
 
-/// The kubelet and Prometheus ask other ports than that of the pages.
+/// Returns the runtime flags for running in a pod. Health checks and metrics have their own ports,
+/// separate from the pages.
 fn in_cluster() -> trilby_runtime::Flags {
     trilby_runtime::Flags {
         log_level: "info".to_owned(),
@@ -42,47 +43,47 @@ fn in_cluster() -> trilby_runtime::Flags {
     }
 }
 
-async fn start(process: Process, wanted: Flags) -> Result<(), BoxError> {
-    let contexts: Vec<String> = wanted.context.into_iter().collect();
-    let clusters = clusters(wanted.kubeconfig.as_deref(), &contexts).await?;
+async fn start(process: Process, flags: Flags) -> Result<(), BoxError> {
+    let contexts: Vec<String> = flags.context.into_iter().collect();
+    let clusters = clusters(flags.kubeconfig.as_deref(), &contexts).await?;
     let cluster = clusters.into_iter().next().context("no cluster")?;
-    let reporter = wanted.report_to.zip(wanted.report_credentials);
+    let reporter = flags.report_to.zip(flags.report_credentials);
     let local = LocalListener {
-        address: SocketAddr::from((Ipv4Addr::LOCALHOST, wanted.port)),
+        address: SocketAddr::from((Ipv4Addr::LOCALHOST, flags.port)),
         // A pod has no other users, and `dapr dashboard -k` opens the root path.
-        secret_path: !wanted.in_cluster,
+        secret_path: !flags.in_cluster,
     };
     let settings = Settings {
-        name: wanted.name.unwrap_or(cluster.name),
-        namespace: wanted.namespace,
-        pod_access: if wanted.in_cluster {
+        name: flags.name.unwrap_or(cluster.name),
+        namespace: flags.namespace,
+        pod_access: if flags.in_cluster {
             PodAccess::Direct
         } else {
             PodAccess::Proxy
         },
-        local: (!wanted.login_only).then_some(local),
-        certificate: wanted.tls_certificate.zip(wanted.tls_key),
-        base_path: wanted.base_path,
-        oidc: oidc(wanted.oidc),
+        local: (!flags.login_only).then_some(local),
+        certificate: flags.tls_certificate.zip(flags.tls_key),
+        base_path: flags.base_path,
+        oidc: oidc(flags.oidc),
         reporter: reporter.map(|(url, credentials)| Reporter { url, credentials }),
-        report_tokens: wanted.accept_reports,
+        report_tokens: flags.accept_reports,
     };
     let client = cluster.client.map_err(|cause| anyhow!(cause))?;
     let Some(url) = crate::start(&process, client, settings).await? else {
         return Ok(());
     };
     writeln!(stdout(), "{url}")?;
-    if !wanted.no_browser {
-        open(&url);
+    if !flags.no_browser {
+        open_browser(&url);
     }
     Ok(())
 }
 
 fn oidc(flags: OidcFlags) -> Option<Oidc> {
     Some(Oidc {
+        issuer: flags.issuer?,
+        client_id: flags.client_id?,
         rules: ClaimRules {
-            issuer: flags.issuer?,
-            client_id: flags.client_id?,
             username_claim: flags.username_claim,
             groups_claim: flags.groups_claim,
             prefix: flags.prefix,
@@ -93,24 +94,16 @@ fn oidc(flags: OidcFlags) -> Option<Oidc> {
     })
 }
 
-/// Opens a browser, if a person sits before a screen.
-fn open(url: &str) {
-    let has_screen = ["DISPLAY", "WAYLAND_DISPLAY"]
-        .iter()
-        .any(|it| env::var_os(it).is_some());
-    let program = if cfg!(target_os = "macos") {
-        "open"
-    } else {
-        "xdg-open"
-    };
-    if stdout().is_terminal() && (has_screen || cfg!(target_os = "macos")) {
-        let mut browser = Command::new(program);
-        browser
-            .arg(url)
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(Stdio::null());
-        // Who has none reads the address.
-        let _: io::Result<_> = browser.spawn();
+/// Opens `url` in a browser if stdout is a terminal. On Linux, the browser is opened only if there
+/// is a graphical display. Without a display, a text browser would take over the terminal.
+fn open_browser(url: &str) {
+    let has_display = !cfg!(target_os = "linux")
+        || ["DISPLAY", "WAYLAND_DISPLAY"]
+            .iter()
+            .any(|name| env::var_os(name).is_some());
+    if stdout().is_terminal() && has_display {
+        // Ignore a failure: the user can still open the printed URL. The error is not logged,
+        // because it can contain the secret path.
+        let _ = open::that_detached(url);
     }
 }

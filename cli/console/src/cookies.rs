@@ -1,4 +1,5 @@
-//! The cookies of the login listener, scoped to the path at which the console is served.
+//! The cookies of the listener that requires a login. The cookies are scoped to the console's base
+//! path.
 
 use std::convert::Infallible;
 
@@ -6,24 +7,26 @@ use axum::extract::FromRequestParts;
 use axum::http::header::COOKIE;
 use axum::http::{HeaderMap, request::Parts};
 
-/// The ID of the session.
+/// The cookie that holds the session ID.
 pub(crate) const SESSION: Cookie = Cookie {
     name: "trilby",
     attributes: "SameSite=Strict",
 };
-/// The PKCE code verifier. It is `Lax` because the redirect back starts at the provider's site.
-pub(crate) const VERIFIER: Cookie = Cookie {
-    name: "trilby-verifier",
+/// The cookie that holds a pending OIDC login. It uses `SameSite=Lax`, because the browser must
+/// send it when the provider redirects back to the console.
+pub(crate) const OIDC_ATTEMPT: Cookie = Cookie {
+    name: "trilby-oidc",
     attributes: "SameSite=Lax; Max-Age=600",
 };
 
-/// A kind of cookie.
+/// The name and attributes of a cookie that the console sets.
 pub(crate) struct Cookie {
     name: &'static str,
     attributes: &'static str,
 }
 
-/// The path below which a request was received, without a trailing slash. Empty for the root.
+/// The URL path prefix under which a request was received, without a trailing slash. Empty if the
+/// console is served at `/`.
 #[derive(Clone, Default)]
 pub(crate) struct BasePath(pub(crate) String);
 
@@ -36,7 +39,7 @@ impl Cookie {
         format!("{name}={value}; Path={path}/; HttpOnly; Secure; {attributes}")
     }
 
-    /// Returns the value that a request has for this cookie.
+    /// Returns the value of this cookie in the request headers.
     pub(crate) fn get<'h>(&self, base: &BasePath, headers: &'h HeaderMap) -> Option<&'h str> {
         let name = self.name(base);
         let headers = headers.get_all(COOKIE).iter();
@@ -45,8 +48,12 @@ impl Cookie {
         cookies.find_map(|cookie| cookie.strip_prefix(&name)?.strip_prefix('='))
     }
 
-    /// The prefix `__Host-` prevents other subdomains from setting the cookie, but it requires
-    /// `Path=/`. Below a path, that would send the cookie to all other backends of the host.
+    /// Returns the cookie name with its security prefix.
+    ///
+    /// The `__Host-` prefix prevents other subdomains from setting the cookie, but this prefix
+    /// requires `Path=/`. If the console has a base path, `Path=/` would send the cookie to all
+    /// other backends on the same host. A console with a base path therefore uses the `__Secure-`
+    /// prefix.
     fn name(&self, base: &BasePath) -> String {
         let prefix = if base.0.is_empty() {
             "__Host-"

@@ -1,4 +1,5 @@
-//! What the console needs to call another server: a folder, as the kubelet makes it of a Secret.
+//! Reads credentials from a directory, typically a mounted Secret. The console uses these
+//! credentials to call other servers.
 
 use std::io::ErrorKind;
 use std::path::Path;
@@ -7,23 +8,31 @@ use tokio::fs;
 use trilby_net::{HttpsClient, https_client};
 use trilby_runtime::BoxError;
 
-/// The text of one of its files, if there is one.
+/// Returns the trimmed content of the file `name` in `folder`, or `None` if the file does not
+/// exist.
 async fn read(folder: &Path, name: &str) -> Result<Option<String>, BoxError> {
     let file = folder.join(name);
     match fs::read_to_string(&file).await {
         Ok(text) => Ok(Some(text.trim().to_owned())),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(format!("read {}: {error}", file.display()).into()),
+        Err(error) => Err(format!("failed to read {}: {error}", file.display()).into()),
     }
 }
 
-/// The text of a file that has to be there.
+/// Returns the trimmed content of the file `name` in `folder`. A missing file is an error.
 pub(crate) async fn require(folder: &Path, name: &str) -> Result<String, BoxError> {
-    let missing = || format!("{} has no file {name}", folder.display()).into();
+    let missing = || {
+        format!(
+            "directory {} does not contain the required file {name}",
+            folder.display()
+        )
+        .into()
+    };
     read(folder, name).await?.ok_or_else(missing)
 }
 
-/// A client that trusts its `ca.crt`, or without one the CAs of the system.
+/// Returns an HTTPS client that trusts `ca.crt` in `folder`, or the system CAs if that file does
+/// not exist.
 pub(crate) async fn client(folder: &Path) -> Result<HttpsClient, BoxError> {
     let ca = read(folder, "ca.crt").await?;
     Ok(https_client(ca.as_ref().map(String::as_bytes))?)

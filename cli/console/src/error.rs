@@ -1,4 +1,4 @@
-//! Temporary failures of requests.
+//! Temporary errors that prevent a request from being served.
 
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
@@ -8,7 +8,7 @@ use axum::response::{IntoResponse, Response};
 pub(crate) enum Unavailable {
     /// The caller has too many requests in progress, or waited too long for a shared resource.
     Overloaded,
-    /// The API server did not complete a review of the caller.
+    /// A `TokenReview` or `SubjectAccessReview` for the caller failed or timed out.
     ReviewFailed,
 }
 
@@ -18,11 +18,11 @@ impl Unavailable {
         match self {
             Self::Overloaded => (
                 StatusCode::TOO_MANY_REQUESTS,
-                "Too many requests are in progress. Try again.",
+                "Too many requests are in progress. Try again later.",
             ),
             Self::ReviewFailed => (
                 StatusCode::SERVICE_UNAVAILABLE,
-                "The API server did not verify your access. Try again.",
+                "Failed to verify your access with the Kubernetes API server. Try again later.",
             ),
         }
     }

@@ -1,12 +1,13 @@
-//! The web console of the program `trilby`.
+//! The web console that `trilby console` serves.
 //!
 //! ```text
 //! API server --watches--> Cluster: Facts, Report --> pages: HTML, JSON, server-sent events
 //! pods <--requests, for checks and for open pages --+       ^
-//!                                                          routes: who asks
+//!                                                          routes: authentication
 //! ```
 //!
-//! It writes nothing to the cluster. What its pages say is decided in `console-core`.
+//! The console is read-only and never modifies the cluster. This crate performs the I/O, and
+//! `trilby-console-core` builds the content of the pages.
 
 mod access;
 mod assets;
@@ -21,6 +22,7 @@ mod login;
 mod oidc;
 mod pages;
 mod reports;
+mod reviews;
 mod routes;
 mod sessions;
 mod tenant;
@@ -35,7 +37,7 @@ use std::sync::Arc;
 use axum::Router;
 use kube::Client;
 use trilby_check::{PodAccess, Pods, objects};
-use trilby_check_core::Source;
+use trilby_check_core::FactSource;
 use trilby_identity::FileCertificate;
 use trilby_net::{Accept, Listener};
 use trilby_runtime::{BoxError, Process};
@@ -50,33 +52,37 @@ pub use oidc::Oidc;
 pub use reports::Reporter;
 pub use trilby_console_core::ClaimRules;
 
-/// Connections on loopback that wait for their clients.
+/// Maximum number of connections to the local listener that may be waiting for their client at the
+/// same time.
 const MAX_WAITING: usize = 256;
-/// Nobody sends more than a form with a token, or a report, in bytes.
-const LARGEST_BODY: usize = 64 << 10;
-/// Where people log in.
+/// Maximum size of a request body, in bytes. The only bodies are login forms and cluster reports.
+const MAX_BODY_BYTES: usize = 64 << 10;
+/// Port of the HTTPS listener that requires a login.
 const LOGIN_PORT: u16 = 8443;
 
-/// What somebody looks at, and how.
+/// The configuration of the console.
 #[derive(Debug)]
 pub struct Settings {
-    /// How the cluster is called.
+    /// Display name of the cluster.
     pub name: String,
-    /// The one namespace to look at, for those who may not see more.
+    /// The only namespace to watch, or `None` for all namespaces. Watching one namespace requires
+    /// no cluster-wide access.
     pub namespace: Option<String>,
-    /// How pods are reached.
+    /// Selects whether pods are reached directly or through the API server's proxy.
     pub pod_access: PodAccess,
     /// The listener that requires no login. `None` disables it.
     pub local: Option<LocalListener>,
-    /// With a certificate and its key, the pages are also at port 8443 for those who log in.
+    /// Paths of the TLS certificate and private key. If set, the login listener on port 8443 is
+    /// enabled.
     pub certificate: Option<(PathBuf, PathBuf)>,
-    /// Below which path they are there, such as `/tools/dapr`.
+    /// URL path prefix of the pages on the login listener, such as `/tools/dapr`.
     pub base_path: String,
-    /// Where people may log in there, besides by a token of Kubernetes.
+    /// The OIDC provider that users can log in with, as an alternative to a Kubernetes token.
     pub oidc: Option<Oidc>,
-    /// To which other console this one reports.
+    /// If set, this console sends reports about its cluster to another console.
     pub reporter: Option<Reporter>,
-    /// A folder with a file for each cluster that may report to this one at port 8443, with its token.
+    /// Directory with the tokens that other clusters use to send reports to this console's login
+    /// listener. Each file is named after a cluster and contains that cluster's token.
     pub report_tokens: Option<PathBuf>,
 }
 
@@ -85,24 +91,27 @@ pub struct Settings {
 pub struct LocalListener {
     /// A loopback address.
     pub address: SocketAddr,
-    /// Serve the pages below a random path, which other users of the host cannot guess.
+    /// If true, the pages are served under a random URL path that other users of the host cannot
+    /// guess.
     ///
-    /// A cookie would not do: browsers send it to all ports of the host.
+    /// The secret is part of the URL instead of a cookie, because browsers send cookies to all
+    /// ports of a host.
     pub secret_path: bool,
 }
 
-/// Starts the console and returns the URL of the local listener, if that is enabled.
+/// Starts the console. Returns the URL of the local listener if that listener is enabled.
 ///
 /// # Errors
-/// If an address can't be listened on, or the certificate can't be used.
+/// Returns an error if a listener cannot bind its address, or if the TLS certificate or key cannot
+/// be loaded.
 pub async fn start(
     process: &Process,
     client: Client,
     settings: Settings,
 ) -> Result<Option<String>, BoxError> {
-    let cluster = follow(process, &client, &settings);
+    let cluster = watch_cluster(process, &client, &settings);
     let mut console = Console::new(cluster, client, settings.pod_access, process.stopping());
-    console.oidc = settings.oidc.map(|it| Arc::new(Provider::new(it)));
+    console.oidc = settings.oidc.map(|oidc| Arc::new(Provider::new(oidc)));
     if let Some(reporter) = settings.reporter {
         process.spawn_until_stopping("reporter", reporter.run(console.cluster.clone()));
     }
@@ -134,7 +143,7 @@ fn serve_local(
 ) -> Result<String, BoxError> {
     let address = local.address;
     let listener = Listener::bind(&[address], MAX_WAITING).map_err(|error| {
-        format!("could not listen on {address}: {error}; choose another port with --port")
+        format!("failed to listen on {address}: {error}; choose another port with --port")
     })?;
     let mut url = format!("http://{}/", listener.address()?);
     let mut pages = routes::local(console);
@@ -147,11 +156,11 @@ fn serve_local(
     Ok(url)
 }
 
-/// Keeps up with all that may be read.
-fn follow(process: &Process, client: &Client, settings: &Settings) -> Arc<Cluster> {
-    let sources: Vec<Source> = match &settings.namespace {
-        Some(_) => Source::of_apps().collect(),
-        None => Source::all().collect(),
+/// Spawns the watches, probes and checks that keep the cluster state up to date.
+fn watch_cluster(process: &Process, client: &Client, settings: &Settings) -> Arc<Cluster> {
+    let sources: Vec<FactSource> = match &settings.namespace {
+        Some(_) => FactSource::of_apps().collect(),
+        None => FactSource::all().collect(),
     };
     let cluster = Arc::new(Cluster::new(&settings.name, &sources, process.health()));
     for source in sources {
@@ -165,15 +174,15 @@ fn follow(process: &Process, client: &Client, settings: &Settings) -> Arc<Cluste
     let pods = Pods::new(client.clone(), settings.pod_access);
     process.spawn_until_stopping("probes", cluster.clone().probe_pods(pods));
     process.spawn_until_stopping("findings", cluster.clone().run_checks());
-    let counted = cluster.clone();
-    process.append_metrics(move || std::future::ready(counted.metrics()));
+    let metrics_source = cluster.clone();
+    process.append_metrics(move || std::future::ready(metrics_source.metrics()));
     cluster
 }
 
 fn serve(process: &Process, name: &'static str, listener: impl Accept + 'static, router: Router) {
     let stopping = process.stopping();
     process.spawn(name, async move {
-        trilby_net::http::serve(listener, router, LARGEST_BODY, stopping.cancelled()).await;
+        trilby_net::http::serve(listener, router, MAX_BODY_BYTES, stopping.cancelled()).await;
         Ok::<_, BoxError>(())
     });
 }

@@ -1,4 +1,4 @@
-//! Limits on the resources that requests share, so that one caller cannot starve the others.
+//! Limits on shared server resources. The limits prevent one caller from starving the others.
 
 use std::convert::Infallible;
 use std::hash::Hash;
@@ -10,7 +10,7 @@ use axum::extract::{ConnectInfo, FromRequestParts};
 use axum::http::{HeaderMap, request::Parts};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
-use trilby_net::{Quota, Share, Source};
+use trilby_net::{Quota, Share, SourceAddress};
 
 use crate::error::Unavailable;
 
@@ -18,16 +18,18 @@ use crate::error::Unavailable;
 const MAX_WAIT: Duration = Duration::from_secs(10);
 /// Maximum number of waiting requests per caller and resource.
 const MAX_QUEUED: usize = 256;
-/// Maximum number of concurrent login calls: in total, and per peer address.
+/// Maximum total number of concurrent upstream calls for logins.
 const LOGIN_CALLS: usize = 16;
+/// Maximum number of concurrent upstream calls for logins from one peer address.
 const LOGIN_CALLS_PER_PEER: usize = 4;
-/// Maximum number of running and waiting login calls per client.
+/// Maximum number of upstream calls for logins from one client, counting both running and waiting
+/// calls.
 const LOGIN_CALLS_PER_CLIENT: usize = 32;
 
-/// A semaphore of which each key can hold only a part.
+/// A semaphore that limits the share of permits that each key can hold.
 ///
-/// A request first waits for the part of its own key and only then joins the shared queue. A key
-/// with many requests therefore cannot fill that queue.
+/// A request first waits for its key's quota, and only then joins the shared queue. Even many
+/// requests with the same key therefore cannot fill the shared queue.
 #[derive(Clone)]
 pub(crate) struct FairLimiter<K: Eq + Hash> {
     queued: Quota<K>,
@@ -35,7 +37,7 @@ pub(crate) struct FairLimiter<K: Eq + Hash> {
     total: Arc<Semaphore>,
 }
 
-/// Units of a [`FairLimiter`], which are released on drop.
+/// Units of capacity that were acquired from a [`FairLimiter`]. Dropping the permit releases them.
 pub(crate) struct Permit<K: Eq + Hash> {
     _per_key: Share<K>,
     _total: OwnedSemaphorePermit,
@@ -44,23 +46,24 @@ pub(crate) struct Permit<K: Eq + Hash> {
 /// The network origin of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ClientAddress {
-    peer: Source,
-    /// The last entry of `X-Forwarded-For`, which distinguishes the clients of an ingress. It is
-    /// untrusted, so it only subdivides the share of the peer.
-    forwarded_for: Option<Source>,
+    peer: SourceAddress,
+    /// The last entry of `X-Forwarded-For`, which distinguishes the clients behind an ingress. The
+    /// header is untrusted, so all these clients still share the limit of the `peer` address.
+    forwarded_for: Option<SourceAddress>,
 }
 
-/// Limits the calls to one upstream server that unauthenticated clients can cause.
+/// Limits the calls that logins make to one upstream server. Any unauthenticated client can trigger
+/// these calls by trying to log in.
 #[derive(Clone)]
 pub(crate) struct LoginLimiter {
     clients: Quota<ClientAddress>,
-    peers: FairLimiter<Source>,
+    peers: FairLimiter<SourceAddress>,
 }
 
 // === impl FairLimiter ===
 
 impl<K: Clone + Eq + Hash> FairLimiter<K> {
-    /// Creates a limiter with `total` units, of which each key can hold `per_key`.
+    /// Creates a limiter with `total` units. Each key can hold at most `per_key` units.
     pub(crate) fn new(total: usize, per_key: usize) -> Self {
         Self {
             queued: Quota::new(MAX_QUEUED),
@@ -69,7 +72,8 @@ impl<K: Clone + Eq + Hash> FairLimiter<K> {
         }
     }
 
-    /// Waits up to [`MAX_WAIT`] for `units`, which must not exceed the limit per key.
+    /// Acquires `units` for `key`, waiting up to [`MAX_WAIT`]. `units` must not exceed the limit
+    /// per key.
     pub(crate) async fn acquire(&self, key: K, units: usize) -> Result<Permit<K>, Unavailable> {
         let queued = self.queued.try_take_many(key.clone(), 1);
         let _queued = queued.ok_or(Unavailable::Overloaded)?;
@@ -97,7 +101,7 @@ impl<S: Sync> FromRequestParts<S> for ClientAddress {
         let peer = peer.map_or(Ipv4Addr::UNSPECIFIED.into(), |peer| peer.ip());
         Ok(Self {
             peer: peer.into(),
-            forwarded_for: forwarded_for(&parts.headers).map(Source::from),
+            forwarded_for: forwarded_for(&parts.headers).map(SourceAddress::from),
         })
     }
 }
@@ -126,7 +130,8 @@ impl Default for LoginLimiter {
 }
 
 impl LoginLimiter {
-    /// Runs `call` when it is the turn of this client.
+    /// Runs `call` once the client's limits allow it. Fails if the client has too many calls
+    /// pending or the wait times out.
     pub(crate) async fn run<T>(
         &self,
         client: ClientAddress,

@@ -1,4 +1,4 @@
-//! Login and logout: by a token of Kubernetes, or at an OIDC provider.
+//! Login with a Kubernetes token or an OIDC provider, and logout.
 
 use axum::body::Bytes;
 use axum::extract::{RawQuery, Request, State};
@@ -9,14 +9,15 @@ use axum::response::{Html, IntoResponse, Response};
 use trilby_console_core::{Frame, login as login_page};
 use trilby_runtime::{BoxError, chain};
 
-use crate::cookies::{BasePath, SESSION, VERIFIER};
+use crate::cookies::{BasePath, OIDC_ATTEMPT, SESSION};
 use crate::error::Unavailable;
 use crate::limits::ClientAddress;
+use crate::oidc::Attempt;
 use crate::pages::{Caller, Console};
-use crate::sessions::{random, sha256};
 
-/// Lets in who is logged in, and shows others where to do that.
-pub(crate) async fn is_known(
+/// Middleware that requires a session cookie or a bearer token. Unauthenticated requests get the
+/// login page with status 401.
+pub(crate) async fn require_login(
     State(console): State<Console>,
     client: ClientAddress,
     base: BasePath,
@@ -24,7 +25,7 @@ pub(crate) async fn is_known(
     next: Next,
 ) -> Response {
     let session = match bearer(request.headers()) {
-        Some(token) => console.sessions.of_token(client, token).await,
+        Some(token) => console.sessions.for_bearer_token(client, token).await,
         None => Ok(SESSION
             .get(&base, request.headers())
             .and_then(|id| console.sessions.get(id))),
@@ -35,33 +36,39 @@ pub(crate) async fn is_known(
             request.extensions_mut().insert(Caller::LoggedIn(session));
             next.run(request).await
         }
-        Ok(None) => ask(&console, path, StatusCode::UNAUTHORIZED, None),
+        Ok(None) => login_response(&console, path, StatusCode::UNAUTHORIZED, None),
         Err(error) => unavailable(&console, path, &error),
     }
 }
 
-/// The token of a program, or of a proxy that logs people in.
+/// Returns the bearer token from the `Authorization` header. API clients and authenticating proxies
+/// send this header.
 pub(crate) fn bearer(headers: &HeaderMap) -> Option<&str> {
     let header = headers.get(AUTHORIZATION)?.to_str().ok()?;
     header.strip_prefix("Bearer ")
 }
 
-/// Returns the login page with the reason why the client has to retry.
+/// Returns the login page, showing a message that explains why the client has to retry.
 fn unavailable(console: &Console, path: &str, error: &Unavailable) -> Response {
     let (status, text) = error.describe();
-    ask(console, path, status, Some(text))
+    login_response(console, path, status, Some(text))
 }
 
-fn ask(console: &Console, path: &str, status: StatusCode, refused: Option<&str>) -> Response {
+fn login_response(
+    console: &Console,
+    path: &str,
+    status: StatusCode,
+    error: Option<&str>,
+) -> Response {
     let cluster = console.cluster_name();
     let frame = Frame {
         path,
         cluster: &cluster,
-        person: None,
+        username: None,
     };
     (
         status,
-        Html(login_page(frame, console.oidc.is_some(), refused)),
+        Html(login_page(frame, console.oidc.is_some(), error)),
     )
         .into_response()
 }
@@ -73,33 +80,33 @@ pub(crate) async fn login(
     body: Bytes,
 ) -> Response {
     match console.sessions.begin(client, &field(&body, "token")).await {
-        Ok(Some(session)) => enter(&base, &session.id),
+        Ok(Some(session)) => redirect_with_session(&base, &session.id),
         Ok(None) => {
-            let text = "The API server does not accept this token.";
-            ask(&console, "/login", StatusCode::UNAUTHORIZED, Some(text))
+            let text =
+                "The Kubernetes API server rejected this token. It may be invalid or expired.";
+            login_response(&console, "/login", StatusCode::UNAUTHORIZED, Some(text))
         }
         Err(error) => unavailable(&console, "/login", &error),
     }
 }
 
-/// Sends the browser to the provider.
+/// Starts an OIDC login by redirecting the browser to the provider.
 pub(crate) async fn oidc_login(State(console): State<Console>, base: BasePath) -> Response {
     let Some(provider) = &console.oidc else {
         return StatusCode::NOT_FOUND.into_response();
     };
-    let verifier = random();
-    let cookie = VERIFIER.set(&base, &verifier);
-    match provider.authorization_url(&verifier).await {
-        Ok(url) => (
-            StatusCode::SEE_OTHER,
-            [(SET_COOKIE, cookie), (LOCATION, url)],
-        )
-            .into_response(),
+    match provider.begin().await {
+        Ok((url, attempt)) => {
+            let cookie = OIDC_ATTEMPT.set(&base, &attempt.to_cookie());
+            let headers = [(SET_COOKIE, cookie), (LOCATION, url)];
+            (StatusCode::SEE_OTHER, headers).into_response()
+        }
         Err(error) => oidc_failed(&console, &error),
     }
 }
 
-/// Takes the browser back from the provider, if it is the one that went there.
+/// Completes an OIDC login. The `state` parameter must match the cookie that the browser received
+/// when it started the login.
 pub(crate) async fn oidc_callback(
     State(console): State<Console>,
     client: ClientAddress,
@@ -108,27 +115,27 @@ pub(crate) async fn oidc_callback(
     headers: HeaderMap,
 ) -> Response {
     let query = query.unwrap_or_default();
-    let [state, code, error] = ["state", "code", "error"].map(|it| field(query.as_bytes(), it));
-    let verifier = VERIFIER
-        .get(&base, &headers)
-        .filter(|it| sha256(it) == state);
-    let Some((provider, verifier)) = console.oidc.as_ref().zip(verifier) else {
-        let text =
-            "This login has expired, or began in another browser or at another address. Try again.";
-        return ask(&console, "/login", StatusCode::UNAUTHORIZED, Some(text));
+    let [state, code, error] = ["state", "code", "error"].map(|name| field(query.as_bytes(), name));
+    let cookie = OIDC_ATTEMPT.get(&base, &headers);
+    let attempt = cookie.and_then(|cookie| Attempt::from_cookie(cookie, &state));
+    let Some((provider, attempt)) = console.oidc.as_ref().zip(attempt) else {
+        let text = "This login attempt has expired, or was started in another browser or at another URL. \
+             Try again.";
+        return login_response(&console, "/login", StatusCode::UNAUTHORIZED, Some(text));
     };
     if code.is_empty() {
         return oidc_failed(
             &console,
-            &format!("the provider answered {error:.64}").into(),
+            &format!("the OIDC provider returned an error: {error:.64}").into(),
         );
     }
-    let exchange = provider.user(&code, verifier);
+    let exchange = Box::pin(provider.user(&code, attempt));
     match provider.limiter.run(client, exchange).await {
         Ok(Ok(user)) => {
-            tracing::info!(user = ?user.username, groups = ?user.groups, "logged in by OIDC");
+            tracing::info!(user = ?user.username, groups = ?user.groups, "user logged in with OIDC");
             let cookie = SESSION.set(&base, &console.sessions.begin_as(user).id);
-            // No redirect: after one that began at another site, browsers send no strict cookie.
+            // Use a `Refresh` header instead of a redirect. Browsers do not send `SameSite=Strict`
+            // cookies in a redirect chain that started at another site.
             (
                 [(SET_COOKIE, &*cookie), (REFRESH, "0; url=./")],
                 "Logged in.\n",
@@ -142,7 +149,7 @@ pub(crate) async fn oidc_callback(
 
 fn oidc_failed(console: &Console, error: &BoxError) -> Response {
     let text = format!("Single sign-on failed: {}", chain(&**error));
-    ask(console, "/login", StatusCode::UNAUTHORIZED, Some(&text))
+    login_response(console, "/login", StatusCode::UNAUTHORIZED, Some(&text))
 }
 
 pub(crate) async fn logout(
@@ -153,18 +160,21 @@ pub(crate) async fn logout(
     if let Some(id) = SESSION.get(&base, &headers) {
         console.sessions.end(id);
     }
-    enter(&base, "")
+    redirect_with_session(&base, "")
 }
 
-/// To the first page, with this session.
-fn enter(base: &BasePath, id: &str) -> Response {
+/// Sets the session cookie to `id` and redirects to the Overview page.
+fn redirect_with_session(base: &BasePath, id: &str) -> Response {
     let cookie = SESSION.set(base, id);
     let headers = [(SET_COOKIE, &*cookie), (LOCATION, "./")];
     (StatusCode::SEE_OTHER, headers).into_response()
 }
 
-/// Of a form or a query; empty if it is missing.
+/// Returns the trimmed value of a field in a URL-encoded form or query string, or an empty string
+/// if the field is missing.
 fn field(form: &[u8], name: &str) -> String {
-    let found = form_urlencoded::parse(form).find(|it| it.0 == name);
-    found.map(|it| it.1.trim().to_owned()).unwrap_or_default()
+    let found = form_urlencoded::parse(form).find(|(key, _)| key == name);
+    found
+        .map(|(_, value)| value.trim().to_owned())
+        .unwrap_or_default()
 }

@@ -1,4 +1,4 @@
-//! Answers requests for pages, and keeps open ones up to date.
+//! Serves page requests, and streams live updates to open pages.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use kube::Client;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
-use trilby_check::{LARGEST_SUM, PodAccess, Pods, max_bytes};
+use trilby_check::{MAX_TOTAL_RESPONSE_BYTES, PodAccess, Pods, max_bytes};
 use trilby_console_core::{Content, Frame, Page, Query, Rights, document, fragment};
 use trilby_net::{Quota, Share};
 
@@ -30,21 +30,23 @@ use crate::reports::Tokens;
 use crate::sessions::{Session, Sessions, sha256};
 use crate::tenant::Tenant;
 
-/// What pods say is asked for this often.
-const ASK_AGAIN: Duration = Duration::from_secs(3);
-/// For all pods of a page.
-const ASK_TIMEOUT: Duration = Duration::from_secs(15);
-/// Browsers come back at once after this, and are let in anew.
-const LONGEST_STREAM: Duration = Duration::from_mins(4);
-/// Memory for the pod responses of all pages, in bytes. Each tenant can use [`LARGEST_SUM`] of it.
-const POD_RESPONSE_BYTES: usize = 3 * LARGEST_SUM;
-/// Maximum size of the pages that the clients of one tenant have not read yet, in bytes.
+/// Refresh interval of open pages that query pods.
+const POD_REFRESH_INTERVAL: Duration = Duration::from_secs(3);
+/// Timeout for all pod requests of one page.
+const POD_REQUESTS_TIMEOUT: Duration = Duration::from_secs(15);
+/// Maximum duration of an update stream. When the stream ends, the browser reconnects immediately
+/// and is authenticated again.
+const MAX_STREAM_DURATION: Duration = Duration::from_mins(4);
+/// Memory budget for the pod responses of all pages, in bytes. Each tenant can use up to
+/// [`MAX_TOTAL_RESPONSE_BYTES`] of this budget.
+const POD_RESPONSE_BYTES: usize = 3 * MAX_TOTAL_RESPONSE_BYTES;
+/// Per-tenant limit on the total size of rendered pages that clients have not read yet, in bytes.
 const UNREAD_BYTES: usize = 16 << 20;
 
 const HTML: &str = "text/html; charset=utf-8";
 const JSON: &str = "application/json";
 
-/// What answers take.
+/// The state that all request handlers share.
 #[derive(Clone)]
 pub(crate) struct Console {
     pub(crate) cluster: Arc<Cluster>,
@@ -58,25 +60,27 @@ pub(crate) struct Console {
     stopping: CancellationToken,
 }
 
-/// Who asks, as the listener knows.
+/// The identity of the client, as determined by the listener that received the request.
 #[derive(Clone)]
 pub(crate) enum Caller {
-    /// Somebody on this machine, or in this pod. They may see what the console sees.
+    /// A client of the local listener, on the same host or in the same pod. It can see everything
+    /// that the console can read.
     Local,
-    /// Somebody who logged in.
+    /// An authenticated user of the login listener.
     LoggedIn(Session),
 }
 
-/// What somebody looks at.
+/// A parsed request for a page.
 struct PageRequest {
     caller: Caller,
     path: String,
-    /// None if the path is that of no page.
+    /// The requested page, or `None` if the path is unknown.
     page: Option<Page>,
     query: Query,
 }
 
-/// The page of any address: as HTML, as JSON, or as a stream of what changes of it.
+/// Serves any page as HTML, as JSON, or as a stream of server-sent events, depending on the
+/// `Accept` header.
 pub(crate) async fn page(
     State(console): State<Console>,
     Extension(caller): Extension<Caller>,
@@ -95,9 +99,9 @@ pub(crate) async fn page(
         page,
         query,
     };
-    let accept = headers.get(ACCEPT).and_then(|it| it.to_str().ok());
-    let accepts = |kind| accept.is_some_and(|it| it.contains(kind));
-    // Before the content is made, so that no change is missed.
+    let accept = headers.get(ACCEPT).and_then(|value| value.to_str().ok());
+    let accepts = |kind| accept.is_some_and(|accept| accept.contains(kind));
+    // Subscribe before building the content, so that no change is missed.
     let changes = console.cluster.changes();
     let tenant = request.caller.tenant();
     match console.content(&request).await? {
@@ -118,13 +122,13 @@ pub(crate) async fn page(
     }
 }
 
-/// A page that is not kept up to date.
+/// Renders an HTML document with live updates turned off.
 fn plain_document(frame: Frame<'_>, content: &Content, _: &Query) -> String {
     document(frame, content, &Query::parse("live=off"))
 }
 
 fn missing() -> Response {
-    let text = "There is no such page, or you have no right to see it.\n";
+    let text = "The requested page does not exist, or you do not have permission to view it.\n";
     (StatusCode::NOT_FOUND, text).into_response()
 }
 
@@ -154,15 +158,17 @@ impl Console {
             pods: Pods::new(client.clone(), pod_access),
             sessions: Sessions::new(client.clone()),
             oidc: None,
-            pod_response_bytes: FairLimiter::new(POD_RESPONSE_BYTES, LARGEST_SUM),
+            pod_response_bytes: FairLimiter::new(POD_RESPONSE_BYTES, MAX_TOTAL_RESPONSE_BYTES),
             unread_bytes: Quota::new(UNREAD_BYTES),
             authorizer: Arc::new(Authorizer::new(client)),
             stopping,
         }
     }
 
-    /// What a page says to whoever looks at it: the one place where rights meet facts. Nothing is left of
-    /// it when a session ends.
+    /// Builds the content of a page for the caller. This is the only place that applies a caller's
+    /// rights to the cluster state.
+    ///
+    /// Returns `None` if the page does not exist or is not visible, or if the session has ended.
     async fn content(&self, request: &PageRequest) -> Result<Option<Content>, Unavailable> {
         let Some(page) = request.page.as_ref().filter(|_| self.is_logged_in(request)) else {
             return Ok(None);
@@ -170,16 +176,16 @@ impl Console {
         let rights = match &request.caller {
             Caller::Local => Arc::new(Rights::all()),
             Caller::LoggedIn(session) => {
-                let namespaces = || self.cluster.with(|known| known.facts.namespaces());
+                let namespaces = || self.cluster.with(|state| state.facts.namespaces());
                 self.authorizer.rights(session, namespaces).await?
             }
         };
-        let requests = self.cluster.with(|known| {
-            let view = known.view(&rights);
+        let requests = self.cluster.with(|state| {
+            let view = state.view(&rights);
             page.requests(view, &request.query)
         });
         let _memory = match max_bytes(&requests) {
-            // A page that needs no pod must not queue behind the pages that do.
+            // A page that queries no pods must not queue behind the pages that do.
             0 => None,
             bytes => Some(
                 self.pod_response_bytes
@@ -187,26 +193,28 @@ impl Console {
                     .await?,
             ),
         };
-        let answers = self.pods.collect(requests, ASK_TIMEOUT).await;
-        Ok(self.cluster.with(|known| {
-            let view = known.view(&rights);
-            let content = page.content(view, &request.query, &answers)?;
+        let responses = self.pods.collect(requests, POD_REQUESTS_TIMEOUT).await;
+        Ok(self.cluster.with(|state| {
+            let view = state.view(&rights);
+            let content = page.content(view, &request.query, &responses)?;
             Some(
                 content
                     .with_caveat(rights.missing())
-                    .with_caveat(known.caveat()),
+                    .with_caveat(state.caveat()),
             )
         }))
     }
 
-    /// Charges a rendered page to its tenant until the returned share is dropped.
+    /// Counts the size of a rendered page against the tenant's quota of unread bytes. Dropping the
+    /// returned `Share` releases these bytes from the quota.
     fn charge(&self, tenant: Tenant, page: &str) -> Result<Share<Tenant>, Unavailable> {
         let bytes = page.len().min(UNREAD_BYTES);
         let share = self.unread_bytes.try_take_many(tenant, bytes);
         share.ok_or(Unavailable::Overloaded)
     }
 
-    /// Returns a response that stays charged to its tenant until the client has read it.
+    /// Returns a response for `page`. The page counts against the tenant's quota of unread bytes
+    /// until the client has read the response.
     fn respond(
         &self,
         tenant: Tenant,
@@ -230,29 +238,30 @@ impl Console {
     }
 
     pub(crate) fn cluster_name(&self) -> String {
-        self.cluster.with(|known| known.report.name.clone())
+        self.cluster.with(|state| state.report.name.clone())
     }
 
     fn render(
         &self,
         request: &PageRequest,
         content: &Content,
-        how: fn(Frame<'_>, &Content, &Query) -> String,
+        renderer: fn(Frame<'_>, &Content, &Query) -> String,
     ) -> String {
         let name = self.cluster_name();
-        let person = match &request.caller {
+        let username = match &request.caller {
             Caller::Local => None,
             Caller::LoggedIn(session) => session.user.username.as_deref(),
         };
         let frame = Frame {
             path: &request.path,
             cluster: &name,
-            person,
+            username,
         };
-        how(frame, content, &request.query)
+        renderer(frame, content, &request.query)
     }
 
-    /// Returns the event for `content` and its charge, or `None` if the page has not changed.
+    /// Returns the update event for `content` and the quota reservation for that event. Returns
+    /// `None` if the page has not changed.
     #[expect(
         clippy::needless_pass_by_value,
         reason = "an idle stream must not keep the content in memory"
@@ -273,7 +282,7 @@ impl Console {
         Ok(Some((Event::default().data(text), share)))
     }
 
-    /// The page whenever it differs from what was sent last.
+    /// Returns a stream of server-sent events. The stream sends the page again after every change.
     fn stream(
         self,
         request: PageRequest,
@@ -283,21 +292,21 @@ impl Console {
         let stopping = self.stopping.clone();
         let changes = stream! {
             let mut last_digest = String::new();
-            let (end, mut content) = (Instant::now() + LONGEST_STREAM, Some(first));
-            while let Some(current) = content.filter(|_| Instant::now() < end) {
+            let (deadline, mut content) = (Instant::now() + MAX_STREAM_DURATION, Some(first));
+            while let Some(current) = content.filter(|_| Instant::now() < deadline) {
                 let Ok(update) = self.update(&request, current, &mut last_digest) else {
                     break;
                 };
                 if let Some((event, _share)) = update {
                     yield Ok::<_, Infallible>(event);
                 }
-                if request.page.as_ref().is_some_and(Page::asks_pods) {
-                    sleep(ASK_AGAIN).await;
+                if request.page.as_ref().is_some_and(Page::queries_pods) {
+                    sleep(POD_REFRESH_INTERVAL).await;
                 } else {
-                    let _ = timeout_at(end, changes.changed()).await;
+                    let _ = timeout_at(deadline, changes.changed()).await;
                 }
                 let next = self.content(&request).await.ok();
-                content = next.map(|it| it.unwrap_or_else(Content::not_found));
+                content = next.map(|content| content.unwrap_or_else(Content::not_found));
                 if !self.is_logged_in(&request) {
                     let text = self.render(&request, &Content::logged_out(), fragment);
                     yield Ok(Event::default().data(text));
@@ -306,7 +315,7 @@ impl Console {
             }
         };
         let changes = changes.take_until(stopping.cancelled_owned());
-        // nginx would keep what comes until it is much.
+        // Turn off nginx's response buffering, which would delay the events.
         let headers = [("x-accel-buffering", "no")];
         (headers, Sse::new(changes).keep_alive(KeepAlive::default()))
     }

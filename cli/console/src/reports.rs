@@ -1,5 +1,5 @@
-//! Reports between the consoles of several clusters. They are sent and never fetched, so the console
-//! that shows all clusters has no right in any other.
+//! Exchanges reports between the consoles of several clusters. Each console pushes its own report.
+//! The receiving console never pulls reports, so it needs no access to the other clusters.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -18,32 +18,33 @@ use trilby_runtime::{BoxError, chain};
 use crate::cluster::Cluster;
 use crate::credentials;
 
-/// Between two reports.
+/// Minimum interval between two reports.
 const INTERVAL: Duration = Duration::from_mins(1);
 const TIMEOUT: Duration = Duration::from_secs(20);
-/// Between two readings of the tokens.
+/// Interval at which the token directory is reloaded.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(10);
-/// In bytes; anybody may try to guess one.
-const SHORTEST_TOKEN: usize = 16;
+/// Minimum length of a token, in bytes. Unauthenticated clients could guess a short token.
+const MIN_TOKEN_LEN: usize = 16;
 
-/// Sends the reports of this cluster.
+/// Sends reports about this cluster to another console.
 #[derive(Debug)]
 pub struct Reporter {
-    /// Where people log in to the other console, such as `https://tools.example.com/dapr`.
+    /// URL of the receiving console's login listener, such as `https://tools.example.com/dapr`.
     pub url: String,
-    /// A folder with the file `token`, and `ca.crt` unless the system trusts the other's certificate. Both
-    /// are read for each report.
+    /// Directory with a `token` file, and a `ca.crt` file if the receiving console uses a private
+    /// CA. Both files are read again for each report.
     pub credentials: PathBuf,
 }
 
-/// The tokens of the clusters that may report to this console, by cluster.
+/// The tokens of the clusters that can report to this console, by cluster name.
 #[derive(Clone, Default)]
 pub(crate) struct Tokens(Arc<RwLock<BTreeMap<String, String>>>);
 
 // === impl Reporter ===
 
 impl Reporter {
-    /// Reports for ever, but never what may be out of date: the other console notices the silence.
+    /// Sends reports until the task is canceled. While the cluster state is stale, no report is
+    /// sent. The receiving console then shows the cluster as not reporting.
     pub(crate) async fn run(self, cluster: Arc<Cluster>) {
         let mut changes = cluster.changes();
         while changes.changed().await.is_ok() {
@@ -51,11 +52,11 @@ impl Reporter {
                 continue;
             };
             let sent = timeout(TIMEOUT, self.send(&report)).await;
-            if let Err(error) = sent.unwrap_or_else(|_| Err("no answer in time".into())) {
+            if let Err(error) = sent.unwrap_or_else(|_| Err("request timed out".into())) {
                 tracing::warn!(
                     url = self.url,
                     error = chain(&*error),
-                    "cannot send the report"
+                    "failed to send cluster report"
                 );
             }
             sleep(INTERVAL).await;
@@ -71,8 +72,8 @@ impl Reporter {
             .body(serde_json::to_vec(report)?.into())?;
         match client.request(request).await?.status() {
             StatusCode::NO_CONTENT => Ok(()),
-            StatusCode::UNAUTHORIZED => Err("that console does not know this token".into()),
-            status => Err(format!("it answered {status}").into()),
+            StatusCode::UNAUTHORIZED => Err("the receiving console rejected the token".into()),
+            status => Err(format!("the receiving console responded with status {status}").into()),
         }
     }
 }
@@ -80,21 +81,22 @@ impl Reporter {
 // === impl Tokens ===
 
 impl Tokens {
-    /// The cluster that has this token.
+    /// Returns the name of the cluster that `token` belongs to.
     pub(crate) fn cluster(&self, token: &str) -> Option<String> {
-        let is_equal = |it: &str| verify_slices_are_equal(it.as_bytes(), token.as_bytes()).is_ok();
+        let is_equal =
+            |known: &str| verify_slices_are_equal(known.as_bytes(), token.as_bytes()).is_ok();
         let tokens = self.0.read();
         tokens
             .iter()
-            .find(|it| is_equal(it.1))
-            .map(|it| it.0.clone())
+            .find(|(_, known)| is_equal(known))
+            .map(|(cluster, _)| cluster.clone())
     }
 
-    /// Follows a folder that has a file for each cluster, with its token.
+    /// Periodically reloads the tokens from `folder`, which has one file per cluster.
     pub(crate) async fn follow(self, folder: PathBuf, cluster: Arc<Cluster>) {
         loop {
             if let Err(error) = self.load(&folder, &cluster).await {
-                tracing::warn!(folder = %folder.display(), %error, "cannot read the tokens for reports");
+                tracing::warn!(folder = %folder.display(), %error, "failed to read report tokens");
             }
             sleep(RELOAD_INTERVAL).await;
         }
@@ -104,7 +106,8 @@ impl Tokens {
         let (mut files, mut tokens) = (fs::read_dir(folder).await?, BTreeMap::new());
         while let Some(file) = files.next_entry().await? {
             let name = file.file_name().to_string_lossy().into_owned();
-            // The kubelet keeps the versions of a Secret in `..data` and the like.
+            // Skip hidden entries such as `..data`, where the kubelet stores the versions of a
+            // Secret.
             if !name.starts_with('.') {
                 let token = fs::read(file.path()).await.unwrap_or_default();
                 tokens.insert(name, String::from_utf8_lossy(&token).trim().to_owned());
@@ -112,13 +115,14 @@ impl Tokens {
         }
         cluster.expect_reports(tokens.keys().cloned());
         let all: Vec<String> = tokens.values().cloned().collect();
-        let is_shared = |token: &str| all.iter().filter(|it| *it == token).count() > 1;
-        for (cluster, _) in
-            tokens.extract_if(.., |_, it| it.len() < SHORTEST_TOKEN || is_shared(it))
-        {
+        let is_shared = |token: &str| all.iter().filter(|other| *other == token).count() > 1;
+        for (cluster, _) in tokens.extract_if(.., |_, token| {
+            token.len() < MIN_TOKEN_LEN || is_shared(token)
+        }) {
             tracing::warn!(
                 cluster,
-                "reports are refused: a token must be unique and have {SHORTEST_TOKEN} characters"
+                "rejecting reports from cluster: its token must be unique and at least \
+                 {MIN_TOKEN_LEN} characters long"
             );
         }
         *self.0.write() = tokens;

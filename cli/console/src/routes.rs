@@ -1,4 +1,5 @@
-//! The routes of both listeners. Whether somebody has to log in follows from the listener, never from a header.
+//! The routes of the local listener and the login listener. Only the listener determines whether a
+//! login is required. Request headers never affect this.
 
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use axum::body::Bytes;
@@ -16,10 +17,11 @@ use tower::ServiceExt;
 
 use crate::assets::asset;
 use crate::cookies::BasePath;
-use crate::login::{bearer, is_known, login, logout, oidc_callback, oidc_login};
+use crate::login::{bearer, login, logout, oidc_callback, oidc_login, require_login};
 use crate::pages::{Caller, Console, page};
 
-/// Everything comes from the console itself, and no other site shows it in a frame.
+/// The Content Security Policy. Pages load resources only from the console and cannot be embedded
+/// in a frame.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; \
     img-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
 
@@ -31,17 +33,18 @@ const HEADERS: [(HeaderName, &str); 5] = [
     (VARY, "accept"),
 ];
 
-/// For the listener on loopback. Who gets there may see all that the console sees.
+/// Returns the routes of the loopback listener. Its clients need no login and can see everything
+/// that the console can read.
 pub(crate) fn local(console: Console) -> Router {
     let pages = Router::new().fallback(get(page));
     let pages = pages.layer(Extension(Caller::Local)).with_state(console);
-    with_assets(pages).layer(from_fn(is_local))
+    with_assets(pages).layer(from_fn(require_local_host))
 }
 
-/// For the listener on the cluster's network: people have to log in.
+/// Returns the routes of the login listener, which is reachable from the cluster network.
 pub(crate) fn with_login(console: Console) -> Router {
     let pages = Router::new().fallback(get(page));
-    let pages = pages.layer(from_fn_with_state(console.clone(), is_known));
+    let pages = pages.layer(from_fn_with_state(console.clone(), require_login));
     let pages = pages
         .route("/login", post(login).get(Redirect::to("./")))
         .route("/oidc-login", get(oidc_login))
@@ -56,12 +59,15 @@ fn with_assets(pages: Router) -> Router {
     pages.layer(from_fn(guard))
 }
 
-/// The same at a path such as `/tools/dapr`, which links are relative to; a proxy need not know how to
-/// take it away.
+/// Serves `pages` under a path prefix such as `/tools/dapr`, so that a proxy does not have to strip
+/// the prefix.
 pub(crate) fn below(base: &str, pages: Router) -> Router {
     let base = base.trim_end_matches('/').to_owned();
     Router::new().fallback(async move |mut request: Request| {
-        let path = request.uri().path_and_query().map_or("/", |it| it.as_str());
+        let path = request
+            .uri()
+            .path_and_query()
+            .map_or("/", |path| path.as_str());
         let rest = path.strip_prefix(&*base).unwrap_or_default().to_owned();
         if rest.is_empty() && path == base {
             return (
@@ -94,10 +100,10 @@ async fn require_secret(State(secret): State<String>, request: Request, next: Ne
     (StatusCode::FORBIDDEN, text).into_response()
 }
 
-/// Refuses what a page of another site asks for, and tells browsers what pages may do. Links from
-/// elsewhere may be followed.
+/// Middleware that rejects cross-site requests and adds the security headers to every response.
+/// Following a link from another site is allowed.
 async fn guard(request: Request, next: Next) -> Response {
-    let mut response = if is_foreign(&request) {
+    let mut response = if is_cross_site(&request) {
         StatusCode::FORBIDDEN.into_response()
     } else {
         next.run(request).await
@@ -111,27 +117,34 @@ async fn guard(request: Request, next: Next) -> Response {
     response
 }
 
-fn is_foreign(request: &Request) -> bool {
+fn is_cross_site(request: &Request) -> bool {
     let header = |name: &str| request.headers().get(name)?.to_str().ok();
     let is_link = request.method() == Method::GET && header("sec-fetch-mode") == Some("navigate");
     header("sec-fetch-site") == Some("cross-site") && !is_link
 }
 
-/// Refuses a foreign name that leads to this machine (DNS rebinding).
-async fn is_local(request: Request, next: Next) -> Response {
-    let host = request.headers().get(HOST).and_then(|it| it.to_str().ok());
+/// Middleware that rejects requests whose `Host` header is not a loopback name, to prevent DNS
+/// rebinding.
+async fn require_local_host(request: Request, next: Next) -> Response {
+    let host = request
+        .headers()
+        .get(HOST)
+        .and_then(|value| value.to_str().ok());
     let host = host.unwrap_or_default();
     let name = host.rsplit_once(':').map_or(host, |(name, _)| name);
     if ["localhost", "127.0.0.1", "[::1]"].contains(&name) {
         return next.run(request).await;
     }
-    let text = "This console answers to localhost alone: use kubectl port-forward.\n";
+    let text =
+        "This console only accepts requests to localhost. Use kubectl port-forward to access it.\n";
     (StatusCode::MISDIRECTED_REQUEST, text).into_response()
 }
 
-/// Takes the report of another console. Its token says which cluster that is, and opens no page.
+/// Accepts a report from another console. The bearer token identifies the cluster and grants no
+/// access to pages.
 async fn report(State(console): State<Console>, headers: HeaderMap, body: Bytes) -> StatusCode {
-    let Some(cluster) = bearer(&headers).and_then(|it| console.report_tokens.cluster(it)) else {
+    let Some(cluster) = bearer(&headers).and_then(|token| console.report_tokens.cluster(token))
+    else {
         return StatusCode::UNAUTHORIZED;
     };
     let Ok(report) = serde_json::from_slice(&body) else {

@@ -1,4 +1,5 @@
-//! Who is logged in: a token is reviewed once and forgotten, and a cookie stands for who it was of.
+//! Sessions of logged-in users. A token is validated with a `TokenReview` and then discarded. After
+//! that, a session cookie identifies the user.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
@@ -16,33 +17,34 @@ use parking_lot::Mutex;
 use serde_json::Value;
 use trilby_runtime::now;
 
-use crate::access::await_review;
 use crate::error::Unavailable;
 use crate::limits::{ClientAddress, LoginLimiter};
+use crate::reviews::await_review;
 use crate::tenant::Tenant;
 
-/// Nobody stays longer, however long their token is valid.
-const LONGEST: Duration = Duration::from_hours(1);
-/// How long the review of a bearer token is used.
-const KEPT: Duration = Duration::from_mins(1);
+/// Maximum lifetime of a session, even if its token is valid for longer.
+const MAX_SESSION_LIFETIME: Duration = Duration::from_hours(1);
+/// Time for which the `TokenReview` result of a bearer token is cached.
+const TOKEN_CACHE_TTL: Duration = Duration::from_mins(1);
 /// Maximum number of sessions.
 const MAX_SESSIONS: usize = 1000;
 
-/// Somebody who is logged in.
+/// The session of an authenticated user.
 #[derive(Clone, Debug)]
 pub(crate) struct Session {
     pub(crate) id: String,
     pub(crate) user: UserInfo,
     pub(crate) tenant: Tenant,
-    /// When the token ends, one hour from the login at most.
-    until: Timestamp,
+    /// Expiry time of the session. This is the token's expiry time or one hour after the login,
+    /// whichever comes first.
+    expires_at: Timestamp,
 }
 
-/// All of them. They end with the process.
+/// The in-memory session store. Sessions do not survive a restart.
 #[derive(Clone)]
 pub(crate) struct Sessions {
     reviews: Api<TokenReview>,
-    known: Arc<Mutex<BTreeMap<String, Session>>>,
+    by_id: Arc<Mutex<BTreeMap<String, Session>>>,
     limiter: LoginLimiter,
 }
 
@@ -52,28 +54,29 @@ impl Sessions {
     pub(crate) fn new(client: Client) -> Self {
         Self {
             reviews: Api::all(client),
-            known: Arc::default(),
+            by_id: Arc::default(),
             limiter: LoginLimiter::default(),
         }
     }
 
-    /// A new session of whoever this token is of; none if it is not valid.
+    /// Creates a session for the user of `token`. Returns `None` if the token is invalid.
     pub(crate) async fn begin(
         &self,
         client: ClientAddress,
         token: &str,
     ) -> Result<Option<Session>, Unavailable> {
-        self.review(client, random(), token, LONGEST).await
+        self.review(client, random(), token, MAX_SESSION_LIFETIME)
+            .await
     }
 
-    /// A new session of somebody whom an OIDC provider has authenticated.
+    /// Creates a session for a user that an OIDC provider has authenticated.
     pub(crate) fn begin_as(&self, user: UserInfo) -> Session {
-        self.insert(random(), user, now() + LONGEST)
+        self.insert(random(), user, now() + MAX_SESSION_LIFETIME)
     }
 
-    /// The session of somebody who shows their token each time, as programs do, and proxies that log
-    /// people in.
-    pub(crate) async fn of_token(
+    /// Returns the session for a bearer token. API clients and authenticating proxies send such a
+    /// token with every request. If no session is cached, a `TokenReview` validates the token.
+    pub(crate) async fn for_bearer_token(
         &self,
         client: ClientAddress,
         token: &str,
@@ -81,7 +84,7 @@ impl Sessions {
         let id = sha256(token);
         match self.get(&id) {
             Some(session) => Ok(Some(session)),
-            None => self.review(client, id, token, KEPT).await,
+            None => self.review(client, id, token, TOKEN_CACHE_TTL).await,
         }
     }
 
@@ -90,12 +93,12 @@ impl Sessions {
         client: ClientAddress,
         id: String,
         token: &str,
-        longest: Duration,
+        max_lifetime: Duration,
     ) -> Result<Option<Session>, Unavailable> {
         let user = self.limiter.run(client, self.authenticate(token)).await??;
-        let latest = now() + longest;
-        let until = expiry(token).map_or(latest, |end| end.min(latest));
-        Ok(user.map(|user| self.insert(id, user, until)))
+        let latest = now() + max_lifetime;
+        let expires_at = expiry(token).map_or(latest, |expires| expires.min(latest));
+        Ok(user.map(|user| self.insert(id, user, expires_at)))
     }
 
     /// Returns the user of a token, or `None` if the API server rejects the token.
@@ -110,67 +113,74 @@ impl Sessions {
         };
         let params = PostParams::default();
         let review = await_review("TokenReview", self.reviews.create(&params, &review)).await?;
-        let status = review.status.filter(|it| it.authenticated == Some(true));
+        let status = review
+            .status
+            .filter(|status| status.authenticated == Some(true));
         Ok(status.and_then(|status| status.user))
     }
 
-    fn insert(&self, id: String, user: UserInfo, until: Timestamp) -> Session {
+    fn insert(&self, id: String, user: UserInfo, expires_at: Timestamp) -> Session {
         let session = Session {
             id: id.clone(),
             tenant: Tenant::of(&user),
             user,
-            until,
+            expires_at,
         };
-        let mut known = self.known.lock();
-        known.retain(|_, it| it.until > now());
-        if known.len() >= MAX_SESSIONS
-            && let Some(evicted) = eviction_candidate(&known)
+        let mut by_id = self.by_id.lock();
+        by_id.retain(|_, session| session.expires_at > now());
+        if by_id.len() >= MAX_SESSIONS
+            && let Some(evicted) = eviction_candidate(&by_id)
         {
-            known.remove(&evicted);
+            by_id.remove(&evicted);
         }
-        known.insert(id, session.clone());
+        by_id.insert(id, session.clone());
         session
     }
 
-    /// That of a cookie, if it has not ended.
+    /// Returns the session with this ID, unless it has expired.
     pub(crate) fn get(&self, id: &str) -> Option<Session> {
-        let known = self.known.lock();
-        known.get(id).filter(|it| it.until > now()).cloned()
+        let by_id = self.by_id.lock();
+        by_id
+            .get(id)
+            .filter(|session| session.expires_at > now())
+            .cloned()
     }
 
     pub(crate) fn end(&self, id: &str) {
-        self.known.lock().remove(id);
+        self.by_id.lock().remove(id);
     }
 }
 
-/// Returns the ID of the session that expires first among those of the tenant with the most
-/// sessions. A flood of logins therefore evicts only its own sessions.
+/// Returns the ID of the session to evict. The session belongs to the tenant with the most
+/// sessions, and is the first of that tenant's sessions to expire. A tenant that floods the console
+/// with logins therefore loses only its own sessions.
 fn eviction_candidate(sessions: &BTreeMap<String, Session>) -> Option<String> {
     let mut counts = HashMap::<&Tenant, usize>::new();
     for session in sessions.values() {
         *counts.entry(&session.tenant).or_default() += 1;
     }
-    let priority = |session: &&Session| (counts[&session.tenant], Reverse(session.until));
+    let priority = |session: &&Session| (counts[&session.tenant], Reverse(session.expires_at));
     Some(sessions.values().max_by_key(priority)?.id.clone())
 }
 
-/// When a token ends, which the API server has found to be genuine; some don't say it.
+/// Returns the expiry time in the token's `exp` claim, if it has one. Trust the result only for a
+/// token that the API server has validated.
 fn expiry(token: &str) -> Option<Timestamp> {
     Timestamp::from_second(claims(token)?["exp"].as_i64()?).ok()
 }
 
-/// Those of a JWT, whose signature is not looked at.
+/// Returns the claims of a JWT without verifying its signature.
 pub(crate) fn claims(token: &str) -> Option<Value> {
     let claims = URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?;
     serde_json::from_slice(&claims).ok()
 }
 
-/// 256 bits for a cookie or a URL.
+/// Returns 256 random bits in base64url encoding, for use in a cookie or URL.
 pub(crate) fn random() -> String {
     URL_SAFE_NO_PAD.encode(rand::random::<[u8; 32]>())
 }
 
-/// In the same form.
+/// Returns the SHA-256 digest of `text` in base64url encoding.
 pub(crate) fn sha256(text: &str) -> String {
     URL_SAFE_NO_PAD.encode(digest(&SHA256, text.as_bytes()))
 }

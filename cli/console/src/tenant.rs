@@ -1,4 +1,4 @@
-//! The unit of fairness for authenticated callers.
+//! Groups callers into tenants. The console applies its resource limits per tenant.
 
 use k8s_openapi::api::authentication::v1::UserInfo;
 
@@ -7,7 +7,8 @@ use k8s_openapi::api::authentication::v1::UserInfo;
 pub(crate) enum Tenant {
     /// All callers of the loopback listener.
     Local,
-    /// All service accounts of a namespace, because its owner can create any number of them.
+    /// All service accounts of one namespace. These service accounts share one set of limits,
+    /// because the namespace's owner can create any number of them.
     Namespace(String),
     /// A user that is not a service account.
     User(String),

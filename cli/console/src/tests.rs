@@ -1,6 +1,7 @@
-//! The shell in memory: watches of an API server, routes, and who sees what.
+//! Tests of the watches, routes and access control against an in-memory API server.
 
 mod fairness;
+mod oidc;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +16,7 @@ use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt;
 use trilby_check::{PodAccess, Pods, objects};
-use trilby_check_core::{PodEndpoint, PodRequest, Source};
+use trilby_check_core::{FactSource, PodEndpoint, PodRequest};
 use trilby_faults::{ApiServer, Reaction};
 use trilby_runtime::{Health, LoopMonitor};
 
@@ -26,7 +27,7 @@ use crate::routes;
 const TOKEN_REVIEWS: &str = "/apis/authentication.k8s.io/v1/tokenreviews";
 const ACCESS_REVIEWS: &str = "/apis/authorization.k8s.io/v1/subjectaccessreviews";
 
-/// One of each kind.
+/// One path for each kind of page.
 const PAGES: [&str; 17] = [
     "/",
     "/apps",
@@ -54,8 +55,11 @@ struct Fixture {
 }
 
 impl Fixture {
-    /// Shop and bank have an app and a component each, with a fault. The token `t` is of somebody who may see shop.
-    /// The name of any service account is a valid token of that account, which has no rights.
+    /// Creates the namespaces `shop` and `bank`. Each namespace has one app and one component. The
+    /// component causes a finding.
+    ///
+    /// The token `t` belongs to a user who can see `shop`. To authenticate as a service account,
+    /// use its name as the token. Service accounts have no permissions.
     async fn new() -> Self {
         let server = ApiServer::new();
         for (namespace, app, store) in [
@@ -73,7 +77,7 @@ impl Fixture {
                 json!({"metadata": {"name": store}, "spec": {"type": "state.in-memory", "version": "v1"}}));
         }
         server.react(review);
-        let sources: Vec<Source> = Source::all().collect();
+        let sources: Vec<FactSource> = FactSource::all().collect();
         let health = Health::default();
         let cluster = Arc::new(Cluster::new("prod", &sources, &health));
         for source in sources {
@@ -99,7 +103,7 @@ impl Fixture {
     }
 }
 
-/// Responds to the reviews of tokens and of access.
+/// Responds to `TokenReview` and `SubjectAccessReview` requests.
 fn review(request: &trilby_faults::Request) -> Option<Reaction> {
     let spec = &request.body["spec"];
     let status = match &*request.path {
@@ -119,13 +123,16 @@ fn review(request: &trilby_faults::Request) -> Option<Reaction> {
         }
         _ => return None,
     };
-    Some(Reaction::Answer(
+    Some(Reaction::Respond(
         201,
         json!({"metadata": {}, "spec": spec, "status": status}),
     ))
 }
 
-#[expect(clippy::disallowed_methods, reason = "they end with the test")]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the tasks stop when the test ends"
+)]
 fn spawn(task: impl Future<Output = ()> + Send + 'static) {
     tokio::spawn(task);
 }
@@ -147,7 +154,7 @@ async fn text(response: Response<Body>) -> String {
     String::from_utf8(body.into()).unwrap()
 }
 
-/// What comes first on a stream.
+/// Returns the first chunk of a streaming response.
 async fn first(response: Response<Body>) -> String {
     let frame = response
         .into_body()
@@ -166,7 +173,7 @@ async fn log_in(router: &Router, token: &str) -> Response<Body> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_change_is_on_open_pages_without_a_reload() {
+async fn open_page_updates_without_reload() {
     let fixture = Fixture::new().await;
     let router = routes::local(fixture.console);
     let page = text(get(&router, "/apps", &[]).await).await;
@@ -203,7 +210,7 @@ async fn a_change_is_on_open_pages_without_a_reload() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_open_page_of_an_app_says_when_that_is_gone() {
+async fn open_app_page_reports_deleted_app() {
     let fixture = Fixture::new().await;
     let (router, path) = (routes::local(fixture.console), "/apps/shop/cart");
     let stream = get(&router, path, &[("accept", "text/event-stream")]).await;
@@ -211,15 +218,15 @@ async fn the_open_page_of_an_app_says_when_that_is_gone() {
     fixture
         .server
         .delete("/apis/apps/v1/namespaces/shop/deployments/cart");
-    let says = |text: &[u8]| String::from_utf8_lossy(text).contains("no such thing");
-    while !says(&events.next().await.unwrap().unwrap()) {}
+    let is_not_found = |text: &[u8]| String::from_utf8_lossy(text).contains("does not exist");
+    while !is_not_found(&events.next().await.unwrap().unwrap()) {}
     let page = get(&router, path, &[("accept", "text/html")]).await;
     assert_eq!(page.status(), StatusCode::NOT_FOUND);
     assert!(text(page).await.contains("Overview"));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_page_that_blocks_the_cluster_state_fails_liveness() {
+async fn page_that_blocks_cluster_state_fails_liveness() {
     let health = Health::default();
     let cluster = Cluster::new("prod", &[], &health);
     cluster.with(|_| {
@@ -230,14 +237,15 @@ async fn a_page_that_blocks_the_cluster_state_fails_liveness() {
     assert!(health.is_live());
 }
 
-/// In page, JSON, count, stream and error.
+/// Checks that a user with access to one namespace sees nothing from other namespaces. Covers HTML,
+/// JSON, counts, event streams and error responses.
 #[tokio::test(start_paused = true)]
-async fn who_has_rights_in_one_namespace_finds_nothing_of_others() {
+async fn namespace_user_sees_nothing_from_other_namespaces() {
     let fixture = Fixture::new().await;
     let router = routes::with_login(fixture.console);
-    let entered = log_in(&router, "t").await;
-    assert_eq!(entered.status(), StatusCode::SEE_OTHER);
-    let cookie = entered.headers()[header::SET_COOKIE]
+    let login = log_in(&router, "t").await;
+    assert_eq!(login.status(), StatusCode::SEE_OTHER);
+    let cookie = login.headers()[header::SET_COOKIE]
         .to_str()
         .unwrap()
         .to_owned();
@@ -262,9 +270,9 @@ async fn who_has_rights_in_one_namespace_finds_nothing_of_others() {
         "/apps/bank/none",
         "/resources/components/bank/bank-store",
     ] {
-        let answer = get(&router, path, &[cookie]).await;
-        assert_eq!(answer.status(), StatusCode::NOT_FOUND, "{path}");
-        assert!(!text(answer).await.contains("bank"));
+        let response = get(&router, path, &[cookie]).await;
+        assert_eq!(response.status(), StatusCode::NOT_FOUND, "{path}");
+        assert!(!text(response).await.contains("bank"));
     }
     let count = text(get(&router, "/", &[cookie, ("accept", "application/json")]).await).await;
     let count: Value = serde_json::from_str(&count).unwrap();
@@ -272,7 +280,7 @@ async fn who_has_rights_in_one_namespace_finds_nothing_of_others() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn nobody_sees_a_page_without_a_session() {
+async fn every_page_requires_a_session() {
     let fixture = Fixture::new().await;
     let router = routes::with_login(fixture.console);
     assert_eq!(
@@ -285,14 +293,14 @@ async fn nobody_sees_a_page_without_a_session() {
             &[("cookie", "__Host-trilby=x")],
             &[("x-forwarded-user", "ann")],
         ] {
-            let answer = get(&router, path, headers).await;
-            assert_eq!(answer.status(), StatusCode::UNAUTHORIZED, "{path}");
-            assert!(!text(answer).await.contains("InMemoryComponent"));
+            let response = get(&router, path, headers).await;
+            assert_eq!(response.status(), StatusCode::UNAUTHORIZED, "{path}");
+            assert!(!text(response).await.contains("InMemoryComponent"));
         }
     }
-    // A session that ended takes its streams with it.
-    let entered = log_in(&router, "t").await;
-    let cookie = entered.headers()[header::SET_COOKIE]
+    // Logging out closes the session's streams.
+    let login = log_in(&router, "t").await;
+    let cookie = login.headers()[header::SET_COOKIE]
         .to_str()
         .unwrap()
         .split(';')
@@ -309,7 +317,9 @@ async fn nobody_sees_a_page_without_a_session() {
         .header("cookie", &cookie)
         .body(Body::empty());
     router.clone().oneshot(request.unwrap()).await.unwrap();
-    assert_eq!(text(stream).await.matches("data: ").count().min(1), 1);
+    let events = text(stream).await;
+    let (_, last_event) = events.rsplit_once("data: ").unwrap();
+    assert!(last_event.contains("Your session has ended."), "{events}");
     assert_eq!(
         get(&router, "/", &[("cookie", &cookie)]).await.status(),
         StatusCode::UNAUTHORIZED
@@ -317,12 +327,12 @@ async fn nobody_sees_a_page_without_a_session() {
 }
 
 #[rstest]
-#[case::own(&[], StatusCode::OK)]
-#[case::foreign_name(&[("host", "evil.example")], StatusCode::MISDIRECTED_REQUEST)]
-#[case::foreign_page(&[("sec-fetch-site", "cross-site"), ("sec-fetch-mode", "cors")], StatusCode::FORBIDDEN)]
-#[case::link(&[("sec-fetch-site", "cross-site"), ("sec-fetch-mode", "navigate")], StatusCode::OK)]
+#[case::localhost(&[], StatusCode::OK)]
+#[case::other_host(&[("host", "evil.example")], StatusCode::MISDIRECTED_REQUEST)]
+#[case::cross_site_request(&[("sec-fetch-site", "cross-site"), ("sec-fetch-mode", "cors")], StatusCode::FORBIDDEN)]
+#[case::cross_site_link(&[("sec-fetch-site", "cross-site"), ("sec-fetch-mode", "navigate")], StatusCode::OK)]
 #[tokio::test(start_paused = true)]
-async fn the_local_listener_is_for_this_machine(
+async fn local_listener_rejects_other_hosts_and_cross_site_requests(
     #[case] headers: &[(&str, &str)],
     #[case] status: StatusCode,
 ) {
@@ -334,13 +344,13 @@ async fn the_local_listener_is_for_this_machine(
             value.parse().unwrap(),
         );
     }
-    let answer = router
+    let response = router
         .oneshot(request.body(Body::empty()).unwrap())
         .await
         .unwrap();
-    assert_eq!(answer.status(), status);
+    assert_eq!(response.status(), status);
     if status == StatusCode::OK {
-        let policy = answer.headers()[header::CONTENT_SECURITY_POLICY]
+        let policy = response.headers()[header::CONTENT_SECURITY_POLICY]
             .to_str()
             .unwrap();
         assert!(
@@ -369,39 +379,40 @@ async fn the_session_cookie_is_scoped_to_the_base_path(#[case] base: &str, #[cas
     assert_eq!(page.status(), StatusCode::OK);
 }
 
-/// As programs do, and proxies that log people in.
+/// Checks that a request can authenticate with a bearer token instead of a cookie. API clients and
+/// authenticating proxies do this.
 #[tokio::test(start_paused = true)]
-async fn a_token_may_come_with_each_request() {
-    // The time of day follows the paused clock only while that is ahead of the system's.
+async fn accepts_bearer_token_with_each_request() {
+    // The wall clock follows the paused Tokio clock only while that is ahead of the system clock.
     tokio::time::advance(std::time::Duration::from_hours(1)).await;
     let fixture = Fixture::new().await;
     let router = routes::below("/tools/dapr", routes::with_login(fixture.console));
-    let ask = async |path, token| get(&router, path, &[("authorization", token)]).await;
+    let get_with_token = async |path, token| get(&router, path, &[("authorization", token)]).await;
     for _ in 0..2 {
-        let page = text(ask("/tools/dapr/apps", "Bearer t").await).await;
+        let page = text(get_with_token("/tools/dapr/apps", "Bearer t").await).await;
         assert!(page.contains("cart") && !page.contains("bank"), "{page}");
     }
-    let asked = fixture.server.take_requests().into_iter();
-    let reviews = asked.filter(|it| it.path.ends_with("/tokenreviews"));
+    let requests = fixture.server.take_requests().into_iter();
+    let reviews = requests.filter(|request| request.path.ends_with("/tokenreviews"));
     assert_eq!(reviews.count(), 1);
     tokio::time::sleep(std::time::Duration::from_secs(61)).await;
-    ask("/tools/dapr/apps", "Bearer t").await;
-    let mut asked = fixture.server.take_requests().into_iter();
+    get_with_token("/tools/dapr/apps", "Bearer t").await;
+    let mut requests = fixture.server.take_requests().into_iter();
     assert!(
-        asked.any(|it| it.path.ends_with("/tokenreviews")),
-        "it may be revoked"
+        requests.any(|request| request.path.ends_with("/tokenreviews")),
+        "the token must be reviewed again, because it may have been revoked"
     );
     for (path, token, status) in [
         ("/tools/dapr/apps", "Bearer wrong", StatusCode::UNAUTHORIZED),
         ("/apps", "Bearer t", StatusCode::NOT_FOUND),
         ("/tools/dapr", "Bearer t", StatusCode::PERMANENT_REDIRECT),
     ] {
-        assert_eq!(ask(path, token).await.status(), status, "{path}");
+        assert_eq!(get_with_token(path, token).await.status(), status, "{path}");
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn clusters_report_by_their_tokens_and_are_marked_when_they_stop() {
+async fn authenticates_cluster_reports_and_marks_stale_clusters() {
     let (fixture, folder) = (Fixture::new().await, tempfile::tempdir().unwrap());
     for (name, token) in [("east", "the-token-of-east\n"), ("west", "short")] {
         std::fs::write(folder.path().join(name), token).unwrap();
@@ -417,10 +428,10 @@ async fn clusters_report_by_their_tokens_and_are_marked_when_they_stop() {
         ("t", &report, StatusCode::UNAUTHORIZED),
     ] {
         let request = Request::post("/reports").header("authorization", format!("Bearer {token}"));
-        let answer = router
+        let response = router
             .clone()
             .oneshot(request.body(body.to_owned()).unwrap());
-        assert_eq!(answer.await.unwrap().status(), status, "{token}");
+        assert_eq!(response.await.unwrap().status(), status, "{token}");
     }
     for token in ["Bearer t", "Bearer the-token-of-east"] {
         let page = text(get(&router, "/clusters", &[("authorization", token)]).await).await;
@@ -441,10 +452,10 @@ async fn clusters_report_by_their_tokens_and_are_marked_when_they_stop() {
 #[case(100, true)]
 #[case(10_000, false)]
 #[tokio::test]
-async fn a_sidecar_can_not_fill_the_memory(#[case] types: usize, #[case] is_taken: bool) {
+async fn rejects_oversized_sidecar_response(#[case] types: usize, #[case] is_accepted: bool) {
     let server = ApiServer::new();
-    let said = json!({"actorRuntime": {"activeActors": vec![json!({}); types]}});
-    server.react(move |_| Some(Reaction::Answer(200, said.clone())));
+    let metadata = json!({"actorRuntime": {"activeActors": vec![json!({}); types]}});
+    server.react(move |_| Some(Reaction::Respond(200, metadata.clone())));
     let request = PodRequest {
         namespace: "shop".to_owned(),
         pod: "cart".to_owned(),
@@ -452,9 +463,9 @@ async fn a_sidecar_can_not_fill_the_memory(#[case] types: usize, #[case] is_take
         endpoint: PodEndpoint::Metadata,
     };
     let pods = Pods::new(server.client(), PodAccess::Proxy);
-    let answers: Vec<_> = pods
-        .ask(vec![request], Duration::from_mins(1))
+    let responses: Vec<_> = pods
+        .stream(vec![request], Duration::from_mins(1))
         .collect()
         .await;
-    assert_eq!(answers[0].text.is_ok(), is_taken);
+    assert_eq!(responses[0].text.is_ok(), is_accepted);
 }

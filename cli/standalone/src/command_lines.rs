@@ -1,4 +1,4 @@
-//! What each part is told, as if it were a program of its own.
+//! Builds the command-line arguments of each service, as if the service ran as a separate program.
 
 use std::{
     ffi::OsString,
@@ -13,40 +13,41 @@ use crate::peers::{Peers, address};
 
 const TEN_YEARS: &str = "87600h";
 
-/// Where a control plane answers.
+/// Ports on which the control plane listens.
 #[derive(Args, Clone, Copy, Debug)]
 pub(crate) struct Ports {
-    /// Port for actors
+    /// Port of the placement service, used by actors
     #[arg(long = "placement-port", default_value_t = 50005, value_name = "PORT")]
     pub(crate) placement: u16,
-    /// Port for jobs, reminders and workflows
+    /// Port of the scheduler service, used by jobs, reminders and workflows
     #[arg(long = "scheduler-port", default_value_t = 50006, value_name = "PORT")]
     pub(crate) scheduler: u16,
-    /// Port for certificates
+    /// Port of the sentry service, which issues mTLS certificates
     #[arg(long = "sentry-port", default_value_t = 50001, value_name = "PORT")]
     pub(crate) sentry: u16,
-    /// Loopback port of the job store, for `dapr scheduler` [default: 2379]
+    /// Loopback port of the job store's etcd API, used by `dapr scheduler` [default: 2379]
     #[arg(long = "etcd-port", value_name = "PORT")]
     pub(crate) etcd: Option<u16>,
-    /// Port of /healthz
+    /// Port of the health endpoint (/healthz)
     #[arg(long = "healthz-port", default_value_t = 58080, value_name = "PORT")]
     pub(crate) healthz: u16,
-    /// Port of the metrics for Prometheus
+    /// Port of the Prometheus metrics endpoint
     #[arg(long = "metrics-port", default_value_t = 59090, value_name = "PORT")]
     pub(crate) metrics: u16,
 }
 
-/// What makes a control plane.
+/// Settings of a self-hosted control plane, shared by `trilby dev` and `trilby server`.
 pub(crate) struct Settings<'s> {
-    /// An address, `localhost` for both loopbacks, or nothing for all.
+    /// Listen address. The value is an IP address, `localhost` (both the IPv4 and the IPv6 loopback
+    /// address), or empty (all addresses).
     pub(crate) listen: &'s str,
     pub(crate) ports: Ports,
-    /// The folder of what is kept.
+    /// Data directory, which holds jobs and certificates.
     pub(crate) data: &'s Path,
     pub(crate) log_level: &'s str,
-    /// Without, nobody has certificates.
+    /// Settings for sentry. `None` disables sentry and mTLS.
     pub(crate) certificates: Option<Certificates<'s>>,
-    /// Without, this machine is alone.
+    /// The hosts of a multi-host control plane. `None` for a single host.
     pub(crate) peers: Option<&'s Peers>,
     /// Overrides placement's default of `--unreachable-host-timeout`.
     pub(crate) unreachable_host_timeout: Option<GoDuration>,
@@ -54,16 +55,17 @@ pub(crate) struct Settings<'s> {
     pub(crate) limits: Option<&'s LimitFlags>,
 }
 
-/// Who gets certificates.
+/// Settings that control how sentry issues certificates.
 pub(crate) struct Certificates<'s> {
     pub(crate) trust_domain: &'s str,
-    /// Whether it takes a token, or everybody is believed.
+    /// If true, sentry requires a token. If false, sentry issues any identity to any client.
     pub(crate) needs_token: bool,
 }
 
-/// The flags of each part.
+/// Command-line arguments of each service.
 pub(crate) struct CommandLines {
-    /// With logs, health and metrics of all.
+    /// Arguments of placement. They also configure logging, health and metrics for the whole
+    /// process.
     pub(crate) placement: Vec<OsString>,
     pub(crate) scheduler: Vec<OsString>,
     pub(crate) sentry: Option<Vec<OsString>>,
@@ -76,18 +78,22 @@ impl Settings<'_> {
         CommandLines {
             placement: self.placement(),
             scheduler: self.scheduler(),
-            sentry: self.certificates.as_ref().map(|it| self.sentry(it)),
+            sentry: self
+                .certificates
+                .as_ref()
+                .map(|certificates| self.sentry(certificates)),
         }
     }
 
-    /// What tells a daprd of this machine where everything is.
+    /// Returns the daprd flags that enable mTLS and connect a daprd on this host to the control
+    /// plane.
     pub(crate) fn sidecar_flags(&self) -> String {
         let at = |port| match self.peers {
             Some(peers) => peers.addresses(port),
-            None => self.here(port),
+            None => self.local_address(port),
         };
         let (placement, scheduler) = (at(self.ports.placement), at(self.ports.scheduler));
-        let sentry = self.here(self.ports.sentry);
+        let sentry = self.local_address(self.ports.sentry);
         format!(
             "--enable-mtls --sentry-address {sentry} --placement-host-address {placement} \
              --scheduler-host-address {scheduler}"
@@ -97,12 +103,13 @@ impl Settings<'_> {
     fn placement(&self) -> Vec<OsString> {
         let mut line = self.common("dapr-placement", self.ports.placement);
         line.extend(match self.peers {
-            // Nobody has to find this one.
+            // Use any free port, because a single host has no peers that connect to it.
             None => vec![flag("--initial-cluster", "dapr-placement-0=127.0.0.1:0")],
             Some(peers) => vec![
                 flag("--id", &peers.own),
                 flag("--initial-cluster", peers.election()),
-                // Its exit would be that of all parts.
+                // Do not exit on losing leadership, because that would also stop the other
+                // services.
                 "--step-down".into(),
             ],
         });
@@ -162,14 +169,14 @@ impl Settings<'_> {
             flag("--trust-domain", certificates.trust_domain),
             flag("--config", configuration),
             flag("--issuer-credentials", credentials(self.data)),
-            // Outside of a cluster nobody replaces it.
+            // Use a long lifetime, because nothing rotates the root certificate outside Kubernetes.
             flag("--root-lifetime", TEN_YEARS),
         ];
         line.extend(self.peers.map(|peers| flag("--schedulers", peers.hosts())));
         line
     }
 
-    /// What placement and the scheduler have in common.
+    /// Returns the arguments that placement and the scheduler have in common.
     fn common(&self, name: &str, port: u16) -> Vec<OsString> {
         let mut line = vec![
             flag("--port", port.to_string()),
@@ -180,7 +187,7 @@ impl Settings<'_> {
                 "--tls-enabled".into(),
                 flag("--trust-domain", certificates.trust_domain),
                 flag("--trust-anchors-file", trust_anchors(self.data)),
-                flag("--sentry-address", self.here(self.ports.sentry)),
+                flag("--sentry-address", self.local_address(self.ports.sentry)),
             ]);
             if certificates.needs_token {
                 line.push(flag("--sentry-token-file", token_file(self.data, name)));
@@ -189,10 +196,10 @@ impl Settings<'_> {
         line
     }
 
-    /// How processes of this machine reach a port.
-    fn here(&self, port: u16) -> String {
+    /// Returns the address at which processes on this host reach `port`.
+    fn local_address(&self, port: u16) -> String {
         let host = match self.listen {
-            // Not by name: a small system may know none.
+            // Use the IP address, because a minimal system may be unable to resolve `localhost`.
             "" | "0.0.0.0" | "::" | "localhost" => "127.0.0.1",
             address => address,
         };
@@ -200,39 +207,40 @@ impl Settings<'_> {
     }
 }
 
-/// Where a machine that is alone keeps its jobs.
+/// Returns the directory in which a single-host control plane stores jobs.
 fn jobs(data: &Path) -> PathBuf {
     data.join("jobs")
 }
 
-/// Where one of several keeps them.
+/// Returns the data directory of this host's etcd member in a multi-host control plane.
 pub(crate) fn etcd_data(data: &Path) -> PathBuf {
     data.join("etcd")
 }
 
-/// Where sentry keeps its keys.
+/// Returns the directory in which sentry stores its keys and certificates.
 pub(crate) fn credentials(data: &Path) -> PathBuf {
     data.join("certificates")
 }
 
-/// What sidecars know sentry by.
+/// Returns the path of the CA certificate that sidecars use to verify sentry.
 pub(crate) fn trust_anchors(data: &Path) -> PathBuf {
     credentials(data).join("ca.crt")
 }
 
-/// What a sentry is told that believes tokens alone.
+/// Returns the path of the sentry configuration that requires token authentication.
 pub(crate) fn configuration(data: &Path) -> PathBuf {
     credentials(data).join("configuration.json")
 }
 
-/// Path of the JSON Web Key Set with which sentry validates tokens. It also lists the revocations.
+/// Returns the path of the JSON Web Key Set that sentry uses to validate tokens. The file also
+/// lists token revocations.
 pub(crate) fn token_key_set(data: &Path) -> PathBuf {
     credentials(data).join("tokens.jwks")
 }
 
-/// The token of a part.
-pub(crate) fn token_file(data: &Path, part: &str) -> PathBuf {
-    credentials(data).join(part).with_extension("token")
+/// Returns the path of the token that a control plane service uses to authenticate to sentry.
+pub(crate) fn token_file(data: &Path, service: &str) -> PathBuf {
+    credentials(data).join(service).with_extension("token")
 }
 
 fn flag(name: &str, value: impl Into<OsString>) -> OsString {

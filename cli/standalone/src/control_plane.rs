@@ -1,4 +1,4 @@
-//! The parts as one process.
+//! Runs the control plane services in one process.
 
 use std::{
     ffi::OsString,
@@ -15,7 +15,7 @@ use crate::{
     private, tokens,
 };
 
-/// Placement, the scheduler, and sentry where it is asked for.
+/// Placement, the scheduler and, if mTLS is enabled, sentry.
 pub(crate) struct ControlPlane {
     placement: Placement,
     scheduler: trilby_scheduler::Flags,
@@ -25,18 +25,22 @@ pub(crate) struct ControlPlane {
 // === impl ControlPlane ===
 
 impl ControlPlane {
-    /// The one of these settings. Makes the folder of what is kept, and opens nothing yet.
+    /// Configures the services and prepares the data directory. Does not open any listener.
     ///
     /// # Errors
-    /// Names the setting that is wrong.
+    /// Fails if a setting is invalid or the data directory cannot be written.
     pub(crate) fn new(settings: &Settings<'_>) -> Result<Self> {
         ensure_local("listen", settings.listen)?;
         if let Some(peers) = settings.peers {
             ensure_local(&format!("peers: {}", peers.own), peers.own_host())?;
         }
-        // Sentry writes into a folder that is there.
+        // Sentry expects its credentials directory to exist.
         private::create_folder(&credentials(settings.data))?;
-        if let Some(certificates) = settings.certificates.as_ref().filter(|it| it.needs_token) {
+        if let Some(certificates) = settings
+            .certificates
+            .as_ref()
+            .filter(|mtls| mtls.needs_token)
+        {
             tokens::prepare(settings.data, certificates.trust_domain)?;
         }
         let lines = settings.command_lines();
@@ -47,7 +51,8 @@ impl ControlPlane {
         })
     }
 
-    /// What the process is to others.
+    /// Describes the process that runs all services, in the form that [`trilby_runtime::run`]
+    /// needs.
     pub(crate) fn service(&self) -> Service {
         Service {
             name: "placement, scheduler, sentry",
@@ -55,35 +60,38 @@ impl ControlPlane {
         }
     }
 
-    /// Starts all parts; sentry first, for the others need certificates of it.
+    /// Starts all services. Sentry starts first, because it issues the certificates of the other
+    /// services.
     ///
     /// # Errors
-    /// Says which part can't start, and why.
+    /// Fails if a service cannot start. The error names the service.
     pub(crate) async fn start(self, process: Process) -> Result<()> {
         if let Some(flags) = self.sentry {
             let started = trilby_sentry::start::start(flags, process.clone()).await;
-            started.context("sentry")?;
+            started.context("failed to start sentry")?;
         }
         let started = self.placement.start(process.clone()).await;
-        started.context("placement")?;
+        started.context("failed to start placement")?;
         let started = trilby_scheduler::start(process, self.scheduler).await;
-        started.context("scheduler")
+        started.context("failed to start the scheduler")
     }
 }
 
-/// Names the setting, where the part that listens first would name itself.
+/// Fails if `host` is an IP address that does not belong to this machine. The error message says
+/// which setting is invalid. Without this check, the user would get a bind error that mentions only
+/// the first service that tried to listen.
 fn ensure_local(setting: &str, host: &str) -> Result<()> {
-    let bound = host.parse().map(|it: IpAddr| UdpSocket::bind((it, 0)));
+    let bound = host.parse().map(|ip: IpAddr| UdpSocket::bind((ip, 0)));
     ensure!(
         !matches!(bound, Ok(Err(error)) if error.kind() == ErrorKind::AddrNotAvailable),
-        "{setting}: {host} is not an address of this machine; `ip address` shows them"
+        "{setting}: {host} is not an address of this host; run `ip address` to list its addresses"
     );
     Ok(())
 }
 
 fn parse<T: clap::Parser>(name: &str, line: Vec<OsString>) -> Result<T> {
     let words = std::iter::once(name.into()).chain(line);
-    trilby_config::args::parse_from(words).with_context(|| format!("the flags of {name}"))
+    trilby_config::args::parse_from(words).with_context(|| format!("invalid settings for {name}"))
 }
 
 #[cfg(test)]
@@ -91,10 +99,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_of_another_machine_is_refused() {
+    fn rejects_address_of_another_host() {
         let is_local = |host| ensure_local("listen", host).is_ok();
         assert!(["", "localhost", "127.0.0.1"].into_iter().all(is_local));
-        // For documentation, by RFC 5737.
+        // RFC 5737 reserves this address for documentation.
         assert!(!is_local("203.0.113.77"));
     }
 }

@@ -1,4 +1,4 @@
-//! `trilby dev`: all of it on a laptop, for the `dapr` command as it is.
+//! `trilby dev`: runs a control plane for local development with the unmodified `dapr` CLI.
 
 mod dapr_home;
 mod flags;
@@ -19,15 +19,17 @@ use crate::control_plane::ControlPlane;
 
 pub use self::flags::Flags;
 
-/// Between two looks at whether all parts are ready.
+/// Interval between readiness checks during startup.
 const CHECK_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Runs until it is interrupted. If it runs already, says so and returns at once.
+/// Runs the control plane until the process is interrupted. If another `trilby dev` is already
+/// running, prints that process's ID and returns immediately.
 ///
 /// # Errors
-/// Says what keeps it from starting, and what to do.
+/// Fails if a port is in use, a setting is invalid, or a file cannot be written. Also fails if
+/// `trilby dev` is already running and would need a restart to apply the flags.
 pub fn run(flags: Flags) -> Result<ExitCode> {
-    let begun = Instant::now();
+    let started = Instant::now();
     let ephemeral = flags.ephemeral.then(tempfile::tempdir).transpose()?;
     let data = match &ephemeral {
         Some(folder) => folder.path().to_owned(),
@@ -37,12 +39,13 @@ pub fn run(flags: Flags) -> Result<ExitCode> {
     if flags.components {
         home.write_components(&data)?;
     }
-    if let Some(process) = ports::check(&flags.needed_ports())? {
+    if let Some(pid) = ports::check(&flags.needed_ports())? {
         ensure!(
-            !flags.needs_a_start(),
-            "trilby dev is running already, and can't change its settings: end it with `kill {process}`"
+            !flags.requires_restart(),
+            "trilby dev is already running and must be restarted to apply these flags: stop it \
+             with `kill {pid}`"
         );
-        println!("trilby dev is running already, as process {process}");
+        println!("trilby dev is already running (PID {pid})");
         return Ok(ExitCode::SUCCESS);
     }
     let control_plane = ControlPlane::new(&flags.settings(&data))?;
@@ -51,16 +54,16 @@ pub fn run(flags: Flags) -> Result<ExitCode> {
         control_plane.service(),
         async move |process| -> Result<()> {
             Box::pin(control_plane.start(process.clone())).await?;
-            let ready = greet_when_ready(process.clone(), greeting, begun);
+            let ready = greet_when_ready(process.clone(), greeting, started);
             process.spawn_until_stopping("greeting", ready);
             Ok(())
         },
     ))
 }
 
-async fn greet_when_ready(process: Process, greeting: Greeting, begun: Instant) {
+async fn greet_when_ready(process: Process, greeting: Greeting, started: Instant) {
     while !process.health().is_healthy() {
         sleep(CHECK_INTERVAL).await;
     }
-    greeting.print(begun.elapsed());
+    greeting.print(started.elapsed());
 }

@@ -1,7 +1,8 @@
-//! Copies the keys of one host to a host that joins it.
+//! Copies the keys of an existing control plane host to a new host that joins the control plane.
 //!
-//! The first host stores each join token until it is used or expires. The token is never sent: it
-//! authenticates the [`exchange`] in which the keys are encrypted.
+//! The existing host stores each join token until the token is used or expires. The token is never
+//! sent over the network. The hosts use the token only to authenticate the [`exchange`], which
+//! transfers the encrypted keys.
 
 mod exchange;
 
@@ -25,7 +26,8 @@ use zeroize::Zeroizing;
 use crate::{command_lines::credentials, private, probe};
 use exchange::{Client, Token};
 
-/// All others in the folder of certificates are made of these.
+/// The files that are copied to a joining host. All other files in the credentials directory are
+/// derived from these files.
 const FILES: [&str; 5] = [
     "tokens.key",
     "tokens.jwks",
@@ -40,7 +42,7 @@ const LIFETIME: Duration = Duration::from_hours(24);
 /// The contents of [`FILES`].
 type Keys = Zeroizing<[Vec<u8>; FILES.len()]>;
 
-/// Creates a token with which one host can fetch the keys of this host.
+/// Creates a join token. The token lets one other host fetch the keys of this host.
 pub(crate) fn create_token(data: &Path) -> Result<String> {
     // Reports missing keys here, and not later on the joining host.
     read(&credentials(data))?;
@@ -60,17 +62,19 @@ pub(crate) fn routes(data: PathBuf) -> Router {
                             extract::Path::<(String, String)>((id, request))| {
         let request = URL_SAFE_NO_PAD.decode(request).unwrap_or_default();
         redeem(&data, &id, &request)
-            .inspect(|_| tracing::info!(%caller, "a machine that joins has fetched the keys"))
+            .inspect(|_| tracing::info!(%caller, "sent the keys to a joining host"))
             .inspect_err(|error| tracing::debug!(%caller, "rejected a join request: {error:#}"))
             .map_err(|_| StatusCode::NOT_FOUND)
     };
     Router::new().route("/join/{id}/{request}", get(serve))
 }
 
-/// Replaces the keys of this machine by those of another.
+/// Fetches the keys of the remote `host` and installs them in place of the local keys.
 pub(crate) async fn join(data: &Path, host: &str, port: u16, token: &str) -> Result<()> {
     let token = Token::decode(token);
-    let token = token.context("standard input has no token as `trilby join-token` prints it")?;
+    let token = token.context(
+        "standard input does not contain a valid join token; create one with `trilby join-token`",
+    )?;
     let client = Client::new(&token)?;
     let request = URL_SAFE_NO_PAD.encode(client.request());
     let response = probe::get(host, port, &format!("/join/{}/{request}", token.id())).await?;
@@ -87,8 +91,8 @@ pub(crate) async fn join(data: &Path, host: &str, port: u16, token: &str) -> Res
     )
 }
 
-/// Consumes the token with this ID and returns the encrypted keys. A request that does not prove
-/// knowledge of the token leaves it unused.
+/// Consumes the token with this ID and returns the encrypted keys. If the request does not prove
+/// that the client knows the token, the token stays unused.
 fn redeem(data: &Path, id: &str, request: &[u8]) -> Result<Vec<u8>> {
     ensure!(
         id.bytes().all(|byte| byte.is_ascii_hexdigit()),
@@ -109,16 +113,17 @@ fn file(data: &Path, id: &str) -> PathBuf {
 }
 
 fn is_current(file: &Path) -> bool {
-    let written = fs::metadata(file).and_then(|it| it.modified());
-    written.is_ok_and(|it| it.elapsed().unwrap_or_default() < LIFETIME)
+    let written = fs::metadata(file).and_then(|metadata| metadata.modified());
+    written.is_ok_and(|modified| modified.elapsed().unwrap_or_default() < LIFETIME)
 }
 
 fn read(folder: &Path) -> Result<Keys> {
     let mut keys = Keys::default();
-    for (file, content) in FILES.map(|it| folder.join(it)).iter().zip(&mut *keys) {
+    for (file, content) in FILES.map(|name| folder.join(name)).iter().zip(&mut *keys) {
         let reading = || {
             format!(
-                "read {}, which trilby server makes for itself and root",
+                "failed to read {}; trilby server creates this file, and only its user and root \
+                 can read it",
                 file.display()
             )
         };
@@ -127,13 +132,14 @@ fn read(folder: &Path) -> Result<Keys> {
     Ok(keys)
 }
 
-/// Those from before are kept beside them, in case it was the wrong machine.
+/// Writes `keys` to `folder`. Before a file is changed, it is backed up in the same directory. The
+/// backup helps if the user joined the wrong host.
 fn replace(folder: &Path, keys: &Keys) -> Result<()> {
     private::create_folder(folder)?;
     let old = format!("{}.old", trilby_runtime::now().as_second());
-    for (file, content) in FILES.map(|it| folder.join(it)).iter().zip(&**keys) {
-        if fs::read(file).is_ok_and(|it| it != *content) {
-            // Not renamed: a sentry that misses its files makes another CA.
+    for (file, content) in FILES.map(|name| folder.join(name)).iter().zip(&**keys) {
+        if fs::read(file).is_ok_and(|existing| existing != *content) {
+            // Link instead of renaming, because sentry generates a new CA if its files are missing.
             fs::hard_link(file, file.with_added_extension(&old))?;
         }
         private::write(file, content)?;
@@ -149,7 +155,7 @@ mod tests {
 
     use super::*;
 
-    /// Returns the data directory of a host with keys, and a join token for it.
+    /// Creates a host that has keys. Returns the host's data directory and a join token.
     fn host() -> (TempDir, Token) {
         let data = tempfile::tempdir().unwrap();
         replace(&credentials(data.path()), &Keys::new(FILES.map(Vec::from))).unwrap();

@@ -1,13 +1,14 @@
-//! The control plane without Kubernetes: placement, scheduler and sentry in one process.
+//! Self-hosted Dapr control plane that runs placement, scheduler and sentry in one process.
 //!
 //! ```text
 //! trilby dev ----> [dev] ----+
 //! trilby server -> [server] -+-> [command_lines] --> [control_plane] --> placement, scheduler, sentry
 //! ```
 //!
-//! Whoever answers at the ports that the `dapr` command and daprd know by default is the control plane to
-//! them. Each part gets a command line, as if it were a program of its own; they share logs, health,
-//! metrics and their end (docs/adr/0013).
+//! The services listen on the ports that the `dapr` CLI and daprd expect by default, so these
+//! programs need no extra configuration. Each service is configured through its own command line,
+//! as if it were a separate program. The services share logging, health checks, metrics and
+//! shutdown (docs/adr/0013).
 
 mod command_lines;
 mod control_plane;
@@ -26,7 +27,9 @@ use std::{path::Path, process::ExitCode};
 
 pub use trilby_scheduler::launch;
 
-/// The service that the program is if it has that name, such as by a link: alone, and with Dapr's flags.
+/// Returns the entry point of the service that the executable is named after, if any. For example,
+/// a symbolic link can give the executable such a name. The service then runs alone and accepts
+/// Dapr's flags.
 pub fn service_named(program: &Path) -> Option<fn() -> ExitCode> {
     match program.file_name()?.to_str()? {
         "placement" => Some(trilby_placement::run),

@@ -1,7 +1,8 @@
-//! What all machines of a control plane must have in common, and where they differ.
+//! Detects differences in the settings that all hosts of a control plane must share.
 //!
-//! Machines that differ can't speak mTLS with each other, so each publishes its settings as a metric.
-//! Anybody on the way could forge that: people are told of it, and no service acts on it.
+//! Each host publishes its settings as a metric. A metric is used because hosts with different
+//! settings cannot establish mTLS connections. An attacker on the network could forge that metric.
+//! Differences are therefore only reported to the user and never change the behavior of a service.
 
 use std::{collections::BTreeMap, fs, time::Duration};
 
@@ -21,21 +22,23 @@ use crate::{
 const METRIC: &str = "trilby_server_setting";
 const PEERS: &str = "peers";
 const CA: &str = "CA certificate";
-/// Between two comparisons.
+/// Interval between comparisons with the peers.
 const INTERVAL: Duration = Duration::from_secs(30);
 
-/// By their names in the file of settings.
+/// The settings that all hosts must share, keyed by their names in the configuration file.
 #[derive(Debug)]
 pub(crate) struct PeerSettings(BTreeMap<String, String>);
 
 // === impl PeerSettings ===
 
 impl PeerSettings {
-    /// Those of this machine, whose sentry has started.
+    /// Collects the settings of this host. Sentry must have started, so that the CA certificate
+    /// exists.
     pub(crate) fn new(settings: &Settings<'_>, peers: &Peers) -> Result<Self> {
         let file = trust_anchors(settings.data);
-        let anchors = fs::read(&file).with_context(|| format!("read {}", file.display()))?;
-        let trust_domain = settings.certificates.as_ref().map(|it| it.trust_domain);
+        let anchors =
+            fs::read(&file).with_context(|| format!("failed to read {}", file.display()))?;
+        let trust_domain = settings.certificates.as_ref().map(|mtls| mtls.trust_domain);
         let all = [
             (PEERS, peers.entries()),
             ("trust-domain", trust_domain.unwrap_or_default().to_owned()),
@@ -51,7 +54,7 @@ impl PeerSettings {
         ))
     }
 
-    /// Those that a machine has published; none if it has no peers.
+    /// Parses the settings from a host's metrics. The result is empty if that host has no peers.
     pub(crate) fn parse(metrics: &str) -> Self {
         let settings = series(metrics, METRIC).filter_map(|(labels, _)| {
             let label = |name| Some(labels.get(name)?.replace(char::is_control, " "));
@@ -60,18 +63,22 @@ impl PeerSettings {
         Self(settings.collect())
     }
 
-    /// The names and hosts of all machines.
+    /// Returns the name and address of each host.
     pub(crate) fn peers(&self) -> impl Iterator<Item = (&str, &str)> {
-        let entries = self.0.get(PEERS).into_iter().flat_map(|it| it.split(','));
-        entries.filter_map(|it| it.split_once('='))
+        let entries = self
+            .0
+            .get(PEERS)
+            .into_iter()
+            .flat_map(|list| list.split(','));
+        entries.filter_map(|entry| entry.split_once('='))
     }
 
-    /// Where those of another machine differ, and what to do.
+    /// Describes the first setting that differs on another host, and how to fix it.
     pub(crate) fn difference(&self, other: &Self) -> Option<String> {
         if other.0.is_empty() {
-            return Some("it is starting, or its config.yaml has no peers".to_owned());
+            return Some("the host is still starting, or its config.yaml has no peers".to_owned());
         }
-        // The CA comes last: it differs whenever the trust domain does.
+        // Compare the CA last, because it differs whenever the trust domain does.
         let mut both = self
             .0
             .iter()
@@ -79,15 +86,15 @@ impl PeerSettings {
             .filter_map(|(name, here)| Some((name, here, other.0.get(name)?)));
         let (name, here, there) = both.find(|(_, here, there)| here != there)?;
         let remedy = match &**name {
-            CA => "run `trilby join` on the newer machine",
-            _ => "give all machines the same config.yaml",
+            CA => "run `trilby join` on the newer host",
+            _ => "use the same config.yaml on all hosts",
         };
         Some(format!(
-            "{name} is {there} there, but {here} here; {remedy}, and restart trilby"
+            "{name} is {there} on that host, but {here} on this host; {remedy}, and restart trilby"
         ))
     }
 
-    /// Publishes them, and logs each machine that differs, until the process stops.
+    /// Publishes the settings as a metric, and periodically logs each peer whose settings differ.
     pub(crate) fn publish(self, process: &Process, metrics_port: u16) {
         let family = Family::<Vec<(&str, String)>, Gauge>::default();
         for (name, value) in self.0.clone() {
@@ -95,7 +102,13 @@ impl PeerSettings {
                 .get_or_create(&vec![("name", name), ("value", value)])
                 .set(1);
         }
-        process.metrics(|it| it.register(METRIC, "What all machines must have in common", family));
+        process.metrics(|registry| {
+            registry.register(
+                METRIC,
+                "Settings that must be identical on all control plane hosts",
+                family,
+            );
+        });
         process.spawn_until_stopping("peer-settings", self.compare(metrics_port));
     }
 
@@ -106,7 +119,7 @@ impl PeerSettings {
                 if let Ok(metrics) = probe::metrics(host, metrics_port).await
                     && let Some(difference) = self.difference(&Self::parse(&metrics))
                 {
-                    tracing::warn!("cannot work with machine {peer}: {difference}");
+                    tracing::warn!("configuration mismatch with host {peer}: {difference}");
                 }
             }
             sleep(INTERVAL).await;
@@ -131,16 +144,16 @@ mod tests {
         for (there, expected) in [
             (
                 settings("a=1,b=3", "y"),
-                "peers is a=1,b=3 there, but a=1,b=2 here; give all",
+                "peers is a=1,b=3 on that host, but a=1,b=2 on this host; use the same",
             ),
             (
                 settings("a=1,b=2", "y"),
-                "CA certificate is y there, but x here; run",
+                "CA certificate is y on that host, but x on this host; run",
             ),
             (PeerSettings::parse(""), "has no peers"),
         ] {
-            let said = here.difference(&there).unwrap();
-            assert!(said.contains(expected), "{said}");
+            let message = here.difference(&there).unwrap();
+            assert!(message.contains(expected), "{message}");
         }
     }
 }

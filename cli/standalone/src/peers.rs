@@ -1,4 +1,4 @@
-//! Machines that are one control plane together.
+//! The hosts that form a multi-host control plane.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -8,11 +8,13 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use rustix::system::uname;
 
-/// Where the machines elect the one that places actors, and where their etcds meet.
-const ELECTION: u16 = 8201;
-const ETCD: u16 = 2380;
+/// Port for placement's leader election.
+const ELECTION_PORT: u16 = 8201;
+/// Port for traffic between etcd members.
+const ETCD_PEER_PORT: u16 = 2380;
 
-/// The machines by name, an odd number, and which of them this is.
+/// All hosts of the control plane, keyed by name. Also stores the name of this host. The number of
+/// hosts is always odd.
 #[derive(Clone, Debug)]
 pub(crate) struct Peers {
     pub(crate) own: String,
@@ -22,22 +24,28 @@ pub(crate) struct Peers {
 // === impl Peers ===
 
 impl Peers {
-    /// Reads entries such as `vm1=10.0.0.1`; there are no peers without any. This machine is the one of its
-    /// host name, unless another is given.
+    /// Parses entries such as `vm1=10.0.0.1`. Returns `None` if there are no entries. `own` is the
+    /// name of this host and defaults to the system's hostname.
     ///
     /// # Errors
-    /// If it is not among them, or one machine less would tolerate as many failures.
+    /// Fails if an entry is malformed, this host is not listed, the number of hosts is even, or two
+    /// hosts have the same address.
     pub(crate) fn parse(own: Option<&str>, entries: &[String]) -> Result<Option<Self>> {
         if entries.is_empty() {
             return Ok(None);
         }
         let entry = |entry: &String| {
             let parts = entry.split_once('=');
-            let (name, host) =
-                parts.with_context(|| format!("peers: {entry} is not like vm1: 10.0.0.1"))?;
+            let (name, host) = parts.with_context(|| {
+                format!(
+                    "peers: invalid entry {entry}; expected a name and an address, such as vm1: \
+                     10.0.0.1"
+                )
+            })?;
             ensure!(
                 !host.contains(':') || host.parse::<IpAddr>().is_ok(),
-                "peers: {host} is no address or name; the ports are always {ELECTION} and {ETCD}"
+                "peers: {host} is not an IP address or hostname; omit the port, because the ports \
+                 are always {ELECTION_PORT} and {ETCD_PEER_PORT}"
             );
             Ok((name.to_owned(), host.to_owned()))
         };
@@ -55,55 +63,56 @@ impl Peers {
         );
         ensure!(
             hosts.contains_key(&own),
-            "peers: this machine is {own}, and not among {names}; `name` says which it is"
+            "peers: this host's name, {own}, is not among {names}; set `name` to one of them"
         );
         ensure!(
             count % 2 == 1,
-            "peers: {count} machines tolerate no more failures than {}: use {} or {}",
+            "peers: the number of hosts must be odd, because {count} hosts tolerate no more \
+             failures than {}; use {} or {}",
             count - 1,
             count - 1,
             count + 1
         );
         ensure!(
             hosts.values().collect::<BTreeSet<_>>().len() == count,
-            "peers: two machines have the same address"
+            "peers: two hosts have the same address"
         );
         Ok(Some(Self { own, hosts }))
     }
 
-    /// Address or name of this machine.
+    /// Returns the IP address or hostname of this host.
     pub(crate) fn own_host(&self) -> &str {
         &self.hosts[&self.own]
     }
 
-    /// Where this machine answers at a port.
+    /// Returns the `host:port` address of this host.
     pub(crate) fn own_address(&self, port: u16) -> String {
         address(self.own_host(), port)
     }
 
-    /// Where all machines answer at a port.
+    /// Returns the comma-separated `host:port` addresses of all hosts.
     pub(crate) fn addresses(&self, port: u16) -> String {
         self.list(|_, host| address(host, port))
     }
 
-    /// Their hosts alone.
+    /// Returns the comma-separated addresses of all hosts, without ports.
     pub(crate) fn hosts(&self) -> String {
         self.list(|_, host| host.to_owned())
     }
 
-    /// As [`Peers::parse`] reads them.
+    /// Returns the comma-separated `name=host` entries, in the format that [`Peers::parse`] reads.
     pub(crate) fn entries(&self) -> String {
         self.list(|name, host| format!("{name}={host}"))
     }
 
-    /// As placement has it.
+    /// Returns the value of placement's `--initial-cluster` flag.
     pub(crate) fn election(&self) -> String {
-        self.list(|name, host| format!("{name}={}", address(host, ELECTION)))
+        self.list(|name, host| format!("{name}={}", address(host, ELECTION_PORT)))
     }
 
-    /// As etcd has it.
+    /// Returns the value of the scheduler's `--etcd-initial-cluster` flag.
     pub(crate) fn etcd(&self) -> String {
-        self.list(|name, host| format!("{name}=https://{}", address(host, ETCD)))
+        self.list(|name, host| format!("{name}=https://{}", address(host, ETCD_PEER_PORT)))
     }
 
     fn list(&self, text: impl Fn(&str, &str) -> String) -> String {
@@ -112,7 +121,7 @@ impl Peers {
     }
 }
 
-/// An IPv6 address stands in brackets.
+/// Formats `host:port`, with brackets around an IPv6 address.
 pub(crate) fn address(host: &str, port: u16) -> String {
     host.parse().map_or_else(
         |_| format!("{host}:{port}"),
@@ -130,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn each_part_has_the_machines_as_it_wants_them() {
+    fn formats_peers_for_each_service() {
         let peers = peers("b", &["a=10.0.0.1", "b=fd00::1", "c=vm3"])
             .unwrap()
             .unwrap();
@@ -144,12 +153,12 @@ mod tests {
     }
 
     #[test]
-    fn refuses_what_makes_no_majority_or_is_about_others() {
-        let refusal = |own, entries: &[&str]| peers(own, entries).unwrap_err().to_string();
-        assert!(refusal("a", &["a=1", "b=2"]).ends_with("use 1 or 3"));
-        assert!(refusal("x", &["a=1", "b=2", "c=3"]).contains("not among a, b, c"));
-        assert!(refusal("a", &["a"]).contains("a is not like vm1: 10.0.0.1"));
-        assert!(refusal("a", &["a=10.0.0.1:8201"]).contains("the ports are always"));
-        assert!(refusal("a", &["a=1", "b=1", "c=3"]).contains("the same address"));
+    fn rejects_invalid_peers() {
+        let error = |own, entries: &[&str]| peers(own, entries).unwrap_err().to_string();
+        assert!(error("a", &["a=1", "b=2"]).ends_with("use 1 or 3"));
+        assert!(error("x", &["a=1", "b=2", "c=3"]).contains("not among a, b, c"));
+        assert!(error("a", &["a"]).contains("invalid entry a; expected a name and an address"));
+        assert!(error("a", &["a=10.0.0.1:8201"]).contains("the ports are always"));
+        assert!(error("a", &["a=1", "b=1", "c=3"]).contains("the same address"));
     }
 }

@@ -1,4 +1,4 @@
-//! `trilby server`: the control plane of a machine, to which each app proves who it is.
+//! `trilby server`: runs a self-hosted control plane that authenticates each app.
 
 use std::{
     ffi::OsString,
@@ -26,15 +26,17 @@ use crate::{
     tokens::Tokens,
 };
 
-/// The one file of settings that may be missing.
+/// Default path of the configuration file. The file is optional at this path, but must exist at any
+/// other path.
 const DEFAULT_CONFIG: &str = "/etc/trilby/config.yaml";
-/// Where daprd lives unless its Configuration says otherwise.
-const APPS: &str = "public";
+/// Trust domain that daprd uses unless its Configuration sets another one.
+const APP_TRUST_DOMAIN: &str = "public";
 
-/// What `trilby server` may be told.
+/// Flags of `trilby server`, also used by the commands that read its configuration file.
 #[derive(Args, Clone, Debug)]
 pub struct Flags {
-    /// Settings, which are listed in docs/guides/self-hosted.md; without the default file all are as by default
+    /// Read the server settings from this file (see docs/guides/self-hosted.md). If the default
+    /// file does not exist, default settings apply
     #[arg(long, default_value = DEFAULT_CONFIG, value_name = "FILE")]
     config: PathBuf,
 }
@@ -59,78 +61,80 @@ pub struct RevokeFlags {
     server: Flags,
 }
 
-/// What `trilby token` may be told.
+/// Flags of `trilby token`.
 #[derive(Args, Clone, Debug)]
 pub struct TokenFlags {
     #[command(flatten)]
     app: AppFlags,
-    /// Where the files `token` and `environment` are written
+    /// Write the `token` and `environment` files to this directory
     #[arg(long, value_name = "FOLDER")]
     folder: PathBuf,
     /// Write the environment file to this path instead of FOLDER/environment
     #[arg(long, value_name = "FILE")]
     environment_file: Option<PathBuf>,
-    /// Set the token's lifetime; run this command again before the token expires
+    /// Lifetime of the token. Run this command again before the token expires
     #[arg(long, default_value = "24h", value_name = "DURATION")]
     ttl: GoDuration,
     #[command(flatten)]
     server: Flags,
 }
 
-/// What `trilby join` may be told.
+/// Flags of `trilby join`.
 #[derive(Args, Clone, Debug)]
 pub struct JoinFlags {
-    /// Name or address of the machine that printed the token
+    /// Hostname or IP address of the host on which `trilby join-token` was run
     host: String,
     #[command(flatten)]
     server: Flags,
 }
 
-/// The settings of a file, each by the name of its flag: `trust-domain: example.com`.
+/// The configuration file of `trilby server`. Each key is parsed as the flag of the same name, for
+/// example `trust-domain: example.com`.
 #[derive(Debug, Parser)]
 #[command(disable_help_flag = true)]
 struct Config {
-    /// An address of this machine; all when empty
+    /// Listen on this address, or on all addresses if empty
     #[arg(long, default_value = "")]
     listen: String,
-    /// Folder of jobs and certificates
+    /// Store jobs and certificates in this directory
     #[arg(long, default_value = "/var/lib/trilby")]
     data_dir: PathBuf,
-    /// The machines of the control plane by name, an odd number: `{vm1: 10.0.0.1, vm2: …}`
+    /// Names and addresses of an odd number of control plane hosts: `{vm1: 10.0.0.1, vm2: …}`
     #[arg(long, value_delimiter = ',')]
     peers: Vec<String>,
-    /// Which of them this is [default: the host name]
+    /// Name of this host in `peers` [default: the hostname]
     #[arg(long)]
     name: Option<String>,
-    /// Keep the actors of an unreachable sidecar assigned to it for at most this long [default: 2m]
+    /// Maximum time for which actors stay assigned to an unreachable sidecar [default: 2m]
     #[arg(long)]
     unreachable_host_timeout: Option<GoDuration>,
     /// Trust domain of the control plane
     #[arg(long, default_value = "localhost")]
     trust_domain: String,
-    /// Give certificates to whoever asks, for any app
+    /// Issue certificates for any app to any client, without requiring a token
     #[arg(long)]
     insecure_any_identity: bool,
     #[command(flatten)]
     ports: Ports,
     #[command(flatten)]
     limits: LimitFlags,
-    /// Least severe level to log on standard error
+    /// Log messages of this level or higher to standard error
     #[arg(long, default_value = "info")]
     log_level: String,
 }
 
-/// Runs until it is asked to end.
+/// Runs the control plane until it receives a shutdown signal.
 ///
 /// # Errors
-/// Names the setting that is wrong.
+/// Fails if the configuration is unreadable or invalid, or the data directory cannot be written.
 pub fn run(flags: &Flags) -> Result<ExitCode> {
     let config = Config::read(&flags.config)?;
     let peers = config.peers()?;
     let member = etcd_data(&config.data_dir);
     ensure!(
         peers.is_some() || !member.exists(),
-        "this machine had peers, and would be a second control plane without them: set `peers` again, or remove {} with its jobs",
+        "this host was part of a multi-host control plane, and running it without peers would \
+         start a second control plane; set `peers` again, or remove {}, which deletes its jobs",
         member.display()
     );
     let control_plane = ControlPlane::new(&config.settings(peers.as_ref()))?;
@@ -150,15 +154,16 @@ pub fn run(flags: &Flags) -> Result<ExitCode> {
     ))
 }
 
-/// Writes what the daprd of an app needs for its certificate: a token, and a file for its environment.
+/// Writes the token and the environment file that an app's daprd needs to request its certificate.
 ///
 /// # Errors
-/// If a folder can't be read or written, or there is no SPIFFE ID for the app.
+/// Fails if a file cannot be read or written, or the app ID and namespace do not form a valid
+/// SPIFFE ID.
 pub fn token(flags: &TokenFlags) -> Result<()> {
     let config = Config::read(&flags.server.config)?;
     let workload = flags.app.workload()?;
     let anchors = config.read_trust_anchors()?;
-    // Their key is older than the anchors, so this does not make another one.
+    // The signing key is created before the trust anchors, so this never generates a new key.
     let tokens = Tokens::open(&config.data_dir, &config.trust_domain, flags.ttl)?;
     let file = std::path::absolute(flags.folder.join("token"))?;
     write_with_parents(&file, &tokens.issue(&workload)?)?;
@@ -184,10 +189,11 @@ fn write_with_parents(file: &Path, text: &str) -> Result<()> {
     private::write(file, text.as_bytes())
 }
 
-/// Revokes all existing tokens of an app on this host.
+/// Revokes an app's existing tokens. Other hosts of the control plane still accept the tokens.
 ///
 /// # Errors
-/// Fails if the server has never run, does not require tokens, or its data cannot be written.
+/// Fails if the server has never run, the server does not require tokens, or the data directory
+/// cannot be written.
 pub fn revoke_tokens(flags: &RevokeFlags) -> Result<()> {
     let config = Config::read(&flags.server.config)?;
     ensure!(
@@ -219,23 +225,24 @@ pub fn revoke_tokens(flags: &RevokeFlags) -> Result<()> {
 /// Prints a token for [`join`](fn@join).
 ///
 /// # Errors
-/// If the keys of this machine can't be read.
+/// Fails if the configuration or the keys of this host cannot be read, or the token cannot be
+/// stored.
 pub fn join_token(flags: &Flags) -> Result<()> {
     let token = join::create_token(&Config::read(&flags.config)?.data_dir)?;
     Ok(writeln!(io::stdout(), "{token}")?)
 }
 
-/// Takes the keys of another machine. The token comes by standard input, since every user can read a
-/// command line.
+/// Copies the keys of another host. The join token is read from standard input, because
+/// command-line arguments are visible to every local user.
 ///
 /// # Errors
-/// If the token is not one of that machine, or the keys can't be written.
+/// Fails if the other host is unreachable or rejects the token, or the keys cannot be written.
 pub fn join(flags: &JoinFlags) -> Result<()> {
     let (config, host) = (Config::read(&flags.server.config)?, &flags.host);
     if io::stdin().is_terminal() {
         write!(
             io::stderr(),
-            "Token, as `trilby join-token` prints it on {host}: "
+            "Enter the token that `trilby join-token` printed on {host}: "
         )?;
     }
     let mut token = String::new();
@@ -245,11 +252,8 @@ pub fn join(flags: &JoinFlags) -> Result<()> {
         .enable_all()
         .build()?
         .block_on(joined)?;
-    let next = "give it the same config.yaml, and restart trilby and each daprd";
-    Ok(writeln!(
-        io::stdout(),
-        "this machine has the keys of {host}; {next}"
-    )?)
+    let next = "use the same config.yaml on this host, then restart trilby and each daprd";
+    Ok(writeln!(io::stdout(), "copied the keys of {host}; {next}")?)
 }
 
 // === impl AppFlags ===
@@ -257,7 +261,7 @@ pub fn join(flags: &JoinFlags) -> Result<()> {
 impl AppFlags {
     fn workload(&self) -> Result<Workload> {
         Ok(Workload::new(
-            APPS.parse()?,
+            APP_TRUST_DOMAIN.parse()?,
             &*self.namespace,
             &*self.app_id,
         ))
@@ -267,15 +271,17 @@ impl AppFlags {
 // === impl Config ===
 
 impl Config {
-    /// Reads a file; without the default one everything is as by default.
+    /// Reads the configuration file. If the default file does not exist, returns the default
+    /// settings.
     fn read(file: &Path) -> Result<Self> {
         let text = match fs::read_to_string(file) {
             Err(error) if error.kind() == io::ErrorKind::NotFound && file == DEFAULT_CONFIG => {
                 String::new()
             }
-            read => read.with_context(|| format!("read {}", file.display()))?,
+            read => read.with_context(|| format!("failed to read {}", file.display()))?,
         };
-        let config = Self::parse_file(&text).with_context(|| format!("in {}", file.display()))?;
+        let config = Self::parse_file(&text)
+            .with_context(|| format!("invalid configuration file {}", file.display()))?;
         let data_dir = std::path::absolute(&config.data_dir)?;
         Ok(Self { data_dir, ..config })
     }
@@ -294,13 +300,17 @@ impl Config {
         });
         let words = std::iter::once(String::new()).chain(words);
         trilby_config::args::parse_from(words.map(OsString::from))
-            .map_err(|error| refusal(&error, text))
+            .map_err(|error| setting_error(&error, text))
     }
 
     fn read_trust_anchors(&self) -> Result<String> {
         let file = trust_anchors(&self.data_dir);
-        let anchors = fs::read_to_string(&file)
-            .with_context(|| format!("read {}; trilby server makes it", file.display()))?;
+        let anchors = fs::read_to_string(&file).with_context(|| {
+            format!(
+                "failed to read {}; start trilby server to create it",
+                file.display()
+            )
+        })?;
         // The server's user owns this file. A quote would let it add variables such as LD_PRELOAD
         // to the environment file, which daprd@ also loads for a command that runs as root.
         ensure!(
@@ -311,7 +321,7 @@ impl Config {
         Ok(anchors)
     }
 
-    /// The machines of this control plane, if there are several.
+    /// Returns the hosts of the control plane, or `None` if `peers` is not set.
     fn peers(&self) -> Result<Option<Peers>> {
         Peers::parse(self.name.as_deref(), &self.peers)
     }
@@ -333,8 +343,8 @@ impl Config {
     }
 }
 
-/// What is wrong with a flag, said of the line of the file that it came from.
-fn refusal(error: &clap::Error, text: &str) -> anyhow::Error {
+/// Converts a flag parsing error into an error that names the setting and its line in the file.
+fn setting_error(error: &clap::Error, text: &str) -> anyhow::Error {
     let key = |kind| {
         let flag = error.get(kind)?.to_string();
         Some(
@@ -347,7 +357,7 @@ fn refusal(error: &clap::Error, text: &str) -> anyhow::Error {
     let name = key(ContextKind::InvalidArg).unwrap_or_default();
     let line = text
         .lines()
-        .position(|it| it.trim_start().starts_with(&format!("{name}:")));
+        .position(|line| line.trim_start().starts_with(&format!("{name}:")));
     let line = line
         .map(|at| format!("line {}: ", at + 1))
         .unwrap_or_default();
@@ -376,7 +386,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_limits_of_a_namespace_reach_the_scheduler() {
+    fn passes_namespace_limits_to_scheduler() {
         let config = Config::parse_file("namespace-write-rate: 8Mi\n").unwrap();
         let line = config.settings(None).command_lines().scheduler;
         assert!(line.contains(&"--namespace-write-rate=8Mi".into()));
@@ -423,7 +433,7 @@ mod tests {
     )]
     #[case("sentry-port: x", "line 1: sentry-port: invalid digit")]
     #[case("xyz: 1", "line 1: xyz is unknown")]
-    fn a_wrong_setting_is_named_with_its_line(#[case] text: &str, #[case] expected: &str) {
+    fn error_names_invalid_setting_and_line(#[case] text: &str, #[case] expected: &str) {
         let error = Config::parse_file(text).unwrap_err().to_string();
         assert!(error.starts_with(expected), "{error}");
     }

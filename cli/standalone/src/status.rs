@@ -1,4 +1,4 @@
-//! `trilby status`: how the control plane of this machine is, and its peers.
+//! `trilby status`: reports the status of the control plane on this host and its peers.
 
 use std::{
     io::{Write, stdout},
@@ -19,8 +19,9 @@ use crate::{peer_settings::PeerSettings, probe};
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 const JOBS: &str = "trilby_scheduler_jobs";
-/// Figures: as people call them, as Prometheus does, and their label `state`.
-const FIGURES: [(&str, &str, Option<&str>); 7] = [
+/// The counts that the report shows. Each entry has the text to print, the metric name, and an
+/// optional value of the `state` label to filter by.
+const COUNTS: [(&str, &str, Option<&str>); 7] = [
     ("sidecars", "dapr_placement_runtimes_total", None),
     ("  with actors", "dapr_placement_actor_runtimes_total", None),
     ("jobs and reminders", JOBS, None),
@@ -31,95 +32,104 @@ const FIGURES: [(&str, &str, Option<&str>); 7] = [
         "dapr_sentry_cert_sign_success_total",
         None,
     ),
-    ("  refused", "dapr_sentry_cert_sign_failure_total", None),
+    ("  rejected", "dapr_sentry_cert_sign_failure_total", None),
 ];
-/// Times, of which the earliest counts.
-const TIMES: [(&str, &str); 2] = [
+/// The timestamps that the report shows. Each entry has the text to print and the metric name. The
+/// earliest value across all hosts is shown.
+const TIMESTAMPS: [(&str, &str); 2] = [
     ("next job due", "trilby_scheduler_next_due_timestamp"),
     ("issuer expires", "dapr_sentry_issuercert_expiry_timestamp"),
 ];
 
-/// Targets of `/healthz`, and what they mean here.
-const TARGETS: [(&str, &str); 2] = [
+/// Pairs of a `/healthz` check name and an explanation. The report shows the explanation instead of
+/// the name.
+const HEALTH_CHECKS: [(&str, &str); 2] = [
     (
         "scheduler-etcd-embed",
-        "the store of jobs (is the disk full, are most machines down, or is port 2380 closed?)",
+        "the job store (is the disk full, is a majority of hosts down, or is port 2380 blocked?)",
     ),
     (
         "placement-raft-leadership",
-        "a leader of placement (are most machines down, or is port 8201 closed?)",
+        "a placement leader (is a majority of hosts down, or is port 8201 blocked?)",
     ),
 ];
-const ETCD_LEADER: &str = "a leader of etcd (are most machines down, or is port 2380 closed?)";
+const ETCD_LEADER: &str = "an etcd leader (is a majority of hosts down, or is port 2380 blocked?)";
 
-/// What `trilby status` may be told.
+/// Flags of `trilby status`.
 #[derive(Args, Clone, Debug)]
 pub struct Flags {
-    /// Wait up to this long until all machines are ready
+    /// Wait up to this duration for all control plane hosts to become ready (2m if no value is
+    /// given)
     #[arg(long, value_name = "DURATION", num_args = 0..=1, default_missing_value = "2m")]
     wait: Option<GoDuration>,
-    /// Where the control plane listens
+    /// Hostname or IP address of the control plane
     #[arg(long, default_value = "127.0.0.1")]
     host: String,
-    /// Port of /healthz
+    /// Port of the control plane's health endpoint (/healthz)
     #[arg(long, default_value_t = 58080, value_name = "PORT")]
     healthz_port: u16,
-    /// Port of the metrics
+    /// Port of the control plane's Prometheus metrics endpoint
     #[arg(long, default_value_t = 59090, value_name = "PORT")]
     metrics_port: u16,
 }
 
-/// One machine of the control plane.
-struct Machine {
+/// Status of one control plane host.
+struct HostStatus {
     name: String,
     metrics: String,
-    /// Why it is not ready.
+    /// The reason why the host is not ready, or `None` if it is ready.
     problem: Option<String>,
 }
 
-/// Prints it; a failure means that a machine is not ready.
+/// Prints the status. Returns exit code 1 if any host is not ready.
 ///
 /// # Errors
-/// If nobody answers.
+/// Fails if the metrics endpoint at `--host` does not respond.
 pub fn run(flags: &Flags) -> Result<ExitCode> {
     let runtime = Builder::new_current_thread().enable_all().build()?;
-    let (begun, wait) = (Instant::now(), flags.wait.and_then(GoDuration::as_std));
-    let are_ready = |all: &[Machine]| all.iter().all(|it| it.problem.is_none());
-    let mut machines = runtime.block_on(flags.machines());
-    while !machines.as_deref().is_ok_and(are_ready) && Some(begun.elapsed()) < wait {
+    let (started, wait) = (Instant::now(), flags.wait.and_then(GoDuration::as_std));
+    let are_ready = |all: &[HostStatus]| all.iter().all(|host| host.problem.is_none());
+    let mut hosts = runtime.block_on(flags.hosts());
+    while !hosts.as_deref().is_ok_and(are_ready) && Some(started.elapsed()) < wait {
         sleep(POLL_INTERVAL);
-        machines = runtime.block_on(flags.machines());
+        hosts = runtime.block_on(flags.hosts());
     }
-    let machines = machines?;
-    // Nobody may be left to read it.
-    let _ = stdout().write_all(report(&machines).as_bytes());
-    Ok(u8::from(!are_ready(&machines)).into())
+    let hosts = hosts?;
+    // Ignore errors: standard output may already be closed.
+    let _ = stdout().write_all(report(&hosts).as_bytes());
+    Ok(u8::from(!are_ready(&hosts)).into())
 }
 
 // === impl Flags ===
 
 impl Flags {
-    async fn machines(&self) -> Result<Vec<Machine>> {
+    async fn hosts(&self) -> Result<Vec<HostStatus>> {
         let own = probe::metrics(&self.host, self.metrics_port).await;
         let own = own.context(
-            "neither trilby dev nor trilby server answers, or --host or --metrics-port is wrong",
+            "failed to reach the control plane; start trilby dev or trilby server, or check \
+             --host and --metrics-port",
         )?;
-        let (settings, mut machines) = (PeerSettings::parse(&own), Vec::new());
+        let (settings, mut hosts) = (PeerSettings::parse(&own), Vec::new());
         for (name, host) in settings.peers() {
-            machines.push(self.machine(name, host, Some(&settings)).await);
+            hosts.push(self.host_status(name, host, Some(&settings)).await);
         }
-        if machines.is_empty() {
-            machines.push(self.machine("control plane", &self.host, None).await);
+        if hosts.is_empty() {
+            hosts.push(self.host_status("control plane", &self.host, None).await);
         }
-        Ok(machines)
+        Ok(hosts)
     }
 
-    async fn machine(&self, name: &str, host: &str, expected: Option<&PeerSettings>) -> Machine {
+    async fn host_status(
+        &self,
+        name: &str,
+        host: &str,
+        expected: Option<&PeerSettings>,
+    ) -> HostStatus {
         let mut metrics = String::new();
         let checked = async {
             metrics = probe::metrics(host, self.metrics_port).await?;
             if let Some(difference) =
-                expected.and_then(|it| it.difference(&PeerSettings::parse(&metrics)))
+                expected.and_then(|settings| settings.difference(&PeerSettings::parse(&metrics)))
             {
                 bail!(difference);
             }
@@ -130,7 +140,7 @@ impl Flags {
             .await
             .err()
             .map(|error| format!("not ready: {error:#}"));
-        Machine {
+        HostStatus {
             name: name.to_owned(),
             metrics,
             problem,
@@ -138,42 +148,49 @@ impl Flags {
     }
 }
 
-/// What a machine lacks, by the targets of its health that are not met and by its metrics. The scheduler is
-/// healthy without a quorum, since Kubernetes would keep its replicas from finding each other.
+/// Describes what a host is waiting for, based on its failing health checks and its metrics.
+///
+/// The health checks alone are not enough, because the scheduler reports itself as healthy even
+/// without a quorum. The scheduler must do so, because Kubernetes would prevent unhealthy replicas
+/// from discovering each other.
 fn waits_for(unmet: Option<String>, metrics: &str) -> Option<String> {
-    let explain = |unmet: String| TARGETS.iter().fold(unmet, |it, (a, b)| it.replace(a, b));
-    let has_no_leader = series(metrics, "etcd_server_has_leader").any(|it| it.1 == 0);
+    let explain = |unmet: String| {
+        let replace = |text: String, (check, meaning): &(&str, &str)| text.replace(check, meaning);
+        HEALTH_CHECKS.iter().fold(unmet, replace)
+    };
+    let has_no_leader = series(metrics, "etcd_server_has_leader").any(|(_, value)| value == 0);
     let leader = || has_no_leader.then(|| ETCD_LEADER.to_owned());
     unmet.map(explain).or_else(leader)
 }
 
-fn report(machines: &[Machine]) -> String {
+fn report(hosts: &[HostStatus]) -> String {
     let all = |name| {
-        machines
+        hosts
             .iter()
-            .flat_map(move |it| series(&it.metrics, name))
+            .flat_map(move |host| series(&host.metrics, name))
     };
-    let states = machines.iter().map(|it| {
+    let states = hosts.iter().map(|host| {
         (
-            &*it.name,
-            it.problem.as_deref().unwrap_or("ready").to_owned(),
+            &*host.name,
+            host.problem.as_deref().unwrap_or("ready").to_owned(),
         )
     });
-    let figures = FIGURES.into_iter().filter_map(|(label, name, state)| {
-        let wanted = all(name).filter(|it| state.is_none() || it.0.get("state").copied() == state);
+    let counts = COUNTS.into_iter().filter_map(|(label, name, state)| {
+        let samples =
+            all(name).filter(|sample| state.is_none() || sample.0.get("state").copied() == state);
         Some((
             label,
-            wanted
-                .map(|it| it.1)
+            samples
+                .map(|sample| sample.1)
                 .reduce(i64::saturating_add)?
                 .to_string(),
         ))
     });
-    let times = TIMES.into_iter().filter_map(|(label, name)| {
-        let earliest = Timestamp::from_second(all(name).map(|it| it.1).min()?);
+    let times = TIMESTAMPS.into_iter().filter_map(|(label, name)| {
+        let earliest = Timestamp::from_second(all(name).map(|sample| sample.1).min()?);
         Some((label, earliest.ok()?.to_string()))
     });
-    let lines = states.chain(figures).chain(times);
+    let lines = states.chain(counts).chain(times);
     let lines: Vec<_> = lines
         .map(|(label, value)| format!("{label:<21} {value}\n"))
         .collect();
@@ -185,19 +202,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_healthy_machine_whose_etcd_has_no_leader_is_not_ready() {
+    fn healthy_host_without_etcd_leader_is_not_ready() {
         let waits = |metrics| waits_for(None, metrics);
         assert_eq!(waits("etcd_server_has_leader 0").unwrap(), ETCD_LEADER);
         assert_eq!([waits("etcd_server_has_leader 1"), waits("")], [None, None]);
     }
 
     #[test]
-    fn machines_are_added_up_and_parts_that_are_missing_left_out() {
+    fn report_sums_hosts_and_omits_missing_metrics() {
         let metrics = "# TYPE trilby_scheduler_jobs gauge\n\
                        trilby_scheduler_jobs{state=\"scheduled\"} 2\n\
                        trilby_scheduler_jobs{state=\"overdue\"} 3\n\
                        dapr_sentry_issuercert_expiry_timestamp 60\n";
-        let machine = |name: &str, problem: Option<&str>| Machine {
+        let host_status = |name: &str, problem: Option<&str>| HostStatus {
             name: name.to_owned(),
             metrics: metrics.to_owned(),
             problem: problem.map(str::to_owned),
@@ -209,7 +226,10 @@ mod tests {
             "  overdue             6",
             "issuer expires        1970-01-01T00:01:00Z",
         ];
-        let report = report(&[machine("vm1", None), machine("vm2", Some("not ready"))]);
+        let report = report(&[
+            host_status("vm1", None),
+            host_status("vm2", Some("not ready")),
+        ]);
         assert_eq!(report.lines().collect::<Vec<_>>(), expected);
     }
 }

@@ -6,7 +6,8 @@ use sd_notify::NotifyState;
 use tokio::time::sleep;
 use trilby_runtime::Health;
 
-/// Notifies systemd that the process is ready, and then feeds its watchdog, if it has one.
+/// Notifies systemd that the process is ready. Afterward, sends periodic keep-alive notifications
+/// if the systemd watchdog is enabled.
 pub(crate) async fn notify(health: Health) {
     send(NotifyState::Ready);
     if let Some(timeout) = sd_notify::watchdog_enabled() {
@@ -14,14 +15,15 @@ pub(crate) async fn notify(health: Health) {
     }
 }
 
-/// Does nothing if the process was not started by systemd.
+/// Sends a notification to systemd. Does nothing if the process was not started by systemd.
 fn send(state: NotifyState<'_>) {
     if let Err(error) = sd_notify::notify(&[state]) {
         tracing::warn!(%error, "failed to notify systemd");
     }
 }
 
-/// Calls `feed` periodically while the process is live, so that systemd restarts a stalled process.
+/// Calls `feed` periodically while the process passes its liveness check. If the process stalls,
+/// the calls stop and systemd restarts the process.
 async fn feed_watchdog(health: &Health, timeout: Duration, mut feed: impl FnMut()) {
     loop {
         sleep(timeout / 4).await;
@@ -53,7 +55,8 @@ mod tests {
         is_fed
     }
 
-    /// The process is not ready here, as without a quorum. A restart would not help with that.
+    /// Checks that watchdog notifications depend on liveness, not on readiness. The process in this
+    /// test is not ready, like a host without a quorum. A restart would not help such a host.
     #[tokio::test(start_paused = true)]
     async fn the_watchdog_is_fed_only_while_the_process_is_live() {
         let health = Health::default();

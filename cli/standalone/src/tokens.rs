@@ -1,4 +1,5 @@
-//! Tokens by which the processes of a machine prove to sentry who they are, and the key that signs them.
+//! Tokens for authenticating to sentry, and the key that signs these tokens. The processes on a
+//! host use the tokens.
 
 use std::{
     fs::{self, File},
@@ -25,32 +26,33 @@ use crate::{
 
 /// The namespace of the control plane.
 const NAMESPACE: &str = "default";
-/// The parts that need certificates of sentry, as it knows them.
-const PARTS: [&str; 2] = ["dapr-placement", "dapr-scheduler"];
-/// The tokens of these lie beside the key, and last as long: ten years.
+/// App IDs of the control plane services that request certificates from sentry.
+const SERVICES: [&str; 2] = ["dapr-placement", "dapr-scheduler"];
+/// Lifetime of the control plane services' tokens: ten years. The tokens are stored next to the
+/// signing key, so a shorter lifetime would add no security.
 const LIFETIME: GoDuration = GoDuration::from_secs(10 * 365 * 24 * 3600);
 
-/// Signs tokens that the sentry of this machine believes.
+/// Issues and revokes the tokens that sentry on this host accepts.
 pub(crate) struct Tokens {
     signer: Signer,
     trust_domain: TrustDomain,
     revocations: Revocations,
     key_set_file: PathBuf,
-    /// Keeps concurrent commands from overwriting each other's revocations.
+    /// A lock that prevents concurrent commands from overwriting each other's revocations.
     _lock: File,
 }
 
-/// Has sentry believe tokens alone, and gives the parts theirs.
+/// Configures sentry to require tokens, and writes the tokens of placement and the scheduler.
 ///
 /// # Errors
-/// If the folder of certificates can't be written, or the trust domain is none.
+/// Fails if the credentials directory cannot be written or the trust domain is invalid.
 pub(crate) fn prepare(data: &Path, trust_domain: &str) -> Result<()> {
     let tokens = Tokens::open(data, trust_domain, LIFETIME)?;
     refresh(&tokens.key_set_file, &tokens.key_set()?)?;
     refresh(&configuration(data), &tokens.configuration())?;
-    for part in PARTS {
-        let workload = Workload::new(tokens.trust_domain.clone(), NAMESPACE, part);
-        refresh(&token_file(data, part), &tokens.issue(&workload)?)?;
+    for service in SERVICES {
+        let workload = Workload::new(tokens.trust_domain.clone(), NAMESPACE, service);
+        refresh(&token_file(data, service), &tokens.issue(&workload)?)?;
     }
     Ok(())
 }
@@ -58,10 +60,12 @@ pub(crate) fn prepare(data: &Path, trust_domain: &str) -> Result<()> {
 // === impl Tokens ===
 
 impl Tokens {
-    /// With the key of this data, which is made if there is none. Tokens last for `ttl`.
+    /// Loads the signing key from the data directory, or generates it if it is missing. Issued
+    /// tokens expire after `ttl`.
     ///
     /// # Errors
-    /// If the key can't be read or written, or the trust domain is none.
+    /// Fails if the key or the revocations cannot be read, the key cannot be written, or the trust
+    /// domain is invalid.
     pub(crate) fn open(data: &Path, trust_domain: &str, ttl: GoDuration) -> Result<Self> {
         let options = Options {
             algorithm: "RS256".parse()?,
@@ -79,22 +83,24 @@ impl Tokens {
                 write(&file, &parts.key)?;
                 parts
             }
-            Err(error) => return Err(error).with_context(|| format!("read {}", file.display())),
+            Err(error) => {
+                return Err(error).with_context(|| format!("failed to read {}", file.display()));
+            }
         };
         let key_set_file = token_key_set(data);
         Ok(Self {
             signer: Signer::load(parts, options)?,
-            trust_domain: trust_domain.parse().context("trust-domain")?,
+            trust_domain: trust_domain.parse().context("invalid trust-domain")?,
             revocations: read_revocations(&key_set_file)?,
             key_set_file,
             _lock: lock,
         })
     }
 
-    /// A token for a workload.
+    /// Issues a token for a workload.
     ///
     /// # Errors
-    /// If its names make no SPIFFE ID.
+    /// Fails if the workload has no valid SPIFFE ID, or signing fails.
     pub(crate) fn issue(&self, workload: &Workload) -> Result<String> {
         let sentry = generate::sentry(&self.trust_domain, NAMESPACE).spiffe_id()?;
         let id = workload.spiffe_id()?.to_string();
@@ -103,7 +109,8 @@ impl Tokens {
         Ok(self.signer.sign(&id, &[&audience], now, &SystemRandom)?)
     }
 
-    /// Revokes all existing tokens of a workload. A running sentry applies this within a second.
+    /// Revokes all existing tokens of a workload. A running sentry applies the revocation within a
+    /// second.
     ///
     /// # Errors
     /// Fails if the workload has no valid SPIFFE ID, or the key set cannot be written.
@@ -120,7 +127,7 @@ impl Tokens {
         Ok(Value::Object(members).to_string())
     }
 
-    /// The Configuration of a sentry that believes these tokens and nothing else.
+    /// Returns the sentry Configuration that accepts only tokens signed with this key.
     fn configuration(&self) -> String {
         let source = self.key_set_file.to_string_lossy();
         let validator = json!({"name": "jwks", "options": {"source": source}});
@@ -140,7 +147,8 @@ fn lock(folder: &Path) -> Result<File> {
     locked.with_context(|| format!("failed to lock {}", folder.display()))
 }
 
-/// A damaged file is an error, because ignoring it would make revoked tokens valid again.
+/// Reads the token revocations from `file`. A damaged file is an error, because ignoring it would
+/// make revoked tokens valid again.
 fn read_revocations(file: &Path) -> Result<Revocations> {
     let revocations = match fs::read(file) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Revocations::default()),
@@ -149,7 +157,7 @@ fn read_revocations(file: &Path) -> Result<Revocations> {
     revocations.with_context(|| format!("failed to read revoked tokens from {}", file.display()))
 }
 
-/// A machine whose disk is full starts with the files of its last start.
+/// Rewrites a file. If the disk is full, keeps the existing file so that the host can still start.
 fn refresh(file: &Path, text: &str) -> Result<()> {
     let is_full = |error: &io::Error| error.kind() == ErrorKind::StorageFull;
     match write(file, text.as_bytes()) {

@@ -1,7 +1,11 @@
-//! Mistakes that people make, planted in a real API server: each is found by its name, and nothing else
-//! that is critical.
+//! Creates common misconfigurations ("mistakes") in a real API server. `trilby check` must report
+//! each mistake with the expected reason, and must report no other critical finding.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail loudly")]
+#![allow(
+    clippy::unwrap_used,
+    clippy::panic,
+    reason = "tests may panic on failure"
+)]
 
 mod stage;
 
@@ -21,14 +25,17 @@ const POD: &str = "Pod shop/checkout";
 const SETTINGS: &str = "Configuration shop/strict";
 const BROKER: &str = "Component shop/broker";
 
-/// What it is called, and the objects that are changed for it; `null` deletes one.
+/// A misconfiguration to test. The first element is the reason code of the expected finding. The
+/// second element lists the object patches that cause the finding. A `null` patch deletes the
+/// object.
 type Mistake = (&'static str, Vec<(&'static str, Value)>);
 
 fn template(fields: impl Into<Value>) -> Value {
     json!({"spec": {"template": fields.into()}})
 }
 
-/// Of the container that has the name of its workload.
+/// Returns a patch that sets `fields` on one container of a workload. `name` is the name of both
+/// the container and the workload.
 fn container(name: &str, fields: Value) -> Value {
     let mut container = fields;
     container["name"] = name.into();
@@ -61,8 +68,9 @@ fn metadata(name: &str, value: &str) -> Value {
 
 fn in_the_control_plane() -> Vec<Mistake> {
     let one = |name, at, patch| (name, vec![(at, patch)]);
-    let ended = json!({"exitCode": 137, "reason": "OOMKilled", "finishedAt": trilby_runtime::now().to_string()});
-    let restarted = json!({"ready": true, "restartCount": 3, "lastState": {"terminated": ended}});
+    let terminated = json!({"exitCode": 137, "reason": "OOMKilled", "finishedAt": trilby_runtime::now().to_string()});
+    let restarted =
+        json!({"ready": true, "restartCount": 3, "lastState": {"terminated": terminated}});
     let restarted = status("dapr-placement-server", restarted);
     let in_memory = json!({"name": "dapr-scheduler-data-dir", "emptyDir": {"medium": "Memory"}});
     let pending = json!({"status": {"phase": "Pending"}});
@@ -141,7 +149,7 @@ fn in_the_control_plane() -> Vec<Mistake> {
 
 fn in_workloads() -> Vec<Mistake> {
     let one = |name, at, patch| (name, vec![(at, patch)]);
-    let asks = json!({"metadata": {"annotations": {"dapr.io/enabled": "true", "dapr.io/app-id": "plain"}}});
+    let injection_enabled = json!({"metadata": {"annotations": {"dapr.io/enabled": "true", "dapr.io/app-id": "plain"}}});
     let crashed = json!({"ready": false, "restartCount": 4, "state": {"waiting": {"reason": "CrashLoopBackOff"}},
         "lastState": {"terminated": {"exitCode": 1, "message": "failed to init component store: no such host"}}});
     let waiting = json!({"ready": false, "restartCount": 0, "state": {"running": {"startedAt": "2026-01-01T00:00:00Z"}}});
@@ -150,7 +158,7 @@ fn in_workloads() -> Vec<Mistake> {
         "metadata": {"labels": labels, "annotations": {"dapr.io/enabled": "true", "dapr.io/app-id": "checkout"}},
         "spec": {"containers": [{"name": "twin", "image": "twin"}]}}});
     vec![
-        one("SidecarMissing", "Pod shop/plain", asks),
+        one("SidecarMissing", "Pod shop/plain", injection_enabled),
         one("SidecarCrashing", POD, status("daprd", crashed)),
         one("SidecarWaitingForApp", POD, status("daprd", waiting)),
         one("SidecarOutdated", POD, image("daprd:1.17.9")),
@@ -240,32 +248,34 @@ fn in_resources() -> Vec<Mistake> {
     ]
 }
 
-/// Names of what was found, from a severity on.
+/// Returns the reasons of the findings that have one of the given severities.
 fn found<'a>(report: &'a Value, severities: &[&str]) -> BTreeSet<&'a str> {
     let findings = report["findings"].as_array().unwrap().iter();
-    let wanted = findings.filter(|it| {
+    let matching = findings.filter(|finding| {
         severities
             .iter()
-            .any(|severity| it["severity"] == *severity)
+            .any(|severity| finding["severity"] == *severity)
     });
-    wanted.map(|it| it["reason"].as_str().unwrap()).collect()
+    matching
+        .map(|finding| finding["reason"].as_str().unwrap())
+        .collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_mistake_is_found_and_a_sound_cluster_has_none() {
+async fn reports_each_mistake_and_nothing_in_a_healthy_cluster() {
     let stage = Stage::set().await;
-    let sound = stage.check(&[]);
+    let healthy = stage.check(&[]);
     assert_eq!(
-        found(&sound, &["critical", "warning"]),
+        found(&healthy, &["critical", "warning"]),
         BTreeSet::new(),
-        "{sound:#}"
+        "{healthy:#}"
     );
-    assert_eq!(sound["notRead"], json!([]));
-    let back = stage.check(&["--to", "1.17.6"]);
+    assert_eq!(healthy["notRead"], json!([]));
+    let downgrade = stage.check(&["--to", "1.17.6"]);
     assert_eq!(
-        found(&back, &["critical"]),
+        found(&downgrade, &["critical"]),
         ["RollbackImpossible"].into(),
-        "{back:#}"
+        "{downgrade:#}"
     );
     let mistakes = [in_the_control_plane(), in_workloads(), in_resources()].concat();
     assert!(mistakes.len() >= 30);
@@ -278,7 +288,7 @@ async fn each_mistake_is_found_and_a_sound_cluster_has_none() {
         let report = stage.check(&[]);
         let critical = found(&report, &["critical"]);
         if !found(&report, &["critical", "warning"]).contains(name)
-            || critical.iter().any(|it| it != name)
+            || critical.iter().any(|reason| reason != name)
         {
             wrong.push(format!("{name} {patches:?}: {:#}", report["findings"]));
         }

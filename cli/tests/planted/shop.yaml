@@ -1,4 +1,5 @@
-# What a cluster with one app has beside the chart, as controllers and sidecars would have made it. @ROOTS@ stands for certificates.
+# The objects of a cluster with one app, apart from the chart's, as controllers and the injector
+# would create them. @ROOTS@ is a placeholder for certificates.
 apiVersion: v1
 kind: Namespace
 metadata: {name: dapr-system}
@@ -53,7 +54,7 @@ spec:
       image: ghcr.io/dapr/daprd:1.18.9
       env: [{name: DAPR_TRUST_ANCHORS, value: "@ROOTS@"}]
 ---
-# Has nothing to do with Dapr.
+# A pod that is unrelated to Dapr.
 apiVersion: v1
 kind: Pod
 metadata: {name: plain, namespace: shop}

@@ -1,4 +1,5 @@
-//! A real API server with Dapr and one app, in which all is well until something is planted.
+//! A real API server with Dapr and one app. The cluster is healthy until a test deliberately
+//! misconfigures it.
 
 use std::fs;
 use std::path::Path;
@@ -12,10 +13,10 @@ use rcgen::{CertificateParams, KeyPair, PKCS_ED25519, date_time_ymd};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use trilby_check::objects;
-use trilby_check_core::Source;
+use trilby_check_core::FactSource;
 use trilby_cluster::ApiServer;
 
-/// The services that the chart starts, and how many pods of each.
+/// The kind, name and replica count of each service that the chart installs.
 const SERVICES: [(&str, &str, i64); 5] = [
     ("Deployment", "dapr-operator", 1),
     ("Deployment", "dapr-sentry", 1),
@@ -34,10 +35,10 @@ pub(crate) struct Stage {
     _folder: TempDir,
 }
 
-/// An object as it was before a mistake; none if it was not there.
+/// An object's state before a test changed the object. Holds `None` if the object did not exist.
 pub(crate) struct Before<'a>(&'a str, Option<DynamicObject>);
 
-/// A root certificate as sentry makes them, valid for years.
+/// Returns a long-lived Ed25519 root certificate, like those that sentry generates.
 pub(crate) fn root() -> String {
     let mut params = CertificateParams::default();
     params.not_before = date_time_ymd(2025, 1, 1);
@@ -46,7 +47,8 @@ pub(crate) fn root() -> String {
     params.self_signed(&key).unwrap().pem()
 }
 
-/// What sentry and the injector write of their certificates.
+/// Returns the patches that publish the root certificate `root`. In a real cluster, sentry and the
+/// injector make these changes.
 pub(crate) fn certificates(root: &str) -> [(&'static str, Value); 2] {
     let client = json!({"caBundle": STANDARD.encode(root)});
     let webhook = json!({"name": "sidecar-injector.dapr.io", "clientConfig": client});
@@ -56,7 +58,8 @@ pub(crate) fn certificates(root: &str) -> [(&'static str, Value); 2] {
     ]
 }
 
-/// What the controllers of Kubernetes write.
+/// Returns the status of a workload that has `pods` ready pods, as Kubernetes controllers would
+/// write it.
 pub(crate) fn ready(pods: i64) -> Value {
     json!({"status": {"replicas": pods, "readyReplicas": pods, "availableReplicas": pods}})
 }
@@ -73,17 +76,17 @@ impl Stage {
             let definition = fs::read_to_string(file.unwrap().path()).unwrap();
             server.create("definition", &definition).unwrap();
         }
-        server.await_definitions().unwrap();
+        server.await_crds().unwrap();
         let root = root();
-        // Pods first: with the webhook there, the API server would ask an injector.
+        // Create the pods before the webhook, or the API server would call an injector.
         let shop = include_str!("shop.yaml").replace("@ROOTS@", &root.replace('\n', "\\n"));
         server.create("shop", &shop).unwrap();
         let chart = workspace.join("charts/tests/default/rendered.yaml");
         let chart = fs::read_to_string(chart).unwrap();
-        // Without Services the API server knows at once that nobody validates resources.
+        // Omit the Services, so that calls to the validating webhook fail immediately.
         let objects = chart
             .split("\n---\n")
-            .filter(|it| !it.contains("\nkind: Service\n"));
+            .filter(|object| !object.contains("\nkind: Service\n"));
         let chart = objects.collect::<Vec<_>>().join("\n---\n");
         server.create("chart", &chart).unwrap();
         let client = trilby_k8s::client(Some(server.kubeconfig())).await;
@@ -105,7 +108,7 @@ impl Stage {
         stage
     }
 
-    /// `trilby check`, as somebody who may read everything.
+    /// Runs `trilby check` with full read access and returns the JSON report.
     pub(crate) fn check(&self, args: &[&str]) -> Value {
         let mut program = Command::new(env!("CARGO_BIN_EXE_trilby"));
         program.args(["check", "-ojson", "--kubeconfig"]);
@@ -116,25 +119,27 @@ impl Stage {
         json["reports"][0].take()
     }
 
-    /// Where an object is that is written as `Pod shop/checkout`.
-    fn find<'a>(&self, at: &'a str) -> (Source, Api<DynamicObject>, &'a str) {
+    /// Parses an object reference such as `Pod shop/checkout`. Returns the `FactSource` for the
+    /// object's kind, an API client for that kind, and the object's name.
+    fn find<'a>(&self, at: &'a str) -> (FactSource, Api<DynamicObject>, &'a str) {
         let (kind, rest) = at.split_once(' ').unwrap();
-        let source = Source::all()
-            .find(|it| it.resource_type().kind == kind)
+        let source = FactSource::all()
+            .find(|source| source.resource_type().kind == kind)
             .unwrap();
         let (namespace, name) = rest.split_once('/').unzip();
         let api = objects(self.client.clone(), source, namespace);
         (source, api, name.unwrap_or(rest))
     }
 
-    /// Changes an object, or makes it; `null` deletes it.
+    /// Patches an object, creating it if necessary. A `null` patch deletes the object. Returns the
+    /// object's previous state.
     pub(crate) async fn plant<'a>(&self, at: &'a str, patch: &Value) -> Before<'a> {
         let (source, api, name) = self.find(at);
         let before = api.get_opt(name).await.unwrap();
         let params = PatchParams::default();
-        // Lists of Kubernetes' own objects are merged by name.
-        let is_own = !matches!(source, Source::Resources(_));
-        let change = if is_own {
+        // Built-in kinds use a strategic merge patch, which merges lists by name.
+        let is_built_in = !matches!(source, FactSource::Resources(_));
+        let change = if is_built_in {
             Patch::Strategic(patch)
         } else {
             Patch::Merge(patch)
@@ -158,7 +163,7 @@ impl Stage {
         Before(at, before)
     }
 
-    /// Makes good what was planted.
+    /// Restores an object to the state that it had before [`Self::plant`] changed it.
     pub(crate) async fn restore(&self, Before(at, before): Before<'_>) {
         let (_, api, name) = self.find(at);
         let params = PostParams::default();
@@ -166,7 +171,7 @@ impl Stage {
             api.delete(name, &DeleteParams::default()).await.unwrap();
             return;
         };
-        // What was deleted comes back as another object.
+        // A deleted object is recreated with a new UID.
         (before.metadata.resource_version, before.metadata.uid) = (None, None);
         if api.get_opt(name).await.unwrap().is_none() {
             api.create(&params, &before).await.unwrap();

@@ -1,75 +1,76 @@
-//! Who may do what.
+//! Access control settings for service invocation, sidecar APIs, components and secrets.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Who may invoke the app.
+/// Controls which apps may invoke this app.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AccessControl {
-    /// `allow` or `deny` where no policy decides.
+    /// Action to take when no policy matches the caller: `allow` or `deny`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub default_action: Option<String>,
     /// Trust domain of the app.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trust_domain: Option<String>,
-    /// What other apps may do.
+    /// Access policies, one for each calling app.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub policies: Option<Vec<AppPolicy>>,
 }
 
-/// What another app may do.
+/// The access policy for one calling app.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AppPolicy {
-    /// ID of the other app.
+    /// App ID of the calling app.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required)]
     pub app_id: Option<String>,
-    /// `allow` or `deny` where no operation decides.
+    /// Action to take when no entry in `operations` matches the call: `allow` or `deny`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub default_action: Option<String>,
-    /// Trust domain of the other app.
+    /// Trust domain of the calling app.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trust_domain: Option<String>,
-    /// Namespace of the other app.
+    /// Namespace of the calling app.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub namespace: Option<String>,
-    /// What it may call.
+    /// Rules that allow or deny individual operations for the calling app.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub operations: Option<Vec<AppOperation>>,
 }
 
-/// A path, or a glob over paths, and whether it may be called.
+/// A rule that allows or denies calls to a path.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AppOperation {
-    /// The path or the glob.
+    /// Path that the rule applies to. May contain wildcards.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required)]
     pub name: Option<String>,
-    /// HTTP verbs that the entry holds for.
+    /// HTTP methods that the rule applies to.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub http_verb: Option<Vec<String>>,
-    /// `allow` or `deny`.
+    /// Action to take for matching calls: `allow` or `deny`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required)]
     pub action: Option<String>,
 }
 
-/// Which APIs of the sidecar answer.
+/// Controls which Dapr APIs the sidecar serves.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Api {
-    /// Only these answer, if any is given.
+    /// APIs to enable. If the list contains an API of one protocol, all unlisted APIs of that
+    /// protocol are disabled.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub allowed: Option<Vec<ApiRule>>,
-    /// These do not answer.
+    /// APIs to disable.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub denied: Option<Vec<ApiRule>>,
 }
 
-/// One API of the sidecar.
+/// Identifies one Dapr API of the sidecar.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ApiRule {
@@ -81,45 +82,46 @@ pub struct ApiRule {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required)]
     pub version: Option<String>,
-    /// `http` or `grpc`; both if left out.
+    /// Protocol of the API: `http` or `grpc`. daprd ignores an entry without a protocol.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub protocol: Option<String>,
 }
 
-/// Which components may be loaded.
+/// Restricts the component types that sidecars may load.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Components {
-    /// Types that may not.
+    /// Component types that sidecars must not load.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub deny: Option<Vec<String>>,
 }
 
-/// Access to secrets.
+/// Restricts the secrets that the app may read.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Secrets {
-    /// By secret store.
+    /// Access rules, one for each secret store.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required)]
     pub scopes: Option<Vec<SecretScope>>,
 }
 
-/// Access to the secrets of one store.
+/// The access rules for one secret store.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SecretScope {
-    /// `allow` or `deny` for secrets not listed.
+    /// Default access to secrets that are in neither `allowedSecrets` nor `deniedSecrets`: `allow`
+    /// or `deny`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub default_access: Option<String>,
-    /// Name of the store.
+    /// Name of the secret store.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required)]
     pub store_name: Option<String>,
-    /// Secrets that may be read.
+    /// Secrets that the app may read. If not empty, all other secrets are denied.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub allowed_secrets: Option<Vec<String>>,
-    /// Secrets that may not be read.
+    /// Secrets that the app must not read.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub denied_secrets: Option<Vec<String>>,
 }

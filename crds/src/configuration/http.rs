@@ -1,46 +1,46 @@
-//! Middleware of HTTP calls.
+//! HTTP middleware pipelines.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Middleware of HTTP calls, outermost first.
+/// An HTTP middleware pipeline.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Pipeline {
-    /// The steps.
+    /// Middleware to apply to each request, outermost first.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required)]
     pub handlers: Option<Vec<Handler>>,
 }
 
-/// One step: a middleware component.
+/// One step of a pipeline, which references a middleware Component.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Handler {
-    /// Name of the component.
+    /// Name of the middleware Component.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required)]
     pub name: Option<String>,
-    /// Type of the component.
+    /// Type of the middleware Component.
     #[serde(rename = "type", skip_serializing_if = "Option::is_none")]
     #[schemars(required)]
     pub type_: Option<String>,
-    /// Which targets it applies to.
+    /// Selects the targets that the middleware applies to.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub selector: Option<Selector>,
 }
 
-/// Which targets a step applies to.
+/// Selects the targets that a middleware applies to.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Selector {
-    /// All of these must hold.
+    /// Field values that a target must have. All entries must match.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required)]
     pub fields: Option<Vec<SelectorField>>,
 }
 
-/// One field that must have a value.
+/// A field and the value that it must have.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SelectorField {
@@ -48,7 +48,7 @@ pub struct SelectorField {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required)]
     pub field: Option<String>,
-    /// The value.
+    /// Value that the field must have.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required)]
     pub value: Option<String>,

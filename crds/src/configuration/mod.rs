@@ -1,4 +1,4 @@
-//! Configuration: settings of sidecars and, as `daprsystem`, of the control plane.
+//! The Configuration resource: settings for sidecars and for the control plane.
 
 mod access;
 mod http;
@@ -24,134 +24,135 @@ use crate::resource::resource;
 use crate::schema;
 use crate::status::Status;
 
-/// Settings of sidecars and, as `daprsystem`, of the control plane.
+/// A Configuration contains settings for the sidecars that reference it with the `dapr.io/config`
+/// annotation. The Configuration named `daprsystem` configures the control plane.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Configuration {
-    /// Name, namespace, annotations and so on.
+    /// Standard Kubernetes object metadata.
     #[serde(default)]
     #[schemars(schema_with = "schema::object")]
     pub metadata: ObjectMeta,
-    /// The settings.
+    /// Settings for sidecars or for the control plane.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub spec: Option<ConfigurationSpec>,
-    /// What the control plane found out about it.
+    /// Conditions that the operator reports for this Configuration.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub status: Option<Status>,
 }
 
 resource!(Configuration, "Configuration", "configurations", "v1alpha1");
 
-/// The settings.
+/// Settings for sidecars or for the control plane.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ConfigurationSpec {
-    /// Middleware of calls to the app.
+    /// Middleware for HTTP requests from the sidecar to the app.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub app_http_pipeline: Option<Pipeline>,
-    /// Middleware of calls to the sidecar.
+    /// Middleware for requests to the sidecar's HTTP API.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub http_pipeline: Option<Pipeline>,
-    /// Traces.
+    /// Distributed tracing settings.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tracing: Option<Tracing>,
-    /// Metrics.
+    /// Metrics settings of the sidecar. `metrics` is another name for this field.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-default" = {"enabled": true}))]
     pub metric: Option<Metric>,
-    /// Metrics, under another name.
+    /// Metrics settings of the sidecar. `metric` is another name for this field.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-default" = {"enabled": true}))]
     pub metrics: Option<Metric>,
-    /// Identity and mutual TLS.
+    /// Workload identity and mutual TLS settings.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mtls: Option<Mtls>,
-    /// Access to secrets.
+    /// Restricts the secrets that the app may read.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub secrets: Option<Secrets>,
-    /// Who may invoke the app.
+    /// Controls which apps may invoke this app.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub access_control: Option<AccessControl>,
-    /// How names of apps are resolved.
+    /// Configures how the sidecar resolves app IDs to addresses.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub name_resolution: Option<NameResolution>,
-    /// Features switched on or off.
+    /// Feature flags to enable or disable.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub features: Option<Vec<Feature>>,
-    /// Which APIs of the sidecar answer.
+    /// Controls which Dapr APIs the sidecar serves.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub api: Option<Api>,
-    /// Which components may be loaded.
+    /// Restricts the component types that the sidecar may load.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub components: Option<Components>,
-    /// Logs.
+    /// Logging settings of the sidecar.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub logging: Option<Logging>,
-    /// WebAssembly components.
+    /// Settings for WebAssembly components.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub wasm: Option<Wasm>,
-    /// Workflows.
+    /// Concurrency limits and state retention for workflows.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub workflow: Option<Workflow>,
 }
 
-/// Identity and mutual TLS.
+/// Workload identity and mutual TLS settings.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Mtls {
-    /// Whether sidecars talk over mutual TLS; they do if left out.
+    /// Enables mutual TLS between sidecars. Mutual TLS is enabled if `mtls` is omitted.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required)]
     pub enabled: Option<bool>,
-    /// Lifetime of the certificate of a sidecar, as a Go duration.
+    /// Lifetime of a sidecar's certificate, as a Go duration such as `24h`.
     #[serde(rename = "workloadCertTTL", skip_serializing_if = "Option::is_none")]
     pub workload_cert_ttl: Option<String>,
-    /// How far clocks may differ, as a Go duration.
+    /// Tolerated clock skew between hosts, as a Go duration such as `15m`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub allowed_clock_skew: Option<String>,
-    /// Host and port of sentry.
+    /// Address of sentry, as `host:port`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sentry_address: Option<String>,
     /// Trust domain of the control plane.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub control_plane_trust_domain: Option<String>,
-    /// Further ways to prove an identity to sentry.
+    /// Additional token validators that sentry uses to authenticate certificate requests.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub token_validators: Option<Vec<TokenValidator>>,
 }
 
-/// A way to prove an identity to sentry.
+/// A token validator that sentry uses to authenticate certificate requests.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TokenValidator {
-    /// Which way.
+    /// Name of the validator. Only `jwks` is supported.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required, extend("enum" = ["jwks"]))]
     pub name: Option<String>,
-    /// Its settings.
+    /// Settings specific to the validator.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::any_object")]
     pub options: Option<Value>,
 }
 
-/// How names of apps are resolved.
+/// Configures how a sidecar resolves app IDs to addresses.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct NameResolution {
-    /// Name of the resolver.
+    /// Name of the name resolution component.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required)]
     pub component: Option<String>,
-    /// Version of the resolver.
+    /// Version of the name resolution component.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
-    /// Its settings.
+    /// Settings specific to the name resolution component.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::any_object")]
     pub configuration: Option<Value>,
 }
 
-/// A feature switched on or off.
+/// A feature flag.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Feature {
@@ -159,17 +160,17 @@ pub struct Feature {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required)]
     pub name: Option<String>,
-    /// Whether it is on.
+    /// Enables the feature if true, and disables it if false.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required)]
     pub enabled: Option<bool>,
 }
 
-/// WebAssembly components.
+/// Settings for WebAssembly components.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Wasm {
-    /// Whether all of them run without clocks and random numbers.
+    /// If true, WebAssembly components have no access to real clocks or random numbers.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub strict_sandbox: Option<bool>,
 }

@@ -1,4 +1,4 @@
-//! Traces, metrics and logs.
+//! Tracing, metrics and logging settings.
 
 use std::collections::BTreeMap;
 
@@ -7,100 +7,100 @@ use serde::{Deserialize, Serialize};
 
 use crate::common::NameValuePair;
 
-/// Traces.
+/// Distributed tracing settings.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Tracing {
-    /// Part of the calls that are traced, between 0 and 1.
+    /// Fraction of requests to trace, from 0 to 1.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required)]
     pub sampling_rate: Option<String>,
-    /// Whether traces are printed.
+    /// If true, the sidecar writes traces to standard output.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stdout: Option<bool>,
-    /// Export to Zipkin.
+    /// Exports traces to Zipkin.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub zipkin: Option<Zipkin>,
-    /// Export over OTLP.
+    /// Exports traces to an OpenTelemetry collector over OTLP.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub otel: Option<Otel>,
 }
 
-/// Export to Zipkin.
+/// Settings of the Zipkin trace exporter.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Zipkin {
-    /// URL of the collector.
+    /// URL of the Zipkin collector.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required)]
     pub endpoint_address: Option<String>,
 }
 
-/// Export over OTLP.
+/// Settings of the OpenTelemetry (OTLP) trace exporter.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Otel {
-    /// `grpc` or `http`.
+    /// Protocol used to export traces: `grpc` or `http`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required)]
     pub protocol: Option<String>,
-    /// Host and port of the collector.
+    /// Address of the collector, as `host:port`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required)]
     pub endpoint_address: Option<String>,
-    /// Whether the connection uses TLS.
+    /// If true, the connection to the collector uses TLS.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required)]
     pub is_secure: Option<bool>,
-    /// Headers added to each export.
+    /// Headers to add to each export request.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub headers: Option<Vec<NameValuePair>>,
-    /// Longest duration of an export, as a Go duration.
+    /// Timeout of an export request, as a Go duration such as `30s`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timeout: Option<String>,
 }
 
-/// Metrics of a sidecar.
+/// Metrics settings of a sidecar.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Metric {
-    /// Whether metrics are collected.
+    /// Enables metrics collection.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required)]
     pub enabled: Option<bool>,
-    /// Whether error codes are counted.
+    /// If true, the sidecar counts API errors by error code.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub record_error_codes: Option<bool>,
-    /// Metrics of HTTP calls.
+    /// Settings for HTTP request metrics.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub http: Option<HttpMetrics>,
-    /// Rewriting of labels, by metric.
+    /// Rules that rewrite label values, one for each metric.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rules: Option<Vec<MetricRule>>,
-    /// Upper bounds of the latency buckets, in milliseconds.
+    /// Upper bounds of the latency histogram buckets, in milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub latency_distribution_buckets: Option<Vec<i64>>,
-    /// Metrics of workflows.
+    /// Settings for workflow metrics.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub workflow: Option<WorkflowMetrics>,
 }
 
-/// Metrics of HTTP calls.
+/// Settings for HTTP request metrics.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct HttpMetrics {
-    /// Whether each path becomes a label.
+    /// If true, each request path is recorded as a separate label value.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub increased_cardinality: Option<bool>,
-    /// Paths that become labels.
+    /// Path patterns to record as label values, such as `/orders/{id}`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub path_matching: Option<Vec<String>>,
-    /// Whether verbs are left out.
+    /// If true, the HTTP method is omitted from the labels.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub exclude_verbs: Option<bool>,
 }
 
-/// Rewriting of the labels of one metric.
+/// A rule that rewrites the label values of one metric.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MetricRule {
@@ -108,13 +108,13 @@ pub struct MetricRule {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required)]
     pub name: Option<String>,
-    /// The labels.
+    /// Labels whose values are rewritten.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required)]
     pub labels: Option<Vec<MetricLabel>>,
 }
 
-/// Rewriting of one label.
+/// Rewrites the values of one label.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MetricLabel {
@@ -122,44 +122,45 @@ pub struct MetricLabel {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required)]
     pub name: Option<String>,
-    /// Regular expressions by the value that replaces what they match.
+    /// Replacements to apply to the label's values. In each entry, the value is a regular
+    /// expression, and the key is the text that replaces each match.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required)]
     pub regex: Option<BTreeMap<String, String>>,
 }
 
-/// Metrics of workflows.
+/// Settings for workflow metrics.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct WorkflowMetrics {
-    /// Upper bounds of the latency buckets, in the unit below.
+    /// Upper bounds of the latency histogram buckets, in multiples of `latencyDistributionUnits`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub latency_distribution_buckets: Option<Vec<i64>>,
-    /// The unit, as a Go duration; a millisecond if left out.
+    /// Unit of `latencyDistributionBuckets`, as a Go duration. Defaults to `1ms`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub latency_distribution_units: Option<String>,
 }
 
-/// Logs of a sidecar.
+/// Logging settings of a sidecar.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Logging {
-    /// Logs of API calls.
+    /// Settings for logging calls to the Dapr API.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub api_logging: Option<ApiLogging>,
 }
 
-/// Logs of API calls.
+/// Settings for logging calls to the Dapr API.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ApiLogging {
-    /// Whether calls are logged, unless the sidecar was told otherwise.
+    /// Enables API logging. The sidecar's `--enable-api-logging` flag takes precedence.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub enabled: Option<bool>,
-    /// Whether the route is logged in place of the path.
+    /// If true, the sidecar logs the name of the route instead of the request path.
     #[serde(rename = "obfuscateURLs", skip_serializing_if = "Option::is_none")]
     pub obfuscate_urls: Option<bool>,
-    /// Whether health checks are left out.
+    /// If true, health check requests are not logged.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub omit_health_checks: Option<bool>,
 }

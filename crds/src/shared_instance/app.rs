@@ -1,46 +1,48 @@
-//! The app behind an instance, and how the instance serves it.
+//! The app, autoscaling, Service, token and idle settings of a `SharedInstance`.
 
 use std::collections::BTreeMap;
 
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
-/// The app that daprd calls: pods by their labels, or anything that has a host and a port.
+/// The app that daprd calls. The app is identified either by a pod label selector or by a fixed
+/// host and port.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = [
     {
         "rule": "!(has(self.selector) && has(self.host))",
-        "message": "app.selector and app.host exclude each other: remove one of them",
+        "message": "app.selector and app.host are mutually exclusive: remove one of them",
     },
     {
         "rule": "!has(self.host) || has(self.port)",
-        "message": "app.host needs a port: set app.port",
+        "message": "app.host requires a port: set app.port",
     },
 ]))]
 pub struct App {
-    /// Labels of the app's pods; if left out, the label of bound pods.
+    /// Labels that select the app's pods. By default, the app's pods are the pods that use this
+    /// shared instance.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "selector")]
     pub selector: Option<BTreeMap<String, String>>,
-    /// Host name or address of an app that is elsewhere.
+    /// Host name or IP address of the app. Mutually exclusive with `selector`, and requires `port`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253), extend("x-kubernetes-validations" = [{
         "rule": "!self.contains('/')",
-        "message": "app.host is a host name or an address: remove the scheme and the path, and set \
-                    app.protocol instead",
+        "message": "app.host must be a host name or an IP address: remove the scheme and the path, and \
+             set app.protocol instead",
     }]))]
     pub host: Option<String>,
-    /// Port of the app; that of annotation `dapr.io/app-port` if left out.
+    /// Port that the app listens on. Defaults to the `dapr.io/app-port` annotation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "port")]
     pub port: Option<i32>,
-    /// What the app speaks; as annotation `dapr.io/app-protocol` says if left out.
+    /// Protocol that daprd uses to call the app. Defaults to the `dapr.io/app-protocol` annotation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub protocol: Option<Protocol>,
 }
 
-/// What an app speaks.
+/// The protocol that daprd uses to call an app.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Protocol {
@@ -56,65 +58,69 @@ pub enum Protocol {
     H2c,
 }
 
-/// Bounds within which the number of instances follows the load.
+/// Settings for scaling the number of daprd replicas based on load.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = [{
     "rule": "self.min >= 1 && self.min <= self.max",
-    "message": "autoscaling.min is 1 or more and at most autoscaling.max: change one of them",
+    "message": "autoscaling.min must be at least 1 and at most autoscaling.max: change one of them",
 }]))]
 pub struct Autoscaling {
-    /// Fewest instances.
+    /// Minimum number of replicas.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-default" = 1))]
     pub min: Option<i32>,
-    /// Most instances.
+    /// Maximum number of replicas.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(required)]
     pub max: Option<i32>,
-    /// Calls that run at once in each instance, on average.
+    /// Target average number of in-flight requests per replica.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "target")]
     pub target_in_flight: Option<i32>,
 }
 
-/// The Service by which apps reach the instances.
+/// Settings of the Service through which apps reach the shared instance.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Service {
-    /// How it is exposed; `ClusterIP` if left out. The `NetworkPolicy` holds all the same.
+    /// Type of the Service. Defaults to `ClusterIP`. The shared instance's `NetworkPolicy` applies
+    /// regardless of the Service type.
     #[serde(rename = "type", skip_serializing_if = "Option::is_none")]
     pub type_: Option<ServiceType>,
 }
 
-/// How a Service is exposed.
+/// The type of a Kubernetes Service.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 pub enum ServiceType {
-    /// Inside the cluster.
+    /// Reachable only inside the cluster.
     #[default]
     ClusterIP,
-    /// At a port of each node.
+    /// Exposed on a port of every node.
     NodePort,
-    /// By a load balancer.
+    /// Exposed through a load balancer.
     LoadBalancer,
 }
 
-/// Tokens that apps show to daprd.
+/// Settings of the API tokens that apps use to authenticate to daprd.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Tokens {
-    /// How long until a token is followed by another, as a Go duration; `720h` if left out.
+    /// Interval at which the API token is rotated, as a Go duration of at least `1h`. Defaults to
+    /// `720h`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "rotate_after")]
     pub rotate_after: Option<String>,
 }
 
-/// When an instance that was made for annotations is removed.
+/// Controls when an unused shared instance is deleted. Applies only to shared instances that Trilby
+/// created from workload annotations.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Idle {
-    /// How long after the last workload was gone, as a Go duration; `10m` if left out. Instances
-    /// without the label `app.kubernetes.io/managed-by: trilby` stay.
+    /// How long to keep the shared instance after its last workload is gone, as a Go duration.
+    /// Defaults to `10m`. A `SharedInstance` without the label `app.kubernetes.io/managed-by:
+    /// trilby` is never deleted automatically.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "idle_after")]
     pub after: Option<String>,
@@ -123,7 +129,7 @@ pub struct Idle {
 // === impl Protocol ===
 
 impl Protocol {
-    /// As annotations spell it.
+    /// Returns the protocol as written in the `dapr.io/app-protocol` annotation.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Http => "http",
@@ -138,11 +144,13 @@ impl Protocol {
 pub(super) fn replicas(_: &mut SchemaGenerator) -> Schema {
     json_schema!({"type": "integer", "format": "int32", "x-kubernetes-validations": [{
         "rule": "self >= 0",
-        "message": "replicas is 0 or more: 0 stops the instances without forgetting them",
+        "message": "replicas must not be negative: use 0 to stop the pods without deleting the \
+             SharedInstance",
     }]})
 }
 
-/// The number of keys bounds what the API server has to reckon with.
+/// Returns the schema of `spec.annotations`. The schema sets `maxProperties`, which lowers the API
+/// server's cost estimate for the CEL validation rules.
 pub(super) fn annotations(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "object",
@@ -151,13 +159,13 @@ pub(super) fn annotations(_: &mut SchemaGenerator) -> Schema {
         "x-kubernetes-validations": [
             {
                 "rule": "self.all(key, key.startsWith('dapr.io/') || key == 'trilby.dev/api-tls-secret')",
-                "message": "annotations holds settings of daprd, which begin with dapr.io/, and \
-                            trilby.dev/api-tls-secret: move other keys to podAnnotations",
+                "message": "annotations accepts only daprd settings (keys that start with dapr.io/) and \
+                     trilby.dev/api-tls-secret: move other keys to podAnnotations",
             },
             {
                 "rule": "!('dapr.io/app-id' in self) && !('dapr.io/enabled' in self)",
-                "message": "dapr.io/app-id and dapr.io/enabled are no settings of an instance: \
-                            remove them, and set appId instead",
+                "message": "dapr.io/app-id and dapr.io/enabled are not allowed in annotations: remove \
+                     them, and set appId instead",
             },
         ],
     })
@@ -179,8 +187,8 @@ pub(super) fn pod_annotations(_: &mut SchemaGenerator) -> Schema {
         "maxProperties": 128,
         "x-kubernetes-validations": [{
             "rule": "self.all(key, !key.startsWith('dapr.io/') && !key.startsWith('trilby.dev/'))",
-            "message": "settings of daprd have no effect in podAnnotations: move keys that begin \
-                        with dapr.io/ to annotations",
+            "message": "daprd settings have no effect in podAnnotations: move keys that start with \
+                 dapr.io/ to annotations",
         }],
     })
 }
@@ -191,8 +199,8 @@ fn selector(_: &mut SchemaGenerator) -> Schema {
         "additionalProperties": {"type": "string"},
         "x-kubernetes-validations": [{
             "rule": "self.size() > 0",
-            "message": "app.selector without labels would select nothing: name a label of the app's \
-                        pods, or remove app.selector",
+            "message": "app.selector must not be empty: add a label of the app's pods, or remove \
+                 app.selector",
         }],
     })
 }
@@ -200,7 +208,7 @@ fn selector(_: &mut SchemaGenerator) -> Schema {
 fn port(_: &mut SchemaGenerator) -> Schema {
     json_schema!({"type": "integer", "format": "int32", "x-kubernetes-validations": [{
         "rule": "self >= 1 && self <= 65535",
-        "message": "app.port is a number from 1 to 65535: remove it if daprd never calls the app",
+        "message": "app.port must be between 1 and 65535: remove it if daprd never calls the app",
     }]})
 }
 
@@ -211,7 +219,8 @@ fn target(_: &mut SchemaGenerator) -> Schema {
         "x-default": 100,
         "x-kubernetes-validations": [{
             "rule": "self >= 1",
-            "message": "autoscaling.targetInFlight is 1 or more: remove it for 100",
+            "message": "autoscaling.targetInFlight must be at least 1: remove it to use the default of \
+                 100",
         }],
     })
 }
@@ -219,20 +228,20 @@ fn target(_: &mut SchemaGenerator) -> Schema {
 fn rotate_after(_: &mut SchemaGenerator) -> Schema {
     duration(
         "1h",
-        "tokens.rotateAfter is a duration of an hour or more: write one such as 720h",
+        "tokens.rotateAfter must be a duration of at least 1h, such as 720h",
     )
 }
 
 fn idle_after(_: &mut SchemaGenerator) -> Schema {
     duration(
         "0s",
-        "idle.after is a duration that is not negative: write one such as 10m",
+        "idle.after must be a non-negative duration, such as 10m",
     )
 }
 
-fn duration(least: &str, message: &str) -> Schema {
+fn duration(min: &str, message: &str) -> Schema {
     let rule = format!(
-        "self.matches('^([0-9]+([.][0-9]+)?(ns|us|ms|s|m|h))+$') && duration(self) >= duration('{least}')"
+        "self.matches('^([0-9]+([.][0-9]+)?(ns|us|ms|s|m|h))+$') && duration(self) >= duration('{min}')"
     );
     json_schema!({
         "type": "string",

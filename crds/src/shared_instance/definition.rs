@@ -1,4 +1,4 @@
-//! The definition that the API server is given: what people see in tables.
+//! The `SharedInstance` CRD and its `kubectl get` columns.
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
     CustomResourceColumnDefinition, CustomResourceDefinition,
@@ -8,7 +8,7 @@ use super::SharedInstance;
 use crate::SchemaError;
 use crate::resource;
 
-/// Name, type and path of each column.
+/// Name, type and JSON path of each `kubectl get` column.
 const COLUMNS: [(&str, &str, &str); 8] = [
     ("Strategy", "string", ".spec.strategy"),
     (
@@ -17,7 +17,7 @@ const COLUMNS: [(&str, &str, &str); 8] = [
         r#".status.conditions[?(@.type=="Ready")].status"#,
     ),
     ("Instances", "integer", ".status.readyInstances"),
-    ("Wanted", "integer", ".status.desiredInstances"),
+    ("Desired", "integer", ".status.desiredInstances"),
     ("Pods", "integer", ".status.boundPods"),
     (
         "Reason",

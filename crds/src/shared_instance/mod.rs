@@ -1,4 +1,7 @@
-//! `SharedInstance`: one daprd in pods of its own, shared by all pods of an app.
+//! The `SharedInstance` resource.
+//!
+//! A shared instance runs daprd in separate pods instead of as a sidecar. It serves all pods of one
+//! app. The pods and workloads that use a shared instance are *bound* to it.
 
 mod app;
 mod definition;
@@ -21,27 +24,29 @@ pub use status::{SharedInstanceStatus, Urls};
 use crate::resource::resource;
 use crate::schema;
 
-/// API group of this project's own kinds.
+/// API group of Trilby's own custom resources.
 pub const GROUP: &str = "trilby.dev";
 
-/// One daprd in pods of its own, shared by all pods of an app.
+/// A `SharedInstance` runs daprd in separate pods instead of as a sidecar. It serves all pods of
+/// one app. The workloads that use a shared instance are called its bound workloads.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = [{
     "rule": "(has(self.spec) && has(self.spec.appId)) || (self.metadata.name.size() <= 50 \
              && self.metadata.name.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$'))",
-    "message": "without spec.appId the name is the app ID, which has at most 50 lower case letters, \
-                digits and dashes: set spec.appId or choose another name",
+    "message": "without spec.appId, the name is used as the app ID and must consist of at most 50 \
+         lowercase letters, digits and hyphens: set spec.appId or choose another name",
 }]))]
 pub struct SharedInstance {
-    /// Name, namespace, annotations and so on.
+    /// Standard Kubernetes object metadata.
     #[serde(default)]
     #[schemars(schema_with = "schema::object")]
     pub metadata: ObjectMeta,
-    /// Desired state.
+    /// Desired state of the shared instance. Omitted settings are derived from the workloads that
+    /// use the instance.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub spec: Option<SharedInstanceSpec>,
-    /// Observed state.
+    /// Observed state of the shared instance.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub status: Option<SharedInstanceStatus>,
 }
@@ -54,127 +59,141 @@ resource!(
     GROUP
 );
 
-/// Desired state. What is left out follows from the bound workloads.
+/// The desired state of a shared instance. Omitted settings are derived from the workloads that use
+/// the instance.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = [
     {
         "rule": "!(has(self.replicas) && has(self.autoscaling))",
-        "message": "replicas and autoscaling exclude each other: remove one of them",
+        "message": "replicas and autoscaling are mutually exclusive: remove one of them",
     },
     {
         "rule": "self.strategy != 'DaemonSet' || !(has(self.replicas) || has(self.autoscaling))",
-        "message": "a DaemonSet has one instance on each node: remove replicas and autoscaling, \
-                    or set strategy to Deployment",
+        "message": "the DaemonSet strategy runs one pod on each node: remove replicas and autoscaling, \
+             or set strategy to Deployment",
     },
     {
         "rule": "has(self.appId) == has(oldSelf.appId) && (!has(self.appId) || self.appId == oldSelf.appId)",
-        "message": "appId can't be changed: make a SharedInstance for the other app ID and delete this one",
+        "message": "appId is immutable: create a SharedInstance for the new app ID and delete this one",
     },
 ]))]
 pub struct SharedInstanceSpec {
-    /// App ID of daprd; the name of the object if left out.
+    /// App ID that daprd runs with. Defaults to the name of the `SharedInstance`. Cannot be
+    /// changed.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253), extend("x-kubernetes-validations" = [{
         "rule": "self.size() <= 50 && self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')",
-        "message": "an app ID with a shared instance has at most 50 lower case letters, digits and \
-                    dashes, and begins and ends with a letter or digit: choose another",
+        "message": "appId must consist of at most 50 lowercase letters, digits and hyphens, and must \
+             start and end with a letter or digit: choose another app ID",
     }]))]
     pub app_id: Option<String>,
-    /// Replicas anywhere, or one on each node.
+    /// Workload kind that runs daprd: `Deployment` for replicas on any node, or `DaemonSet` for one
+    /// pod on each node.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-default" = "Deployment"))]
     pub strategy: Option<Strategy>,
-    /// The app that is called; the bound pods if left out.
+    /// App that daprd calls. Defaults to the pods that use this shared instance.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub app: Option<App>,
-    /// How many instances; 1 if left out.
+    /// Number of daprd replicas. Defaults to 1. Mutually exclusive with `autoscaling`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "app::replicas")]
     pub replicas: Option<i32>,
-    /// Bounds within which the number of instances follows the load.
+    /// Scales the number of daprd replicas based on load. Mutually exclusive with `replicas`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub autoscaling: Option<Autoscaling>,
-    /// Settings of daprd, by the annotations that sidecars have them from (`dapr.io/...`), and
-    /// `trilby.dev/api-tls-secret`. They win over those of the bound workloads.
+    /// daprd settings, given as the same `dapr.io/*` annotations that configure a sidecar.
+    /// `trilby.dev/api-tls-secret` is also accepted. These values override the annotations of the
+    /// workloads that use this shared instance.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "app::annotations")]
     pub annotations: Option<BTreeMap<String, String>>,
-    /// Input bindings that give each instance its own copy of an event, by name; one of the instances
-    /// then delivers it. Those of types that always do (`bindings.cron`, `bindings.kubernetes`,
-    /// `bindings.rethinkdb.statechange`) need no word; queues and consumer groups don't.
+    /// Names of exclusive input bindings. Only one daprd replica delivers the events of such a
+    /// binding to the app. List the bindings that send a copy of each event to every replica.
+    /// Bindings of type `bindings.cron`, `bindings.kubernetes` and `bindings.rethinkdb.statechange`
+    /// are included automatically. Do not list queues or consumer groups, which already send each
+    /// event to a single replica.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "app::binding_names")]
     pub exclusive_bindings: Option<Vec<String>>,
-    /// Resources of daprd; they win over those that annotations ask for.
+    /// Resource requests and limits of the daprd container. Overrides the resources set by
+    /// annotations.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "pods::resources")]
     pub resources: Option<ResourceRequirements>,
-    /// Resources of the proxy beside daprd.
+    /// Resource requests and limits of the proxy container that runs next to daprd.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "pods::resources")]
     pub proxy_resources: Option<ResourceRequirements>,
-    /// Secrets that the images are pulled with; those of the bound workloads if left out.
+    /// Secrets used to pull the container images. Defaults to the image pull secrets of the
+    /// workloads that use this shared instance.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "pods::references")]
     pub image_pull_secrets: Option<Vec<LocalObjectReference>>,
-    /// Priority class of the instances; that of the oldest bound workload if left out.
+    /// Priority class of the daprd pods. Defaults to the priority class of the oldest workload that
+    /// uses this shared instance.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub priority_class_name: Option<String>,
-    /// Labels of the nodes that instances may run on; with one on each node those of the oldest
-    /// bound workload if left out.
+    /// Node selector of the daprd pods. With the `DaemonSet` strategy, defaults to the node
+    /// selector of the oldest workload that uses this shared instance.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub node_selector: Option<BTreeMap<String, String>>,
-    /// Taints that instances bear; those that the oldest bound workload bears if left out.
+    /// Tolerations of the daprd pods. Defaults to the tolerations of the oldest workload that uses
+    /// this shared instance.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "pods::tolerations")]
     pub tolerations: Option<Vec<Toleration>>,
-    /// Which nodes instances prefer or need, as in pods.
+    /// Scheduling affinity of the daprd pods, in the same format as in a pod spec.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::any_object")]
     pub affinity: Option<Affinity>,
-    /// How instances are spread, as in pods; evenly over nodes, where possible, if left out.
+    /// Topology spread constraints of the daprd pods, in the same format as in a pod spec. By
+    /// default, the pods are spread evenly across nodes where possible.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "pods::spread")]
     pub topology_spread_constraints: Option<Vec<TopologySpreadConstraint>>,
-    /// Service account of the instances; one of their own if left out.
+    /// Service account of the daprd pods. By default, a dedicated service account is created.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub service_account_name: Option<String>,
-    /// Further annotations of the instances' pods; settings of daprd go to `annotations`.
+    /// Additional annotations for the daprd pods. Put daprd settings in `annotations` instead.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "app::pod_annotations")]
     pub pod_annotations: Option<BTreeMap<String, String>>,
-    /// The Service by which apps reach the instances.
+    /// Settings of the Service through which apps reach the shared instance.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub service: Option<Service>,
-    /// Tokens that apps show to daprd.
+    /// Settings of the API tokens that apps use to authenticate to daprd.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tokens: Option<Tokens>,
-    /// When an instance that was made for annotations is removed.
+    /// Controls when an unused shared instance is deleted. Applies only to shared instances that
+    /// Trilby created from workload annotations.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub idle: Option<Idle>,
 }
 
-/// Replicas anywhere, or one on each node.
+/// The kind of workload that runs a shared instance.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize, JsonSchema,
 )]
 pub enum Strategy {
-    /// Replicas anywhere.
+    /// Runs replicas on any node.
     #[default]
     Deployment,
-    /// One on each node, for the app's pods there.
+    /// Runs one daprd pod on each node. Each daprd pod serves the app's pods on the same node.
     DaemonSet,
 }
 
 // === impl SharedInstance ===
 
 impl SharedInstance {
-    /// The app ID: as it says, else its name.
+    /// Returns `spec.appId`, or the name of the object if that field is not set.
     pub fn app_id(&self) -> &str {
-        let said = self.spec.as_ref().and_then(|spec| spec.app_id.as_deref());
-        said.or(self.metadata.name.as_deref()).unwrap_or_default()
+        let explicit = self.spec.as_ref().and_then(|spec| spec.app_id.as_deref());
+        explicit
+            .or(self.metadata.name.as_deref())
+            .unwrap_or_default()
     }
 }

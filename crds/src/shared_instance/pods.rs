@@ -1,9 +1,9 @@
-//! Schemas of fields that are as in pods.
+//! Schemas of the `SharedInstance` fields that mirror fields of a pod spec.
 
 use schemars::{Schema, SchemaGenerator, json_schema};
 use serde_json::{Value, json};
 
-/// Requests and limits; numbers or quantities.
+/// Returns the schema of resource requests and limits, whose values are integers or quantities.
 pub(super) fn resources(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "object",

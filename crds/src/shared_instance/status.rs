@@ -1,50 +1,50 @@
-//! The observed state of an instance.
+//! The status of a `SharedInstance`.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
-/// The observed state of an instance.
+/// The observed state of a shared instance.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SharedInstanceStatus {
-    /// The generation that all of this is about.
+    /// Generation of the `SharedInstance` that this status describes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// `Ready` (apps can call daprd), `AppReady` (daprd can call the app) and `Conflict` (something
-    /// stands in the way).
+    /// Conditions of the shared instance: `Ready` (apps can call daprd), `AppReady` (daprd can call
+    /// the app) and `Conflict` (another object or setting conflicts with the shared instance).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "conditions")]
     pub conditions: Option<Vec<Condition>>,
-    /// The workloads whose pods use it, as `Kind/name`; the first hundred of them.
+    /// Workloads whose pods use the shared instance, as `Kind/name`. At most 100 are listed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bound_workloads: Option<Vec<String>>,
-    /// How many pods use it.
+    /// Number of pods that use the shared instance.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bound_pods: Option<i32>,
-    /// How many instances are ready.
+    /// Number of daprd pods that are ready.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ready_instances: Option<i32>,
-    /// How many instances there should be.
+    /// Desired number of daprd pods.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub desired_instances: Option<i32>,
-    /// Where apps reach it.
+    /// URLs at which apps reach the shared instance.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub urls: Option<Urls>,
-    /// Since when nothing uses it; absent while something does.
+    /// Time at which the shared instance became unused. Absent while the instance is in use.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "time")]
     pub idle_since: Option<Time>,
 }
 
-/// Where apps reach an instance.
+/// The URLs at which apps reach a shared instance.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Urls {
-    /// daprd's HTTP API.
+    /// URL of daprd's HTTP API.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub http: Option<String>,
-    /// daprd's gRPC API.
+    /// URL of daprd's gRPC API.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub grpc: Option<String>,
 }

@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// What the application knows, whichever way it is called.
+/// Application state, shared by the HTTP and gRPC servers.
 pub(crate) struct App {
     pub(crate) sidecar: Sidecar,
     pub(crate) name: String,
@@ -38,26 +38,27 @@ impl App {
         }
     }
 
-    /// What the sidecar asks about actors.
+    /// Returns the actor configuration that the sidecar requests.
     pub(crate) fn actor_config(&self) -> Value {
         let types = [self.actor_type.as_str()];
         let entities: &[&str] = if self.host_actors { &types } else { &[] };
         json!({"entities": entities})
     }
 
-    /// Keeps an event, here and in the ledger if there is one.
+    /// Records an event in memory. If a ledger is configured, first sends the event to the ledger.
+    /// A ledger is another test app that keeps a copy of each event.
     pub(crate) async fn record(&self, event: Value) -> Result<(), String> {
         if !self.event_delay.is_zero() {
             tokio::time::sleep(self.event_delay).await;
         }
         if let Some(ledger) = &self.ledger {
             let url = format!("{ledger}/events");
-            let told = self
+            let sent = self
                 .sidecar
-                .answer(Method::POST, &url, event.to_string().into());
-            let (status, _) = told.await?;
+                .fetch(Method::POST, &url, event.to_string().into());
+            let (status, _) = sent.await?;
             if !status.is_success() {
-                return Err(format!("the ledger answered {status}"));
+                return Err(format!("the ledger returned {status}"));
             }
         }
         lock(&self.events).push(event);
@@ -72,7 +73,7 @@ impl App {
         lock(&self.events).len()
     }
 
-    /// Adds one to an actor's counter and returns it.
+    /// Increments an actor's counter and returns the new value.
     pub(crate) fn increment(&self, id: &str) -> u64 {
         let mut counters = lock(&self.counters);
         let counter = counters.entry(id.to_owned()).or_default();
@@ -84,13 +85,15 @@ impl App {
         lock(&self.counters).get(id).copied().unwrap_or_default()
     }
 
-    /// Forgets an actor, as the sidecar asks when it is idle or moves.
+    /// Drops an actor's state. The sidecar requests this deactivation when the actor is idle or
+    /// moves to another host.
     pub(crate) fn deactivate(&self, id: &str) {
         lock(&self.counters).remove(id);
     }
 }
 
-/// A panic in another request can't leave these maps half written.
+/// Locks a mutex and ignores poisoning. This is safe, because a panic in another request cannot
+/// leave the data inconsistent.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

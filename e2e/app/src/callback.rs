@@ -16,7 +16,7 @@ use trilby_proto::{
 
 use crate::app::App;
 
-/// Serves the sidecar's calls over gRPC until `stopped`.
+/// Serves the gRPC app callback API until `stopped` resolves.
 pub(crate) async fn serve(
     app: Arc<App>,
     address: SocketAddr,
@@ -27,10 +27,10 @@ pub(crate) async fn serve(
         .add_service(AppCallbackServer::new(Callback { app }))
         .serve_with_shutdown(address, stopped)
         .await
-        .context("serve gRPC")
+        .context("failed to serve gRPC")
 }
 
-/// The application, as a sidecar sees it over gRPC.
+/// gRPC service that the sidecar calls.
 struct Callback {
     app: Arc<App>,
 }
@@ -76,8 +76,8 @@ impl AppCallback for Callback {
         &self,
         request: Request<TopicEventRequest>,
     ) -> Result<Response<TopicEventResponse>, Status> {
-        let kept = self.app.record(cloud_event(&request.into_inner())).await;
-        let status = match kept {
+        let recorded = self.app.record(cloud_event(&request.into_inner())).await;
+        let status = match recorded {
             Ok(()) => TopicEventResponseStatus::Success,
             Err(_) => TopicEventResponseStatus::Retry,
         };
@@ -93,7 +93,8 @@ impl AppCallback for Callback {
     }
 }
 
-/// The event in the shape in which it comes over HTTP, so that tests need not care.
+/// Converts a gRPC event to the JSON that the app would receive over HTTP. The same tests then work
+/// with both protocols.
 fn cloud_event(event: &TopicEventRequest) -> Value {
     let text = || Value::from(String::from_utf8_lossy(&event.data).into_owned());
     let data: Value = serde_json::from_slice(&event.data).unwrap_or_else(|_| text());
@@ -118,25 +119,25 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn hello_is_answered_and_nothing_else() {
+    async fn serves_hello_and_rejects_other_methods() {
         let invoke = |method: &str| {
             Request::new(InvokeRequest {
                 method: method.to_owned(),
                 ..InvokeRequest::default()
             })
         };
-        let answer = callback()
+        let response = callback()
             .on_invoke(invoke("hello"))
             .await
             .unwrap()
             .into_inner();
-        assert_eq!(answer.data.unwrap().value, b"pod-1");
-        let refused = callback().on_invoke(invoke("other")).await.unwrap_err();
-        assert_eq!(refused.code(), tonic::Code::NotFound);
+        assert_eq!(response.data.unwrap().value, b"pod-1");
+        let status = callback().on_invoke(invoke("other")).await.unwrap_err();
+        assert_eq!(status.code(), tonic::Code::NotFound);
     }
 
     #[tokio::test]
-    async fn an_event_is_kept_like_one_over_http() {
+    async fn records_event_in_same_form_as_http() {
         let callback = callback();
         let event = TopicEventRequest {
             topic: "orders".into(),

@@ -1,74 +1,77 @@
 use clap::{ArgAction, Parser, ValueEnum};
 
-/// How the sidecar talks to this application.
+/// Protocol that the sidecar uses to call this app.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Protocol {
     Http,
     Grpc,
 }
 
-/// An application with a Dapr sidecar, to be driven over HTTP
+/// Sample app that runs with a Dapr sidecar and is controlled over HTTP
 #[derive(Debug, Parser)]
 #[command(name = "testapp")]
 pub(crate) struct Flags {
-    /// Where the sidecar calls
+    /// Port on which the sidecar calls the app
     #[arg(long, env, default_value_t = 3000)]
     pub(crate) app_port: u16,
-    /// How the sidecar calls
+    /// Protocol that the sidecar uses to call the app
     #[arg(long, env, value_enum, default_value_t = Protocol::Http)]
     pub(crate) protocol: Protocol,
-    /// Where people and tests call if the protocol is gRPC; else it is the app port
+    /// Port of the HTTP control API if --protocol is grpc. Otherwise the control API uses
+    /// --app-port
     #[arg(long, env, default_value_t = 3001)]
     pub(crate) driver_port: u16,
-    /// The sidecar's HTTP port on localhost
+    /// HTTP port of the sidecar on localhost
     #[arg(long, env, default_value_t = 3500)]
     pub(crate) dapr_http_port: u16,
-    /// Its gRPC port there, for workflows
+    /// gRPC port of the sidecar on localhost, used for workflows
     #[arg(long, env, default_value_t = 50001)]
     pub(crate) dapr_grpc_port: u16,
-    /// Where daprd's HTTP API is, if not on localhost
+    /// URL of daprd's HTTP API, if it is not on localhost
     #[arg(long, env)]
     pub(crate) dapr_http_endpoint: Option<String>,
-    /// What daprd wants to see
+    /// API token to send to daprd
     #[arg(long, env, hide_env_values = true)]
     pub(crate) dapr_api_token: Option<String>,
-    /// The state store's name
+    /// Name of the state store component
     #[arg(long, env, default_value = "statestore")]
     pub(crate) state_store: String,
-    /// The publish and subscribe component's name
+    /// Name of the pub/sub component
     #[arg(long, env, default_value = "pubsub")]
     pub(crate) pubsub: String,
-    /// The topics to subscribe to
+    /// Comma-separated topics to subscribe to
     #[arg(long, env, value_delimiter = ',')]
     pub(crate) topics: Vec<String>,
-    /// Whether to host actors
+    /// Host actors of the type given by --actor-type
     #[arg(long, env, action = ArgAction::Set, default_value_t = true)]
     pub(crate) host_actors: bool,
-    /// Their type
+    /// Actor type to host and call
     #[arg(long, env, default_value = "counter")]
     pub(crate) actor_type: String,
-    /// Whether to run workflows, which need a state store for actors
+    /// Run workflows. Requires an actor state store
     #[arg(long, env, action = ArgAction::Set, default_value_t = false)]
     pub(crate) host_workflows: bool,
-    /// Get this URL, print the answer, and end; success decides the exit code
+    /// Send a GET request to this URL, print the response and exit. Exits non-zero if the request
+    /// fails
     #[arg(long)]
     pub(crate) get: Option<String>,
-    /// After that ask the sidecar to end, as jobs do
+    /// Shut down the sidecar after the --get request, as a Kubernetes Job would
     #[arg(long, requires = "get")]
     pub(crate) shutdown: bool,
-    /// Tell the application at this URL of each event before it is acknowledged
+    /// URL of another testapp that keeps a copy of each event. This app acknowledges an event only
+    /// after that app has recorded it
     #[arg(long, env)]
     pub(crate) ledger: Option<String>,
     /// Wait this many milliseconds before recording and acknowledging an event
     #[arg(long, env, default_value_t = 0)]
     pub(crate) event_delay_ms: u64,
-    /// What `/hello` answers; a pod's host name is the pod's name
+    /// Name that `/hello` returns. In a pod, the default is the pod's name
     #[arg(long, env, default_value = "testapp")]
     pub(crate) hostname: String,
 }
 
 impl Flags {
-    /// The port of the HTTP server.
+    /// Returns the port of the HTTP server.
     pub(crate) fn http_port(&self) -> u16 {
         match self.protocol {
             Protocol::Http => self.app_port,

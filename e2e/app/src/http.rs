@@ -22,12 +22,13 @@ use tokio::task::JoinSet;
 
 type Shared = State<Arc<App>>;
 
-/// More than any test sends (bytes).
-const MAX_BODY: usize = 64 << 20;
-/// daprd keeps connections for 90 s, and loses a call on one that the other end closes just then.
+/// Maximum size of a request body, in bytes. Larger than any body that a test sends.
+const MAX_BODY_BYTES: usize = 64 << 20;
+/// Idle timeout for connections. It is longer than daprd's 90 s timeout, so that daprd closes idle
+/// connections first. A call fails if the app closes a connection just as daprd reuses it.
 const IDLE_TIMEOUT: Duration = Duration::from_mins(2);
 
-/// Serves until `stopped`.
+/// Serves HTTP until `stopped` resolves.
 pub(crate) async fn serve(
     app: Arc<App>,
     address: SocketAddr,
@@ -35,7 +36,7 @@ pub(crate) async fn serve(
 ) -> anyhow::Result<()> {
     let listener = TcpListener::bind(address)
         .await
-        .with_context(|| format!("listen on {address}"))?;
+        .with_context(|| format!("failed to listen on {address}"))?;
     println!("HTTP on {address}");
     let router = router(app);
     let mut http = Builder::new(TokioExecutor::new());
@@ -43,43 +44,43 @@ pub(crate) async fn serve(
     http1
         .timer(TokioTimer::new())
         .header_read_timeout(IDLE_TIMEOUT);
-    let (mut connections, ending) = (JoinSet::new(), GracefulShutdown::new());
+    let (mut connections, graceful) = (JoinSet::new(), GracefulShutdown::new());
     let mut stopped = pin!(stopped);
     loop {
         tokio::select! {
             accepted = listener.accept() => {
-                let (stream, _) = accepted.context("accept a connection")?;
+                let (stream, _) = accepted.context("failed to accept a connection")?;
                 let service = TowerToHyperService::new(router.clone());
                 let connection = http.serve_connection(TokioIo::new(stream), service);
-                connections.spawn(ending.watch(connection.into_owned()));
+                connections.spawn(graceful.watch(connection.into_owned()));
             }
             Some(_) = connections.join_next() => {}
             () = &mut stopped => break,
         }
     }
-    ending.shutdown().await;
+    graceful.shutdown().await;
     Ok(())
 }
 
 fn router(app: Arc<App>) -> Router {
     Router::new()
-        .merge(driven())
-        .merge(called())
+        .merge(control_routes())
+        .merge(callback_routes())
         .layer(from_fn(read_first))
         .with_state(app)
 }
 
-/// Hands a request on when all of it has come. One that is answered before has its connection closed, and
-/// daprd loses the next call on it.
+/// Middleware that reads the whole request body before calling the handler. Responding before the
+/// body is read would close the connection. daprd's next call on that connection would then fail.
 async fn read_first(request: Request, next: Next) -> Result<Response, StatusCode> {
     let (parts, body) = request.into_parts();
-    let body = to_bytes(body, MAX_BODY).await;
+    let body = to_bytes(body, MAX_BODY_BYTES).await;
     let body = body.map_err(|_| StatusCode::PAYLOAD_TOO_LARGE)?;
     Ok(next.run(Request::from_parts(parts, body.into())).await)
 }
 
-/// What people and tests call.
-fn driven() -> Router<Arc<App>> {
+/// Returns the routes that users and tests call.
+fn control_routes() -> Router<Arc<App>> {
     Router::new()
         .route("/healthz", get(StatusCode::NO_CONTENT))
         .route("/hello", any(hello))
@@ -98,8 +99,8 @@ fn driven() -> Router<Arc<App>> {
         .route("/load", post(load))
 }
 
-/// What the sidecar calls.
-fn called() -> Router<Arc<App>> {
+/// Returns the routes that the sidecar calls.
+fn callback_routes() -> Router<Arc<App>> {
     Router::new()
         .route("/dapr/subscribe", get(subscriptions))
         .route("/events", post(event))
@@ -120,7 +121,7 @@ async fn get_state(State(app): Shared, Path(key): Path<String>) -> Response {
     app.sidecar.call(Method::GET, &path, Bytes::new()).await
 }
 
-/// The body is the value: JSON if it is some, else text.
+/// Saves the request body as the value of `key`: as JSON if it parses, otherwise as a string.
 async fn put_state(State(app): Shared, Path(key): Path<String>, body: Bytes) -> Response {
     let text = || Value::from(String::from_utf8_lossy(&body).into_owned());
     let value = serde_json::from_slice(&body).unwrap_or_else(|_| text());
@@ -163,7 +164,8 @@ async fn received_count(State(app): Shared) -> Json<usize> {
     Json(app.received_count())
 }
 
-/// What the publishers sent, without what brokers and daprd add.
+/// Returns the payloads of the received pub/sub events. The envelope that brokers and daprd add is
+/// removed.
 async fn received_data(State(app): Shared) -> Json<Vec<Value>> {
     let events = app.received().into_iter();
     Json(events.map(|mut event| event["data"].take()).collect())
@@ -174,7 +176,8 @@ async fn count(State(app): Shared, Path(id): Path<String>) -> Response {
     app.sidecar.call(Method::PUT, &path, Bytes::new()).await
 }
 
-/// Has an output binding get a path, as `bindings.http` does.
+/// Invokes the `get` operation of the output binding `name`. Passes `path` in the metadata, where
+/// `bindings.http` expects it.
 async fn binding(State(app): Shared, Path((name, path)): Path<(String, String)>) -> Response {
     let request = json!({"operation": "get", "metadata": {"path": format!("/{path}")}});
     app.sidecar
@@ -192,7 +195,8 @@ async fn metadata(State(app): Shared) -> Response {
         .await
 }
 
-/// Whatever the content type is: the API server's proxy sends none.
+/// Runs a load test. Ignores the request's content type, because requests that come through the
+/// Kubernetes API server's proxy have none.
 async fn load(State(app): Shared, body: Bytes) -> Result<Json<Outcome>, (StatusCode, String)> {
     let load: Load = serde_json::from_slice(&body)
         .map_err(|error| (StatusCode::BAD_REQUEST, error.to_string()))?;
@@ -204,7 +208,7 @@ async fn subscriptions(State(app): Shared) -> Json<Vec<Value>> {
     Json(app.topics.iter().map(subscribe).collect())
 }
 
-/// An event that can't be kept is to come again.
+/// Records a pub/sub event. Requests redelivery if the event cannot be recorded.
 async fn event(State(app): Shared, Json(event): Json<Value>) -> Json<Value> {
     let status = match app.record(event).await {
         Ok(()) => "SUCCESS",
@@ -213,12 +217,12 @@ async fn event(State(app): Shared, Json(event): Json<Value>) -> Json<Value> {
     Json(json!({"status": status}))
 }
 
-/// What `bindings.cron` sends: nothing but the time, as a header.
+/// Records a `bindings.cron` trigger. The trigger's only content is a header with the time.
 async fn tick(State(app): Shared, headers: HeaderMap) -> StatusCode {
     let time = headers
         .get("readtimeutc")
         .and_then(|time| time.to_str().ok());
-    kept(&app, json!({"data": time})).await
+    record(&app, json!({"data": time})).await
 }
 
 async fn actor_config(State(app): Shared) -> Json<Value> {
@@ -242,8 +246,8 @@ async fn act(
     }
 }
 
-/// Where the actor lives, its count, and the microsecond of the visit, by which visits are brought into
-/// order that were answered at once.
+/// Returns the actor's host, the actor's counter, and the current time in microseconds. Tests use
+/// the time to sort concurrent calls to an actor.
 fn visit(app: &App, id: &str) -> String {
     let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_micros();
     format!("{} {} {now}", app.name, app.increment(id))
@@ -253,15 +257,15 @@ async fn reminded(
     State(app): Shared,
     Path((_, id, name)): Path<(String, String, String)>,
 ) -> StatusCode {
-    kept(&app, json!({"actor": id, "reminder": name})).await
+    record(&app, json!({"actor": id, "reminder": name})).await
 }
 
 async fn job(State(app): Shared, Path(name): Path<String>) -> StatusCode {
-    kept(&app, json!({"job": name})).await
+    record(&app, json!({"job": name})).await
 }
 
-/// Keeps what happened; daprd comes again if that fails.
-async fn kept(app: &App, event: Value) -> StatusCode {
+/// Records an event. Returns 500 if that fails, so that daprd retries.
+async fn record(app: &App, event: Value) -> StatusCode {
     match app.record(event).await {
         Ok(()) => StatusCode::OK,
         Err(_) => StatusCode::INTERNAL_SERVER_ERROR,

@@ -6,20 +6,21 @@ use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
-/// After this an answer is of no use to anyone.
-const PATIENCE: Duration = Duration::from_secs(30);
-/// How many failures are told in full.
-const TOLD: usize = 20;
+/// Timeout of a single call.
+const CALL_TIMEOUT: Duration = Duration::from_secs(30);
+/// Maximum number of failures that are reported in detail.
+const MAX_REPORTED_FAILURES: usize = 20;
 
-/// Calls to make, at a steady rate whatever the answers take.
+/// Specification of a load test. Calls are sent at a constant rate, regardless of response times.
 #[derive(Deserialize)]
 pub(crate) struct Load {
-    /// Called in turn; those that begin with a slash at daprd.
+    /// URLs to call in round-robin order. A URL that starts with a slash is a path on daprd.
     urls: Vec<String>,
-    /// Posted, with the number of the call in place of `#`; without a body it is a GET.
+    /// Body to POST. Each `#` is replaced by the call's sequence number. If there is no body, calls
+    /// use GET.
     #[serde(default)]
     body: Option<String>,
-    /// Whether the answers are told.
+    /// If true, the outcome includes the response bodies.
     #[serde(default)]
     keep: bool,
     /// Calls per second.
@@ -27,69 +28,69 @@ pub(crate) struct Load {
     seconds: u32,
 }
 
-/// What came of it.
+/// Result of a load test.
 #[derive(Default, Serialize)]
 pub(crate) struct Outcome {
     calls: usize,
     failed: usize,
     slowest_ms: u128,
-    /// When the slowest call was made, and which.
+    /// Start time and URL of the slowest call.
     slowest: String,
-    /// The first failures: when, which URL, and why.
+    /// The first few failed calls, each with its start time, URL and error.
     failures: Vec<String>,
-    /// The URLs and what they answered, in the order of the calls.
+    /// URL and response body of each successful call, in call order.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     answers: Vec<(String, String)>,
 }
 
-/// Makes the calls and waits for all answers.
+/// Sends the calls and waits for all responses.
 pub(crate) async fn run(sidecar: &Sidecar, load: Load) -> Outcome {
-    let begun = Instant::now();
+    let start = Instant::now();
     let mut tick = interval(Duration::from_secs(1) / load.rate.max(1));
-    // A late tick is made up for, so that the count is what was asked for.
+    // Catch up on missed ticks, to keep the requested rate.
     tick.set_missed_tick_behavior(MissedTickBehavior::Burst);
     let mut calls = JoinSet::new();
-    let wanted = usize::try_from(load.rate * load.seconds).unwrap_or(usize::MAX);
-    for (number, url) in load.urls.iter().cycle().take(wanted).enumerate() {
+    let total = usize::try_from(load.rate * load.seconds).unwrap_or(usize::MAX);
+    for (number, url) in load.urls.iter().cycle().take(total).enumerate() {
         tick.tick().await;
         let body = load.body.as_ref();
         let body = body.map(|body| body.replace('#', &number.to_string()));
         let (sidecar, url) = (sidecar.clone(), url.clone());
-        calls.spawn(call(sidecar, Order { number, url, body }, begun));
+        calls.spawn(call(sidecar, PlannedCall { number, url, body }, start));
     }
     let mut outcome = Outcome::default();
-    let mut ended = calls.join_all().await;
-    ended.sort_unstable_by_key(|call| call.order.number);
-    for call in ended {
+    let mut completed = calls.join_all().await;
+    completed.sort_unstable_by_key(|call| call.planned.number);
+    for call in completed {
         outcome.add(call, load.keep);
     }
     outcome
 }
 
-/// A call to make.
-struct Order {
+/// A call that has not been sent yet.
+struct PlannedCall {
     number: usize,
     url: String,
     body: Option<String>,
 }
 
-/// A call that has ended.
+/// A completed call.
 struct Call {
-    order: Order,
-    /// When it was made, and which.
-    what: String,
-    taken: Duration,
+    planned: PlannedCall,
+    /// Start time and URL of the call.
+    label: String,
+    latency: Duration,
     result: Result<String, String>,
 }
 
-async fn call(sidecar: Sidecar, order: Order, begun: Instant) -> Call {
+async fn call(sidecar: Sidecar, planned: PlannedCall, start: Instant) -> Call {
     let sent = Instant::now();
-    let what = format!("after {:.2?}, {}", begun.elapsed(), order.url);
-    let (method, body) = match &order.body {
+    let label = format!("after {:.2?}, {}", start.elapsed(), planned.url);
+    let (method, body) = match &planned.body {
         Some(body) => (Method::POST, Bytes::from(body.clone())),
         None => (Method::GET, Bytes::new()),
     };
-    let called = timeout(PATIENCE, sidecar.answer(method, &order.url, body)).await;
+    let called = timeout(CALL_TIMEOUT, sidecar.fetch(method, &planned.url, body)).await;
     let text = |body: Bytes| String::from_utf8_lossy(&body).into_owned();
     let result = match called {
         Err(_) => Err("no answer".to_owned()),
@@ -97,11 +98,11 @@ async fn call(sidecar: Sidecar, order: Order, begun: Instant) -> Call {
         Ok(Ok((status, body))) if status.is_success() => Ok(text(body)),
         Ok(Ok((status, body))) => Err(format!("{status} {}", text(body))),
     };
-    let taken = sent.elapsed();
+    let latency = sent.elapsed();
     Call {
-        order,
-        what,
-        taken,
+        planned,
+        label,
+        latency,
         result,
     }
 }
@@ -109,20 +110,20 @@ async fn call(sidecar: Sidecar, order: Order, begun: Instant) -> Call {
 impl Outcome {
     fn add(&mut self, call: Call, keep: bool) {
         self.calls += 1;
-        if call.taken.as_millis() > self.slowest_ms {
-            self.slowest_ms = call.taken.as_millis();
-            self.slowest.clone_from(&call.what);
+        if call.latency.as_millis() > self.slowest_ms {
+            self.slowest_ms = call.latency.as_millis();
+            self.slowest.clone_from(&call.label);
         }
         match call.result {
-            Err(why) => self.fail(format!("{}: {why}", call.what)),
-            Ok(answer) if keep => self.answers.push((call.order.url, answer)),
+            Err(why) => self.fail(format!("{}: {why}", call.label)),
+            Ok(body) if keep => self.answers.push((call.planned.url, body)),
             Ok(_) => {}
         }
     }
 
-    fn fail(&mut self, told: String) {
+    fn fail(&mut self, failure: String) {
         self.failed += 1;
         self.failures
-            .extend((self.failures.len() < TOLD).then_some(told));
+            .extend((self.failures.len() < MAX_REPORTED_FAILURES).then_some(failure));
     }
 }

@@ -1,4 +1,5 @@
-//! A small application for the demo and the tests: state, publish and subscribe, invoke, actors, workflows.
+//! Sample Dapr app for the demo and tests. It uses state, pub/sub, service invocation, actors and
+//! workflows.
 
 mod app;
 mod callback;
@@ -45,7 +46,7 @@ async fn serve(app: Arc<App>, flags: &Flags) -> anyhow::Result<()> {
     }
 }
 
-/// What a job does.
+/// Runs in one-shot mode, like a Kubernetes Job: fetches `url`, then optionally stops the sidecar.
 async fn get(flags: &Flags, url: &str) -> anyhow::Result<()> {
     let sidecar = Sidecar::new(flags);
     println!("{}", succeed(&sidecar, Method::GET, url).await?);
@@ -56,10 +57,10 @@ async fn get(flags: &Flags, url: &str) -> anyhow::Result<()> {
 }
 
 async fn succeed(sidecar: &Sidecar, method: Method, url: &str) -> anyhow::Result<String> {
-    let answer = sidecar.answer(method, url, Bytes::new()).await;
-    let (status, body) = answer.map_err(anyhow::Error::msg)?;
+    let response = sidecar.fetch(method, url, Bytes::new()).await;
+    let (status, body) = response.map_err(anyhow::Error::msg)?;
     let text = String::from_utf8_lossy(&body).into_owned();
-    anyhow::ensure!(status.is_success(), "{url} answered {status}: {text}");
+    anyhow::ensure!(status.is_success(), "{url} returned {status}: {text}");
     Ok(text)
 }
 
@@ -67,11 +68,12 @@ fn address(port: u16) -> SocketAddr {
     (Ipv6Addr::UNSPECIFIED, port).into()
 }
 
-/// Resolves when the process is asked to end. A container's first process must ask for the signal.
+/// Waits for SIGTERM. The handler is required, because PID 1 in a container receives SIGTERM only
+/// if it has a handler.
 async fn stopped() {
     use tokio::signal::unix::{SignalKind, signal};
     match signal(SignalKind::terminate()) {
         Ok(mut terminate) => drop(terminate.recv().await),
-        Err(error) => eprintln!("SIGTERM can't be listened for: {error}"),
+        Err(error) => eprintln!("failed to install the SIGTERM handler: {error}"),
     }
 }

@@ -9,17 +9,18 @@ use hyper_util::client::legacy::{Client, connect::HttpConnector};
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 use std::time::Duration;
 
-/// The header by which an application shows that daprd is its own.
-const TOKEN: &str = "dapr-api-token";
+/// Header that carries the app's API token for daprd.
+const TOKEN_HEADER: &str = "dapr-api-token";
 
-/// daprd closes a connection on which nothing was asked for 10 s after it was made. One that is
-/// used just then fails without the call having been seen, which no caller can tell from a fault.
-const IDLE: Duration = Duration::from_secs(5);
+/// Idle timeout of pooled connections. The timeout is below 10 s, because daprd closes a new
+/// connection after 10 s without a request. A call sent at that moment would never reach daprd, and
+/// would look like a real fault.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// An HTTP client.
 type Http = Client<HttpConnector, Full<Bytes>>;
 
-/// The way to the HTTP API of daprd, wherever that is.
+/// Client for daprd's HTTP API, on localhost or at a remote endpoint.
 #[derive(Clone)]
 pub(crate) struct Sidecar {
     http: Http,
@@ -30,18 +31,19 @@ pub(crate) struct Sidecar {
 impl Sidecar {
     pub(crate) fn new(flags: &Flags) -> Self {
         let port = flags.dapr_http_port;
-        let beside = || format!("http://127.0.0.1:{port}");
+        let localhost = || format!("http://127.0.0.1:{port}");
         let mut http = Client::builder(TokioExecutor::new());
-        http.pool_timer(TokioTimer::new()).pool_idle_timeout(IDLE);
+        http.pool_timer(TokioTimer::new())
+            .pool_idle_timeout(IDLE_TIMEOUT);
         Self {
             http: http.build_http(),
-            endpoint: flags.dapr_http_endpoint.clone().unwrap_or_else(beside),
+            endpoint: flags.dapr_http_endpoint.clone().unwrap_or_else(localhost),
             token: flags.dapr_api_token.clone(),
         }
     }
 
-    /// Calls a path below `/v1.0/` and passes the sidecar's answer on as it is; 502 if there is
-    /// no sidecar.
+    /// Calls a path under `/v1.0/` and returns the sidecar's response unchanged. Returns 502 if the
+    /// sidecar is unreachable.
     pub(crate) async fn call(&self, method: Method, path: &str, body: Bytes) -> Response {
         let Some(request) = self.request(method, &format!("/v1.0/{path}"), body) else {
             return (StatusCode::BAD_REQUEST, format!("{path:?} is no path")).into_response();
@@ -52,8 +54,8 @@ impl Sidecar {
         }
     }
 
-    /// Status and body of the answer, or why there is none.
-    pub(crate) async fn answer(
+    /// Sends a request and returns the response's status and body, or an error message.
+    pub(crate) async fn fetch(
         &self,
         method: Method,
         url: &str,
@@ -67,16 +69,17 @@ impl Sidecar {
         Ok((status, body.map_err(|error| error.to_string())?.to_bytes()))
     }
 
-    /// A URL that begins with a slash is one of daprd's, which wants to see the token.
+    /// Builds a request. If `url` starts with a slash, the request goes to that path on daprd and
+    /// includes the API token.
     fn request(&self, method: Method, url: &str, body: Bytes) -> Option<Request<Full<Bytes>>> {
-        let ours = url.starts_with('/');
-        let endpoint = if ours { &self.endpoint } else { "" };
+        let is_daprd = url.starts_with('/');
+        let endpoint = if is_daprd { &self.endpoint } else { "" };
         let request = Request::builder()
             .method(method)
             .uri(format!("{endpoint}{url}"));
         let mut request = request.header(CONTENT_TYPE, "application/json");
-        if let Some(token) = self.token.as_ref().filter(|_| ours) {
-            request = request.header(TOKEN, token);
+        if let Some(token) = self.token.as_ref().filter(|_| is_daprd) {
+            request = request.header(TOKEN_HEADER, token);
         }
         request.body(Full::new(body)).ok()
     }

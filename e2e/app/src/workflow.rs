@@ -1,11 +1,12 @@
 //! Two workflows, selected by name.
 //!
-//! - `chain` runs as many activities in sequence as its input says.
-//! - Any other name runs the activity `begin`, waits for as many seconds as its input says, and runs the
-//!   activity `end`.
+//! - `chain` runs activities in sequence. Its input is the number of activities.
+//! - Any other name runs the activity `begin`, waits for a timer, and runs the activity `end`. Its
+//!   input is the timer's duration in seconds.
 //!
-//! Each step is recorded. An activity runs again if daprd is cut off before it has the result, so a
-//! test that counts them waits for the timer before it ends a process.
+//! Each workflow step is recorded. If daprd is interrupted before it receives an activity's result,
+//! the activity runs again. To avoid such repeats, a test that counts activities kills a process
+//! only while the workflow waits for its timer.
 
 use crate::app::App;
 use dapr_durabletask_proto::{
@@ -24,18 +25,18 @@ use tokio::time::sleep;
 use tonic::Status;
 use tonic::transport::{Channel, Endpoint};
 
-/// Between the attempts to reach a daprd that is not there, or is replaced.
+/// Delay between attempts to connect while daprd is unavailable or restarting.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(crate) type Sidecar = TaskHubSidecarServiceClient<Channel>;
 
-/// The daprd on localhost that has this gRPC port.
+/// Returns a client for the daprd on this gRPC port of localhost.
 pub(crate) fn sidecar(port: u16) -> anyhow::Result<Sidecar> {
     let endpoint = Endpoint::from_shared(format!("http://127.0.0.1:{port}"))?;
     Ok(Sidecar::new(endpoint.connect_lazy()))
 }
 
-/// Works for this daprd for as long as the process lives.
+/// Processes work items from daprd forever, reconnecting after errors.
 pub(crate) async fn serve(app: Arc<App>, mut sidecar: Sidecar) -> Infallible {
     loop {
         if let Err(status) = work(&app, &mut sidecar).await {
@@ -46,8 +47,8 @@ pub(crate) async fn serve(app: Arc<App>, mut sidecar: Sidecar) -> Infallible {
 }
 
 async fn work(app: &App, sidecar: &mut Sidecar) -> Result<(), Status> {
-    let asked = GetWorkItemsRequest::default();
-    let mut items = sidecar.get_work_items(asked).await?.into_inner();
+    let request = GetWorkItemsRequest::default();
+    let mut items = sidecar.get_work_items(request).await?.into_inner();
     while let Some(item) = items.message().await? {
         let WorkItem {
             request,
@@ -63,7 +64,7 @@ async fn work(app: &App, sidecar: &mut Sidecar) -> Result<(), Status> {
                     app.record(event).await.map_err(Status::unavailable)?;
                 }
             }
-            // One that is not completed comes again.
+            // daprd redelivers an activity that is not completed.
             Some(Request::ActivityRequest(request)) => {
                 if let Some(response) = act(app, request, token).await {
                     sidecar.complete_activity_task(response).await?;
@@ -87,10 +88,12 @@ async fn act(app: &App, request: ActivityRequest, token: String) -> Option<Activ
     })
 }
 
-/// What follows on the events of a workflow until now: nothing, while its last step is under way.
+/// Returns a workflow's next actions, based on its history. Returns no actions while a step (an
+/// activity or a timer) is running.
 ///
-/// daprd begins a step before it stores that it has. If it dies in between, the step's result comes without
-/// its beginning, and is kept only if the step is asked for again, as an SDK's replay does.
+/// daprd starts a step before persisting the step's start event. If daprd crashes in between, the
+/// step's result arrives without a start event. daprd keeps that result only if the app requests
+/// the step again, as an SDK does during replay.
 fn advance(request: &WorkflowRequest, token: String) -> WorkflowResponse {
     let events: Vec<_> = [&request.past_events, &request.new_events]
         .into_iter()
@@ -144,7 +147,8 @@ fn schedule(activity: &str) -> WorkflowActionType {
     })
 }
 
-/// From when the workflow last went on, which is the same in every replay.
+/// Creates a timer that fires `seconds` after the workflow last resumed. The resume time is the
+/// same in every replay.
 fn timer(seconds: i64, events: &[&HistoryEvent]) -> WorkflowActionType {
     let last = events
         .iter()
@@ -191,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn the_timer_follows_the_first_activity_and_is_waited_for() {
+    fn creates_timer_after_first_activity_and_waits_for_it() {
         let history = [
             event(
                 10,
@@ -224,23 +228,26 @@ mod tests {
         let Some(WorkflowActionType::CreateTimer(timer)) =
             after(5).and_then(|action| action.workflow_action_type)
         else {
-            unreachable!("a timer");
+            unreachable!("expected a timer action");
         };
         assert_eq!(timer.fire_at.map(|at| at.seconds), Some(25));
         assert_eq!(after(7).map(|action| action.id), Some(2));
     }
 
     #[test]
-    fn a_step_whose_result_comes_before_its_beginning_is_asked_for_with_the_next() {
+    fn requests_step_again_if_result_precedes_start_event() {
         let new_events = [
             EventType::ExecutionStarted(ExecutionStartedEvent::default()),
             EventType::TaskCompleted(TaskCompletedEvent::default()),
         ];
         let request = WorkflowRequest {
-            new_events: new_events.map(|it| event(10, it)).into(),
+            new_events: new_events.map(|kind| event(10, kind)).into(),
             ..WorkflowRequest::default()
         };
         let actions = advance(&request, String::new()).actions;
-        assert_eq!(actions.iter().map(|it| it.id).collect::<Vec<_>>(), [0, 1]);
+        assert_eq!(
+            actions.iter().map(|action| action.id).collect::<Vec<_>>(),
+            [0, 1]
+        );
     }
 }

@@ -1,8 +1,12 @@
-//! A bar chart of the rows that have a label in `limits.yaml`, as SVG.
+//! Renders benchmark results as an SVG bar chart. The chart shows only the report rows that have a
+//! label in `limits.yaml`.
 
 use maud::{Markup, html};
 
-use crate::{figures::Row, limits::Limit, report::shown};
+use crate::{
+    figures::{Row, format_value},
+    limits::Limit,
+};
 
 // All lengths are in pixels.
 const WIDTH: usize = 800;
@@ -11,7 +15,7 @@ const LEGEND_HEIGHT: usize = 44;
 const ROW_HEIGHT: usize = 46;
 const BAR_HEIGHT: usize = 16;
 const BAR_START: f64 = 350.0;
-const LONGEST_BAR: f64 = 340.0;
+const MAX_BAR_LENGTH: f64 = 340.0;
 /// The name and the color of each series.
 const SERIES: [(&str, &str); 2] = [("Trilby", "#0b7285"), ("Dapr", "#adb5bd")];
 
@@ -46,9 +50,9 @@ fn legend() -> Markup {
 }
 
 fn pair(label: &str, row: &Row, top: usize) -> Markup {
-    let scale = LONGEST_BAR / row.ours.max(row.original);
+    let scale = MAX_BAR_LENGTH / row.trilby.max(row.dapr);
     let is_rate = row.unit.starts_with('/');
-    let bars = [(top, row.ours), (top + BAR_HEIGHT + 1, row.original)];
+    let bars = [(top, row.trilby), (top + BAR_HEIGHT + 1, row.dapr)];
     html! {
         text x=(MARGIN) y=(top + 13) font-weight="bold" { (label) }
         text x=(MARGIN) y=(top + 29) fill="#495057" font-size="12" {
@@ -57,7 +61,7 @@ fn pair(label: &str, row: &Row, top: usize) -> Markup {
         @for ((y, value), (_, color)) in bars.into_iter().zip(SERIES) {
             @let length = (value * scale).round();
             rect x=(BAR_START) y=(y) width=(length) height=(BAR_HEIGHT) fill=(color) {}
-            text x=(BAR_START + length + 6.0) y=(y + 13) { (shown(value)) " " (row.unit) }
+            text x=(BAR_START + length + 6.0) y=(y + 13) { (format_value(value)) " " (row.unit) }
         }
     }
 }

@@ -1,8 +1,8 @@
-//! What both injectors make of the same pods, started side by side.
+//! Sends the same pods to Trilby's injector and Dapr's injector, and compares the responses.
 //!
 //! ```text
-//! cases.yaml -> Case -> review -> ours, original -> Answer
-//!                                   |  reviewed again, and a dry run of the API server
+//! cases.yaml -> Case -> review -> Trilby, Dapr -> ReviewResult
+//!                                   |  second review, and a dry run on the API server
 //!                                   v
 //!                Finding: differences, order, validity, faults -> Summary -> exit code
 //! ```
@@ -26,57 +26,60 @@ use self::{
     injector::Injector,
     summary::Summary,
 };
-use crate::{service::Maker, stage::Stage};
+use crate::{service::Implementation, stage::Stage};
 
-/// Who is asked.
-struct Both<'a> {
-    original: Injector,
-    ours: Injector,
+/// The two injectors under comparison, and the API server that validates their patched pods.
+struct Injectors<'a> {
+    dapr: Injector,
+    trilby: Injector,
     dry_run: &'a DryRun,
 }
 
-/// Compares all cases and prints what was found.
+/// Compares the injectors on all cases and prints a summary.
 pub(crate) async fn run(workspace: &Path) -> Result<()> {
-    let workspace = fs::canonicalize(workspace).context("open the checkout")?;
+    let workspace =
+        fs::canonicalize(workspace).context("failed to open the workspace directory")?;
     let cases = Cases::read()?;
     Progress.note("starting an API server and both injectors");
-    let stage = Stage::set(&workspace, &Maker::BOTH).await?;
+    let stage = Stage::start(&workspace, &Implementation::BOTH).await?;
     stage.create("objects", &cases.manifest())?;
     let dry_run = DryRun::new(stage.kubeconfig()).await?;
     Progress.note("reviewing the pods");
     let mut findings = Vec::new();
-    for told_the_same in cases.all().chunk_by(|a, b| a.injector == b.injector) {
-        findings.extend(find(&stage, &dry_run, told_the_same).await?);
+    for same_settings in cases.all().chunk_by(|a, b| a.injector == b.injector) {
+        findings.extend(compare_cases(&stage, &dry_run, same_settings).await?);
     }
-    conclude(&Summary::new(&findings, &cases.intended))
+    print_summary(&Summary::new(&findings, &cases.intended))
 }
 
-/// Both injectors, started as the cases want them, look at the cases.
-async fn find(stage: &Stage, dry_run: &DryRun, cases: &[Case]) -> Result<Vec<Finding>> {
-    let told = cases.first().map(|case| case.injector.clone());
-    let told = told.unwrap_or_default();
-    let both = Both {
-        original: Injector::start(stage, Maker::Original, &told).await?,
-        ours: Injector::start(stage, Maker::Ours, &told).await?,
+/// Starts both injectors with the settings that all `cases` have in common. Then compares the
+/// injectors' responses for each case.
+async fn compare_cases(stage: &Stage, dry_run: &DryRun, cases: &[Case]) -> Result<Vec<Finding>> {
+    let settings = cases.first().map(|case| case.injector.clone());
+    let settings = settings.unwrap_or_default();
+    let injectors = Injectors {
+        dapr: Injector::start(stage, Implementation::Dapr, &settings).await?,
+        trilby: Injector::start(stage, Implementation::Trilby, &settings).await?,
         dry_run,
     };
     let mut findings = Vec::new();
     for case in cases {
-        let finding = Finding::of(&both, case).await;
-        findings.push(finding.with_context(|| format!("the pod \"{}\"", case.name))?);
+        let finding = Finding::of(&injectors, case).await;
+        findings
+            .push(finding.with_context(|| format!("failed to compare case \"{}\"", case.name))?);
     }
     Ok(findings)
 }
 
-fn conclude(summary: &Summary<'_>) -> Result<()> {
+fn print_summary(summary: &Summary<'_>) -> Result<()> {
     print!("{summary}");
     let problems = summary.problems();
     if problems.is_empty() {
-        println!("No difference but the intended ones.");
+        println!("All differences are intended.");
         return Ok(());
     }
     for problem in &problems {
         println!("problem: {problem}");
     }
-    bail!("{} problems, listed above", problems.len())
+    bail!("found {} problems, listed above", problems.len())
 }

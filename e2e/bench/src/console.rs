@@ -1,4 +1,5 @@
-//! The console of a big cluster, with people who look at it. Dapr has nothing to compare it with.
+//! Benchmarks the console on a large cluster while several of its web pages are open. Dapr has no
+//! equivalent to compare with.
 
 use std::{fs, path::Path, time::Duration};
 
@@ -28,78 +29,89 @@ use tokio::{
 use trilby_cluster::{ApiServer, Progress};
 
 use crate::{
+    figures::median,
     manifests, poll,
     running::{Launch, Running},
     usage,
 };
 
 const APPS: usize = 5_000;
-/// Of each app.
-const PODS: usize = 3;
-/// Open at once, each another part of the list.
+/// Number of pods per app.
+const PODS_PER_APP: usize = 3;
+/// Number of console pages that are open at the same time. Each page shows a different part of the
+/// app list.
 const PAGES: usize = 20;
-/// Pages that are asked for one after the other, and changes that are waited for.
+/// Number of sequential page requests in the latency measurement.
 const REQUESTS: usize = 100;
+/// Number of apps that the benchmark creates while a console page is open. The benchmark measures
+/// how soon each new app appears on the page.
 const CHANGES: u32 = 10;
-const AT_ONCE: usize = 64;
+const CONCURRENCY: usize = 64;
 const NAMESPACE: &str = "default";
 
-/// Fills an API server, starts the console beside it, and prints what it takes.
-pub(crate) async fn run(workspace: &Path, rest: Duration) -> Result<()> {
+/// Populates an API server, starts the console, and prints its latency and resource usage.
+pub(crate) async fn run(workspace: &Path, idle_time: Duration) -> Result<()> {
     let folder = tempfile::tempdir()?;
     let server = ApiServer::start(workspace, folder.path())?;
-    server.create("definitions", &manifests::definitions(workspace)?)?;
-    server.await_definitions()?;
+    server.create("CRDs", &manifests::crds(workspace)?)?;
+    server.await_crds()?;
     let client = trilby_k8s::client(Some(server.kubeconfig())).await?;
-    Progress.note(&format!("make {APPS} apps with {PODS} pods each"));
-    fill(&server, &client).await?;
+    Progress.note(&format!(
+        "creating {APPS} apps with {PODS_PER_APP} pods each"
+    ));
+    create_apps(&server, &client).await?;
     let console = Console::start(workspace, folder.path(), server.kubeconfig()).await?;
-    let begun = Instant::now();
-    console.is_complete().await?;
-    say("all lists read", begun.elapsed().as_secs_f64(), "s");
-    console.memory("resident then")?;
-    console.answers().await?;
-    let mut people = JoinSet::new();
+    let started_at = Instant::now();
+    console.wait_until_synced().await?;
+    print_row(
+        "time until the initial sync is complete",
+        started_at.elapsed().as_secs_f64(),
+        "s",
+    );
+    console.memory("RSS after the initial sync")?;
+    console.measure_requests().await?;
+    let mut viewers = JoinSet::new();
     for page in 1..=PAGES {
         let mut changes = console.stream(&format!("/apps?page={page}")).await?;
-        people.spawn(async move { while changes.frame().await.is_some() {} });
+        viewers.spawn(async move { while changes.frame().await.is_some() {} });
     }
-    sleep(rest).await;
+    sleep(idle_time).await;
     let before = usage::cpu(console.running.pid())?;
-    sleep(rest).await;
+    sleep(idle_time).await;
     let used = usage::cpu(console.running.pid())?.saturating_sub(before);
-    let share = used.as_secs_f64() / rest.as_secs_f64() * 100.0;
-    say("processor at rest with 20 open pages", share, "%");
+    let share = used.as_secs_f64() / idle_time.as_secs_f64() * 100.0;
+    print_row("CPU when idle with 20 open pages", share, "%");
     console.changes(&client).await?;
-    console.memory("resident after all that")
+    console.memory("RSS after all measurements")
 }
 
-fn say(measure: &str, value: f64, unit: &str) {
+fn print_row(measure: &str, value: f64, unit: &str) {
     println!("{measure:<50}{value:>9.1} {unit}");
 }
 
-/// Apps as a cluster has them that runs: the kubelet's part of pods is written, too.
-async fn fill(server: &ApiServer, client: &Client) -> Result<()> {
+/// Creates the Deployment, Service and pods of each app, including the pod status that a kubelet
+/// would report.
+async fn create_apps(server: &ApiServer, client: &Client) -> Result<()> {
     let account = json!({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "default", "namespace": NAMESPACE}});
-    server.create("account of pods", &account.to_string())?;
+    server.create("ServiceAccount for pods", &account.to_string())?;
     let apps = Api::<Deployment>::namespaced(client.clone(), NAMESPACE);
     let pods = Api::<Pod>::namespaced(client.clone(), NAMESPACE);
     let services = Api::<Service>::namespaced(client.clone(), NAMESPACE);
-    let made = (0..APPS).map(async |number| {
+    let creations = (0..APPS).map(async |number| {
         let id = format!("app-{number}");
         create(&apps, deployment(&id)).await?;
         create(&services, service(&id)).await?;
-        for pod in 0..PODS {
+        for pod in 0..PODS_PER_APP {
             let name = format!("{id}-5d4c8-{pod}");
-            create(&pods, pod_of(&id, &name)).await?;
+            create(&pods, app_pod(&id, &name)).await?;
             let status = Patch::Merge(json!({"status": status(&id)}));
             let params = PatchParams::default();
             pods.patch_status(&name, &params, &status).await?;
         }
         Ok::<_, anyhow::Error>(())
     });
-    let made = stream::iter(made).buffer_unordered(AT_ONCE);
-    made.try_collect().await
+    let creations = stream::iter(creations).buffer_unordered(CONCURRENCY);
+    creations.try_collect().await
 }
 
 async fn create<K>(api: &Api<K>, object: Value) -> Result<()>
@@ -122,17 +134,17 @@ fn deployment(id: &str) -> Value {
         "metadata": {"labels": labels, "annotations": annotations(id)}, "spec": {"containers": containers}}}})
 }
 
-/// As the operator makes it.
+/// Returns the Service that the operator would create for an app.
 fn service(id: &str) -> Value {
     let owner = json!({"apiVersion": "apps/v1", "kind": "Deployment", "name": id, "uid": id, "controller": true});
     let ports =
-        [80, 50001, 50002, 9090].map(|it| json!({"name": format!("dapr-{it}"), "port": it}));
+        [80, 50001, 50002, 9090].map(|port| json!({"name": format!("dapr-{port}"), "port": port}));
     json!({"metadata": {"name": format!("{id}-dapr"), "labels": {"dapr.io/enabled": "true"},
             "annotations": {"dapr.io/app-id": id}, "ownerReferences": [owner]},
         "spec": {"clusterIP": "None", "selector": {"app": id}, "ports": ports}})
 }
 
-fn pod_of(id: &str, name: &str) -> Value {
+fn app_pod(id: &str, name: &str) -> Value {
     let labels = json!({"pod-template-hash": "5d4c8", "dapr.io/app-id": id, "dapr.io/sidecar-injected": "true"});
     let owner = json!({"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": format!("{id}-5d4c8"), "uid": id, "controller": true});
     json!({"metadata": {"name": name, "labels": labels, "annotations": annotations(id), "ownerReferences": [owner]},
@@ -148,7 +160,7 @@ fn status(id: &str) -> Value {
     json!({"phase": "Running", "podIP": "127.0.0.1", "containerStatuses": [container("app"), container("daprd")]})
 }
 
-/// `trilby console`, and somebody who asks it.
+/// A running `trilby console` process and an HTTP client for it.
 struct Console {
     running: Running,
     http: Http<HttpConnector, Empty<Bytes>>,
@@ -189,24 +201,28 @@ impl Console {
         Ok(Self {
             running,
             http: Http::builder(TokioExecutor::new()).build_http(),
-            url: printed_url()?.context("the log has no URL")?,
+            url: printed_url()?.context("the console's log contains no URL")?,
         })
     }
 
     async fn get(&self, page: &str, accept: &str) -> Result<Incoming> {
         let url = format!("{}{page}", self.url);
         let request = Request::get(url).header(ACCEPT, accept);
-        let answer = self.http.request(request.body(Empty::new())?).await?;
-        ensure!(answer.status().is_success(), "{page}: {}", answer.status());
-        Ok(answer.into_body())
+        let response = self.http.request(request.body(Empty::new())?).await?;
+        ensure!(
+            response.status().is_success(),
+            "{page}: {}",
+            response.status()
+        );
+        Ok(response.into_body())
     }
 
     async fn stream(&self, page: &str) -> Result<Incoming> {
         self.get(page, "text/event-stream").await
     }
 
-    /// Waits until it says no more that something is to come.
-    async fn is_complete(&self) -> Result<()> {
+    /// Waits until the console lists apps and no longer reports that data is still loading.
+    async fn wait_until_synced(&self) -> Result<()> {
         let probe = async || {
             let Ok(page) = self.get("/apps", "application/json").await else {
                 return Ok(false);
@@ -216,35 +232,37 @@ impl Console {
             Ok(notes.is_some_and(Vec::is_empty) && page["apps"][0].is_object())
         };
         let pause = Duration::from_millis(100);
-        poll::until("the console has read all", pause, probe).await
+        poll::until("the console completes its initial sync", pause, probe).await
     }
 
     fn memory(&self, measure: &str) -> Result<()> {
-        #[expect(clippy::cast_precision_loss, reason = "KiB are far fewer")]
+        #[expect(
+            clippy::cast_precision_loss,
+            reason = "a size in KiB is far below 2^53"
+        )]
         let resident = usage::memory(self.running.pid())?.resident as f64;
-        say(measure, resident / 1024.0, "MiB");
+        print_row(measure, resident / 1024.0, "MiB");
         Ok(())
     }
 
-    /// Filtered parts of the list, one after the other.
-    async fn answers(&self) -> Result<()> {
+    /// Measures the latency of sequential requests for filtered pages of the app list.
+    async fn measure_requests(&self) -> Result<()> {
         let mut times = Vec::new();
         for number in 0..REQUESTS {
-            let begun = Instant::now();
+            let started_at = Instant::now();
             let page = format!("/apps?q={}&sort=-app", number % 10);
             self.get(&page, "text/html").await?.collect().await?;
-            times.push(begun.elapsed());
+            times.push(started_at.elapsed());
         }
-        times.sort_unstable();
-        for (measure, at) in [("median", REQUESTS / 2), ("slowest", REQUESTS - 1)] {
-            let time = times.get(at).context("nothing was asked")?;
-            let measure = format!("a page of 100 rows, {measure}");
-            say(&measure, time.as_secs_f64() * 1000.0, "ms");
+        let slowest = times.iter().copied().max().unwrap_or_default();
+        for (measure, time) in [("median", median(times)), ("slowest", slowest)] {
+            let measure = format!("latency of a page of 100 rows, {measure}");
+            print_row(&measure, time.as_secs_f64() * 1000.0, "ms");
         }
         Ok(())
     }
 
-    /// From an app's creation until it is on an open page.
+    /// Measures how long a newly created app takes to appear on an open console page.
     async fn changes(&self, client: &Client) -> Result<()> {
         let apps = Api::<Deployment>::namespaced(client.clone(), NAMESPACE);
         let mut slowest = Duration::ZERO;
@@ -252,23 +270,26 @@ impl Console {
         for number in 0..CHANGES {
             let name = format!("late-{number}-");
             let mut page = self.stream(&format!("/apps?q={name}")).await?;
-            let begun = Instant::now();
+            let started_at = Instant::now();
             create(&apps, deployment(&format!("{name}x"))).await?;
             let mut text = Vec::new();
             while !String::from_utf8_lossy(&text).contains(&format!("{name}x")) {
-                let frame = page.frame().await.context("the stream ended")??;
+                let frame = page
+                    .frame()
+                    .await
+                    .context("the event stream was closed")??;
                 text.extend(frame.into_data().unwrap_or_default());
             }
-            slowest = slowest.max(begun.elapsed());
+            slowest = slowest.max(started_at.elapsed());
         }
         let used = usage::cpu(self.running.pid())?.saturating_sub(before);
-        say(
-            "a change until it is on a page, slowest of 10",
+        print_row(
+            "time until a page shows a change, slowest of 10",
             slowest.as_secs_f64(),
             "s",
         );
-        let each = used.as_secs_f64() * 1000.0 / f64::from(CHANGES);
-        say("processor for a change, with 20 open pages", each, "ms");
+        let cpu_per_change = used.as_secs_f64() * 1000.0 / f64::from(CHANGES);
+        print_row("CPU per change with 20 open pages", cpu_per_change, "ms");
         Ok(())
     }
 }

@@ -1,4 +1,4 @@
-//! TLS connections to a service that is known by its SPIFFE ID.
+//! Opens TLS connections to a control plane service and verifies its SPIFFE ID.
 
 use std::{fs, io, net::Ipv4Addr, path::Path, sync::Arc};
 
@@ -17,10 +17,10 @@ use crate::{
     stage::Stage,
 };
 
-/// What hyper and tonic speak over.
+/// A TLS stream that hyper and tonic can use.
 pub(crate) type Stream = TokioIo<TlsStream<TcpStream>>;
 
-/// Dials one port of this machine.
+/// Opens TLS connections to one port on localhost.
 #[derive(Clone)]
 pub(crate) struct Dialer {
     tls: Arc<ClientConfig>,
@@ -30,14 +30,17 @@ pub(crate) struct Dialer {
 // === impl Dialer ===
 
 impl Dialer {
-    /// Trusts the anchors in this file, and then only the control plane's service `app_id`.
+    /// Creates a dialer that connects to the control plane service `app_id` without a client
+    /// certificate. The dialer rejects any other server. `anchors` is the file of root certificates
+    /// for verifying the server.
     pub(crate) fn new(anchors: &Path, app_id: &str, port: u16) -> Result<Self> {
         Self::with(None, anchors, app_id, port)
     }
 
-    /// A sidecar of an app in [`NAMESPACE`] that calls the service `app_id` on the stage. It has
-    /// its identity from the stage's sentry, which believes everybody.
-    pub(crate) async fn of_app(
+    /// Creates a dialer that connects to the control plane service `app_id`. The dialer identifies
+    /// itself as a sidecar of `app` in [`NAMESPACE`]. The dialer's certificate comes from the
+    /// benchmark's sentry, which does not authenticate clients.
+    pub(crate) async fn for_app(
         stage: &Stage,
         app: &'static str,
         app_id: &str,
@@ -54,7 +57,7 @@ impl Dialer {
         };
         let provider = Provider::new(request, read(&stage.anchors())?)?;
         let identity = provider.identity();
-        // It lasts longer than any measurement, so nobody has to renew it.
+        // The certificate is valid for longer than any measurement, so it needs no renewal.
         tokio::select! {
             () = identity.ready() => {}
             () = provider.run(CancellationToken::new()) => {}
@@ -62,20 +65,21 @@ impl Dialer {
         Self::with(Some(&identity), &stage.anchors(), app_id, port)
     }
 
-    fn with(own: Option<&Identity>, anchors: &Path, app_id: &str, port: u16) -> Result<Self> {
+    fn with(identity: Option<&Identity>, anchors: &Path, app_id: &str, port: u16) -> Result<Self> {
         let anchors = read(anchors)?;
         let id = format!("spiffe://{TRUST_DOMAIN}/ns/{NAMESPACE}/{app_id}");
-        let tls = trilby_identity::tls::client(own, &anchors, SpiffeId::new(id)?)?;
+        let tls = trilby_identity::tls::client(identity, &anchors, SpiffeId::new(id)?)?;
         Ok(Self { tls, port })
     }
 
-    /// The same, for another process of the service.
+    /// Returns a copy of this dialer that connects to `port`. Another process of the same service
+    /// must listen on that port.
     pub(crate) fn at(&self, port: u16) -> Self {
         let tls = self.tls.clone();
         Self { tls, port }
     }
 
-    /// A connection for gRPC; the URL's host is for messages.
+    /// Opens a gRPC channel. The host in `url` is only a label and is not resolved.
     pub(crate) async fn channel(
         &self,
         url: &'static str,
@@ -97,7 +101,7 @@ impl Dialer {
     pub(crate) async fn connect(&self) -> io::Result<TlsStream<TcpStream>> {
         let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, self.port)).await?;
         stream.set_nodelay(true)?;
-        // A name is needed but never checked.
+        // rustls requires a server name, but the verifier never checks it.
         let name = ServerName::try_from("bench").map_err(io::Error::other)?;
         let connector = TlsConnector::from(self.tls.clone());
         connector.connect(name, stream).await
@@ -105,6 +109,6 @@ impl Dialer {
 }
 
 fn read(anchors: &Path) -> Result<TrustAnchors> {
-    let pem = fs::read(anchors).with_context(|| format!("read {}", anchors.display()))?;
+    let pem = fs::read(anchors).with_context(|| format!("failed to read {}", anchors.display()))?;
     Ok(TrustAnchors::fixed(TrustBundle::from_pem(pem)?)?)
 }

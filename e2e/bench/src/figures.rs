@@ -1,6 +1,6 @@
-//! Measured values, and two makers' side by side.
+//! Measured values, and report rows that pair Trilby's value with Dapr's.
 
-use std::time::Duration;
+use std::{cmp::Ordering, time::Duration};
 
 use anyhow::{Result, ensure};
 
@@ -20,8 +20,27 @@ pub(crate) struct Row {
     pub(crate) service: &'static str,
     pub(crate) measure: String,
     pub(crate) unit: &'static str,
-    pub(crate) ours: f64,
-    pub(crate) original: f64,
+    pub(crate) trilby: f64,
+    pub(crate) dapr: f64,
+}
+
+/// Returns the median, or zero if there are no values. For an even number of values, returns the
+/// larger of the two middle values.
+pub(crate) fn median<T: Copy + Default + PartialOrd>(values: impl IntoIterator<Item = T>) -> T {
+    let mut values: Vec<T> = values.into_iter().collect();
+    values.sort_by(|a, b| a.partial_cmp(b).unwrap_or(Ordering::Equal));
+    values.get(values.len() / 2).copied().unwrap_or_default()
+}
+
+/// Formats a number for the report. Numbers below 10 get two decimal places, numbers below 100 get
+/// one, and larger numbers get none.
+pub(crate) fn format_value(value: f64) -> String {
+    let decimals = match value {
+        ..10.0 => 2,
+        ..100.0 => 1,
+        _ => 0,
+    };
+    format!("{value:.decimals$}")
 }
 
 // === impl Figure ===
@@ -40,28 +59,28 @@ impl Figure {
     }
 
     pub(crate) fn bytes(measure: impl Into<String>, bytes: u64) -> Self {
-        #[expect(clippy::cast_precision_loss, reason = "no size here has 53 bits")]
+        #[expect(clippy::cast_precision_loss, reason = "sizes are far below 2^53 bytes")]
         let mebibytes = bytes as f64 / f64::from(1 << 20);
         Self::new(measure, "MiB", mebibytes)
     }
 
-    /// Returns the median of each figure over rounds that have the same figures in the same order.
+    /// Returns the median of each measured value across repeated runs. `rounds` has one list of
+    /// values per run. All lists must contain the same measurements in the same order.
     pub(crate) fn medians(rounds: &[Vec<Self>]) -> Vec<Self> {
-        let median = |index: usize| {
-            let mut figures: Vec<_> = rounds.iter().map(|round| &round[index]).collect();
-            figures.sort_by(|one, other| one.value.total_cmp(&other.value));
-            figures[figures.len() / 2].clone()
+        let combine = |(index, figure): (usize, &Self)| Self {
+            value: median(rounds.iter().map(|round| round[index].value)),
+            ..figure.clone()
         };
-        (0..rounds.first().map_or(0, Vec::len))
-            .map(median)
-            .collect()
+        let first_round = rounds.first().into_iter().flatten();
+        first_round.enumerate().map(combine).collect()
     }
 
-    /// Both sides of a memory reading.
+    /// Returns two measured values: resident memory and anonymous memory. The text `when` is
+    /// appended to the name of each value.
     pub(crate) fn memory(when: &str, memory: Memory) -> [Self; 2] {
         [
             Self::bytes(format!("RSS {when}"), memory.resident * 1024),
-            Self::bytes(format!("anonymous {when}"), memory.anonymous * 1024),
+            Self::bytes(format!("anonymous memory {when}"), memory.anonymous * 1024),
         ]
     }
 }
@@ -69,40 +88,44 @@ impl Figure {
 // === impl Row ===
 
 impl Row {
-    /// How much of the original's value ours is; none of nothing.
+    /// Returns Trilby's value divided by Dapr's, or `None` if Dapr's value is zero.
     pub(crate) fn ratio(&self) -> Option<f64> {
-        (self.original > 0.0).then(|| self.ours / self.original)
+        (self.dapr > 0.0).then(|| self.trilby / self.dapr)
     }
 
-    /// Puts two makers' figures of one service side by side.
+    /// Pairs Trilby's and Dapr's figures for one service. Fails unless both lists contain the same
+    /// measurements in the same order.
     pub(crate) fn pair(
         service: &'static str,
-        ours: Vec<Figure>,
-        original: &[Figure],
+        trilby: Vec<Figure>,
+        dapr: &[Figure],
     ) -> Result<Vec<Self>> {
         ensure!(
-            ours.iter()
+            trilby
+                .iter()
                 .map(|figure| &figure.measure)
-                .eq(original.iter().map(|figure| &figure.measure)),
-            "the makers of {service} were measured differently"
+                .eq(dapr.iter().map(|figure| &figure.measure)),
+            "Trilby and Dapr have different measures for {service}"
         );
-        let row = |(ours, original): (Figure, &Figure)| Self {
+        let row = |(trilby, dapr): (Figure, &Figure)| Self {
             service,
-            measure: ours.measure,
-            unit: ours.unit,
-            ours: ours.value,
-            original: original.value,
+            measure: trilby.measure,
+            unit: trilby.unit,
+            trilby: trilby.value,
+            dapr: dapr.value,
         };
-        Ok(ours.into_iter().zip(original).map(row).collect())
+        Ok(trilby.into_iter().zip(dapr).map(row).collect())
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use rstest::rstest;
+
     use super::*;
 
     #[test]
-    fn pairs_only_what_is_the_same() {
+    fn pairs_only_figures_with_the_same_measures() {
         let figure = |measure: &str, value| Figure::new(measure, "ms", value);
         let rows = Row::pair("x", vec![figure("a", 1.0)], &[figure("a", 4.0)]).unwrap();
         assert_eq!(rows[0].ratio(), Some(0.25));
@@ -118,19 +141,33 @@ mod tests {
     }
 
     #[test]
-    fn nothing_has_no_ratio() {
-        let none = [Figure::millis("a", Duration::ZERO)];
-        let rows = Row::pair("x", none.to_vec(), &none).unwrap();
+    fn ratio_is_none_if_dapr_value_is_zero() {
+        let zero = [Figure::millis("a", Duration::ZERO)];
+        let rows = Row::pair("x", zero.to_vec(), &zero).unwrap();
         assert_eq!(rows[0].ratio(), None);
     }
 
     #[test]
-    fn units_are_told() {
+    fn converts_memory_to_mebibytes() {
         let memory = Memory {
             resident: 2048,
             anonymous: 512,
         };
-        let values = Figure::memory("at rest", memory).map(|figure| (figure.unit, figure.value));
+        let values = Figure::memory("when idle", memory).map(|figure| (figure.unit, figure.value));
         assert_eq!(values, [("MiB", 2.0), ("MiB", 0.5)]);
+    }
+
+    #[test]
+    fn median_is_the_middle_value() {
+        let times = [9, 1, 5].map(Duration::from_secs);
+        assert_eq!(median(times), Duration::from_secs(5));
+    }
+
+    #[rstest]
+    #[case(1.234, "1.23")]
+    #[case(12.34, "12.3")]
+    #[case(1234.5, "1234")]
+    fn formats_larger_values_with_fewer_decimals(#[case] value: f64, #[case] expected: &str) {
+        assert_eq!(format_value(value), expected);
     }
 }

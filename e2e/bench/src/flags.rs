@@ -1,74 +1,92 @@
-//! The command line.
+//! Command-line flags.
 
 use std::{path::PathBuf, time::Duration};
 
 use clap::{Parser, Subcommand};
+use http::Uri;
 
-use crate::{flood::Flood, service::Service};
+use crate::service::Service;
 
-/// Measures our release binaries and Dapr's, and writes .cache/bench/results.json
+/// Benchmark Trilby's release binaries against Dapr's, and write .cache/bench/results.json
 #[derive(Debug, Parser)]
 #[command(name = "bench")]
 pub(crate) struct Flags {
     #[command(subcommand)]
     pub(crate) mode: Option<Mode>,
-    /// Measure only these services
+    /// Measure only this service; can be repeated
     #[arg(long = "service")]
     services: Vec<Service>,
-    /// Measure only whole workloads through daprd, and any service that is named
+    /// Measure only the end-to-end workloads through daprd, and any service selected with --service
     #[arg(long)]
     workloads: bool,
-    /// Skip the slowest loads and shorten the others
+    /// Skip the slowest load tests and shorten the others
     #[arg(long)]
     pub(crate) quick: bool,
     /// Fail unless the ratios to Dapr are within the limits in limits.yaml
     #[arg(long, conflicts_with_all = ["services", "workloads"])]
     pub(crate) check: bool,
-    /// Set the seconds that each service is idle before its memory is read
+    /// Keep each service idle for this many seconds before reading its memory usage
     #[arg(long, default_value_t = 20, default_value_if("quick", "true", "5"))]
     seconds: u64,
-    /// Set the seconds that each load on a single service lasts
+    /// Run each load test of a single service for this many seconds
     #[arg(long, default_value_t = 5, default_value_if("quick", "true", "3"),
           value_parser = clap::value_parser!(u64).range(1..))]
     load_seconds: u64,
-    /// Set how often each service is started for the median of its start time
+    /// Start each service this many times to measure its median startup time
     #[arg(long, default_value_t = 7, default_value_if("quick", "true", "1"),
           value_parser = clap::value_parser!(u8).range(1..))]
     pub(crate) starts: u8,
-    /// The checkout
+    /// Path to the root of the Trilby repository
     #[arg(long, default_value = concat!(env!("CARGO_MANIFEST_DIR"), "/../.."))]
     pub(crate) workspace: PathBuf,
 }
 
-/// What else can be done on the same stage.
+/// Subcommands that run instead of the default benchmarks.
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum Mode {
-    /// Compare what both injectors make of the same pods
+    /// Compare the responses of Trilby's and Dapr's injectors to the same pods
     Compare,
-    /// Measure what the proxy of shared instances adds to a call
+    /// Measure the latency that the shared-instance proxy adds to a call
     Proxy,
-    /// Measure `trilby dev` beside the three processes of Dapr that do the same
+    /// Compare `trilby dev` with Dapr's sentry, placement and scheduler processes
     Standalone,
-    /// Measure the console of a big cluster
+    /// Measure the console's latency and resource usage on a large cluster
     Console,
-    /// Measure what silent connections take from honest clients
-    Flood(Flood),
+    /// Measure how a flood of idle connections delays legitimate clients
+    Flood(FloodFlags),
+}
+
+/// The targets and the size of a connection flood.
+#[derive(Clone, Debug, clap::Args)]
+pub(crate) struct FloodFlags {
+    /// URLs to flood, such as <https://dapr-sentry.dapr-system:443> [default: start each service
+    /// and flood all of its ports]
+    pub(crate) targets: Vec<Uri>,
+    /// Open this many idle connections at a steady rate while the legitimate clients connect
+    #[arg(long, default_value_t = 20_000)]
+    pub(crate) connections: u32,
+    /// Spread the idle connections over this many seconds
+    #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..))]
+    pub(crate) seconds: u64,
+    /// Send the flood from this many source addresses (loopback targets only)
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..250))]
+    pub(crate) sources: u8,
 }
 
 // === impl Flags ===
 
 impl Flags {
-    pub(crate) fn rest(&self) -> Duration {
+    pub(crate) fn idle_time(&self) -> Duration {
         Duration::from_secs(self.seconds)
     }
 
-    /// The services to measure, in the order of the report.
+    /// Returns the services to measure, in report order.
     pub(crate) fn services(&self) -> impl Iterator<Item = Service> {
         let is_selected = |service: &Service| self.selects_all() || self.services.contains(service);
         Service::ALL.into_iter().filter(is_selected)
     }
 
-    /// Returns true if whole workloads are measured.
+    /// Returns true if the end-to-end workloads are selected.
     pub(crate) fn has_workloads(&self) -> bool {
         self.selects_all() || self.workloads
     }

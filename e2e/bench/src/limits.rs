@@ -1,4 +1,5 @@
-//! The committed limits on the ratios to Dapr.
+//! Checks benchmark results against `limits.yaml`. Each limit applies to a ratio: Trilby's value
+//! divided by Dapr's value.
 
 use std::{fs, path::Path};
 
@@ -9,7 +10,8 @@ use crate::figures::Row;
 
 const FILE: &str = "e2e/bench/limits.yaml";
 
-/// The allowed range of the ratio of one row.
+/// The allowed range for the ratio in one report row. The ratio is Trilby's value divided by Dapr's
+/// value.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Limit {
@@ -21,14 +23,15 @@ pub(crate) struct Limit {
     pub(crate) label: Option<String>,
 }
 
-/// Reads the limits of a checkout.
+/// Reads the limits file in `workspace`.
 pub(crate) fn read(workspace: &Path) -> Result<Vec<Limit>> {
     let text = fs::read_to_string(workspace.join(FILE));
     let text = text.with_context(|| format!("failed to read {FILE}"))?;
     serde_yaml::from_str(&text).with_context(|| format!("failed to parse {FILE}"))
 }
 
-/// Fails with one line for each limit that is exceeded or was not measured.
+/// Fails if a result exceeds its limit, or if a limit has no matching result. The error has one
+/// line for each such limit.
 pub(crate) fn check(limits: &[Limit], rows: &[Row]) -> Result<()> {
     let violations: Vec<_> = limits
         .iter()
@@ -48,7 +51,7 @@ pub(crate) fn check(limits: &[Limit], rows: &[Row]) -> Result<()> {
 // === impl Limit ===
 
 impl Limit {
-    /// Returns the row that this limit applies to, if it was measured.
+    /// Returns the report row for this limit, or `None` if that row was not measured.
     pub(crate) fn row<'r>(&self, rows: &'r [Row]) -> Option<&'r Row> {
         rows.iter()
             .find(|row| row.service == self.group && row.measure == self.measure)
@@ -82,8 +85,8 @@ mod tests {
             service: "sentry",
             measure: "rate".into(),
             unit: "/s",
-            ours: 10.0,
-            original: 5.0,
+            trilby: 10.0,
+            dapr: 5.0,
         }];
         let violation = limit.violation(&rows);
         let problem = violation

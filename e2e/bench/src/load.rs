@@ -1,4 +1,4 @@
-//! Load on a running service, and what it costs.
+//! Load tests of individual services.
 
 pub(crate) mod callers;
 mod disseminate;
@@ -6,24 +6,25 @@ mod jobs;
 mod new_pods;
 mod resources;
 mod review;
+mod sidecar_pods;
 mod sign;
 mod token_review;
 
 use anyhow::Result;
 
-pub(crate) use self::review::forge;
+pub(crate) use self::review::send_forged_reviews;
 use crate::{
     figures::Figure,
     flags::Flags,
     running::Running,
-    service::{Maker, Service, Site},
+    service::{Implementation, Service, Site},
     stage::Stage,
 };
 
-/// The figures under load.
+/// Runs the load tests of `service` and returns the measured values.
 pub(crate) async fn run(
     service: Service,
-    maker: Maker,
+    implementation: Implementation,
     running: &Running,
     stage: &Stage,
     site: &Site,
@@ -34,11 +35,11 @@ pub(crate) async fn run(
         Service::Injector => review::run(running.pid(), stage, site, time).await,
         Service::Sentry => {
             let mut figures = sign::run(running.pid(), site, time).await?;
-            figures.extend(token_review::run(stage, maker, time).await?);
+            figures.extend(token_review::run(stage, implementation, time).await?);
             Ok(figures)
         }
-        Service::Placement => disseminate::run(stage, maker, flags.quick).await,
+        Service::Placement => disseminate::run(stage, implementation, flags.quick).await,
         Service::Operator => resources::run(running.pid(), stage, site, flags).await,
-        Service::Scheduler => jobs::run(running, stage, maker, site, flags).await,
+        Service::Scheduler => jobs::run(running, stage, implementation, site, flags).await,
     }
 }

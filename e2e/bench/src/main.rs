@@ -1,17 +1,17 @@
-//! Our services and Dapr's own, measured side by side in one run.
+//! Benchmarks that compare Trilby's control plane with Dapr's in the same run.
 //!
 //! ```text
 //! Stage: etcd, API server, sentry, copies of all binaries   (a temporary folder)
-//!   for each Service, for each Maker: Launch -> Running -> usage, load -> Figures
+//!   for each Service, for each Implementation: Launch -> Running -> usage, load -> Figures
 //! Workloads: each control plane with a real daprd and the test app -> Figures
 //! Report: a table, a chart and JSON; with --check, a comparison with limits.yaml
 //!
-//! compare: the same stage, both injectors, the pods of compare/cases.yaml -> what they made of them
-//! flood: ours alone, honest clients of each port beside silent ones
+//! compare: the same stage, both injectors, the pods of compare/cases.yaml -> their differences
+//! flood: Trilby only, the latency of each port during a flood of idle connections
 //! ```
 //!
-//! Whatever was started ends with the value that holds it, so an error or a signal leaves nothing
-//! behind.
+//! Each child process is killed when the value that owns it is dropped, so an error or a signal
+//! leaves no processes behind.
 
 mod chart;
 mod compare;
@@ -39,7 +39,8 @@ use clap::Parser;
 use tokio::signal::unix::{SignalKind, signal};
 use trilby_cluster::usage;
 
-/// One thread, so that the load leaves the other processors to the measured process.
+/// Runs the selected benchmarks. Uses a single thread, so that the load generator leaves the other
+/// cores to the process under test.
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<()> {
     trilby_identity::install_crypto_provider();
@@ -50,8 +51,8 @@ async fn main() -> Result<()> {
     );
     tokio::select! {
         result = run(&flags) => result,
-        _ = interrupt.recv() => bail!("interrupted; everything that was started has ended"),
-        _ = terminate.recv() => bail!("terminated; everything that was started has ended"),
+        _ = interrupt.recv() => bail!("interrupted; all child processes were stopped"),
+        _ = terminate.recv() => bail!("terminated; all child processes were stopped"),
     }
 }
 
@@ -59,9 +60,9 @@ async fn run(flags: &flags::Flags) -> Result<()> {
     match &flags.mode {
         Some(flags::Mode::Compare) => compare::run(&flags.workspace).await,
         Some(flags::Mode::Proxy) => proxy::run(&flags.workspace, flags.load().as_secs()).await,
-        Some(flags::Mode::Standalone) => standalone::run(&flags.workspace, flags.rest()).await,
-        Some(flags::Mode::Console) => console::run(&flags.workspace, flags.rest()).await,
-        Some(flags::Mode::Flood(flood)) => flood::run(&flags.workspace, flood).await,
+        Some(flags::Mode::Standalone) => standalone::run(&flags.workspace, flags.idle_time()).await,
+        Some(flags::Mode::Console) => console::run(&flags.workspace, flags.idle_time()).await,
+        Some(flags::Mode::Flood(args)) => flood::run(&flags.workspace, args).await,
         None => report::run(flags).await,
     }
 }

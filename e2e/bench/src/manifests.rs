@@ -1,4 +1,4 @@
-//! The objects of a cluster with Dapr that the services look at.
+//! Manifests of the Kubernetes objects that the control plane services read.
 
 use std::{fs, path::Path};
 
@@ -11,7 +11,8 @@ pub(crate) fn namespace() -> String {
     json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}}).to_string()
 }
 
-/// The injector's webhook, without the trust anchors that it writes there itself.
+/// Returns the injector's webhook configuration without a CA bundle. The injector sets the CA
+/// bundle itself.
 pub(crate) fn webhook() -> String {
     let name = "dapr-sidecar-injector";
     let service = json!({"namespace": NAMESPACE, "name": name, "path": "/mutate"});
@@ -31,8 +32,8 @@ pub(crate) fn webhook() -> String {
     .to_string()
 }
 
-/// The operator's validating webhook, without rules. An operator that cannot find it keeps retrying,
-/// and is therefore never idle.
+/// Returns the operator's validating webhook configuration, with no rules. The operator needs this
+/// object to become idle. Without the object, the operator keeps retrying.
 pub(crate) fn validation_webhook() -> String {
     let service = json!({"namespace": NAMESPACE, "name": "dapr-webhook", "path": "/validate"});
     json!({
@@ -48,23 +49,25 @@ pub(crate) fn validation_webhook() -> String {
     .to_string()
 }
 
-/// The committed definitions as one manifest.
-pub(crate) fn definitions(workspace: &Path) -> Result<String> {
+/// Returns the CRDs in `crds/yaml` as one manifest.
+pub(crate) fn crds(workspace: &Path) -> Result<String> {
     let folder = workspace.join("crds/yaml");
     let mut manifest = String::new();
-    for entry in fs::read_dir(&folder).with_context(|| format!("read {}", folder.display()))? {
-        let definition = fs::read_to_string(entry?.path())?;
-        manifest = format!("{manifest}---\n{definition}\n");
+    for entry in
+        fs::read_dir(&folder).with_context(|| format!("failed to read {}", folder.display()))?
+    {
+        let crd = fs::read_to_string(entry?.path())?;
+        manifest = format!("{manifest}---\n{crd}\n");
     }
     ensure!(
         !manifest.is_empty(),
-        "{} has no definitions",
+        "{} contains no CRDs",
         folder.display()
     );
     Ok(manifest)
 }
 
-/// The Configuration of the control plane: where its sentry is.
+/// Returns the control plane's Configuration, which contains the address of sentry.
 pub(crate) fn configuration(sentry: &str) -> String {
     json!({
         "apiVersion": "dapr.io/v1alpha1", "kind": "Configuration",

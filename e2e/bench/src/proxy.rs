@@ -1,5 +1,8 @@
-//! What the proxy adds to a call: calls at a fixed rate over loopback, to an app directly and through
-//! a forwarder or a guard in a process of its own. Dapr has nothing to compare it with.
+//! Measures the latency that the shared-instance proxy adds to a call.
+//!
+//! Calls are sent to an app over loopback at a fixed rate, either directly or through a separate
+//! proxy process. The proxy has two listeners. The "forwarder" handles calls from daprd to the app,
+//! and the "guard" handles calls to daprd's API. Dapr has no such proxy to compare with.
 
 use std::{
     convert::Infallible,
@@ -30,101 +33,104 @@ use crate::usage;
 
 type Caller = Client<HttpConnector, Full<Bytes>>;
 
-/// As much as a small event.
+/// The request body, which has the size of a small event.
 const BODY: &[u8] = &[b'x'; 256];
 const LOCAL: Ipv4Addr = Ipv4Addr::LOCALHOST;
 /// Calls per second.
 const RATE: u32 = 1_000;
-/// Calls before any is measured.
-const WARM: usize = 200;
-/// How often everything is measured in turn; the best median of each counts, since whatever else the
-/// machine does can only add to it.
+/// Number of unmeasured calls before each measurement.
+const WARM_UP_CALLS: usize = 200;
+/// Number of times that each route is measured. The measurement with the lowest median is reported,
+/// because other activity on the host can only add latency.
 const ROUNDS: usize = 3;
 
-/// What a way to the app is made of.
-struct Way {
+/// One route to the app: direct, or through one of the proxy's listeners.
+struct Route {
     name: &'static str,
-    to: SocketAddr,
+    address: SocketAddr,
 }
 
-/// Measures all ways in turn, for so long each, and prints a table.
+/// Measures the latency of each route to the app, and prints a table. Each measurement lasts
+/// `seconds` seconds.
 pub(crate) async fn run(workspace: &Path, seconds: u64) -> Result<()> {
     let app = TcpListener::bind("127.0.0.1:0").await?;
-    let at = app.local_addr()?;
+    let app_address = app.local_addr()?;
     let mut tasks = JoinSet::new();
     tasks.spawn(serve(app));
-    let proxy = Proxy::start(&workspace.join("target/release/proxy"), at).await?;
-    println!("at rest: {} KiB resident", proxy.resident()?);
-    let ways = [
-        ("direct", at),
+    let proxy = Proxy::start(&workspace.join("target/release/proxy"), app_address).await?;
+    println!("RSS when idle: {} KiB", proxy.resident()?);
+    let routes = [
+        ("direct", app_address),
         ("forwarder", proxy.forwarder),
         ("guard", proxy.guard),
     ];
-    let ways = ways.map(|(name, to)| Way { name, to });
+    let routes = routes.map(|(name, address)| Route { name, address });
     println!(
         "{:<22}{:>9}{:>9}{:>9}{:>9}  microseconds",
         "", "median", "p90", "p99", "added"
     );
     for (http2, version) in [(false, "HTTP/1.1"), (true, "HTTP/2")] {
         let mut direct = None;
-        for way in &ways {
-            let [median, p90, p99] = best(way, http2, seconds).await?;
+        for route in &routes {
+            let [median, p90, p99] = best(route, http2, seconds).await?;
             let direct = *direct.get_or_insert(median);
-            let name = format!("{version} {}", way.name);
+            let name = format!("{version} {}", route.name);
             println!(
                 "{name:<22}{median:>9}{p90:>9}{p99:>9}{:>9}",
                 median.saturating_sub(direct)
             );
         }
     }
-    println!("after that: {} KiB resident", proxy.resident()?);
+    println!("RSS after load: {} KiB", proxy.resident()?);
     Ok(())
 }
 
-/// Median and tails of the round with the best median, in microseconds.
-async fn best(way: &Way, http2: bool, seconds: u64) -> Result<[u128; 3]> {
+/// Measures a route several times and selects the run with the lowest median latency. Returns that
+/// run's p50, p90 and p99 latency, in microseconds.
+async fn best(route: &Route, http2: bool, seconds: u64) -> Result<[u128; 3]> {
     let mut rounds = Vec::with_capacity(ROUNDS);
     for _ in 0..ROUNDS {
-        let mut taken = measure(way.to, http2, seconds).await?;
-        taken.sort_unstable();
-        let at = |percent: usize| {
-            taken
-                .get(taken.len() * percent / 100)
+        let mut latencies = measure(route.address, http2, seconds).await?;
+        latencies.sort_unstable();
+        let percentile = |percent: usize| {
+            latencies
+                .get(latencies.len() * percent / 100)
                 .map_or(0, Duration::as_micros)
         };
-        rounds.push([at(50), at(90), at(99)]);
+        rounds.push([percentile(50), percentile(90), percentile(99)]);
     }
     rounds.into_iter().min().context("no round was measured")
 }
 
-/// Calls at the rate whatever they take; how long each took.
-async fn measure(to: SocketAddr, http2: bool, seconds: u64) -> Result<Vec<Duration>> {
+/// Sends calls at a fixed rate without waiting for earlier responses, and returns the latency of
+/// each call.
+async fn measure(address: SocketAddr, http2: bool, seconds: u64) -> Result<Vec<Duration>> {
     let mut connector = HttpConnector::new();
     connector.set_nodelay(true);
     let client = Client::builder(TokioExecutor::new())
         .http2_only(http2)
         .build(connector);
-    for _ in 0..WARM {
-        call(client.clone(), to).await?;
+    for _ in 0..WARM_UP_CALLS {
+        call(client.clone(), address).await?;
     }
     let (mut ticks, mut calls) = (interval(Duration::from_secs(1) / RATE), JoinSet::new());
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     for _ in 0..u64::from(RATE) * seconds {
         ticks.tick().await;
-        calls.spawn(call(client.clone(), to));
+        calls.spawn(call(client.clone(), address));
     }
     calls.join_all().await.into_iter().collect()
 }
 
-async fn call(client: Caller, to: SocketAddr) -> Result<Duration> {
-    let request = Request::post(format!("http://{to}/event")).body(Full::from(BODY))?;
-    let begun = Instant::now();
-    let answer = client.request(request).await?;
-    answer.into_body().collect().await?;
-    Ok(begun.elapsed())
+async fn call(client: Caller, address: SocketAddr) -> Result<Duration> {
+    let request = Request::post(format!("http://{address}/event")).body(Full::from(BODY))?;
+    let started_at = Instant::now();
+    let response = client.request(request).await?;
+    response.into_body().collect().await?;
+    Ok(started_at.elapsed())
 }
 
-/// An app that answers at once.
+/// Serves an app that responds immediately.
 async fn serve(listener: TcpListener) -> Result<()> {
     let mut connections = JoinSet::new();
     loop {
@@ -132,18 +138,18 @@ async fn serve(listener: TcpListener) -> Result<()> {
         stream.set_nodelay(true)?;
         connections.spawn(async move {
             let builder = Builder::new(TokioExecutor::new());
-            let served = builder.serve_connection(TokioIo::new(stream), service_fn(answer));
+            let served = builder.serve_connection(TokioIo::new(stream), service_fn(respond));
             served.await.map_err(|error| eprintln!("{error}"))
         });
     }
 }
 
-async fn answer(request: Request<Incoming>) -> Result<Response<Full<Bytes>>, Infallible> {
+async fn respond(request: Request<Incoming>) -> Result<Response<Full<Bytes>>, Infallible> {
     let _ = request.into_body().collect().await;
     Ok(Response::new(Full::from("{}")))
 }
 
-/// The proxy's process, ended with this value.
+/// The proxy process. It is killed when this value is dropped.
 struct Proxy {
     child: Child,
     forwarder: SocketAddr,
@@ -166,7 +172,7 @@ impl Proxy {
             .args([port("metrics-port", metrics), "--grpc-port=0".into()])
             .args(["--log-level=warn", "--guard-listen-address=127.0.0.1"])
             .spawn()
-            .with_context(|| format!("start {}", program.display()))?;
+            .with_context(|| format!("failed to start {}", program.display()))?;
         let proxy = Self {
             child,
             forwarder: SocketAddr::from((LOCAL, forwarder)),

@@ -1,4 +1,4 @@
-//! A program as a child process that never outlives the value that holds it.
+//! Child processes that are killed when the value that owns them is dropped.
 
 use std::{
     fs::{self, File},
@@ -12,22 +12,23 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use crate::poll;
 
-/// What is repeated of a failed program's log.
-const LAST_LINES: usize = 8;
-/// A tick of the timer: what a measured start is exact to.
-const TICK: Duration = Duration::from_millis(1);
+/// Number of log lines to include in the error when a process exits unexpectedly.
+const LOG_TAIL_LINES: usize = 8;
+/// How often the state of a process is checked. This interval is also the resolution of startup
+/// time measurements.
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
-/// What to start and how.
+/// Describes how to start a process: its program, arguments, environment and log file.
 #[derive(Debug)]
 pub(crate) struct Launch {
     pub(crate) program: PathBuf,
     pub(crate) arguments: Vec<String>,
-    /// The whole environment; of two values the later one counts.
+    /// The complete environment of the process. If a name occurs twice, the later value wins.
     pub(crate) environment: Vec<(String, String)>,
     pub(crate) log: PathBuf,
 }
 
-/// A started program.
+/// A running child process. It is killed when this value is dropped.
 #[derive(Debug)]
 pub(crate) struct Running {
     child: Child,
@@ -38,8 +39,8 @@ pub(crate) struct Running {
 // === impl Launch ===
 
 impl Launch {
-    /// Describes a program outside Kubernetes, with `directory` as its home and for its log.
-    /// `arguments` are separated by whitespace.
+    /// Prepares the launch of a program outside Kubernetes. The program uses `directory` as its
+    /// home and log directory. `arguments` is a whitespace-separated list.
     pub(crate) fn in_directory(program: &Path, directory: &Path, arguments: &str) -> Self {
         let name = program.file_name().unwrap_or_default();
         Self {
@@ -55,13 +56,16 @@ impl Launch {
 
     pub(crate) fn start(&self) -> Result<Running> {
         let name = self.program.display().to_string();
-        let log = File::create(&self.log).with_context(|| format!("write the log of {name}"))?;
+        let log = File::create(&self.log)
+            .with_context(|| format!("failed to create the log file of {name}"))?;
         let mut command = Command::new(&self.program);
         command.args(&self.arguments).env_clear();
         command.envs(self.environment.clone());
         command.stdin(Stdio::null());
         command.stdout(log.try_clone()?).stderr(log);
-        let child = command.spawn().with_context(|| format!("start {name}"))?;
+        let child = command
+            .spawn()
+            .with_context(|| format!("failed to start {name}"))?;
         Ok(Running {
             child,
             log: self.log.clone(),
@@ -69,17 +73,18 @@ impl Launch {
         })
     }
 
-    /// Starts it and waits until `/healthz` answers 200; says how long that took.
+    /// Starts the process and waits until `/healthz` responds with status 200. Also returns the
+    /// startup time.
     pub(crate) async fn start_healthy(&self, healthz: u16) -> Result<(Running, Duration)> {
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let mut running = self.start()?;
-        let what = format!("{} gets healthy", running.name);
+        let condition = format!("{} is healthy", running.name);
         let probe = async || {
             running.alive()?;
             Ok(poll::is_healthy(healthz).await)
         };
-        poll::until(&what, TICK, probe).await?;
-        Ok((running, begun.elapsed()))
+        poll::until(&condition, POLL_INTERVAL, probe).await?;
+        Ok((running, started_at.elapsed()))
     }
 }
 
@@ -90,34 +95,39 @@ impl Running {
         self.child.id()
     }
 
-    /// Fails with its last words if it ended.
+    /// Fails if the process has exited. The error includes the last lines of its log.
     pub(crate) fn alive(&mut self) -> Result<()> {
         let Some(status) = self.child.try_wait()? else {
             return Ok(());
         };
         let log = fs::read_to_string(&self.log).unwrap_or_default();
         let lines: Vec<&str> = log.lines().collect();
-        let last = lines[lines.len().saturating_sub(LAST_LINES)..].join("\n");
-        bail!("{} ended unexpectedly ({status}):\n{last}", self.name)
+        let last = lines[lines.len().saturating_sub(LOG_TAIL_LINES)..].join("\n");
+        bail!("{} exited unexpectedly ({status}):\n{last}", self.name)
     }
 
-    /// Asks it to end, and waits until it has.
+    /// Sends SIGINT and waits until the process exits. Fails unless it exits successfully.
     pub(crate) async fn interrupt(mut self) -> Result<()> {
         self.alive()?;
         let pid = Pid::from_child(&self.child);
-        kill_process(pid, Signal::INT).with_context(|| format!("interrupt {}", self.name))?;
-        let what = format!("{} ends", self.name);
-        let ended = async || Ok(self.child.try_wait()?.is_some());
-        poll::until(&what, TICK, ended).await?;
+        kill_process(pid, Signal::INT)
+            .with_context(|| format!("failed to send SIGINT to {}", self.name))?;
+        let condition = format!("{} exits", self.name);
+        let has_exited = async || Ok(self.child.try_wait()?.is_some());
+        poll::until(&condition, POLL_INTERVAL, has_exited).await?;
         let status = self.child.wait()?;
-        ensure!(status.success(), "{} ended with {status}", self.name);
+        ensure!(
+            status.success(),
+            "{} failed to shut down cleanly ({status})",
+            self.name
+        );
         Ok(())
     }
 }
 
 impl Drop for Running {
     fn drop(&mut self) {
-        // Both fail only if it has ended, which is what is wanted.
+        // Both calls fail only if the process has already exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
@@ -138,20 +148,22 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_early_end_repeats_the_last_words() {
+    async fn unexpected_exit_reports_last_log_lines() {
         let folder = tempfile::tempdir().unwrap();
         let mut running = shell("echo $WORD; exit 3", &folder);
-        let ended = async || running.alive().map(|()| false);
-        let error = poll::until("the end", TICK, ended).await.unwrap_err();
+        let has_exited = async || running.alive().map(|()| false);
+        let error = poll::until("the process exits", POLL_INTERVAL, has_exited)
+            .await
+            .unwrap_err();
         let text = error.to_string();
         assert!(
-            text.ends_with("ended unexpectedly (exit status: 3):\nwhy"),
+            text.ends_with("exited unexpectedly (exit status: 3):\nwhy"),
             "{text}"
         );
     }
 
     #[tokio::test]
-    async fn dropped_is_ended() {
+    async fn drop_kills_the_process() {
         let folder = tempfile::tempdir().unwrap();
         let running = shell("exec sleep 60", &folder);
         let process = PathBuf::from(format!("/proc/{}", running.pid()));

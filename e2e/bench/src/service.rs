@@ -1,25 +1,25 @@
-//! The services: how each is started, the same for both makers.
+//! The control plane services and their command lines, which are the same for Trilby and Dapr.
 
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 use trilby_cluster::free_ports;
 
-use crate::{running::Launch, stage::Stage};
+use crate::running::Launch;
 
-/// Where the control plane believes to be.
+/// The Kubernetes namespace of the control plane.
 pub(crate) const NAMESPACE: &str = "dapr-system";
-/// Its trust domain.
+/// The trust domain of the control plane.
 pub(crate) const TRUST_DOMAIN: &str = "cluster.local";
 
-/// Whose binary.
+/// Whether a control plane binary is Trilby's or Dapr's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Maker {
-    Ours,
-    Original,
+pub(crate) enum Implementation {
+    Trilby,
+    Dapr,
 }
 
-/// Which service.
+/// A control plane service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Service {
     Sentry,
@@ -29,27 +29,37 @@ pub(crate) enum Service {
     Scheduler,
 }
 
-/// Where one start listens, and its folder.
+/// The ports and the working folder of one service process.
 #[derive(Clone, Debug)]
 pub(crate) struct Site {
     pub(crate) port: u16,
     pub(crate) healthz: u16,
     pub(crate) metrics: u16,
-    /// Of the webhook, or for peers.
-    pub(crate) second: u16,
+    /// The service's second port: the webhook port for the operator, or the peer port for placement
+    /// and the scheduler.
+    pub(crate) secondary: u16,
     etcd: u16,
     pub(crate) folder: PathBuf,
 }
 
-// === impl Maker ===
+/// The sentry and the API server that a service connects to.
+#[derive(Debug)]
+pub(crate) struct Dependencies {
+    pub(crate) sentry_address: String,
+    /// Path of sentry's trust anchors file.
+    pub(crate) anchors: PathBuf,
+    pub(crate) kubeconfig: PathBuf,
+}
 
-impl Maker {
-    pub(crate) const BOTH: [Self; 2] = [Self::Ours, Self::Original];
+// === impl Implementation ===
+
+impl Implementation {
+    pub(crate) const BOTH: [Self; 2] = [Self::Trilby, Self::Dapr];
 
     pub(crate) fn name(self) -> &'static str {
         match self {
-            Self::Ours => "ours",
-            Self::Original => "original",
+            Self::Trilby => "Trilby",
+            Self::Dapr => "Dapr",
         }
     }
 }
@@ -58,33 +68,35 @@ impl Maker {
 
 impl Site {
     pub(crate) fn new(folder: &Path) -> Result<Self> {
-        let [port, healthz, metrics, second, etcd] = free_ports()?;
+        let [port, healthz, metrics, secondary, etcd] = free_ports()?;
         let folder = folder.to_owned();
         Ok(Self {
             port,
             healthz,
             metrics,
-            second,
+            secondary,
             etcd,
             folder,
         })
     }
 
-    /// Sentry's trust anchors, if it is sentry's.
+    /// Returns the path of the trust anchors file in this process's folder. The file exists only if
+    /// the process is sentry.
     pub(crate) fn anchors(&self) -> PathBuf {
         self.folder.join("ca.crt")
     }
 
-    /// The ports that others on the network reach, as URLs with their names.
+    /// Returns the name and URL of each port that is exposed to the network.
     pub(crate) fn ports(&self, service: Service) -> Vec<(&'static str, String)> {
         let mut ports = vec![
             ("main", format!("https://127.0.0.1:{}", self.port)),
             ("health", format!("http://127.0.0.1:{}", self.healthz)),
             ("metrics", format!("http://127.0.0.1:{}", self.metrics)),
         ];
-        // Placement's second one turns everybody away as long as it has no other replicas.
+        // Placement's peer port is omitted, because it rejects all connections if there are no
+        // other replicas.
         if service == Service::Operator {
-            ports.push(("webhook", format!("https://127.0.0.1:{}", self.second)));
+            ports.push(("webhook", format!("https://127.0.0.1:{}", self.secondary)));
         }
         ports
     }
@@ -123,28 +135,36 @@ impl Service {
         }
     }
 
-    /// The files it consists of, in the checkout. The original's scheduler has etcd built in.
-    pub(crate) fn programs(self, maker: Maker) -> Vec<PathBuf> {
-        let folder = match maker {
-            Maker::Ours => "target/release",
-            Maker::Original => ".cache/bin/original",
+    /// Returns the paths of the service's binaries, relative to the workspace. Dapr's scheduler
+    /// embeds etcd, while Trilby's scheduler needs a separate etcd binary.
+    pub(crate) fn programs(self, implementation: Implementation) -> Vec<PathBuf> {
+        let folder = match implementation {
+            Implementation::Trilby => "target/release",
+            Implementation::Dapr => ".cache/bin/original",
         };
         let mut programs = vec![Path::new(folder).join(self.name())];
-        if self == Self::Scheduler && maker == Maker::Ours {
+        if self == Self::Scheduler && implementation == Implementation::Trilby {
             programs.push(".cache/bin/scheduler/etcd".into());
         }
         programs
     }
 
-    /// Sentry stands for itself, the others lean on the stage's.
-    pub(crate) fn launch(self, program: PathBuf, site: &Site, stage: Option<&Stage>) -> Launch {
+    /// Builds the command line and environment of the service. If `dependencies` is `None`, the
+    /// service runs standalone. Sentry ignores `dependencies`.
+    pub(crate) fn launch(
+        self,
+        program: PathBuf,
+        site: &Site,
+        dependencies: Option<&Dependencies>,
+    ) -> Launch {
         let (mut arguments, mut environment) = (site.flags(), environment());
         arguments.extend(self.flags(site));
-        if let Some(stage) = stage {
-            arguments.extend(self.surroundings(stage));
-            environment.extend(self.variables(stage));
+        if let Some(dependencies) = dependencies {
+            arguments.extend(self.dependency_flags(dependencies));
+            environment.extend(self.variables(dependencies));
         }
-        // Beside the folder, for the original's sentry starts anew at each write in it.
+        // Keep the log outside the folder, because Dapr's sentry restarts on every write to that
+        // folder.
         let log = site.folder.with_extension("log");
         Launch {
             program,
@@ -164,11 +184,11 @@ impl Service {
             ],
             Self::Placement => vec![
                 "--id=bench".into(),
-                format!("--initial-cluster=bench=127.0.0.1:{}", site.second),
+                format!("--initial-cluster=bench=127.0.0.1:{}", site.secondary),
             ],
             Self::Injector => vec![],
             Self::Operator => vec![
-                format!("--webhook-server-port={}", site.second),
+                format!("--webhook-server-port={}", site.secondary),
                 "--webhook-server-listen-address=127.0.0.1".into(),
                 "--disable-leader-election=true".into(),
             ],
@@ -177,22 +197,22 @@ impl Service {
                 format!("--etcd-client-port={}", site.etcd),
                 format!(
                     "--etcd-initial-cluster=dapr-scheduler-server-0=https://127.0.0.1:{}",
-                    site.second
+                    site.secondary
                 ),
                 format!("--identity-directory-write={folder}/tls"),
             ],
         }
     }
 
-    /// Flags that say where the others are.
-    fn surroundings(self, stage: &Stage) -> Vec<String> {
-        let anchors = format!("--trust-anchors-file={}", stage.anchors().display());
-        let kubeconfig = format!("--kubeconfig={}", stage.kubeconfig().display());
+    /// Returns the flags that connect the service to sentry and the API server.
+    fn dependency_flags(self, dependencies: &Dependencies) -> Vec<String> {
+        let anchors = format!("--trust-anchors-file={}", dependencies.anchors.display());
+        let kubeconfig = format!("--kubeconfig={}", dependencies.kubeconfig.display());
         match self {
             Self::Sentry => vec![],
             Self::Placement | Self::Scheduler => vec![
                 "--tls-enabled".into(),
-                format!("--sentry-address={}", stage.sentry_address()),
+                format!("--sentry-address={}", dependencies.sentry_address),
                 format!("--trust-domain={TRUST_DOMAIN}"),
                 anchors,
             ],
@@ -201,12 +221,13 @@ impl Service {
         }
     }
 
-    /// The injector is told by its environment where the others are.
-    fn variables(self, stage: &Stage) -> Vec<(String, String)> {
+    /// Returns the environment variables that only the injector needs, such as the address of
+    /// sentry.
+    fn variables(self, dependencies: &Dependencies) -> Vec<(String, String)> {
         if self != Self::Injector {
             return vec![];
         }
-        let anchors = stage.anchors().display().to_string();
+        let anchors = dependencies.anchors.display().to_string();
         vec![
             ("SIDECAR_IMAGE".into(), "daprio/daprd:1.18.2".into()),
             ("DAPR_TRUST_ANCHORS_FILE".into(), anchors),
@@ -214,12 +235,16 @@ impl Service {
                 "DAPR_CONTROL_PLANE_TRUST_DOMAIN".into(),
                 TRUST_DOMAIN.into(),
             ),
-            ("DAPR_SENTRY_ADDRESS".into(), stage.sentry_address()),
+            (
+                "DAPR_SENTRY_ADDRESS".into(),
+                dependencies.sentry_address.clone(),
+            ),
         ]
     }
 }
 
-/// What all are told. The services refuse root, and this may be started by root.
+/// Returns the environment variables for all services. These variables disable the UID check, which
+/// normally stops a service from running as the root user.
 fn environment() -> Vec<(String, String)> {
     vec![
         ("NAMESPACE".into(), NAMESPACE.into()),

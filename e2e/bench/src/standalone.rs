@@ -1,4 +1,5 @@
-//! A machine without Kubernetes: `trilby dev`, one process, beside the three of Dapr that do the same.
+//! Compares self-hosted control planes: the single `trilby dev` process and Dapr's three equivalent
+//! processes.
 
 use std::{fs, path::Path, time::Duration};
 
@@ -8,46 +9,47 @@ use trilby_cluster::free_ports;
 
 use crate::{running::Launch, usage};
 
-/// What a start leaves to do after it is healthy is not yet rest.
-const SETTLE: Duration = Duration::from_secs(5);
+/// Delay between a process becoming healthy and the measurement of its idle resource usage. The
+/// process finishes its startup work in this time.
+const SETTLE_TIME: Duration = Duration::from_secs(5);
 
-/// A process, and the port of its `/healthz`.
+/// A process to start, and the port of its `/healthz` endpoint.
 type Process = (Launch, u16);
 
-/// Measures both in turn, each for so long at rest, and prints a table.
-pub(crate) async fn run(workspace: &Path, rest: Duration) -> Result<()> {
+/// Leaves each control plane idle for `idle_time`, measures its resource usage, and prints a table.
+pub(crate) async fn run(workspace: &Path, idle_time: Duration) -> Result<()> {
     println!(
         "{:<28}{:>10}{:>10}{:>10}{:>11}{:>10}",
         "", "files MiB", "start ms", "RSS MiB", "anonymous", "CPU ms"
     );
     let folder = tempfile::tempdir()?;
-    let (ours, dapr) = (
-        ours(workspace, folder.path())?,
+    let (trilby, dapr) = (
+        trilby(workspace, folder.path())?,
         dapr(workspace, folder.path())?,
     );
-    measure("trilby dev --mtls", &ours, rest).await?;
-    measure("Dapr's three", &dapr, rest).await
+    measure("trilby dev --mtls", &trilby, idle_time).await?;
+    measure("Dapr (three processes)", &dapr, idle_time).await
 }
 
-async fn measure(name: &str, processes: &[Process], rest: Duration) -> Result<()> {
-    let (mut size, mut started, begun) = (0, Vec::new(), Instant::now());
+async fn measure(name: &str, processes: &[Process], idle_time: Duration) -> Result<()> {
+    let (mut size, mut started, started_at) = (0, Vec::new(), Instant::now());
     for (launch, healthz) in processes {
         let program = fs::metadata(&launch.program);
         size += program
-            .with_context(|| format!("look at {}", launch.program.display()))?
+            .with_context(|| format!("failed to read the size of {}", launch.program.display()))?
             .len();
         started.push(launch.start_healthy(*healthz).await?.0);
     }
-    let taken = begun.elapsed().as_millis();
-    sleep(SETTLE).await;
+    let elapsed = started_at.elapsed().as_millis();
+    sleep(SETTLE_TIME).await;
     let cpu = || {
         started
             .iter()
-            .map(|it| usage::cpu(it.pid()))
+            .map(|process| usage::cpu(process.pid()))
             .sum::<Result<Duration>>()
     };
     let before = cpu()?;
-    sleep(rest).await;
+    sleep(idle_time).await;
     let used = cpu()?.saturating_sub(before).as_millis();
     let [mut resident, mut anonymous] = [0, 0];
     for process in &started {
@@ -57,11 +59,11 @@ async fn measure(name: &str, processes: &[Process], rest: Duration) -> Result<()
     }
     let size = size >> 20;
     let [resident, anonymous] = [resident, anonymous].map(|kib| kib >> 10);
-    println!("{name:<28}{size:>10}{taken:>10}{resident:>10}{anonymous:>11}{used:>10}");
+    println!("{name:<28}{size:>10}{elapsed:>10}{resident:>10}{anonymous:>11}{used:>10}");
     Ok(())
 }
 
-fn ours(workspace: &Path, folder: &Path) -> Result<Vec<Process>> {
+fn trilby(workspace: &Path, folder: &Path) -> Result<Vec<Process>> {
     let [placement, scheduler, sentry, etcd, healthz, metrics] = free_ports()?;
     let arguments = format!(
         "dev --mtls --ephemeral --placement-port={placement} --scheduler-port={scheduler} \
@@ -110,7 +112,8 @@ fn dapr(workspace: &Path, folder: &Path) -> Result<Vec<Process>> {
 fn launch(program: &Path, folder: &Path, arguments: &str, healthz: u16) -> Process {
     let name = program.file_name().unwrap_or_default();
     let launch = Launch {
-        // Beside the folder of keys, for the original's sentry starts anew at each write in it.
+        // Keep the log outside the credentials folder, because Dapr's sentry restarts on every
+        // write to that folder.
         log: folder.with_extension(name),
         ..Launch::in_directory(program, folder, arguments)
     };

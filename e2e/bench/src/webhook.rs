@@ -1,4 +1,5 @@
-//! A connection to an injector's webhook, as the API server keeps one.
+//! A client for an injector's admission webhook. Like the API server, the client keeps its
+//! connection open.
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
@@ -13,10 +14,10 @@ use tokio::task::JoinSet;
 
 use crate::dialer::Dialer;
 
-/// One connection.
+/// One connection to an injector's webhook.
 pub(crate) struct Webhook {
     sender: http1::SendRequest<Full<Bytes>>,
-    /// Moves the connection's bytes, and closes it when dropped.
+    /// The task that drives the connection. Dropping this field closes the connection.
     _connection: JoinSet<hyper::Result<()>>,
 }
 
@@ -24,7 +25,10 @@ pub(crate) struct Webhook {
 
 impl Webhook {
     pub(crate) async fn connect(dialer: &Dialer) -> Result<Self> {
-        let stream = dialer.dial().await.context("dial the injector")?;
+        let stream = dialer
+            .dial()
+            .await
+            .context("failed to connect to the injector")?;
         let (sender, connection) = http1::handshake(stream).await?;
         let mut task = JoinSet::new();
         task.spawn(connection);
@@ -34,26 +38,27 @@ impl Webhook {
         })
     }
 
-    /// The body of the answer to a review; an answer that reports a failure is an error.
+    /// Sends an admission review and returns the response body. Fails unless the HTTP status is
+    /// 2xx.
     pub(crate) async fn review(&mut self, review: Bytes) -> Result<Bytes> {
         let request = Request::post("/mutate?timeout=10s")
             .header(HOST, "dapr-sidecar-injector.dapr-system.svc")
             .header(CONTENT_TYPE, "application/json")
             .body(Full::new(review))?;
         let response = self.sender.send_request(request).await;
-        let response = response.context("send a review")?;
+        let response = response.context("failed to send the admission review")?;
         let status = response.status();
         let body = response.into_body().collect().await?.to_bytes();
         ensure!(
             status.is_success(),
-            "a review was answered with {status}: {}",
+            "the injector responded with {status}: {}",
             String::from_utf8_lossy(&body)
         );
         Ok(body)
     }
 }
 
-/// The review of a pod that `user` wants to make.
+/// Builds the admission review that the API server sends when `user` creates `pod`.
 pub(crate) fn review(pod: &Value, namespace: &str, user: &Value) -> Bytes {
     let review = json!({
         "apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview",

@@ -1,8 +1,11 @@
-//! Whole workloads through an unmodified daprd.
+//! End-to-end workloads that run through an unmodified daprd.
 //!
-//! The control planes take turns, so that a slow minute of the host affects all of them, and each
-//! figure is the median of its rounds. Each round has new processes: otherwise the background work of
-//! one control plane would slow down the next, and daprd would slow down as its state store grows.
+//! The benchmark alternates between the control planes, so that a slow period on the host affects
+//! every control plane. The workflow and reminder tests are repeated several times, and the median
+//! is reported.
+//!
+//! Each repetition starts new processes. Otherwise, background work from one control plane would
+//! slow down the next control plane. daprd would also get slower as its state store grows.
 
 mod actors;
 mod control_plane;
@@ -22,15 +25,16 @@ use crate::{
     flags::Flags,
 };
 
-/// The number of concurrent clients in measurements of throughput.
+/// Number of concurrent clients in throughput measurements.
 const CLIENTS: usize = 16;
-/// The number of rounds with one scheduler replica, and with three.
+/// How many times the workflow and reminder tests are repeated. The first value is for one
+/// scheduler replica, and the second is for three replicas.
 const ROUNDS: [usize; 2] = [7, 3];
 const QUICK_ROUNDS: [usize; 2] = [3, 1];
-/// The duration of the load of workflows in each round. The other loads take half of it.
+/// Duration of each run of the workflow throughput test. The other load tests take half as long.
 const DURATION: Duration = Duration::from_secs(3);
 
-/// Compares Trilby with Dapr on one and on three scheduler replicas.
+/// Compares Trilby with Dapr, first with one scheduler replica and then with three.
 pub(crate) async fn run(workspace: &Path, flags: &Flags) -> Result<Vec<Row>> {
     use ControlPlane::{Dapr, Trilby, TrilbyDev};
 
@@ -47,7 +51,8 @@ pub(crate) async fn run(workspace: &Path, flags: &Flags) -> Result<Vec<Row>> {
     Ok(rows)
 }
 
-/// Returns the figures of each control plane.
+/// Runs all workloads against each control plane. Returns one list of measured values per control
+/// plane, in the same order as `control_planes`.
 async fn compare<const N: usize>(
     workspace: &Path,
     control_planes: [ControlPlane; N],
@@ -56,7 +61,7 @@ async fn compare<const N: usize>(
     let mut results = control_planes.map(|_| Vec::new());
     for _ in 0..rounds {
         for (control_plane, results) in control_planes.into_iter().zip(&mut results) {
-            let deployment = Deployment::start(workspace, control_plane).await?;
+            let deployment = deploy(workspace, control_plane).await?;
             let mut figures = workflows::run(&deployment, DURATION).await?;
             figures.extend(reminders::run(&deployment, DURATION).await?);
             results.push(figures);
@@ -64,8 +69,16 @@ async fn compare<const N: usize>(
     }
     let mut results = results.map(|rounds| Figure::medians(&rounds));
     for (control_plane, figures) in control_planes.into_iter().zip(&mut results) {
-        let deployment = Deployment::start(workspace, control_plane).await?;
+        let deployment = deploy(workspace, control_plane).await?;
         figures.extend(actors::run(&deployment).await?);
     }
     Ok(results)
+}
+
+/// Starts a control plane, an app and the app's sidecar. Then waits until the app has completed
+/// some workflows.
+async fn deploy(workspace: &Path, control_plane: ControlPlane) -> Result<Deployment> {
+    let deployment = Deployment::start(workspace, control_plane).await?;
+    workflows::warm_up(&deployment.sidecar).await?;
+    Ok(deployment)
 }

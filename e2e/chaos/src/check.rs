@@ -1,4 +1,5 @@
-//! The checker: a pure function from a history to counts and violations.
+//! Checks the recorded history of a test run. The checker is a pure function that finds rule
+//! violations and counts events.
 
 mod actors;
 mod jobs;
@@ -10,7 +11,8 @@ pub(crate) use self::report::{Report, Rule};
 use self::{actors::Actors, jobs::Jobs};
 use crate::history::{Entry, Event};
 
-/// Checks a history whose entries are in the order of their observation.
+/// Checks a test run's history against all rules. The entries must be sorted by the time of their
+/// observation.
 pub(crate) fn check(history: &[Entry]) -> Report {
     let (mut jobs, mut actors) = (Jobs::default(), Actors::default());
     let mut report = Report::default();

@@ -1,4 +1,4 @@
-//! The fault run: injects one fault at a time, and waits for the recovery after each.
+//! The fault test, which injects one fault at a time and waits for recovery after each.
 
 mod fault;
 mod kind;
@@ -9,24 +9,26 @@ use anyhow::{Context, Result, ensure};
 use rand::{Rng, SeedableRng, rngs::StdRng, seq::SliceRandom};
 use tokio::time::{Instant, sleep};
 
-pub(crate) use self::kind::Kind;
 use self::kind::Roles;
 use crate::{
+    catalog::Kind,
     check::check,
     flags::{Flags, name, or_all},
     history::{Event, History},
-    testbed::{Node, Testbed, eventually, port},
+    node::{Node, port},
+    testbed::{Testbed, eventually},
     workload::{Workload, etcd},
 };
 
-/// The interval of repeating jobs. Shorter than a replica's lease of 10 s, so that every job ticks
-/// between the start of a fault and the expiry of the lease.
+/// The interval of repeating jobs. The interval is shorter than a scheduler replica's 10 s lease.
+/// When a replica fails, every job therefore becomes due at least once before the replica's lease
+/// expires.
 const PERIOD: Duration = Duration::from_secs(5);
-/// How long the testbed must work to count as recovered. Retries back off for up to 10 s, so a
-/// write that was pending during the fault arrives within this time.
+/// How long the system must keep working to count as recovered. This time matches the maximum retry
+/// backoff of 10 s, so that all writes delayed by the fault can arrive.
 const STABLE_TIME: Duration = Duration::from_secs(10);
 
-/// What every step of the run needs.
+/// The state that all steps of a fault test share.
 struct Run<'r> {
     flags: &'r Flags,
     testbed: &'r Testbed<'r>,
@@ -35,7 +37,7 @@ struct Run<'r> {
     random: StdRng,
 }
 
-/// Returns true if the history has no violation.
+/// Runs the fault test. Returns true if the history has no violations.
 pub(crate) async fn run(flags: &Flags, testbed: &Testbed<'_>, history: &History) -> Result<bool> {
     let seed = flags.seed.unwrap_or_else(|| rand::random::<u32>().into());
     println!("seed: {seed}");
@@ -70,7 +72,8 @@ async fn start(testbed: &Testbed<'_>, history: &History) -> Result<Workload> {
 }
 
 impl Run<'_> {
-    /// Injects every selected kind once, in random order, before it repeats any.
+    /// Injects the selected kinds of fault in random order. No kind is repeated until every kind
+    /// has been injected.
     async fn inject_faults(&mut self) -> Result<()> {
         let end = Instant::now() + self.flags.duration()?;
         let mut kinds = or_all(&self.flags.faults).to_vec();
@@ -101,7 +104,8 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Selects the targets. Placement faults hit the leader, because followers serve no sidecar.
+    /// Selects random targets for the next fault. Placement faults target the leader, because
+    /// followers serve no sidecars.
     async fn draw_roles(&mut self) -> Result<Roles> {
         let mut schedulers = Node::SCHEDULERS;
         schedulers.shuffle(&mut self.random);
@@ -125,7 +129,8 @@ impl Run<'_> {
         leader.context("placement has no leader")
     }
 
-    /// Returns the first series of an integer gauge, or 0 if it has none.
+    /// Scrapes the integer gauge `name` from a node. Returns the value of the first series, or 0 if
+    /// the gauge has no series.
     async fn gauge(&self, node: Node, name: &str) -> Result<usize> {
         let url = node.url(port::METRICS, "/metrics");
         let metrics = self.testbed.http.get(&url).await?;
@@ -135,7 +140,9 @@ impl Run<'_> {
         value.with_context(|| format!("failed to parse {name} of {node}"))
     }
 
-    /// A sidecar that has not noticed the end of its stream still serves calls, with an old table.
+    /// Fails unless every sidecar is connected to the placement leader. Successful actor calls do
+    /// not prove that a sidecar is connected. A disconnected sidecar keeps using its old placement
+    /// table until it notices the closed stream.
     async fn check_placement_streams(&self) -> Result<()> {
         let leader = self.placement_leader().await?;
         let sidecars = self.gauge(leader, "dapr_placement_runtimes_total").await?;
@@ -146,8 +153,9 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Returns false if the testbed did not recover, in which case a further fault would be the
-    /// second one at a time.
+    /// Waits for the system to recover from a fault. Returns false if the system does not recover.
+    /// In that case, the caller should inject no further faults, because they would overlap with
+    /// the current fault.
     async fn recover(&self) -> bool {
         let recovered = eventually(async || {
             self.check_working().await?;
@@ -172,7 +180,7 @@ impl Run<'_> {
         }
         self.check_placement_streams().await?;
         self.workload.probe().await?;
-        // A repeat is visible only after its job has caught up.
+        // The checker can detect a repeated delivery only after the job has caught up.
         let backlog = self.history.read(check).backlog;
         ensure!(backlog < PERIOD, "a repeating job is {backlog:.0?} overdue");
         Ok(())

@@ -1,17 +1,17 @@
-//! The command line.
+//! Command-line flags.
 
 use std::{path::PathBuf, time::Duration};
 
 use anyhow::{Context, Result};
 use clap::Parser;
 
-use crate::{faults::Kind, hostile::Attack};
+use crate::catalog::{Attack, Kind};
 
 /// Inject faults into real replicas, or run a hostile tenant, and check the recorded history
 #[derive(Debug, Parser)]
 #[command(name = "chaos")]
 pub(crate) struct Flags {
-    /// Start new faults, or attack, for this many minutes [default: 20, or 5 with a hostile tenant]
+    /// Inject faults or run attacks for this many minutes [default: 20, or 5 with --hostile-tenant]
     #[arg(long)]
     minutes: Option<f64>,
     /// Inject each selected fault once, however long that takes
@@ -23,7 +23,8 @@ pub(crate) struct Flags {
     /// Inject only these faults, comma-separated [default: all]
     #[arg(long, value_delimiter = ',', conflicts_with = "hostile_tenant")]
     pub(crate) faults: Vec<Kind>,
-    /// Hold each fault for this many seconds [default: 70 for the scheduler, 40 for the others]
+    /// Hold each fault for this many seconds [default: 70 for scheduler faults, 40 for other
+    /// faults]
     #[arg(long, conflicts_with = "hostile_tenant")]
     pub(crate) fault_seconds: Option<u64>,
     /// Run a hostile tenant against the scheduler instead of injecting faults
@@ -35,10 +36,10 @@ pub(crate) struct Flags {
     /// Test the sentry, scheduler and placement programs in this directory
     #[arg(long, value_name = "DIR", default_value = "target/release")]
     pub(crate) programs: PathBuf,
-    /// Take daprd and scheduler/etcd from this directory
+    /// Use the daprd and scheduler/etcd binaries in this directory
     #[arg(long, value_name = "DIR", default_value = ".cache/bin")]
     pub(crate) tools: PathBuf,
-    /// Write logs and the history to this directory, replacing those of the previous run
+    /// Write logs and the history to this directory, replacing the files of the previous run
     #[arg(long, value_name = "DIR", default_value = "target/chaos")]
     pub(crate) output: PathBuf,
     /// Pass an additional flag to each scheduler; can be repeated
@@ -50,7 +51,7 @@ pub(crate) struct Flags {
 }
 
 impl Flags {
-    /// Returns how long faults are started or attacks run.
+    /// Returns how long the test keeps injecting faults or running attacks.
     pub(crate) fn duration(&self) -> Result<Duration> {
         let default = if self.hostile_tenant { 5.0 } else { 20.0 };
         let seconds = self.minutes.unwrap_or(default) * 60.0;

@@ -12,59 +12,61 @@ use anyhow::{Context, Result};
 use jiff::Timestamp;
 use parking_lot::Mutex;
 
-use crate::testbed::Node;
+use crate::node::Node;
 
 /// An observation and its time, measured from the start of the run.
 pub(crate) type Entry = (Duration, Event);
 
-/// An observation.
+/// An event that a client or an observer recorded.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Event {
-    /// An app is about to ask its sidecar to schedule a job.
+    /// An app is about to request a new job from its sidecar.
     Requested { job: String, ticks: Ticks },
     /// The sidecar confirmed that the job is stored.
     Acknowledged { job: String },
     /// A sidecar delivered a job to its app.
     Delivered { job: String, sidecar: Node },
-    /// An etcd member reported the stored number of completed ticks of a job.
+    /// An etcd member reported a job's stored count of completed runs.
     Counted {
         job: String,
         revision: i64,
         count: u64,
     },
-    /// A sidecar called an actor in its app, which activates the actor if necessary.
+    /// A sidecar called an actor in its app. The call activates the actor if necessary.
     Called { actor: String, sidecar: Node },
     /// A sidecar deactivated an actor in its app.
     Deactivated { actor: String, sidecar: Node },
     /// An actor call through this sidecar returned.
     CallReturned { sidecar: Node, succeeded: bool },
-    /// A process exited or was killed. The actors of a sidecar end with it.
+    /// A process exited or was killed. A sidecar's exit also terminates its actors.
     Exited { node: Node },
     /// A fault started.
     Injected { fault: String },
     /// The fault was removed.
     Healed,
-    /// Every member works again.
+    /// Every node works again after a fault.
     Recovered,
     /// The testbed did not recover within the deadline.
     NotRecovered { reason: String },
-    /// The workload stopped. Later ticks of repeating jobs are not required.
+    /// The workload stopped. Repeating jobs do not have to be delivered after this time.
     Stopped,
 }
 
-/// When a job is due.
+/// The due times of a job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Ticks {
-    /// The time of the first tick, measured from the start of the run.
+    /// The job's first due time, measured from the start of the test run.
     pub(crate) first: Duration,
     /// The non-zero interval of a repeating job.
     pub(crate) period: Option<Duration>,
 }
 
-/// A shared, append-only list of entries in the order of their observation.
+/// A shared, append-only list of the events in a test run. Events are listed in the order in which
+/// they were observed.
 #[derive(Clone, Debug)]
 pub(crate) struct History {
-    /// A whole second of the wall clock, because `@every` schedules tick on whole seconds.
+    /// The start time of the test run. The time is truncated to a whole second, because `@every`
+    /// schedules fire on whole seconds.
     origin: Timestamp,
     entries: Arc<Mutex<Vec<Entry>>>,
 }
@@ -72,7 +74,7 @@ pub(crate) struct History {
 // === impl Ticks ===
 
 impl Ticks {
-    /// Returns how many ticks are due at or before `time`.
+    /// Returns how many times the job is due at or before `time`.
     pub(crate) fn due_by(self, time: Duration) -> u64 {
         let Some(elapsed) = time.checked_sub(self.first) else {
             return 0;
@@ -81,7 +83,8 @@ impl Ticks {
         u64::try_from(self.period.map_or(0, periods) + 1).unwrap_or(u64::MAX)
     }
 
-    /// Returns the time of the tick that follows `count` earlier ticks, if the job has one.
+    /// Returns the next due time of a job that has already fired `count` times. Returns `None` if
+    /// the job will not fire again.
     pub(crate) fn after(self, count: u64) -> Option<Duration> {
         if count == 0 {
             return Some(self.first);
@@ -105,7 +108,7 @@ impl History {
         Timestamp::now().duration_since(self.origin).unsigned_abs()
     }
 
-    /// Converts a time of the run to a wall-clock time.
+    /// Converts a time since the start of the run to a wall-clock time.
     pub(crate) fn timestamp(&self, time: Duration) -> Timestamp {
         self.origin + time
     }
@@ -114,7 +117,7 @@ impl History {
         self.entries.lock().push((self.now(), event));
     }
 
-    /// Records an event and prints it as progress.
+    /// Records an event and prints it as a progress message.
     pub(crate) fn announce(&self, event: Event) {
         println!("{:7.1} s  {event:?}", self.now().as_secs_f64());
         self.record(event);
@@ -125,7 +128,8 @@ impl History {
         read(&self.entries.lock())
     }
 
-    /// Writes one line per entry, with wall-clock times that match those in the logs.
+    /// Writes the history to a file, one entry per line. The file uses wall-clock times, so that it
+    /// can be compared with the logs.
     pub(crate) fn save(&self, path: &Path) -> Result<()> {
         let file = File::create(path);
         let file = file.with_context(|| format!("failed to create {}", path.display()))?;

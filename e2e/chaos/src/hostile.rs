@@ -1,4 +1,5 @@
-//! The hostile-tenant run: one namespace attacks the scheduler while another one is measured.
+//! The hostile-tenant test. One namespace attacks the scheduler, and the test measures the effect
+//! on a victim namespace.
 
 mod attacks;
 mod client;
@@ -11,23 +12,25 @@ use anyhow::{Context, Result};
 use tokio::{runtime, sync::oneshot, time::sleep};
 use tokio_util::sync::CancellationToken;
 
-pub(crate) use self::attacks::Attack;
 use self::{client::Tally, growth::Growth};
 use crate::{
     check::Report,
     flags::{Flags, or_all},
     history::History,
-    testbed::{Node, Testbed},
+    node::Node,
+    testbed::Testbed,
     workload::Workload,
 };
 
 /// The interval of the victim's repeating jobs.
 const PERIOD: Duration = Duration::from_secs(1);
 const MAX_LATENESS: Duration = Duration::from_secs(2);
-/// How long the victim runs alone before the baseline of memory and disk is taken.
+/// How long the victim's workload runs before any attack starts. At the end of this time, the test
+/// measures the baseline memory and disk usage.
 const WARM_UP: Duration = Duration::from_secs(5);
 
-/// Returns true if the victim and the replicas stayed within all limits.
+/// Runs the hostile-tenant test. Returns true if the attacks did not push the victim's workload or
+/// the scheduler replicas beyond any limit.
 pub(crate) async fn run(flags: &Flags, testbed: &Testbed<'_>, history: &History) -> Result<bool> {
     let victim = [Node::Sidecar(0)];
     testbed.start(&[Node::Sentry]).await?;
@@ -53,8 +56,8 @@ pub(crate) async fn run(flags: &Flags, testbed: &Testbed<'_>, history: &History)
     Ok(failures.is_empty() && report.violations.is_empty())
 }
 
-/// Runs the attacks on their own thread, so that they cannot delay the victim's app. The receiver
-/// yields the error if the attacks cannot start.
+/// Runs the attacks on a separate thread, so that they cannot delay the victim's app. The returned
+/// channel receives an error if the attacks cannot start.
 fn start_attackers(
     flags: &Flags,
     testbed: &Testbed,
@@ -86,9 +89,9 @@ fn failures(report: &Report) -> Vec<String> {
         ));
     }
     // Stopping the workload can cancel one request.
-    let refused = counts.requested - counts.acknowledged;
-    if refused > 1 {
-        failures.push(format!("the victim failed to schedule {refused} jobs"));
+    let rejected = counts.requested - counts.acknowledged;
+    if rejected > 1 {
+        failures.push(format!("the victim failed to schedule {rejected} jobs"));
     }
     failures
 }

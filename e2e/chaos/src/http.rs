@@ -14,7 +14,8 @@ use serde_json::Value;
 use tokio::time::timeout;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-/// Shorter than the 10 s after which daprd closes an idle connection.
+/// How long an idle connection stays in the pool. This time is shorter than daprd's idle timeout of
+/// 10 s.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A client whose requests fail unless the response has a 2xx status.

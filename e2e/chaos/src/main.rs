@@ -8,12 +8,14 @@
 //!
 //! The test runs in its own PID, mount and network namespaces, so it leaves nothing behind.
 
+mod catalog;
 mod check;
 mod faults;
 mod flags;
 mod history;
 mod hostile;
 mod http;
+mod node;
 mod sandbox;
 mod testbed;
 mod workload;
@@ -43,7 +45,7 @@ async fn main() -> Result<ExitCode> {
     Ok(ExitCode::from(u8::from(!passed)))
 }
 
-/// Returns true if the run had no violation.
+/// Runs the selected test and saves its history. Returns true if the test passed.
 async fn run(flags: &Flags) -> Result<bool> {
     println!("logs and history: {}", flags.output.display());
     let (testbed, history) = (Testbed::create(flags)?, History::new()?);

@@ -1,16 +1,17 @@
-//! The namespaces that contain the test.
+//! Isolates the test in its own Linux namespaces.
 
 use std::{env, os::unix::process::CommandExt, process::Command};
 
 use anyhow::{Context, Result};
 
-/// Set in the environment of the process that runs inside the namespaces.
-const INSIDE: &str = "TRILBY_CHAOS_SANDBOX";
+/// The environment variable that marks a process as already running inside the namespaces.
+const SANDBOX_ENV: &str = "TRILBY_CHAOS_SANDBOX";
 
-/// Runs this program again as process 1 of new PID, mount and network namespaces, and returns
-/// there. When it exits, the kernel removes every process, mount and interface of the test.
+/// Re-executes this program as process 1 of new PID, mount and network namespaces. Returns `Ok`
+/// only in the re-executed process. When that process exits, the kernel removes every process,
+/// mount and interface of the test.
 pub(crate) fn enter() -> Result<()> {
-    if env::var_os(INSIDE).is_some() {
+    if env::var_os(SANDBOX_ENV).is_some() {
         return Ok(());
     }
     let mut unshare = Command::new("unshare");
@@ -18,5 +19,5 @@ pub(crate) fn enter() -> Result<()> {
     unshare
         .arg(env::current_exe()?)
         .args(env::args_os().skip(1));
-    Err(unshare.env(INSIDE, "").exec()).context("failed to run unshare")
+    Err(unshare.env(SANDBOX_ENV, "").exec()).context("failed to run unshare")
 }

@@ -1,9 +1,8 @@
-//! The processes under test, each in a network namespace of its own.
+//! The processes under test, each in its own network namespace.
 
 mod command_lines;
 mod member;
 pub(crate) mod network;
-mod node;
 
 use std::{
     collections::BTreeMap,
@@ -22,25 +21,27 @@ use crate::{
     flags::Flags,
     history::{Event, History},
     http::Http,
+    node::Node,
 };
 
 pub(crate) use self::{
     command_lines::{ACTOR_TYPE, CONTROL_PLANE_NAMESPACE, JOB_PREFIX, TRUST_DOMAIN},
     member::Member,
-    node::{Node, port},
 };
 
-/// How soon a process that exited is started again.
+/// Interval at which exited processes are restarted.
 const RESTART_INTERVAL: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// How long a start or a recovery may take. Longer than any backoff of daprd or the services.
+/// Timeout for a startup or a recovery. The timeout is longer than any retry backoff in daprd or
+/// the control plane services.
 pub(crate) const DEADLINE: Duration = Duration::from_mins(2);
 
-/// The running processes and their files. Dropping it removes everything except the logs.
+/// The running processes and their files. Dropping this value stops the processes and removes all
+/// files except the logs.
 #[derive(Debug)]
 pub(crate) struct Testbed<'f> {
     flags: &'f Flags,
-    /// Holds the copies of the programs, the credentials and the data.
+    /// The directory that holds the copies of the programs, the credentials and the data.
     work: PathBuf,
     logs: PathBuf,
     members: Mutex<BTreeMap<Node, Member>>,
@@ -48,7 +49,7 @@ pub(crate) struct Testbed<'f> {
 }
 
 impl<'f> Testbed<'f> {
-    /// Prepares the files and the router. Starts no process.
+    /// Prepares the files and the router, without starting any node.
     pub(crate) fn create(flags: &'f Flags) -> Result<Self> {
         let testbed = Self {
             flags,
@@ -63,8 +64,9 @@ impl<'f> Testbed<'f> {
         Ok(testbed)
     }
 
-    /// Copies the programs, so that a concurrent build cannot change what a restart runs. The
-    /// scheduler looks for etcd in its own directory.
+    /// Copies the programs under test. Without the copies, a concurrent build could replace a
+    /// binary between two restarts. etcd is copied into the scheduler's directory, because the
+    /// scheduler looks for etcd there.
     fn copy_programs(&self) -> Result<()> {
         let services = ["sentry", "scheduler", "placement"];
         let services = services.map(|name| self.flags.programs.join(name));
@@ -111,7 +113,8 @@ impl<'f> Testbed<'f> {
         }
     }
 
-    /// Locks the process of a node. Fails if the node was not started.
+    /// Returns exclusive access to a node's process, as a mutex guard. Fails if the node was not
+    /// started.
     pub(crate) fn member(&self, node: Node) -> Result<MappedMutexGuard<'_, Member>> {
         let member = MutexGuard::try_map(self.members.lock(), |members| members.get_mut(&node));
         member
@@ -119,7 +122,7 @@ impl<'f> Testbed<'f> {
             .with_context(|| format!("{node} is not running"))
     }
 
-    /// Returns the process ID of the etcd child of a scheduler.
+    /// Returns the process ID of the etcd that this scheduler node started.
     pub(crate) fn etcd_pid(&self, node: Node) -> Result<u32> {
         let family = usage::family(self.member(node)?.pid()?)?;
         let is_etcd = |pid: &u32| {
@@ -134,7 +137,7 @@ impl<'f> Testbed<'f> {
         self.work.join(format!("{node}-data"))
     }
 
-    /// Returns the file of the trust anchors, which sentry writes when it starts.
+    /// Returns the path of the trust anchors file, which sentry writes when it starts.
     pub(crate) fn trust_anchors(&self) -> PathBuf {
         self.volume(Node::Sentry).join("ca.crt")
     }
@@ -152,7 +155,8 @@ impl Drop for Testbed<'_> {
     }
 }
 
-/// Repeats a check until it succeeds. Returns its last error after [`DEADLINE`].
+/// Repeats `check` until it succeeds. If [`DEADLINE`] passes first, returns the last error of
+/// `check`.
 pub(crate) async fn eventually<T>(mut check: impl AsyncFnMut() -> Result<T>) -> Result<T> {
     let deadline = Instant::now() + DEADLINE;
     loop {

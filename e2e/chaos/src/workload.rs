@@ -1,4 +1,4 @@
-//! What well-behaved apps do during a run. Every observation is recorded in the history.
+//! The workload of well-behaved apps during a run. Every observation is recorded in the history.
 
 mod apps;
 pub(crate) mod etcd;
@@ -10,29 +10,33 @@ use futures::future::join_all;
 use serde_json::json;
 use tokio::{task::JoinSet, time::sleep};
 
-pub(crate) use self::apps::{app_port, serve_apps};
+pub(crate) use self::apps::serve_apps;
 use crate::{
     check::{self, Report},
     history::{Event, History, Ticks},
     http::Http,
-    testbed::{ACTOR_TYPE, Node, eventually, port},
+    node::{Node, port},
+    testbed::{ACTOR_TYPE, eventually},
 };
 
-/// Jobs are assigned to replicas at random. With 24, a replica has none in one of 5,000 runs.
+/// Number of repeating jobs. Jobs are assigned to scheduler replicas at random. With 24 jobs, the
+/// chance that some replica gets no job is about 1 in 5,000.
 const REPEATING_JOBS: u64 = 24;
 /// Each sidecar schedules a burst of one-shot jobs at this interval.
 const ONE_SHOT_INTERVAL: Duration = Duration::from_secs(1);
-/// The number of concurrent requests in a burst. daprd spreads them over three replicas, and each
-/// replica then commits several jobs in one transaction.
+/// The number of one-shot jobs that a sidecar schedules concurrently. The number is large enough
+/// that each of the three scheduler replicas commits several jobs in one transaction. daprd spreads
+/// the requests over the replicas.
 const BURST: usize = 9;
-/// One-shot jobs are due after these delays, in turn. Jobs that are due at once race with the
-/// response to their own request; the others must survive a change of owner.
+/// The delays until one-shot jobs are due, in seconds. Successive jobs cycle through these values.
+/// A job with a delay of 0 may be delivered before its scheduling request returns. A job with a
+/// longer delay must survive being moved to another replica.
 const ONE_SHOT_DELAYS: [u64; 4] = [0, 1, 5, 15];
 const ACTORS: usize = 12;
 /// Each sidecar calls each actor at this interval.
 const CALL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The running clients.
+/// The running clients of the workload.
 #[derive(Debug)]
 pub(crate) struct Workload {
     client: Client,
@@ -49,8 +53,8 @@ struct Client {
 // === impl Workload ===
 
 impl Workload {
-    /// Schedules jobs that repeat every `period` (whole seconds), then keeps scheduling one-shot
-    /// jobs through each of the sidecars.
+    /// Schedules jobs that repeat every `period`, which must be a whole number of seconds. Then
+    /// keeps scheduling one-shot jobs through each sidecar.
     pub(crate) async fn start(
         history: &History,
         sidecars: &[Node],
@@ -76,7 +80,8 @@ impl Workload {
         })
     }
 
-    /// Calls every actor through every sidecar, independently, so that a blocked call hides nothing.
+    /// Starts calling every actor through every sidecar. Each pair of actor and sidecar has its own
+    /// task, so that a blocked call does not delay other calls.
     pub(crate) fn start_actor_calls(&mut self) {
         for sidecar in Node::SIDECARS {
             for actor in 0..ACTORS {
@@ -116,7 +121,8 @@ impl Workload {
 // === impl Client ===
 
 impl Client {
-    /// Writes a job that is not part of the history, because it is never due during a run.
+    /// Checks that a sidecar can schedule a job. The job does not become due during the test, so it
+    /// is not recorded in the history.
     async fn reach_scheduler(&self, sidecar: Node) -> Result<()> {
         let url = sidecar.url(port::SIDECAR_HTTP, "/v1.0-alpha1/jobs/probe");
         let request = json!({"dueTime": "8760h", "data": "chaos", "overwrite": true});
@@ -146,7 +152,7 @@ impl Client {
                 };
                 self.schedule(sidecar, format!("once-{sidecar}-{index}"), ticks)
             });
-            // The history shows a failure as a request without an acknowledgement.
+            // The history shows a failure as a request without an acknowledgment.
             join_all(requests).await;
             sleep(ONE_SHOT_INTERVAL).await;
         }

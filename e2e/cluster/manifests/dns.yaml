@@ -1,4 +1,5 @@
-# Names of Services, from inside pods. It listens above 1024, so it needs no privilege.
+# CoreDNS, which resolves Service names for pods. It listens above port 1024, so it needs no
+# privileges.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -36,7 +37,7 @@ metadata:
   name: coredns
   namespace: kube-system
 data:
-  # There is no way out of the cluster: any other name does not exist, and that is said at once.
+  # The cluster has no external network access, so all other names get NXDOMAIN immediately.
   Corefile: |
     cluster.local:5353 in-addr.arpa:5353 ip6.arpa:5353 {
       errors
@@ -70,10 +71,10 @@ spec:
         k8s-app: kube-dns
     spec:
       serviceAccountName: coredns
-      # Its node's name servers, of which there are none.
+      # Use the node's name servers. The node has none.
       dnsPolicy: Default
       priorityClassName: system-cluster-critical
-      # Tests lose the other node, and there is one replica.
+      # Pin the only replica to the first node, because tests take the second node down.
       nodeSelector:
         kubernetes.io/hostname: node-1
       containers:

@@ -1,6 +1,5 @@
-//! A throw-away Kubernetes API: etcd and an API server, no nodes, no controllers.
+//! A temporary Kubernetes API for tests: etcd and kube-apiserver, without nodes or controllers.
 
-use crate::command::{output, tail};
 use crate::ports::free_ports;
 use crate::wait::until;
 use anyhow::{Context, Result, bail};
@@ -9,27 +8,30 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
+use trilby_packaging::command::{output, tail};
 
-/// Longer than any start on a loaded machine.
-const DEADLINE: Duration = Duration::from_mins(1);
-/// How much of a failed program's log is repeated.
+/// Maximum time to wait for readiness. Long enough for a heavily loaded host.
+const READY_TIMEOUT: Duration = Duration::from_mins(1);
+/// Number of log lines that an error includes when a process exits.
 const LAST_LINES: usize = 8;
-/// It never leaves this machine's loopback, and dies with the server.
+/// The administrator's bearer token. The token is only sent over loopback, and only this server
+/// accepts it.
 const TOKEN: &str = "admin";
 
-/// A started API server, besides any cluster that runs here; it ends before its etcd.
+/// A running API server, independent of the local cluster. Dropping it stops the API server first,
+/// then etcd.
 #[derive(Debug)]
 pub struct ApiServer {
-    server: Part,
-    _etcd: Part,
+    server: Process,
+    _etcd: Process,
     bin: PathBuf,
     folder: PathBuf,
     kubeconfig: PathBuf,
 }
 
-/// A program that never outlives the value that holds it.
+/// A child process that is killed on drop.
 #[derive(Debug)]
-struct Part {
+struct Process {
     child: Child,
     log: PathBuf,
 }
@@ -37,24 +39,26 @@ struct Part {
 // === impl ApiServer ===
 
 impl ApiServer {
-    /// Starts both on free ports of this machine and waits until they answer; what they write goes
-    /// to `folder`. The programs of [`crate::Group::Kubernetes`] have to be there.
+    /// Starts etcd and the API server on free ports, and waits until the API server is ready. Both
+    /// processes write their data and logs to `folder`. The binaries in
+    /// [`crate::Group::Kubernetes`] must be installed.
     ///
     /// # Errors
-    /// If one of them ends or does not get ready within a minute.
+    /// Fails if a process cannot be started, or if the API server exits or is not ready within a
+    /// minute.
     pub fn start(workspace: &Path, folder: &Path) -> Result<Self> {
         let (bin, folder) = (workspace.join(".cache/bin"), folder.join("kubernetes"));
         fs::create_dir_all(&folder)?;
         let [clients, peers, port] = free_ports()?;
         let arguments = etcd_arguments(&folder, clients, peers);
-        let etcd = Part::start(&bin, &folder, "etcd", arguments)?;
+        let etcd = Process::start(&bin, &folder, "etcd", arguments)?;
         service_account_key(&folder)?;
         let user = format!("{TOKEN},admin,admin,\"system:masters\"\n");
         fs::write(folder.join("tokens.csv"), user)?;
         let arguments = server_arguments(&folder, clients, port);
-        let server = Part::start(&bin, &folder, "kube-apiserver", arguments)?;
+        let server = Process::start(&bin, &folder, "kube-apiserver", arguments)?;
         let kubeconfig = folder.join("kubeconfig");
-        fs::write(&kubeconfig, describe(&folder, port).to_string())?;
+        fs::write(&kubeconfig, admin_kubeconfig(&folder, port).to_string())?;
         let mut started = Self {
             server,
             _etcd: etcd,
@@ -62,44 +66,46 @@ impl ApiServer {
             folder,
             kubeconfig,
         };
-        until("the API server is ready", DEADLINE, || started.is_ready())?;
+        until("the API server is ready", READY_TIMEOUT, || {
+            started.is_ready()
+        })?;
         Ok(started)
     }
 
-    /// Its administrator's.
+    /// Returns the path of the administrator's kubeconfig.
     pub fn kubeconfig(&self) -> &Path {
         &self.kubeconfig
     }
 
-    /// Makes all objects of a manifest; `name` is for messages.
+    /// Creates all objects in a manifest. `name` identifies the manifest in error messages.
     ///
     /// # Errors
-    /// If one of them is refused or there already.
+    /// Fails if an object is rejected or already exists.
     pub fn create(&self, name: &str, manifest: &str) -> Result<()> {
         self.send(&["create"], name, manifest).map(drop)
     }
 
-    /// Makes all objects of a manifest, or changes those that are there.
+    /// Creates or updates all objects in a manifest.
     ///
     /// # Errors
-    /// If one of them is refused.
+    /// Fails if an object is rejected.
     pub fn apply(&self, name: &str, manifest: &str) -> Result<()> {
         self.send(&["apply"], name, manifest).map(drop)
     }
 
-    /// Asks whether it would take all objects of a manifest, and returns what it said of each.
+    /// Applies a manifest as a server-side dry run and returns kubectl's output for each object.
     ///
     /// # Errors
-    /// If it would refuse one of them.
-    pub fn judge(&self, name: &str, manifest: &str) -> Result<String> {
-        let words = ["apply", "--server-side", "--dry-run=server"];
-        self.send(&words, name, manifest)
+    /// Fails if an object would be rejected.
+    pub fn dry_run(&self, name: &str, manifest: &str) -> Result<String> {
+        let args = ["apply", "--server-side", "--dry-run=server"];
+        self.send(&args, name, manifest)
     }
 
-    /// A token of an account in the default namespace, bound to a pod.
+    /// Returns a pod-bound token for a service account in the default namespace.
     ///
     /// # Errors
-    /// If there is no such account or pod.
+    /// Fails if the service account or the pod does not exist.
     pub fn token(&self, account: &str, pod: &str, audience: &str) -> Result<String> {
         let mut kubectl = self.kubectl();
         kubectl.args(["create", "token", account, "--bound-object-kind=Pod"]);
@@ -107,29 +113,29 @@ impl ApiServer {
         Ok(output(&mut kubectl)?.trim().to_owned())
     }
 
-    /// Waits until the API server serves every kind that was defined.
+    /// Waits until all CRDs are established.
     ///
     /// # Errors
-    /// If that takes more than 30 s.
-    pub fn await_definitions(&self) -> Result<()> {
+    /// Fails if the CRDs are not established within 30 s.
+    pub fn await_crds(&self) -> Result<()> {
         let mut kubectl = self.kubectl();
         let wait = ["wait", "--for=condition=Established", "crd", "--all"];
         output(kubectl.args(wait)).map(drop)
     }
 
-    /// `kubectl` as its administrator.
+    /// Returns a `kubectl` command that runs as the administrator.
     pub fn kubectl(&self) -> Command {
         let mut kubectl = Command::new(self.bin.join("kubectl"));
         kubectl.arg("--kubeconfig").arg(&self.kubeconfig);
         kubectl
     }
 
-    fn send(&self, words: &[&str], name: &str, manifest: &str) -> Result<String> {
+    fn send(&self, args: &[&str], name: &str, manifest: &str) -> Result<String> {
         let file = self.folder.join(name).with_extension("yaml");
         fs::write(&file, manifest)?;
         let mut kubectl = self.kubectl();
-        output(kubectl.args(words).arg("--filename").arg(file))
-            .with_context(|| format!("{} {name}", words.join(" ")))
+        output(kubectl.args(args).arg("--filename").arg(file))
+            .with_context(|| format!("failed to {} {name}", args.join(" ")))
     }
 
     fn is_ready(&mut self) -> Result<Option<()>> {
@@ -139,33 +145,37 @@ impl ApiServer {
     }
 }
 
-// === impl Part ===
+// === impl Process ===
 
-impl Part {
+impl Process {
     fn start(bin: &Path, folder: &Path, name: &str, arguments: Vec<String>) -> Result<Self> {
         let log = folder.join(name).with_extension("log");
-        let written = File::create(&log).with_context(|| format!("write the log of {name}"))?;
+        let log_file = File::create(&log)
+            .with_context(|| format!("failed to create the log file of {name}"))?;
         let mut command = Command::new(bin.join(name));
         command.args(arguments).env_clear().stdin(Stdio::null());
-        command.stdout(written.try_clone()?).stderr(written);
-        let child = command.spawn().with_context(|| format!("start {name}"))?;
+        command.stdout(log_file.try_clone()?).stderr(log_file);
+        let child = command
+            .spawn()
+            .with_context(|| format!("failed to start {name}"))?;
         Ok(Self { child, log })
     }
 
-    /// Fails with its last words if it ended.
+    /// Checks that the process is still running. If it has exited, returns an error that includes
+    /// its last log lines.
     fn alive(&mut self) -> Result<()> {
         let Some(status) = self.child.try_wait()? else {
             return Ok(());
         };
         let log = fs::read_to_string(&self.log).unwrap_or_default();
         let (name, last) = (self.log.display(), tail(&log, LAST_LINES));
-        bail!("the program ended unexpectedly ({status}); the end of {name}:\n{last}")
+        bail!("process exited unexpectedly ({status}); last lines of {name}:\n{last}")
     }
 }
 
-impl Drop for Part {
+impl Drop for Process {
     fn drop(&mut self) {
-        // Both fail only if it has ended, which is what is wanted.
+        // Both calls only fail if the process has already exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
@@ -188,7 +198,8 @@ fn etcd_arguments(folder: &Path, clients: u16, peers: u16) -> Vec<String> {
     ]
 }
 
-/// It makes its own serving certificate, with the authority behind it in the same file.
+/// Returns the API server's flags. The API server generates its own serving certificate and writes
+/// the CA certificate to the same file.
 fn server_arguments(folder: &Path, etcd: u16, port: u16) -> Vec<String> {
     let folder = folder.display();
     vec![
@@ -220,8 +231,8 @@ fn service_account_key(folder: &Path) -> Result<()> {
     output(openssl.arg("-out").arg(folder.join("accounts.key"))).map(drop)
 }
 
-/// The kubeconfig.
-fn describe(folder: &Path, port: u16) -> Value {
+/// Returns the administrator's kubeconfig.
+fn admin_kubeconfig(folder: &Path, port: u16) -> Value {
     let name = "local";
     json!({
         "apiVersion": "v1", "kind": "Config", "current-context": name,

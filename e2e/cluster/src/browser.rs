@@ -1,39 +1,42 @@
-//! A browser without a window, and what drives it.
+//! Installs a headless browser and browser automation tools for the console's tests.
 
 use std::{path::Path, process::Command};
 
 use anyhow::{Context, Result};
-
-use crate::{
+use trilby_packaging::{
     command::output,
-    debian::{self, Needed},
+    debian::{self, Requirement},
     progress::Progress,
 };
 
-/// nginx is what stands before pages in many clusters.
-const PACKAGES: [Needed; 4] = [
+/// Debian packages for the browser tests. The list includes nginx, because many clusters run nginx
+/// in front of web UIs.
+const PACKAGES: [Requirement; 4] = [
     ("/usr/bin/chromium", "chromium"),
     ("/usr/bin/node", "nodejs"),
     ("/usr/bin/npm", "npm"),
     ("/usr/sbin/nginx", "nginx"),
 ];
 
-/// Brings it from Debian, and the packages that the tests of the console ask for from npm.
+/// Installs the browser from Debian, and the npm packages that the console's tests need.
 ///
 /// # Errors
-/// When one of them can't be had.
+/// Fails if a package cannot be installed.
 pub fn ensure(workspace: &Path, progress: Progress) -> Result<()> {
     debian::ensure(&PACKAGES, progress)?;
     let folder = workspace.join("cli/console/tests/browser");
-    let written = |file: &str| folder.join(file).metadata()?.modified();
-    // npm writes the first one last.
-    let made = written("node_modules/.package-lock.json").ok();
-    if made
-        >= Some(written("package-lock.json").context("find the packages of the console's tests")?)
+    let modified = |file: &str| folder.join(file).metadata()?.modified();
+    // npm writes `node_modules/.package-lock.json` last, so it marks a complete installation.
+    let installed = modified("node_modules/.package-lock.json").ok();
+    if installed
+        >= Some(
+            modified("package-lock.json")
+                .context("failed to read package-lock.json of the console's tests")?,
+        )
     {
         return Ok(());
     }
-    progress.step("install the packages of the console's tests", || {
+    progress.step("install npm packages for the console's tests", || {
         let mut npm = Command::new("npm");
         npm.current_dir(&folder);
         output(npm.args(["ci", "--ignore-scripts", "--no-audit", "--no-fund"])).map(drop)

@@ -1,28 +1,31 @@
-use crate::paths::write;
 use anyhow::{Context, Result};
 use std::fs;
 use std::path::{Path, PathBuf};
+use trilby_packaging::files::write;
 
 const ROOT: &str = "/sys/fs/cgroup";
-/// One cgroup above all nodes, so that nothing of anyone else is ever removed.
-const ABOVE: &str = "trilby";
-/// Ten times the usual, for version 1 and 2: all pods together would count as much as any one other process.
+/// Parent cgroup of all nodes. Cleanup only removes this subtree, so other cgroups are never
+/// affected.
+const PARENT: &str = "trilby";
+/// CPU weights for cgroup v1 and v2, set to ten times the default. With the default weight, all
+/// pods combined would get only as much CPU as one process outside the cluster.
 const CPU_WEIGHTS: [(&str, &str); 2] = [("cpu.shares", "10240"), ("cpu.weight", "1000")];
 
-/// A node's cgroup, as its kubelet names it.
+/// Returns a node's cgroup path, as used in its kubelet configuration.
 pub(crate) fn name(node: &str) -> String {
-    format!("/{ABOVE}/{node}")
+    format!("/{PARENT}/{node}")
 }
 
-/// Makes a node's cgroup in every hierarchy.
+/// Creates a node's cgroup in every hierarchy.
 pub(crate) fn create(node: &str) -> Result<()> {
     for hierarchy in hierarchies() {
-        let folder = hierarchy.join(ABOVE).join(node);
-        fs::create_dir_all(&folder).with_context(|| format!("create {}", folder.display()))?;
-        inherit(&hierarchy, &hierarchy.join(ABOVE))?;
-        inherit(&hierarchy.join(ABOVE), &folder)?;
+        let folder = hierarchy.join(PARENT).join(node);
+        fs::create_dir_all(&folder)
+            .with_context(|| format!("failed to create {}", folder.display()))?;
+        inherit(&hierarchy, &hierarchy.join(PARENT))?;
+        inherit(&hierarchy.join(PARENT), &folder)?;
         for (file, weight) in CPU_WEIGHTS {
-            let file = hierarchy.join(ABOVE).join(file);
+            let file = hierarchy.join(PARENT).join(file);
             if file.exists() {
                 write(&file, weight)?;
             }
@@ -31,7 +34,8 @@ pub(crate) fn create(node: &str) -> Result<()> {
     Ok(())
 }
 
-/// A new cpuset (v1) is empty and takes no process; a new v2 group gets no controllers.
+/// Copies the cpuset and the controllers from `parent` to `child`. In cgroup v1, a new cpuset is
+/// empty and accepts no processes. In cgroup v2, a new cgroup has no controllers.
 fn inherit(parent: &Path, child: &Path) -> Result<()> {
     for file in ["cpuset.cpus", "cpuset.mems"] {
         if let Ok(value) = fs::read(parent.join(file)).as_deref()
@@ -42,7 +46,7 @@ fn inherit(parent: &Path, child: &Path) -> Result<()> {
     }
     if let Ok(controllers) = fs::read_to_string(parent.join("cgroup.controllers")) {
         for controller in controllers.split_whitespace() {
-            // Some can't be handed on; a kubelet that needs one says so itself.
+            // Some controllers cannot be delegated. The kubelet reports an error if it needs one.
             fs::write(
                 parent.join("cgroup.subtree_control"),
                 format!("+{controller}"),
@@ -53,10 +57,10 @@ fn inherit(parent: &Path, child: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Removes all nodes' cgroups; those with a process in them stay.
+/// Removes the cgroups of all nodes, except those that still contain a process.
 pub(crate) fn remove() {
     for hierarchy in hierarchies() {
-        remove_tree(&hierarchy.join(ABOVE));
+        remove_tree(&hierarchy.join(PARENT));
     }
 }
 
@@ -64,13 +68,14 @@ fn remove_tree(folder: &Path) {
     let entries = fs::read_dir(folder).into_iter().flatten().flatten();
     let is_folder = |path: &PathBuf| path.is_dir() && !path.is_symlink();
     entries
-        .map(|e| e.path())
+        .map(|entry| entry.path())
         .filter(is_folder)
         .for_each(|child| remove_tree(&child));
     fs::remove_dir(folder).ok();
 }
 
-/// The mounted hierarchies: one with version 2; with version 1 each folder that is one.
+/// Returns the mounted cgroup hierarchies. In cgroup v2, the root directory is the only hierarchy.
+/// In cgroup v1, the hierarchies are below the root directory.
 fn hierarchies() -> Vec<PathBuf> {
     let root = Path::new(ROOT);
     let is_hierarchy = |path: &PathBuf| path.join("cgroup.procs").exists();
@@ -79,7 +84,7 @@ fn hierarchies() -> Vec<PathBuf> {
     }
     let entries = fs::read_dir(root).into_iter().flatten().flatten();
     entries
-        .map(|e| e.path())
-        .filter(|p| !p.is_symlink() && is_hierarchy(p))
+        .map(|entry| entry.path())
+        .filter(|path| !path.is_symlink() && is_hierarchy(path))
         .collect()
 }

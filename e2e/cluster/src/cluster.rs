@@ -1,3 +1,4 @@
+mod import;
 mod status;
 
 pub use status::Status;
@@ -5,11 +6,10 @@ pub use status::Status;
 use crate::containers::Containers;
 use crate::kubectl::Kubectl;
 use crate::lock::Lock;
-use crate::network::{MOST_NODES, Place, places};
+use crate::network::{MAX_NODES, NodeNetwork, node_networks};
 use crate::node::Node;
-use crate::paths::{self, Paths, RUN};
+use crate::paths::{Paths, RUN};
 use crate::pki::Pki;
-use crate::progress::Progress;
 use crate::tools::{Group, Tools};
 use crate::{cgroups, control_plane, daemons, dns, images, needs, shims, sweep};
 use anyhow::{Context, Result, anyhow, ensure};
@@ -18,67 +18,71 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
+use trilby_packaging::files;
+use trilby_packaging::progress::Progress;
 
-/// How long a part may take until it is ready; five seconds is usual.
-const DEADLINE: Duration = Duration::from_mins(2);
+/// Maximum time for a component to become ready. A component usually needs five seconds.
+const READY_TIMEOUT: Duration = Duration::from_mins(2);
 
-/// The one cluster of this machine, from one checkout's point of view.
+/// One checkout's handle to the local cluster. A host runs at most one cluster.
 #[derive(Clone, Debug)]
 pub struct Cluster {
     paths: Paths,
 }
 
-/// What is remembered of a cluster that was started.
+/// Persistent record of a started cluster.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 struct Started {
-    /// Its folder, which may be another checkout's.
+    /// State directory of the cluster. The directory may belong to another checkout.
     folder: PathBuf,
     nodes: u8,
-    /// What its programs were built from.
+    /// Hash of the build inputs of the cluster's binaries.
     tools: String,
-    /// Whether everything was ready once.
+    /// True once all components have become ready.
     complete: bool,
 }
 
 impl Cluster {
-    /// Does nothing yet; `workspace` is the checkout's root.
+    /// Creates a handle without starting anything. `workspace` is the root of the checkout.
     ///
     /// # Errors
-    /// When the checkout can't be found.
+    /// Fails if `workspace` does not exist.
     pub fn new(workspace: &Path) -> Result<Self> {
         Ok(Self {
             paths: Paths::new(workspace)?,
         })
     }
 
-    /// Whether this machine can have one.
+    /// Checks that this host can run the cluster.
     ///
     /// # Errors
-    /// Names what is missing and can't be installed, such as root.
+    /// Fails if a prerequisite is missing and cannot be installed. Root privileges are one such
+    /// prerequisite.
     pub fn check(&self) -> Result<()> {
         needs::check()
     }
 
-    /// Brings the cluster up with at least so many nodes, 1 or 2; reuses it if it is healthy, and
-    /// ends it first if it is not or is another checkout's.
+    /// Starts the cluster with at least `nodes` nodes (1 or 2). If a healthy cluster is running, it
+    /// is reused. If the running cluster is unhealthy or belongs to another checkout, it is stopped
+    /// first.
     ///
     /// # Errors
-    /// When a need is not met, or a part does not become ready; the message says which, what it
-    /// wrote last, and what to do.
+    /// Fails if a prerequisite is missing or a component does not become ready. The error names the
+    /// component and includes its last log lines and a remedy.
     pub fn up(&self, nodes: u8, progress: Progress) -> Result<()> {
         ensure!(
-            (1..=MOST_NODES).contains(&nodes),
-            "1 or {MOST_NODES} nodes, not {nodes}"
+            (1..=MAX_NODES).contains(&nodes),
+            "the cluster must have 1 or {MAX_NODES} nodes, got {nodes}"
         );
         needs::check()?;
-        let _lock = Lock::start_or_end()?;
+        let _lock = Lock::start_or_stop()?;
         let tools = Tools::ensure(&self.paths.source(""), &[Group::Kubernetes], progress)?;
         let tools_stamp = tools.stamp(Group::Kubernetes)?;
         if self.healthy(nodes, &tools_stamp) {
-            progress.note("the cluster is up already");
+            progress.note("the local cluster is already running");
             return Ok(());
         }
-        end(progress)?;
+        stop(progress)?;
         needs::check_network()?;
         let mut started = Started {
             folder: self.folder(),
@@ -87,38 +91,38 @@ impl Cluster {
             complete: false,
         };
         started.write()?;
-        self.start_anew(nodes, &tools, progress)
+        self.start_fresh(nodes, &tools, progress)
             .map_err(|error| anyhow!("{error:#}\n{}", self.advice()))?;
         started.complete = true;
         started.write()
     }
 
-    /// Stops every process and container and starts them again on what etcd holds, as if the power
-    /// of the whole cluster had failed.
+    /// Stops all processes and containers, then restarts them with the existing etcd data. This
+    /// simulates a power failure of the whole cluster.
     ///
     /// # Errors
-    /// When it is not up, or a part does not become ready.
+    /// Fails if the cluster is not running or a component does not become ready.
     pub fn restart(&self, progress: Progress) -> Result<()> {
-        let _lock = Lock::start_or_end()?;
+        let _lock = Lock::start_or_stop()?;
         let started = self.started()?;
         let tools = Tools::ensure(&self.paths.source(""), &[Group::Kubernetes], progress)?;
-        end(progress)?;
+        stop(progress)?;
         started.write()?;
         let pki = Pki::of(&self.paths);
         self.start(started.nodes, &pki, &tools, progress)
     }
 
-    /// Ends everything that [`Cluster::up`] started, whoever's checkout it was, and removes its
-    /// mounts, network and cgroups. Images and logs stay.
+    /// Stops everything that [`Cluster::up`] started, even if another checkout started it. Removes
+    /// the cluster's mounts, network and cgroups, but keeps images and logs.
     ///
     /// # Errors
-    /// When a process does not end.
+    /// Fails if a process does not exit.
     pub fn down(&self, progress: Progress) -> Result<()> {
-        let _lock = Lock::start_or_end()?;
-        end(progress)
+        let _lock = Lock::start_or_stop()?;
+        stop(progress)
     }
 
-    /// What runs and whether it is well.
+    /// Returns the status of the cluster's processes and nodes.
     pub fn status(&self) -> Status {
         match Started::read().map(|started| started.folder) {
             None => Status::down(),
@@ -130,96 +134,107 @@ impl Cluster {
         }
     }
 
-    /// The administrator's kubeconfig; it exists while the cluster is up.
+    /// Returns the path of the administrator's kubeconfig, which exists while the cluster is
+    /// running.
     pub fn kubeconfig(&self) -> PathBuf {
         self.paths.kubeconfig()
     }
 
-    /// `kubectl` as the administrator.
+    /// Returns a `kubectl` command that runs as the administrator.
     pub fn kubectl(&self) -> Command {
         Kubectl::new(&self.paths).command()
     }
 
-    /// `helm` as the administrator.
+    /// Returns a `helm` command that runs as the administrator.
     pub fn helm(&self) -> Command {
         let mut command = Command::new(self.paths.bin().join("helm"));
         command.env("KUBECONFIG", self.kubeconfig());
         command
     }
 
-    /// The names of the nodes that were started.
+    /// Returns the names of the started nodes.
     ///
     /// # Errors
-    /// When the cluster is not up.
+    /// Fails if the cluster is not running or belongs to another checkout.
     pub fn node_names(&self) -> Result<Vec<String>> {
-        Ok(places(self.started()?.nodes).map(Place::name).collect())
+        Ok(node_networks(self.started()?.nodes)
+            .map(NodeNetwork::name)
+            .collect())
     }
 
-    /// The folder of the cluster's state, with `logs` in it.
+    /// Returns the cluster's state directory, which contains `logs`.
     pub fn folder(&self) -> PathBuf {
         self.paths.state()
     }
 
-    /// What was started, if it is this checkout's.
+    /// Returns the record of the running cluster. Fails unless the cluster belongs to this
+    /// checkout.
     fn started(&self) -> Result<Started> {
-        let started = Started::read().context("the local cluster is not up")?;
+        let started = Started::read().context("the local cluster is not running")?;
         ensure!(
             started.folder == self.folder(),
-            "the running cluster is another checkout's"
+            "the running cluster belongs to another checkout"
         );
         Ok(started)
     }
 
     fn healthy(&self, nodes: u8, tools: &str) -> bool {
-        let wanted = |s: &Started| {
-            s.complete && s.nodes >= nodes && s.folder == self.folder() && s.tools == tools
+        let reusable = |started: &Started| {
+            started.complete
+                && started.nodes >= nodes
+                && started.folder == self.folder()
+                && started.tools == tools
         };
-        Started::read().is_some_and(|started| wanted(&started) && self.status().is_healthy())
+        Started::read().is_some_and(|started| reusable(&started) && self.status().is_healthy())
     }
 
     fn nodes(&self, count: u8) -> Vec<Node<'_>> {
-        places(count)
-            .map(|place| Node {
-                place,
+        node_networks(count)
+            .map(|network| Node {
+                network,
                 paths: &self.paths,
             })
             .collect()
     }
 
-    fn start_anew(&self, count: u8, tools: &Tools, progress: Progress) -> Result<()> {
-        let names: Vec<String> = places(count).map(Place::name).collect();
+    fn start_fresh(&self, count: u8, tools: &Tools, progress: Progress) -> Result<()> {
+        let names: Vec<String> = node_networks(count).map(NodeNetwork::name).collect();
         let pki = Pki::create(&self.paths, &names)?;
         pki.kubeconfig("admin", "127.0.0.1", &self.kubeconfig())?;
-        control_plane::forget(&self.paths)?;
+        control_plane::clear_etcd(&self.paths)?;
         self.start(count, &pki, tools, progress)
     }
 
     fn start(&self, count: u8, pki: &Pki, tools: &Tools, progress: Progress) -> Result<()> {
         let nodes = self.nodes(count);
-        progress.step("network", || {
-            nodes.iter().try_for_each(|node| node.place.create())
+        progress.step("create the network", || {
+            nodes.iter().try_for_each(|node| node.network.create())
         })?;
-        let first = nodes.first().context("a cluster without a node")?.place;
+        let first = nodes.first().context("the cluster has no nodes")?.network;
         control_plane::start(&self.paths, pki, first)?;
-        progress.step("containerd", || nodes.iter().try_for_each(start_containers))?;
-        images::load(self, &images::system(tools)?, progress)?;
+        progress.step("start containerd", || {
+            nodes.iter().try_for_each(start_containers)
+        })?;
+        self.load(&images::system(tools)?, progress)?;
         let kubectl = Kubectl::new(&self.paths);
-        progress.step("API server", || await_api_server(&kubectl))?;
+        progress.step("wait for the API server", || await_api_server(&kubectl))?;
         control_plane::start_controllers(&self.paths, pki, first)?;
         nodes.iter().try_for_each(|node| node.join(pki))?;
         dns::apply(&kubectl, &self.paths)?;
         for node in &nodes {
-            progress.step(&node.name(), || await_node(&kubectl, &node.name()))?;
+            progress.step(&format!("wait for {}", node.name()), || {
+                await_node(&kubectl, &node.name())
+            })?;
         }
-        progress.step("DNS", || {
+        progress.step("wait for DNS", || {
             await_ready(&kubectl, &dns::DEPLOYMENT, "Available")
         })
     }
 
     fn advice(&self) -> String {
         format!(
-            "All logs are in {}. `cargo xtask cluster down` removes what is left, \
-             and `cargo xtask cluster up` tries again.",
+            "Logs are in {}. Run `cargo xtask cluster down` to clean up, or `cargo xtask cluster \
+             up` to retry.",
             self.paths.logs().display()
         )
     }
@@ -227,7 +242,7 @@ impl Cluster {
 
 fn start_containers(node: &Node<'_>) -> Result<()> {
     node.start_containers()?;
-    node.containers().await_answer(daemons::all_alive)?;
+    node.containers().await_ready(daemons::all_alive)?;
     node.containers().remove_all()
 }
 
@@ -236,53 +251,61 @@ fn await_api_server(kubectl: &Kubectl) -> Result<()> {
         daemons::all_alive()?;
         Ok(kubectl.ready().then_some(()))
     };
-    crate::until("the API server is ready", DEADLINE, ready)
-        .map_err(|error| anyhow!("{error}{}", daemons::last_words("kube-apiserver")))
+    crate::until("the API server is ready", READY_TIMEOUT, ready)
+        .map_err(|error| anyhow!("{error}{}", daemons::log_tail("kube-apiserver")))
 }
 
 fn await_node(kubectl: &Kubectl, name: &str) -> Result<()> {
     await_ready(kubectl, &["node", name], "Ready")
-        .map_err(|error| anyhow!("{error}{}", daemons::last_words(&format!("{name}-kubelet"))))
+        .map_err(|error| anyhow!("{error}{}", daemons::log_tail(&format!("{name}-kubelet"))))
 }
 
-fn await_ready(kubectl: &Kubectl, what: &[&str], condition: &str) -> Result<()> {
-    kubectl.await_condition(what, condition, DEADLINE, daemons::all_alive)
+fn await_ready(kubectl: &Kubectl, object: &[&str], condition: &str) -> Result<()> {
+    kubectl.await_condition(object, condition, READY_TIMEOUT, daemons::all_alive)
 }
 
-/// Ends a cluster in the order in which its parts need each other.
-fn end(progress: Progress) -> Result<()> {
+/// Stops the cluster, shutting down each component before the components that it depends on.
+fn stop(progress: Progress) -> Result<()> {
     let started = Started::read();
     if started.is_none() && daemons::records().is_empty() {
         return Ok(());
     }
-    progress.step("end the running cluster", || end_parts(started.as_ref()))
+    progress.step("stop the running cluster", || {
+        stop_components(started.as_ref())
+    })
 }
 
-fn end_parts(started: Option<&Started>) -> Result<()> {
+fn stop_components(started: Option<&Started>) -> Result<()> {
     let late = |name: &str| name.ends_with("-containerd");
-    let data = |name: &str| control_plane::PARTS[..2].contains(&name);
+    let data = |name: &str| control_plane::COMPONENTS[..2].contains(&name);
     daemons::stop(|name| !late(name) && !data(name))?;
-    end_containers();
-    daemons::stop(|name| name == control_plane::PARTS[1])?;
+    stop_containers();
+    daemons::stop(|name| name == control_plane::COMPONENTS[1])?;
     daemons::stop(|_| true)?;
     let folder = started.map_or(Path::new(RUN), |started| &started.folder);
     sweep::unmount_below(&[Path::new(RUN), folder]);
-    places(MOST_NODES).for_each(Place::remove);
+    node_networks(MAX_NODES).for_each(NodeNetwork::remove);
     cgroups::remove();
     sweep::remove_traces();
     Ok(())
 }
 
-/// Through each containerd that runs; what is left of one that died is ended by its shims.
-fn end_containers() {
+/// Removes the containers of each containerd that is still running. If a containerd has exited,
+/// this function kills its containers and their shims instead.
+fn stop_containers() {
     let alive = |node: &String| {
         daemons::records()
             .iter()
-            .any(|r| r.name == format!("{node}-containerd") && r.alive())
+            .any(|record| record.name == format!("{node}-containerd") && record.alive())
     };
-    for node in places(MOST_NODES).map(Place::name).filter(alive) {
+    for node in node_networks(MAX_NODES)
+        .map(NodeNetwork::name)
+        .filter(alive)
+    {
         if let Err(error) = Containers::new(&node).remove_all() {
-            eprintln!("  containers of {node} are killed: {error:#}");
+            eprintln!(
+                "  failed to remove the containers of {node}, killing them instead: {error:#}"
+            );
         }
     }
     shims::kill();
@@ -298,6 +321,6 @@ impl Started {
     }
 
     fn write(&self) -> Result<()> {
-        paths::write(&Self::file(), serde_json::to_vec(self)?)
+        files::write(&Self::file(), serde_json::to_vec(self)?)
     }
 }

@@ -1,12 +1,12 @@
-use crate::command::output;
 use crate::paths::RUN;
 use crate::wait::until;
 use anyhow::Result;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
+use trilby_packaging::command::output;
 
-/// A node's containerd, through its own command line.
+/// Client for a node's containerd, using the `ctr` command.
 pub(crate) struct Containers {
     folder: PathBuf,
 }
@@ -35,8 +35,8 @@ impl Containers {
         command
     }
 
-    pub(crate) fn await_answer(&self, alive: impl Fn() -> Result<()>) -> Result<()> {
-        until("containerd answers", Duration::from_secs(30), || {
+    pub(crate) fn await_ready(&self, alive: impl Fn() -> Result<()>) -> Result<()> {
+        until("containerd is ready", Duration::from_secs(30), || {
             alive()?;
             Ok(output(self.ctr().args(["version"])).is_ok().then_some(()))
         })
@@ -51,14 +51,15 @@ impl Containers {
         output(self.ctr().args(["images", "import"]).arg(archive)).map(drop)
     }
 
-    /// Ends and removes every container, also those that an earlier containerd left.
+    /// Stops and removes all containers, including those left by a previous containerd.
     pub(crate) fn remove_all(&self) -> Result<()> {
         let list = output(self.ctr().args(["containers", "list", "--quiet"]))?;
         let containers: Vec<&str> = list.split_whitespace().collect();
         if containers.is_empty() {
             return Ok(());
         }
-        // Some have no task any more, for which both commands report an error but do the rest.
+        // Some containers no longer have a task. `ctr` reports an error for those, but still
+        // processes the others.
         output(
             self.ctr()
                 .args(["tasks", "delete", "--force"])

@@ -1,42 +1,44 @@
 use crate::daemons::{self, Daemon};
-use crate::network::{Place, SERVICES};
-use crate::paths::{Paths, fresh};
+use crate::network::{NodeNetwork, SERVICES};
+use crate::paths::Paths;
 use crate::pki::{PORT, Pki};
 use anyhow::Result;
+use trilby_packaging::files::fresh;
 
-/// Where etcd listens: other ports than its own, so that another etcd is not disturbed.
+/// etcd's client URL. The cluster uses non-default ports to avoid conflicts with another etcd.
 const ETCD: &str = "http://127.0.0.1:23790";
 const ETCD_PEER: &str = "http://127.0.0.1:23800";
 
-/// Names of the parts, in order of their start.
-pub(crate) const PARTS: [&str; 4] = [
+/// Names of the control plane components, in start order.
+pub(crate) const COMPONENTS: [&str; 4] = [
     "etcd",
     "kube-apiserver",
     "kube-controller-manager",
     "kube-scheduler",
 ];
 
-/// Empties etcd.
-pub(crate) fn forget(paths: &Paths) -> Result<()> {
+/// Deletes all etcd data.
+pub(crate) fn clear_etcd(paths: &Paths) -> Result<()> {
     fresh(&paths.state().join("etcd"))
 }
 
-/// Starts etcd and the API server, which waits for it.
-pub(crate) fn start(paths: &Paths, pki: &Pki, first: Place) -> Result<()> {
-    let [etcd, api_server, ..] = PARTS;
-    start_part(paths, etcd, etcd_arguments(paths))?;
-    start_part(paths, api_server, api_server_arguments(pki, first))
+/// Starts etcd and the API server. No delay is needed between the two, because the API server waits
+/// for etcd.
+pub(crate) fn start(paths: &Paths, pki: &Pki, first: NodeNetwork) -> Result<()> {
+    let [etcd, api_server, ..] = COMPONENTS;
+    start_component(paths, etcd, etcd_arguments(paths))?;
+    start_component(paths, api_server, api_server_arguments(pki, first))
 }
 
-/// Starts what drives objects. Before the API server is ready these fail and try again only
-/// after seconds.
-pub(crate) fn start_controllers(paths: &Paths, pki: &Pki, first: Place) -> Result<()> {
-    let [.., controllers, scheduler] = PARTS;
-    start_part(paths, controllers, controller_arguments(paths, pki, first)?)?;
-    start_part(paths, scheduler, scheduler_arguments(paths, pki, first)?)
+/// Starts the controller manager and kube-scheduler. Call this after the API server is ready. If
+/// they start earlier, both fail and wait several seconds before they retry.
+pub(crate) fn start_controllers(paths: &Paths, pki: &Pki, first: NodeNetwork) -> Result<()> {
+    let [.., controllers, scheduler] = COMPONENTS;
+    start_component(paths, controllers, controller_arguments(paths, pki, first)?)?;
+    start_component(paths, scheduler, scheduler_arguments(paths, pki, first)?)
 }
 
-fn start_part(paths: &Paths, name: &str, arguments: Vec<String>) -> Result<()> {
+fn start_component(paths: &Paths, name: &str, arguments: Vec<String>) -> Result<()> {
     let program = paths.bin().join(name);
     daemons::start(
         paths,
@@ -49,7 +51,8 @@ fn start_part(paths: &Paths, name: &str, arguments: Vec<String>) -> Result<()> {
     )
 }
 
-/// Data is not synced to disk: no test depends on it after a power loss, and it is far faster.
+/// Returns etcd's flags. The flags disable fsync to make etcd much faster. This is safe, because no
+/// test needs the data after a real power loss.
 fn etcd_arguments(paths: &Paths) -> Vec<String> {
     vec![
         format!("--data-dir={}", paths.state().join("etcd").display()),
@@ -63,7 +66,7 @@ fn etcd_arguments(paths: &Paths) -> Vec<String> {
     ]
 }
 
-fn api_server_arguments(pki: &Pki, first: Place) -> Vec<String> {
+fn api_server_arguments(pki: &Pki, first: NodeNetwork) -> Vec<String> {
     let file = |flag: &str, path: std::path::PathBuf| format!("--{flag}={}", path.display());
     vec![
         format!("--etcd-servers={ETCD}"),
@@ -75,7 +78,7 @@ fn api_server_arguments(pki: &Pki, first: Place) -> Vec<String> {
         file("client-ca-file", pki.certificate("ca")),
         file("kubelet-client-certificate", pki.certificate("admin")),
         file("kubelet-client-key", pki.key("admin")),
-        // Node names resolve nowhere, and logs and exec go through here.
+        // Node names do not resolve, and the API server must reach kubelets for logs and exec.
         "--kubelet-preferred-address-types=InternalIP".into(),
         file("service-account-key-file", pki.key("service-account")),
         file(
@@ -90,7 +93,7 @@ fn api_server_arguments(pki: &Pki, first: Place) -> Vec<String> {
     ]
 }
 
-fn controller_arguments(paths: &Paths, pki: &Pki, first: Place) -> Result<Vec<String>> {
+fn controller_arguments(paths: &Paths, pki: &Pki, first: NodeNetwork) -> Result<Vec<String>> {
     let mut arguments = client_arguments("kube-controller-manager", paths, pki, first)?;
     arguments.extend([
         format!("--root-ca-file={}", pki.certificate("ca").display()),
@@ -99,21 +102,27 @@ fn controller_arguments(paths: &Paths, pki: &Pki, first: Place) -> Result<Vec<St
             pki.key("service-account").display()
         ),
         "--use-service-account-credentials=true".into(),
-        // Two dozen controllers fetch a token each, which the usual limit stretches over seconds.
+        // Two dozen controllers each fetch a token, which takes seconds at the default rate limit.
         "--kube-api-qps=1000".into(),
         "--kube-api-burst=1000".into(),
-        // A dead node's pods are replaced within a test's patience.
+        // Replace the pods of a failed node before tests time out.
         "--node-monitor-grace-period=20s".into(),
     ]);
     Ok(arguments)
 }
 
-fn scheduler_arguments(paths: &Paths, pki: &Pki, first: Place) -> Result<Vec<String>> {
+fn scheduler_arguments(paths: &Paths, pki: &Pki, first: NodeNetwork) -> Result<Vec<String>> {
     client_arguments("kube-scheduler", paths, pki, first)
 }
 
-/// What both have: their way to the API server, and no lease, for there is one of each.
-fn client_arguments(name: &str, paths: &Paths, pki: &Pki, first: Place) -> Result<Vec<String>> {
+/// Returns the flags shared by the controller manager and kube-scheduler. Leader election is off,
+/// because only one instance of each component runs.
+fn client_arguments(
+    name: &str,
+    paths: &Paths,
+    pki: &Pki,
+    first: NodeNetwork,
+) -> Result<Vec<String>> {
     let config = paths.state().join(format!("{name}.kubeconfig"));
     pki.kubeconfig(name, &first.api_server(), &config)?;
     Ok(vec![

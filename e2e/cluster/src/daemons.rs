@@ -1,5 +1,4 @@
-use crate::command::tail;
-use crate::paths::{self, Paths, RUN};
+use crate::paths::{Paths, RUN};
 use crate::wait::until;
 use anyhow::{Context, Result, bail};
 use rustix::process::{Pid, Signal, kill_process};
@@ -8,23 +7,27 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
+use trilby_packaging::command::tail;
+use trilby_packaging::files;
 
-/// How long a process may take to end by itself. Short, for what they would still write is thrown
-/// away, and an API server can wait for its clients for ten seconds and more.
-const GRACE: Duration = Duration::from_secs(3);
-/// How long the kernel may take to end a killed one.
-const KILLED: Duration = Duration::from_secs(20);
+/// How long a process may take to exit after SIGTERM. This is less than an API server may need,
+/// because it can wait over ten seconds for its clients. Killing a process early is safe, because
+/// its state is discarded anyway.
+const GRACE_PERIOD: Duration = Duration::from_secs(3);
+/// Maximum time to wait for a process to exit after SIGKILL.
+const KILL_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// A process to start: it outlives its starter and writes to a log of its own.
+/// A background process to start. The process outlives its parent and writes to its own log file.
 pub(crate) struct Daemon {
     pub(crate) name: String,
     pub(crate) program: PathBuf,
     pub(crate) arguments: Vec<String>,
-    /// The network namespace to enter; the machine's own if none.
+    /// Network namespace to enter, or `None` for the host's.
     pub(crate) netns: Option<PathBuf>,
 }
 
-/// What is remembered of a started process: enough to never take another one for it.
+/// Persistent record of a started process. The record has enough detail to detect that another
+/// process has reused the PID.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Record {
     pub(crate) name: String,
@@ -36,34 +39,35 @@ pub(crate) struct Record {
 }
 
 impl Record {
-    /// Whether this very process still runs: same boot, same start time, not a zombie.
+    /// Returns true if the recorded process is still running. The boot and the start time must
+    /// match the record, and the process must not be a zombie.
     pub(crate) fn alive(&self) -> bool {
         boot_id() == self.boot && start_time(self.pid) == Some(self.started)
     }
 
-    /// The last lines that it wrote.
-    pub(crate) fn last_words(&self) -> String {
+    /// Returns the last lines of the process's log, with a heading.
+    pub(crate) fn log_tail(&self) -> String {
         let text = fs::read(&self.log).unwrap_or_default();
-        let words = tail(&String::from_utf8_lossy(&text), 12);
-        format!("last lines of {}:\n{words}", self.log.display())
+        let lines = tail(&String::from_utf8_lossy(&text), 12);
+        format!("last lines of {}:\n{lines}", self.log.display())
     }
 
     fn signal(&self, signal: Signal) {
         let pid = Pid::from_raw(self.pid).filter(|_| self.alive());
-        // It may end between the look and the signal, which is what was wanted.
+        // Ignore errors: the process may exit between the check and the signal.
         pid.map(|pid| kill_process(pid, signal).ok());
     }
 }
 
-/// Starts a process and records it.
+/// Starts a process and saves a persistent record of it.
 pub(crate) fn start(paths: &Paths, daemon: &Daemon) -> Result<()> {
     let log = paths.logs().join(format!("{}.log", daemon.name));
     let mut child = command(daemon, &log)?
         .spawn()
-        .with_context(|| format!("start {}", daemon.name))?;
+        .with_context(|| format!("failed to start {}", daemon.name))?;
     let pid = i32::try_from(child.id())?;
     let Some(started) = start_time(pid) else {
-        bail!("{} ended at once: {}", daemon.name, child.wait()?);
+        bail!("{} exited immediately: {}", daemon.name, child.wait()?);
     };
     let record = Record {
         name: daemon.name.clone(),
@@ -72,15 +76,16 @@ pub(crate) fn start(paths: &Paths, daemon: &Daemon) -> Result<()> {
         boot: boot_id(),
         log,
     };
-    paths::write(&record_file(&daemon.name), serde_json::to_vec(&record)?)
+    files::write(&record_file(&daemon.name), serde_json::to_vec(&record)?)
 }
 
-/// `setsid` and `nsenter` replace themselves by the program, so the child's id is the daemon's.
+/// Builds the command for a daemon. `setsid` and `nsenter` replace themselves with the binary
+/// (`exec`), so the child's PID is the daemon's PID.
 fn command(daemon: &Daemon, log: &Path) -> Result<Command> {
     if log.exists() {
         fs::rename(log, log.with_extension("previous.log"))?;
     }
-    paths::write(log, "")?;
+    files::write(log, "")?;
     let output = File::options().append(true).open(log)?;
     let mut command = Command::new("setsid");
     if let Some(netns) = &daemon.netns {
@@ -89,7 +94,7 @@ fn command(daemon: &Daemon, log: &Path) -> Result<Command> {
             .arg(format!("--net={}", netns.display()));
     }
     command.arg(&daemon.program).args(&daemon.arguments);
-    // Processors are scarcer than memory: a third of the API server's time went to collecting garbage.
+    // Trade memory for CPU: the API server spent a third of its time on garbage collection.
     command.env("GOGC", "300");
     command
         .stdin(Stdio::null())
@@ -99,7 +104,7 @@ fn command(daemon: &Daemon, log: &Path) -> Result<Command> {
     Ok(command)
 }
 
-/// Every recorded process, running or not, in order of name.
+/// Returns all recorded processes, running or not, sorted by name.
 pub(crate) fn records() -> Vec<Record> {
     let files = fs::read_dir(records_folder())
         .into_iter()
@@ -112,18 +117,22 @@ pub(crate) fn records() -> Vec<Record> {
     records
 }
 
-/// Ends the recorded processes whose names `which` accepts, together, and forgets them.
-pub(crate) fn stop(which: impl Fn(&str) -> bool) -> Result<()> {
-    let records: Vec<Record> = records().into_iter().filter(|r| which(&r.name)).collect();
+/// Stops the recorded processes whose names match `filter`, and deletes their records. The
+/// processes are stopped concurrently.
+pub(crate) fn stop(filter: impl Fn(&str) -> bool) -> Result<()> {
+    let records: Vec<Record> = records()
+        .into_iter()
+        .filter(|record| filter(&record.name))
+        .collect();
     for record in &records {
         record.signal(Signal::TERM);
     }
     let gone = || Ok(records.iter().all(|record| !record.alive()).then_some(()));
-    if until("processes end", GRACE, gone).is_err() {
+    if until("processes exit after SIGTERM", GRACE_PERIOD, gone).is_err() {
         for record in &records {
             record.signal(Signal::KILL);
         }
-        until("killed processes end", KILLED, gone)?;
+        until("processes exit after SIGKILL", KILL_TIMEOUT, gone)?;
     }
     for record in records {
         fs::remove_file(record_file(&record.name))?;
@@ -131,25 +140,23 @@ pub(crate) fn stop(which: impl Fn(&str) -> bool) -> Result<()> {
     Ok(())
 }
 
-/// Fails with the last words of the first process that ended unexpectedly.
+/// Checks that all recorded processes are running. The error includes the last log lines of the
+/// first process that has exited.
 pub(crate) fn all_alive() -> Result<()> {
     match records().iter().find(|record| !record.alive()) {
-        Some(record) => bail!(
-            "{} ended unexpectedly; {}",
-            record.name,
-            record.last_words()
-        ),
+        Some(record) => bail!("{} exited unexpectedly; {}", record.name, record.log_tail()),
         None => Ok(()),
     }
 }
 
-/// What a process that still runs said last, as the end of an error message.
-pub(crate) fn last_words(name: &str) -> String {
+/// Returns the last log lines of the named process, formatted as a suffix for an error message.
+/// Returns an empty string if the process is not running.
+pub(crate) fn log_tail(name: &str) -> String {
     let running = records()
         .into_iter()
         .find(|record| record.name == name && record.alive());
     running
-        .map(|record| format!("; {}", record.last_words()))
+        .map(|record| format!("; {}", record.log_tail()))
         .unwrap_or_default()
 }
 
@@ -168,10 +175,12 @@ fn boot_id() -> String {
         .to_owned()
 }
 
-/// Field 22 of `/proc/PID/stat` (proc(5)); none for a process that is gone or a zombie.
+/// Returns the start time from field 22 of `/proc/PID/stat` (proc(5)), or `None` if the process has
+/// exited or is a zombie.
 fn start_time(pid: i32) -> Option<u64> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    // The program's name is in parentheses and may hold anything, so count after the last one.
+    // The command name is in parentheses and can contain any character, so count fields from the
+    // last closing parenthesis.
     let mut fields = stat.rsplit_once(") ")?.1.split(' ');
     let state = fields.next()?;
     fields.nth(18)?.parse().ok().filter(|_| state != "Z")
@@ -193,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn a_recycled_id_is_another_process() {
+    fn reused_pid_is_not_alive() {
         let pid = std::process::id();
         let started = start_time(i32::try_from(pid).unwrap()).unwrap();
         assert!(record(pid, started).alive());
@@ -201,13 +210,16 @@ mod tests {
     }
 
     #[test]
-    fn a_zombie_is_not_alive() {
+    fn zombie_is_not_alive() {
         let mut child = Command::new("sleep").arg("60").spawn().unwrap();
         let started = start_time(i32::try_from(child.id()).unwrap()).unwrap();
         let record = record(child.id(), started);
         assert!(record.alive());
         child.kill().unwrap();
-        until("the kill", GRACE, || Ok((!record.alive()).then_some(()))).unwrap();
+        until("the killed process exits", GRACE_PERIOD, || {
+            Ok((!record.alive()).then_some(()))
+        })
+        .unwrap();
         child.wait().unwrap();
     }
 }

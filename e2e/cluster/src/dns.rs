@@ -4,10 +4,10 @@ use anyhow::Result;
 
 const MANIFEST: &str = include_str!("../manifests/dns.yaml");
 
-/// The Deployment that answers names.
+/// kubectl arguments that identify the `CoreDNS` Deployment.
 pub(crate) const DEPLOYMENT: [&str; 3] = ["deployment", "coredns", "--namespace=kube-system"];
 
-/// Applies the name server.
+/// Deploys `CoreDNS`.
 pub(crate) fn apply(kubectl: &Kubectl, paths: &Paths) -> Result<()> {
     kubectl.apply("dns.yaml", MANIFEST, paths)
 }

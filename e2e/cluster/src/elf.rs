@@ -2,33 +2,29 @@ use anyhow::{Result, bail};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// This machine's architecture, as images and Go call it.
-pub(crate) fn architecture() -> &'static str {
-    match std::env::consts::ARCH {
-        "x86_64" => "amd64",
-        "aarch64" => "arm64",
-        other => other,
-    }
-}
-
-/// The shared libraries and the loader that a program needs, none if it is static.
+/// Returns the shared libraries and the dynamic loader that a binary needs. The list is empty for a
+/// static binary.
 pub(crate) fn libraries(program: &Path) -> Result<Vec<PathBuf>> {
-    let ended = Command::new("ldd")
+    let ldd = Command::new("ldd")
         .arg(program)
         .env("LC_ALL", "C")
         .output()?;
-    let said = String::from_utf8_lossy(&ended.stdout).into_owned();
-    if ended.status.success() {
-        return Ok(parse(&said));
+    let stdout = String::from_utf8_lossy(&ldd.stdout).into_owned();
+    if ldd.status.success() {
+        return Ok(parse(&stdout));
     }
-    let complaint = String::from_utf8_lossy(&ended.stderr);
-    if complaint.contains("not a dynamic executable") {
+    let stderr = String::from_utf8_lossy(&ldd.stderr);
+    if stderr.contains("not a dynamic executable") {
         return Ok(Vec::new());
     }
-    bail!("find the libraries of {}: {complaint}", program.display());
+    bail!(
+        "failed to list the libraries of {}: {stderr}",
+        program.display()
+    );
 }
 
-/// Lines are `NAME => PATH (ADDRESS)`, for the loader `PATH (ADDRESS)`, or `statically linked`.
+/// Parses the output of `ldd`. A line has one of three forms: `NAME => PATH (ADDRESS)` for a
+/// library, `PATH (ADDRESS)` for the loader, or `statically linked`.
 fn parse(list: &str) -> Vec<PathBuf> {
     let path = |line: &str| {
         line.split_whitespace()
@@ -43,7 +39,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn libraries_and_loader_are_found_and_the_kernel_s_page_is_not() {
+    fn finds_libraries_and_loader_but_skips_vdso() {
         let list = "\tlinux-vdso.so.1 (0x1)\n\tlibc.so.6 => /lib/x/libc.so.6 (0x2)\n\t/lib64/ld.so (0x3)\n";
         assert_eq!(
             parse(list),

@@ -1,13 +1,14 @@
-use crate::command::output;
-use crate::paths::{self, Paths};
+use crate::paths::Paths;
 use crate::wait::until;
 use anyhow::{Context, Result, anyhow};
 use serde_json::Value;
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
+use trilby_packaging::command::output;
+use trilby_packaging::files;
 
-/// The cluster's administrator at the command line.
+/// Runs `kubectl` as the cluster's administrator.
 pub(crate) struct Kubectl {
     program: PathBuf,
     config: PathBuf,
@@ -27,7 +28,7 @@ impl Kubectl {
         command
     }
 
-    /// Whether the API server answers and says that it is ready.
+    /// Returns true if the API server is reachable and reports that it is ready.
     pub(crate) fn ready(&self) -> bool {
         let probe = ["get", "--raw=/readyz", "--request-timeout=2s"];
         output(self.command().args(probe)).is_ok()
@@ -35,28 +36,29 @@ impl Kubectl {
 
     pub(crate) fn apply(&self, file_name: &str, manifest: &str, paths: &Paths) -> Result<()> {
         let file = paths.state().join(file_name);
-        paths::write(&file, manifest)?;
+        files::write(&file, manifest)?;
         output(self.command().arg("apply").arg("--filename").arg(&file)).map(drop)
     }
 
-    pub(crate) fn get(&self, what: &[&str]) -> Result<Value> {
-        let text = output(self.command().arg("get").args(what).arg("--output=json"))?;
-        serde_json::from_str(&text).context("read what kubectl answered")
+    pub(crate) fn get(&self, args: &[&str]) -> Result<Value> {
+        let text = output(self.command().arg("get").args(args).arg("--output=json"))?;
+        serde_json::from_str(&text).context("failed to parse kubectl's output")
     }
 
-    /// Waits until an object's condition is true; a failure repeats the condition's message.
+    /// Waits until a status condition of an object is true. If the wait fails, the error includes
+    /// the condition's last message.
     pub(crate) fn await_condition(
         &self,
-        what: &[&str],
+        args: &[&str],
         condition: &str,
         deadline: Duration,
         alive: impl Fn() -> Result<()>,
     ) -> Result<()> {
-        let mut last = String::from("it does not exist");
-        let waited = until(&format!("{} {condition}", what.join(" ")), deadline, || {
+        let mut last = String::from("no condition reported");
+        let waited = until(&format!("{} {condition}", args.join(" ")), deadline, || {
             alive()?;
-            // Before its first report the object may be missing, which is no failure yet.
-            let object = self.get(what).unwrap_or_default();
+            // The object may not exist yet, which is not an error.
+            let object = self.get(args).unwrap_or_default();
             let found = find_condition(&object, condition);
             if let Some(message) = found["message"].as_str() {
                 message.clone_into(&mut last);
@@ -67,7 +69,8 @@ impl Kubectl {
     }
 }
 
-/// The condition of that type in an object's status, or null.
+/// Returns the status condition of the given type, or JSON `null` if the object has no such
+/// condition.
 pub(crate) fn find_condition(object: &Value, condition: &str) -> Value {
     let conditions = object["status"]["conditions"].as_array();
     let found = conditions

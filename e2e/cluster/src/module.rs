@@ -1,45 +1,46 @@
-use crate::command::output;
-use crate::paths::fresh;
 use anyhow::{Context, Result};
 use serde::Deserialize;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use trilby_packaging::command::output;
+use trilby_packaging::files::fresh;
 
-/// Where daprd's `main` package names its components, a file for each.
+/// Directory in which daprd's `main` package registers its components, one file per component.
 const COMPONENTS: &str = "cmd/daprd/components";
 
-/// Dapr's own module, which the unmodified programs are built from.
+/// Dapr's Go module, from which the unmodified Dapr binaries are built.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct DaprModule {
-    /// Its name, `github.com/dapr/dapr`.
+    /// Module path, `github.com/dapr/dapr`.
     pub path: String,
-    /// Its version, with a leading `v`.
+    /// Module version, with a leading `v`.
     pub version: String,
-    /// Where its files are.
+    /// Directory that contains the module's source.
     pub dir: PathBuf,
 }
 
 impl DaprModule {
-    /// Finds it in Go's cache; brings it there first where it is missing.
+    /// Locates the module in Go's module cache, downloading it if necessary.
     ///
     /// # Errors
-    /// If Go fails.
+    /// Fails if `go mod download` fails or its output cannot be parsed.
     pub fn find(workspace: &Path) -> Result<Self> {
         let mut go = Command::new("go");
         go.current_dir(workspace.join("e2e/tools/dapr"));
-        let said = output(go.args(["mod", "download", "-json", "github.com/dapr/dapr"]))?;
-        serde_json::from_str(&said).context("read what Go said of Dapr's module")
+        let json = output(go.args(["mod", "download", "-json", "github.com/dapr/dapr"]))?;
+        serde_json::from_str(&json).context("failed to parse the output of `go mod download`")
     }
 
-    /// Dapr's Helm chart.
+    /// Returns the path of Dapr's Helm chart.
     pub fn chart(&self) -> PathBuf {
         self.dir.join("charts/dapr")
     }
 
-    /// Copies its source to a folder, with only these of daprd's components. Build tags can't choose
-    /// among them, and Go refuses to overlay files of its cache.
+    /// Copies the module's source to `to`, keeping only the given daprd components. A copy is the
+    /// only way to select components. Build tags cannot select single components, and Go does not
+    /// allow overlays for files in its module cache.
     pub(crate) fn copy(&self, to: &Path, components: &[&str]) -> Result<()> {
         fresh(to)?;
         let mut copy = Command::new("cp");
@@ -48,7 +49,8 @@ impl DaprModule {
         for file in fs::read_dir(to.join(COMPONENTS))? {
             let file = file?.path();
             let name = file.file_stem().unwrap_or_default();
-            // What is built without any tag only says that there has to be one.
+            // This also removes the file for untagged builds, which only reports that a tag is
+            // required.
             if !components.iter().any(|component| name == *component) {
                 fs::remove_file(file)?;
             }

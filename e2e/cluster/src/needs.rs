@@ -1,13 +1,14 @@
-use crate::command::output;
 use anyhow::{Result, ensure};
 use std::fs;
 use std::path::Path;
 use std::process::Command;
+use trilby_packaging::command::output;
 
-/// The controllers that a kubelet asks for (cgroup v1 only; v2 has them all in one place).
+/// cgroup v1 controllers that the kubelet requires. cgroup v2 has all controllers in one hierarchy.
 const CONTROLLERS: [&str; 4] = ["cpu", "cpuset", "memory", "pids"];
 
-/// Checks what can't be installed, so that a missing need is named before any work is done.
+/// Checks the prerequisites that cannot be installed automatically. This check reports a missing
+/// prerequisite before any work starts.
 pub(crate) fn check() -> Result<()> {
     root()?;
     cgroups()?;
@@ -17,8 +18,8 @@ pub(crate) fn check() -> Result<()> {
 pub(crate) fn root() -> Result<()> {
     ensure!(
         rustix::process::geteuid().is_root(),
-        "the local cluster needs root (it makes network namespaces, cgroups and mounts): \
-         run the same command as root"
+        "the local cluster requires root to create network namespaces, cgroups and mounts: run \
+         the same command as root"
     );
     Ok(())
 }
@@ -29,7 +30,7 @@ fn cgroups() -> Result<()> {
     for controller in CONTROLLERS {
         ensure!(
             v2 || root.join(controller).is_dir(),
-            "the cgroup controller {controller} is not mounted below {}: pods need it",
+            "the cgroup controller {controller} is not mounted under {}, but pods require it",
             root.display()
         );
     }
@@ -39,27 +40,29 @@ fn cgroups() -> Result<()> {
 fn kernel() -> Result<()> {
     ensure!(
         output(Command::new("unshare").args(["--net", "true"])).is_ok(),
-        "no network namespace can be made here: pods need one each \
-         (in a container, it must be privileged)"
+        "failed to create a network namespace, which each pod requires (if this is a container, \
+         it must be privileged)"
     );
     ensure!(
         loaded("overlay", overlay_known),
-        "the kernel has no overlayfs: containerd needs it for images"
+        "the kernel does not support overlayfs, which containerd requires for images"
     );
     ensure!(
         loaded("br_netfilter", || Path::new("/proc/sys/net/bridge")
             .exists()),
-        "the kernel has no br_netfilter: Services would not work between pods of one node"
+        "the kernel does not support br_netfilter, which Services require between pods on the \
+         same node"
     );
     Ok(())
 }
 
-/// Checks that nobody else's network is in the way, for `down` would remove it.
+/// Checks that the `cni0` bridge does not exist yet. An existing bridge may belong to another
+/// cluster, and `down` would remove it.
 pub(crate) fn check_network() -> Result<()> {
     ensure!(
         !Path::new("/sys/class/net/cni0").exists(),
-        "there is a bridge cni0 that this cluster did not make: another Kubernetes seems to run \
-         on this machine; end it first, or, if nothing uses the bridge, `ip link delete cni0`"
+        "the bridge cni0 already exists, so another Kubernetes cluster may be running on this \
+         host: stop it first, or run `ip link delete cni0` if nothing uses the bridge"
     );
     Ok(())
 }
@@ -68,7 +71,7 @@ fn overlay_known() -> bool {
     fs::read_to_string("/proc/filesystems").is_ok_and(|list| list.contains("\toverlay"))
 }
 
-/// Built in, loaded already, or loaded now.
+/// Returns true if a kernel module is built in, is already loaded, or can be loaded now.
 fn loaded(module: &str, known: impl Fn() -> bool) -> bool {
     known() || (output(Command::new("modprobe").arg(module)).is_ok() && known())
 }

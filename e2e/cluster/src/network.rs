@@ -1,51 +1,51 @@
-use crate::command::{output, words};
-use crate::paths::write;
-use anyhow::Result;
+use anyhow::{Context, Result};
 use serde_json::json;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use trilby_packaging::command::output;
+use trilby_packaging::files::write;
 
-/// Service addresses.
+/// CIDR range of Service IPs.
 pub(crate) const SERVICES: &str = "10.96.0.0/16";
-/// The first Service address, which is the API server's.
+/// First Service IP, which belongs to the API server.
 pub(crate) const SERVICE_GATEWAY: &str = "10.96.0.1";
-/// The DNS Service's address.
+/// Cluster IP of the DNS Service.
 pub(crate) const DNS: &str = "10.96.0.10";
 
-/// How many nodes the address plan has room for.
-pub(crate) const MOST_NODES: u8 = 2;
+/// Maximum number of nodes for which IP ranges are defined.
+pub(crate) const MAX_NODES: u8 = 2;
 
-/// A node's place in the address plan: the first is the machine itself, others are network
-/// namespaces that a pair of virtual interfaces joins to it.
+/// A node's network, identified by the node's index. The first node uses the host's network. Every
+/// other node has its own network namespace, connected to the host by a veth pair.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Place(u8);
+pub(crate) struct NodeNetwork(u8);
 
-/// The places of the first `count` nodes.
-pub(crate) fn places(count: u8) -> impl Iterator<Item = Place> {
-    (0..count.min(MOST_NODES)).map(Place)
+/// Returns the networks of the first `count` nodes.
+pub(crate) fn node_networks(count: u8) -> impl Iterator<Item = NodeNetwork> {
+    (0..count.min(MAX_NODES)).map(NodeNetwork)
 }
 
-/// The addresses under which nodes and their pods reach the API server.
+/// Returns the addresses at which the nodes and their pods reach the API server.
 pub(crate) fn nodes_gateways() -> impl Iterator<Item = String> {
-    places(MOST_NODES).map(Place::api_server)
+    node_networks(MAX_NODES).map(NodeNetwork::api_server)
 }
 
-impl Place {
+impl NodeNetwork {
     pub(crate) fn name(self) -> String {
         format!("node-{}", self.0 + 1)
     }
 
-    /// The bridge's address, which is the node's.
+    /// Returns the node's IP address, which is the address of the node's bridge.
     pub(crate) fn address(self) -> String {
         format!("10.244.{}.1", self.0)
     }
 
-    /// Its pods' addresses.
+    /// Returns the node's pod CIDR.
     pub(crate) fn pods(self) -> String {
         format!("10.244.{}.0/24", self.0)
     }
 
-    /// Where the API server is, seen from this node.
+    /// Returns the API server's address as seen from this node.
     pub(crate) fn api_server(self) -> String {
         if self.0 == 0 {
             self.address()
@@ -54,7 +54,7 @@ impl Place {
         }
     }
 
-    /// The namespace's file; none for the machine's own network.
+    /// Returns the path of the node's network namespace, or `None` if it uses the host's network.
     pub(crate) fn netns(self) -> Option<PathBuf> {
         (self.0 > 0).then(|| Path::new("/run/netns").join(self.namespace()))
     }
@@ -63,53 +63,59 @@ impl Place {
         format!("trilby-{}", self.name())
     }
 
-    /// The machine's end of the pair.
-    fn outer(self) -> String {
+    /// Returns the interface name of the host end of the veth pair.
+    fn host_interface(self) -> String {
         format!("trilby-{}", self.0 + 1)
     }
 
-    /// An end's address: 1 is the machine's, 2 the namespace's.
+    /// Returns the IP address of one end of the veth pair. `end` is 1 for the host's end, and 2 for
+    /// the end in the network namespace.
     fn link(self, end: u8) -> String {
         format!("10.245.{}.{end}", self.0 - 1)
     }
 
-    /// Makes the node's network: namespace and pair if it needs them, then bridge and routes.
+    /// Creates the node's network: the namespace and veth pair if needed, then the bridge and
+    /// routes.
     pub(crate) fn create(self) -> Result<()> {
         if self.0 > 0 {
             self.create_namespace()?;
         }
         let ip = self.ip();
-        words(&format!("{ip} link add cni0 type bridge"))?;
-        words(&format!("{ip} addr add {}/24 dev cni0", self.address()))?;
-        words(&format!("{ip} link set cni0 up"))?;
-        // Services are reached without a default route, and from an address that pods can answer.
-        words(&format!("{ip} route add {SERVICES} dev cni0"))?;
+        run_line(&format!("{ip} link add cni0 type bridge"))?;
+        run_line(&format!("{ip} addr add {}/24 dev cni0", self.address()))?;
+        run_line(&format!("{ip} link set cni0 up"))?;
+        // Make Services reachable without a default route, from a source address that pods can
+        // reply to.
+        run_line(&format!("{ip} route add {SERVICES} dev cni0"))?;
         self.set("net/ipv4/ip_forward")?;
-        // Replies between pods of one bridge must pass the translation of Service addresses.
+        // Replies between pods on the same bridge must go through the NAT for Service IPs.
         self.set("net/bridge/bridge-nf-call-iptables")
     }
 
     fn create_namespace(self) -> Result<()> {
-        let (namespace, outer) = (self.namespace(), self.outer());
-        words(&format!("ip netns add {namespace}"))?;
-        words(&format!(
-            "ip link add {outer} type veth peer name eth0 netns {namespace}"
+        let (namespace, host_interface) = (self.namespace(), self.host_interface());
+        run_line(&format!("ip netns add {namespace}"))?;
+        run_line(&format!(
+            "ip link add {host_interface} type veth peer name eth0 netns {namespace}"
         ))?;
-        words(&format!("ip addr add {}/30 dev {outer}", self.link(1)))?;
-        words(&format!("ip link set {outer} up"))?;
-        words(&format!(
+        run_line(&format!(
+            "ip addr add {}/30 dev {host_interface}",
+            self.link(1)
+        ))?;
+        run_line(&format!("ip link set {host_interface} up"))?;
+        run_line(&format!(
             "ip route add {} via {}",
             self.pods(),
             self.link(2)
         ))?;
         let ip = self.ip();
-        words(&format!("{ip} link set lo up"))?;
-        words(&format!("{ip} addr add {}/30 dev eth0", self.link(2)))?;
-        words(&format!("{ip} link set eth0 up"))?;
-        words(&format!("{ip} route add default via {}", self.link(1))).map(drop)
+        run_line(&format!("{ip} link set lo up"))?;
+        run_line(&format!("{ip} addr add {}/30 dev eth0", self.link(2)))?;
+        run_line(&format!("{ip} link set eth0 up"))?;
+        run_line(&format!("{ip} route add default via {}", self.link(1))).map(drop)
     }
 
-    /// The `ip` command, working on this node's network.
+    /// Returns the `ip` command prefix for this node's network.
     fn ip(self) -> String {
         if self.0 == 0 {
             "ip".to_owned()
@@ -118,11 +124,11 @@ impl Place {
         }
     }
 
-    /// Switches a kernel setting of this node's network on.
+    /// Enables a sysctl in this node's network.
     fn set(self, key: &str) -> Result<()> {
         match self.netns() {
             None => write(Path::new("/proc/sys").join(key).as_path(), "1"),
-            // A process sees the settings of the network it is in.
+            // Network sysctls are per namespace, so write the value from inside the namespace.
             Some(file) => output(
                 Command::new("nsenter")
                     .arg(format!("--net={}", file.display()))
@@ -132,7 +138,8 @@ impl Place {
         }
     }
 
-    /// The plugin configuration that containerd reads, and the folder it keeps addresses in.
+    /// Returns the CNI configuration for containerd. `addresses` is the directory for IP
+    /// allocations.
     pub(crate) fn cni(self, addresses: &Path) -> serde_json::Value {
         json!({
             "cniVersion": "1.0.0",
@@ -152,13 +159,14 @@ impl Place {
         })
     }
 
-    /// Removes what [`Place::create`] and the kube-proxy made; what is not there is no error.
+    /// Removes everything that [`NodeNetwork::create`] and kube-proxy created. Skips resources that
+    /// do not exist.
     pub(crate) fn remove(self) {
         let mut lines = vec![format!("{} link del cni0", self.ip())];
         match self.netns() {
-            // The pair and the tables of a namespace go with it.
+            // Deleting a namespace also deletes its nftables tables.
             Some(_) => lines.extend([
-                format!("ip link del {}", self.outer()),
+                format!("ip link del {}", self.host_interface()),
                 format!("ip netns del {}", self.namespace()),
             ]),
             None => lines.extend([
@@ -167,9 +175,16 @@ impl Place {
             ]),
         }
         for line in lines {
-            words(&line).ok();
+            run_line(&line).ok();
         }
     }
+}
+
+/// Splits a command line at whitespace and runs it with [`output`]. Quoting is not supported.
+fn run_line(line: &str) -> Result<String> {
+    let mut words = line.split_whitespace();
+    let program = words.next().context("the command line is empty")?;
+    output(Command::new(program).args(words))
 }
 
 #[cfg(test)]
@@ -177,8 +192,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn places_do_not_overlap() {
-        let [first, second] = [Place(0), Place(1)];
+    fn node_networks_do_not_overlap() {
+        let [first, second] = [NodeNetwork(0), NodeNetwork(1)];
         assert_eq!(
             [first.pods(), second.pods()],
             ["10.244.0.0/24", "10.244.1.0/24"]

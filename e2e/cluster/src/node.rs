@@ -2,36 +2,37 @@ use crate::cgroups;
 use crate::containers::Containers;
 use crate::daemons::{self, Daemon};
 use crate::images::PAUSE;
-use crate::network::{DNS, Place};
-use crate::paths::{Paths, fresh, write};
+use crate::network::{DNS, NodeNetwork};
+use crate::paths::Paths;
 use crate::pki::Pki;
 use anyhow::Result;
 use serde_json::json;
 use std::path::PathBuf;
+use trilby_packaging::files::{fresh, write};
 
-/// One node: a containerd, a kubelet and a kube-proxy of its own.
+/// A cluster node, with its own containerd, kubelet and kube-proxy.
 pub(crate) struct Node<'a> {
-    pub(crate) place: Place,
+    pub(crate) network: NodeNetwork,
     pub(crate) paths: &'a Paths,
 }
 
 impl Node<'_> {
     pub(crate) fn name(&self) -> String {
-        self.place.name()
+        self.network.name()
     }
 
     pub(crate) fn containers(&self) -> Containers {
         Containers::new(&self.name())
     }
 
-    /// Starts containerd. Its images stay from run to run, so its root is not emptied.
+    /// Starts containerd. Its root directory is kept, so that images persist between runs.
     pub(crate) fn start_containers(&self) -> Result<()> {
         let config = self.file("containerd.toml");
         fresh(&self.file("cni"))?;
-        let network = self.place.cni(&self.file("addresses"));
+        let cni = self.network.cni(&self.file("addresses"));
         write(
             &self.file("cni/10-bridge.conflist"),
-            serde_json::to_vec(&network)?,
+            serde_json::to_vec(&cni)?,
         )?;
         fresh(&self.file("addresses"))?;
         write(&config, self.containerd())?;
@@ -42,7 +43,7 @@ impl Node<'_> {
         )
     }
 
-    /// Joins the cluster: kubelet and kube-proxy.
+    /// Joins the node to the cluster by starting the kubelet and kube-proxy.
     pub(crate) fn join(&self, pki: &Pki) -> Result<()> {
         cgroups::create(&self.name())?;
         fresh(&self.file("kubelet"))?;
@@ -51,9 +52,9 @@ impl Node<'_> {
         self.start("kube-proxy", bin.join("kube-proxy"), self.kube_proxy(pki)?)
     }
 
-    fn start(&self, part: &str, program: PathBuf, arguments: Vec<String>) -> Result<()> {
-        let name = format!("{}-{part}", self.name());
-        let netns = self.place.netns();
+    fn start(&self, component: &str, program: PathBuf, arguments: Vec<String>) -> Result<()> {
+        let name = format!("{}-{component}", self.name());
+        let netns = self.network.netns();
         daemons::start(
             self.paths,
             &Daemon {
@@ -69,7 +70,8 @@ impl Node<'_> {
         self.paths.node(&self.name()).join(name)
     }
 
-    /// Without `restrict_oom_score_adj` runc fails where root has no `CAP_SYS_RESOURCE`.
+    /// Returns containerd's configuration. The configuration sets `restrict_oom_score_adj`. Without
+    /// this option, runc fails if the root user lacks `CAP_SYS_RESOURCE`.
     fn containerd(&self) -> String {
         let containers = self.containers();
         format!(
@@ -95,7 +97,9 @@ conf_dir = "{cni}"
         )
     }
 
-    /// Nothing is evicted and no image is collected: a full disk must not look like a failed test.
+    /// Writes the kubelet's configuration and returns the kubelet's flags. Eviction and image
+    /// garbage collection are disabled. Otherwise, a full disk would trigger them and look like a
+    /// test failure.
     fn kubelet(&self, pki: &Pki) -> Result<Vec<String>> {
         let config = json!({
             "apiVersion": "kubelet.config.k8s.io/v1beta1", "kind": "KubeletConfiguration",
@@ -105,7 +109,7 @@ conf_dir = "{cni}"
                 "x509": {"clientCAFile": pki.certificate("ca")},
             },
             "clusterDNS": [DNS], "clusterDomain": "cluster.local",
-            // Pods have no way out, so the machine's own servers and search domains are no use.
+            // Pods have no external network, so they cannot use the host's DNS settings.
             "resolvConf": "",
             "cgroupDriver": "cgroupfs", "failCgroupV1": false,
             "cgroupRoot": cgroups::name(&self.name()), "enforceNodeAllocatable": [],
@@ -114,31 +118,31 @@ conf_dir = "{cni}"
             "podLogsDir": self.file("kubelet/logs"),
             "volumePluginDir": self.file("kubelet/plugins"),
             "shutdownGracePeriod": "0s",
-            // A mounted Secret is read again this often; the default is a minute.
+            // Refresh mounted Secrets more often than the default of one minute.
             "syncFrequency": "20s",
         });
         let file = self.file("kubelet.json");
         write(&file, serde_json::to_vec_pretty(&config)?)?;
         let client = self.file("kubelet.kubeconfig");
-        pki.kubeconfig(&self.name(), &self.place.api_server(), &client)?;
+        pki.kubeconfig(&self.name(), &self.network.api_server(), &client)?;
         Ok(vec![
             flag("config", &file),
             flag("kubeconfig", &client),
             flag("root-dir", &self.file("kubelet")),
             flag("cert-dir", &self.file("kubelet/pki")),
             format!("--hostname-override={}", self.name()),
-            format!("--node-ip={}", self.place.address()),
+            format!("--node-ip={}", self.network.address()),
         ])
     }
 
     fn kube_proxy(&self, pki: &Pki) -> Result<Vec<String>> {
         let client = self.file("kube-proxy.kubeconfig");
-        pki.kubeconfig("kube-proxy", &self.place.api_server(), &client)?;
+        pki.kubeconfig("kube-proxy", &self.network.api_server(), &client)?;
         let config = json!({
             "apiVersion": "kubeproxy.config.k8s.io/v1alpha1", "kind": "KubeProxyConfiguration",
             "mode": "nftables", "hostnameOverride": self.name(),
             "clientConnection": {"kubeconfig": client},
-            // The machine's own limits on connections are not the cluster's to change.
+            // Do not change the host's conntrack limits.
             "conntrack": {"maxPerCore": 0, "min": 0},
         });
         let file = self.file("kube-proxy.json");

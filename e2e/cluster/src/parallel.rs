@@ -1,9 +1,10 @@
-//! Work on several items at once.
+//! Processes several items concurrently.
 
 use anyhow::{Result, bail};
 use std::thread::{self, ScopedJoinHandle};
 
-/// Does `work` for each item on a thread of its own, waits for all, and returns the first error.
+/// Runs `work` for each item on a separate thread, waits for all threads, and returns the first
+/// error.
 pub(crate) fn try_for_each<T: Send>(
     items: impl IntoIterator<Item = T>,
     work: impl Fn(T) -> Result<()> + Sync,
@@ -11,7 +12,7 @@ pub(crate) fn try_for_each<T: Send>(
     thread::scope(|scope| {
         let start = |item| scope.spawn(|| work(item));
         let started: Vec<_> = items.into_iter().map(start).collect();
-        let mut ended = started.into_iter().map(ScopedJoinHandle::join);
-        ended.try_for_each(|it| it.unwrap_or_else(|_| bail!("a thread panicked")))
+        let mut results = started.into_iter().map(ScopedJoinHandle::join);
+        results.try_for_each(|result| result.unwrap_or_else(|_| bail!("a thread panicked")))
     })
 }

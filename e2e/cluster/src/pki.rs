@@ -1,40 +1,41 @@
-use crate::command::output;
 use crate::network::{SERVICE_GATEWAY, nodes_gateways};
-use crate::paths::{Paths, write};
+use crate::paths::Paths;
 use anyhow::Result;
 use serde_json::json;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use trilby_packaging::command::output;
+use trilby_packaging::files::write;
 
-/// The API server's address from everywhere on the machine.
+/// Port of the API server, on all addresses of the host.
 pub(crate) const PORT: u16 = 6443;
 
 const DAYS: &str = "3650";
 
-/// The cluster's certificate authority and what it issued, in one folder.
+/// The cluster's CA and the certificates that it issued, stored in one directory.
 ///
-/// OpenSSL does the work: Debian has it wherever it has the CA certificates, and a Rust crypto
-/// library would take a minute to compile before the first command can run.
+/// Certificates are generated with OpenSSL, which Debian installs along with the CA certificates.
+/// Using a Rust crypto library would delay the first command by a minute of compile time.
 pub(crate) struct Pki {
     folder: PathBuf,
 }
 
 impl Pki {
-    /// That which [`Pki::create`] made.
+    /// Opens the existing PKI that [`Pki::create`] generated.
     pub(crate) fn of(paths: &Paths) -> Self {
         Self {
             folder: paths.pki(),
         }
     }
 
-    /// Makes everything anew; old certificates die with their cluster.
+    /// Generates a new CA, certificates and keys, replacing those of the previous cluster.
     pub(crate) fn create(paths: &Paths, nodes: &[String]) -> Result<Self> {
         let pki = Self::of(paths);
-        crate::paths::fresh(&pki.folder)?;
+        trilby_packaging::files::fresh(&pki.folder)?;
         fs::set_permissions(&pki.folder, fs::Permissions::from_mode(0o700))?;
-        pki.authority()?;
+        pki.create_ca()?;
         pki.issue("kube-apiserver", "/CN=kube-apiserver", &server_names())?;
         for (name, subject) in clients(nodes) {
             pki.issue(&name, &subject, "DNS:client")?;
@@ -69,7 +70,7 @@ impl Pki {
         write(file, serde_json::to_vec_pretty(&config)?)
     }
 
-    fn authority(&self) -> Result<()> {
+    fn create_ca(&self) -> Result<()> {
         let mut command = self.request("ca", "/CN=trilby-cluster");
         command.args(["-addext", "keyUsage=critical,keyCertSign,cRLSign"]);
         output(&mut command).map(drop)
@@ -107,7 +108,7 @@ impl Pki {
         command
     }
 
-    /// RSA, because that is what every other cluster signs its tokens with.
+    /// Generates the service account signing key. It is RSA, as in other clusters.
     fn service_account_key(&self) -> Result<()> {
         let mut command = Command::new("openssl");
         command.args([
@@ -121,7 +122,8 @@ impl Pki {
     }
 }
 
-/// Client certificates: file name, and the subject that the API server takes as user and group.
+/// Returns the file name and subject of each client certificate. The API server derives the user
+/// and group from the subject.
 fn clients(nodes: &[String]) -> Vec<(String, String)> {
     let plain = |name: &str| (name.to_owned(), format!("/CN=system:{name}"));
     let mut clients = vec![
@@ -144,7 +146,11 @@ fn server_names() -> String {
     let mut names = vec!["IP:127.0.0.1".to_owned(), format!("IP:{SERVICE_GATEWAY}")];
     names.extend(nodes_gateways().map(|address| format!("IP:{address}")));
     let service = ["", ".default", ".default.svc", ".default.svc.cluster.local"];
-    names.extend(service.iter().map(|end| format!("DNS:kubernetes{end}")));
+    names.extend(
+        service
+            .iter()
+            .map(|suffix| format!("DNS:kubernetes{suffix}")),
+    );
     names.push("DNS:localhost".to_owned());
     names.join(",")
 }

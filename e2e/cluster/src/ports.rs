@@ -1,4 +1,4 @@
-//! Ports for programs that are told where to listen.
+//! Allocates free ports for processes whose listen port must be chosen before they start.
 
 use std::{
     net::{Ipv4Addr, TcpListener, UdpSocket},
@@ -7,24 +7,27 @@ use std::{
 
 use anyhow::{Context, Result};
 
-/// Below the ephemeral ports, of which the kernel may give any to a connection before the program
-/// listens, and below node ports; above those of the kubelet.
+/// The range from which free ports are allocated. It is above the kubelet's ports, and below both
+/// the node ports and the ephemeral ports. An ephemeral port would be unsafe, because the kernel
+/// could give it to a connection before the process starts listening.
 const PORTS: Range<u16> = 11_000..30_000;
 
-/// TCP ports of this machine that are free, and that no other caller gets while this process lives.
+/// Returns `N` free TCP ports. No other caller gets the same ports until this process exits.
 ///
 /// # Errors
-/// If there are not so many.
+/// Fails if fewer than `N` ports are free.
 pub fn free_ports<const N: usize>() -> Result<[u16; N]> {
-    // Each process begins elsewhere: children of one that has ended may still call its ports.
+    // Start at an offset based on the PID, because children of an exited process may still connect
+    // to its ports.
     let first = usize::try_from(std::process::id())? * 101 % PORTS.len();
     let candidates = PORTS.cycle().skip(first).take(PORTS.len());
     let ports: Vec<_> = candidates.filter_map(reserve).take(N).collect();
     let ports = ports.try_into().ok();
-    ports.with_context(|| format!("fewer than {N} ports of {PORTS:?} are free"))
+    ports.with_context(|| format!("fewer than {N} ports in {PORTS:?} are free"))
 }
 
-/// The UDP port of the same number is the lock, which the kernel releases when the process ends.
+/// Reserves a TCP port if it is free. The UDP port with the same number serves as a lock. The
+/// kernel releases this lock when the process exits.
 fn reserve(port: u16) -> Option<u16> {
     let lock = UdpSocket::bind((Ipv4Addr::LOCALHOST, port)).ok()?;
     TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).ok()?;
@@ -39,13 +42,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_port_is_given_twice() {
+    fn never_returns_same_port_twice() {
         let ports = (0..200).flat_map(|_| free_ports::<2>().unwrap());
         assert_eq!(ports.collect::<BTreeSet<_>>().len(), 400);
     }
 
     #[test]
-    fn a_port_in_use_is_not_given() {
+    fn skips_port_in_use() {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         assert_eq!(reserve(listener.local_addr().unwrap().port()), None);
     }

@@ -2,16 +2,20 @@ use crate::paths::RUN;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs;
 
-/// Kills the container shims of this cluster, and what runs in their containers, that outlived
-/// their containerd. They are known by the socket that they were told, which is only ours; a cluster in
-/// another PID namespace has one of the same name.
+/// Kills this cluster's container shims if their containerd has exited. Also kills the processes in
+/// the containers of these shims.
+///
+/// A shim belongs to this cluster if its arguments contain the cluster's socket path. Only the
+/// current PID namespace is searched, because a cluster in another PID namespace uses the same
+/// path.
 pub(crate) fn kill() {
     let namespace = |id: &str| fs::read_link(format!("/proc/{id}/ns/pid")).ok();
     let mut processes = processes();
-    processes.retain(|it| namespace(&it.id.to_string()) == namespace("self"));
-    let ours =
-        |p: &&Process| p.command.starts_with("/usr/bin/containerd-shim") && p.command.contains(RUN);
-    for shim in processes.iter().filter(ours) {
+    processes.retain(|process| namespace(&process.id.to_string()) == namespace("self"));
+    let is_cluster_shim = |process: &&Process| {
+        process.command.starts_with("/usr/bin/containerd-shim") && process.command.contains(RUN)
+    };
+    for shim in processes.iter().filter(is_cluster_shim) {
         let children = processes.iter().filter(|process| process.parent == shim.id);
         children.chain([shim]).for_each(Process::kill);
     }
@@ -43,6 +47,6 @@ impl Process {
 fn processes() -> Vec<Process> {
     let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
     entries
-        .filter_map(|e| Process::read(e.file_name().to_str()?.parse().ok()?))
+        .filter_map(|entry| Process::read(entry.file_name().to_str()?.parse().ok()?))
         .collect()
 }

@@ -3,16 +3,17 @@ use rustix::mount::{UnmountFlags, unmount};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Unmounts everything at and below these folders, the last mounted first.
+/// Unmounts everything at or under these directories, in reverse mount order.
 pub(crate) fn unmount_below(folders: &[&Path]) {
     let table = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
     for point in mount_points(&table, folders).iter().rev() {
-        // Lazily: a process may still be leaving it, and nobody looks there again.
+        // Unmount lazily: an exiting process may still use the mount, and the path is not used
+        // again.
         unmount(point, UnmountFlags::DETACH).ok();
     }
 }
 
-/// Field 5 of each line of mountinfo (proc(5)).
+/// Returns the mount points under `folders`, from field 5 of each mountinfo line (proc(5)).
 fn mount_points(table: &str, folders: &[&Path]) -> Vec<PathBuf> {
     let points = table
         .lines()
@@ -23,9 +24,9 @@ fn mount_points(table: &str, folders: &[&Path]) -> Vec<PathBuf> {
         .collect()
 }
 
-/// Removes what kubelets and the network plugins leave in folders of the system.
+/// Removes the files that kubelets and CNI plugins leave in system directories.
 pub(crate) fn remove_traces() {
-    // A plugin's result names the pod's network namespace, which is below our folder.
+    // A CNI result contains the path of the pod's network namespace, which is under `RUN`.
     remove_files("/var/lib/cni/results", |file| {
         fs::read_to_string(file).is_ok_and(|result| result.contains(RUN))
     });
@@ -35,14 +36,14 @@ pub(crate) fn remove_traces() {
     fs::remove_dir_all(RUN).ok();
 }
 
-fn remove_files(folder: &str, which: impl Fn(&Path) -> bool) {
+fn remove_files(folder: &str, matches: impl Fn(&Path) -> bool) {
     let files = fs::read_dir(folder)
         .into_iter()
         .flatten()
         .flatten()
-        .map(|e| e.path());
+        .map(|entry| entry.path());
     files
-        .filter(|file| which(file))
+        .filter(|file| matches(file))
         .for_each(|file| drop(fs::remove_file(file)));
 }
 
@@ -51,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_mounts_of_the_folders_are_found() {
+    fn finds_only_mounts_under_given_folders() {
         let table = "1 0 0:1 / / rw - ext4 x rw\n\
                      2 1 0:2 / /run/trilby-cluster/a rw - tmpfs x rw\n\
                      3 1 0:3 / /run/trilby-cluster-other rw - tmpfs x rw\n";

@@ -5,35 +5,57 @@ mod release;
 
 pub use conda::from_conda_forge;
 
-use crate::debian;
 use crate::paths::Paths;
-use crate::progress::Progress;
 use anyhow::Result;
 use build::Build;
 use sha2::{Digest, Sha256};
 use std::path::{Path, PathBuf};
+use trilby_packaging::Binaries;
+use trilby_packaging::debian::{self, Requirement};
+use trilby_packaging::progress::Progress;
 
-/// Tools that are needed together.
+/// Packages needed to create and run the local cluster.
+const CLUSTER_PACKAGES: [Requirement; 13] = [
+    ("/usr/bin/containerd", "containerd"),
+    ("/usr/sbin/runc", "runc"),
+    ("/usr/lib/cni/bridge", "containernetworking-plugins"),
+    ("/usr/sbin/iptables", "iptables"),
+    ("/usr/sbin/nft", "nftables"),
+    ("/usr/sbin/conntrack", "conntrack"),
+    ("/usr/bin/catatonit", "catatonit"),
+    ("/usr/sbin/ip", "iproute2"),
+    ("/usr/bin/openssl", "openssl"),
+    ("/etc/ssl/certs/ca-certificates.crt", "ca-certificates"),
+    ("/usr/bin/setsid", "util-linux"),
+    ("/usr/bin/redis-server", "redis-server"),
+    ("/usr/bin/curl", "curl"),
+];
+
+/// A set of external binaries that are needed together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Group {
     /// The API server and its controllers, kubelet, kube-proxy, etcd, `CoreDNS`, kubectl, helm.
     Kubernetes,
-    /// Helm alone.
+    /// Helm only.
     Helm,
     /// The unmodified sidecar, with the components that the demo and the tests use.
     Daprd,
-    /// Dapr's own control plane, to measure against; the files are `original/NAME`.
+    /// Dapr's control plane, as a baseline for benchmarks. Each binary is installed as
+    /// `original/NAME`.
     Originals,
-    /// Dapr's placement alone, `dapr-placement`, to run beside ours; not for measurements.
+    /// Only Dapr's placement service, installed as `dapr-placement`. It runs next to Trilby's
+    /// placement service. This build is not intended for benchmarks.
     DaprPlacement,
-    /// Dapr's integration suite as one test binary, `dapr-integration`, and the sidecar with the
-    /// components that it loads, `original/daprd`.
+    /// Two binaries: Dapr's integration suite (`dapr-integration`) and a sidecar
+    /// (`original/daprd`). The sidecar includes the components that the suite loads.
     Suite,
-    /// The sidecar of the suite alone, `original/daprd`, which has an in-memory state store.
+    /// Only the sidecar of Dapr's integration suite (`original/daprd`). This sidecar has an
+    /// in-memory state store.
     SuiteDaprd,
-    /// The `dapr` command.
+    /// The Dapr CLI, `dapr`.
     Cli,
-    /// What our scheduler starts as its store, `scheduler/etcd`.
+    /// The etcd binary (`scheduler/etcd`). Trilby's scheduler starts this etcd and stores its data
+    /// there.
     Etcd,
 }
 
@@ -53,40 +75,62 @@ impl Group {
     }
 }
 
-/// The programs, ready to run.
+/// Handle to external binaries that are installed and ready to run.
 #[derive(Clone, Debug)]
 pub struct Tools {
     paths: Paths,
 }
 
 impl Tools {
-    /// Brings what is missing or of another version: official releases where their makers' sites
-    /// answer, then conda-forge's packages, and builds from pinned Go modules for the rest.
+    /// Installs the binaries that are missing or outdated. Tries official releases first, then
+    /// conda-forge packages, and builds the rest from pinned Go modules.
     ///
     /// # Errors
-    /// When a Debian package, Go or a module can't be had.
+    /// Fails if a download has a wrong digest, if a Debian package, the Go toolchain or a Go module
+    /// is unavailable, or if a build fails.
     pub fn ensure(workspace: &Path, groups: &[Group], progress: Progress) -> Result<Self> {
         let paths = Paths::new(workspace)?;
         if groups.contains(&Group::Kubernetes) {
-            debian::ensure(&debian::CLUSTER, progress)?;
+            debian::ensure(&CLUSTER_PACKAGES, progress)?;
         }
         let builds = || groups.iter().flat_map(|group| group.builds());
-        let lacking = || -> Vec<_> { builds().flat_map(|it| it.lacking(&paths)).collect() };
-        release::take(&lacking(), &paths, progress)?;
-        conda::take(lacking(), &paths, progress)?;
+        let outdated = || -> Vec<_> { builds().flat_map(|build| build.outdated(&paths)).collect() };
+        release::try_install(&outdated(), &paths, progress)?;
+        conda::try_install(outdated(), &paths, progress)?;
         go::ensure(builds(), &paths, progress)?;
         Ok(Self { paths })
     }
 
-    /// The path of a program, such as `kubectl` or `original/operator`.
+    /// Installs Dapr's official daprd release, replacing any installed daprd. The replaced binary
+    /// may have been built from source with only a few components.
+    ///
+    /// # Errors
+    /// Fails if the release cannot be downloaded or has a wrong digest.
+    pub fn install_official_daprd(workspace: &Path, progress: Progress) -> Result<()> {
+        let programs: Vec<_> = build::DAPRD.iter().flat_map(Build::programs).collect();
+        release::install(&programs, &Paths::new(workspace)?, progress)
+    }
+
+    /// Returns the binaries from which the Debian packages and the bundle are built. These are the
+    /// workspace binaries in `programs`, and the binaries of [`Group::Daprd`] and [`Group::Etcd`].
+    pub fn binaries(&self, programs: &Path) -> Binaries {
+        Binaries {
+            programs: programs.to_owned(),
+            daprd: self.path("daprd"),
+            etcd: self.path("scheduler/etcd"),
+        }
+    }
+
+    /// Returns the path of a binary, such as `kubectl` or `original/operator`.
     pub fn path(&self, name: &str) -> PathBuf {
         self.paths.bin().join(name)
     }
 
-    /// What a group's programs are of, as one word.
+    /// Returns a hash of the build inputs of all binaries in a group.
     pub(crate) fn stamp(&self, group: Group) -> Result<String> {
         let programs = group.builds().iter().flat_map(Build::programs);
-        let stamps: Result<Vec<String>> = programs.map(|it| it.stamp(&self.paths)).collect();
+        let stamps: Result<Vec<String>> =
+            programs.map(|program| program.stamp(&self.paths)).collect();
         Ok(format!("{:x}", Sha256::digest(stamps?.concat())))
     }
 }

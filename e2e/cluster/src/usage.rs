@@ -1,57 +1,60 @@
-//! What a process uses with those that it started, as the kernel tells it (proc(5)).
+//! Reads the resource usage of a process and its children from `/proc` (proc(5)).
 
 use std::{fs, time::Duration};
 
 use anyhow::{Context, Result};
 
-/// Memory of a process, in KiB.
+/// Memory usage of a process, in KiB.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Memory {
-    /// `VmRSS`: everything that is in memory, shared file pages too.
+    /// Resident memory (`VmRSS`), including shared file pages.
     pub resident: u64,
-    /// `RssAnon`: what no other process shares and no file backs.
+    /// Resident memory that is neither shared nor backed by a file (`RssAnon`).
     pub anonymous: u64,
 }
 
 /// Returns the memory of a process and its children. Shared pages count once for each process.
 ///
 /// # Errors
-/// If one of the processes has exited.
+/// Fails if one of the processes has exited.
 pub fn memory(pid: u32) -> Result<Memory> {
     let mut sum = Memory::default();
     for pid in family(pid)? {
         let status = read(pid, "status")?;
         let memory = parse_status(&status);
-        let memory = memory.with_context(|| format!("the memory of process {pid}"))?;
+        let memory =
+            memory.with_context(|| format!("failed to parse the memory usage of process {pid}"))?;
         sum.resident += memory.resident;
         sum.anonymous += memory.anonymous;
     }
     Ok(sum)
 }
 
-/// Time on a processor since the start, of all threads, ended ones too; exact to a clock tick.
+/// Returns the total CPU time of a process and its children, including exited threads. The
+/// resolution is one clock tick.
 ///
 /// # Errors
-/// If the process or one of its children has exited.
+/// Fails if the process or one of its children has exited.
 pub fn cpu(pid: u32) -> Result<Duration> {
     let mut ticks = 0;
     for pid in family(pid)? {
         let stat = read(pid, "stat")?;
-        ticks += parse_stat(&stat).with_context(|| format!("the CPU time of process {pid}"))?;
+        ticks += parse_stat(&stat)
+            .with_context(|| format!("failed to parse the CPU time of process {pid}"))?;
     }
     let per_second = rustix::param::clock_ticks_per_second();
     Ok(Duration::from_millis(ticks * 1000 / per_second))
 }
 
-/// Returns the ID of a process, followed by the IDs of its children. The kernel lists children by
-/// the thread that started them.
+/// Returns the ID of a process, followed by the IDs of its children. The kernel lists each child
+/// under the thread that started that child.
 ///
 /// # Errors
-/// If the process has exited.
+/// Fails if the process has exited.
 pub fn family(pid: u32) -> Result<Vec<u32>> {
     let mut family = vec![pid];
     for thread in fs::read_dir(format!("/proc/{pid}/task"))? {
-        // A thread may have ended meanwhile.
+        // The thread may have exited in the meantime.
         let children = fs::read_to_string(thread?.path().join("children")).unwrap_or_default();
         for child in children.split_whitespace() {
             family.push(child.parse()?);
@@ -62,7 +65,7 @@ pub fn family(pid: u32) -> Result<Vec<u32>> {
 
 fn read(pid: u32, file: &str) -> Result<String> {
     let path = format!("/proc/{pid}/{file}");
-    fs::read_to_string(&path).with_context(|| format!("read {path}"))
+    fs::read_to_string(&path).with_context(|| format!("failed to read {path}"))
 }
 
 fn parse_status(status: &str) -> Option<Memory> {
@@ -76,7 +79,8 @@ fn parse_status(status: &str) -> Option<Memory> {
     })
 }
 
-/// Fields 14 and 15, user and system. Counted behind the program's name, which may hold anything.
+/// Returns the sum of user and system time, in clock ticks (fields 14 and 15 of `/proc/PID/stat`).
+/// Parsing starts after the command name, because that name can contain any character.
 fn parse_stat(stat: &str) -> Option<u64> {
     let mut fields = stat.rsplit_once(") ")?.1.split(' ').skip(11);
     let user: u64 = fields.next()?.parse().ok()?;
@@ -89,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reads_the_kernel_s_words() {
+    fn parses_memory_from_status() {
         let status = "Name:\tx\nVmRSS:\t    2228 kB\nRssAnon:\t     156 kB\n";
         let memory = Memory {
             resident: 2228,
@@ -100,20 +104,20 @@ mod tests {
     }
 
     #[test]
-    fn counts_behind_the_name() {
+    fn parses_stat_with_parenthesis_in_command_name() {
         let stat = "7 (a) b) S 1 7 7 0 -1 4194304 100 0 0 0 30 12 0 0 20 0 1 0 99";
         assert_eq!(parse_stat(stat), Some(42));
     }
 
     #[test]
-    fn this_process_has_used_memory() {
+    fn reads_usage_of_current_process() {
         let memory = memory(std::process::id()).unwrap();
         assert!(memory.resident > memory.anonymous && memory.anonymous > 0);
         cpu(std::process::id()).unwrap();
     }
 
     #[test]
-    fn children_count_with_their_parent() {
+    fn family_includes_child_processes() {
         let mut child = std::process::Command::new("sleep")
             .arg("60")
             .spawn()

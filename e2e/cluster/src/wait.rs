@@ -2,14 +2,17 @@ use anyhow::{Result, bail};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-/// The pause between two probes is a tenth of the wait so far, within these: many start a program.
-const SHORTEST_PAUSE: Duration = Duration::from_millis(100);
-const LONGEST_PAUSE: Duration = Duration::from_secs(2);
+/// The shortest polling interval. The actual interval is a tenth of the time waited so far, limited
+/// by this minimum and `MAX_INTERVAL`. Polling slows down over time because many probes are costly:
+/// they start a process.
+const MIN_INTERVAL: Duration = Duration::from_millis(100);
+const MAX_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Asks `probe` until it has an answer.
+/// Polls `probe` until it returns a value. `what` describes the awaited condition.
 ///
 /// # Errors
-/// The probe's own, at once; and after `deadline` one that says what was waited for.
+/// Fails immediately if `probe` fails. After `deadline`, returns a timeout error that includes
+/// `what`.
 pub fn until<T>(
     what: &str,
     deadline: Duration,
@@ -17,13 +20,16 @@ pub fn until<T>(
 ) -> Result<T> {
     let start = Instant::now();
     loop {
-        if let Some(answer) = probe()? {
-            return Ok(answer);
+        if let Some(value) = probe()? {
+            return Ok(value);
         }
         if start.elapsed() > deadline {
-            bail!("{what}: not within {} s", deadline.as_secs());
+            bail!(
+                "timed out after {} s waiting for: {what}",
+                deadline.as_secs()
+            );
         }
-        sleep((start.elapsed() / 10).clamp(SHORTEST_PAUSE, LONGEST_PAUSE));
+        sleep((start.elapsed() / 10).clamp(MIN_INTERVAL, MAX_INTERVAL));
     }
 }
 
@@ -32,23 +38,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers_when_the_probe_does() {
+    fn returns_value_from_probe() {
         let mut left = 2;
-        let answer = until("countdown", Duration::from_secs(5), || {
+        let result = until("countdown", Duration::from_secs(5), || {
             left -= 1;
             Ok((left == 0).then_some("ready"))
         });
-        assert_eq!(answer.unwrap(), "ready");
+        assert_eq!(result.unwrap(), "ready");
     }
 
     #[test]
-    fn names_what_never_came() {
-        let error = until::<()>("a miracle", Duration::ZERO, || Ok(None)).unwrap_err();
-        assert_eq!(error.to_string(), "a miracle: not within 0 s");
+    fn timeout_error_names_condition() {
+        let error = until::<()>("the pod is ready", Duration::ZERO, || Ok(None)).unwrap_err();
+        assert_eq!(
+            error.to_string(),
+            "timed out after 0 s waiting for: the pod is ready"
+        );
     }
 
     #[test]
-    fn stops_at_the_probe_s_own_error() {
+    fn stops_on_probe_error() {
         let error = until::<()>("x", Duration::from_secs(9), || bail!("broken")).unwrap_err();
         assert_eq!(error.to_string(), "broken");
     }

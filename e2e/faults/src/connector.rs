@@ -1,4 +1,4 @@
-//! Connections in memory, and through sockets.
+//! In-memory and TCP connections through a simulated [`Network`].
 
 use std::{
     future::Future,
@@ -21,23 +21,25 @@ use tower::Service;
 
 use crate::{ApiServer, Network};
 
-/// As much as a socket takes before its writer has to wait (bytes).
-const BUFFER: usize = 64 * 1024;
+/// Buffer size of an in-memory connection, in bytes. As with a socket, the writer blocks when the
+/// buffer is full.
+const BUFFER_BYTES: usize = 64 * 1024;
 
-/// Connects HTTP clients to an [`ApiServer`] in memory, whatever address they ask for.
+/// Connects HTTP clients to an [`ApiServer`] in memory, regardless of the requested address.
 #[derive(Clone, Debug)]
 pub struct Connector(pub(crate) ApiServer);
 
-/// One end of a connection in memory.
+/// One end of an in-memory connection.
 #[derive(Debug)]
 pub struct MemoryStream(DuplexStream);
 
-/// A TCP relay before any server, whose network can be spoilt. It ends with its runtime.
+/// A TCP proxy that injects network faults in front of any server. It runs until its Tokio runtime
+/// shuts down.
 #[derive(Clone, Debug)]
 pub struct Relay {
-    /// Where it listens.
+    /// Address on which the relay listens.
     pub address: SocketAddr,
-    /// What becomes of the bytes.
+    /// Network that carries the relayed connections.
     pub network: Network,
 }
 
@@ -56,7 +58,7 @@ impl Service<Uri> for Connector {
         let Self(server) = self.clone();
         Box::pin(async move {
             server.network().reach().await?;
-            let (client, near) = duplex(BUFFER);
+            let (client, near) = duplex(BUFFER_BYTES);
             server.accept(near);
             Ok(TokioIo::new(MemoryStream(client)))
         })
@@ -66,17 +68,18 @@ impl Service<Uri> for Connector {
 // === impl ApiServer ===
 
 impl ApiServer {
-    /// Serves whoever is at the other end, through the network.
+    /// Serves a client connection through the simulated network.
     pub(crate) fn accept(&self, near: impl AsyncRead + AsyncWrite + Send + 'static) {
-        let (far, served) = duplex(BUFFER);
+        let (far, served) = duplex(BUFFER_BYTES);
         tokio::spawn(self.network().clone().carry(near, far));
         tokio::spawn(self.clone().serve(served));
     }
 
-    /// Serves on a port of its own as well, for processes. Don't pause the clock then.
+    /// Starts serving on a free TCP port as well, so that other processes can connect. Do not use
+    /// this with a paused clock.
     ///
     /// # Panics
-    /// If there is no port.
+    /// Panics if no port can be bound.
     pub async fn listen(&self) -> SocketAddr {
         let (server, network) = (self.clone(), self.network().clone());
         listen(network, move |stream| {
@@ -90,17 +93,17 @@ impl ApiServer {
 // === impl Relay ===
 
 impl Relay {
-    /// Relays from a port of its own to `target`.
+    /// Starts a relay from a free port to `target`.
     ///
     /// # Panics
-    /// If there is no port.
+    /// Panics if no port can be bound.
     pub async fn start(target: SocketAddr) -> Self {
         let network = Network::default();
         let carrying = network.clone();
         let address = listen(network.clone(), move |near| {
             let network = carrying.clone();
             async move {
-                // Whoever connected sees the end of the connection.
+                // If the target is unreachable, the client's connection is closed.
                 if let Ok(far) = TcpStream::connect(target).await {
                     network.carry(near, far).await;
                 }
@@ -111,7 +114,7 @@ impl Relay {
     }
 }
 
-/// Hands over the connections that the network lets through.
+/// Listens on a free port. Calls `accept` for each connection that the simulated network allows.
 async fn listen<F>(
     network: Network,
     accept: impl Fn(TcpStream) -> F + Send + Sync + Clone + 'static,
@@ -120,8 +123,8 @@ where
     F: Future<Output = ()> + Send + 'static,
 {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await;
-    let listener = listener.expect("there are ports");
-    let address = listener.local_addr().expect("it is bound");
+    let listener = listener.expect("failed to bind a port");
+    let address = listener.local_addr().expect("the listener is bound");
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
             let (network, accept) = (network.clone(), accept.clone());

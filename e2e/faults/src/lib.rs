@@ -1,31 +1,33 @@
-//! Faults for tests: an API server in memory, and networks that fail on request.
+//! Fault injection for tests: an in-memory Kubernetes API server and simulated networks.
 //!
 //! ```no_run
 //! # async fn example() {
 //! use serde_json::json;
-//! use faults::{ApiServer, Condition, Reaction};
+//! use trilby_faults::{ApiServer, Condition, Reaction};
 //!
 //! let server = ApiServer::new();
 //! server.put("/api/v1/namespaces/shop/pods", json!({"metadata": {"name": "cart"}}));
-//! let client = server.client(); // made as the services make theirs
+//! let client = server.client(); // configured like the services' clients
 //!
 //! server.network().set(Condition::Silent); // packets are dropped
 //! server.network().set(Condition::Normal);
-//! server.network().cut(); // all connections end
+//! server.network().cut(); // all connections are closed
 //! server.react(|request| {
-//!     (request.method == "PATCH").then_some(Reaction::Refuse { code: 429, retry_after: Some(3) })
+//!     (request.method == "PATCH").then_some(Reaction::Reject { code: 429, retry_after: Some(3) })
 //! });
 //! # }
 //! ```
 //!
-//! What is spoken is real: TLS, HTTP/2, lists in pages, watches with bookmarks, conflicts. The
-//! connections are in memory, so tests run with tokio's paused clock, which moves on only when all
-//! tasks wait; **a socket makes it jump**. Processes outside of the test get a port from
-//! [`ApiServer::listen`], and a [`Relay`] does the same to the connections of any other server.
+//! The protocols are real: TLS, HTTP/2, paginated lists, watches with bookmarks, and conflicts.
+//! Connections are in memory, so tests can use Tokio's paused clock, which only advances when all
+//! tasks are idle. **Waiting on a real socket makes the paused clock jump.**
+//!
+//! Other processes can connect through the port from [`ApiServer::listen`]. A [`Relay`] injects the
+//! same network faults into connections to any other server.
 #![allow(
     clippy::disallowed_methods,
     clippy::expect_used,
-    reason = "tests end by panicking, and nobody watches their tasks"
+    reason = "tests fail by panicking, and their tasks need no supervision"
 )]
 
 mod connector;

@@ -1,4 +1,4 @@
-//! What happens to bytes on their way.
+//! A simulated network that can delay, stall, refuse or close connections.
 
 use std::{future::pending, io, time::Duration};
 
@@ -8,21 +8,22 @@ use tokio::{
     time::sleep,
 };
 
-/// What a network does with bytes.
+/// Current behavior of a [`Network`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Condition {
-    /// Carries them.
+    /// Delivers data normally.
     #[default]
     Normal,
-    /// Holds them back, and connections that are being made, until it is another. Nobody is told.
+    /// Stalls data and new connections until the condition changes. Neither side gets an error.
     Silent,
-    /// Carries those of the connections there are, and refuses new ones.
+    /// Refuses new connections. Existing connections keep working.
     Refusing,
-    /// Carries them so much later.
+    /// Delivers data after this delay.
     Delayed(Duration),
 }
 
-/// A network whose condition can be changed at any time, for all connections through it.
+/// A simulated network. Its condition can be changed at any time and applies to all its
+/// connections.
 #[derive(Clone, Debug, Default)]
 pub struct Network(watch::Sender<State>);
 
@@ -41,18 +42,18 @@ impl Network {
         self.0.send_modify(|state| state.condition = condition);
     }
 
-    /// Ends all connections. New ones are made as the condition says.
+    /// Closes all existing connections. New connections follow the current condition.
     pub fn cut(&self) {
         self.0.send_modify(|state| state.cuts += 1);
     }
 
-    /// Lets the connections that there are stand, but carries nothing on them any more, as when the
-    /// host at the other end is gone. New ones are made as the condition says.
+    /// Keeps existing connections open but stops delivering their data, as if the remote host had
+    /// disappeared. New connections follow the current condition.
     pub fn strand(&self) {
         self.0.send_modify(|state| state.strandings += 1);
     }
 
-    /// Waits for a way to the other side.
+    /// Waits until the network allows a new connection. Fails if the network refuses connections.
     pub(crate) async fn reach(&self) -> io::Result<()> {
         match self.pass().await {
             Condition::Refusing => Err(io::ErrorKind::ConnectionRefused.into()),
@@ -60,7 +61,7 @@ impl Network {
         }
     }
 
-    /// Carries bytes both ways until both sides have ended, or the connection is cut.
+    /// Copies data in both directions until both sides close or the connection is cut.
     pub(crate) async fn carry(
         self,
         near: impl AsyncRead + AsyncWrite,
@@ -105,7 +106,8 @@ impl Network {
         }
     }
 
-    /// Waits as long as the network holds back what is on its way.
+    /// Waits until data may be delivered: first until the network is no longer silent, then for any
+    /// configured delay. Returns the condition under which the data is delivered.
     async fn pass(&self) -> Condition {
         let mut state = self.0.subscribe();
         let passable = state.wait_for(|state| state.condition != Condition::Silent);
@@ -121,6 +123,6 @@ impl Network {
 }
 
 async fn until(state: &mut watch::Receiver<State>, holds: impl FnMut(&State) -> bool) {
-    // It fails if the network is gone, and then nothing changes any more.
+    // This only fails if the network was dropped, after which the state cannot change.
     let _ = state.wait_for(holds).await;
 }

@@ -1,23 +1,23 @@
-//! What a path of the API names.
+//! Parses Kubernetes API paths and query strings.
 
 use std::collections::BTreeMap;
 
 use percent_encoding::percent_decode_str;
 
-/// What a path names: a collection, an object of it, or a part of that.
+/// Target of an API path: a collection, an object or a subresource.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Resource {
     pub(crate) api_version: String,
-    /// Empty for the oldest kinds. All versions of a kind are the same objects.
+    /// API group, empty for the core group. All versions of a kind share the same objects.
     pub(crate) group: String,
     pub(crate) plural: String,
-    /// All, if there is none.
+    /// Namespace, or `None` for all namespaces.
     pub(crate) namespace: Option<String>,
     pub(crate) name: Option<String>,
     pub(crate) subresource: Option<String>,
 }
 
-/// What distinguishes an object from all others.
+/// Unique identifier of a stored object.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Key {
     pub(crate) group: String,
@@ -29,7 +29,7 @@ pub(crate) struct Key {
 // === impl Resource ===
 
 impl Resource {
-    /// `None` for paths outside of groups and versions.
+    /// Parses an API path. Returns `None` if it is not a resource path under `/api` or `/apis`.
     pub(crate) fn parse(path: &str) -> Option<Self> {
         let segments: Vec<&str> = path.trim_matches('/').split('/').collect();
         let (group, version, rest) = match &*segments {
@@ -38,7 +38,7 @@ impl Resource {
             _ => return None,
         };
         let (namespace, rest) = match rest {
-            // Parts of a Namespace itself.
+            // Subresources of the Namespace object itself.
             ["namespaces", _, "status" | "finalize"] => (None, rest),
             ["namespaces", namespace, _, ..] => (Some(*namespace), &rest[2..]),
             _ => (None, rest),
@@ -68,7 +68,9 @@ impl Resource {
     }
 
     pub(crate) fn contains(&self, key: &Key) -> bool {
-        let named = |wanted: &Option<String>, is: &str| wanted.as_ref().is_none_or(|it| it == is);
+        let named = |filter: &Option<String>, actual: &str| {
+            filter.as_ref().is_none_or(|name| name == actual)
+        };
         key.group == self.group
             && key.plural == self.plural
             && named(&self.namespace, &key.namespace)
@@ -80,7 +82,7 @@ fn decoded(text: &str) -> String {
     percent_decode_str(text).decode_utf8_lossy().into_owned()
 }
 
-/// The pairs of a query; the last of a name counts.
+/// Parses a query string. If a parameter is repeated, the last value wins.
 pub(crate) fn query(text: &str) -> BTreeMap<String, String> {
     let pairs = text.split('&').filter_map(|pair| pair.split_once('='));
     let decoded = |text: &str| decoded(&text.replace('+', " "));

@@ -1,25 +1,25 @@
-//! Which objects of a collection are meant, by their labels and fields.
+//! Label and field selectors.
 
 use serde_json::Value;
 
-/// What an object must have.
+/// A label and field selector. An object is selected only if it meets all requirements.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Selector(Vec<Requirement>);
 
 #[derive(Clone, Debug)]
 struct Requirement {
-    /// Where the value is, as a JSON pointer.
+    /// JSON pointer to the label or field.
     pointer: String,
-    /// Any, if there are none.
+    /// Values to match. If empty, any value matches.
     values: Vec<String>,
-    /// Whether it has to be so, or must not.
-    wanted: bool,
+    /// True if the label or field must match `values`, and false if it must not match.
+    must_match: bool,
 }
 
 // === impl Selector ===
 
 impl Selector {
-    /// From the parameters `labelSelector` and `fieldSelector` of a request.
+    /// Parses the `labelSelector` and `fieldSelector` parameters of a request.
     pub(crate) fn new(labels: Option<&String>, fields: Option<&String>) -> Self {
         let label = |text| {
             Requirement::parse(text, |name| {
@@ -40,7 +40,7 @@ impl Selector {
     }
 }
 
-/// What commas separate, unless they are in parentheses.
+/// Splits a selector at commas that are not inside parentheses.
 fn terms(text: &str) -> Vec<&str> {
     let mut open = false;
     let parts = text.split(move |character| {
@@ -62,7 +62,7 @@ impl Requirement {
             values.map(|value| value.trim().to_owned()).collect()
         };
         let one = |value: &str| vec![value.trim_start_matches('=').to_owned()];
-        let (name, values, wanted) = if let Some((name, values)) = term.split_once(" notin ") {
+        let (name, values, must_match) = if let Some((name, values)) = term.split_once(" notin ") {
             (name, listed(values), false)
         } else if let Some((name, values)) = term.split_once(" in ") {
             (name, listed(values), true)
@@ -80,16 +80,16 @@ impl Requirement {
         Self {
             pointer: pointer(name.trim()),
             values,
-            wanted,
+            must_match,
         }
     }
 
     fn holds(&self, object: &Value) -> bool {
         let value = object.pointer(&self.pointer).and_then(Value::as_str);
         let found = value.is_some_and(|value| {
-            self.values.is_empty() || self.values.iter().any(|wanted| wanted == value)
+            self.values.is_empty() || self.values.iter().any(|candidate| candidate == value)
         });
-        found == self.wanted
+        found == self.must_match
     }
 }
 
@@ -100,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn selects_as_the_api_server_does() {
+    fn matches_kubernetes_selector_semantics() {
         let pod =
             json!({"metadata": {"name": "a", "labels": {"dapr.io/app-id": "cart", "b": "c"}}});
         let labels = |text: &str| Selector::new(Some(&text.to_owned()), None).selects(&pod);

@@ -1,4 +1,4 @@
-//! A sentry that signs for everybody.
+//! A fake sentry that signs certificates without authenticating the caller.
 
 use std::{
     net::{IpAddr, Ipv4Addr, SocketAddr},
@@ -36,26 +36,27 @@ use trilby_proto::sentry::v1::{
 
 use crate::{ApiServer, uptime::hold_clock};
 
-/// Certificates are valid for so long before they are made, as those of sentry.
+/// Allowed clock skew. Certificates are backdated by this much, as in the real sentry.
 const SKEW: Duration = Duration::from_mins(15);
 
-/// A certificate authority without an end.
+/// A test CA whose root certificate effectively never expires.
 pub struct Authority {
     issuer: CertifiedIssuer<'static, KeyPair>,
-    /// The addresses that each certificate is valid for.
+    /// IP addresses to add to each certificate.
     addresses: Vec<IpAddr>,
 }
 
-/// A sentry on a port, as services dial it. While one of them is connected, a paused clock stands still.
+/// A fake sentry that listens on a TCP port. While a client is connected, Tokio's paused clock does
+/// not advance.
 #[derive(Clone)]
 pub struct Sentry {
-    /// Where it listens.
+    /// Address on which the sentry listens.
     pub address: SocketAddr,
     authority: Arc<Authority>,
     id: Arc<str>,
-    life: Duration,
-    refusals: u32,
-    asked: Arc<AtomicU32>,
+    ttl: Duration,
+    rejections: u32,
+    request_count: Arc<AtomicU32>,
 }
 
 // === impl Authority ===
@@ -67,88 +68,98 @@ impl Default for Authority {
 }
 
 impl Authority {
-    /// A new one.
+    /// Creates a CA with a new key.
     ///
     /// # Panics
-    /// If there is no randomness.
+    /// Panics if key generation fails.
     pub fn new() -> Self {
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
-        let key = KeyPair::generate_for(&PKCS_ED25519).expect("there is randomness");
+        let key = KeyPair::generate_for(&PKCS_ED25519).expect("failed to generate a key");
         Self {
-            issuer: CertifiedIssuer::self_signed(params, key).expect("the key signs"),
+            issuer: CertifiedIssuer::self_signed(params, key)
+                .expect("failed to sign the root certificate"),
             addresses: Vec::new(),
         }
     }
 
-    /// Adds these addresses to every certificate that it signs, as etcd requires of its peers.
+    /// Adds these IP addresses to every certificate that the CA signs. etcd requires a peer's
+    /// certificate to contain the peer's IP address.
     #[must_use]
     pub fn with_addresses(mut self, addresses: impl IntoIterator<Item = IpAddr>) -> Self {
         self.addresses.extend(addresses);
         self
     }
 
-    /// Its certificate.
+    /// Returns the root certificate as PEM.
     pub fn pem(&self) -> String {
         self.issuer.pem()
     }
 
-    /// Those who trust it alone.
+    /// Returns trust anchors that contain only this CA.
     ///
     /// # Panics
-    /// Never: its certificate is one.
+    /// Panics if the generated root certificate is invalid, which should not happen.
     pub fn anchors(&self) -> TrustAnchors {
-        let bundle = TrustBundle::from_pem(self.pem()).expect("it is PEM");
-        TrustAnchors::fixed(bundle).expect("it is a root")
+        let bundle = TrustBundle::from_pem(self.pem()).expect("the root certificate is valid PEM");
+        TrustAnchors::fixed(bundle).expect("the root certificate is a valid trust anchor")
     }
 
-    /// A certificate as PEM for a public key, good from now for `life`.
+    /// Returns a PEM certificate for `key` and the SPIFFE ID `id`. The certificate expires after
+    /// `ttl`.
     ///
     /// # Panics
-    /// If the SPIFFE ID is no URI.
-    pub fn sign(&self, key: &impl PublicKeyData, id: &str, life: Duration) -> String {
+    /// Panics if `id` is not ASCII.
+    pub fn sign(&self, key: &impl PublicKeyData, id: &str, ttl: Duration) -> String {
         let (mut params, now) = (CertificateParams::default(), trilby_runtime::now());
         params.distinguished_name = DistinguishedName::new();
-        params.subject_alt_names = vec![SanType::URI(id.try_into().expect("it is ASCII"))];
+        params.subject_alt_names = vec![SanType::URI(
+            id.try_into().expect("the SPIFFE ID must be ASCII"),
+        )];
         let addresses = self.addresses.iter().copied().map(SanType::IpAddress);
         params.subject_alt_names.extend(addresses);
         let time = |time: Timestamp| std::time::SystemTime::from(time).into();
-        (params.not_before, params.not_after) = (time(now - SKEW), time(now + life));
+        (params.not_before, params.not_after) = (time(now - SKEW), time(now + ttl));
         let signed = params.signed_by(key, &self.issuer);
-        signed.expect("the key signs").pem()
+        signed.expect("failed to sign the certificate").pem()
     }
 
-    /// A workload's certificate and key, good for an hour.
+    /// Returns a workload certificate and key that are valid for one hour.
     ///
     /// # Panics
-    /// As [`sign`](Self::sign).
+    /// Panics if `id` is not a valid SPIFFE ID.
     pub fn svid(&self, id: &str) -> Svid {
-        let key = KeyPair::generate_for(&PKCS_ED25519).expect("there is randomness");
+        let key = KeyPair::generate_for(&PKCS_ED25519).expect("failed to generate a key");
         let chain = self.sign(&key, id, Duration::from_hours(1));
         let key = PrivateKeyDer::Pkcs8(key.serialize_der().into());
-        Svid::from_pem(chain.as_bytes(), &key).expect("the chain is one of a workload")
+        Svid::from_pem(chain.as_bytes(), &key).expect("the certificate is a valid SVID")
     }
 }
 
 // === impl Sentry ===
 
 impl Sentry {
-    /// Begins to listen as the workload `id`. The first requests are refused; after these its
-    /// certificates are good for `life`.
+    /// Starts a sentry with the SPIFFE ID `id`. It rejects the first `rejections` requests, then
+    /// issues certificates that are valid for `ttl`.
     ///
     /// # Panics
-    /// If there is no port.
-    pub async fn start(authority: Arc<Authority>, id: &str, life: Duration, refusals: u32) -> Self {
+    /// Panics if no port can be bound.
+    pub async fn start(
+        authority: Arc<Authority>,
+        id: &str,
+        ttl: Duration,
+        rejections: u32,
+    ) -> Self {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await;
-        let listener = listener.expect("there are ports");
+        let listener = listener.expect("failed to bind a port");
         let sentry = Self {
-            address: listener.local_addr().expect("it is bound"),
+            address: listener.local_addr().expect("the listener is bound"),
             authority,
             id: id.into(),
-            life,
-            refusals,
-            asked: Arc::default(),
+            ttl,
+            rejections,
+            request_count: Arc::default(),
         };
         let serving = sentry.clone();
         tokio::spawn(async move {
@@ -159,12 +170,13 @@ impl Sentry {
         sentry
     }
 
-    /// One that grants every request, and a cluster with what the control plane reads there of it.
+    /// Starts an API server and a sentry. The sentry accepts every request. The API server contains
+    /// the trust bundle and the Configuration for this sentry.
     ///
     /// # Panics
-    /// As [`start`](Self::start).
-    pub async fn in_cluster(id: &str, life: Duration) -> (Self, ApiServer) {
-        let sentry = Self::start(Arc::default(), id, life, 0).await;
+    /// Panics if no port can be bound.
+    pub async fn in_cluster(id: &str, ttl: Duration) -> (Self, ApiServer) {
+        let sentry = Self::start(Arc::default(), id, ttl, 0).await;
         let server = ApiServer::new();
         server.put(
             "/api/v1/namespaces/dapr-system/configmaps",
@@ -181,21 +193,21 @@ impl Sentry {
         (sentry, server)
     }
 
-    /// Those who trust its authority.
+    /// Returns trust anchors that contain only this sentry's CA.
     pub fn anchors(&self) -> TrustAnchors {
         self.authority.anchors()
     }
 
-    /// How many certificates it was asked for.
-    pub fn asked(&self) -> u32 {
-        self.asked.load(Ordering::Relaxed)
+    /// Returns the number of signing requests received so far.
+    pub fn request_count(&self) -> u32 {
+        self.request_count.load(Ordering::Relaxed)
     }
 
     async fn serve(self, stream: TcpStream) {
         let _held = hold_clock();
         let identity = Identity::empty();
         identity.set(self.authority.svid(&self.id));
-        let tls = tls::server(&identity, Clients::Any, &[b"h2"]).expect("TLS is there");
+        let tls = tls::server(&identity, Clients::Any, &[b"h2"]).expect("failed to configure TLS");
         let Ok(stream) = TlsAcceptor::from(tls).accept(stream).await else {
             return;
         };
@@ -211,7 +223,7 @@ impl Ca for Sentry {
         &self,
         request: Request<SignCertificateRequest>,
     ) -> Result<Response<SignCertificateResponse>, Status> {
-        if self.asked.fetch_add(1, Ordering::Relaxed) < self.refusals {
+        if self.request_count.fetch_add(1, Ordering::Relaxed) < self.rejections {
             return Err(Status::permission_denied("not yet"));
         }
         let request = request.into_inner();
@@ -222,7 +234,7 @@ impl Ca for Sentry {
             "spiffe://{}/ns/{}/{}",
             request.trust_domain, request.namespace, request.id
         );
-        let chain = self.authority.sign(&csr.public_key, &id, self.life);
+        let chain = self.authority.sign(&csr.public_key, &id, self.ttl);
         Ok(Response::new(SignCertificateResponse {
             workload_certificate: chain.into_bytes(),
             ..Default::default()

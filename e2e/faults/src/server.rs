@@ -1,4 +1,4 @@
-//! The API server: who asks, what is answered, and what goes wrong.
+//! The fake API server: request handling, responses and injected faults.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -36,76 +36,78 @@ use crate::{
     Connector, Network,
     resource::{Key, Resource, query},
     selector::Selector,
-    store::{Refusal, Selection, Store},
+    store::{ApiError, Selection, Store},
     watch::Watch,
 };
 
-/// The name in the server's certificate.
+/// Host name in the server's certificate.
 const HOST: &str = "kubernetes.default.svc";
-/// So many requests are remembered.
-const REQUESTS: usize = 10_000;
+/// Maximum number of requests kept for [`ApiServer::take_requests`].
+const MAX_RECORDED_REQUESTS: usize = 10_000;
 
 type Body = UnsyncBoxBody<Bytes, io::Error>;
 type React = dyn Fn(&Request) -> Option<Reaction> + Send + Sync;
 
-/// An API server in memory, which serves every kind of object. Clones are the same server.
+/// An in-memory API server that serves objects of any kind. Clones share the same state.
 ///
-/// It knows versions, conflicts, lists in pages, selectors, watches with bookmarks, metadata alone,
-/// `status`, `eviction`, dry runs and preconditions. It asks nobody for an identity, validates
-/// nothing, has no owner of fields (an apply merges), and no controllers. Reviews, such as
-/// `TokenReview`, are answered by a [`Reaction`].
+/// It supports resource versions, conflicts, pagination, selectors, watches with bookmarks,
+/// metadata-only responses, the `status` and `eviction` subresources, dry runs and preconditions.
+///
+/// It has no authentication, validation, controllers or field ownership. A server-side apply is
+/// treated as a merge. Use a [`Reaction`] to respond to reviews such as `TokenReview`.
 #[derive(Clone)]
 pub struct ApiServer(Arc<Inner>);
 
 struct Inner {
-    store: Mutex<Store>,
+    store: Arc<Mutex<Store>>,
     changed: watch::Sender<()>,
     requests: Mutex<VecDeque<Request>>,
     react: Mutex<Option<Arc<React>>>,
     network: Network,
     tls: Arc<ServerConfig>,
-    /// Its certificate.
+    /// The server's certificate, as DER.
     der: Vec<u8>,
     pem: String,
 }
 
-/// What a client asks.
+/// A request received by the [`ApiServer`].
 #[derive(Clone, Debug, PartialEq)]
 pub struct Request {
-    /// Such as `PATCH`.
+    /// HTTP method, such as `PATCH`.
     pub method: String,
-    /// Without the query.
+    /// URL path, without the query string.
     pub path: String,
-    /// Decoded.
+    /// Percent-decoded query parameters.
     pub query: BTreeMap<String, String>,
-    /// `null` if there is none, or it is no JSON.
+    /// JSON body, or `null` if the body is empty or not JSON.
     pub body: Value,
-    /// How a patch is written; for others, what the client accepts.
+    /// The `Content-Type` header for a PATCH, and the `Accept` header for other methods.
     pub media_type: String,
 }
 
-/// What a request gets instead of its answer.
+/// Overrides the normal response to a request.
 pub enum Reaction {
-    /// This status, and the seconds after which to ask again.
-    Refuse {
-        /// Such as 429.
+    /// Rejects the request with an error status.
+    Reject {
+        /// HTTP status code, such as 429.
         code: u16,
-        /// The header `Retry-After`.
+        /// Value of the `Retry-After` header, in seconds.
         retry_after: Option<u64>,
     },
-    /// This status and body.
-    Answer(u16, Value),
-    /// A text, such as the log of a pod.
+    /// Responds with this status code and JSON body.
+    Respond(u16, Value),
+    /// Responds with this text, such as a pod's log.
     Text(String),
-    /// Its answer, so much later.
+    /// Sends the normal response after this delay.
     Delay(Duration),
-    /// What this comes to; its answer, if that is nothing.
+    /// Awaits this future and applies the reaction that it returns. If the future returns `None`,
+    /// the normal response is sent.
     Later(BoxFuture<'static, Option<Reaction>>),
-    /// None at all, while the connection stands.
+    /// Never responds, and keeps the connection open.
     Silence,
-    /// The first half of it, then the end of the stream.
+    /// Sends the first half of the normal response, then resets the stream.
     Truncate,
-    /// The headers, and then no body while the connection stays open.
+    /// Sends the headers but no body, and keeps the connection open.
     Stall,
 }
 
@@ -121,46 +123,49 @@ impl Default for ApiServer {
     }
 }
 
-/// What tests do with it.
+/// Methods for tests to set up and inspect the server.
 impl ApiServer {
-    /// One without objects, that everybody reaches.
+    /// Creates an empty server with a working network.
     ///
     /// # Panics
-    /// If there is no randomness for its certificate.
+    /// Panics if the server's certificate cannot be generated.
     pub fn new() -> Self {
         let names = [HOST, "localhost", "127.0.0.1"].map(str::to_owned);
-        let own = rcgen::generate_simple_self_signed(names).expect("the names are valid");
-        let key = PrivateKeyDer::Pkcs8(own.signing_key.serialize_der().into());
-        let chain = vec![own.cert.der().clone()];
+        let certified =
+            rcgen::generate_simple_self_signed(names).expect("failed to generate a certificate");
+        let key = PrivateKeyDer::Pkcs8(certified.signing_key.serialize_der().into());
+        let chain = vec![certified.cert.der().clone()];
         let tls = ServerConfig::builder().with_no_client_auth();
-        let mut tls = tls.with_single_cert(chain, key).expect("the key fits");
+        let mut tls = tls
+            .with_single_cert(chain, key)
+            .expect("the key matches the certificate");
         tls.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-        // They would be kept, and look like a leak.
+        // Clients would cache session tickets, which looks like a memory leak.
         tls.send_tls13_tickets = 0;
         Self(Arc::new(Inner {
-            store: Mutex::default(),
+            store: Arc::default(),
             changed: watch::Sender::new(()),
             requests: Mutex::default(),
             react: Mutex::default(),
             network: Network::default(),
             tls: Arc::new(tls),
-            der: own.cert.der().to_vec(),
-            pem: own.cert.pem(),
+            der: certified.cert.der().to_vec(),
+            pem: certified.cert.pem(),
         }))
     }
 
-    /// A client of it, made as the services make theirs.
+    /// Returns a client for this server, configured like the services' clients.
     ///
     /// # Panics
-    /// Never, as long as the certificate is one.
+    /// Panics if the generated certificate is invalid, which should not happen.
     pub fn client(&self) -> Client {
-        let host = format!("https://{HOST}").parse().expect("it is a URL");
+        let host = format!("https://{HOST}").parse().expect("the URL is valid");
         let mut config = Config::new(host);
         config.root_cert = Some(vec![self.0.der.clone()]);
         trilby_k8s::connect(config, Connector(self.clone())).expect("the root is valid")
     }
 
-    /// A kubeconfig for processes, once it [listens](ApiServer::listen) at this address.
+    /// Returns a kubeconfig for other processes. `address` comes from [`ApiServer::listen`].
     pub fn kubeconfig(&self, address: SocketAddr) -> String {
         let server = json!({
             "server": format!("https://{address}"),
@@ -175,35 +180,37 @@ impl ApiServer {
         .to_string()
     }
 
-    /// What lies between it and its clients.
+    /// Returns the simulated network between the server and its clients.
     pub fn network(&self) -> &Network {
         &self.0.network
     }
 
-    /// Decides before each request whether it gets its answer; replaces what decided before.
+    /// Sets the hook that can override the response to each request. Replaces any previous hook.
     pub fn react(&self, react: impl Fn(&Request) -> Option<Reaction> + Send + Sync + 'static) {
         *self.0.react.lock() = Some(Arc::new(react));
     }
 
-    /// Creates or replaces an object. The path is that of its collection, such as
-    /// `/api/v1/namespaces/shop/pods`, or of all namespaces if the object names its own. Returns it
-    /// with its version.
+    /// Creates or replaces an object, and returns the object with its resource version.
+    /// `collection` is a path such as `/api/v1/namespaces/shop/pods`. The path may omit the
+    /// namespace if the object specifies one.
     ///
     /// # Panics
-    /// If the path is none of a collection, or the object has no name.
+    /// Panics if `collection` is not an API path or the object has no name.
     pub fn put(&self, collection: &str, object: Value) -> Value {
         let key = key_of(collection, &object);
         self.change(|store| store.write(key, object))
     }
 
-    /// Creates or replaces these objects, and deletes all others of the collection.
+    /// Creates or replaces these objects, and deletes all other objects in the collection.
     ///
     /// # Panics
-    /// As [`put`](Self::put).
+    /// Panics if `collection` is not an API path or an object has no name.
     pub fn replace(&self, collection: &str, objects: Vec<Value>) {
-        let objects = objects.into_iter().map(|it| (key_of(collection, &it), it));
+        let objects = objects
+            .into_iter()
+            .map(|object| (key_of(collection, &object), object));
         let objects: BTreeMap<Key, Value> = objects.collect();
-        let resource = Resource::parse(collection).expect("the path names a collection");
+        let resource = Resource::parse(collection).expect("the path must name a collection");
         self.change(|store| {
             for gone in store.keys(&resource) {
                 if !objects.contains_key(&gone) {
@@ -216,20 +223,21 @@ impl ApiServer {
         });
     }
 
-    /// Deletes the object at this path; whether it was there.
+    /// Deletes the object at `path`. Returns true if it existed.
     pub fn delete(&self, path: &str) -> bool {
         let key = named(path);
         self.change(|store| store.delete(&key).is_ok())
     }
 
-    /// The object at this path.
+    /// Returns the object at `path`, if it exists.
     pub fn get(&self, path: &str) -> Option<Value> {
         self.store().get(&named(path)).ok().cloned()
     }
 
-    /// Forgets older versions, as etcd does: watches from before have to list anew.
+    /// Discards the change history, like an etcd compaction. Watches from older versions must list
+    /// again.
     pub fn compact(&self) {
-        self.store().forget();
+        self.store().compact();
     }
 
     /// Deletes all Events, as kube-apiserver does an hour after they were written.
@@ -237,34 +245,39 @@ impl ApiServer {
         self.store().expire_events();
     }
 
-    /// What was asked since this was last called, up to ten thousand requests.
+    /// Returns the requests received since the last call, up to the most recent 10,000.
     pub fn take_requests(&self) -> Vec<Request> {
         std::mem::take(&mut *self.0.requests.lock()).into()
     }
 }
 
 fn key_of(collection: &str, object: &Value) -> Key {
-    let mut resource = Resource::parse(collection).expect("the path names a collection");
+    let mut resource = Resource::parse(collection).expect("the path must name a collection");
     let metadata = &object["metadata"];
     if let Some(namespace) = metadata["namespace"].as_str() {
         resource.namespace = Some(namespace.to_owned());
     }
-    resource.key(metadata["name"].as_str().expect("it has a name"))
+    resource.key(
+        metadata["name"]
+            .as_str()
+            .expect("the object must have a name"),
+    )
 }
 
 fn named(path: &str) -> Key {
-    let resource = Resource::parse(path).expect("the path is one of the API");
-    resource.key(resource.name.as_deref().expect("the path ends with a name"))
+    let resource = Resource::parse(path).expect("the path must be an API path");
+    resource.key(
+        resource
+            .name
+            .as_deref()
+            .expect("the path must end with an object name"),
+    )
 }
 
-/// What clients see of it.
+/// Request handling.
 impl ApiServer {
-    pub(crate) fn store(&self) -> MutexGuard<'_, Store> {
+    fn store(&self) -> MutexGuard<'_, Store> {
         self.0.store.lock()
-    }
-
-    pub(crate) fn changes(&self) -> watch::Receiver<()> {
-        self.0.changed.subscribe()
     }
 
     fn change<T>(&self, change: impl FnOnce(&mut Store) -> T) -> T {
@@ -273,23 +286,26 @@ impl ApiServer {
         result
     }
 
-    /// Serves one connection. Its end is the client's business.
+    /// Serves one connection until the client closes it. Connection errors are ignored.
     pub(crate) async fn serve(self, stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static) {
         let tls = TlsAcceptor::from(self.0.tls.clone());
         let Ok(stream) = tls.accept(stream).await else {
             return;
         };
-        let answer = service_fn(move |request| {
+        let service = service_fn(move |request| {
             let server = self.clone();
-            async move { server.hear(request).await }
+            async move { server.handle(request).await }
         });
         let http = auto::Builder::new(TokioExecutor::new());
-        let _ = http.serve_connection(TokioIo::new(stream), answer).await;
+        let _ = http.serve_connection(TokioIo::new(stream), service).await;
     }
 
-    async fn hear(self, request: hyper::Request<Incoming>) -> Result<Response<Body>, hyper::Error> {
+    async fn handle(
+        self,
+        request: hyper::Request<Incoming>,
+    ) -> Result<Response<Body>, hyper::Error> {
         let request = Request::read(request).await?;
-        self.remember(&request);
+        self.record(&request);
         let react = self.0.react.lock().clone();
         let reaction = react.and_then(|react| react(&request));
         Ok(self.respond(&request, reaction).await)
@@ -300,75 +316,82 @@ impl ApiServer {
             reaction = later.await;
         }
         match reaction {
-            None | Some(Reaction::Later(_)) => self.answer(request),
-            Some(Reaction::Refuse { code, retry_after }) => refused(code, retry_after),
-            Some(Reaction::Answer(code, answer)) => json_body(code, &answer),
+            None | Some(Reaction::Later(_)) => self.normal_response(request),
+            Some(Reaction::Reject { code, retry_after }) => rejection(code, retry_after),
+            Some(Reaction::Respond(code, body)) => json_body(code, &body),
             Some(Reaction::Text(text)) => text_body(200, text),
             Some(Reaction::Delay(delay)) => {
                 sleep(delay).await;
-                self.answer(request)
+                self.normal_response(request)
             }
             Some(Reaction::Silence) => std::future::pending().await,
-            Some(Reaction::Truncate) => self.answer(request).map(truncated),
+            Some(Reaction::Truncate) => self.normal_response(request).map(truncated),
             Some(Reaction::Stall) => {
                 let body = StreamBody::new(stream::pending()).boxed_unsync();
-                self.answer(request).map(|_| body)
+                self.normal_response(request).map(|_| body)
             }
         }
     }
 
-    fn remember(&self, request: &Request) {
+    fn record(&self, request: &Request) {
         let mut requests = self.0.requests.lock();
-        if requests.len() == REQUESTS {
+        if requests.len() == MAX_RECORDED_REQUESTS {
             requests.pop_front();
         }
         requests.push_back(request.clone());
     }
 
-    fn answer(&self, request: &Request) -> Response<Body> {
+    fn normal_response(&self, request: &Request) -> Response<Body> {
         if request.path == "/version" {
             return json_body(200, &json!({"major": "1", "minor": "34"}));
         }
         let Some(resource) = Resource::parse(&request.path) else {
-            return refused(404, None);
+            return rejection(404, None);
         };
-        if request.asks("watch") {
+        if request.is_enabled("watch") {
             let selection = request.selection(resource);
-            let lines = Watch::new(self.clone(), selection, &request.query).lines();
+            let (store, changed) = (Arc::clone(&self.0.store), self.0.changed.subscribe());
+            let lines = Watch::new(store, changed, selection, &request.query).lines();
             let frames = lines.map(|line| Ok(Frame::data(line)));
             return json_response(StreamBody::new(frames).boxed_unsync());
         }
-        let answer = match (&*request.method, &resource.name) {
+        let result = match (&*request.method, &resource.name) {
             ("GET", None) => Ok(self.list(request, resource)),
             ("GET", Some(name)) => self.store().get(&resource.key(name)).cloned(),
             (_, name) => self.write(request, &resource, name.as_deref()),
         };
-        match answer {
+        match result {
             Ok(object) if request.media_type.contains("as=PartialObjectMetadata") => {
                 json_body(200, &metadata(object))
             }
             Ok(object) => json_body(200, &object),
-            Err(refusal) => json_body(refusal.code, &refusal.status()),
+            Err(error) => json_body(error.code, &error.status()),
         }
     }
 
-    /// Later pages are of a later state, but name the version of the first: a watch from there
-    /// tells the difference.
+    /// Returns one page of a list. Later pages show the current state, but carry the resource
+    /// version of the first page. A watch that starts from that version delivers all changes made
+    /// since the first page.
     fn list(&self, request: &Request, resource: Resource) -> Value {
         let (api_version, selection) = (resource.api_version.clone(), request.selection(resource));
         let store = self.store();
         let token = request
             .query
             .get("continue")
-            .and_then(|it| it.split_once('-'));
-        let place = token
+            .and_then(|token| token.split_once('-'));
+        let position = token
             .and_then(|(version, from)| Some((version.to_owned(), from.parse::<usize>().ok()?)));
-        let (version, from) = place.unwrap_or_else(|| (store.version().to_string(), 0));
-        let limit = request.query.get("limit").and_then(|it| it.parse().ok());
+        let (version, from) = position.unwrap_or_else(|| (store.version().to_string(), 0));
+        let limit = request
+            .query
+            .get("limit")
+            .and_then(|limit| limit.parse().ok());
         let limit = limit.filter(|limit| *limit > 0).unwrap_or(usize::MAX);
-        let mut left = store.select(&selection, from);
-        let items: Vec<_> = left.by_ref().take(limit).collect();
-        let next = left.next().map(|_| format!("{version}-{}", from + limit));
+        let mut remaining = store.select(&selection, from);
+        let items: Vec<_> = remaining.by_ref().take(limit).collect();
+        let next = remaining
+            .next()
+            .map(|_| format!("{version}-{}", from + limit));
         json!({
             "kind": "List", "apiVersion": api_version, "items": items,
             "metadata": {"resourceVersion": version, "continue": next.unwrap_or_default()},
@@ -380,7 +403,7 @@ impl ApiServer {
         request: &Request,
         resource: &Resource,
         name: Option<&str>,
-    ) -> Result<Value, Refusal> {
+    ) -> Result<Value, ApiError> {
         let evicts = resource.subresource.as_deref() == Some("eviction");
         let sent = &request.body["metadata"];
         let key = match (name, sent["name"].as_str(), sent["generateName"].as_str()) {
@@ -388,7 +411,7 @@ impl ApiServer {
             (None, None, Some(prefix)) => {
                 resource.key(&format!("{prefix}{:05}", self.store().version()))
             }
-            // Reviews have no name and are not kept.
+            // Reviews have no name and are not stored.
             (None, None, None) => return Ok(request.body.clone()),
         };
         let before = self.store().get(&key).cloned();
@@ -403,10 +426,10 @@ impl ApiServer {
             return self.change(|store| store.delete(&key));
         }
         let after = match (&*request.method, before) {
-            ("POST", Ok(_)) => return Err(Refusal::conflict(&key, "AlreadyExists")),
+            ("POST", Ok(_)) => return Err(ApiError::conflict(&key, "AlreadyExists")),
             ("POST", Err(_)) => request.body.clone(),
             ("PATCH", Err(_)) if request.applies() => request.body.clone(),
-            (_, Err(refusal)) => return Err(refusal),
+            (_, Err(error)) => return Err(error),
             ("PATCH", Ok(before)) => {
                 check(&key, sent, &before)?;
                 part(resource, request.patch(before.clone())?, before)
@@ -423,20 +446,21 @@ impl ApiServer {
     }
 }
 
-/// Who names a version or UID means that one alone.
-fn check(key: &Key, wanted: &Value, before: &Value) -> Result<(), Refusal> {
+/// Checks that the resource version and UID in `expected`, if set, match the stored object.
+fn check(key: &Key, expected: &Value, before: &Value) -> Result<(), ApiError> {
     let differs = |field: &str| {
-        wanted[field]
+        expected[field]
             .as_str()
-            .is_some_and(|it| !it.is_empty() && it != before["metadata"][field])
+            .is_some_and(|value| !value.is_empty() && value != before["metadata"][field])
     };
     if differs("resourceVersion") || differs("uid") {
-        return Err(Refusal::conflict(key, "Conflict"));
+        return Err(ApiError::conflict(key, "Conflict"));
     }
     Ok(())
 }
 
-/// Through a subresource, only that part is changed.
+/// Returns the object that results from a write. A write to a subresource changes only the matching
+/// field. For example, a write to `status` changes only the `status` field.
 fn part(resource: &Resource, after: Value, mut before: Value) -> Value {
     match &resource.subresource {
         None => after,
@@ -458,7 +482,10 @@ impl Request {
         } else {
             header::ACCEPT
         };
-        let media_type = parts.headers.get(kind).and_then(|it| it.to_str().ok());
+        let media_type = parts
+            .headers
+            .get(kind)
+            .and_then(|value| value.to_str().ok());
         Ok(Self {
             method: parts.method.to_string(),
             path: parts.uri.path().to_owned(),
@@ -468,15 +495,15 @@ impl Request {
         })
     }
 
-    /// Whether it is a watch.
+    /// Returns true if the request is a watch.
     pub fn is_watch(&self) -> bool {
-        self.asks("watch")
+        self.is_enabled("watch")
     }
 
-    fn asks(&self, parameter: &str) -> bool {
+    fn is_enabled(&self, parameter: &str) -> bool {
         self.query
             .get(parameter)
-            .is_some_and(|it| it == "true" || it == "1")
+            .is_some_and(|value| value == "true" || value == "1")
     }
 
     fn applies(&self) -> bool {
@@ -491,11 +518,11 @@ impl Request {
         Selection { resource, selector }
     }
 
-    fn patch(&self, mut object: Value) -> Result<Value, Refusal> {
+    fn patch(&self, mut object: Value) -> Result<Value, ApiError> {
         if self.media_type.starts_with("application/json-patch") {
             let patch: json_patch::Patch = serde_json::from_value(self.body.clone())
-                .map_err(|error| Refusal::invalid(&error))?;
-            json_patch::patch(&mut object, &patch).map_err(|error| Refusal::invalid(&error))?;
+                .map_err(|error| ApiError::invalid(&error))?;
+            json_patch::patch(&mut object, &patch).map_err(|error| ApiError::invalid(&error))?;
         } else {
             json_patch::merge(&mut object, &self.body);
         }
@@ -503,7 +530,7 @@ impl Request {
     }
 }
 
-/// What is left of an object or a list for those who ask for metadata alone.
+/// Reduces an object or a list to its metadata, for clients that request `PartialObjectMetadata`.
 fn metadata(mut object: Value) -> Value {
     let named = |kind: &str, object: &Value| json!({"apiVersion": "meta.k8s.io/v1", "kind": kind, "metadata": object["metadata"]});
     match object["items"].take() {
@@ -526,7 +553,7 @@ fn json_body(code: u16, value: &Value) -> Response<Body> {
 fn text_body(code: u16, text: String) -> Response<Body> {
     let body = Full::from(text).map_err(|never| match never {});
     let mut response = json_response(body.boxed_unsync());
-    *response.status_mut() = StatusCode::from_u16(code).expect("tests know the codes");
+    *response.status_mut() = StatusCode::from_u16(code).expect("the status code must be valid");
     response
 }
 
@@ -537,13 +564,13 @@ fn json_response(body: Body) -> Response<Body> {
     response
 }
 
-fn refused(code: u16, retry_after: Option<u64>) -> Response<Body> {
-    let refusal = Refusal {
+fn rejection(code: u16, retry_after: Option<u64>) -> Response<Body> {
+    let error = ApiError {
         code,
         reason: "",
         message: format!("refused with {code}"),
     };
-    let mut response = json_body(code, &refusal.status());
+    let mut response = json_body(code, &error.status());
     if let Some(seconds) = retry_after {
         response
             .headers_mut()

@@ -1,4 +1,5 @@
-//! The objects, their versions, and the changes that watches go on from.
+//! Stores objects with their resource versions, and keeps a change history so that watches can
+//! resume.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -10,17 +11,17 @@ use crate::{
     selector::Selector,
 };
 
-/// So many changes are remembered; a watch from before them has to list anew.
-const HISTORY: usize = 1000;
+/// Maximum number of changes in the history. A watch from an older version must list again.
+const MAX_HISTORY: usize = 1000;
 
-/// All objects as they are, and how they came to be so.
+/// The current objects and their recent changes.
 #[derive(Debug, Default)]
 pub(crate) struct Store {
     version: u64,
     objects: BTreeMap<Key, Value>,
     history: VecDeque<Change>,
-    /// The last version that was forgotten.
-    forgotten: u64,
+    /// Newest version that was dropped from the history.
+    compacted: u64,
 }
 
 #[derive(Debug)]
@@ -31,15 +32,15 @@ struct Change {
     after: Option<Value>,
 }
 
-/// Why something is not done, as the API server says it.
+/// An API error, returned to the client as a `Status`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Refusal {
+pub(crate) struct ApiError {
     pub(crate) code: u16,
     pub(crate) reason: &'static str,
     pub(crate) message: String,
 }
 
-/// What is read of a collection.
+/// The objects that a list or watch request selects.
 pub(crate) struct Selection {
     pub(crate) resource: Resource,
     pub(crate) selector: Selector,
@@ -52,8 +53,10 @@ impl Store {
         self.version
     }
 
-    pub(crate) fn get(&self, key: &Key) -> Result<&Value, Refusal> {
-        self.objects.get(key).ok_or_else(|| Refusal::not_found(key))
+    pub(crate) fn get(&self, key: &Key) -> Result<&Value, ApiError> {
+        self.objects
+            .get(key)
+            .ok_or_else(|| ApiError::not_found(key))
     }
 
     pub(crate) fn keys(&self, resource: &Resource) -> Vec<Key> {
@@ -61,7 +64,7 @@ impl Store {
         keys.filter(|key| resource.contains(key)).cloned().collect()
     }
 
-    /// Objects in the order of their keys, after `from` if that is given.
+    /// Returns the selected objects in key order, skipping the first `from`.
     pub(crate) fn select<'a>(
         &'a self,
         selection: &'a Selection,
@@ -72,10 +75,11 @@ impl Store {
         selected.skip(from).map(|(_, object)| object)
     }
 
-    /// Creates or replaces an object, unless nothing would change. Returns it as it is now.
+    /// Creates or replaces an object and returns the stored object. A write that changes nothing
+    /// keeps the resource version.
     pub(crate) fn write(&mut self, key: Key, object: Value) -> Value {
         let before = self.objects.get(&key).cloned();
-        let mut after = finished(&key, object, before.as_ref(), self.version + 1);
+        let mut after = with_server_metadata(&key, object, before.as_ref(), self.version + 1);
         if let Some(before) = &before {
             after["metadata"]["resourceVersion"] = before["metadata"]["resourceVersion"].clone();
             if after == *before {
@@ -85,21 +89,21 @@ impl Store {
         self.version += 1;
         after["metadata"]["resourceVersion"] = json!(self.version.to_string());
         self.objects.insert(key.clone(), after.clone());
-        self.remember(key, before, Some(after.clone()));
+        self.record(key, before, Some(after.clone()));
         after
     }
 
-    /// Deletes an object; watches hear of it with the version of its end.
-    pub(crate) fn delete(&mut self, key: &Key) -> Result<Value, Refusal> {
+    /// Deletes an object. The watch event carries the resource version of the deletion.
+    pub(crate) fn delete(&mut self, key: &Key) -> Result<Value, ApiError> {
         let found = self.objects.remove(key);
-        let mut object = found.ok_or_else(|| Refusal::not_found(key))?;
+        let mut object = found.ok_or_else(|| ApiError::not_found(key))?;
         self.version += 1;
         object["metadata"]["resourceVersion"] = json!(self.version.to_string());
-        self.remember(key.clone(), Some(object.clone()), None);
+        self.record(key.clone(), Some(object.clone()), None);
         Ok(object)
     }
 
-    fn remember(&mut self, key: Key, before: Option<Value>, after: Option<Value>) {
+    fn record(&mut self, key: Key, before: Option<Value>, after: Option<Value>) {
         let version = self.version;
         self.history.push_back(Change {
             version,
@@ -107,8 +111,8 @@ impl Store {
             before,
             after,
         });
-        if self.history.len() > HISTORY {
-            self.forgotten = self.history.pop_front().map_or(0, |change| change.version);
+        if self.history.len() > MAX_HISTORY {
+            self.compacted = self.history.pop_front().map_or(0, |change| change.version);
         }
     }
 
@@ -117,31 +121,43 @@ impl Store {
         self.objects.retain(|key, _| key.plural != "events");
     }
 
-    /// Forgets how things came to be: every watch that is resumed is told to list anew.
-    pub(crate) fn forget(&mut self) {
+    /// Discards the history, so that every resumed watch gets 410 Gone and must list again.
+    pub(crate) fn compact(&mut self) {
         self.history.clear();
-        // A list made now must serve to watch from.
+        // A watch from a list made after this call must still succeed.
         self.version += 1;
-        self.forgotten = self.version - 1;
+        self.compacted = self.version - 1;
     }
 
-    /// What a watch is told of the changes after `version`.
-    pub(crate) fn since(&self, version: u64, selection: &Selection) -> Result<Vec<Value>, Refusal> {
-        if version < self.forgotten {
-            return Err(Refusal {
+    /// Returns the watch events for the changes after `version`.
+    pub(crate) fn since(
+        &self,
+        version: u64,
+        selection: &Selection,
+    ) -> Result<Vec<Value>, ApiError> {
+        if version < self.compacted {
+            return Err(ApiError {
                 code: 410,
                 reason: "Expired",
-                message: format!("too old resource version: {version} ({})", self.forgotten),
+                message: format!("too old resource version: {version} ({})", self.compacted),
             });
         }
-        let later = self.history.iter().filter(|it| it.version > version);
+        let later = self
+            .history
+            .iter()
+            .filter(|change| change.version > version);
         Ok(later.filter_map(|change| change.event(selection)).collect())
     }
 }
 
-/// The object with what the API server adds.
-fn finished(key: &Key, mut object: Value, before: Option<&Value>, version: u64) -> Value {
-    // Cut, not rounded: no object is from the future.
+/// Returns the object with the metadata that the API server sets.
+fn with_server_metadata(
+    key: &Key,
+    mut object: Value,
+    before: Option<&Value>,
+    version: u64,
+) -> Value {
+    // Truncate instead of rounding, so that no timestamp is in the future.
     let now = Timestamp::from_second(trilby_runtime::now().as_second()).unwrap_or_default();
     let generated = [
         ("uid", format!("00000000-0000-4000-8000-{version:012x}")),
@@ -158,7 +174,7 @@ fn finished(key: &Key, mut object: Value, before: Option<&Value>, version: u64) 
             metadata[field] = old.unwrap_or_else(|| json!(new));
         }
     }
-    let generation = before.and_then(|it| it["metadata"]["generation"].as_u64());
+    let generation = before.and_then(|before| before["metadata"]["generation"].as_u64());
     let changed = before.is_none_or(|before| before["spec"] != object["spec"]);
     object["metadata"]["generation"] = json!(generation.unwrap_or(0) + u64::from(changed));
     object
@@ -175,7 +191,8 @@ impl Selection {
 // === impl Change ===
 
 impl Change {
-    /// An object that is selected no more is gone, as far as this watch goes.
+    /// Returns the watch event for this change. An object that stops matching the selection is
+    /// reported as deleted.
     fn event(&self, selection: &Selection) -> Option<Value> {
         let selected = |object: &Option<Value>| {
             let object = object.as_ref();
@@ -196,9 +213,9 @@ impl Change {
     }
 }
 
-// === impl Refusal ===
+// === impl ApiError ===
 
-impl Refusal {
+impl ApiError {
     pub(crate) fn not_found(key: &Key) -> Self {
         Self {
             code: 404,
@@ -223,7 +240,7 @@ impl Refusal {
         }
     }
 
-    /// As the body of an answer.
+    /// Returns the error as a `Status` response body.
     pub(crate) fn status(&self) -> Value {
         json!({
             "kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Failure",

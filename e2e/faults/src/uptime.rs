@@ -1,9 +1,11 @@
-//! Sixty days of a service, in seconds.
+//! Simulates 60 days of a service's uptime in a few seconds.
 //!
-//! Once a day the clock goes on by itself for two minutes, and each timer fires when it should. The rest
-//! of the day it jumps, as over a host that slept: connections end, and certificates have to be renewed.
+//! On each simulated day, the paused clock auto-advances for two minutes, and every timer fires on
+//! time. The clock then skips the rest of the day, as on a suspended host. This jump closes
+//! connections and forces certificate renewals.
 //!
-//! The heap is that of the whole program: such a test is alone in its file.
+//! Heap usage is measured for the whole process, so an uptime test must be the only test in its
+//! file.
 
 use std::{
     convert::Infallible,
@@ -31,33 +33,37 @@ static HEAP: PeakAlloc = PeakAlloc;
 
 const DAYS_PER_MONTH: usize = 30;
 const DAYS: usize = 2 * DAYS_PER_MONTH;
-/// How long the clock goes on by itself, and how far it jumps then.
+/// How long the clock auto-advances on each simulated day. Afterward, the clock jumps forward by
+/// [`ASLEEP`].
 const AWAKE: Duration = Duration::from_mins(2);
 const ASLEEP: Duration = Duration::from_mins(24 * 60 - 2);
-/// A service that has nothing to do wakes up less often than this, in a second.
-const MOST_WAKEUPS: u64 = 20;
-/// The smallest rise of the heap that counts, in bytes. A number that gains a digit takes less.
+/// Limit on the wakeups per second of an idle service. The service must stay below this value.
+const MAX_WAKEUPS_PER_SECOND: u64 = 20;
+/// Smallest increase in heap usage that counts as growth, in bytes. Smaller increases are harmless.
+/// They happen, for example, when a formatted number gains a digit.
 const MIN_RISE: usize = 8;
-/// Buffers grow now and then, and noise alone raises the floor on a few days.
+/// Maximum number of days per month on which the heap's baseline may rise (see [`floor_rises`]).
+/// Buffers grow occasionally, and noise alone raises the baseline on a few days.
 const MAX_FLOOR_RISES: usize = 8;
-/// For a day, by the real clock; the other one stands still while a task spins.
-const LONGEST: Duration = Duration::from_mins(1);
+/// How much real time one simulated day may take. This limit detects a task that is stuck in a busy
+/// loop. Such a task stops the paused clock from advancing.
+const DAY_TIMEOUT: Duration = Duration::from_mins(1);
 
-/// What a service took while the clock went on by itself.
+/// Resource usage of a service on one simulated day, measured while the clock auto-advances.
 #[derive(Clone, Copy, Debug)]
 struct Usage {
-    /// On the heap.
+    /// Heap usage, in bytes.
     bytes: usize,
     tasks: usize,
-    /// To the API server.
+    /// Number of requests to the API server.
     requests: usize,
     wakeups: usize,
 }
 
-/// Runs a service for 60 days, and calls `check` once a day.
+/// Runs a service for 60 simulated days, and calls `check` once a day.
 ///
 /// # Panics
-/// If the service ends, is not healthy, doesn't sleep, or takes more from day to day.
+/// Panics if the service exits, is not ready, never idles, or uses more resources from day to day.
 pub async fn sixty_days<F, Fut, E>(
     server: &ApiServer,
     service: Service,
@@ -68,17 +74,17 @@ pub async fn sixty_days<F, Fut, E>(
     Fut: Future<Output = Result<(), E>> + Send + 'static,
     E: Into<BoxError>,
 {
-    let (tell, health) = oneshot::channel();
+    let (sender, health) = oneshot::channel();
     let running = supervise(service, |process| {
-        let _ = tell.send(process.health().clone());
+        let _ = sender.send(process.health().clone());
         start(process)
     });
     let passing = async {
-        let health = health.await.expect("it starts");
+        let health = health.await.expect("the service did not start");
         each_day(server, &health, check).await
     };
     let usage = tokio::select! {
-        ended = running => panic!("the service ended: {ended:?}"),
+        result = running => panic!("the service exited: {result:?}"),
         usage = passing => usage,
     };
     let bytes: Vec<_> = usage.iter().map(|usage| usage.bytes).collect();
@@ -96,7 +102,7 @@ async fn each_day(server: &ApiServer, health: &Health, mut check: impl AsyncFnMu
     for _ in 0..DAYS {
         usage.push(tokio::select! {
             usage = Usage::awake(server) => usage,
-            () = too_long() => panic!("the clock stands still: a task never sleeps"),
+            () = day_timeout() => panic!("the clock did not advance: a task never yields to a timer"),
         });
         let missing = health.waiting_for();
         assert!(missing.is_empty(), "not ready: {missing:?}");
@@ -109,38 +115,43 @@ async fn each_day(server: &ApiServer, health: &Health, mut check: impl AsyncFnMu
     usage
 }
 
-async fn too_long() {
+async fn day_timeout() {
     let (_day, passed) = mpsc::channel::<Infallible>();
-    let (tell, over) = oneshot::channel();
+    let (sender, expired) = oneshot::channel();
     thread::spawn(move || {
-        let _ = passed.recv_timeout(LONGEST);
-        tell.send(())
+        let _ = passed.recv_timeout(DAY_TIMEOUT);
+        sender.send(())
     });
-    let _ = over.await;
+    let _ = expired.await;
 }
 
-/// Fails if each of the last two weeks takes more on all days than the week before on any. One step is no
-/// growth: a buffer may take it on any day. And a service has more to do when it starts.
-fn assert_steady(what: &str, usage: &[Usage], of: impl Fn(&Usage) -> usize) {
+/// Panics if usage grew in each of the last two weeks. A week counts as growth if its lowest daily
+/// usage exceeds the highest daily usage of the week before.
+///
+/// A single increase is tolerated, because a buffer may grow on any day. The first days are
+/// ignored, because a service does more work at startup.
+fn assert_steady(metric: &str, usage: &[Usage], of: impl Fn(&Usage) -> usize) {
     let figures: Vec<_> = usage.iter().map(of).collect();
     let week = |ago: usize| figures.iter().rev().skip(7 * ago).take(7);
     let grows = (0..2).all(|ago| week(ago).min() > week(ago + 1).max());
-    assert!(!grows, "{what} grow from day to day: {figures:?}");
+    assert!(!grows, "{metric} increase from day to day: {figures:?}");
 }
 
-/// Returns true if the floor of the heap rises in every month.
+/// Returns true if the heap's baseline rises in every month (see [`floor_rises`]).
 ///
-/// Reconnects are jittered, so the heap varies by some hundred bytes from day to day. In about one
-/// month of fifty, that noise looks like a rising floor. A leak continues in the next month.
+/// Reconnects are jittered, so the heap varies by several hundred bytes from day to day. In about
+/// one month out of fifty, that noise looks like a rising baseline. A real leak continues in the
+/// next month.
 fn leaks(daily_bytes: &[usize]) -> bool {
     daily_bytes.chunks(DAYS_PER_MONTH).all(floor_rises)
 }
 
-/// Returns true if the floor of the heap has risen on more than [`MAX_FLOOR_RISES`] days.
+/// Returns true if the heap's baseline has risen on more than [`MAX_FLOOR_RISES`] days.
 ///
-/// The floor on a day is the minimum from that day on. Temporary allocations only add to the heap, so the
-/// floor reveals a leak that is smaller than they are. The last days do not count, because memory that is
-/// allocated then may be freed after the test.
+/// The baseline (floor) of a day is the lowest heap usage on that day or any later day. Temporary
+/// allocations do not affect the baseline. It therefore reveals even leaks that are smaller than
+/// those allocations. The last days do not count, because memory allocated on those days may be
+/// freed after the test.
 fn floor_rises(daily_bytes: &[usize]) -> bool {
     let floors = (0..DAYS_PER_MONTH - 4).filter_map(|day| daily_bytes[day..].iter().min());
     let rises = floors.clone().zip(floors.skip(1));
@@ -148,20 +159,23 @@ fn floor_rises(daily_bytes: &[usize]) -> bool {
     rises.count() > MAX_FLOOR_RISES
 }
 
-/// Keeps a paused clock where it is until the result is dropped: for what waits for a socket.
+/// Stops a paused clock from auto-advancing until the returned value is dropped. Call this before
+/// waiting on a real socket.
 ///
 /// # Panics
-/// If there is no file descriptor left.
+/// Panics if no file descriptors are available.
 #[must_use]
 pub fn hold_clock() -> PipeWriter {
-    // No channel: each thread that first waits for one keeps 48 bytes, which look like growth.
-    let (mut dropped, held) = io::pipe().expect("there are file descriptors");
-    // As documented at `tokio::time::pause`.
+    // Use a pipe, not a channel: each thread's first wait on a channel retains 48 bytes, which
+    // looks like a leak.
+    let (mut dropped, held) = io::pipe().expect("failed to create a pipe");
+    // A running blocking task inhibits auto-advance (see `tokio::time::pause`).
     spawn_blocking(move || dropped.read_exact(&mut [0]));
     held
 }
 
-/// A command line with ports for health and metrics that nobody has, and these flags.
+/// Returns a service's command line: flags that serve health and metrics on ephemeral ports,
+/// followed by `flags`.
 pub fn command_line(flags: &[&str]) -> Vec<OsString> {
     const PROCESS: [&str; 5] = [
         "service",
@@ -173,31 +187,35 @@ pub fn command_line(flags: &[&str]) -> Vec<OsString> {
     PROCESS.iter().chain(flags).map(OsString::from).collect()
 }
 
-/// A port that nobody has.
+/// Returns a free TCP port.
 ///
 /// # Panics
-/// If there is none.
+/// Panics if no port is free.
 pub fn free_port() -> u16 {
-    let [port] = trilby_cluster::free_ports().expect("there are ports");
+    let [port] = trilby_cluster::free_ports().expect("failed to find a free port");
     port
 }
 
-/// Checks that the server at this port shows a certificate of `id` that is valid now.
+/// Asserts that the server on `port` presents a currently valid certificate for the SPIFFE ID `id`.
 ///
 /// # Panics
-/// If it does not.
+/// Panics if the TLS handshake fails.
 pub async fn assert_certified(port: u16, id: &str, anchors: &TrustAnchors) {
     let _held = hold_clock();
-    let tls = tls::client(None, anchors, id.parse().expect("it is a SPIFFE ID"));
-    let tls = tls.expect("TLS is there");
-    let dialled = trilby_identity::dial(&format!("127.0.0.1:{port}"), Some(&tls)).await;
-    assert!(dialled.is_ok(), "{id}: {:?}", dialled.err());
+    let tls = tls::client(
+        None,
+        anchors,
+        id.parse().expect("the SPIFFE ID must be valid"),
+    );
+    let tls = tls.expect("failed to configure TLS");
+    let connection = trilby_identity::dial(&format!("127.0.0.1:{port}"), Some(&tls)).await;
+    assert!(connection.is_ok(), "{id}: {:?}", connection.err());
 }
 
 // === impl Usage ===
 
 impl Usage {
-    /// Lets the clock go on by itself.
+    /// Lets the clock auto-advance for [`AWAKE`] and measures the usage.
     async fn awake(server: &ApiServer) -> Self {
         let metrics = Handle::current().metrics();
         server.take_requests();
@@ -205,7 +223,7 @@ impl Usage {
         sleep(AWAKE).await;
         let wakeups = metrics.worker_park_count(0) - before;
         assert!(
-            wakeups < MOST_WAKEUPS * AWAKE.as_secs(),
+            wakeups < MAX_WAKEUPS_PER_SECOND * AWAKE.as_secs(),
             "{wakeups} wakeups in {AWAKE:?}"
         );
         let requests = server.take_requests().len();
@@ -213,7 +231,7 @@ impl Usage {
             requests,
             bytes: HEAP.current_usage(),
             tasks: metrics.num_alive_tasks(),
-            wakeups: wakeups.try_into().expect("they are few"),
+            wakeups: wakeups.try_into().expect("the wakeup count fits in usize"),
         }
     }
 }
@@ -222,7 +240,7 @@ impl Usage {
 mod tests {
     use super::*;
 
-    /// Daily figures with 9 kB of noise on top of `retained`.
+    /// Returns the heap usage of each day: the value of `retained` plus 9 kB of noise.
     fn days(retained: impl Fn(usize) -> usize) -> Vec<usize> {
         (0..DAYS)
             .map(|day| retained(day) + day % 2 * 9000)
@@ -230,10 +248,13 @@ mod tests {
     }
 
     #[test]
-    fn a_leak_below_the_noise_is_detected_but_a_few_steps_are_not() {
+    fn detects_leak_below_noise_but_ignores_single_steps() {
         assert!(leaks(&days(|day| 8 * day)));
         assert!(!leaks(&days(|day| day / 7 * 100_000)));
         assert!(!leaks(&days(|_| 0)));
-        assert!(!leaks(&days(|day| 8 * day.min(20))), "a buffer that fills");
+        assert!(
+            !leaks(&days(|day| 8 * day.min(20))),
+            "a buffer that stops growing is not a leak"
+        );
     }
 }

@@ -1,77 +1,79 @@
-//! Watches, as the API server serves them: one event a line.
+//! Serves watches in the API server's format: one JSON event per line.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures::{Stream, stream};
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::{
     sync::watch,
     time::{Instant, sleep_until},
 };
 
-use crate::{server::ApiServer, store::Selection};
+use crate::store::{Selection, Store};
 
-/// A watch without news gets a bookmark so often, as from kube-apiserver.
-const BOOKMARK: Duration = Duration::from_mins(1);
-/// A watch that names no end has this.
-const LONGEST: Duration = Duration::from_mins(30);
+/// Interval between bookmarks on an idle watch, as in kube-apiserver.
+const BOOKMARK_INTERVAL: Duration = Duration::from_mins(1);
+/// Timeout of a watch that does not set `timeoutSeconds`.
+const DEFAULT_TIMEOUT: Duration = Duration::from_mins(30);
 
-/// One watch.
+/// State of one watch request.
 pub(crate) struct Watch {
-    server: ApiServer,
+    store: Arc<Mutex<Store>>,
     selection: Selection,
     changed: watch::Receiver<()>,
-    /// The version up to which all was told; `None` before the first events of one that starts
-    /// without a list.
-    told: Option<u64>,
+    /// Resource version up to which events have been sent. If the watch started without a version,
+    /// this is `None` until the initial events are sent.
+    sent_version: Option<u64>,
     bookmarks: bool,
-    ends: Instant,
-    over: bool,
+    deadline: Instant,
+    closed: bool,
 }
 
 // === impl Watch ===
 
 impl Watch {
     pub(crate) fn new(
-        server: ApiServer,
+        store: Arc<Mutex<Store>>,
+        changed: watch::Receiver<()>,
         selection: Selection,
         query: &BTreeMap<String, String>,
     ) -> Self {
         let number = |name: &str| query.get(name)?.parse().ok();
-        let longest = number("timeoutSeconds").map_or(LONGEST, Duration::from_secs);
+        let timeout = number("timeoutSeconds").map_or(DEFAULT_TIMEOUT, Duration::from_secs);
         Self {
-            changed: server.changes(),
-            server,
+            changed,
+            store,
             selection,
-            told: number("resourceVersion").filter(|version| *version > 0),
+            sent_version: number("resourceVersion").filter(|version| *version > 0),
             bookmarks: query
                 .get("allowWatchBookmarks")
-                .is_some_and(|it| it == "true"),
-            ends: Instant::now() + longest,
-            over: false,
+                .is_some_and(|value| value == "true"),
+            deadline: Instant::now() + timeout,
+            closed: false,
         }
     }
 
-    /// Its lines, until its time is over.
+    /// Returns the stream of event lines, which ends when the watch times out.
     pub(crate) fn lines(self) -> impl Stream<Item = Bytes> + Send {
         stream::unfold(self, async |mut watch| Some((watch.next().await?, watch)))
     }
 
     async fn next(&mut self) -> Option<Bytes> {
         loop {
-            if self.over {
+            if self.closed {
                 return None;
             }
             let events = self.events();
             if !events.is_empty() {
                 return Some(lines(&events));
             }
-            let bookmark = Instant::now() + BOOKMARK;
+            let bookmark = Instant::now() + BOOKMARK_INTERVAL;
             tokio::select! {
-                changed = self.changed.changed() => self.over = changed.is_err(),
-                () = sleep_until(bookmark.min(self.ends)) => {
-                    self.over = self.ends <= Instant::now();
+                changed = self.changed.changed() => self.closed = changed.is_err(),
+                () = sleep_until(bookmark.min(self.deadline)) => {
+                    self.closed = self.deadline <= Instant::now();
                     if self.bookmarks {
                         return Some(lines(&[self.bookmark()]));
                     }
@@ -81,24 +83,24 @@ impl Watch {
     }
 
     fn events(&mut self) -> Vec<Value> {
-        let store = self.server.store();
-        let told = self.told.replace(store.version());
-        let Some(told) = told else {
+        let store = self.store.lock();
+        let sent_version = self.sent_version.replace(store.version());
+        let Some(sent_version) = sent_version else {
             let all = store.select(&self.selection, 0);
             return all
-                .map(|it| json!({"type": "ADDED", "object": it}))
+                .map(|object| json!({"type": "ADDED", "object": object}))
                 .collect();
         };
         store
-            .since(told, &self.selection)
-            .unwrap_or_else(|refusal| {
-                self.over = true;
-                vec![json!({"type": "ERROR", "object": refusal.status()})]
+            .since(sent_version, &self.selection)
+            .unwrap_or_else(|error| {
+                self.closed = true;
+                vec![json!({"type": "ERROR", "object": error.status()})]
             })
     }
 
     fn bookmark(&self) -> Value {
-        let version = self.told.unwrap_or_default().to_string();
+        let version = self.sent_version.unwrap_or_default().to_string();
         json!({"type": "BOOKMARK", "object": {
             "apiVersion": self.selection.resource.api_version, "kind": "Bookmark",
             "metadata": {"resourceVersion": version, "creationTimestamp": null},

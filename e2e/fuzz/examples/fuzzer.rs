@@ -1,4 +1,5 @@
-//! Runs the target named by `TRILBY_FUZZ_TARGET` under libFuzzer, which provides `main`.
+//! Runs one fuzz target under libFuzzer. `TRILBY_FUZZ_TARGET` selects the target, and libFuzzer
+//! provides `main`.
 
 #![no_main]
 
@@ -6,8 +7,8 @@ use std::{env, sync::LazyLock};
 
 use peak_alloc::PeakAlloc;
 
-/// The most heap memory that one input may use, in bytes. libFuzzer's own limit on allocations
-/// needs a sanitizer, which the stable toolchain does not have.
+/// Maximum heap memory that one input may use, in bytes. libFuzzer's own allocation limit cannot be
+/// used, because it needs a sanitizer. The stable toolchain has no sanitizers.
 const MAX_HEAP_BYTES: usize = 64 * 1024 * 1024;
 
 #[global_allocator]

@@ -1,4 +1,4 @@
-//! Admission reviews, as the injector and the operator's validating webhook read them.
+//! Fuzzes how the injector and the operator's validating webhook handle admission reviews.
 //!
 //! The input is the body of an `AdmissionReview` request.
 
@@ -25,7 +25,7 @@ static CONFIG: LazyLock<SidecarConfig> = LazyLock::new(|| SidecarConfig {
     shared_instances: true,
     scheduler: true,
     host_ip: true,
-    native: Native::OfJobs,
+    native: Native::JobsOnly,
     shutdown_delay: Some(5),
     entrypoint_tolerations: Vec::new(),
     sockets_folder: "/sockets".into(),
@@ -73,7 +73,7 @@ fn injection(body: &[u8]) -> Option<Injection> {
         .filter(|injection| !injection.patch.is_empty())
 }
 
-/// The patch applies, keeps every container, adds at most one daprd, and is idempotent.
+/// Checks that the patch applies, keeps every container, adds at most one daprd, and is idempotent.
 fn check_injection(mut review: Value) {
     let Some(first) = injection(review.to_string().as_bytes()) else {
         return;
@@ -98,8 +98,8 @@ fn check_injection(mut review: Value) {
     assert_eq!(second.map(|injection| injection.patch), None);
 }
 
-/// Whether the structs that the injector patches are JSON objects, as they are when the API server
-/// encodes a pod.
+/// Returns true if the pod has JSON objects in all fields where the injector expects a struct. The
+/// API server always encodes these fields as objects.
 fn is_pod(pod: &Value) -> bool {
     pod["metadata"].is_object() && pod["spec"].is_object() && containers(pod).all(Value::is_object)
 }
@@ -114,11 +114,12 @@ fn container_names(pod: &Value) -> Vec<Value> {
     names.collect()
 }
 
-/// A denial has a message, and an update that changes nothing is never denied.
+/// Checks that every denial has a message. Also checks that the webhook never denies an update that
+/// changes nothing.
 fn check_validation(mut review: Value) {
     let respond = |review: &Value| {
-        let answered = validation::answer(review.clone(), |_| Vec::new());
-        answered.map(|mut answered| answered["response"].take())
+        let reply = validation::respond(review.clone(), |_| Vec::new());
+        reply.map(|mut reply| reply["response"].take())
     };
     let Some(response) = respond(&review) else {
         return;

@@ -1,7 +1,7 @@
-//! Certificate signing requests (CSRs), peer certificates and CA bundles.
+//! Fuzzes the parsing of certificate signing requests (CSRs), peer certificates and CA bundles.
 //!
-//! The input is used three ways: as PEM, as DER, and as the DER of the signed part of a CSR or
-//! certificate, which the target then signs.
+//! The input is used in three ways: as PEM, as DER, and as the DER body of a CSR or certificate. In
+//! the third case, the fuzz target adds a signature to the body.
 
 use std::{sync::LazyLock, time::Duration};
 
@@ -24,7 +24,7 @@ const VALIDITY: Validity = Validity {
     skew: GoDuration::from_secs(900),
 };
 
-/// A CA whose root and issuer both have [`KEY`].
+/// A CA whose root and issuer both use [`KEY`].
 static PARTS: LazyLock<Parts> = LazyLock::new(|| {
     let profile = Profile {
         trust_domain: TrustDomain::new("cluster.local").unwrap(),
@@ -61,7 +61,8 @@ fn signed(body: &[u8]) -> Vec<u8> {
     })
 }
 
-/// Sentry accepts a CSR with the label `CERTIFICATE` too, so one text serves all readers.
+/// Passes `text` to every PEM parser. One text works for all parsers, because sentry also accepts a
+/// CSR that is labeled `CERTIFICATE`.
 fn check_pem(text: &[u8]) {
     if let Ok(key) = PublicKey::from_request(text) {
         check_request(&key);
@@ -76,7 +77,8 @@ fn check_pem(text: &[u8]) {
     }
 }
 
-/// An accepted CSR yields a certificate for its key that an independent verifier accepts.
+/// Checks that the CA issues a certificate for the key of an accepted CSR. An independent verifier
+/// must accept that certificate.
 fn check_request(key: &PublicKey) {
     let issued = issue(&BUNDLE, key).expect("an accepted CSR gets a certificate");
     let roots = pem::certificates(&PARTS.anchors).unwrap();
@@ -97,23 +99,25 @@ fn check_request(key: &PublicKey) {
     assert_eq!(path.err(), None);
 }
 
-/// The services can read the roots of an accepted CA, and no certificate outlives its issuer.
+/// Checks that services can read the root certificates of an accepted CA bundle. Also checks that
+/// no certificate outlives its issuer.
 fn check_bundle(bundle: &Bundle, parts: &Parts) {
     TrustBundle::from_pem(bundle.anchors_pem()).expect("services can read the trust anchors");
     let key = trilby_sentry_core::PrivateKey::from_pem(&parts.issuer_key).unwrap();
     match issue(bundle, &PublicKey::from(&key)) {
         Ok(issued) => {
-            let end = |certificate: &CertificateDer<'_>| svid::validity(certificate).unwrap().1;
-            assert!(end(&issued.chain[0]) <= end(&issued.chain[1]));
+            let expiry = |certificate: &CertificateDer<'_>| svid::validity(certificate).unwrap().1;
+            assert!(expiry(&issued.chain[0]) <= expiry(&issued.chain[1]));
         }
         Err(error) => assert!(
-            matches!(error, Error::IssuerExpired(end) if end <= NOW),
+            matches!(error, Error::IssuerExpired(expiry) if expiry <= NOW),
             "{error}"
         ),
     }
 }
 
-/// Issues a certificate, and checks that it names the workload and nothing that the input chose.
+/// Issues a certificate. Checks that the certificate always has the workload's identity, regardless
+/// of the fuzz input.
 fn issue(bundle: &Bundle, public_key: &PublicKey) -> Result<Issued, Error> {
     let workload = workload();
     let spec = CertificateSpec {

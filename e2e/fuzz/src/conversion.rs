@@ -1,10 +1,10 @@
-//! Conversion of Subscriptions between `v1alpha1` and `v2alpha1`.
+//! Fuzzes the conversion of Subscriptions between `v1alpha1` and `v2alpha1`.
 //!
 //! The input is the body of a `ConversionReview` request.
 
 use serde_json::Value;
 use trilby_crds::{
-    conversion::{answer, convert},
+    conversion::{convert, handle_review},
     subscription::{SubscriptionSpec, SubscriptionV1Spec},
 };
 
@@ -15,12 +15,12 @@ pub(crate) fn check(input: &[u8]) {
     let Ok(review) = serde_json::from_slice::<Value>(input) else {
         return;
     };
-    let Some(answered) = answer(review.clone()) else {
+    let Some(reply) = handle_review(review.clone()) else {
         return;
     };
     let objects = |list: &Value| list.as_array().cloned().unwrap_or_default();
     let sent = objects(&review["request"]["objects"]);
-    let converted = objects(&answered["response"]["convertedObjects"]);
+    let converted = objects(&reply["response"]["convertedObjects"]);
     assert!(converted.is_empty() || converted.len() == sent.len());
     for (before, after) in sent.iter().zip(&converted) {
         assert_eq!(after["apiVersion"], review["request"]["desiredAPIVersion"]);
@@ -30,8 +30,8 @@ pub(crate) fn check(input: &[u8]) {
     }
 }
 
-/// A valid object stays valid, and a round trip loses nothing. The API server does not validate the
-/// result of a conversion before it stores it.
+/// Checks that a valid object stays valid and that a round trip loses nothing. The API server
+/// stores the result of a conversion without validating it.
 fn check_conversion(before: &Value, after: &Value) {
     assert!(is_valid(after), "{after} does not match its schema");
     assert_eq!(unversioned(before), unversioned(after));
@@ -39,7 +39,7 @@ fn check_conversion(before: &Value, after: &Value) {
     assert_eq!(routes(before), routes(&back));
 }
 
-/// Whether the object has metadata and the types that its version's schema requires.
+/// Returns true if the object has metadata and its field types match the schema of its API version.
 fn is_valid(object: &Value) -> bool {
     let spec = object["spec"].clone();
     let routes = &spec["routes"];
@@ -56,7 +56,8 @@ fn is_valid(object: &Value) -> bool {
     object["metadata"].is_object() && has_objects && has_types
 }
 
-/// Returns the path of `v1alpha1`, and the default path, conditions and paths of `v2alpha1`.
+/// Returns all routing strings of a Subscription. `v1alpha1` has a single path. `v2alpha1` has a
+/// default path, plus a condition and a path for each rule.
 fn routes(object: &Value) -> Vec<&str> {
     let spec = &object["spec"];
     let rules = spec["routes"]["rules"].as_array().into_iter().flatten();
@@ -67,7 +68,7 @@ fn routes(object: &Value) -> Vec<&str> {
     all.map(|text| text.as_str().unwrap_or_default()).collect()
 }
 
-/// Returns the object without the fields that a conversion may change.
+/// Returns a copy of the object, omitting the fields that a conversion may change.
 fn unversioned(object: &Value) -> Value {
     let mut object = object.clone();
     let annotations = object["metadata"]["annotations"].take();

@@ -9,11 +9,11 @@ use trilby_identity_core::{TrustDomain, Workload};
 /// 2026-02-03T04:05:06Z.
 pub(crate) const NOW: Timestamp = Timestamp::constant(1_770_091_506, 0);
 
-/// Every byte of the seed of [`KEY`].
+/// Value of each byte in the seed of [`KEY`].
 pub(crate) const SEED_BYTE: u8 = 1;
 
-/// Signs inputs. A mutation cannot produce a valid signature, so unsigned inputs would never reach
-/// the code that follows the signature check.
+/// Key that signs fuzz inputs, so that they pass the signature check and reach the code behind it.
+/// The fuzzer cannot produce a valid signature by mutation.
 pub(crate) static KEY: LazyLock<Ed25519KeyPair> =
     LazyLock::new(|| Ed25519KeyPair::from_seed_unchecked(&[SEED_BYTE; 32]).unwrap());
 

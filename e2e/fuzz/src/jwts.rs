@@ -1,7 +1,7 @@
-//! JWTs and key sets, as sentry's validators read them.
+//! Fuzzes sentry's validation of JWTs and key sets.
 //!
-//! The input has three lines of JSON: a header, claims and a key set. The target encodes and signs
-//! the first two. It also presents the whole input as a token.
+//! The input has three lines of JSON: a header, claims and a key set. The fuzz target builds a
+//! signed token from the header and the claims. It also tries the whole input as a token.
 
 use std::sync::LazyLock;
 
@@ -62,7 +62,8 @@ fn is_granted(token: &str, keys: &KeySet) -> bool {
     jwks::validate(&caller, token, keys, &SpiffeId::new(SENTRY).unwrap(), NOW).is_ok()
 }
 
-/// An accepted token names the algorithm of its signature, the caller and sentry, and is valid now.
+/// Checks that an accepted token has the right algorithm, subject and audience, and is currently
+/// valid.
 fn check_granted(header: &str, claims: &str) {
     // `Value` rejects some JSON that sentry skips, such as a number that is out of range.
     let (Ok(header), Ok(claims)) = (header.parse::<Value>(), claims.parse::<Value>()) else {

@@ -1,7 +1,7 @@
 //! Fuzz targets for the code that reads untrusted input (docs/testing/fuzzing.md).
 //!
-//! `cargo xtask fuzz` runs the targets under libFuzzer. `cargo test -p fuzz` replays the inputs in
-//! `corpus/` through the same functions. Each module describes the format of its input.
+//! `cargo xtask fuzz` runs the targets under libFuzzer. `cargo test -p trilby-fuzz` replays the
+//! inputs in `corpus/` through the same functions. Each module describes the format of its input.
 
 #![expect(
     clippy::unwrap_used,

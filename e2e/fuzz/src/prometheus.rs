@@ -1,6 +1,8 @@
-//! The Prometheus text format, which the console and the CLI read from pods.
+//! Fuzzes the parser for the Prometheus text format. The console and the CLI read metrics from pods
+//! in this format.
 //!
-//! The input is used as a response, and as a label value that a tenant chose, such as an actor type.
+//! The input is used in two ways: as a whole response, and as a label value. Tenants choose some
+//! label values, such as actor types.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +17,8 @@ pub(crate) fn check(input: &[u8]) {
     check_label_value(&text);
 }
 
-/// An escaped label value is returned unchanged, and cannot alter other labels or the sample.
+/// Checks that a label value is unchanged after it is escaped and parsed. The value must not affect
+/// other labels or the sample.
 fn check_label_value(value: &str) {
     let value = value
         .replace('\\', r"\\")

@@ -1,4 +1,4 @@
-//! Job and counter records, as the scheduler reads them from storage.
+//! Fuzzes the job and counter records that the scheduler reads from storage.
 //!
 //! The input is a length-delimited `Counter` message, followed by a `Job` message.
 
@@ -12,7 +12,7 @@ use trilby_scheduler_core::{
 
 use crate::fixtures::NOW;
 
-/// How many deliveries are simulated for each job.
+/// Number of deliveries to simulate for each job.
 const DELIVERIES: usize = 6;
 
 pub(crate) fn check(mut input: &[u8]) {
@@ -47,7 +47,8 @@ pub(crate) fn check(mut input: &[u8]) {
     }
 }
 
-/// Ticks, retries and the count never go backwards, and the stored counter reproduces the next tick.
+/// Checks that a job's due times and its delivery count never decrease. Also checks that the
+/// counter yields the same next due time after it is encoded and decoded.
 fn check_deliveries(ticks: &Ticks, mut counter: Counter) {
     for delivery in 0..DELIVERIES {
         let Some(due) = ticks.next(&counter) else {
@@ -68,7 +69,8 @@ fn check_deliveries(ticks: &Ticks, mut counter: Counter) {
     }
 }
 
-/// A composed name yields the plain name again, and only its own namespace selects it.
+/// Checks that the client's job name can be recovered from the composed (stored) name. Also checks
+/// that the composed name belongs only to the job's own namespace.
 fn check_name(metadata: &JobMetadata, plain: &str) {
     let Ok(composed) = name::compose(metadata, plain) else {
         return;

@@ -1,4 +1,4 @@
-//! Classification of requests by the proxy of a shared instance.
+//! Fuzzes how the proxy of a shared instance classifies requests.
 //!
 //! The input is an HTTP method, a space and a path.
 
@@ -24,7 +24,8 @@ pub(crate) fn check(input: &[u8]) {
     }
 }
 
-/// Only health checks bypass authentication, and no spelling of the shutdown path reaches daprd.
+/// Checks that only health checks bypass authentication. Also checks that no spelling of the
+/// shutdown path reaches daprd.
 fn check_api_call(method: &str, path: &str) {
     let call = api_call(method, path);
     if call == ApiCall::Health {
@@ -50,7 +51,7 @@ fn check_api_call(method: &str, path: &str) {
     }
 }
 
-/// A method call of an actor is routed to the pod that has this actor, whatever its type and ID.
+/// Checks that an actor method call is routed to the pod that hosts the actor, for any type and ID.
 fn check_actor(kind: &str, id: &str) {
     let path = format!("/actors/{kind}/{id}/method/run");
     let call = actor_call("PUT", &path).expect("a method call is an actor call");
@@ -60,7 +61,7 @@ fn check_actor(kind: &str, id: &str) {
     );
 }
 
-/// The path that deactivates an actor identifies the same actor.
+/// Checks that an actor call and its deactivation path identify the same actor.
 fn check_deactivation(call: &ActorCall<'_>) {
     let path = call.deactivation();
     let expected = ActorCall {

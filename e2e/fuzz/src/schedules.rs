@@ -1,7 +1,7 @@
-//! Schedules, due times and TTLs, in all time zones and years.
+//! Fuzzes schedules, due times and TTLs, in all time zones and years.
 //!
-//! The input is a zone index (2 bytes), an era (1 byte), a time within the era (8 bytes) and a text.
-//! Numbers are big-endian.
+//! The input is a zone index (2 bytes), an era (1 byte), a time within the era (8 bytes) and a
+//! text. Numbers are big-endian.
 
 use std::sync::LazyLock;
 
@@ -13,7 +13,7 @@ use jiff::{
 use trilby_scheduler_core::schedule::{Schedule, instant};
 
 const SECOND: SignedDuration = SignedDuration::from_secs(1);
-/// The years 1840 to 2100, which contain every irregular clock change, in Unix seconds.
+/// The years 1840 to 2100, in Unix seconds. All irregular clock changes fall within this range.
 const MODERN_ERA: (i64, i64) = (-4_102_444_800, 4_102_444_800);
 
 static ZONES: LazyLock<Vec<TimeZone>> = LazyLock::new(|| {
@@ -47,8 +47,8 @@ pub(crate) fn check(input: &[u8]) {
     }
 }
 
-/// Returns a time in any year (era 0), in the modern era (1), or up to 36 hours before a clock
-/// change of the modern era (2).
+/// Derives a time from `number`. Era 0 selects any year, and era 1 selects [`MODERN_ERA`]. Era 2
+/// selects a time up to 36 hours before a clock change in [`MODERN_ERA`].
 fn time(zone: &TimeZone, era: u8, number: u64) -> Timestamp {
     let within = |(first, last): (i64, i64)| {
         let offset = number % (last.abs_diff(first) + 1);
@@ -64,14 +64,15 @@ fn time(zone: &TimeZone, era: u8, number: u64) -> Timestamp {
     }
 }
 
-/// A point in time keeps its value when it is written and read again.
+/// Checks that a timestamp keeps its value when it is formatted and parsed again.
 fn check_instant(text: &str, base: Timestamp) {
     if let Ok(time) = instant(text, base) {
         assert_eq!(instant(&time.to_string(), base), Ok(time));
     }
 }
 
-/// The next time is a later whole second, and does not depend on where the search starts.
+/// Checks that the next scheduled time is later than `last` and has no fractional seconds. A search
+/// that starts between `last` and that time must give the same result.
 fn check_order(schedule: &Schedule, last: Timestamp) {
     let Some(next) = schedule.next(last) else {
         return;
@@ -84,7 +85,8 @@ fn check_order(schedule: &Schedule, last: Timestamp) {
     }
 }
 
-/// A schedule in a zone is due exactly when the same expression in UTC matches the local time.
+/// Checks that a schedule with a time zone is due exactly when the local time matches its cron
+/// expression. The reference is `utc`, which evaluates the same expression in UTC.
 fn check_zone(zoned: &Schedule, utc: &Schedule, zone: &TimeZone, last: Timestamp) {
     let Some(next) = zoned.next(last) else {
         return;
@@ -100,7 +102,7 @@ fn check_zone(zoned: &Schedule, utc: &Schedule, zone: &TimeZone, last: Timestamp
         && next > Timestamp::MIN + SignedDuration::from_hours(48);
     assert!(
         matched == Some(next) || !is_representable,
-        "{next} is no match"
+        "{next} does not match the schedule"
     );
     for offset in [zone.to_offset(last), zone.to_offset(next)] {
         let due = first_match(last, offset).filter(|due| zone.to_offset(*due) == offset);

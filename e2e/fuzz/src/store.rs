@@ -1,7 +1,9 @@
-//! Transactions of the scheduler's embedded store, compared with a model in memory.
+//! Fuzzes transactions of the scheduler's embedded store, and compares them with an in-memory
+//! model.
 //!
 //! The input is a sequence of transactions in the encoding of [`requests`]. All inputs share one
-//! store, because opening one takes much longer than an input does. Each input starts without keys.
+//! store, because opening a store takes much longer than running an input. The store is empty at
+//! the start of each input.
 
 mod model;
 mod requests;
@@ -22,9 +24,9 @@ use trilby_scheduler_store::{Store, serve};
 
 use self::{model::Model, requests::Requests};
 
-/// The most transactions in one input.
+/// Maximum number of transactions in one input.
 const MAX_TRANSACTIONS: usize = 8;
-/// Selects all keys when it is both the start and the end of a range.
+/// A key that selects all keys when it is used as both the start and the end of a range.
 const ALL: &str = "\0";
 
 static CLIENT: LazyLock<(Runtime, Channel)> = LazyLock::new(|| {
@@ -51,7 +53,7 @@ pub(crate) fn check(input: &[u8]) {
 
 /// Starts a store on loopback and connects to it.
 async fn start() -> Channel {
-    // In memory if possible, where fsync is free. The files stay open after they are removed.
+    // Prefer tmpfs, where fsync is free. The files stay open after they are removed.
     let directory = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir());
     let store = Store::open(directory.unwrap().path(), u64::MAX).unwrap();
     let listener = Listener::bind(&[([127, 0, 0, 1], 0).into()], None).await;
@@ -87,31 +89,34 @@ async fn read(client: &mut KvClient<Channel>, revision: i64) -> Vec<KeyValue> {
     client.range(request).await.unwrap().into_inner().kvs
 }
 
-/// The store rejects what the model rejects, and otherwise returns the same response and revision.
+/// Checks that the store and the model reject the same transactions. For an accepted transaction,
+/// both must return the same response and revision.
 async fn check_transaction(client: &mut KvClient<Channel>, model: &mut Model, request: TxnRequest) {
     let expected = model.transact(&request);
     let response = client.txn(request.clone()).await;
     let response = response.map_err(|status| status.code()).map(|response| {
         let mut response = response.into_inner();
         assert_eq!(response.header.take().unwrap().revision, model.revision());
-        forget_partial_counts(&mut response.responses);
+        clear_partial_counts(&mut response.responses);
         response
     });
     assert_eq!(response, expected, "{request:#?}");
 }
 
-/// The store stops counting keys when a range reaches its limit.
-fn forget_partial_counts(responses: &mut [ResponseOp]) {
+/// Clears the key count in truncated range responses. The store stops counting keys when it reaches
+/// the request's limit.
+fn clear_partial_counts(responses: &mut [ResponseOp]) {
     for operation in responses {
         match &mut operation.response {
             Some(Response::ResponseRange(range)) if range.more => range.count = 0,
-            Some(Response::ResponseTxn(nested)) => forget_partial_counts(&mut nested.responses),
+            Some(Response::ResponseTxn(nested)) => clear_partial_counts(&mut nested.responses),
             _ => {}
         }
     }
 }
 
-/// A watch reports every committed change in order, and no change of a rejected transaction.
+/// Checks that a watch reports every committed change in order. The watch must not report changes
+/// from rejected transactions.
 async fn check_watch(channel: Channel, model: &Model, start: i64) {
     let create = RequestUnion::CreateRequest(WatchCreateRequest {
         key: ALL.into(),

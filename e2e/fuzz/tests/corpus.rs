@@ -1,6 +1,6 @@
 //! Replays the seed and regression inputs through the fuzz targets.
 
-#![expect(clippy::unwrap_used, reason = "a test may fail loudly")]
+#![expect(clippy::unwrap_used, reason = "tests fail by panicking")]
 
 use std::{
     fs, panic,
@@ -18,9 +18,10 @@ fn corpus() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("corpus")
 }
 
-/// `cargo xtask fuzz` takes the names of the targets from the directories.
+/// Checks that the corpus has exactly one directory per target. `cargo xtask fuzz` takes the target
+/// names from these directories.
 #[test]
-fn each_target_has_a_corpus_and_each_corpus_a_target() {
+fn targets_match_corpus_directories() {
     let expected = trilby_fuzz::TARGETS.map(|(name, _)| corpus().join(name));
     assert_eq!(entries(&corpus()), expected);
 }

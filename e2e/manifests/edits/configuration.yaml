@@ -1,4 +1,4 @@
-# That of front and back.
+# The Configuration that the apps `front` and `back` use.
 apiVersion: dapr.io/v1alpha1
 kind: Configuration
 metadata:

@@ -1,4 +1,4 @@
-# The Service is headless, so that the application's own port answers.
+# The `-dapr` Service is headless, so requests go directly to the app's own port.
 apiVersion: dapr.io/v1alpha1
 kind: HTTPEndpoint
 metadata:

@@ -1,46 +1,48 @@
-//! What people do to a cluster all day.
+//! Routine cluster operations that the soak test repeats.
 
 use anyhow::{Context, Result};
 use serde_json::Value;
 
-use super::CALLED;
+use super::CALLEE;
 use crate::{
     Apps, Install, Kube, SERVICES,
     apps::LATE_COMPONENT,
     edits::{EDITED, edit},
 };
 
-/// A change, by the number of the round.
+/// A function that changes the cluster. The soak test repeats all changes in a loop, and the last
+/// argument is the iteration number.
 type Change = fn(&Install<'_>, &Apps<'_>, u32) -> Result<()>;
 
-/// One after the other, again and again.
+/// The cluster changes that the soak test repeats in this order, each with a description.
 pub(super) const CHANGES: [(&str, Change); 6] = [
-    ("a Component comes and goes", component),
-    ("resources in use are edited", edits),
-    ("an application is rolled out", rollout),
-    ("more replicas, then fewer", replicas),
-    ("a replica of each service goes", service),
-    ("another root", root),
+    ("create and delete a Component", component),
+    ("edit resources that are in use", edits),
+    ("restart an app", rollout),
+    ("scale an app up and down", replicas),
+    ("delete one replica of each service", service),
+    ("rotate the root certificate", root),
 ];
 
-/// So many rounds until another rotation: the root before has to spread first.
-const ROTATION: u32 = 4;
+/// How often the root certificate is rotated, in iterations of the loop over all changes. The
+/// certificate from one rotation needs this long to propagate before the next rotation.
+const ROUNDS_PER_ROTATION: u32 = 4;
 
 fn component(_: &Install<'_>, apps: &Apps<'_>, _: u32) -> Result<()> {
     apps.kube.apply(LATE_COMPONENT)?;
     apps.kube
-        .feed(&["delete", "--filename=-"], LATE_COMPONENT)?;
+        .run_with_stdin(&["delete", "--filename=-"], LATE_COMPONENT)?;
     Ok(())
 }
 
 fn edits(_: &Install<'_>, apps: &Apps<'_>, round: u32) -> Result<()> {
     let mut manifests = EDITED.iter();
-    manifests.try_for_each(|(_, manifest)| edit(apps, manifest, round, Some(CALLED)))
+    manifests.try_for_each(|(_, manifest)| edit(apps, manifest, round, Some(CALLEE)))
 }
 
 fn rollout(_: &Install<'_>, apps: &Apps<'_>, _: u32) -> Result<()> {
-    let called = format!("deployment/{CALLED}");
-    apps.kube.run(&["rollout", "restart", &called])?;
+    let callee = format!("deployment/{CALLEE}");
+    apps.kube.run(&["rollout", "restart", &callee])?;
     apps.ready()
 }
 
@@ -50,15 +52,16 @@ fn replicas(_: &Install<'_>, apps: &Apps<'_>, _: u32) -> Result<()> {
 }
 
 pub(super) fn scale(apps: &Apps<'_>, replicas: u8) -> Result<()> {
-    let (called, replicas) = (
-        format!("deployment/{CALLED}"),
+    let (callee, replicas) = (
+        format!("deployment/{CALLEE}"),
         format!("--replicas={replicas}"),
     );
-    apps.kube.run(&["scale", &called, &replicas])?;
+    apps.kube.run(&["scale", &callee, &replicas])?;
     apps.ready()
 }
 
-/// The youngest, so that the others grow old.
+/// Deletes the newest pod of each control plane service. The older pods keep running, so that their
+/// metrics show long-term trends.
 fn service(install: &Install<'_>, _: &Apps<'_>, _: u32) -> Result<()> {
     for (_, label) in SERVICES {
         let pod = youngest(install.kube, label)?;
@@ -74,19 +77,19 @@ fn youngest(kube: &Kube, label: &str) -> Result<String> {
     let youngest = pods.iter().max_by_key(created);
     let name = youngest.and_then(|pod| pod["metadata"]["name"].as_str());
     Ok(name
-        .with_context(|| format!("no pod of {label}"))?
+        .with_context(|| format!("{label} has no pods"))?
         .to_owned())
 }
 
 fn root(install: &Install<'_>, _: &Apps<'_>, round: u32) -> Result<()> {
-    if !round.is_multiple_of(ROTATION) {
+    if !round.is_multiple_of(ROUNDS_PER_ROTATION) {
         return Ok(());
     }
-    let (secret, wish) = (
+    let (secret, annotation) = (
         "dapr-trust-bundle",
         format!("trilby.dev/rotate=soak-{round}"),
     );
-    let words = ["annotate", "secret", secret, &wish, "--overwrite"];
-    install.kube.control_plane().run(&words)?;
+    let args = ["annotate", "secret", secret, &annotation, "--overwrite"];
+    install.kube.control_plane().run(&args)?;
     Ok(())
 }

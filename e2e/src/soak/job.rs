@@ -1,4 +1,5 @@
-//! A job that is due each second, through every change of the scheduler's replicas.
+//! A job that fires every second. The soak test uses this job to detect lost deliveries when
+//! scheduler replicas change.
 
 use std::time::{Duration, Instant};
 
@@ -12,10 +13,12 @@ use crate::{
 };
 
 const NAME: &str = "tick";
-/// The last ticks may be on their way while a replica takes over from another.
-const LATE: Duration = Duration::from_secs(15);
+/// How late a job delivery may be before it counts as lost. A scheduler failover can delay
+/// deliveries.
+const GRACE_PERIOD: Duration = Duration::from_secs(15);
 
-/// Scheduled for the caller, which lives as long as the soak and counts the ticks.
+/// A recurring job of the app `caller`. That app runs for the whole soak test and counts the job's
+/// deliveries.
 #[derive(Debug)]
 pub(super) struct Job {
     scheduled: Instant,
@@ -25,18 +28,22 @@ pub(super) struct Job {
 
 impl Job {
     pub(super) fn schedule(apps: &Apps<'_>) -> Result<Self> {
-        // daprd delivers none without data.
+        // daprd does not deliver jobs that have no data.
         let ticks = json!({"schedule": "@every 1s", "overwrite": true, "data": {"a": "b"}});
         post(apps, CALLER, &format!("/v1.0-alpha1/jobs/{NAME}"), &ticks)?;
         let scheduled = Instant::now();
         Ok(Self { scheduled })
     }
 
-    /// How many ticks should have come by now, and did not.
+    /// Returns the number of job deliveries that are still missing after the grace period.
     pub(super) fn lost(&self, apps: &Apps<'_>) -> Result<u64> {
-        let due = self.scheduled.elapsed().saturating_sub(LATE).as_secs();
+        let due = self
+            .scheduled
+            .elapsed()
+            .saturating_sub(GRACE_PERIOD)
+            .as_secs();
         let received = apps.kube.call(&pod(apps.kube, CALLER)?, "received", None)?;
-        let come = received.matches(&format!(r#""job":"{NAME}""#)).count();
-        Ok(due.saturating_sub(come.try_into()?))
+        let delivered = received.matches(&format!(r#""job":"{NAME}""#)).count();
+        Ok(due.saturating_sub(delivered.try_into()?))
     }
 }

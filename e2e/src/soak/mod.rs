@@ -1,4 +1,5 @@
-//! The control plane for hours among everything that happens to it: does anything grow, spin or fail?
+//! The soak test. It runs the control plane for hours while apps make calls and the cluster
+//! undergoes routine changes. The test checks for resource leaks, busy loops and failed calls.
 
 mod changes;
 mod job;
@@ -23,49 +24,53 @@ use changes::CHANGES;
 use job::Job;
 use samples::Samples;
 
-/// What is called, and changed all the time.
-const CALLED: &str = "back";
-/// What calls, and is left alone.
+/// The app that receives the calls. It is restarted, scaled and reconfigured throughout the test.
+const CALLEE: &str = "back";
+/// The app that makes the calls. It is never changed.
 const CALLER: &str = "caller";
 
-/// What callers of actors need.
+/// A Resiliency manifest that makes the calling app retry failed service invocations and actor
+/// calls.
 const RETRIES: &str = include_str!("../../manifests/retries.yaml");
 
-/// Several replicas of each service.
+/// Chart values that run several replicas of each service.
 const VALUES: [&str; 1] = ["global.ha.enabled=true"];
-/// Calls per second of each kind.
+/// Calls per second to each URL.
 const RATE: u32 = 10;
-const SPELL: u32 = 20;
-const BETWEEN_CHANGES: Duration = Duration::from_secs(20);
-const BETWEEN_SAMPLES: Duration = Duration::from_secs(30);
-/// After all is over, so that the last samples show a process that nobody needs.
-const REST: Duration = Duration::from_mins(2);
+/// Duration of one batch of calls, in seconds.
+const BATCH_SECONDS: u32 = 20;
+const CHANGE_INTERVAL: Duration = Duration::from_secs(20);
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(30);
+/// Time without load at the end of the test, so that the last samples show idle processes.
+const IDLE_PERIOD: Duration = Duration::from_mins(2);
 
-/// Lets it live for this long; prints what is found every now and then, and a table at the end.
+/// Runs the soak test for the duration `time`. Prints each cluster change and each failed call
+/// immediately. At the end, prints a table of metric trends.
 ///
 /// # Errors
-/// If the release or the applications can't be installed, or something grows, spins or fails.
+/// Fails if the release or the apps cannot be installed, or if a cluster change fails. Also fails
+/// if a service leaks resources or uses CPU while idle, or if a call or job delivery is lost.
 pub fn run(install: &Install<'_>, apps: &Apps<'_>, time: Duration) -> Result<()> {
     prepare(install, apps)?;
     let job = Job::schedule(apps)?;
-    let over = AtomicBool::new(false);
+    let done = AtomicBool::new(false);
     let (calls, changed, samples) = thread::scope(|scope| {
-        let calls = scope.spawn(|| call(apps, &over));
-        let changing = scope.spawn(|| change(install, apps, &over));
+        let calls = scope.spawn(|| call(apps, &done));
+        let changing = scope.spawn(|| change(install, apps, &done));
         let sampled = sample(install, Samples::new(), time);
-        over.store(true, Ordering::Relaxed);
+        done.store(true, Ordering::Relaxed);
         let calls = calls
             .join()
-            .map_err(|_| anyhow::anyhow!("calling panicked"))?;
+            .map_err(|_| anyhow::anyhow!("the thread that makes calls panicked"))?;
         let changed = changing
             .join()
-            .map_err(|_| anyhow::anyhow!("changing panicked"))?;
+            .map_err(|_| anyhow::anyhow!("the thread that changes the cluster panicked"))?;
         Ok::<_, anyhow::Error>((calls, changed, sampled?))
     })?;
-    let samples = sample(install, samples, REST)?;
-    // The table is worth hours, whatever came in between.
+    let samples = sample(install, samples, IDLE_PERIOD)?;
+    // The samples took hours to collect, so print the table even if a change failed.
     let lost = job.lost(apps);
-    conclude(&calls, &samples, lost?).and(changed)
+    report(&calls, &samples, lost?).and(changed)
 }
 
 fn prepare(install: &Install<'_>, apps: &Apps<'_>) -> Result<()> {
@@ -78,72 +83,73 @@ fn prepare(install: &Install<'_>, apps: &Apps<'_>) -> Result<()> {
     rolled_out(apps, &format!("deployment/{CALLER}"))
 }
 
-/// Calls in every way there is, and tells of failures at once.
-fn call(apps: &Apps<'_>, over: &AtomicBool) -> Outcome {
+/// Calls three targets until `done` is set: the app `back`, the actors of that app, and the state
+/// store. Prints the failures after each batch of calls.
+fn call(apps: &Apps<'_>, done: &AtomicBool) -> Outcome {
     let urls = [
-        format!("{DAPR}/invoke/{CALLED}/method/hello"),
+        format!("{DAPR}/invoke/{CALLEE}/method/hello"),
         format!("{DAPR}/actors/counter/one/method/increment"),
         format!("{DAPR}/state/statestore/soak"),
         format!("{DAPR}/actors/counter/two/method/increment"),
     ];
-    let order = json!({"urls": urls, "rate": RATE * 4, "seconds": SPELL});
+    let request = json!({"urls": urls, "rate": RATE * 4, "seconds": BATCH_SECONDS});
     let mut all = Outcome::default();
-    while !over.load(Ordering::Relaxed) {
-        let (begun, told) = (Instant::now(), all.failures.len());
-        match load::run(apps, CALLER, &order) {
-            Ok(outcome) => all.add(begun, &outcome),
+    while !done.load(Ordering::Relaxed) {
+        let (started, printed) = (Instant::now(), all.failures.len());
+        match load::run(apps, CALLER, &request) {
+            Ok(outcome) => all.add(started, &outcome),
             Err(error) => {
                 all.failed += 1;
-                all.failures.push((begun, format!("{error:#}")));
+                all.failures.push((started, format!("{error:#}")));
             }
         }
-        for (_, failure) in &all.failures[told..] {
-            println!("{}  a call failed: {failure}", clock());
+        for (_, failure) in &all.failures[printed..] {
+            println!("{}  call failed: {failure}", clock());
         }
     }
     all
 }
 
-fn change(install: &Install<'_>, apps: &Apps<'_>, over: &AtomicBool) -> Result<()> {
+fn change(install: &Install<'_>, apps: &Apps<'_>, done: &AtomicBool) -> Result<()> {
     for round in 0.. {
-        for (what, change) in CHANGES {
-            if over.load(Ordering::Relaxed) {
+        for (description, change) in CHANGES {
+            if done.load(Ordering::Relaxed) {
                 return Ok(());
             }
-            println!("{}  {what}", clock());
-            change(install, apps, round).with_context(|| what)?;
-            thread::sleep(BETWEEN_CHANGES);
+            println!("{}  {description}", clock());
+            change(install, apps, round).with_context(|| description)?;
+            thread::sleep(CHANGE_INTERVAL);
         }
     }
     Ok(())
 }
 
 fn sample(install: &Install<'_>, mut samples: Samples, time: Duration) -> Result<Samples> {
-    let begun = Instant::now();
-    while begun.elapsed() < time {
+    let started = Instant::now();
+    while started.elapsed() < time {
         samples.take(install.kube)?;
-        thread::sleep(BETWEEN_SAMPLES.min(time.saturating_sub(begun.elapsed())));
+        thread::sleep(SAMPLE_INTERVAL.min(time.saturating_sub(started.elapsed())));
     }
     samples.take(install.kube)?;
     Ok(samples)
 }
 
-fn conclude(calls: &Outcome, samples: &Samples, lost: u64) -> Result<()> {
-    println!("\n{}\n{calls}; {lost} ticks of a job lost", samples.table());
-    let mut complaints = samples.complaints();
+fn report(calls: &Outcome, samples: &Samples, lost: u64) -> Result<()> {
+    println!("\n{}\n{calls}; {lost} job ticks lost", samples.table());
+    let mut problems = samples.problems();
     if lost > 0 {
-        complaints.push(format!("{lost} ticks of a job were lost"));
+        problems.push(format!("{lost} job ticks were lost"));
     }
     if calls.failed > 0 {
-        complaints.push(format!("{} calls failed", calls.failed));
+        problems.push(format!("{} calls failed", calls.failed));
     }
-    if complaints.is_empty() {
+    if problems.is_empty() {
         return Ok(());
     }
-    bail!("{}", complaints.join("; "))
+    bail!("{}", problems.join("; "))
 }
 
-/// The time of day in UTC, as logs have it.
+/// Returns the time of day in UTC, for comparison with service logs.
 fn clock() -> String {
     let now = std::time::UNIX_EPOCH
         .elapsed()

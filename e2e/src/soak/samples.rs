@@ -1,4 +1,4 @@
-//! What the processes of the control plane tell of themselves.
+//! Samples the process metrics of the control plane's pods.
 
 use std::{
     collections::BTreeMap,
@@ -11,8 +11,8 @@ use anyhow::{Context, Result};
 use super::trend::{Tolerance, Trend};
 use crate::{CONTROL_PLANE, Kube};
 
-/// Metric, heading, unit, and by how much it may differ.
-const FIGURES: [(&str, &str, f64, Tolerance); 4] = [
+/// The metrics to track: name, column heading, divisor for display, and allowed growth.
+const METRICS: [(&str, &str, f64, Tolerance); 4] = [
     (
         "process_resident_memory_bytes",
         "MiB",
@@ -21,7 +21,7 @@ const FIGURES: [(&str, &str, f64, Tolerance); 4] = [
     ),
     ("process_open_fds", "files", 1.0, tolerance(0.1, 10.0)),
     ("process_tasks", "tasks", 1.0, tolerance(0.1, 10.0)),
-    // A replica that begins to lead has one more.
+    // A replica opens one more watch when it becomes the leader.
     (
         "process_kubernetes_watches",
         "watches",
@@ -30,29 +30,30 @@ const FIGURES: [(&str, &str, f64, Tolerance); 4] = [
     ),
 ];
 const CPU: &str = "process_cpu_seconds_total";
-/// CPU seconds a second of a service that nobody needs.
-const AT_REST: f64 = 0.02;
-/// A pod that lived for less tells no trend.
-const YOUNG: f64 = 0.5;
+/// Maximum CPU usage of an idle service, in cores.
+const MAX_IDLE_CPU: f64 = 0.02;
+/// Minimum time that a pod must run for its metric trends to be evaluated. The value is a fraction
+/// of the test's duration.
+const MIN_LIFETIME_FRACTION: f64 = 0.5;
 
-const fn tolerance(share: f64, absolute: f64) -> Tolerance {
-    Tolerance { share, absolute }
+const fn tolerance(relative: f64, absolute: f64) -> Tolerance {
+    Tolerance { relative, absolute }
 }
 
-/// The figures of each pod.
+/// The collected samples, by pod name.
 #[derive(Debug)]
 pub(super) struct Samples {
-    begun: Instant,
+    started: Instant,
     pods: BTreeMap<String, Pod>,
 }
 
 #[derive(Debug, Default)]
 struct Pod {
-    figures: [Trend; FIGURES.len()],
-    lived: Duration,
-    /// CPU seconds, and when they were read last.
+    trends: [Trend; METRICS.len()],
+    lifetime: Duration,
+    /// Total CPU seconds at the last sample, and the time of that sample.
     cpu: (f64, Duration),
-    /// CPU seconds a second between the last two samples.
+    /// CPU usage between the last two samples, in cores.
     load: f64,
 }
 
@@ -61,12 +62,13 @@ struct Pod {
 impl Samples {
     pub(super) fn new() -> Self {
         Self {
-            begun: Instant::now(),
+            started: Instant::now(),
             pods: BTreeMap::new(),
         }
     }
 
-    /// Asks each pod that is there. One that goes meanwhile is left out.
+    /// Scrapes every pod of the control plane. Skips pods that do not respond, such as deleted
+    /// ones.
     pub(super) fn take(&mut self, kube: &Kube) -> Result<()> {
         let pods = kube.control_plane().json(&["get", "pods"])?;
         let pods = pods["items"].as_array().into_iter().flatten();
@@ -74,16 +76,16 @@ impl Samples {
             let uri = format!("/api/v1/namespaces/{CONTROL_PLANE}/pods/{name}:9090/proxy/metrics");
             if let Ok(metrics) = kube.request(&uri, None) {
                 self.add(name, &metrics)
-                    .with_context(|| format!("read the metrics of {name}"))?;
+                    .with_context(|| format!("failed to parse the metrics of {name}"))?;
             }
         }
         Ok(())
     }
 
     fn add(&mut self, name: &str, metrics: &str) -> Result<()> {
-        let at = self.begun.elapsed();
+        let at = self.started.elapsed();
         let pod = self.pods.entry(name.to_owned()).or_default();
-        for ((metric, _, unit, _), trend) in FIGURES.iter().zip(&mut pod.figures) {
+        for ((metric, _, unit, _), trend) in METRICS.iter().zip(&mut pod.trends) {
             trend.add(at, value(metrics, metric)? / unit);
         }
         let cpu = value(metrics, CPU)?;
@@ -91,29 +93,32 @@ impl Samples {
         if since > Duration::ZERO {
             let passed = at.saturating_sub(since);
             pod.load = (cpu - before) / passed.as_secs_f64().max(1e-3);
-            pod.lived += passed;
+            pod.lifetime += passed;
         }
         pod.cpu = (cpu, at);
         Ok(())
     }
 
-    /// Those that were there nearly all the time.
-    fn steady(&self) -> impl Iterator<Item = (&String, &Pod)> {
-        let enough = self.begun.elapsed().mul_f64(YOUNG);
-        self.pods.iter().filter(move |(_, pod)| pod.lived >= enough)
+    /// Returns the pods that ran long enough for their trends to be evaluated.
+    fn long_lived(&self) -> impl Iterator<Item = (&String, &Pod)> {
+        let enough = self.started.elapsed().mul_f64(MIN_LIFETIME_FRACTION);
+        self.pods
+            .iter()
+            .filter(move |(_, pod)| pod.lifetime >= enough)
     }
 
-    /// A line for each pod: figures at the end, and their rise in an hour.
+    /// Returns a table with one row per pod: the final value of each metric and its growth per
+    /// hour.
     pub(super) fn table(&self) -> String {
         let mut table = format!("{:<44}", "pod");
-        for (_, heading, ..) in FIGURES {
+        for (_, heading, ..) in METRICS {
             let _ = write!(table, "{heading:>9}{:>8}", "/h");
         }
-        table.push_str("   CPU at rest\n");
-        for (name, pod) in self.steady() {
+        table.push_str("   CPU at idle\n");
+        for (name, pod) in self.long_lived() {
             let _ = write!(table, "{name:<44}");
-            for trend in &pod.figures {
-                let (last, slope) = (trend.ends().unwrap_or_default().1, trend.per_hour());
+            for trend in &pod.trends {
+                let (last, slope) = (trend.medians().unwrap_or_default().1, trend.per_hour());
                 let _ = write!(table, "{last:>9.1}{:>+8.1}", slope.unwrap_or_default());
             }
             let _ = writeln!(table, "{:>11.1} %", pod.load * 100.0);
@@ -121,32 +126,34 @@ impl Samples {
         table
     }
 
-    /// What must not be, in words. Ask after a minute of rest.
-    pub(super) fn complaints(&self) -> Vec<String> {
-        let mut complaints = Vec::new();
-        for (name, pod) in self.steady() {
-            for ((_, heading, _, tolerance), trend) in FIGURES.iter().zip(&pod.figures) {
+    /// Returns a message for each leak or busy loop. Call this method after the services have been
+    /// idle for a minute.
+    pub(super) fn problems(&self) -> Vec<String> {
+        let mut problems = Vec::new();
+        for (name, pod) in self.long_lived() {
+            for ((_, heading, _, tolerance), trend) in METRICS.iter().zip(&pod.trends) {
                 if trend.grows(*tolerance) {
-                    complaints.push(format!("{name}: {heading} grow"));
+                    problems.push(format!("{name}: usage keeps growing ({heading})"));
                 }
             }
-            if pod.load > AT_REST {
-                complaints.push(format!(
-                    "{name}: {:.0} % of a core at rest",
+            if pod.load > MAX_IDLE_CPU {
+                problems.push(format!(
+                    "{name}: uses {:.0} % of a core while idle",
                     pod.load * 100.0
                 ));
             }
         }
-        if self.steady().next().is_none() {
-            complaints.push("no pod lived long enough to tell a trend".to_owned());
+        if self.long_lived().next().is_none() {
+            problems.push("no pod ran long enough to show a trend".to_owned());
         }
-        complaints
+        problems
     }
 }
 
 fn value(metrics: &str, name: &str) -> Result<f64> {
     let mut lines = metrics.lines();
     let found = lines.find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
-    let text = found.with_context(|| format!("there is no {name}"))?;
-    text.parse().with_context(|| format!("{name} is {text}"))
+    let text = found.with_context(|| format!("metric {name} is missing"))?;
+    text.parse()
+        .with_context(|| format!("metric {name} has the invalid value {text}"))
 }

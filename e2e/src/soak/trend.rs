@@ -1,15 +1,15 @@
-//! Whether a figure grows as time passes.
+//! Detects whether a metric grows over time.
 
 use std::time::Duration;
 
-/// What was measured, in the order of time.
+/// The samples of one metric, in chronological order.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Trend(Vec<(Duration, f64)>);
 
-/// How much a figure may differ without growing.
+/// Allowed growth of a metric: a fraction of its earlier value plus an absolute amount.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Tolerance {
-    pub(super) share: f64,
+    pub(super) relative: f64,
     pub(super) absolute: f64,
 }
 
@@ -20,8 +20,9 @@ impl Trend {
         self.0.push((at, value));
     }
 
-    /// The medians of the second and of the last quarter: at first, caches fill.
-    pub(super) fn ends(&self) -> Option<(f64, f64)> {
+    /// Returns the median of the second quarter of the samples and the median of the last quarter.
+    /// The first quarter is skipped because caches are still filling during that time.
+    pub(super) fn medians(&self) -> Option<(f64, f64)> {
         let quarter = self.0.len() / 4;
         let median = |part: &[(Duration, f64)]| {
             let mut values: Vec<f64> = part.iter().map(|(_, value)| *value).collect();
@@ -32,17 +33,18 @@ impl Trend {
         Some((second, median(self.0.get(3 * quarter..)?)?))
     }
 
-    /// By how much it rose in an hour; half of the time lies between the two ends.
+    /// Returns the growth per hour, calculated from the two values of [`Self::medians`]. The time
+    /// between those values is half of the sampled period.
     pub(super) fn per_hour(&self) -> Option<f64> {
         let (first, last) = (self.0.first()?.0, self.0.last()?.0);
-        let (before, after) = self.ends()?;
+        let (before, after) = self.medians()?;
         let hours = last.saturating_sub(first).as_secs_f64() / 2.0 / 3600.0;
         (hours > 0.0).then(|| (after - before) / hours)
     }
 
     pub(super) fn grows(&self, tolerance: Tolerance) -> bool {
-        self.ends().is_some_and(|(before, after)| {
-            after > before * (1.0 + tolerance.share) + tolerance.absolute
+        self.medians().is_some_and(|(before, after)| {
+            after > before * (1.0 + tolerance.relative) + tolerance.absolute
         })
     }
 }
@@ -52,7 +54,7 @@ mod tests {
     use super::*;
 
     const TOLERANCE: Tolerance = Tolerance {
-        share: 0.1,
+        relative: 0.1,
         absolute: 1.0,
     };
 
@@ -62,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leak_is_told_from_what_fills_at_first_and_from_noise() {
+    fn distinguishes_leak_from_warmup_and_noise() {
         let leak = trend(|minute| 20.0 + f64::from(minute) / 10.0);
         assert!(leak.grows(TOLERANCE));
         let per_hour = leak.per_hour().unwrap();
@@ -72,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn two_samples_tell_nothing() {
+    fn two_samples_show_no_trend() {
         let mut short = Trend::default();
         short.add(Duration::ZERO, 1.0);
         short.add(Duration::from_mins(1), 9.0);

@@ -1,4 +1,4 @@
-//! What a sidecar shows at its mTLS port.
+//! Verifies the certificate chain that a sidecar presents on its mTLS port.
 
 use std::{
     fs,
@@ -12,54 +12,57 @@ use anyhow::{Context, Result, ensure};
 use super::pod;
 use crate::{Apps, Kube};
 
-/// The sidecar's port for other sidecars.
-const INTERNAL: &str = ":50002";
+/// The sidecar's internal gRPC port, in `kubectl port-forward` syntax. The leading colon makes
+/// kubectl choose a random local port.
+const INTERNAL_PORT: &str = ":50002";
 
-/// The roots that sidecars are given now, PEM.
+/// Returns the root certificates that sidecars currently receive, in PEM format.
 ///
 /// # Errors
-/// If there is no trust bundle, or nothing in it.
+/// Fails if the `ConfigMap` `dapr-trust-bundle` is missing or has no `ca.crt`.
 pub fn roots(kube: &Kube) -> Result<String> {
     let bundle = kube
         .control_plane()
         .json(&["get", "configmap", "dapr-trust-bundle"])?;
     let roots = bundle["data"]["ca.crt"].as_str();
-    let roots = roots.context("dapr-trust-bundle has no ca.crt")?;
+    let roots = roots.context("ConfigMap dapr-trust-bundle has no ca.crt")?;
     Ok(roots.to_owned())
 }
 
-/// Proves that back's sidecar presents a chain that ends in sentry's root.
+/// Verifies that the sidecar of `back` presents a certificate chain that leads to sentry's root.
 ///
 /// # Errors
-/// If it presents none, or one of another root.
+/// Fails if the sidecar presents no chain, or the chain does not verify against the root.
 pub fn certificate_chain(apps: &Apps<'_>) -> Result<String> {
     let root = roots(apps.kube)?;
     let file = std::env::temp_dir().join(format!("trilby-root-{}.pem", std::process::id()));
     fs::write(&file, root)?;
     let forward = Forward::open(apps.kube, &pod(apps.kube, "back")?)?;
-    let shown = handshake(&forward.address, &file);
+    let transcript = handshake(&forward.address, &file);
     fs::remove_file(&file)?;
-    verdict(&shown?)
+    check_chain(&transcript?)
 }
 
-fn verdict(shown: &str) -> Result<String> {
+fn check_chain(transcript: &str) -> Result<String> {
     ensure!(
-        shown.contains("Verify return code: 0 (ok)"),
-        "openssl did not verify the chain:\n{shown}"
+        transcript.contains("Verify return code: 0 (ok)"),
+        "openssl failed to verify the certificate chain:\n{transcript}"
     );
-    // After rotations the roots of before follow, each certified by the one it succeeded.
-    let certificates = shown.matches("BEGIN CERTIFICATE").count();
+    // After a rotation, the chain also contains cross-certificates: each root is signed by its
+    // predecessor.
+    let certificates = transcript.matches("BEGIN CERTIFICATE").count();
     ensure!(
         certificates >= 2,
-        "the sidecar showed {certificates} certificates, not leaf and issuer"
+        "the sidecar presented {certificates} certificates, expected at least a leaf and an issuer"
     );
     Ok(format!(
-        "back's sidecar shows a chain of {certificates}; openssl verifies it by our root"
+        "openssl verified a sidecar's chain of {certificates} certificates against sentry's root"
     ))
 }
 
-/// The sidecar asks for a client certificate, and openssl has none, so that the connection fails
-/// after the chain was shown; only what was shown counts.
+/// Runs `openssl s_client` and returns its output. The exit status is ignored, because the
+/// handshake fails without a client certificate. The sidecar sends its certificate chain before
+/// that failure.
 fn handshake(address: &str, root: &Path) -> Result<String> {
     let mut openssl = Command::new("openssl");
     openssl.args([
@@ -72,14 +75,15 @@ fn handshake(address: &str, root: &Path) -> Result<String> {
         "-CAfile",
     ]);
     openssl.arg(root).stdin(Stdio::null());
-    let ended = openssl.output().context("start openssl")?;
-    Ok(String::from_utf8_lossy(&ended.stdout).into_owned())
+    let result = openssl.output().context("failed to start openssl")?;
+    Ok(String::from_utf8_lossy(&result.stdout).into_owned())
 }
 
-/// A port of this machine that leads to a pod's.
+/// A `kubectl port-forward` from a local port to a pod.
 struct Forward {
     child: Child,
-    /// Held open, since kubectl ends when it can't tell of its next connection.
+    /// The standard output of kubectl. The pipe must stay open, because kubectl exits if it cannot
+    /// log a new connection.
     output: BufReader<ChildStdout>,
     address: String,
 }
@@ -89,30 +93,35 @@ struct Forward {
 impl Forward {
     fn open(kube: &Kube, pod: &str) -> Result<Self> {
         let target = format!("pod/{pod}");
-        let words = ["port-forward", &target, INTERNAL];
-        let mut child = kube.kubectl(&words).stdout(Stdio::piped()).spawn()?;
-        let output = BufReader::new(child.stdout.take().context("kubectl has no output")?);
+        let args = ["port-forward", &target, INTERNAL_PORT];
+        let mut child = kube.kubectl(&args).stdout(Stdio::piped()).spawn()?;
+        let output = BufReader::new(
+            child
+                .stdout
+                .take()
+                .context("failed to capture the output of kubectl")?,
+        );
         let mut forward = Self {
             child,
             output,
             address: String::new(),
         };
-        forward.address = forward.told()?;
+        forward.address = forward.read_address()?;
         Ok(forward)
     }
 
-    /// The address out of `Forwarding from 127.0.0.1:40000 -> 50002`.
-    fn told(&mut self) -> Result<String> {
+    /// Reads the local address from a line such as `Forwarding from 127.0.0.1:40000 -> 50002`.
+    fn read_address(&mut self) -> Result<String> {
         let mut line = String::new();
         self.output.read_line(&mut line)?;
         let address = line.split(' ').nth(2).map(ToOwned::to_owned);
-        address.with_context(|| format!("kubectl said {line:?}"))
+        address.with_context(|| format!("unexpected output from kubectl port-forward: {line:?}"))
     }
 }
 
 impl Drop for Forward {
     fn drop(&mut self) {
-        // Ended already, or ends now; there is nothing else to do about it.
+        // Errors are ignored because the process may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }

@@ -1,4 +1,5 @@
-//! The chart of the console, which Dapr's command installs and opens by its names.
+//! Tests for the console's chart. The `dapr` CLI relies on fixed object names to install and open
+//! the console.
 
 use std::{collections::BTreeSet, fs, process::Command};
 
@@ -8,9 +9,9 @@ use trilby_cluster::output;
 
 use crate::{named, of_kind, parsed, workspace};
 
-/// What `dapr init -k` gives to this chart, though it is meant for the control plane's. The tag is that of
-/// Dapr's old dashboard.
-const OF_OTHERS: [&str; 4] = [
+/// Values that `dapr init -k` passes to the console's chart. Despite that, the values are meant for
+/// the control plane's chart. `global.tag` is the version of Dapr's old dashboard.
+const DAPR_CLI_VALUES: [&str; 4] = [
     "global.tag=0.15.0",
     "global.ha.enabled=true",
     "global.mtls.enabled=true",
@@ -31,52 +32,52 @@ fn objects(values: &[&str]) -> Vec<Value> {
 }
 
 #[test]
-fn the_dapr_command_finds_what_it_looks_for() {
+fn uses_names_and_versions_that_dapr_cli_expects() {
     let chart = fs::read_to_string(workspace().join("charts/dapr-dashboard/Chart.yaml")).unwrap();
     let chart: Value = trilby_config::yaml::from_str(&chart).unwrap();
     assert!(
         !chart["version"].as_str().unwrap().contains('-'),
-        "it takes no pre-release"
+        "the dapr CLI does not accept pre-release versions"
     );
     assert_eq!(chart["appVersion"], env!("CARGO_PKG_VERSION"));
-    let objects = objects(&OF_OTHERS);
+    let objects = objects(&DAPR_CLI_VALUES);
     let pods = &named(&objects, "Deployment", "dapr-dashboard")["spec"]["template"];
     assert_eq!(pods["metadata"]["labels"]["app"], "dapr-dashboard");
     let image = format!("registry.example/dapr/trilby:{}", env!("CARGO_PKG_VERSION"));
     assert_eq!(pods["spec"]["containers"][0]["image"], image);
-    // It takes these for the old dashboard's, and stops.
+    // The `dapr` CLI aborts if it finds these `ClusterRole`s, which belong to the old dashboard.
     for name in ["dapr-dashboard", "dashboard-reader"] {
         assert!(named(&objects, "ClusterRole", name).is_null());
     }
 }
 
-/// Verb and resource of all rules.
-fn rights(values: &[&str]) -> BTreeSet<(String, String)> {
+/// Returns every (verb, resource) pair that the chart's `ClusterRole`s grant.
+fn permissions(values: &[&str]) -> BTreeSet<(String, String)> {
     let objects = objects(values);
     let rules = of_kind(&objects, "ClusterRole").into_iter();
     let rules = rules.flat_map(|role| role["rules"].as_array().unwrap());
     let texts = |list: &Value| {
         let list = list.as_array().unwrap().iter();
-        list.map(|it| it.as_str().unwrap().to_owned())
+        list.map(|item| item.as_str().unwrap().to_owned())
             .collect::<Vec<_>>()
     };
     let pairs = rules.flat_map(|rule| {
         let verbs = texts(&rule["verbs"]);
-        let of = move |resource: String| {
+        let with_verbs = move |resource: String| {
             verbs
                 .clone()
                 .into_iter()
                 .map(move |verb| (verb, resource.clone()))
         };
-        texts(&rule["resources"]).into_iter().flat_map(of)
+        texts(&rule["resources"]).into_iter().flat_map(with_verbs)
     });
     pairs.collect()
 }
 
 #[test]
-fn its_account_reads_no_secret_and_changes_nothing() {
-    let usual = rights(&[]);
-    for (verb, resource) in &usual {
+fn service_account_is_read_only_and_cannot_read_secrets() {
+    let defaults = permissions(&[]);
+    for (verb, resource) in &defaults {
         assert!(
             ["get", "list", "watch"].contains(&&**verb),
             "{verb} {resource}"
@@ -86,13 +87,13 @@ fn its_account_reads_no_secret_and_changes_nothing() {
             "{resource}"
         );
     }
-    let more = rights(&["logs.enabled=true", "login.tlsSecret=tls"]);
-    let more: Vec<String> = more
-        .difference(&usual)
+    let added = permissions(&["logs.enabled=true", "login.tlsSecret=tls"]);
+    let added: Vec<String> = added
+        .difference(&defaults)
         .map(|(verb, resource)| format!("{verb} {resource}"))
         .collect();
     assert_eq!(
-        more,
+        added,
         [
             "create subjectaccessreviews",
             "create tokenreviews",
@@ -101,9 +102,10 @@ fn its_account_reads_no_secret_and_changes_nothing() {
     );
 }
 
-/// The pages are open on loopback alone, unless somebody gave a certificate for those who log in.
+/// Checks that other pods can reach the console only on its login port. That port requires a TLS
+/// certificate. If no certificate is configured, the console listens only on loopback.
 #[test]
-fn nobody_reaches_it_from_other_pods_without_a_login() {
+fn other_pods_can_reach_only_the_login_port() {
     let ports = |values: &[&str]| {
         let objects = objects(values);
         let deployment = named(&objects, "Deployment", "dapr-dashboard").clone();
@@ -112,7 +114,7 @@ fn nobody_reaches_it_from_other_pods_without_a_login() {
             .as_array()
             .unwrap()
             .iter()
-            .map(|it| it["containerPort"].as_i64().unwrap());
+            .map(|port| port["containerPort"].as_i64().unwrap());
         (
             ports.collect::<Vec<_>>(),
             of_kind(&objects, "Service").len(),
@@ -129,7 +131,7 @@ fn container(values: &[&str]) -> Value {
 }
 
 #[test]
-fn the_port_without_a_login_can_be_closed() {
+fn unauthenticated_port_can_be_disabled() {
     let is_closed = |values: &[&str]| {
         container(values)["args"]
             .to_string()
@@ -144,7 +146,7 @@ fn the_port_without_a_login_can_be_closed() {
 }
 
 #[test]
-fn an_ingress_leads_to_the_login_alone() {
+fn ingress_routes_only_to_the_login_port() {
     assert!(render(&["ingress.host=tools.example.com", "ingress.tlsSecret=host"]).is_err());
     let values = [
         "ingress.host=tools.example.com",
@@ -224,6 +226,6 @@ fn the_network_policy_opens_only_ports_that_have_peers() {
 }
 
 #[test]
-fn its_memory_is_limited() {
+fn sets_a_memory_limit() {
     assert_eq!(container(&[])["resources"]["limits"]["memory"], "1Gi");
 }

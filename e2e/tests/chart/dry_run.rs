@@ -1,4 +1,4 @@
-//! What the chart renders is taken by a real API server.
+//! Checks that a real API server accepts the rendered charts.
 
 use std::{
     fs,
@@ -9,11 +9,12 @@ use trilby_cluster::ApiServer;
 
 use crate::{dashboard, render, workspace};
 
-/// At least so many sets of values.
-const SETS: usize = 20;
+/// Minimum number of values files that the test must find.
+const MIN_VALUES_FILES: usize = 20;
 
-/// The kinds of others that the chart can make objects of, as far as a dry run looks at them.
-const KINDS_OF_OTHERS: &str = include_str!("kinds-of-others.yaml");
+/// Minimal CRDs for the third-party resource kinds that the chart renders. Without these CRDs, a
+/// dry run would reject objects of those kinds.
+const THIRD_PARTY_CRDS: &str = include_str!("kinds-of-others.yaml");
 const NAMESPACES: &str = "
 {apiVersion: v1, kind: Namespace, metadata: {name: dapr-system}}
 ---
@@ -21,23 +22,27 @@ const NAMESPACES: &str = "
 ";
 
 #[test]
-fn an_api_server_takes_every_set_of_values() {
+fn api_server_accepts_every_values_file() {
     let folder = tempfile::tempdir().unwrap();
     let api = ApiServer::start(&workspace(), folder.path()).unwrap();
     api.apply("namespaces", NAMESPACES).unwrap();
-    api.apply("kinds-of-others", KINDS_OF_OTHERS).unwrap();
-    for definition in files(&workspace().join("charts/dapr/crds")) {
-        api.apply("definition", &fs::read_to_string(definition).unwrap())
+    api.apply("kinds-of-others", THIRD_PARTY_CRDS).unwrap();
+    for crd in files(&workspace().join("charts/dapr/crds")) {
+        api.apply("definition", &fs::read_to_string(crd).unwrap())
             .unwrap();
     }
-    api.await_definitions().unwrap();
-    let sets = sets();
-    assert!(sets.len() >= SETS, "{} sets", sets.len());
-    for values in sets {
+    api.await_crds().unwrap();
+    let values_files = values_files();
+    assert!(
+        values_files.len() >= MIN_VALUES_FILES,
+        "found only {} values files",
+        values_files.len()
+    );
+    for values in values_files {
         let manifest = render(&["--values", values.to_str().unwrap()]).unwrap();
-        let said = api.judge("rendered", &manifest);
-        let said = said.unwrap_or_else(|error| panic!("{}: {error:#}", values.display()));
-        println!("{}: {} objects", values.display(), said.lines().count());
+        let applied = api.dry_run("rendered", &manifest);
+        let applied = applied.unwrap_or_else(|error| panic!("{}: {error:#}", values.display()));
+        println!("{}: {} objects", values.display(), applied.lines().count());
     }
     let values = [
         "login.tlsSecret=tls",
@@ -45,11 +50,12 @@ fn an_api_server_takes_every_set_of_values() {
         "networkPolicy.enabled=true",
     ];
     let dashboard = dashboard::render(&values).unwrap();
-    api.judge("dashboard", &dashboard).unwrap();
+    api.dry_run("dashboard", &dashboard).unwrap();
 }
 
-/// Those that have committed renderings, and more.
-fn sets() -> Vec<PathBuf> {
+/// Returns the Helm values files to test. These are the files in `charts/tests/accepted`, plus
+/// every values file that has its rendered output in the repository.
+fn values_files() -> Vec<PathBuf> {
     let tests = workspace().join("charts/tests");
     let with_rendering = files(&tests)
         .into_iter()

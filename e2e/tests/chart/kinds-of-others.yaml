@@ -1,4 +1,4 @@
-# Kinds of the Prometheus operator by name alone.
+# Stubs of the Prometheus Operator's CRDs that accept any fields.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:

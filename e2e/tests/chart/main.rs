@@ -1,6 +1,6 @@
-//! The chart: what it renders, what it refuses, and what an API server says to it.
+//! Tests for the Helm charts: rendered objects, rejected values, and validation by an API server.
 
-#![allow(clippy::unwrap_used, reason = "a test may fail loudly")]
+#![allow(clippy::unwrap_used, reason = "tests may panic")]
 
 mod dashboard;
 mod dry_run;
@@ -29,19 +29,19 @@ fn workspace() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
-/// `helm template` as all tests use it, with these words at its end.
-fn render(words: &[&str]) -> Result<String> {
+/// Runs `helm template` on the control plane chart with these additional arguments.
+fn render(args: &[&str]) -> Result<String> {
     let mut helm = Command::new(workspace().join(".cache/bin/helm"));
     helm.args(["template", "dapr"])
         .arg(workspace().join("charts/dapr"));
     helm.args(["--namespace", "dapr-system", "--kube-version", "1.36.0"]);
-    output(helm.args(words))
+    output(helm.args(args))
 }
 
-/// The objects that come of these values, given as to `--set`.
+/// Returns the objects that the chart renders for these values, given in `--set` syntax.
 fn objects(values: &[&str]) -> Vec<Value> {
-    let words: Vec<&str> = values.iter().flat_map(|value| ["--set", value]).collect();
-    parsed(&render(&words).unwrap())
+    let args: Vec<&str> = values.iter().flat_map(|value| ["--set", value]).collect();
+    parsed(&render(&args).unwrap())
 }
 
 fn parsed(rendered: &str) -> Vec<Value> {
@@ -60,7 +60,7 @@ fn named<'a>(objects: &'a [Value], kind: &str, name: &str) -> &'a Value {
     found.unwrap_or(&Value::Null)
 }
 
-/// A variable in the environment of a Deployment's first container.
+/// Returns the value of an environment variable in a Deployment's first container.
 fn variable(objects: &[Value], deployment: &str, name: &str) -> Option<String> {
     let deployment = named(objects, "Deployment", deployment);
     let variables = &deployment["spec"]["template"]["spec"]["containers"][0]["env"];
@@ -69,7 +69,7 @@ fn variable(objects: &[Value], deployment: &str, name: &str) -> Option<String> {
     Some(variable["value"].as_str()?.to_owned())
 }
 
-/// The workloads of the control plane.
+/// Returns the Deployments and `StatefulSet`s among the objects.
 fn workloads(objects: &[Value]) -> Vec<&Value> {
     [
         of_kind(objects, "Deployment"),

@@ -1,10 +1,12 @@
-//! Every message of a service has an entry in `docs/guides/troubleshooting.md`.
+//! Checks that `docs/guides/troubleshooting.md` covers the error messages from the services and
+//! from the chart.
 
 use std::fs;
 
 use crate::{renderings::templates, workspace};
 
-/// Where what keeps a service from its work, or a pod from its sidecar, is put into words.
+/// Source files whose error messages need a troubleshooting entry. These errors stop a service from
+/// working, or prevent a pod from getting its sidecar.
 const MESSAGE_FILES: [&str; 26] = [
     "lib/identity/src/anchors.rs",
     "lib/identity/src/provider.rs",
@@ -39,18 +41,20 @@ fn text(file: &str) -> String {
 }
 
 #[test]
-fn every_message_of_a_service_has_an_entry() {
+fn every_service_error_is_documented() {
     let doc = text("docs/guides/troubleshooting.md");
     for file in MESSAGE_FILES {
         let code = text(file);
-        let begins = [
+        let prefixes = [
             "#[error(",
             "context(",
             "context(|| format!(",
             "bail!(",
             "ensure!(",
         ];
-        let messages = begins.iter().flat_map(|begin| code.split(begin).skip(1));
+        let messages = prefixes
+            .iter()
+            .flat_map(|prefix| code.split(prefix).skip(1));
         let messages = messages.filter_map(|rest| literal(rest.trim_start()));
         for message in messages {
             has_entry(&doc, &message, file);
@@ -59,20 +63,20 @@ fn every_message_of_a_service_has_an_entry() {
 }
 
 #[test]
-fn every_refusal_of_the_chart_has_an_entry() {
+fn every_chart_error_is_documented() {
     let doc = text("docs/guides/troubleshooting.md");
     for file in templates(&workspace().join("charts/dapr")) {
         let code = fs::read_to_string(&file).unwrap();
         for rest in code.split("{{- fail ").skip(1) {
             let message = literal(rest.trim_start_matches("(printf ")).unwrap();
-            // What is before the first thing that changes says which value it is about.
+            // The text before the first placeholder identifies the chart value.
             let fixed = message.split('%').next().unwrap_or_default().trim();
             assert!(doc.contains(fixed), "{}: {fixed}", file.display());
         }
     }
 }
 
-/// The literal that begins here, its line ends joined.
+/// Parses the string literal at the start of `text`, and joins its continuation lines.
 fn literal(text: &str) -> Option<String> {
     let text = text.strip_prefix('"')?;
     let (mut message, mut characters) = (String::new(), text.chars().peekable());
@@ -89,8 +93,9 @@ fn literal(text: &str) -> Option<String> {
     None
 }
 
-/// Of the parts of it that never change, the document has the first or the longest: by one of
-/// them people look for it.
+/// Asserts that users can find `message` by searching `doc`. The message is split into parts at its
+/// `{}` placeholders. `doc` must contain one of two parts: the longest one, or the first one with
+/// more than 20 bytes.
 fn has_entry(doc: &str, message: &str, file: &str) {
     let parts: Vec<&str> = message.split(['{', '}']).step_by(2).collect();
     let longest = parts.iter().max_by_key(|part| part.len());

@@ -1,4 +1,4 @@
-//! The optional `NetworkPolicy` of each control plane service.
+//! Tests for the optional `NetworkPolicy` of each control plane service.
 
 use rstest::rstest;
 use serde_json::{Value, json};
@@ -33,7 +33,7 @@ fn addresses(cidr: &str) -> Value {
 }
 
 #[test]
-fn there_are_none_by_default() {
+fn renders_no_policies_by_default() {
     assert!(of_kind(&objects(&[]), "NetworkPolicy").is_empty());
 }
 
@@ -42,7 +42,7 @@ fn there_are_none_by_default() {
 #[case(
     "global.scheduler.enabled=false,global.actors.enabled=false,dapr_sidecar_injector.enabled=false"
 )]
-fn every_workload_has_one(#[case] values: &str) {
+fn every_workload_has_a_policy(#[case] values: &str) {
     let objects = objects(&[ENABLED, values]);
     let workloads = workloads(&objects);
     assert_eq!(of_kind(&objects, "NetworkPolicy").len(), workloads.len());
@@ -90,9 +90,10 @@ fn each_port_is_open_only_to_its_clients() {
     }
 }
 
-/// Blocking the API server would block the creation of pods.
+/// Checks that webhook ports accept all sources unless the API server's addresses are configured. A
+/// policy that blocks the API server would also block the creation of pods.
 #[test]
-fn webhooks_stay_open_until_the_api_server_is_named() {
+fn webhook_ports_stay_open_unless_api_server_peers_are_set() {
     let objects = objects(&[ENABLED]);
     assert_eq!(
         peers(&objects, "dapr-sidecar-injector", 4000),
@@ -104,7 +105,8 @@ fn webhooks_stay_open_until_the_api_server_is_named() {
     );
 }
 
-/// To Kubernetes, a rule with an empty list of peers allows all sources.
+/// Checks that a port is closed if its list of peers is empty in the chart values. The chart cannot
+/// pass the empty list on, because Kubernetes would then allow all sources.
 #[test]
 fn an_empty_list_of_peers_closes_a_port() {
     let values = r#"{"global": {"networkPolicy": {"enabled": true, "sidecars": []}},

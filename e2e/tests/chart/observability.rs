@@ -1,4 +1,5 @@
-//! Boards, rules and the lists in `docs` name what the code really tells.
+//! Checks that dashboards, alert rules and the reference docs match the code. The checks cover
+//! metric names and the reasons of Events and conditions.
 
 use std::{collections::BTreeSet, fs, path::Path};
 
@@ -12,7 +13,7 @@ fn text(file: &str) -> String {
     fs::read_to_string(workspace().join(file)).unwrap()
 }
 
-/// The code itself, without the tests at its end.
+/// Returns the contents of a source file without its test module.
 fn code(file: &str) -> String {
     let text = text(file);
     text.split("#[cfg(test)]")
@@ -21,16 +22,16 @@ fn code(file: &str) -> String {
         .to_owned()
 }
 
-/// Texts in double quotes of which this holds.
-fn quoted(code: &str, holds: impl Fn(&str) -> bool) -> BTreeSet<String> {
+/// Returns the double-quoted strings in `code` that satisfy `predicate`.
+fn quoted(code: &str, predicate: impl Fn(&str) -> bool) -> BTreeSet<String> {
     let parts = code.split('"').skip(1).step_by(2);
     parts
-        .filter(|part| holds(part))
+        .filter(|part| predicate(part))
         .map(str::to_owned)
         .collect()
 }
 
-/// Reasons that code takes from the list of all services.
+/// Returns the names of all `Reason` enum variants that appear in the source text `code`.
 fn shared(code: &str) -> BTreeSet<String> {
     let uses = code.split("Reason::").skip(1);
     let names = uses.filter_map(|rest| rest.split(|c: char| !c.is_ascii_alphabetic()).next());
@@ -44,7 +45,8 @@ fn is_metric(word: &str) -> bool {
         && word.chars().all(|c| c.is_ascii_lowercase() || c == '_')
 }
 
-/// What a section of the list has: names, and whether each is a counter.
+/// Returns the metrics in one section of the metrics reference page. Each item holds a metric's
+/// name and a flag that is true for counters.
 fn listed(section: &str) -> Vec<(String, bool)> {
     let all = text("docs/reference/metrics.md");
     let (_, rest) = all.split_once(&format!("\n## {section}\n")).unwrap();
@@ -57,7 +59,8 @@ fn listed(section: &str) -> Vec<(String, bool)> {
     .collect()
 }
 
-/// A counter is registered without the ending that its encoder gives it.
+/// Checks that the metrics reference page lists the same metrics as the code. In the code, counter
+/// names have no `_total` suffix, because the encoder adds it.
 #[rstest]
 #[case("All services", "lib/runtime/src/collector.rs")]
 #[case("sentry", "sentry/src/metrics.rs")]
@@ -65,11 +68,11 @@ fn listed(section: &str) -> Vec<(String, bool)> {
 #[case("injector", "injector/src/metrics.rs")]
 #[case("placement", "placement/src/metrics.rs")]
 #[case("proxy", "shared-instances/proxy/src/metrics.rs")]
-fn the_list_of_metrics_is_true(#[case] section: &str, #[case] file: &str) {
+fn metrics_reference_matches_the_code(#[case] section: &str, #[case] file: &str) {
     let code = code(file);
     let mut registered = quoted(&code, is_metric);
     if section == "proxy" {
-        let names = code.split("register(name(\"").skip(1);
+        let names = code.split("name(\"").skip(1);
         let names = names.filter_map(|rest| rest.split('"').next());
         registered = names.map(|name| format!("trilby_proxy_{name}")).collect();
     }
@@ -94,33 +97,32 @@ fn all_listed() -> BTreeSet<String> {
     all.map(|(name, _)| name).collect()
 }
 
-/// Metrics in an expression of Prometheus.
+/// Returns the metric names in a Prometheus query.
 fn metrics_of(expression: &str) -> BTreeSet<String> {
-    let words = expression.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
-    words
-        .filter(|word| is_metric(word))
+    let args = expression.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
+    args.filter(|word| is_metric(word))
         .map(str::to_owned)
         .collect()
 }
 
 #[test]
-fn boards_show_metrics_that_there_are() {
+fn dashboards_use_only_documented_metrics() {
     let folder = workspace().join("charts/dapr/dashboards");
     for entry in fs::read_dir(folder).unwrap() {
         let path = entry.unwrap().path();
-        let board: Value = serde_json::from_str(&fs::read_to_string(&path).unwrap()).unwrap();
-        let panels = board["panels"].as_array().unwrap();
+        let dashboard: Value = serde_json::from_str(&fs::read_to_string(&path).unwrap()).unwrap();
+        let panels = dashboard["panels"].as_array().unwrap();
         let targets = panels
             .iter()
             .filter_map(|panel| panel["targets"].as_array());
         for target in targets.flatten() {
-            exist(&path, target["expr"].as_str().unwrap());
+            assert_metrics_exist(&path, target["expr"].as_str().unwrap());
         }
     }
 }
 
 #[test]
-fn rules_read_metrics_that_there_are() {
+fn alert_rules_use_only_documented_metrics() {
     let objects = objects(&[
         "dapr_operator.alerts.enabled=true",
         "dapr_placement.alerts.enabled=true",
@@ -132,33 +134,35 @@ fn rules_read_metrics_that_there_are() {
     assert_eq!(rules.len(), 5);
     for rule in rules {
         for alert in rule["spec"]["groups"][0]["rules"].as_array().unwrap() {
-            exist(Path::new("rule"), alert["expr"].as_str().unwrap());
+            assert_metrics_exist(Path::new("rule"), alert["expr"].as_str().unwrap());
         }
     }
 }
 
-fn exist(place: &Path, expression: &str) {
+fn assert_metrics_exist(place: &Path, expression: &str) {
     let named = metrics_of(expression);
     assert!(!named.is_empty(), "{}: {expression}", place.display());
     let unknown: Vec<_> = named.difference(&all_listed()).cloned().collect();
     assert!(unknown.is_empty(), "{}: {unknown:?}", place.display());
 }
 
-/// What only a program in Go has, and when a process started.
-const NOT_HERE: [&str; 3] = [
+/// Metrics that Dapr's dashboard uses but Trilby does not export. These are Go runtime metrics and
+/// the process start time.
+const NOT_EXPORTED: [&str; 3] = [
     "go_goroutines",
     "go_memstats_alloc_bytes",
     "process_start_time_seconds",
 ];
 
-/// By their names, which pods of the chart and of instances have.
+/// Checks that each `PodMonitor` refers to port names that exist on the pods. The test covers
+/// control plane pods and shared instance pods.
 #[rstest]
 #[case::everywhere(&[], serde_json::json!({"any": true}))]
 #[case::in_one_namespace(
     &["global.rbac.namespaced=true"],
     serde_json::json!({"matchNames": ["dapr-system"]})
 )]
-fn pod_monitors_ask_ports_that_there_are(#[case] values: &[&str], #[case] instances: Value) {
+fn pod_monitors_scrape_existing_ports(#[case] values: &[&str], #[case] instances: Value) {
     let on = [
         "global.prometheus.podMonitor.enabled=true",
         "global.sharedInstances.enabled=true",
@@ -167,40 +171,40 @@ fn pod_monitors_ask_ports_that_there_are(#[case] values: &[&str], #[case] instan
     let monitors = of_kind(&objects, "PodMonitor");
     let ports = monitors
         .iter()
-        .map(|one| &one["spec"]["podMetricsEndpoints"][0]["port"]);
+        .map(|monitor| &monitor["spec"]["podMetricsEndpoints"][0]["port"]);
     assert_eq!(ports.collect::<Vec<_>>(), ["metrics", "proxy-metrics"]);
-    let ours = code("injector/core/src/shared/template/proxy.rs");
-    assert!(ours.contains("\"proxy-metrics\""));
+    let proxy_template = code("lib/sidecar/src/shared/template/proxy.rs");
+    assert!(proxy_template.contains("\"proxy-metrics\""));
     assert_eq!(monitors[1]["spec"]["namespaceSelector"], instances);
 }
 
-/// Dapr's own board of the control plane has data from us.
+/// Checks that Dapr's Grafana dashboard for the control plane also works with Trilby's metrics.
 #[test]
-fn the_board_of_the_original_shows_what_it_knows() {
+fn dapr_dashboard_uses_metrics_that_trilby_exports() {
     let module = DaprModule::find(&workspace()).unwrap();
-    let board = module
+    let dashboard = module
         .dir
         .join("grafana/grafana-system-services-dashboard.json");
-    let board = fs::read_to_string(board).unwrap();
-    let expressions = board.split("\"expr\": \"").skip(1);
+    let dashboard = fs::read_to_string(dashboard).unwrap();
+    let expressions = dashboard.split("\"expr\": \"").skip(1);
     let expressions: Vec<&str> = expressions.filter_map(|rest| rest.lines().next()).collect();
     assert!(expressions.len() > 10, "{}", expressions.len());
-    let words = |text: &str| -> BTreeSet<String> {
-        let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
-        let metrics = words.filter(|word| is_metric(word) || word.starts_with("go_"));
+    let tokens = |text: &str| -> BTreeSet<String> {
+        let tokens = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
+        let metrics = tokens.filter(|word| is_metric(word) || word.starts_with("go_"));
         metrics.map(str::to_owned).collect()
     };
-    let read: BTreeSet<String> = expressions.into_iter().flat_map(words).collect();
+    let read: BTreeSet<String> = expressions.into_iter().flat_map(tokens).collect();
     let unknown: Vec<_> = read
         .difference(&all_listed())
-        .filter(|name| !NOT_HERE.contains(&name.as_str()))
+        .filter(|name| !NOT_EXPORTED.contains(&name.as_str()))
         .cloned()
         .collect();
     assert!(unknown.is_empty(), "{unknown:?}");
 }
 
-/// Where reasons are made, of Events and of conditions.
-const MAKERS: [&str; 17] = [
+/// Source files that define Event reasons and condition reasons.
+const REASON_FILES: [&str; 17] = [
     "injector/src/events.rs",
     "operator/core/src/status/conditions.rs",
     "operator/core/src/status/references.rs",
@@ -219,8 +223,8 @@ const MAKERS: [&str; 17] = [
     "shared-instances/core/src/decision.rs",
     "shared-instances/core/src/status.rs",
 ];
-/// What looks like a reason there, and is none.
-const OTHERS: [&str; 7] = [
+/// Strings in [`REASON_FILES`] that look like Event or condition reasons, but are not reasons.
+const NOT_REASONS: [&str; 7] = [
     "ContainersReady",
     "CronJob",
     "DaemonSet",
@@ -231,7 +235,7 @@ const OTHERS: [&str; 7] = [
 ];
 
 #[test]
-fn the_list_of_reasons_is_true() {
+fn events_reference_matches_the_code() {
     let is_reason = |word: &str| {
         let capitals = word.chars().filter(char::is_ascii_uppercase).count();
         let starts = word.starts_with(|c: char| c.is_ascii_uppercase());
@@ -244,25 +248,29 @@ fn the_list_of_reasons_is_true() {
         .filter(|word| is_reason(word))
         .map(str::to_owned)
         .collect();
-    let made: BTreeSet<String> = MAKERS
+    let in_code: BTreeSet<String> = REASON_FILES
         .into_iter()
         .map(code)
         .flat_map(|code| quoted(&code, is_reason).into_iter().chain(shared(&code)))
-        .filter(|word| !OTHERS.contains(&word.as_str()))
+        .filter(|word| !NOT_REASONS.contains(&word.as_str()))
         .collect();
-    let missing: Vec<_> = made.difference(&listed).collect();
+    let missing: Vec<_> = in_code.difference(&listed).collect();
     assert!(
         missing.is_empty(),
         "not in docs/reference/events.md: {missing:?}"
     );
-    let invented: Vec<_> = listed
-        .difference(&made)
-        .filter(|word| !OTHERS.contains(&word.as_str()))
+    let unused: Vec<_> = listed
+        .difference(&in_code)
+        .filter(|word| !NOT_REASONS.contains(&word.as_str()))
         .collect();
-    assert!(invented.is_empty(), "made nowhere: {invented:?}");
+    assert!(
+        unused.is_empty(),
+        "documented but not found in the code: {unused:?}"
+    );
 }
 
-/// `/livez` fails 10 s after a stall. The kubelet must notice within the next 20 s.
+/// Checks that a stalled service fails its liveness probe within 30 s. `/livez` starts to fail 10 s
+/// after a stall, so the kubelet must notice within the next 20 s.
 #[test]
 fn a_stalled_service_fails_its_liveness_probe_within_30_seconds() {
     let objects = objects(&["global.sharedInstances.enabled=true"]);

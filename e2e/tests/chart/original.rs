@@ -1,4 +1,4 @@
-//! Whoever has values for Dapr's chart can keep them.
+//! Checks that values and resources written for Dapr's chart also work with Trilby's chart.
 
 use std::{collections::BTreeSet, fs, path::Path};
 
@@ -22,42 +22,43 @@ fn yaml(file: &Path) -> Value {
 }
 
 #[test]
-fn all_defaults_of_the_original_render() {
-    let theirs = DaprModule::find(&workspace()).unwrap().chart();
+fn renders_with_all_default_values_of_dapr_chart() {
+    let dapr_chart = DaprModule::find(&workspace()).unwrap().chart();
     let folder = tempfile::tempdir().unwrap();
     let mut all = Map::new();
     for name in SUBCHARTS {
-        let values = yaml(&theirs.join("charts").join(name).join("values.yaml"));
+        let values = yaml(&dapr_chart.join("charts").join(name).join("values.yaml"));
         all.insert(name.to_owned(), values);
     }
-    let below = folder.path().join("values.yaml");
-    fs::write(&below, Value::Object(all).to_string()).unwrap();
-    let above = theirs.join("values.yaml");
-    let words = [
+    let subchart_values = folder.path().join("values.yaml");
+    fs::write(&subchart_values, Value::Object(all).to_string()).unwrap();
+    let parent_values = dapr_chart.join("values.yaml");
+    let args = [
         "--values",
-        below.to_str().unwrap(),
+        subchart_values.to_str().unwrap(),
         "--values",
-        above.to_str().unwrap(),
+        parent_values.to_str().unwrap(),
     ];
-    let rendered = render(&words).unwrap();
+    let rendered = render(&args).unwrap();
     assert!(rendered.contains("dapr-scheduler-server"));
 }
 
-/// Values without a default are in no values file, but in templates.
+/// Checks that Trilby's values schema accepts every value that Dapr's chart reads. The test finds
+/// these values in Dapr's templates, because Dapr's values files omit values that have no default.
 #[test]
-fn every_value_that_the_original_reads_has_a_place_in_the_schema() {
-    let theirs = DaprModule::find(&workspace()).unwrap().chart();
+fn schema_accepts_every_value_that_dapr_chart_reads() {
+    let dapr_chart = DaprModule::find(&workspace()).unwrap().chart();
     let text = fs::read_to_string(workspace().join("charts/dapr/values.schema.json")).unwrap();
     let schema: Value = serde_json::from_str(&text).unwrap();
     let mut unknown = BTreeSet::new();
     for name in SUBCHARTS {
-        for path in read_values(&theirs.join("charts").join(name)) {
+        for path in read_values(&dapr_chart.join("charts").join(name)) {
             let parts: Vec<&str> = path.split('.').collect();
             let from_root = match parts.split_first() {
                 Some((&"global", _)) => parts.clone(),
                 _ => [vec![name], parts.clone()].concat(),
             };
-            if !knows(&schema, &schema, &from_root) {
+            if !schema_accepts(&schema, &schema, &from_root) {
                 unknown.insert(from_root.join("."));
             }
         }
@@ -65,7 +66,7 @@ fn every_value_that_the_original_reads_has_a_place_in_the_schema() {
     assert!(unknown.is_empty(), "unknown: {unknown:#?}");
 }
 
-/// What templates below a folder read of `.Values`.
+/// Returns the `.Values` paths that the templates under `folder` use.
 fn read_values(folder: &Path) -> BTreeSet<String> {
     let mut found = BTreeSet::new();
     for file in templates(folder) {
@@ -80,23 +81,25 @@ fn read_values(folder: &Path) -> BTreeSet<String> {
     found
 }
 
-/// Whether a schema takes something at a path.
-fn knows(root: &Value, schema: &Value, path: &[&str]) -> bool {
+/// Returns true if the schema allows a value at `path`.
+fn schema_accepts(root: &Value, schema: &Value, path: &[&str]) -> bool {
     if let Some(name) = schema["$ref"].as_str() {
         let pointed = root.pointer(name.trim_start_matches('#')).unwrap();
-        return knows(root, pointed, path);
+        return schema_accepts(root, pointed, path);
     }
     let Some((first, rest)) = path.split_first() else {
         return true;
     };
     match &schema["properties"][first] {
         Value::Null => schema["additionalProperties"] != false,
-        below => knows(root, below, rest),
+        child => schema_accepts(root, child, rest),
     }
 }
 
-/// Fields that the original's definitions have and ours lack, or have as something else.
-fn lacking(theirs: &Value, ours: &Value, path: &str) -> Vec<String> {
+/// Returns the fields in which Trilby's schema is incompatible with Dapr's. A field is incompatible
+/// in three cases: Trilby lacks it, Trilby defines it differently, or Trilby requires it while Dapr
+/// does not.
+fn differences(dapr: &Value, trilby: &Value, path: &str) -> Vec<String> {
     let mut found = Vec::new();
     for key in [
         "type",
@@ -104,53 +107,57 @@ fn lacking(theirs: &Value, ours: &Value, path: &str) -> Vec<String> {
         "enum",
         "x-kubernetes-preserve-unknown-fields",
     ] {
-        if theirs[key] != ours[key] {
+        if dapr[key] != trilby[key] {
             found.push(format!("{path}: {key}"));
         }
     }
-    for (name, below) in theirs["properties"].as_object().into_iter().flatten() {
-        let (own, path) = (&ours["properties"][name], format!("{path}.{name}"));
+    for (name, child) in dapr["properties"].as_object().into_iter().flatten() {
+        let (own, path) = (&trilby["properties"][name], format!("{path}.{name}"));
         if own.is_null() {
             found.push(path);
         } else {
-            found.extend(lacking(below, own, &path));
+            found.extend(differences(child, own, &path));
         }
     }
     for key in ["items", "additionalProperties"] {
-        if theirs[key].is_object() {
-            found.extend(lacking(&theirs[key], &ours[key], &format!("{path}.{key}")));
+        if dapr[key].is_object() {
+            found.extend(differences(
+                &dapr[key],
+                &trilby[key],
+                &format!("{path}.{key}"),
+            ));
         }
     }
-    let required = theirs["required"].as_array().cloned().unwrap_or_default();
-    let more = ours["required"].as_array().into_iter().flatten();
+    let required = dapr["required"].as_array().cloned().unwrap_or_default();
+    let more = trilby["required"].as_array().into_iter().flatten();
     let more = more.filter(|name| !required.contains(name));
     found.extend(more.map(|name| format!("{path}: {name} is required")));
     found
 }
 
-fn definitions(chart: &Path) -> Vec<Value> {
+fn crds(chart: &Path) -> Vec<Value> {
     let files = fs::read_dir(chart.join("crds")).unwrap();
     files.map(|file| yaml(&file.unwrap().path())).collect()
 }
 
-/// A resource that the original's definitions take is taken by ours, field for field.
+/// Checks that Trilby's CRDs accept every field that Dapr's CRDs accept.
 #[test]
-fn every_field_of_the_original_s_kinds_is_there() {
+fn crds_have_every_field_of_dapr_crds() {
     let module = DaprModule::find(&workspace()).unwrap();
-    let ours = definitions(&workspace().join("charts/dapr"));
-    let theirs = definitions(&module.chart());
-    assert_eq!(theirs.len(), 7);
-    for kind in theirs {
+    let trilby = crds(&workspace().join("charts/dapr"));
+    let dapr = crds(&module.chart());
+    assert_eq!(dapr.len(), 7);
+    for kind in dapr {
         let name = &kind["metadata"]["name"];
-        let own = ours.iter().find(|one| &one["metadata"]["name"] == name);
+        let own = trilby.iter().find(|crd| &crd["metadata"]["name"] == name);
         let own = &own.unwrap()["spec"]["versions"];
         for version in kind["spec"]["versions"].as_array().unwrap() {
             let own = own.as_array().unwrap().iter();
             let mut same = own.filter(|own| own["name"] == version["name"]);
-            let (theirs, ours) = (&version["schema"], &same.next().unwrap()["schema"]);
+            let (dapr, trilby) = (&version["schema"], &same.next().unwrap()["schema"]);
             let schema = "openAPIV3Schema";
-            let lacking = lacking(&theirs[schema], &ours[schema], &name.to_string());
-            assert!(lacking.is_empty(), "{lacking:#?}");
+            let differences = differences(&dapr[schema], &trilby[schema], &name.to_string());
+            assert!(differences.is_empty(), "{differences:#?}");
         }
     }
 }

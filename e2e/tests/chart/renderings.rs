@@ -1,4 +1,5 @@
-//! Committed renderings and refusals, and that nothing but the values decides.
+//! Compares the chart's rendered manifests and error messages with expected files in the
+//! repository. Also checks that rendering is deterministic.
 
 use std::{
     fs,
@@ -14,7 +15,7 @@ fn cases(file: &str) -> Vec<PathBuf> {
         .into_iter()
         .filter(|case| case.join(file).exists())
         .collect();
-    assert!(!found.is_empty(), "no case has a {file}");
+    assert!(!found.is_empty(), "no test case has a {file}");
     found
 }
 
@@ -22,9 +23,10 @@ fn rendered(case: &Path) -> anyhow::Result<String> {
     render(&["--values", case.join("values.yaml").to_str().unwrap()])
 }
 
-/// `UPDATE_GENERATED=1` writes the committed renderings anew.
+/// Checks that the chart's output matches the committed `rendered.yaml` files. Set
+/// `UPDATE_GENERATED=1` to regenerate these files.
 #[test]
-fn renders_what_is_committed() {
+fn output_matches_committed_renderings() {
     for case in cases("rendered.yaml") {
         let (file, rendered) = (case.join("rendered.yaml"), rendered(&case).unwrap());
         if std::env::var_os("UPDATE_GENERATED").is_some() {
@@ -36,16 +38,22 @@ fn renders_what_is_committed() {
 }
 
 #[test]
-fn refuses_with_the_committed_words() {
+fn errors_match_committed_messages() {
     for case in cases("error.txt") {
-        let words = fs::read_to_string(case.join("error.txt")).unwrap();
-        let error = rendered(&case).expect_err("it rendered").to_string();
-        assert!(error.contains(words.trim()), "{}: {error}", case.display());
+        let expected = fs::read_to_string(case.join("error.txt")).unwrap();
+        let error = rendered(&case)
+            .expect_err("rendering should fail")
+            .to_string();
+        assert!(
+            error.contains(expected.trim()),
+            "{}: {error}",
+            case.display()
+        );
     }
 }
 
-/// What would make two renderings of the same values differ, or need a cluster.
-const NOT_PURE: [&str; 11] = [
+/// Template functions and fields that make the output nondeterministic or require a cluster.
+const NONDETERMINISTIC: [&str; 11] = [
     "lookup",
     "genCA",
     "genSelfSignedCert",
@@ -59,18 +67,20 @@ const NOT_PURE: [&str; 11] = [
     "Release.IsUpgrade",
 ];
 
-/// It may ask the cluster what an upgrade would take away, since it renders nothing.
+/// The only template that may use `lookup`. This template renders no objects. Its only purpose is
+/// to check what an upgrade would remove.
 const CHECKS: &str = "charts/dapr/templates/checks.yaml";
 
 #[test]
-fn asks_no_cluster_no_clock_and_no_chance() {
+fn templates_use_no_lookup_time_or_randomness() {
     let files = templates(&workspace().join("charts/dapr"));
     for file in files.into_iter().filter(|file| !file.ends_with(CHECKS)) {
         let text = fs::read_to_string(&file).unwrap();
         for action in text.split("{{").skip(1) {
             let action = action.split("}}").next().unwrap_or_default();
-            let mut words = action.split(|c: char| !c.is_alphanumeric() && c != '.');
-            let found = words.find(|word| NOT_PURE.contains(&word.trim_start_matches('.')));
+            let mut tokens = action.split(|c: char| !c.is_alphanumeric() && c != '.');
+            let found =
+                tokens.find(|word| NONDETERMINISTIC.contains(&word.trim_start_matches('.')));
             let is_comment = action.trim_start_matches('-').trim().starts_with("/*");
             assert!(
                 found.is_none() || is_comment,
@@ -86,13 +96,13 @@ fn renders_the_same_bytes_twice() {
     for case in cases("rendered.yaml") {
         assert!(
             rendered(&case).unwrap() == rendered(&case).unwrap(),
-            "{} differs from itself",
+            "two renderings of {} differ",
             case.display()
         );
     }
 }
 
-/// The files of all `templates` folders below.
+/// Returns the files in all `templates` folders under `folder`.
 pub(crate) fn templates(folder: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(folder).unwrap();
     let entries = entries.map(|entry| entry.unwrap().path());

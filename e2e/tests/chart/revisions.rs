@@ -1,4 +1,4 @@
-//! Two control planes in one cluster, and no namespace that belongs to both or to none.
+//! Checks that two control planes can share a cluster, and that no namespace is served by both.
 
 use std::collections::BTreeSet;
 
@@ -9,30 +9,34 @@ use crate::{named, objects, of_kind};
 
 const CANARY: &str = "global.revision=canary";
 
-/// Objects outside of namespaces.
-fn of_the_cluster(objects: &[Value]) -> BTreeSet<String> {
+/// Returns the kind and name of each cluster-scoped object.
+fn cluster_scoped(objects: &[Value]) -> BTreeSet<String> {
     let outside = objects
         .iter()
-        .filter(|one| one["metadata"]["namespace"].is_null());
+        .filter(|object| object["metadata"]["namespace"].is_null());
     outside
-        .map(|one| format!("{} {}", one["kind"], one["metadata"]["name"]))
+        .map(|object| format!("{} {}", object["kind"], object["metadata"]["name"]))
         .collect()
 }
 
 #[test]
-fn they_share_no_object() {
-    let wide = [
+fn revisions_share_no_cluster_scoped_object() {
+    let values = [
         "dapr_sentry.rotation.restarts=true",
         "global.sharedInstances.enabled=true",
     ];
-    let (one, other) = (objects(&wide), objects(&[&wide[..], &[CANARY]].concat()));
-    let (one, other) = (of_the_cluster(&one), of_the_cluster(&other));
-    assert!(!other.is_empty());
-    let both: Vec<_> = one.intersection(&other).collect();
+    let (default, canary) = (
+        objects(&values),
+        objects(&[&values[..], &[CANARY]].concat()),
+    );
+    let (default, canary) = (cluster_scoped(&default), cluster_scoped(&canary));
+    assert!(!canary.is_empty());
+    let both: Vec<_> = default.intersection(&canary).collect();
     assert!(both.is_empty(), "{both:?}");
 }
 
-/// Whether a webhook is asked about pods of a namespace with this label.
+/// Returns true if the injector's webhook selects a namespace whose `trilby.dev/revision` label has
+/// the value `label`.
 fn serves(objects: &[Value], label: Option<&str>) -> bool {
     let webhook = of_kind(objects, "MutatingWebhookConfiguration")[0];
     let selector = &webhook["webhooks"][0]["namespaceSelector"]["matchExpressions"];
@@ -40,7 +44,7 @@ fn serves(objects: &[Value], label: Option<&str>) -> bool {
         .as_array()
         .unwrap()
         .iter()
-        .find(|one| one["key"] == "trilby.dev/revision")
+        .find(|expression| expression["key"] == "trilby.dev/revision")
         .unwrap();
     match by_revision["operator"].as_str().unwrap() {
         "DoesNotExist" => label.is_none(),
@@ -48,7 +52,7 @@ fn serves(objects: &[Value], label: Option<&str>) -> bool {
             .as_array()
             .unwrap()
             .iter()
-            .any(|one| one.as_str() == label),
+            .any(|value| value.as_str() == label),
     }
 }
 
@@ -56,7 +60,7 @@ fn serves(objects: &[Value], label: Option<&str>) -> bool {
 #[case(None, true, false)]
 #[case(Some("canary"), false, true)]
 #[case(Some("other"), false, false)]
-fn a_namespace_belongs_to_one(
+fn namespace_is_served_by_at_most_one_revision(
     #[case] label: Option<&str>,
     #[case] first: bool,
     #[case] canary: bool,
@@ -66,7 +70,7 @@ fn a_namespace_belongs_to_one(
 }
 
 #[test]
-fn the_one_beside_does_nothing_to_the_whole_cluster() {
+fn named_revision_disables_cluster_wide_features() {
     let objects = objects(&[CANARY, "global.sharedInstances.enabled=true"]);
     assert!(
         !serde_json::json!(objects)

@@ -1,4 +1,4 @@
-//! Secrets and privileges that the chart must not expose.
+//! Checks that the chart does not expose secrets or grant unnecessary privileges.
 
 use rstest::rstest;
 use serde_json::json;

@@ -1,4 +1,5 @@
-//! Shared instances are a part of their own, for those who ask for it.
+//! Tests for the optional service that manages shared instances. A shared instance is one daprd
+//! that several pods use.
 
 use rstest::rstest;
 use serde_json::{Value, json};
@@ -8,13 +9,13 @@ use crate::{named, objects, of_kind, variable};
 const ON: &str = "global.sharedInstances.enabled=true";
 const NAME: &str = "dapr-shared-instances";
 
-/// What an account may do in the whole cluster, as `verb group/resource`.
-fn rights(objects: &[Value], role: &str) -> Vec<String> {
+/// Returns the permissions that a `ClusterRole` grants, as `verb group/resource`.
+fn permissions(objects: &[Value], role: &str) -> Vec<String> {
     let texts = |list: &Value| -> Vec<String> {
         let all = list.as_array().into_iter().flatten();
         all.filter_map(Value::as_str).map(str::to_owned).collect()
     };
-    let mut rights = Vec::new();
+    let mut permissions = Vec::new();
     for rule in named(objects, "ClusterRole", role)["rules"]
         .as_array()
         .into_iter()
@@ -23,14 +24,15 @@ fn rights(objects: &[Value], role: &str) -> Vec<String> {
         for resource in texts(&rule["resources"]) {
             let group = rule["apiGroups"][0].as_str().unwrap_or_default();
             let verbs = texts(&rule["verbs"]).into_iter();
-            rights.extend(verbs.map(|verb| format!("{verb} {group}/{resource}")));
+            permissions.extend(verbs.map(|verb| format!("{verb} {group}/{resource}")));
         }
     }
-    rights
+    permissions
 }
 
-/// Whoever may do one of these may do nearly everything.
-const WIDE: [&str; 6] = [
+/// Dangerous RBAC permissions. Any one of them lets its holder gain nearly full access to the
+/// cluster.
+const PRIVILEGED: [&str; 6] = [
     "create apps/deployments",
     "create apps/daemonsets",
     "create rbac.authorization.k8s.io/roles",
@@ -42,31 +44,46 @@ const WIDE: [&str; 6] = [
 #[rstest]
 #[case::off(&[], false)]
 #[case::on(&[ON], true)]
-#[case::beside_another(&[ON, "global.revision=canary"], false)]
-fn only_their_own_account_may_make_them(#[case] values: &[&str], #[case] expected: bool) {
+#[case::with_revision(&[ON, "global.revision=canary"], false)]
+fn only_shared_instances_service_gets_privileged_permissions(
+    #[case] values: &[&str],
+    #[case] expected: bool,
+) {
     let objects = objects(values);
     for role in of_kind(&objects, "ClusterRole") {
         let role = role["metadata"]["name"].as_str().unwrap();
-        let rights = rights(&objects, role);
-        let wide = WIDE.iter().any(|wide| rights.iter().any(|it| it == wide));
-        assert_eq!(wide, expected && role == NAME, "{role}: {rights:?}");
+        let permissions = permissions(&objects, role);
+        let is_privileged = PRIVILEGED
+            .iter()
+            .any(|name| permissions.iter().any(|granted| granted == name));
+        assert_eq!(
+            is_privileged,
+            expected && role == NAME,
+            "{role}: {permissions:?}"
+        );
     }
     assert_eq!(named(&objects, "Deployment", NAME).is_null(), !expected);
     assert_eq!(named(&objects, "ServiceAccount", NAME).is_null(), !expected);
 }
 
 #[test]
-fn nobody_may_delete_a_secret() {
+fn no_role_can_delete_secrets() {
     let objects = objects(&[ON]);
     for role in of_kind(&objects, "ClusterRole") {
-        let rights = rights(&objects, role["metadata"]["name"].as_str().unwrap());
-        assert!(!rights.iter().any(|it| it == "delete /secrets"), "{role}");
+        let permissions = permissions(&objects, role["metadata"]["name"].as_str().unwrap());
+        assert!(
+            !permissions
+                .iter()
+                .any(|granted| granted == "delete /secrets"),
+            "{role}"
+        );
     }
 }
 
-/// So the pods are replaced as at any upgrade, one after the other.
+/// Checks that a new sidecar setting changes the pod template of the service that manages shared
+/// instances. Kubernetes then replaces the service's pods one by one, as in any upgrade.
 #[test]
-fn another_setting_of_sidecars_makes_other_pods() {
+fn sidecar_settings_change_the_pod_template() {
     let template = |values: &[&str]| {
         let objects = objects(&[&[ON], values].concat());
         named(&objects, "Deployment", NAME)["spec"]["template"].clone()
@@ -77,7 +94,7 @@ fn another_setting_of_sidecars_makes_other_pods() {
 }
 
 #[test]
-fn the_operator_and_the_injector_know_the_mode_of_those_who_say_nothing() {
+fn default_mode_is_passed_to_operator_and_injector() {
     let objects = objects(&[ON, "global.sharedInstances.defaultMode=shared-daemonset"]);
     let operator = named(&objects, "Deployment", "dapr-operator").to_string();
     assert!(
@@ -90,7 +107,9 @@ fn the_operator_and_the_injector_know_the_mode_of_those_who_say_nothing() {
     }
 }
 
-/// A tenant can apply an instance's policy to any pod by setting a label.
+/// Checks that the default network policies of shared instances allow no traffic from other
+/// namespaces. A tenant could misuse a broader policy, because setting a label applies the policy
+/// to any pod.
 #[test]
 fn default_policies_allow_no_peer_outside_the_namespace() {
     let peers = variable(&objects(&[ON]), NAME, "NETWORK_POLICY_PEERS").unwrap();

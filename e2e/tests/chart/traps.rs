@@ -1,30 +1,34 @@
-//! What hurts users of Dapr's chart, made to happen here.
+//! Checks that known pitfalls of Dapr's chart and the `dapr` CLI do not affect Trilby's chart.
 
 use rstest::rstest;
 use serde_json::{Value, json};
 
 use crate::{named, objects, of_kind, parsed, render, variable, workloads};
 
-/// The `dapr` command sets both at every install and upgrade, and forgets all other values.
+/// Checks that `global.registry` and `global.tag` do not change the daprd image. The `dapr` CLI
+/// sets these two values on every install and upgrade, and resets all other values.
 #[test]
-fn registry_and_tag_do_not_move_the_images_that_are_dapr_s() {
+fn registry_and_tag_do_not_change_the_daprd_image() {
     let objects = objects(&["global.registry=registry.example", "global.tag=9.9.9"]);
     let images: Vec<&str> = workloads(&objects)
         .into_iter()
-        .filter_map(|one| one["spec"]["template"]["spec"]["containers"][0]["image"].as_str())
+        .filter_map(|workload| {
+            workload["spec"]["template"]["spec"]["containers"][0]["image"].as_str()
+        })
         .collect();
-    for ours in ["operator", "sentry", "injector", "placement", "scheduler"] {
-        let wanted = format!("registry.example/{ours}:9.9.9");
-        assert!(images.contains(&&*wanted), "{wanted}: {images:?}");
+    for service in ["operator", "sentry", "injector", "placement", "scheduler"] {
+        let expected = format!("registry.example/{service}:9.9.9");
+        assert!(images.contains(&&*expected), "{expected}: {images:?}");
     }
     let sidecar = variable(&objects, "dapr-sidecar-injector", "SIDECAR_IMAGE");
     assert_eq!(sidecar.as_deref(), Some("ghcr.io/dapr/daprd:1.18.9"));
 }
 
-/// `dapr renew-certificate` fetches the chart of the version that it reads from the operator's
-/// image. One that Dapr published too would be Dapr's chart.
+/// Checks that the chart's version differs from every Dapr release. `dapr renew-certificate` reads
+/// the version from the operator's image tag and downloads the chart of that version. If a Dapr
+/// release had the same version, the command would download Dapr's chart instead of Trilby's.
 #[test]
-fn the_version_is_none_of_dapr_s() {
+fn version_differs_from_every_dapr_release() {
     let objects = objects(&[]);
     let image =
         named(&objects, "Deployment", "dapr-operator")["spec"]["template"]["spec"]["containers"][0]
@@ -39,11 +43,13 @@ fn the_version_is_none_of_dapr_s() {
     let chart = std::fs::read_to_string(crate::workspace().join("charts/dapr/Chart.yaml"));
     let chart: Value = trilby_config::yaml::from_str(&chart.unwrap()).unwrap();
     assert_eq!((&chart["version"], &chart["appVersion"]), (label, label));
-    // The programs mark what they make by it, definitions above all.
+    // The services mark the objects that they create, especially CRDs, with this version.
     assert_eq!(label, env!("CARGO_PKG_VERSION"));
 }
 
-/// Helm leaves alone what no manifest ever had; a bundle of its own would replace the controllers'.
+/// Checks that no rendered manifest contains a certificate. The controllers manage the CA bundles,
+/// and Helm would overwrite them with any bundle in a manifest. Helm preserves a field only if the
+/// manifests have never set it.
 #[test]
 fn no_manifest_has_a_certificate() {
     let rendered = render(&[]).unwrap();
@@ -51,11 +57,12 @@ fn no_manifest_has_a_certificate() {
     let objects = parsed(&rendered);
     let with_bundle = objects
         .iter()
-        .find(|one| one.to_string().contains("\"caBundle\""));
+        .find(|object| object.to_string().contains("\"caBundle\""));
     assert!(with_bundle.is_none(), "{with_bundle:?}");
     for kind in ["Secret", "ConfigMap"] {
         let bundle = named(&objects, kind, "dapr-trust-bundle");
-        // Without the map, Helm would remove all of it after a release that had certificates.
+        // Without the empty map, Helm would remove all data when upgrading from a release that set
+        // certificates.
         assert_eq!(bundle["data"], json!({}), "{bundle}");
         assert_eq!(
             bundle["metadata"]["annotations"]["helm.sh/resource-policy"],
@@ -64,7 +71,8 @@ fn no_manifest_has_a_certificate() {
     }
 }
 
-/// The `dapr` command takes the first container for the service.
+/// Checks that extra containers come after the service's container. The `dapr` CLI assumes that the
+/// first container is the service.
 #[rstest]
 fn extra_containers_come_after_the_service(
     #[values(
@@ -81,7 +89,7 @@ fn extra_containers_come_after_the_service(
     let objects = objects(&[&extra, "global.sharedInstances.enabled=true"]);
     let with_two: Vec<_> = workloads(&objects)
         .into_iter()
-        .filter(|one| !one["spec"]["template"]["spec"]["containers"][1].is_null())
+        .filter(|workload| !workload["spec"]["template"]["spec"]["containers"][1].is_null())
         .collect();
     assert_eq!(with_two.len(), 1);
     let containers = &with_two[0]["spec"]["template"]["spec"]["containers"];
@@ -90,7 +98,7 @@ fn extra_containers_come_after_the_service(
 }
 
 #[test]
-fn disruption_budgets_hold_for_both_versions_of_an_update_and_have_one_bound() {
+fn disruption_budgets_select_by_app_label_and_set_one_limit() {
     let objects = objects(&[
         "global.ha.enabled=true",
         "global.labels.team=x",
@@ -107,17 +115,19 @@ fn disruption_budgets_hold_for_both_versions_of_an_update_and_have_one_bound() {
     }
 }
 
-/// A claim in a StatefulSet can't be added, taken away or changed.
+/// Checks that placement's StatefulSet has no volume claim templates. Kubernetes does not allow
+/// changes to these templates, so users could not turn HA on or off later.
 #[rstest]
-fn placement_has_no_disk_that_stands_in_the_way_of_ha(#[values("false", "true")] ha: &str) {
+fn placement_has_no_volume_claims(#[values("false", "true")] ha: &str) {
     let objects = objects(&[&format!("global.ha.enabled={ha}")]);
     let placement = named(&objects, "StatefulSet", "dapr-placement-server");
     assert!(placement["spec"]["volumeClaimTemplates"].is_null());
 }
 
-/// They keep what they were started with, whoever's placement runs, and wherever.
+/// Checks that sidecars get a placement address that stays valid when placement's implementation or
+/// port changes. A sidecar keeps the address that it started with.
 #[test]
-fn sidecars_are_sent_to_an_address_of_placement_that_stays() {
+fn sidecars_get_a_stable_placement_address() {
     let objects = objects(&["dapr_placement.ports.apiPort=50006"]);
     let address = variable(&objects, "dapr-sidecar-injector", "ACTORS_SERVICE_ADDRESS");
     assert_eq!(address.as_deref(), Some("dapr-placement:50005"));
@@ -130,9 +140,11 @@ fn sidecars_are_sent_to_an_address_of_placement_that_stays() {
     assert_eq!(spec["ports"][0]["targetPort"], 50006);
 }
 
-/// Only replicas that elect a leader need each other's addresses then.
+/// Checks that DNS includes unready placement pods only in HA mode. In that mode, replicas become
+/// ready only after they have elected a leader. For the election, they must find each other through
+/// DNS.
 #[rstest]
-fn a_single_placement_that_is_not_ready_is_not_in_dns(#[values(false, true)] ha: bool) {
+fn unready_placement_pods_are_in_dns_only_with_ha(#[values(false, true)] ha: bool) {
     let objects = objects(&[&format!("global.ha.enabled={ha}")]);
     let service = named(&objects, "Service", "dapr-placement-server");
     assert_eq!(service["spec"]["publishNotReadyAddresses"], ha);
@@ -148,9 +160,10 @@ fn the_scheduler_lists_as_many_etcd_peers_as_it_has_replicas(#[values(1, 3, 5)] 
     assert!(args.contains("--etcd-stateful-set=dapr-scheduler-server"));
 }
 
-/// The value alone decides, with a cluster or without.
+/// Checks that the scheduler's volume claim depends only on the chart values. The claim must be the
+/// same whether or not Helm has access to a cluster.
 #[test]
-fn the_scheduler_s_disk_is_what_the_value_says() {
+fn scheduler_volume_claim_follows_the_values() {
     let objects = objects(&[
         "dapr_scheduler.cluster.storageSize=1Gi",
         "dapr_scheduler.cluster.storageClassName=fast",
@@ -163,7 +176,7 @@ fn the_scheduler_s_disk_is_what_the_value_says() {
 }
 
 #[test]
-fn namespaced_rights_are_whole_with_argo_too() {
+fn namespaced_rbac_is_complete_with_argo_rollouts() {
     let objects = objects(&[
         "global.rbac.namespaced=true",
         "global.argoRolloutServiceReconciler.enabled=true",
@@ -171,7 +184,7 @@ fn namespaced_rights_are_whole_with_argo_too() {
     let cluster: Vec<&Value> = of_kind(&objects, "ClusterRole");
     let names: Vec<_> = cluster
         .iter()
-        .map(|one| one["metadata"]["name"].as_str().unwrap())
+        .map(|role| role["metadata"]["name"].as_str().unwrap())
         .collect();
     assert_eq!(names, ["dapr-injector", "dapr-sentry"]);
     let bound =
@@ -191,7 +204,7 @@ fn namespaced_rights_are_whole_with_argo_too() {
 }
 
 #[test]
-fn one_value_says_what_the_cluster_s_domain_is() {
+fn dns_suffix_sets_the_cluster_domain_everywhere() {
     let rendered = render(&[
         "--set",
         "global.dnsSuffix=.example.internal,global.ha.enabled=true",
@@ -212,7 +225,7 @@ fn one_value_says_what_the_cluster_s_domain_is() {
 }
 
 #[test]
-fn nobody_reads_secrets_of_a_namespace_unless_that_is_asked_for() {
+fn secret_reader_is_disabled_by_default() {
     let bound = |values: &[&str]| {
         let objects = objects(values);
         named(&objects, "RoleBinding", "dapr-secret-reader").clone()
@@ -225,9 +238,9 @@ fn nobody_reads_secrets_of_a_namespace_unless_that_is_asked_for() {
     assert_eq!(bound["metadata"]["namespace"], "shop");
 }
 
-/// What an address or a port says reaches the process as well as the Service.
+/// Checks that each port in the chart values is set on both the process and the Kubernetes Service.
 #[test]
-fn ports_reach_the_process() {
+fn port_values_are_passed_to_the_process() {
     let objects = objects(&[
         "dapr_operator.ports.targetPort=6501",
         "dapr_sentry.ports.targetPort=50002",
@@ -244,26 +257,28 @@ fn ports_reach_the_process() {
     }
 }
 
-/// One install of the `dapr` command's own tests counts so many pods.
+/// Checks the number of pods that the chart creates. An install test of the `dapr` CLI expects
+/// exactly this number.
 #[rstest]
 #[case("false", 7)]
 #[case("true", 15)]
-fn no_pod_but_the_services_runs_in_the_namespace(#[case] ha: &str, #[case] pods: u64) {
+fn namespace_contains_only_the_service_pods(#[case] ha: &str, #[case] pods: u64) {
     let ha = format!("global.ha.enabled={ha}");
     let count = |values: &[&str]| -> u64 {
         let objects = objects(values);
         workloads(&objects)
             .iter()
-            .map(|one| one["spec"]["replicas"].as_u64().unwrap())
+            .map(|workload| workload["spec"]["replicas"].as_u64().unwrap())
             .sum()
     };
     assert_eq!(count(&[&ha]), pods);
     assert_eq!(count(&[&ha, "global.scheduler.enabled=false"]), pods - 3);
 }
 
-/// The `dapr` command reads this field without asking whether it is there.
+/// Checks that the default Configuration always sets `spec.mtls.enabled`. The `dapr` CLI assumes
+/// that this field is set.
 #[rstest]
-fn the_default_configuration_says_whether_mtls_is_on(#[values("true", "false")] on: &str) {
+fn default_configuration_always_sets_mtls_enabled(#[values("true", "false")] on: &str) {
     let objects = objects(&[&format!("global.mtls.enabled={on}")]);
     let configuration = named(&objects, "Configuration", "daprsystem");
     assert_eq!(configuration["spec"]["mtls"]["enabled"].to_string(), on);

@@ -1,36 +1,48 @@
-//! `docs/reference/values.md` is written from the chart's `values.yaml`.
+//! Generates `docs/reference/values.md` from the chart's `values.yaml`.
 
 use std::fs;
 
 use crate::workspace;
 
-const HEAD: &str = "# Values of the chart\n\n\
-Written from [values.yaml](../charts/dapr/values.yaml) by a test; [the chart's README](../charts/dapr/README.md) says what differs from \
-Dapr's chart. A remark holds for the values below it, too.\n";
+const HEAD: &str = "\
+<!-- Generated from charts/dapr/values.yaml. Do not edit. -->
+<!-- markdownlint-disable line-length no-bare-urls no-inline-html no-emphasis-as-heading -->
 
-/// `UPDATE_GENERATED=1` writes it anew.
+# Helm values
+
+This page lists the values of the `dapr` chart with their defaults. The
+[chart's README](https://github.com/trilby-dev/trilby/blob/main/charts/dapr/README.md) lists the
+differences from Dapr's chart.
+";
+
+/// Checks that `docs/reference/values.md` matches the chart's `values.yaml`. Set
+/// `UPDATE_GENERATED=1` to regenerate the page.
 #[test]
-fn the_list_of_values_is_what_the_chart_has() {
+fn list_of_values_is_up_to_date() {
     let values = fs::read_to_string(workspace().join("charts/dapr/values.yaml")).unwrap();
-    let (file, wanted) = (workspace().join("docs/reference/values.md"), list(&values));
+    let (file, expected) = (workspace().join("docs/reference/values.md"), list(&values));
     if std::env::var_os("UPDATE_GENERATED").is_some() {
-        fs::write(&file, &wanted).unwrap();
+        fs::write(&file, &expected).unwrap();
     }
-    assert!(fs::read_to_string(file).unwrap() == wanted, "it is stale");
+    assert!(
+        fs::read_to_string(file).unwrap() == expected,
+        "docs/reference/values.md is stale; run this test with UPDATE_GENERATED=1"
+    );
 }
 
-/// A table for each part of the file: path, default, and the remark above it.
+/// Renders one table per top-level key of `values.yaml`. Each row shows the path, the default and
+/// the comment of one value.
 fn list(values: &str) -> String {
-    let (mut text, mut path, mut remark) = (HEAD.to_owned(), Vec::new(), Vec::new());
+    let (mut text, mut path, mut comment_lines) = (HEAD.to_owned(), Vec::new(), Vec::new());
     let mut lines = values.lines().peekable();
     while let Some(line) = lines.next() {
         let trimmed = line.trim_start();
-        if let Some(said) = trimmed.strip_prefix("# ") {
-            remark.push(said.to_owned());
+        if let Some(comment) = trimmed.strip_prefix("# ") {
+            comment_lines.push(comment.to_owned());
             continue;
         }
         let Some((name, mut default)) = pair(trimmed) else {
-            remark.clear();
+            comment_lines.clear();
             continue;
         };
         path.truncate((line.len() - trimmed.len()) / 2);
@@ -38,35 +50,38 @@ fn list(values: &str) -> String {
         if default == ">-" {
             default = lines.next().unwrap_or_default().trim();
         }
-        let said = remark.join(" ");
-        remark.clear();
+        let comment = comment_lines.join(" ");
+        comment_lines.clear();
         if path.len() == 1 {
-            text.extend(["\n## ", name, "\n\n", &intro(&said)]);
-            text.push_str("| Value | Default | |\n|---|---|---|\n");
-        } else if !default.is_empty() || !said.is_empty() {
-            text += &row(&path.join("."), default, &said);
+            text.extend(["\n## ", name, "\n\n", &intro(&comment)]);
+            text.push_str("| Value | Default | Description |\n|---|---|---|\n");
+        } else if !default.is_empty() || !comment.is_empty() {
+            text += &row(&path.join("."), default, &comment);
         }
     }
     text
 }
 
-fn intro(said: &str) -> String {
-    if said.is_empty() {
+fn intro(comment: &str) -> String {
+    if comment.is_empty() {
         String::new()
     } else {
-        format!("{said}\n\n")
+        format!("{comment}\n\n")
     }
 }
 
-fn row(path: &str, default: &str, said: &str) -> String {
+fn row(path: &str, default: &str, comment: &str) -> String {
     let default = match default {
         "" => String::new(),
         some => format!("`{}`", some.replace('|', "\\|")),
     };
-    format!("| `{path}` | {default} | {} |\n", said.replace('|', "\\|"))
+    format!(
+        "| `{path}` | {default} | {} |\n",
+        comment.replace('|', "\\|")
+    )
 }
 
-/// A name and what stands behind it.
+/// Splits a `key: value` line into its key and value.
 fn pair(line: &str) -> Option<(&str, &str)> {
     let (name, value) = line.split_once(':')?;
     let is_name = !name.is_empty() && !name.contains([' ', '"', '{']);

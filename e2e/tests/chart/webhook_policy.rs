@@ -1,4 +1,4 @@
-//! The injector and the operator can change only the `caBundle` of their webhooks.
+//! Checks that the injector and the operator can change only the `caBundle` of their webhooks.
 
 use std::time::Duration;
 
@@ -11,7 +11,8 @@ use crate::{objects, of_kind, render, workspace};
 const DENIED: &str = "may change only clientConfig.caBundle";
 const DEADLINE: Duration = Duration::from_mins(1);
 
-/// Service accounts, and the webhook configurations that RBAC lets them patch.
+/// The webhook configurations to test. Each entry holds a service account and the webhook
+/// configuration that this account may patch under RBAC.
 const WEBHOOKS: [(&str, &str); 2] = [
     (
         "dapr-injector",
@@ -23,7 +24,8 @@ const WEBHOOKS: [(&str, &str); 2] = [
     ),
 ];
 
-/// JSON pointers below `/webhooks`, and values that redirect, widen or weaken a webhook.
+/// Returns malicious changes that redirect a webhook, widen its scope or weaken it. Each change is
+/// a pair of a JSON pointer (relative to `/webhooks`) and a new value.
 fn attacks() -> [(&'static str, Value); 8] {
     let elsewhere = json!({"url": "https://attacker.example"});
     let second = json!({"name": "second.attacker.example", "clientConfig": elsewhere,
@@ -43,7 +45,8 @@ fn attacks() -> [(&'static str, Value); 8] {
     ]
 }
 
-/// Sends a JSON patch as a service account of the release namespace, without persisting it.
+/// Sends a JSON patch as a dry run. The request impersonates a service account in the Helm
+/// release's namespace.
 fn patch(
     api: &ApiServer,
     (account, object): (&str, &str),

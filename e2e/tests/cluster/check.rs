@@ -1,4 +1,4 @@
-//! `trilby check` and the console ask real sidecars what they have loaded.
+//! Tests that `trilby check` and the console report a resource that real sidecars failed to load.
 
 use std::{collections::BTreeSet, process::Command, time::Duration};
 
@@ -6,15 +6,15 @@ use serde_json::{Value, json};
 use trilby_cluster::{output, until};
 use trilby_e2e::{Apps, Install};
 
-use crate::stage::{local_cluster, stage, workspace};
+use crate::stage::{local_cluster, with_apps, workspace};
 
-const SOON: Duration = Duration::from_mins(2);
+const TIMEOUT: Duration = Duration::from_mins(2);
 
 #[test]
-fn a_component_that_sidecars_do_without_is_found() {
-    stage(|install, apps| {
+fn reports_component_that_sidecars_failed_to_load() {
+    with_apps(|install, apps| {
         install_console(install);
-        assert_eq!(found(apps), BTreeSet::new());
+        assert_eq!(finding_names(apps), BTreeSet::new());
         let component = json!({
             "apiVersion": "dapr.io/v1alpha1", "kind": "Component", "metadata": {"name": "cache"}, "scopes": ["back"],
             "spec": {"type": "state.redis", "version": "v1", "ignoreErrors": true,
@@ -22,43 +22,53 @@ fn a_component_that_sidecars_do_without_is_found() {
         });
         apps.kube.apply(&component.to_string()).unwrap();
         let expected = BTreeSet::from(["ResourceNotLoaded of back".to_owned()]);
-        let checked = || Ok((found(apps) == expected).then_some(()));
-        until("trilby check finds it", SOON, checked).unwrap();
+        let checked = || Ok((finding_names(apps) == expected).then_some(()));
+        until("trilby check reports the finding", TIMEOUT, checked).unwrap();
         let namespace = apps.kube.namespace();
         let gauge = format!(
             r#"reason="ResourceNotLoaded",severity="critical",namespace="{namespace}"}} 1"#
         );
         let counted = || Ok(console_metrics(apps).contains(&gauge).then_some(()));
-        until("the console finds it", SOON, counted).unwrap();
+        until("the console reports the finding", TIMEOUT, counted).unwrap();
         let log = apps
             .kube
             .run(&["logs", "deployment/dapr-dashboard"])
             .unwrap();
-        assert!(!log.contains("forbidden"), "its role lacks a right: {log}");
+        assert!(
+            !log.contains("forbidden"),
+            "the console's role lacks a permission: {log}"
+        );
         output(&mut apps.kube.helm(&["uninstall", "dapr-dashboard"])).unwrap();
     });
 }
 
 fn install_console(install: &Install<'_>) {
     let (registry, tag) = (&install.images.registry, &install.images.tag);
-    let words = ["install", "dapr-dashboard", "--take-ownership", "--wait"];
-    let mut helm = install.kube.helm(&words);
+    let args = ["install", "dapr-dashboard", "--take-ownership", "--wait"];
+    let mut helm = install.kube.helm(&args);
     helm.arg(install.workspace.join("charts/dapr-dashboard"));
     output(helm.arg(format!("--set=image.registry={registry},image.tag={tag}"))).unwrap();
 }
 
-/// What is worse than advice in the namespace; all has to be checked.
-fn found(apps: &Apps<'_>) -> BTreeSet<String> {
+/// Runs `trilby check` on the namespace and returns the findings with a severity above "advice".
+/// Asserts that the command was able to read all the data that it needs.
+fn finding_names(apps: &Apps<'_>) -> BTreeSet<String> {
     let mut check = Command::new(workspace().join("target/release/trilby"));
     check.args(["check", "-ojson", "--namespace", apps.kube.namespace()]);
     check.env("KUBECONFIG", local_cluster().kubeconfig());
-    let said: Value = serde_json::from_slice(&check.output().unwrap().stdout).unwrap();
-    assert_eq!(said["reports"][0]["notRead"], json!([]));
-    let findings = said["reports"][0]["findings"].as_array().unwrap().iter();
-    let text = |it: &Value| it.as_str().unwrap().to_owned();
-    let urgent = findings.filter(|it| it["severity"] != "advice");
+    let report: Value = serde_json::from_slice(&check.output().unwrap().stdout).unwrap();
+    assert_eq!(report["reports"][0]["notRead"], json!([]));
+    let findings = report["reports"][0]["findings"].as_array().unwrap().iter();
+    let text = |value: &Value| value.as_str().unwrap().to_owned();
+    let urgent = findings.filter(|finding| finding["severity"] != "advice");
     urgent
-        .map(|it| format!("{} of {}", text(&it["reason"]), text(&it["object"]["name"])))
+        .map(|finding| {
+            format!(
+                "{} of {}",
+                text(&finding["reason"]),
+                text(&finding["object"]["name"])
+            )
+        })
         .collect()
 }
 

@@ -1,4 +1,4 @@
-//! Calls at a steady rate from within an application's pod.
+//! Helpers that generate calls at a constant rate from inside an app's pod.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use trilby_e2e::{Apps, steps::pod};
 
 pub(crate) use trilby_e2e::load::DAPR;
 
-/// Has an application call the URLs in turn; returns the count and what failed.
+/// Makes an app call the URLs in round-robin order. Returns the app's report of calls and failures.
 pub(crate) fn call(apps: &Apps<'_>, app: &str, urls: &[String], rate: u32, seconds: u64) -> Value {
     run(
         apps,
@@ -17,14 +17,14 @@ pub(crate) fn call(apps: &Apps<'_>, app: &str, urls: &[String], rate: u32, secon
     )
 }
 
-/// Has an application do what `load` says, in the words of its `/load`.
+/// Posts `load` to the `/load` endpoint of an app, and returns the app's report.
 pub(crate) fn run(apps: &Apps<'_>, app: &str, load: &Value) -> Value {
     trilby_e2e::load::run(apps, app, load).unwrap()
 }
 
-/// Waits until an application answers at this path.
-pub(crate) fn reached(apps: &Apps<'_>, app: &str, path: &str, within: Duration) {
-    until(&format!("{app} answers at {path}"), within, || {
+/// Waits until a request to `path` on the app succeeds.
+pub(crate) fn wait_for_response(apps: &Apps<'_>, app: &str, path: &str, within: Duration) {
+    until(&format!("{app} responds at {path}"), within, || {
         Ok(apps.kube.call(&pod(apps.kube, app)?, path, None).ok())
     })
     .unwrap();

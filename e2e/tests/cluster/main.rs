@@ -1,7 +1,7 @@
-//! The product on a real cluster. `cargo xtask test` brings the cluster up and sets the
-//! environment; each test has applications in a namespace of its own.
+//! End-to-end tests on a real cluster. `cargo xtask test` starts the cluster and sets the
+//! environment variables. Each test runs its apps in its own namespace.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail loudly")]
+#![allow(clippy::unwrap_used, clippy::panic, reason = "tests may panic")]
 
 mod check;
 mod cli;
@@ -21,6 +21,7 @@ mod scheduler_scaling;
 mod shared;
 mod silent_api_server;
 mod stage;
+mod tutorials;
 mod unreachable;
 
 use std::{
@@ -35,11 +36,11 @@ use trilby_e2e::{
     steps::{STEPS, pod},
 };
 
-use stage::{stage, with_own_control_plane, without_apps, workspace};
+use stage::{with_apps, with_own_control_plane, without_apps, workspace};
 
 #[test]
-fn the_main_job_from_end_to_end() {
-    stage(|_, apps| {
+fn all_demo_steps_pass() {
+    with_apps(|_, apps| {
         for (claim, step) in STEPS {
             let proof = step(apps).unwrap_or_else(|error| panic!("{claim}: {error:#}"));
             println!("{claim}: {proof}");
@@ -48,16 +49,16 @@ fn the_main_job_from_end_to_end() {
 }
 
 #[test]
-fn the_demo_leaves_alone_a_control_plane_that_it_did_not_install() {
+fn demo_rejects_a_control_plane_that_it_did_not_install() {
     without_apps(|install, _| {
-        // Only the release matters, so its chart is empty.
+        // Only the Helm release matters here, so the chart is empty.
         let checkout = tempfile::tempdir().unwrap();
         let (workspace, chart) = (checkout.path(), checkout.path().join("charts/dapr"));
         fs::create_dir_all(&chart).unwrap();
         let empty = "{apiVersion: v2, name: dapr, version: 1.0.0}";
         fs::write(chart.join("Chart.yaml"), empty).unwrap();
         let kube = &install.kube.clone().with_revision();
-        let (demo, theirs) = (
+        let (demo, control_plane) = (
             Install {
                 kube,
                 workspace,
@@ -65,26 +66,27 @@ fn the_demo_leaves_alone_a_control_plane_that_it_did_not_install() {
             },
             kube.control_plane(),
         );
-        let is_refused_after = |words: &[&str]| {
-            output(theirs.helm(words).current_dir(&chart)).unwrap();
-            let refusal = demo.ensure_ours().unwrap_err().to_string();
-            assert!(refusal.contains("no release of the demo"), "{refusal}");
+        let assert_rejected_after = |args: &[&str]| {
+            output(control_plane.helm(args).current_dir(&chart)).unwrap();
+            let error = demo.ensure_owned_by_demo().unwrap_err().to_string();
+            assert!(error.contains("no release of the demo"), "{error}");
         };
-        demo.ensure_ours().unwrap();
+        demo.ensure_owned_by_demo().unwrap();
         demo.up().unwrap();
-        // Had the record stayed, the second would be an upgrade, and count as the user's.
+        // If the pending release were kept, the second install would be an upgrade and count as the
+        // user's release.
         let pending = "label secret sh.helm.release.v1.dapr.v1 --overwrite status=pending-install";
         let pending: Vec<_> = pending.split(' ').collect();
-        theirs.run(&pending).unwrap();
+        control_plane.run(&pending).unwrap();
         demo.remove_pending().unwrap();
         demo.up().unwrap();
         demo.remove_pending().unwrap();
-        demo.ensure_ours().unwrap();
-        is_refused_after(&["upgrade", "dapr", "."]);
-        is_refused_after(&["uninstall", "dapr"]);
-        is_refused_after(&["install", "dapr", "."]);
-        theirs.delete_namespace().unwrap();
-        demo.ensure_ours().unwrap();
+        demo.ensure_owned_by_demo().unwrap();
+        assert_rejected_after(&["upgrade", "dapr", "."]);
+        assert_rejected_after(&["uninstall", "dapr"]);
+        assert_rejected_after(&["install", "dapr", "."]);
+        control_plane.delete_namespace().unwrap();
+        demo.ensure_owned_by_demo().unwrap();
         disks::remove(kube, workspace, kube.namespace()).unwrap();
     });
 }
@@ -93,8 +95,8 @@ fn the_demo_leaves_alone_a_control_plane_that_it_did_not_install() {
 fn a_sample_of_every_kind_is_accepted() {
     without_apps(|install, _| {
         let samples = workspace().join("config/samples").display().to_string();
-        let words = ["apply", "--filename", &samples];
-        let said = install.kube.run(&words).unwrap();
+        let args = ["apply", "--filename", &samples];
+        let applied = install.kube.run(&args).unwrap();
         for kind in [
             "component.dapr.io",
             "configuration.dapr.io",
@@ -105,18 +107,18 @@ fn a_sample_of_every_kind_is_accepted() {
             "workflowaccesspolicy.dapr.io",
             "sharedinstance.trilby.dev",
         ] {
-            assert!(said.contains(kind), "no sample of {kind}: {said}");
+            assert!(applied.contains(kind), "no sample of {kind}: {applied}");
         }
-        let words = ["delete", "--filename", &samples];
-        install.kube.run(&words).unwrap();
+        let args = ["delete", "--filename", &samples];
+        install.kube.run(&args).unwrap();
     });
 }
 
 #[test]
-fn the_control_plane_runs_restricted() {
+fn control_plane_meets_restricted_pod_security() {
     without_apps(|install, _| {
         let label = "pod-security.kubernetes.io/enforce=restricted";
-        let words = [
+        let args = [
             "label",
             "--dry-run=server",
             "--overwrite",
@@ -124,28 +126,28 @@ fn the_control_plane_runs_restricted() {
             CONTROL_PLANE,
             label,
         ];
-        let said = install.kube.feed(&words, "").unwrap();
+        let printed = install.kube.run_with_stdin(&args, "").unwrap();
         assert!(
-            said.contains("labeled") && !said.contains("violate"),
-            "{said}"
+            printed.contains("labeled") && !printed.contains("violate"),
+            "{printed}"
         );
     });
 }
 
-/// Each pod of the control plane is deleted while front calls back; every call in between works,
-/// and afterwards a new sidecar gets everything it needs.
+/// Checks that calls from `front` to `back` keep working when control plane pods are deleted. The
+/// test deletes the pods of each service. New sidecars must work afterwards.
 #[test]
-fn sidecars_outlive_each_service_of_the_control_plane() {
+fn sidecars_survive_restart_of_each_service() {
     with_own_control_plane(&[], |install, apps| {
-        load::reached(apps, "front", "call/back/hello", late::FOUND);
+        load::wait_for_response(apps, "front", "call/back/hello", late::DISCOVERY_TIMEOUT);
         for (workload, label) in SERVICES {
             let kube = install.kube;
             let selector = format!("app={label}");
-            let words = ["delete", "pod", "--wait=false", "--selector", &selector];
-            kube.control_plane().run(&words).unwrap();
+            let args = ["delete", "pod", "--wait=false", "--selector", &selector];
+            kube.control_plane().run(&args).unwrap();
             let calls = call_for(kube, Duration::from_secs(5));
             let calls = calls
-                .with_context(|| format!("while {workload} was gone"))
+                .with_context(|| format!("a call failed while {workload} was restarting"))
                 .unwrap();
             install.ready().unwrap();
             println!("{workload}: {calls} calls, none failed");
@@ -159,28 +161,34 @@ fn sidecars_outlive_each_service_of_the_control_plane() {
     });
 }
 
-/// Calls back through front until the time is over; counts, and fails at the first failed call.
+/// Makes `front` call `back` for the given time, and returns the number of calls. Stops at the
+/// first failed call.
 fn call_for(kube: &Kube, time: Duration) -> Result<u32> {
     let (front, back) = (pod(kube, "front")?, pod(kube, "back")?);
-    let (begun, mut calls) = (Instant::now(), 0);
-    while begun.elapsed() < time {
-        let answer = kube.call(&front, "call/back/hello", None)?;
-        anyhow::ensure!(answer == back, "call {calls}: {answer}");
+    let (started, mut calls) = (Instant::now(), 0);
+    while started.elapsed() < time {
+        let response = kube.call(&front, "call/back/hello", None)?;
+        anyhow::ensure!(response == back, "call {calls}: {response}");
         calls += 1;
     }
     Ok(calls)
 }
 
-/// New pods need the injector, sentry, operator and placement once more.
+/// Restarts the apps. Starting the new pods requires a working injector, sentry, operator and
+/// placement.
 fn restart(apps: &Apps<'_>) -> Result<()> {
-    let words = ["rollout", "restart", "deployment/front", "deployment/back"];
-    apps.kube.run(&words)?;
+    let args = ["rollout", "restart", "deployment/front", "deployment/back"];
+    apps.kube.run(&args)?;
     apps.ready()?;
-    let reached = |kube: &Kube| kube.call(&pod(kube, "front")?, "call/back/hello", None);
-    until("front reaches the new back", Duration::from_mins(1), || {
-        Ok(reached(apps.kube)
-            .ok()
-            .filter(|answer| answer.starts_with("back-")))
-    })?;
+    let call_back = |kube: &Kube| kube.call(&pod(kube, "front")?, "call/back/hello", None);
+    until(
+        "front reaches the new pod of back",
+        Duration::from_mins(1),
+        || {
+            Ok(call_back(apps.kube)
+                .ok()
+                .filter(|response| response.starts_with("back-")))
+        },
+    )?;
     Ok(())
 }

@@ -1,4 +1,5 @@
-//! No annotated pod comes up without its sidecar, whatever the moment.
+//! Tests that an annotated pod never starts without its sidecar, even while the control plane is
+//! starting. An annotated pod without a sidecar is called a bare pod.
 
 use std::{thread, time::Duration};
 
@@ -7,17 +8,17 @@ use serde_json::{Value, json};
 use trilby_cluster::{Progress, until};
 use trilby_e2e::Kube;
 
-use crate::stage::{alone, alone_and_empty, local_cluster};
+use crate::stage::{local_cluster, with_exclusive_cluster, with_exclusive_empty_cluster};
 
-/// How many pods are made right after an install.
+/// Number of pods to create immediately after an install.
 const PODS: usize = 200;
-const SOON: Duration = Duration::from_secs(30);
-/// How often the whole cluster is stopped and started; `TRILBY_RESTARTS` says otherwise.
+const TIMEOUT: Duration = Duration::from_secs(30);
+/// Default number of cluster restarts. `TRILBY_RESTARTS` overrides it.
 const RESTARTS: usize = 2;
 
 #[test]
-fn pods_made_right_after_an_install_have_their_sidecar() {
-    alone_and_empty(|install, apps| {
+fn pods_created_right_after_install_get_a_sidecar() {
+    with_exclusive_empty_cluster(|install, apps| {
         install.down().unwrap();
         install.up().unwrap();
         apps.kube
@@ -25,16 +26,17 @@ fn pods_made_right_after_an_install_have_their_sidecar() {
             .unwrap();
         let items: Vec<_> = (0..PODS).map(waiting_pod).collect();
         let list = json!({"apiVersion": "v1", "kind": "List", "items": items});
-        // The network may know of the webhook a second after it is ready: until then pods are
-        // refused, which is no harm to those of controllers.
+        // The webhook may be unreachable for a second after it is ready. Pods are rejected until
+        // then, which is harmless for pods that a controller creates.
         let apply = || Ok(apps.kube.apply(&list.to_string()).ok());
-        until("all pods are taken", SOON, apply).unwrap();
+        until("all pods are admitted", TIMEOUT, apply).unwrap();
         let (with, without) = sidecars(apps.kube).unwrap();
         assert_eq!((with, &without[..]), (PODS, &[][..]));
     });
 }
 
-/// A pod that no node takes, so that two hundred of them cost nothing.
+/// Returns a pod that cannot be scheduled, so that the test can create 200 pods without using node
+/// resources.
 fn waiting_pod(number: usize) -> Value {
     let name = format!("waiting-{number}");
     let annotations = json!({"dapr.io/enabled": "true", "dapr.io/app-id": name});
@@ -45,9 +47,9 @@ fn waiting_pod(number: usize) -> Value {
 }
 
 #[test]
-fn stops_and_starts_of_the_whole_cluster_leave_no_pod_bare() {
+fn cluster_restarts_leave_no_pod_without_a_sidecar() {
     let rounds = std::env::var("TRILBY_RESTARTS").map_or(RESTARTS, |text| text.parse().unwrap());
-    alone(|install, apps| {
+    with_exclusive_cluster(|install, apps| {
         for round in 1..=rounds {
             let bare = thread::scope(|scope| {
                 let watched = scope.spawn(|| recreate_and_watch(apps.kube));
@@ -58,27 +60,29 @@ fn stops_and_starts_of_the_whole_cluster_leave_no_pod_bare() {
             });
             let (with, without) = sidecars(apps.kube).unwrap();
             println!(
-                "round {round}: {with} pods with sidecar, bare {without:?}, meanwhile {bare:?}"
+                "round {round}: {with} pods with a sidecar; without one: {without:?} now, \
+                 {bare:?} during the restart"
             );
             assert!(with >= 2 && without.is_empty() && bare.is_empty());
         }
     });
 }
 
-/// As soon as the API server is back, every pod of the control plane and of the applications is
-/// replaced, so that new pods are asked for while nothing of Dapr runs. Returns the names of bare
-/// pods that were seen until both applications are there.
+/// Deletes all control plane and app pods as soon as the API server has restarted. Kubernetes
+/// therefore creates the replacement pods while no Dapr service is running. This function then
+/// watches the pods until both apps have sidecars again. Returns the names of all pods that were
+/// seen without a sidecar.
 fn recreate_and_watch(kube: &Kube) -> Vec<String> {
-    let long = Duration::from_mins(3);
-    let answers = || kube.run(&["get", "--raw=/readyz", "--request-timeout=1s"]);
-    until("the API server stops", long, || Ok(answers().err())).unwrap();
-    until("the API server is back", long, || Ok(answers().ok())).unwrap();
+    let timeout = Duration::from_mins(3);
+    let readyz = || kube.run(&["get", "--raw=/readyz", "--request-timeout=1s"]);
+    until("the API server stops", timeout, || Ok(readyz().err())).unwrap();
+    until("the API server is back", timeout, || Ok(readyz().ok())).unwrap();
     for kube in [&kube.control_plane(), kube] {
-        let words = ["delete", "pods", "--selector=app", "--force"];
-        kube.run(&words).unwrap();
+        let args = ["delete", "pods", "--selector=app", "--force"];
+        kube.run(&args).unwrap();
     }
     let mut seen = Vec::new();
-    until("the applications have sidecars again", long, || {
+    until("the applications have sidecars again", timeout, || {
         let (with, without) = sidecars(kube)?;
         seen.extend(without);
         Ok((with >= 2).then_some(()))
@@ -87,16 +91,17 @@ fn recreate_and_watch(kube: &Kube) -> Vec<String> {
     seen
 }
 
-/// How many annotated pods have a sidecar, and the names of those that don't.
+/// Returns the number of annotated pods with a sidecar, and the names of the annotated pods without
+/// one.
 fn sidecars(kube: &Kube) -> Result<(usize, Vec<String>)> {
     let pods = kube.json(&["get", "pods"])?;
     let pods = pods["items"].as_array().cloned().unwrap_or_default();
-    let asks = |pod: &&Value| pod["metadata"]["annotations"]["dapr.io/enabled"] == "true";
-    let has = |pod: &&Value| {
+    let is_annotated = |pod: &&Value| pod["metadata"]["annotations"]["dapr.io/enabled"] == "true";
+    let has_sidecar = |pod: &&Value| {
         let containers = pod["spec"]["containers"].as_array();
-        containers.is_some_and(|all| all.iter().any(|one| one["name"] == "daprd"))
+        containers.is_some_and(|list| list.iter().any(|container| container["name"] == "daprd"))
     };
-    let (with, without): (Vec<_>, Vec<_>) = pods.iter().filter(asks).partition(has);
+    let (with, without): (Vec<_>, Vec<_>) = pods.iter().filter(is_annotated).partition(has_sidecar);
     let name = |pod: &Value| {
         pod["metadata"]["name"]
             .as_str()

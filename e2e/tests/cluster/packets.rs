@@ -1,4 +1,4 @@
-//! Packets that vanish without a word.
+//! Silently drops network packets with nftables.
 
 use std::{
     io::Write,
@@ -7,13 +7,14 @@ use std::{
 
 const TABLE: &str = "trilby-dropped";
 
-/// nftables rules that drop packets as long as this lives.
-pub(crate) struct Dropped;
+/// A set of nftables rules that discard packets. The rules are removed when this value goes out of
+/// scope.
+pub(crate) struct PacketDrop;
 
-// === impl Dropped ===
+// === impl PacketDrop ===
 
-impl Dropped {
-    /// The chains of a table, in the language of `nft`.
+impl PacketDrop {
+    /// Creates a table with these chains, given in `nft` syntax.
     pub(crate) fn new(chains: &str) -> Self {
         let table = format!("table inet {TABLE} {{\n{chains}}}\n");
         let mut nft = Command::new("nft");
@@ -26,9 +27,9 @@ impl Dropped {
     }
 }
 
-impl Drop for Dropped {
+impl Drop for PacketDrop {
     fn drop(&mut self) {
-        let words = ["delete", "table", "inet", TABLE];
-        let _ = Command::new("nft").args(words).status();
+        let args = ["delete", "table", "inet", TABLE];
+        let _ = Command::new("nft").args(args).status();
     }
 }

@@ -1,4 +1,4 @@
-//! What people apply, change and delete reaches the sidecars that run.
+//! Tests that running sidecars pick up created, updated and deleted resources.
 
 use std::{thread, time::Duration};
 
@@ -6,20 +6,21 @@ use serde_json::Value;
 use trilby_cluster::until;
 use trilby_e2e::{Apps, steps::pod};
 
-use crate::{late, stage::stage};
+use crate::{late, stage::with_apps};
 
 const CONFIGURATION: &str = include_str!("../../manifests/hot/configuration.yaml");
 const OLDER: &str = include_str!("../../manifests/hot/subscription-v1alpha1.yaml");
 const NEWER: &str = include_str!("../../manifests/hot/subscription-v2alpha1.yaml");
-/// Changes come at once, but a sidecar that starts its runtime anew for one takes seconds, and its
-/// container some more when Kubernetes starts it.
-const SOON: Duration = Duration::from_mins(1);
+/// Timeout for a resource change to take effect. The sidecar receives the change immediately, but
+/// may need seconds to restart its runtime. Restarting the container takes even longer.
+const TIMEOUT: Duration = Duration::from_mins(1);
 const LIST_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Objects of a kind with one value that changes, and how a sidecar shows it.
+/// One test case: a resource manifest, two values for one of its settings, and a function that
+/// checks which value the sidecar uses.
 struct Case {
     manifest: &'static str,
-    /// Where the sidecar's metadata lists objects of the kind.
+    /// The key under which the sidecar's metadata lists resources of this kind.
     listed: &'static str,
     values: [&'static str; 2],
     shows: fn(&Sidecar<'_>, &str) -> bool,
@@ -48,69 +49,70 @@ const CASES: [Case; 5] = [
         manifest: include_str!("../../manifests/hot/resiliency.yaml"),
         listed: "resiliencies",
         values: ["30s", "1ns"],
-        shows: |sidecar, patience| {
-            sidecar.answer("call/back/hello").is_some() == (patience == "30s")
-        },
+        shows: |sidecar, timeout| sidecar.get("call/back/hello").is_some() == (timeout == "30s"),
     },
     Case {
         manifest: include_str!("../../manifests/hot/httpendpoint.yaml"),
         listed: "httpEndpoints",
         values: ["back", "front"],
         shows: |sidecar, app| {
-            let answer = sidecar.answer("call/hot-endpoint/hello");
-            answer.is_some_and(|pod| pod.starts_with(app))
+            let response = sidecar.get("call/hot-endpoint/hello");
+            response.is_some_and(|pod| pod.starts_with(app))
         },
     },
 ];
 
-/// The sidecar must pass its default readiness probe throughout, so `.config/nextest.toml` runs no other
-/// cluster test at the same time.
+/// Checks that a running sidecar reloads resources that are created, updated and deleted. The
+/// sidecar must pass its default readiness probe throughout. Load from other tests could make the
+/// probe fail, so `.config/nextest.toml` runs no other cluster test at the same time.
 #[test]
-fn a_sidecar_follows_what_is_applied_changed_and_deleted() {
-    stage(|_, apps| {
+fn sidecar_reloads_created_updated_and_deleted_resources() {
+    with_apps(|_, apps| {
         let sidecar = Sidecar { apps };
         sidecar.start();
         let ready = sidecar.ready_since();
         for case in &CASES {
             for value in case.values {
                 sidecar.apply(case.manifest, value);
-                sidecar.comes_to(&format!("{} show {value}", case.listed), |sidecar| {
+                sidecar.wait_until(&format!("{} show {value}", case.listed), |sidecar| {
                     sidecar.lists(case.listed, "hot") && (case.shows)(sidecar, value)
                 });
             }
             sidecar.delete(case.manifest);
-            sidecar.comes_to(&format!("{} are empty", case.listed), |sidecar| {
+            sidecar.wait_until(&format!("{} are empty", case.listed), |sidecar| {
                 let listed = sidecar.list(case.listed);
                 listed.is_some_and(|listed| !listed.contains("hot"))
             });
         }
         let since = sidecar.ready_since();
-        assert_eq!(since, ready, "it was out of service\n{}", sidecar.log());
+        assert_eq!(since, ready, "the pod became unready\n{}", sidecar.log());
         sidecar.follows_its_configuration();
     });
 }
 
-/// Lists a Subscription of either version in both until `meanwhile` is over; no list may fail.
-pub(crate) fn while_subscriptions_are_listed(apps: &Apps<'_>, meanwhile: impl FnOnce() + Send) {
+/// Creates one Subscription in each of the two API versions. Then repeatedly lists Subscriptions in
+/// both versions until `work` returns. Every list must contain both Subscriptions.
+pub(crate) fn while_subscriptions_are_listed(apps: &Apps<'_>, work: impl FnOnce() + Send) {
     let sidecar = Sidecar { apps };
     sidecar.apply(OLDER, "older");
     sidecar.apply(NEWER, "newer");
     thread::scope(|scope| {
-        let busy = scope.spawn(meanwhile);
+        let worker = scope.spawn(work);
         let mut lists = 0;
-        while !busy.is_finished() {
+        while !worker.is_finished() {
             list_in_both_versions(apps);
             lists += 1;
             thread::sleep(LIST_INTERVAL);
         }
-        println!("{lists} lists of Subscriptions in either version, none failed");
+        println!("listed Subscriptions in both versions {lists} times without a failure");
     });
     sidecar.delete(OLDER);
     sidecar.delete(NEWER);
 }
 
-/// With a limit, as kubectl asks. A new `caBundle` makes the API server fill its cache of the kind anew, and
-/// meanwhile it answers a list without a limit by 429 (KEP-4568).
+/// Lists Subscriptions in both API versions. Like kubectl, this function sets `limit` on each
+/// request. Requests without `limit` fail with status 429 while the API server rebuilds its
+/// Subscription cache (KEP-4568). A new `caBundle` triggers such a rebuild.
 fn list_in_both_versions(apps: &Apps<'_>) {
     for version in ["v1alpha1", "v2alpha1"] {
         let path = format!(
@@ -123,7 +125,7 @@ fn list_in_both_versions(apps: &Apps<'_>) {
     }
 }
 
-/// The sidecar of an application that is there for these tests.
+/// The sidecar of the app `hot`, which these tests deploy.
 struct Sidecar<'a> {
     apps: &'a Apps<'a>,
 }
@@ -137,32 +139,34 @@ impl Sidecar<'_> {
         self.enables("ActorStateTTL");
     }
 
-    /// Changes the Configuration; without one the sidecar ends, as it does with Dapr's operator,
-    /// and it starts as soon as there is one again.
+    /// Updates, deletes and recreates the Configuration. When the Configuration is deleted, the
+    /// sidecar exits, as it does with Dapr's operator. The sidecar starts again once the
+    /// Configuration exists.
     fn follows_its_configuration(&self) {
         self.apply(CONFIGURATION, "WorkflowHistorySigning");
         self.enables("WorkflowHistorySigning");
         self.delete(CONFIGURATION);
-        self.comes_to("it ends without its Configuration", |sidecar| {
-            sidecar.answer("metadata").is_none()
+        self.wait_until("the sidecar exits without its Configuration", |sidecar| {
+            sidecar.get("metadata").is_none()
         });
         self.apply(CONFIGURATION, "ActorStateTTL");
         self.enables("ActorStateTTL");
     }
 
-    /// Since when its pod is ready.
+    /// Returns the time at which the pod last became ready, or `None` if it is not ready.
     fn ready_since(&self) -> Option<String> {
         let pod = pod(self.apps.kube, "hot").unwrap();
-        let words = ["get", "pod", &pod];
-        let pod = self.apps.kube.json(&words).unwrap();
+        let args = ["get", "pod", &pod];
+        let pod = self.apps.kube.json(&args).unwrap();
         let conditions = pod["status"]["conditions"].as_array().unwrap();
-        let ready = |one: &&Value| one["type"] == "Ready" && one["status"] == "True";
+        let ready =
+            |condition: &&Value| condition["type"] == "Ready" && condition["status"] == "True";
         let ready = conditions.iter().find(ready)?;
         ready["lastTransitionTime"].as_str().map(str::to_owned)
     }
 
     fn enables(&self, feature: &str) {
-        self.comes_to(&format!("it enables {feature}"), |sidecar| {
+        self.wait_until(&format!("the sidecar enables {feature}"), |sidecar| {
             sidecar.lists("enabledFeatures", feature)
         });
     }
@@ -173,34 +177,35 @@ impl Sidecar<'_> {
     }
 
     fn delete(&self, manifest: &str) {
-        let words = ["delete", "--filename=-"];
-        self.apps.kube.feed(&words, manifest).unwrap();
+        let args = ["delete", "--filename=-"];
+        self.apps.kube.run_with_stdin(&args, manifest).unwrap();
     }
 
-    fn comes_to(&self, what: &str, state: impl Fn(&Self) -> bool) {
-        if let Err(error) = until(what, SOON, || Ok(state(self).then_some(()))) {
+    fn wait_until(&self, description: &str, state: impl Fn(&Self) -> bool) {
+        if let Err(error) = until(description, TIMEOUT, || Ok(state(self).then_some(()))) {
             panic!("{error:#}\n{}", self.log());
         }
     }
 
     fn log(&self) -> String {
-        let words = ["logs", "deployment/hot", "--container=daprd", "--tail=400"];
-        self.apps.kube.run(&words).unwrap_or_default()
+        let args = ["logs", "deployment/hot", "--container=daprd", "--tail=400"];
+        self.apps.kube.run(&args).unwrap_or_default()
     }
 
-    /// Whether a list of the sidecar's metadata contains a word.
+    /// Returns true if `word` occurs in the sidecar's metadata, in the list named `list`.
     fn lists(&self, list: &str, word: &str) -> bool {
         self.list(list).is_some_and(|list| list.contains(word))
     }
 
-    /// A list of the sidecar's metadata as JSON; none while the sidecar does not answer.
+    /// Returns a list from the sidecar's metadata as JSON, or `None` if the sidecar does not
+    /// respond.
     fn list(&self, name: &str) -> Option<String> {
-        let metadata: Value = serde_json::from_str(&self.answer("metadata")?).ok()?;
+        let metadata: Value = serde_json::from_str(&self.get("metadata")?).ok()?;
         Some(metadata[name].to_string())
     }
 
-    /// What the application answers, if it does so with success.
-    fn answer(&self, path: &str) -> Option<String> {
+    /// Sends a GET request to the app. Returns the response body, or `None` on failure.
+    fn get(&self, path: &str) -> Option<String> {
         let pod = pod(self.apps.kube, "hot").ok()?;
         self.apps.kube.call(&pod, path, None).ok()
     }

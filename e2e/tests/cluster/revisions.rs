@@ -1,18 +1,18 @@
-//! Two control planes side by side, and each namespace belongs to one of them.
+//! Runs two control planes in one cluster, each serving its own namespaces.
 
 use serde_json::Value;
 use trilby_e2e::{Apps, Kube, steps::pod};
 
 use crate::{
-    late::FOUND,
-    load::reached,
-    stage::{stage, with_own_control_plane},
+    late::DISCOVERY_TIMEOUT,
+    load::wait_for_response,
+    stage::{with_apps, with_own_control_plane},
 };
 
 #[test]
-fn a_labelled_namespace_belongs_to_the_control_plane_of_that_name() {
-    stage(|_, first| {
-        let values = authority(&first.kube.control_plane());
+fn labeled_namespace_is_served_by_its_revision() {
+    with_apps(|_, first| {
+        let values = shared_ca_values(&first.kube.control_plane());
         let values = values.each_ref().map(String::as_str);
         with_own_control_plane(&values, |_, second| {
             for apps in [first, second] {
@@ -24,24 +24,25 @@ fn a_labelled_namespace_belongs_to_the_control_plane_of_that_name() {
             }
             for (from, to) in [(first, second), (second, first)] {
                 let path = format!("call/back.{}/hello", to.kube.namespace());
-                reached(from, "front", &path, FOUND);
+                wait_for_response(from, "front", &path, DISCOVERY_TIMEOUT);
             }
         });
     });
 }
 
-/// The values by which another control plane has the authority of this one.
-fn authority(kube: &Kube) -> [String; 4] {
+/// Returns the chart values for a second control plane that shares the CA of the first one. `kube`
+/// selects the first control plane.
+fn shared_ca_values(kube: &Kube) -> [String; 4] {
     let value = |name: &str, key: &str| {
         let template = format!("--template={{{{index .data {key:?} | base64decode}}}}");
-        let words = [
+        let args = [
             "get",
             "secret",
             "dapr-trust-bundle",
             "--output=go-template",
             &template,
         ];
-        format!("dapr_sentry.tls.{name}={}", kube.run(&words).unwrap())
+        format!("dapr_sentry.tls.{name}={}", kube.run(&args).unwrap())
     };
     [
         value("root.certPEM", "ca.crt"),
@@ -51,11 +52,11 @@ fn authority(kube: &Kube) -> [String; 4] {
     ]
 }
 
-/// How the sidecar of front was started.
+/// Returns the command-line arguments of the sidecar in the app `front`.
 fn args(apps: &Apps<'_>) -> String {
-    let words = ["get", "pod", &pod(apps.kube, "front").unwrap()];
-    let pod: Value = apps.kube.json(&words).unwrap();
+    let args = ["get", "pod", &pod(apps.kube, "front").unwrap()];
+    let pod: Value = apps.kube.json(&args).unwrap();
     let containers = pod["spec"]["containers"].as_array().unwrap().iter();
-    let mut sidecars = containers.filter(|one| one["name"] == "daprd");
+    let mut sidecars = containers.filter(|container| container["name"] == "daprd");
     sidecars.next().unwrap()["args"].to_string()
 }

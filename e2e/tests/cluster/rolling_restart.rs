@@ -1,4 +1,4 @@
-//! An app is rolled out anew while it is called, and no call fails.
+//! Tests that no call fails during a rolling restart of the called app.
 
 use std::{thread, time::Duration};
 
@@ -7,21 +7,22 @@ use trilby_e2e::Apps;
 
 use crate::{
     load::{self, DAPR},
-    stage::{settled, stage},
+    stage::{wait_for_terminations, with_apps},
 };
 
 /// Calls per second.
 const RATE: u32 = 100;
-/// Sidecars are called before the restart begins.
+/// How long the test makes calls before the restart begins.
 const BEFORE: Duration = Duration::from_secs(3);
-/// A restart, the delay of the old pods, and then some.
+/// How long the calls continue after the restart begins. This time covers the rollout and the old
+/// pods' shutdown delay, with a margin.
 const RESTART: Duration = Duration::from_secs(45);
 
 #[test]
 fn a_rolling_restart_fails_no_call() {
-    stage(|_, apps| {
+    with_apps(|_, apps| {
         scale(apps, 2);
-        settled(apps);
+        wait_for_terminations(apps);
         let urls = [
             format!("{DAPR}/invoke/back/method/hello"),
             format!("{DAPR}/actors/counter/one/method/increment"),
@@ -39,25 +40,25 @@ fn a_rolling_restart_fails_no_call() {
     });
 }
 
-/// Has front call the URLs in turn while `meanwhile` happens.
-fn while_called(apps: &Apps<'_>, urls: &[String], meanwhile: impl FnOnce()) -> Value {
+/// Makes `front` call the URLs in round-robin order while `work` runs.
+fn while_called(apps: &Apps<'_>, urls: &[String], work: impl FnOnce()) -> Value {
     let seconds = (BEFORE + RESTART).as_secs();
     thread::scope(|scope| {
         let calls = scope.spawn(|| load::call(apps, "front", urls, RATE, seconds));
-        meanwhile();
+        work();
         calls.join().unwrap()
     })
 }
 
 pub(crate) fn scale(apps: &Apps<'_>, replicas: u8) {
     let replicas = format!("--replicas={replicas}");
-    let words = ["scale", "deployment/back", &replicas];
-    apps.kube.run(&words).unwrap();
+    let args = ["scale", "deployment/back", &replicas];
+    apps.kube.run(&args).unwrap();
     apps.ready().unwrap();
 }
 
 fn restart(apps: &Apps<'_>) {
-    let words = ["rollout", "restart", "deployment/back"];
-    apps.kube.run(&words).unwrap();
+    let args = ["rollout", "restart", "deployment/back"];
+    apps.kube.run(&args).unwrap();
     apps.ready().unwrap();
 }

@@ -1,59 +1,65 @@
-//! Roots follow each other, and sidecars of every age and a shared instance go on calling each other.
+//! Rotates the root certificate while old sidecars, new sidecars and a shared instance call each
+//! other.
 
 use std::{thread, time::Duration};
 
 use serde_json::Value;
 use trilby_cluster::until;
-use trilby_e2e::{Apps, Install, SERVICES, modes::Moded};
+use trilby_e2e::{Apps, Install, SERVICES, modes::TestApp};
 
 use crate::{
     late,
     load::{self, DAPR},
     resources::while_subscriptions_are_listed,
     shared::{SHARED, instances},
-    stage::stage,
+    stage::with_apps,
 };
 
 const BUNDLE: &str = "dapr-trust-bundle";
-/// Calls per second of each application.
+/// Calls per second that each app makes.
 const RATE: u32 = 20;
-/// Sentry heeds a wish within a minute.
-const HEEDED: Duration = Duration::from_secs(90);
+/// Timeout for a rotation to take effect. Sentry acts on a rotation request within a minute.
+const TIMEOUT: Duration = Duration::from_secs(90);
 
 #[test]
-fn sidecars_of_every_age_call_each_other_through_rotations() {
-    stage(|install, apps| {
-        Moded::new("steady", SHARED).up(apps).unwrap();
+fn old_and_new_sidecars_communicate_across_rotations() {
+    with_apps(|install, apps| {
+        TestApp::new("steady", SHARED).up(apps).unwrap();
         let mut names = ["front", "back", "steady"].map(str::to_owned).to_vec();
         for name in &names {
-            late::found(apps, &names, name);
+            late::wait_until_reachable(apps, &names, name);
         }
         let before = restarts(apps);
         for round in 1..=2 {
             while_all_call(apps, &names, || {
                 let old = instance(apps);
                 while_subscriptions_are_listed(apps, || rotate(apps));
-                let renewed = || Ok(instance(apps).filter(|it| Some(it) != old.as_ref()));
-                until("the shared instance knows the new root", HEEDED, renewed).unwrap();
+                let renewed = || Ok(instance(apps).filter(|uid| Some(uid) != old.as_ref()));
+                until(
+                    "the shared instance restarts with the new root",
+                    TIMEOUT,
+                    renewed,
+                )
+                .unwrap();
             });
             names.push(join(apps, round));
         }
         while_all_call(apps, &names, || {
             while_subscriptions_are_listed(apps, || renew_control_plane(install));
         });
-        // The oldest sidecar finds placement.
-        load::reached(apps, "front", "count/rotated", HEEDED);
+        // Check that the oldest sidecar can still reach placement.
+        load::wait_for_response(apps, "front", "count/rotated", TIMEOUT);
         assert_eq!(restarts(apps), before);
     });
 }
 
-/// Every application calls every other one until `meanwhile` is over; no call may fail.
-fn while_all_call(apps: &Apps<'_>, names: &[String], meanwhile: impl FnOnce() + Send) {
+/// Makes every app call all apps until `work` returns. Asserts that no call fails.
+fn while_all_call(apps: &Apps<'_>, names: &[String], work: impl FnOnce() + Send) {
     let url = |name: &String| format!("{DAPR}/invoke/{name}/method/hello");
     let urls: Vec<String> = names.iter().map(url).collect();
     thread::scope(|scope| {
-        let busy = scope.spawn(meanwhile);
-        while !busy.is_finished() {
+        let worker = scope.spawn(work);
+        while !worker.is_finished() {
             let calls: Vec<_> = names
                 .iter()
                 .map(|name| scope.spawn(|| load::call(apps, name, &urls, RATE, 5)))
@@ -66,59 +72,63 @@ fn while_all_call(apps: &Apps<'_>, names: &[String], meanwhile: impl FnOnce() + 
     });
 }
 
-/// The pod of the shared instance, while there is just one.
+/// Returns the UID of the shared instance's pod, or `None` unless exactly one pod is ready.
 fn instance(apps: &Apps<'_>) -> Option<Value> {
     let [mut pod] = instances(apps, "steady").try_into().ok()?;
     Some(Value::take(&mut pod["metadata"]["uid"]))
 }
 
-/// Asks for a rotation and waits until another root signs.
+/// Requests a rotation of the root certificate, and waits until the new certificate is active.
 fn rotate(apps: &Apps<'_>) {
     let before = activated(apps);
-    let wish = format!("trilby.dev/rotate={before}-{}", std::process::id());
-    let words = ["annotate", "secret", BUNDLE, &wish, "--overwrite"];
-    apps.kube.control_plane().run(&words).unwrap();
-    until("another root signs", HEEDED, || {
+    let annotation = format!("trilby.dev/rotate={before}-{}", std::process::id());
+    let args = ["annotate", "secret", BUNDLE, &annotation, "--overwrite"];
+    apps.kube.control_plane().run(&args).unwrap();
+    until("the new root is active", TIMEOUT, || {
         Ok((activated(apps) > before).then_some(()))
     })
     .unwrap();
 }
 
-/// How many Events tell that a root took over, repetitions counted.
+/// Returns how many times the `RootActivated` Event occurred. The total includes repeats that
+/// Kubernetes has merged into one Event series.
 fn activated(apps: &Apps<'_>) -> u64 {
     let events = apps.kube.control_plane().json(&["get", "events"]).unwrap();
     let events = events["items"].as_array().cloned().unwrap_or_default();
-    let told = events
+    let activations = events
         .iter()
         .filter(|event| event["reason"] == "RootActivated");
-    told.map(|event| event["series"]["count"].as_u64().unwrap_or(1))
+    activations
+        .map(|event| event["series"]["count"].as_u64().unwrap_or(1))
         .sum()
 }
 
-/// Starts an application that knows the roots of now, and waits until the others find it.
+/// Deploys an app that trusts the current root certificates, and waits until `front` and `back` can
+/// call the new app.
 fn join(apps: &Apps<'_>, round: u32) -> String {
     let name = format!("late-{round}");
     late::start(apps, &name, "dapr.io/config: demo");
     let all = ["front", "back", &name].map(str::to_owned);
-    late::found(apps, &all, &name);
+    late::wait_until_reachable(apps, &all, &name);
     name
 }
 
-/// New pods of the control plane have certificates of the present root.
+/// Restarts the control plane, so that its pods get certificates that chain to the current root
+/// certificate.
 fn renew_control_plane(install: &Install<'_>) {
     let workloads = SERVICES.map(|(workload, _)| workload);
-    let words = [&["rollout", "restart"], &workloads[..]].concat();
-    install.kube.control_plane().run(&words).unwrap();
+    let args = [&["rollout", "restart"], &workloads[..]].concat();
+    install.kube.control_plane().run(&args).unwrap();
     install.ready().unwrap();
 }
 
-/// How often containers of the applications were started again.
+/// Returns the total restart count of the apps' containers.
 fn restarts(apps: &Apps<'_>) -> u64 {
     let pods = apps.kube.json(&["get", "pods"]).unwrap();
-    let of = |pod: &Value| pod["status"]["containerStatuses"].as_array().cloned();
+    let statuses = |pod: &Value| pod["status"]["containerStatuses"].as_array().cloned();
     let pods = pods["items"].as_array().cloned().unwrap_or_default();
-    let containers = pods.iter().filter_map(of).flatten();
+    let containers = pods.iter().filter_map(statuses).flatten();
     containers
-        .filter_map(|one| one["restartCount"].as_u64())
+        .filter_map(|container| container["restartCount"].as_u64())
         .sum()
 }

@@ -1,4 +1,4 @@
-//! Our scheduler with real sidecars; what it does for them is a step of the demo.
+//! Tests the scheduler with real sidecars. The demo steps cover basic job delivery.
 
 use std::{fs, time::Duration};
 
@@ -6,35 +6,37 @@ use serde_json::{Value, json};
 use trilby_cluster::until;
 use trilby_e2e::{Apps, Install, steps};
 
-use crate::stage::{stage, with_own_control_plane};
+use crate::stage::{with_apps, with_own_control_plane};
 
 const LOST: &str = "dapr-scheduler-server-1";
 
-/// What a node takes along that goes for good.
+/// Checks that a scheduler replica recovers its data from its peers after losing its volume. Losing
+/// the volume simulates the permanent loss of a node.
 #[test]
-fn a_replica_that_lost_its_disk_gets_the_data_from_the_others() {
+fn replica_with_lost_volume_recovers_data_from_peers() {
     with_own_control_plane(&[], |install, apps| {
         let name = format!("late-{}", std::process::id());
         let path = format!("/v1.0-alpha1/jobs/{name}");
         let late = json!({"dueTime": "45s", "data": {"a": "b"}});
         steps::post(apps, "front", &path, &late).unwrap();
-        lose_disk(install);
-        until("the replica is back", Duration::from_mins(2), || {
+        wipe_volume(install);
+        until("the replica is ready again", Duration::from_mins(2), || {
             Ok(is_ready(install, LOST).then_some(()))
         })
         .unwrap();
-        // The data has to be on its disk too, or it would not go on alone with one of the others.
+        // Delete another replica, so that the quorum depends on the recovered replica and its data.
         let other = ["delete", "pod", "dapr-scheduler-server-2", "--wait=false"];
         install.kube.control_plane().run(&other).unwrap();
-        told_once(apps, &name);
+        assert_delivered_once(apps, &name);
         install.ready().unwrap();
     });
 }
 
-/// Only a real API server shows whether the scheduler has the permissions that this needs.
+/// Checks that the scheduler deletes the jobs of a deleted namespace. The test needs a real API
+/// server to verify that the scheduler has the necessary permissions.
 #[test]
 fn the_jobs_of_a_deleted_namespace_are_deleted() {
-    stage(|install, apps| {
+    with_apps(|install, apps| {
         let job = json!({"dueTime": "24h", "data": {"a": "b"}});
         steps::post(apps, "front", "/v1.0-alpha1/jobs/tomorrow", &job).unwrap();
         apps.down().unwrap();
@@ -46,14 +48,14 @@ fn the_jobs_of_a_deleted_namespace_are_deleted() {
         ];
         until("the deletion is reported", Duration::from_mins(2), || {
             let messages = install.kube.control_plane().run(&command)?;
-            let mut words = messages.split_whitespace();
-            Ok(words.find(|word| *word == apps.kube.namespace()).map(drop))
+            let mut tokens = messages.split_whitespace();
+            Ok(tokens.find(|word| *word == apps.kube.namespace()).map(drop))
         })
         .unwrap();
     });
 }
 
-fn lose_disk(install: &Install<'_>) {
+fn wipe_volume(install: &Install<'_>) {
     let kube = install.kube.control_plane();
     let claim = kube.json(&["get", "pvc", &format!("dapr-scheduler-data-dir-{LOST}")]);
     let volume = claim.unwrap()["spec"]["volumeName"]
@@ -69,18 +71,14 @@ fn lose_disk(install: &Install<'_>) {
 }
 
 fn is_ready(install: &Install<'_>, pod: &str) -> bool {
-    let words = ["get", "pod", pod];
-    let pod = install
-        .kube
-        .control_plane()
-        .json(&words)
-        .unwrap_or_default();
+    let args = ["get", "pod", pod];
+    let pod = install.kube.control_plane().json(&args).unwrap_or_default();
     pod["status"]["containerStatuses"][0]["ready"] == true
 }
 
-fn told_once(apps: &Apps<'_>, job: &str) {
+fn assert_delivered_once(apps: &Apps<'_>, job: &str) {
     let job = json!({"job": job});
-    let front = steps::told(apps, "front", &job.to_string()).unwrap();
+    let front = steps::wait_for_event(apps, "front", &job.to_string()).unwrap();
     let received = apps.kube.call(&front, "received", None).unwrap();
     let received: Vec<Value> = serde_json::from_str(&received).unwrap();
     assert_eq!(received.iter().filter(|event| **event == job).count(), 1);

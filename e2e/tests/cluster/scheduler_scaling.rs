@@ -1,4 +1,4 @@
-//! Scales the scheduler through the chart while a real sidecar receives jobs.
+//! Scales the scheduler with Helm upgrades while a real sidecar receives jobs.
 
 use std::time::{Duration, Instant};
 
@@ -8,11 +8,13 @@ use trilby_e2e::{Apps, Install, steps};
 
 use crate::stage::with_own_control_plane;
 
-/// The number of recurring jobs. There are enough that each of five replicas is likely to own one.
+/// The number of recurring jobs. With this many jobs, each of five replicas is likely to own at
+/// least one.
 const RECURRING_JOBS: usize = 10;
 const DEADLINE: Duration = Duration::from_mins(2);
 
-/// The application is not restarted, so its sidecar has to follow every change of the replicas.
+/// Checks that jobs survive scaling the scheduler from one to five replicas and back. The app is
+/// not restarted, so its running sidecar must detect each added or removed replica.
 #[test]
 fn the_chart_scales_the_scheduler_from_one_to_five_replicas_and_back() {
     with_own_control_plane(&[&replica_count(1)], |install, apps| {
@@ -52,7 +54,8 @@ fn path(job: &str) -> String {
     format!("/v1.0-alpha1/jobs/{job}")
 }
 
-/// Upgrades the release, and waits until all pods are updated and the surplus pods are gone.
+/// Upgrades the release to `count` scheduler replicas. Waits until all pods are updated and any
+/// extra pods are gone.
 fn scale(install: &Install<'_>, count: usize) {
     install.up_with(&[&replica_count(count)]).unwrap();
     let kube = install.kube.control_plane();
@@ -80,7 +83,7 @@ fn wait_for_next_deliveries(apps: &Apps<'_>, jobs: &[String]) {
     .unwrap();
 }
 
-/// Waits until the sidecar returns the job at each of these paths.
+/// Waits until each job can be read through the sidecar. `paths` holds the jobs' API paths.
 fn wait_until_readable(apps: &Apps<'_>, paths: &[String]) {
     let load = json!({"urls": paths, "rate": paths.len(), "seconds": 1});
     until("every stored job is readable", DEADLINE, || {

@@ -1,5 +1,5 @@
-//! The API server is silent for minutes to a replica of each service: no connection is closed, and
-//! no packet comes through.
+//! Disconnects one replica of each service from the API server for several minutes. The test drops
+//! packets silently and does not close any connection.
 
 use std::{thread, time::Duration};
 
@@ -10,19 +10,20 @@ use trilby_e2e::{Apps, CONTROL_PLANE, Install, Kube, SERVICES};
 
 use crate::{
     live_switch::traffic::during,
-    packets::Dropped,
+    packets::PacketDrop,
     rolling_restart::scale,
-    stage::{alone, settled},
+    stage::{wait_for_terminations, with_exclusive_cluster},
 };
 
 const SILENCE: Duration = Duration::from_mins(3);
-/// Until everybody knows what happened meanwhile.
-const CAUGHT_UP: Duration = Duration::from_mins(1);
+/// Timeout for the replicas to catch up on the changes that they missed.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_mins(1);
 const LEASE: &str = "operator.dapr.io";
-/// So many reviews reach each injector at least once.
+/// Number of admission reviews to send, so that every injector replica receives at least one.
 const REVIEWS: usize = 20;
-/// A pod that is only tried; the namespace says how its sidecar logs.
-const TRIED: &str = "\
+/// A pod for dry-run requests. The injector takes the sidecar's log level from an annotation on the
+/// namespace.
+const DRY_RUN_POD: &str = "\
 apiVersion: v1
 kind: Pod
 metadata:
@@ -37,33 +38,39 @@ spec:
 ";
 
 #[rstest]
-fn nobody_leads_twice_and_everybody_catches_up(#[values(true, false)] leader: bool) {
-    alone(|install, apps| {
+fn leaders_never_overlap_and_replicas_catch_up(#[values(true, false)] leader: bool) {
+    with_exclusive_cluster(|install, apps| {
         install.up_with(&["global.ha.enabled=true"]).unwrap();
         scale(apps, 2);
-        settled(apps);
+        wait_for_terminations(apps);
         let names = ["front", "back"].map(str::to_owned);
         let cut = replicas(install.kube, leader);
         let holder = holder(install.kube);
         during(apps, &names, || {
-            let silent = Dropped::new(&chains(&cut));
+            let silent = PacketDrop::new(&chains(&cut));
             thread::sleep(SILENCE / 2);
             log_level(apps, "dapr.io/log-level=debug");
             thread::sleep(SILENCE / 2);
             drop(silent);
-            until("each injector knows the namespace", CAUGHT_UP, || {
-                Ok((0..REVIEWS).all(|_| logs_debug(apps)).then_some(()))
-            })
+            until(
+                "every injector applies the namespace's annotation",
+                CATCH_UP_TIMEOUT,
+                || Ok((0..REVIEWS).all(|_| logs_debug(apps)).then_some(())),
+            )
             .unwrap();
         });
         let now = self::holder(install.kube);
-        assert_eq!(now == holder, !leader, "{holder} led, and now {now}");
+        assert_eq!(
+            now == holder,
+            !leader,
+            "the leader was {holder} and is now {now}"
+        );
         assert_one_leads_at_a_time(install);
         install.ready().unwrap();
     });
 }
 
-/// Who holds the operator's Lease, by the name of its pod.
+/// Returns the name of the pod that holds the operator's Lease.
 fn holder(kube: &Kube) -> String {
     let lease = kube.json(&["get", "lease", LEASE, "--namespace", CONTROL_PLANE]);
     let lease = lease.unwrap();
@@ -71,20 +78,23 @@ fn holder(kube: &Kube) -> String {
     holder.split('_').next().unwrap().to_owned()
 }
 
-/// The addresses of a pod of each service; of the operator, the leader or another.
+/// Returns the IP address of one pod of each service. For the operator, that pod is the leader if
+/// `leader` is true, and a follower otherwise.
 fn replicas(kube: &Kube, leader: bool) -> Vec<String> {
     let (mut addresses, holder) = (Vec::new(), holder(kube));
     for (_, label) in SERVICES {
         let pods = kube.service_pods(label).unwrap();
         let is_operator = label == "dapr-operator";
-        let wanted = |pod: &&Value| !is_operator || (pod["metadata"]["name"] == *holder) == leader;
-        let pod = pods.iter().find(wanted);
+        let is_selected =
+            |pod: &&Value| !is_operator || (pod["metadata"]["name"] == *holder) == leader;
+        let pod = pods.iter().find(is_selected);
         addresses.push(pod.unwrap()["status"]["podIP"].as_str().unwrap().to_owned());
     }
     addresses
 }
 
-/// What goes to the API server by its Service, and what comes from it.
+/// Returns nftables chains that drop the packets between these pods and the API server's Service,
+/// in both directions.
 fn chains(pods: &[String]) -> String {
     let pods = pods.join(", ");
     format!(
@@ -94,50 +104,59 @@ fn chains(pods: &[String]) -> String {
 }
 
 fn log_level(apps: &Apps<'_>, annotation: &str) {
-    let words = [
+    let args = [
         "annotate",
         "namespace",
         apps.kube.namespace(),
         annotation,
         "--overwrite",
     ];
-    apps.kube.run(&words).unwrap();
+    apps.kube.run(&args).unwrap();
 }
 
 fn logs_debug(apps: &Apps<'_>) -> bool {
-    let words = [
+    let args = [
         "create",
         "--dry-run=server",
         "--output=json",
         "--filename=-",
     ];
-    let pod = apps.kube.feed(&words, TRIED).unwrap();
+    let pod = apps.kube.run_with_stdin(&args, DRY_RUN_POD).unwrap();
     pod.contains("\"debug\"")
 }
 
-/// By the logs of the operators, those of containers that ended included.
+/// Asserts that no two operator replicas were the leader at the same time. Reads the logs of the
+/// current and previous containers.
 fn assert_one_leads_at_a_time(install: &Install<'_>) {
-    let mut reigns = Vec::new();
+    let mut terms = Vec::new();
     for pod in install.kube.service_pods("dapr-operator").unwrap() {
         let name = pod["metadata"]["name"].as_str().unwrap();
         for previous in ["--previous=true", "--previous=false"] {
-            let words = ["logs", name, "--namespace", CONTROL_PLANE, previous];
-            let log = install.kube.run(&words).unwrap_or_default();
-            reigns.extend(reign(&log));
+            let args = ["logs", name, "--namespace", CONTROL_PLANE, previous];
+            let log = install.kube.run(&args).unwrap_or_default();
+            terms.extend(leadership_term(&log));
         }
     }
-    reigns.sort();
-    for pair in reigns.windows(2) {
-        assert!(pair[0].1 <= pair[1].0, "two led at once: {reigns:?}");
+    terms.sort();
+    for pair in terms.windows(2) {
+        assert!(
+            pair[0].1 <= pair[1].0,
+            "two replicas led at the same time: {terms:?}"
+        );
     }
-    assert!(!reigns.is_empty(), "nobody ever led");
+    assert!(!terms.is_empty(), "no operator was ever the leader");
 }
 
-/// When a process led: from its word that it does until its last one. Times in logs sort as text.
-fn reign(log: &str) -> Option<(String, String)> {
+/// Returns the log timestamps at which a process acquired and lost leadership. The timestamps can
+/// be compared as strings.
+fn leadership_term(log: &str) -> Option<(String, String)> {
     let time = |line: &str| Some(line.split('"').nth(1)?.to_owned());
-    let since = log.lines().find(|line| line.contains("msg=leading"))?;
-    let lost = log.lines().find(|line| line.contains("was lost"));
+    let since = log
+        .lines()
+        .find(|line| line.contains("msg=\"acquired leadership\""))?;
+    let lost = log
+        .lines()
+        .find(|line| line.contains("lost leadership of Lease"));
     let until = lost.map_or_else(|| Some("9999".to_owned()), time);
     Some((time(since)?, until?))
 }

@@ -1,6 +1,6 @@
-//! What every test stands on: applications in a namespace of its own, and a control plane.
+//! Test fixtures that give each test a control plane and apps in its own namespace.
 //!
-//! `.config/nextest.toml` says which tests run side by side.
+//! `.config/nextest.toml` decides which tests run concurrently.
 
 use std::{
     convert::identity,
@@ -15,9 +15,10 @@ use serde_json::Value;
 use trilby_cluster::{Cluster, output, until};
 use trilby_e2e::{Apps, Images, Install, Kube, disks};
 
-/// Of the namespaces of tests.
+/// Name prefix of test namespaces.
 const PREFIX: &str = "test-";
-/// `cargo test` runs all tests in one process.
+/// A counter that makes namespace names unique. The process ID alone is not enough, because `cargo
+/// test` runs all tests in one process.
 static NEXT: AtomicUsize = AtomicUsize::new(0);
 
 pub(crate) fn workspace() -> PathBuf {
@@ -35,29 +36,31 @@ fn variable(name: &str) -> String {
     std::env::var(name).unwrap_or_else(|_| panic!("{name} is not set: run `cargo xtask test`"))
 }
 
-/// For a test that uses the control plane that has no revision, as others do at the same time.
-pub(crate) fn stage(test: impl FnOnce(&Install<'_>, &Apps<'_>)) {
+/// Runs a test with the demo apps and the default control plane, which concurrent tests share.
+pub(crate) fn with_apps(test: impl FnOnce(&Install<'_>, &Apps<'_>)) {
     without_apps(|install, apps| {
         start(apps);
         test(install, apps);
     });
 }
 
-/// The same with an empty namespace.
+/// Runs a test with an empty namespace and the shared default control plane.
 pub(crate) fn without_apps(test: impl FnOnce(&Install<'_>, &Apps<'_>)) {
     with_own_namespace(identity, |install, apps| {
-        let _lock = share(install);
+        let _lock = lock_control_plane(install);
         apps.namespace().unwrap();
         test(install, apps);
     });
 }
 
-/// For a test that changes a control plane, which is installed with these values.
+/// Runs a test with the demo apps and a dedicated control plane. `values` are the chart values for
+/// that control plane. Use this fixture for tests that change or disrupt the control plane.
 pub(crate) fn with_own_control_plane(values: &[&str], test: impl FnOnce(&Install<'_>, &Apps<'_>)) {
     with_own_namespace(Kube::with_revision, |install, apps| {
-        // Definitions and the Services of apps are up to the one without a revision.
+        // The default control plane is still needed, because it manages the CRDs and the apps'
+        // Services.
         let kube = &Kube::local(&local_cluster());
-        let _lock = share(&Install { kube, ..*install });
+        let _lock = lock_control_plane(&Install { kube, ..*install });
         install.up_with(values).unwrap();
         start(apps);
         test(install, apps);
@@ -65,32 +68,36 @@ pub(crate) fn with_own_control_plane(values: &[&str], test: impl FnOnce(&Install
     });
 }
 
-/// For a test that changes the whole cluster, or replaces the control plane that has no revision.
-pub(crate) fn alone(test: impl FnOnce(&Install<'_>, &Apps<'_>)) {
-    alone_and_empty(|install, apps| {
+/// Runs a test with the demo apps and exclusive access to the cluster. Use this fixture for tests
+/// that change the whole cluster or replace the default control plane.
+pub(crate) fn with_exclusive_cluster(test: impl FnOnce(&Install<'_>, &Apps<'_>)) {
+    with_exclusive_empty_cluster(|install, apps| {
         install.up().unwrap();
         start(apps);
         test(install, apps);
     });
 }
 
-/// The same without applications, and with whatever is installed.
-pub(crate) fn alone_and_empty(test: impl FnOnce(&Install<'_>, &Apps<'_>)) {
+/// Runs a test with exclusive access to the cluster, without installing the control plane or the
+/// apps.
+pub(crate) fn with_exclusive_empty_cluster(test: impl FnOnce(&Install<'_>, &Apps<'_>)) {
     with_own_namespace(identity, |install, apps| {
         let lock = lock_file();
         lock.lock().unwrap();
-        remove_others(install.kube);
-        // Those of revisions, which have the name of a test's namespace: a gigabyte for each run.
+        remove_leftover_namespaces(install.kube);
+        // Remove the volumes of revisions, which are named after test namespaces and take 1 GB per
+        // run.
         disks::remove(install.kube, install.workspace, PREFIX).unwrap();
         test(install, apps);
     });
 }
 
-/// The namespace stays if the test fails, for a person to look at.
-fn with_own_namespace(served: fn(Kube) -> Kube, test: impl FnOnce(&Install<'_>, &Apps<'_>)) {
+/// Runs a test in its own uniquely named namespace. If the test fails, the namespace is kept for
+/// debugging.
+fn with_own_namespace(configure: fn(Kube) -> Kube, test: impl FnOnce(&Install<'_>, &Apps<'_>)) {
     let name = format!("{PREFIX}{}-{}", process::id(), NEXT.fetch_add(1, Relaxed));
     println!("namespace {name}");
-    let kube = &served(Kube::local(&local_cluster()).in_namespace(&name));
+    let kube = &configure(Kube::local(&local_cluster()).in_namespace(&name));
     let images = &Images {
         registry: "docker.io/local".to_owned(),
         tag: variable("TRILBY_TAG"),
@@ -111,8 +118,10 @@ fn lock_file() -> File {
     File::create(workspace().join(".cache/cluster/stage.lock")).unwrap()
 }
 
-/// The first of those that run side by side puts right what a test before left differently.
-fn share(install: &Install<'_>) -> File {
+/// Marks the default control plane as in use by taking a shared file lock. If no other test holds
+/// the lock, this function first reinstalls the control plane. The reinstall undoes any changes by
+/// earlier tests.
+fn lock_control_plane(install: &Install<'_>) -> File {
     let lock = lock_file();
     if lock.try_lock().is_ok() {
         install.up().unwrap();
@@ -126,28 +135,30 @@ fn start(apps: &Apps<'_>) {
     apps.up().unwrap_or_else(|error| panic!("{error:#}"));
 }
 
-/// A release has objects outside of its namespace, too.
+/// Uninstalls the release and deletes its namespace. Deleting only the namespace would leave the
+/// release's cluster-scoped objects behind.
 fn uninstall(kube: &Kube) {
     output(&mut kube.helm(&["uninstall", "dapr", "--ignore-not-found"])).unwrap();
     kube.delete_namespace().unwrap();
 }
 
-/// What other tests and the demo have left: their sidecars would keep a new authority from starting.
-fn remove_others(kube: &Kube) {
+/// Deletes the namespaces that other tests and the demo left behind. Sidecars in those namespaces
+/// would prevent sentry from generating a new CA.
+fn remove_leftover_namespaces(kube: &Kube) {
     let names = [
         "get",
         "namespaces",
         "--output=jsonpath={.items[*].metadata.name}",
     ];
     let names = kube.run(&names).unwrap();
-    let is_left = |name: &&str| name.contains(PREFIX) || *name == "trilby-demo";
-    let names: Vec<_> = names.split(' ').filter(is_left).collect();
-    for kube in names.iter().map(|it| kube.in_namespace(it)) {
+    let is_leftover = |name: &&str| name.contains(PREFIX) || *name == "trilby-demo";
+    let names: Vec<_> = names.split(' ').filter(is_leftover).collect();
+    for kube in names.iter().map(|name| kube.in_namespace(name)) {
         uninstall(&kube);
     }
     let gone = || {
         let pods = kube.run(&["get", "pods", "--all-namespaces"])?;
-        Ok((!names.iter().any(|it| pods.contains(it))).then_some(()))
+        Ok((!names.iter().any(|name| pods.contains(name))).then_some(()))
     };
     until(
         "the pods of other tests are gone",
@@ -157,9 +168,14 @@ fn remove_others(kube: &Kube) {
     .unwrap();
 }
 
-/// Waits until no pod is on its way out.
-pub(crate) fn settled(apps: &Apps<'_>) {
+/// Waits until no pod in the namespace is terminating.
+pub(crate) fn wait_for_terminations(apps: &Apps<'_>) {
     let stays = |pod: &Value| pod["metadata"]["deletionTimestamp"].is_null();
-    let settled = || Ok(apps.kube.pods("")?.iter().all(stays).then_some(()));
-    until("old pods are gone", Duration::from_mins(1), settled).unwrap();
+    let none_terminating = || Ok(apps.kube.pods("")?.iter().all(stays).then_some(()));
+    until(
+        "old pods are gone",
+        Duration::from_mins(1),
+        none_terminating,
+    )
+    .unwrap();
 }

@@ -1,4 +1,5 @@
-//! A Component that sidecars can't load costs one replica of an app, not the app.
+//! Tests the impact of a Component that fails to load. The failure must stop only one replica of an
+//! app, not all replicas.
 
 use std::time::Duration;
 
@@ -9,56 +10,63 @@ use trilby_e2e::Apps;
 use crate::{
     load::{self, DAPR},
     rolling_restart::scale,
-    stage::{settled, stage},
+    stage::{wait_for_terminations, with_apps},
 };
 
 const COMPONENT: &str = include_str!("../../manifests/unreachable.yaml");
-/// Calls per second, and for how long: sidecars list their Components each minute.
+/// Calls per second.
 const RATE: u32 = 20;
+/// How long the test keeps making calls, in seconds. Sidecars list their Components again after one
+/// minute, and the calls must continue past that point.
 const SECONDS: u64 = 75;
 
 #[test]
-fn a_component_that_can_not_be_loaded_ends_one_sidecar() {
-    stage(|_, apps| {
+fn unloadable_component_crashes_only_one_sidecar() {
+    with_apps(|_, apps| {
         scale(apps, 3);
-        settled(apps);
+        wait_for_terminations(apps);
         apps.kube.apply(COMPONENT).unwrap();
-        comes_to(apps, 2);
-        comes_to_be_reported(apps);
+        wait_for_ready_sidecars(apps, 2);
+        wait_for_crash_event(apps);
         let url = [format!("{DAPR}/invoke/back/method/hello")];
         let outcome = load::call(apps, "front", &url, RATE, SECONDS);
         assert_eq!(outcome["failed"], 0, "{outcome}");
         assert_eq!(ready(apps), 2);
-        let words = ["delete", "component", "unreachable"];
-        apps.kube.run(&words).unwrap();
-        comes_to(apps, 3);
+        let args = ["delete", "component", "unreachable"];
+        apps.kube.run(&args).unwrap();
+        wait_for_ready_sidecars(apps, 3);
     });
 }
 
-/// A container that failed some times is started again after minutes only.
-fn comes_to(apps: &Apps<'_>, expected: usize) {
-    let reached = || Ok((ready(apps) == expected).then_some(()));
+/// Waits until exactly `expected` sidecars are ready. The timeout is long because the restart
+/// backoff of a crashing container grows to minutes.
+fn wait_for_ready_sidecars(apps: &Apps<'_>, expected: usize) {
+    let has_expected_count = || Ok((ready(apps) == expected).then_some(()));
     until(
         &format!("{expected} sidecars are ready"),
         Duration::from_mins(6),
-        reached,
+        has_expected_count,
     )
     .unwrap();
 }
 
-fn comes_to_be_reported(apps: &Apps<'_>) {
+fn wait_for_crash_event(apps: &Apps<'_>) {
     let (kind, reason) = (
         "--field-selector=involvedObject.kind=Component",
         "SidecarCrashing",
     );
-    until("an Event tells of it", Duration::from_mins(2), || {
-        let events = apps.kube.run(&["get", "events", kind])?;
-        Ok(events.contains(reason).then_some(()))
-    })
+    until(
+        "an Event reports the crashing sidecar",
+        Duration::from_mins(2),
+        || {
+            let events = apps.kube.run(&["get", "events", kind])?;
+            Ok(events.contains(reason).then_some(()))
+        },
+    )
     .unwrap();
 }
 
-/// How many sidecars of back serve.
+/// Returns the number of ready sidecars of `back`.
 fn ready(apps: &Apps<'_>) -> usize {
     let pods = apps.kube.pods("app=back").unwrap();
     pods.iter().filter(|pod| has_ready_sidecar(pod)).count()
@@ -67,5 +75,5 @@ fn ready(apps: &Apps<'_>) -> usize {
 fn has_ready_sidecar(pod: &Value) -> bool {
     let containers = pod["status"]["containerStatuses"].as_array();
     let mut containers = containers.into_iter().flatten();
-    containers.any(|it| it["name"] == "daprd" && it["ready"] == true)
+    containers.any(|container| container["name"] == "daprd" && container["ready"] == true)
 }

@@ -1,4 +1,5 @@
-//! A machine to itself: processes and a network of its own, and a home folder with nothing in it.
+//! An isolated host for one test, with its own PID namespace, network namespace and empty home
+//! folder.
 
 use std::{
     env,
@@ -14,94 +15,120 @@ use anyhow::{Context, Result, ensure};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tempfile::TempDir;
-use trilby_cluster::{Group, bundle, output, until};
+use trilby_cluster::{Group, output, until};
+use trilby_e2e::Tutorial;
+use trilby_packaging::{base::Base, bundle};
 
 use crate::programs::{program, tool, tools};
 
-/// Longer than anything takes; a slow machine under load is no failure.
+/// Timeout for any operation. It is generous so that tests pass on a slow, busy host.
 pub(crate) const DEADLINE: Duration = Duration::from_mins(2);
-/// Of one call; whoever is asked may be gone.
-const ANSWER: Duration = Duration::from_secs(10);
-/// Where `podman` is, as far as `dapr init` needs it.
+/// Connect and read timeout for one request. Without the timeout, a request could hang while the
+/// server is down.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Folder of the `podman` stub, which implements only what `dapr init` needs.
 const ENGINE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/dev");
-/// Says that the test is in its machine.
+/// Environment variable that is set when the test runs inside its isolated host.
 const INSIDE: &str = "TRILBY_INSIDE";
 
-pub(crate) struct Machine {
+pub(crate) struct Host {
     home: TempDir,
     dapr: PathBuf,
 }
 
-/// A process that goes on, and what it writes.
+/// A background process and its log file.
 pub(crate) struct Running {
     child: Child,
     log: PathBuf,
 }
 
-/// Runs the test of this name again on a machine to itself, where whatever it starts ends with it. There,
-/// the machine is returned, after `dapr init` with these flags.
-pub(crate) fn alone(test: &str, flags: &[&str]) -> Option<Machine> {
+/// Reruns the named test in new PID and network namespaces, so that all child processes exit when
+/// the test ends.
+///
+/// In the rerun, this function runs `dapr init` with `flags` and returns the isolated host. In the
+/// original process, this function waits until the rerun has passed, and returns `None`.
+pub(crate) fn run_isolated(test: &str, flags: &[&str]) -> Option<Host> {
+    let host = run_isolated_without_init(test)?;
+    host.dapr(&[&["init", "--from-dir", "bundle"], flags].concat());
+    Some(host)
+}
+
+/// Works like [`run_isolated`], but does not run `dapr init`.
+pub(crate) fn run_isolated_without_init(test: &str) -> Option<Host> {
     if env::var_os(INSIDE).is_some() {
         output(Command::new("ip").args(["link", "set", "lo", "up"])).unwrap();
-        return Some(Machine::install(flags));
+        return Some(Host::with_bundle());
     }
-    let mut again = Command::new("unshare");
-    again.args(["--net", "--pid", "--fork", "--kill-child", "--mount-proc"]);
-    again.arg(env::current_exe().unwrap());
-    again.args(["--exact", test, "--nocapture"]);
-    // Each machine packs a bundle, which takes three times as long at the usual level.
-    again.env("GZIP", "--fast");
-    let ended = again.env(INSIDE, "").status().unwrap();
-    assert!(ended.success(), "{test} failed on its machine");
+    let mut unshare = Command::new("unshare");
+    unshare.args(["--net", "--pid", "--fork", "--kill-child", "--mount-proc"]);
+    unshare.arg(env::current_exe().unwrap());
+    unshare.args(["--exact", test, "--nocapture"]);
+    // Each test packs a bundle, which takes three times as long at the default compression level.
+    unshare.env("GZIP", "--fast");
+    let status = unshare.env(INSIDE, "").status().unwrap();
+    assert!(status.success(), "{test} failed on its isolated host");
     None
 }
 
-// === impl Machine ===
+// === impl Host ===
 
-impl Machine {
-    /// By the `dapr` command, from a bundle, as nobody is on the network.
-    fn install(flags: &[&str]) -> Self {
-        let machine = Self {
+impl Host {
+    /// Creates a host that has an offline installation bundle. `dapr init` needs the bundle,
+    /// because the host has no network access.
+    fn with_bundle() -> Self {
+        let host = Self {
             home: tempfile::tempdir().unwrap(),
             dapr: tool(Group::Cli, "dapr"),
         };
-        let (trilby, daprd) = (program("trilby"), tools(&[Group::Daprd, Group::Etcd]));
-        bundle::write(&machine.bundle(), trilby.parent().unwrap(), &daprd).unwrap();
-        machine.dapr(&[&["init", "--from-dir", "bundle"], flags].concat());
-        machine
+        let (trilby, tools) = (program("trilby"), tools(&[Group::Daprd, Group::Etcd]));
+        let base = Base::build(&Path::new(env!("CARGO_MANIFEST_DIR")).join("..")).unwrap();
+        let binaries = tools.binaries(trilby.parent().unwrap());
+        bundle::write(&host.bundle(), &base, &binaries).unwrap();
+        host
     }
 
-    /// Runs a `dapr` command to its end, and returns what it said.
-    pub(crate) fn dapr(&self, words: &[&str]) -> String {
-        output(self.command(&self.dapr).args(words)).unwrap()
+    /// Runs a tutorial's commands with the Dapr CLI on `PATH`. The working directory is the folder
+    /// of the offline installation bundle.
+    pub(crate) fn follow(&self, tutorial: &Tutorial) -> Result<()> {
+        let (tools, path) = (self.dapr.parent().unwrap(), env::var("PATH").unwrap());
+        tutorial.run(|bash| {
+            bash.current_dir(self.bundle()).env("HOME", self.home());
+            bash.env("PATH", format!("{}:{path}", tools.display()));
+        })
     }
 
-    /// Runs a `trilby` command with the settings of [`Self::server`].
-    pub(crate) fn trilby(&self, words: &[&str]) {
+    /// Runs a `dapr` command to completion and returns its output.
+    pub(crate) fn dapr(&self, args: &[&str]) -> String {
+        output(self.command(&self.dapr).args(args)).unwrap()
+    }
+
+    /// Runs a `trilby` command with the same configuration file that [`Self::server`] uses.
+    pub(crate) fn trilby(&self, args: &[&str]) {
         let mut trilby = self.command(&self.bundle().join("trilby"));
-        output(trilby.args(words).args(["--config", "config.yaml"])).unwrap();
+        output(trilby.args(args).args(["--config", "config.yaml"])).unwrap();
     }
 
-    /// Starts `trilby dev`, and waits until it greets.
+    /// Starts `trilby dev` and waits until it reports that it is ready.
     pub(crate) fn dev(&self, flags: &[&str]) -> Running {
         let trilby = self.bundle().join("trilby");
         let dev = self.start("dev", self.command(&trilby).arg("dev").args(flags));
-        dev.says("ready in");
+        dev.wait_for_output("ready in");
         dev
     }
 
-    /// Starts another `trilby dev` that is to end at once; returns whether it succeeded, and what it said.
+    /// Runs a second `trilby dev`, which is expected to exit immediately. Returns whether the
+    /// command succeeded, together with its output.
     pub(crate) fn another_dev(&self, flags: &[&str]) -> (bool, String) {
         let trilby = self.bundle().join("trilby");
-        let ended = self
+        let result = self
             .command(&trilby)
             .arg("dev")
             .args(flags)
             .output()
             .unwrap();
-        let said = [ended.stdout, ended.stderr].concat();
-        let said = String::from_utf8(said).unwrap();
-        (ended.status.success(), said)
+        let printed = [result.stdout, result.stderr].concat();
+        let printed = String::from_utf8(printed).unwrap();
+        (result.status.success(), printed)
     }
 
     /// Starts `trilby server`, and waits until it is ready.
@@ -116,20 +143,21 @@ impl Machine {
         server
     }
 
-    /// Starts the test application by `dapr run`, after what a shell is told, and waits until that says this.
-    pub(crate) fn app(&self, before: &str, says: &str) -> Running {
+    /// Runs the shell commands in `setup`, starts the test app with `dapr run`, and waits until the
+    /// output contains `expected`.
+    pub(crate) fn app(&self, setup: &str, expected: &str) -> Running {
         let line = format!(
-            "{before}\nexec '{}' run --app-id travel --app-port 3000 --dapr-http-port 3500 \
+            "{setup}\nexec '{}' run --app-id travel --app-port 3000 --dapr-http-port 3500 \
              -- bundle/testapp --host-workflows=true",
             self.dapr.display()
         );
         let shell = PathBuf::from("sh");
         let app = self.start("travel", self.command(&shell).args(["-c", &line]));
-        app.says(says);
+        app.wait_for_output(expected);
         app
     }
 
-    /// Has `dapr run` start daprd with certificates.
+    /// Enables mTLS in the Dapr configuration that `dapr run` passes to daprd.
     pub(crate) fn enable_mtls(&self) {
         let file = self.home.path().join(".dapr/config.yaml");
         let text = fs::read_to_string(&file).unwrap();
@@ -152,7 +180,7 @@ impl Machine {
             .current_dir(&self.home)
             .env("HOME", self.home.path())
             .env("PATH", format!("{ENGINE}:{}", env::var("PATH").unwrap()));
-        // There is no other interface that daprd could tell others of.
+        // The host has only a loopback interface, so daprd has no other address to advertise.
         command.env("DAPR_HOST_IP", "127.0.0.1");
         command
     }
@@ -169,43 +197,45 @@ impl Machine {
 // === impl Running ===
 
 impl Running {
-    /// Waits until it has written this, and returns everything until then.
-    pub(crate) fn says(&self, text: &str) -> String {
-        self.says_any(&[text])
+    /// Waits until the process has written `text`, and returns its output so far.
+    pub(crate) fn wait_for_output(&self, text: &str) -> String {
+        self.wait_for_any_output(&[text])
     }
 
     /// Waits until the process has written one of these texts, and returns its output so far.
-    pub(crate) fn says_any(&self, texts: &[&str]) -> String {
-        let said = until(&texts.join(" or "), DEADLINE, || {
-            let said = self.log();
-            Ok(texts.iter().any(|text| said.contains(text)).then_some(said))
+    pub(crate) fn wait_for_any_output(&self, texts: &[&str]) -> String {
+        let result = until(&texts.join(" or "), DEADLINE, || {
+            let log = self.log();
+            Ok(texts.iter().any(|text| log.contains(text)).then_some(log))
         });
-        said.unwrap_or_else(|error| panic!("{error}: {}", self.log()))
+        result.unwrap_or_else(|error| panic!("{error}: {}", self.log()))
     }
 
     fn log(&self) -> String {
         fs::read_to_string(&self.log).unwrap()
     }
 
-    /// As the kernel does when memory is short.
+    /// Kills the process with SIGKILL, as the OOM killer would.
     pub(crate) fn kill(mut self) {
         self.child.kill().unwrap();
         self.child.wait().unwrap();
     }
 
-    /// As people do.
+    /// Stops the process gracefully with SIGTERM.
     pub(crate) fn stop(mut self) {
         kill_process(Pid::from_child(&self.child), Signal::TERM).unwrap();
         self.child.wait().unwrap();
     }
 }
 
-/// Calls a port of this machine, and returns the answer if it is a success.
+/// Sends an HTTP request to a port on localhost. Returns the raw response, or an error if the
+/// status is not 2xx.
 pub(crate) fn call(method: &str, port: u16, path: &str, body: &Value) -> Result<String> {
     call_at("localhost", method, port, path, body)
 }
 
-/// The same at any host.
+/// Sends an HTTP request to a port on `host`. Returns the raw response, or an error if the status
+/// is not 2xx.
 pub(crate) fn call_at(
     host: &str,
     method: &str,
@@ -214,16 +244,19 @@ pub(crate) fn call_at(
     body: &Value,
 ) -> Result<String> {
     let address = (host, port).to_socket_addrs()?.next();
-    let mut stream = TcpStream::connect_timeout(&address.context("no address")?, ANSWER)?;
-    stream.set_read_timeout(Some(ANSWER))?;
-    let (body, mut answer) = (body.to_string(), String::new());
+    let mut stream = TcpStream::connect_timeout(
+        &address.context("failed to resolve the host")?,
+        RESPONSE_TIMEOUT,
+    )?;
+    stream.set_read_timeout(Some(RESPONSE_TIMEOUT))?;
+    let (body, mut response) = (body.to_string(), String::new());
     let length = body.len();
     write!(
         stream,
         "{method} {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\
          Content-Type: application/json\r\nContent-Length: {length}\r\n\r\n{body}"
     )?;
-    stream.read_to_string(&mut answer)?;
-    ensure!(answer.starts_with("HTTP/1.1 2"), "{path}: {answer}");
-    Ok(answer)
+    stream.read_to_string(&mut response)?;
+    ensure!(response.starts_with("HTTP/1.1 2"), "{path}: {response}");
+    Ok(response)
 }

@@ -1,6 +1,7 @@
-//! `trilby dev` with the `dapr` command and daprd as they are, on the ports that these expect.
+//! Tests `trilby dev` and `trilby server` with the unmodified `dapr` CLI and daprd, on their
+//! default ports.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail loudly")]
+#![allow(clippy::unwrap_used, clippy::panic, reason = "tests may panic")]
 
 mod machine;
 mod packages;
@@ -8,182 +9,204 @@ mod packages;
 mod programs;
 mod three;
 
-use std::{net::TcpListener, process::id};
+use std::{net::TcpListener, path::Path, process::id};
 
 use serde_json::{Value, json};
 use trilby_cluster::until;
+use trilby_e2e::Tutorial;
 
-use machine::{DEADLINE, alone, call, call_at};
-use three::{Three, address, post_at};
+use machine::{DEADLINE, call, call_at, run_isolated, run_isolated_without_init};
+use three::{ThreeHosts, address, post_at};
 
-/// Longer than a control plane takes to come back.
+/// Duration of workflow timers. The timers run longer than a restart of the control plane takes.
 const TIMER_SECONDS: u32 = 10;
 
-/// Without containers.
+/// Flags that stop `dapr init` from starting containers.
 const SLIM: [&str; 1] = ["--slim"];
-/// What `dapr run` says when all runs.
-const UP: &str = "You're up and running!";
+/// The message that `dapr run` prints when daprd and the app have started.
+const APP_STARTED: &str = "You're up and running!";
 
-/// Has daprd do something, as soon as it can.
+/// Sends a POST request to daprd, and retries until it succeeds.
 fn post(path: &str, body: &Value) {
-    let mut refusal = None;
-    let taken = until(path, DEADLINE, || {
-        let answer = call("POST", 3500, path, body);
-        refusal = answer.as_ref().err().map(ToString::to_string);
-        Ok(answer.ok().map(drop))
+    let mut last_error = None;
+    let result = until(path, DEADLINE, || {
+        let response = call("POST", 3500, path, body);
+        last_error = response.as_ref().err().map(ToString::to_string);
+        Ok(response.ok().map(drop))
     });
-    taken.unwrap_or_else(|error| panic!("{error}: {refusal:?}"));
+    result.unwrap_or_else(|error| panic!("{error}: {last_error:?}"));
 }
 
 fn due() -> Value {
     json!({"dueTime": "1s", "data": "x"})
 }
 
-/// Waits until the application was told something, and returns all that it was told.
-fn told(what: &str) -> String {
-    let told = until(what, DEADLINE, || {
+/// Waits until the app has received an event that contains `text`. Returns all events that the app
+/// has received.
+fn wait_for_event(text: &str) -> String {
+    let result = until(text, DEADLINE, || {
         let received = call("GET", 3000, "/received", &Value::Null).ok();
-        Ok(received.filter(|received| received.contains(what)))
+        Ok(received.filter(|received| received.contains(text)))
     });
-    told.unwrap()
+    result.unwrap()
 }
 
 #[test]
 fn jobs_reminders_and_workflows_outlive_the_control_plane() {
-    let Some(machine) = alone(
+    let Some(host) = run_isolated(
         "jobs_reminders_and_workflows_outlive_the_control_plane",
         &SLIM,
     ) else {
         return;
     };
-    let dev = machine.dev(&["--components"]);
-    let _app = machine.app("", UP);
+    let dev = host.dev(&["--components"]);
+    let _app = host.app("", APP_STARTED);
     post("/v1.0-alpha1/jobs/soon", &due());
-    told(r#""job":"soon""#);
+    wait_for_event(r#""job":"soon""#);
     post("/v1.0/actors/counter/one/reminders/soon", &due());
-    told(r#""reminder":"soon""#);
+    wait_for_event(r#""reminder":"soon""#);
     let start = "/v1.0/workflows/dapr/trip/start?instanceID=trip";
     post(start, &json!(TIMER_SECONDS));
-    told(r#""timer":"set""#);
+    wait_for_event(r#""timer":"set""#);
     post(
         "/v1.0-alpha1/jobs/later",
         &json!({"dueTime": "1h", "data": "x"}),
     );
 
     dev.kill();
-    let _dev = machine.dev(&[]);
-    let jobs = machine.dapr(&["scheduler", "list"]);
+    let _dev = host.dev(&[]);
+    let jobs = host.dapr(&["scheduler", "list"]);
     assert!(jobs.contains("app/travel/later"), "{jobs}");
-    let all = told(r#""activity":"end""#);
+    let all = wait_for_event(r#""activity":"end""#);
     assert_eq!(all.matches(r#""activity":"begin""#).count(), 1, "{all}");
 }
 
 #[test]
-fn whoever_is_in_the_way_is_named() {
-    let Some(machine) = alone("whoever_is_in_the_way_is_named", &SLIM) else {
+fn first_workflow_tutorial() {
+    let Some(host) = run_isolated_without_init("first_workflow_tutorial") else {
         return;
     };
-    let dev = machine.dev(&[]);
-    let said = dev.says("ready in");
-    assert!(said.contains("trilby dev --components"), "{said}");
-    assert!(!said.contains("dapr init"), "{said}");
-    let (succeeded, said) = machine.another_dev(&["--components"]);
-    assert!(succeeded && said.contains("running already"), "{said}");
-    let (succeeded, said) = machine.another_dev(&["--mtls"]);
-    assert!(!succeeded && said.contains("end it with `kill"), "{said}");
+    let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let tutorial = Tutorial::read(&workspace, "first-workflow").unwrap();
+    host.follow(&tutorial)
+        .unwrap_or_else(|error| panic!("{error:#}"));
+}
+
+#[test]
+fn reports_the_process_that_blocks_startup() {
+    let Some(host) = run_isolated("reports_the_process_that_blocks_startup", &SLIM) else {
+        return;
+    };
+    let dev = host.dev(&[]);
+    let printed = dev.wait_for_output("ready in");
+    assert!(printed.contains("trilby dev --components"), "{printed}");
+    assert!(!printed.contains("dapr init"), "{printed}");
+    let (succeeded, printed) = host.another_dev(&["--components"]);
+    assert!(
+        succeeded && printed.contains("already running"),
+        "{printed}"
+    );
+    let (succeeded, printed) = host.another_dev(&["--mtls"]);
+    assert!(
+        !succeeded && printed.contains("stop it with `kill"),
+        "{printed}"
+    );
     dev.kill();
     let _taken = TcpListener::bind("127.0.0.1:50005").unwrap();
-    let (succeeded, said) = machine.another_dev(&[]);
-    let remedy = format!("kill {}`, or choose another with --placement-port", id());
-    assert!(!succeeded && said.contains(&remedy), "{said}");
+    let (succeeded, printed) = host.another_dev(&[]);
+    let remedy = format!(
+        "kill {}`, or choose another port with --placement-port",
+        id()
+    );
+    assert!(!succeeded && printed.contains(&remedy), "{printed}");
 }
 
 #[test]
-fn sidecars_have_certificates_where_they_are_asked_for() {
-    let Some(machine) = alone("sidecars_have_certificates_where_they_are_asked_for", &SLIM) else {
+fn sidecars_get_certificates_with_mtls_enabled() {
+    let Some(host) = run_isolated("sidecars_get_certificates_with_mtls_enabled", &SLIM) else {
         return;
     };
-    let dev = machine.dev(&["--mtls", "--components"]);
-    let said = dev.says("ready in");
-    let export = said.lines().find(|line| line.contains("export"));
-    machine.enable_mtls();
-    let _app = machine.app(export.unwrap(), UP);
+    let dev = host.dev(&["--mtls", "--components"]);
+    let printed = dev.wait_for_output("ready in");
+    let export = printed.lines().find(|line| line.contains("export"));
+    host.enable_mtls();
+    let _app = host.app(export.unwrap(), APP_STARTED);
     post("/v1.0/actors/counter/one/reminders/soon", &due());
-    told(r#""reminder":"soon""#);
+    wait_for_event(r#""reminder":"soon""#);
 }
 
 #[test]
-fn a_server_gives_certificates_for_tokens_alone() {
-    let Some(machine) = alone("a_server_gives_certificates_for_tokens_alone", &SLIM) else {
+fn server_requires_a_token_to_issue_certificates() {
+    let Some(host) = run_isolated("server_requires_a_token_to_issue_certificates", &SLIM) else {
         return;
     };
-    let _server = machine.server();
-    machine.enable_mtls();
+    let _server = host.server();
+    host.enable_mtls();
     let token = "mkdir -p travel
         bundle/trilby token --config config.yaml --app-id travel --folder travel
         set -a; . travel/environment";
     let without = format!("{token}; unset DAPR_SENTRY_TOKEN_FILE");
-    machine
-        .app(&without, "validator name must be specified")
+    host.app(&without, "validator name must be specified")
         .stop();
-    let _app = machine.app(token, UP);
+    let _app = host.app(token, APP_STARTED);
     post("/v1.0-alpha1/jobs/soon", &due());
-    told(r#""job":"soon""#);
+    wait_for_event(r#""job":"soon""#);
 }
 
 #[test]
 fn a_revoked_token_gets_no_certificate_and_a_renewed_one_does() {
     let test = "a_revoked_token_gets_no_certificate_and_a_renewed_one_does";
-    let Some(machine) = alone(test, &SLIM) else {
+    let Some(host) = run_isolated(test, &SLIM) else {
         return;
     };
-    let _server = machine.server();
-    machine.enable_mtls();
+    let _server = host.server();
+    host.enable_mtls();
     let renew = [
         "token",
         "--app-id=travel",
         "--folder=travel",
         "--environment-file=env/travel",
     ];
-    machine.trilby(&renew);
-    machine.trilby(&["revoke-tokens", "--app-id=travel"]);
+    host.trilby(&renew);
+    host.trilby(&["revoke-tokens", "--app-id=travel"]);
     // Sentry polls for revocations, so the first sidecars may still get a certificate.
-    let start = || machine.app("set -a; . env/travel", "Fetching initial identity");
+    let start = || host.app("set -a; . env/travel", "Fetching initial identity");
     let is_rejected = || {
         let app = start();
-        let log = app.says_any(&["the token was revoked", UP]);
+        let log = app.wait_for_any_output(&["the token was revoked", APP_STARTED]);
         app.stop();
         Ok(log.contains("the token was revoked").then_some(()))
     };
     until("the token is rejected", DEADLINE, is_rejected).unwrap();
-    machine.trilby(&renew);
-    start().says(UP);
+    host.trilby(&renew);
+    start().wait_for_output(APP_STARTED);
 }
 
 #[test]
-fn the_containers_of_dapr_init_do_the_same() {
-    let test = "the_containers_of_dapr_init_do_the_same";
-    let Some(machine) = alone(test, &["--container-runtime", "podman"]) else {
+fn jobs_work_in_the_containers_of_dapr_init() {
+    let test = "jobs_work_in_the_containers_of_dapr_init";
+    let Some(host) = run_isolated(test, &["--container-runtime", "podman"]) else {
         return;
     };
-    let _app = machine.app("", UP);
+    let _app = host.app("", APP_STARTED);
     post("/v1.0-alpha1/jobs/soon", &due());
-    told(r#""job":"soon""#);
+    wait_for_event(r#""job":"soon""#);
     post(
         "/v1.0-alpha1/jobs/later",
         &json!({"dueTime": "1h", "data": "x"}),
     );
-    let jobs = machine.dapr(&["scheduler", "list"]);
+    let jobs = host.dapr(&["scheduler", "list"]);
     assert!(jobs.contains("app/travel/later"), "{jobs}");
 }
 
-/// Each machine loses its power in turn, with jobs, a reminder and workflows under way that any may have had.
+/// Checks that a cluster of three hosts tolerates the loss of any one host. The test powers off
+/// each host in turn, because any host may own the pending jobs, reminders and workflows.
 #[test]
-fn three_machines_do_without_any_one() {
-    let Some(machine) = alone("three_machines_do_without_any_one", &SLIM) else {
+fn three_hosts_tolerate_the_loss_of_any_one() {
+    let Some(host) = run_isolated("three_hosts_tolerate_the_loss_of_any_one", &SLIM) else {
         return;
     };
-    let mut three = Three::start(&machine);
+    let mut three = ThreeHosts::start(&host);
     for victim in 0..3 {
         let next = (victim + 1) % 3;
         let later = json!({"dueTime": format!("{TIMER_SECONDS}s"), "data": "x"});
@@ -194,31 +217,38 @@ fn three_machines_do_without_any_one() {
             post_at(victim, &reminder, &later);
             let start = format!("/v1.0/workflows/dapr/trip/start?instanceID=trip-{name}");
             post_at(victim, &start, &json!(TIMER_SECONDS));
-            told(&json!({"workflow": format!("trip-{name}"), "activity": "begin"}).to_string());
+            wait_for_event(
+                &json!({"workflow": format!("trip-{name}"), "activity": "begin"}).to_string(),
+            );
         }
         three.kill(victim);
         post_at(next, &format!("/v1.0-alpha1/jobs/without-{victim}"), &due());
-        told(&format!(r#""job":"without-{victim}""#));
+        wait_for_event(&format!(r#""job":"without-{victim}""#));
         for number in 0..6 {
             let name = format!("{victim}-{number}");
-            told(&format!(r#""job":"job-{name}""#));
-            told(&format!(r#""reminder":"reminder-{name}""#));
-            told(&json!({"workflow": format!("trip-{name}"), "activity": "end"}).to_string());
+            wait_for_event(&format!(r#""job":"job-{name}""#));
+            wait_for_event(&format!(r#""reminder":"reminder-{name}""#));
+            wait_for_event(
+                &json!({"workflow": format!("trip-{name}"), "activity": "end"}).to_string(),
+            );
         }
         three.boot(victim);
         post_at(victim, &format!("/v1.0-alpha1/jobs/again-{victim}"), &due());
-        told(&format!(r#""job":"again-{victim}""#));
+        wait_for_event(&format!(r#""job":"again-{victim}""#));
     }
 }
 
-/// Linux sends no keepalive while data is not acknowledged; `tcp_retries2` says how long that may last.
+/// Checks that sidecars disconnect from a placement leader that dies during a ping. The leader dies
+/// before it sends a TCP acknowledgment for the sidecar's reply. Keepalive probes cannot detect
+/// this failure, because Linux sends none while data is unacknowledged. Instead, `tcp_retries2`
+/// limits how long the connection stays open.
 #[test]
 fn sidecars_leave_a_leader_that_dies_during_a_ping() {
-    let Some(machine) = alone("sidecars_leave_a_leader_that_dies_during_a_ping", &SLIM) else {
+    let Some(host) = run_isolated("sidecars_leave_a_leader_that_dies_during_a_ping", &SLIM) else {
         return;
     };
-    let mut three = Three::start(&machine);
-    // So many that each machine has some.
+    let mut three = ThreeHosts::start(&host);
+    // Use enough actors that every host gets some.
     let call_actors = |index| {
         for actor in 0..20 {
             let path = format!("/v1.0/actors/counter/{actor}/method/increment");
@@ -229,16 +259,15 @@ fn sidecars_leave_a_leader_that_dies_during_a_ping() {
     call_actors(three.kill_leader_during_ping());
 }
 
-/// Of four leaders among three machines, one has led before.
+/// Checks that a partitioned placement leader steps down and can be elected again. The test causes
+/// four elections among three hosts, so at least one host becomes the leader twice.
 #[test]
-fn a_leader_that_is_cut_off_steps_down_and_may_lead_again() {
-    let Some(machine) = alone(
-        "a_leader_that_is_cut_off_steps_down_and_may_lead_again",
-        &SLIM,
-    ) else {
+fn partitioned_leader_steps_down_and_can_be_reelected() {
+    let Some(host) = run_isolated("partitioned_leader_steps_down_and_can_be_reelected", &SLIM)
+    else {
         return;
     };
-    let three = Three::start(&machine);
+    let three = ThreeHosts::start(&host);
     let call_actors = || {
         for index in 0..3 {
             post_at(
@@ -256,16 +285,16 @@ fn a_leader_that_is_cut_off_steps_down_and_may_lead_again() {
 }
 
 #[test]
-fn a_mistake_in_the_peers_of_a_first_start_can_be_corrected() {
-    let test = "a_mistake_in_the_peers_of_a_first_start_can_be_corrected";
-    let Some(machine) = alone(test, &SLIM) else {
+fn wrong_peer_list_on_first_start_can_be_corrected() {
+    let test = "wrong_peer_list_on_first_start_can_be_corrected";
+    let Some(host) = run_isolated(test, &SLIM) else {
         return;
     };
-    let mut three = Three::start_two(&machine, &address(2));
-    three.says(0, "a machine that joins has fetched the keys");
+    let mut three = ThreeHosts::start_two(&host, &address(2));
+    three.wait_for_log(0, "sent the keys to a joining host");
     three.edit(2, "10.7.0.2", "10.7.0.9");
     three.boot(2);
-    three.says(2, "it is configured with other peers");
+    three.wait_for_log(2, "it is configured with other peers");
     three.kill(2);
     three.edit(2, "10.7.0.9", "10.7.0.2");
     three.boot(2);
@@ -274,18 +303,18 @@ fn a_mistake_in_the_peers_of_a_first_start_can_be_corrected() {
 }
 
 #[test]
-fn a_machine_without_jobs_joins_at_another_address_than_the_others_began_with() {
-    let test = "a_machine_without_jobs_joins_at_another_address_than_the_others_began_with";
-    let Some(machine) = alone(test, &SLIM) else {
+fn new_host_can_join_at_a_corrected_address() {
+    let test = "new_host_can_join_at_a_corrected_address";
+    let Some(host) = run_isolated(test, &SLIM) else {
         return;
     };
-    let mut three = Three::start_two(&machine, "10.7.0.9");
+    let mut three = ThreeHosts::start_two(&host, "10.7.0.9");
     for index in 0..2 {
-        three.says(index, "failed to connect to 10.7.0.9:50006");
+        three.wait_for_log(index, "failed to connect to 10.7.0.9:50006");
     }
-    (0..3).for_each(|it| three.edit(it, "10.7.0.9", &address(2)));
+    (0..3).for_each(|index| three.edit(index, "10.7.0.9", &address(2)));
     three.boot(2);
-    three.says(2, "it is configured with other peers");
+    three.wait_for_log(2, "it is configured with other peers");
     for index in 0..2 {
         three.kill(index);
         three.boot(index);
@@ -296,5 +325,5 @@ fn a_machine_without_jobs_joins_at_another_address_than_the_others_began_with() 
 
 fn until_third_is_ready() {
     let is_ready = || Ok(call_at(&address(2), "GET", 58080, "/healthz", &Value::Null).ok());
-    until("the third machine is ready", DEADLINE, is_ready).unwrap();
+    until("the third host is ready", DEADLINE, is_ready).unwrap();
 }

@@ -1,13 +1,16 @@
-//! The Debian packages, on a copy of this machine that nobody else sees.
+//! Tests the Debian packages in a private overlay of the host's root file system.
 
 use std::{path::Path, process::Command};
 
-use trilby_cluster::{Group, output, packages};
+use trilby_cluster::{Group, output};
+use trilby_packaging::packages;
 
 use crate::programs::{program, tools};
 
-/// In a folder with the packages. What is written to the copy is in memory, and gone afterwards.
-const COPY: &str = r#"
+/// A script that runs a command in an overlay of the root file system. The command is the script's
+/// first argument. Start the script in the folder that contains the packages. Writes to the overlay
+/// stay in memory and are discarded afterwards.
+const OVERLAY_SCRIPT: &str = r#"
 mkdir copy
 mount -t tmpfs tmpfs copy
 mkdir copy/upper copy/work copy/root
@@ -16,13 +19,13 @@ mount --rbind /proc copy/root/proc
 mount --rbind /sys copy/root/sys
 mkdir copy/root/packages
 cp ./*.deb copy/root/packages
-# Or the machine's manuals are indexed anew with each step.
+# Otherwise, every dpkg step rebuilds the index of the manual pages.
 rm -f copy/root/var/lib/man-db/auto-update
 exec chroot copy/root sh -exc "$0"
 "#;
 
-/// What people do with them, in the copy.
-const LIFE: &str = r#"
+/// Script that installs, reinstalls, removes and purges the packages inside the overlay.
+const LIFECYCLE_SCRIPT: &str = r#"
 dpkg --install /packages/*.deb
 systemd-analyze verify trilby.service daprd@orders.service daprd-token@orders.service daprd-token@orders.timer
 systemd-analyze security --offline=true --threshold=20 trilby.service
@@ -47,17 +50,14 @@ test ! -e /etc/trilby -a ! -e /var/lib/trilby
 "#;
 
 #[test]
-fn packages_keep_what_people_changed_until_they_are_purged() {
+fn packages_keep_user_changes_until_purged() {
     let (folder, trilby) = (tempfile::tempdir().unwrap(), program("trilby"));
     let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let (programs, tools) = (
-        trilby.parent().unwrap(),
-        tools(&[Group::Daprd, Group::Etcd]),
-    );
+    let binaries = tools(&[Group::Daprd, Group::Etcd]).binaries(trilby.parent().unwrap());
     let version = env!("CARGO_PKG_VERSION");
-    let written = packages::write(folder.path(), &workspace, programs, &tools, version).unwrap();
+    let written = packages::write(folder.path(), &workspace, &binaries, version).unwrap();
     assert_eq!(written.len(), 3, "{written:?}");
     let mut copy = Command::new("unshare");
-    copy.args(["--mount", "sh", "-ec", COPY, LIFE]);
+    copy.args(["--mount", "sh", "-ec", OVERLAY_SCRIPT, LIFECYCLE_SCRIPT]);
     output(copy.current_dir(&folder)).unwrap();
 }

@@ -1,4 +1,5 @@
-//! Three machines with `trilby server`, a daprd and an application on each, and a broker beside them.
+//! Three simulated hosts that each run `trilby server`, daprd and an app. Redis and the ledger run
+//! outside these hosts. The ledger is a test service that records the apps' events.
 
 use std::{
     fs,
@@ -11,24 +12,25 @@ use serde_json::Value;
 use trilby_cluster::{Group, output, until};
 
 use crate::{
-    machine::{DEADLINE, Machine, call_at},
+    machine::{DEADLINE, Host, call_at},
     programs::tool,
 };
 
 pub(crate) const NAMES: [&str; 3] = ["vm1", "vm2", "vm3"];
 
-/// Where the applications of all machines tell what they did, and their state is.
-const BESIDE: &str = "10.7.0.254";
+/// The address of both Redis and the ledger service. Redis stores the apps' state, and the ledger
+/// records the apps' events.
+const BACKEND_ADDRESS: &str = "10.7.0.254";
 
-/// What a machine does from its start on, as its first process: `$0` is its name, `$1` its address.
+/// The init script of a host. `$0` is the host's name and `$1` is its address.
 const BOOT: &str = r#"
 cd "$0"
 until ip link set eth0 up 2>/dev/null; do sleep 0.1; done
 ip link set lo up
 ip addr add "$1/24" dev eth0
-# As docs/guides/self-hosted.md says.
-for it in keepalive_time=4 keepalive_intvl=1 keepalive_probes=3 retries2=5; do
-    echo "${it#*=}" >"/proc/sys/net/ipv4/tcp_${it%=*}"
+# The TCP settings that docs/guides/self-hosted.md recommends.
+for setting in keepalive_time=4 keepalive_intvl=1 keepalive_probes=3 retries2=5; do
+    echo "${setting#*=}" >"/proc/sys/net/ipv4/tcp_${setting%=*}"
 done
 PATH=../bundle:../.dapr/bin:$PATH
 while :; do trilby server --config config.yaml; sleep 1; done &
@@ -50,7 +52,8 @@ for name in vm2 vm3; do
 done
 ";
 
-/// For `nft`: the replicas still hear each other, so the leader does not step down.
+/// An `nft` rule that drops traffic from sidecars to placement. The placement replicas can still
+/// reach each other, so the leader does not step down.
 const DROP_FOR_PLACEMENT: &str = "\
 add table inet dropped { chain input { type filter hook input priority 0; tcp dport 50005 drop; }; }";
 
@@ -64,38 +67,40 @@ spec:
   metadata: [{name: redisHost, value: '10.7.0.254:6379'}, {name: actorStateStore, value: 'true'}]
 ";
 
-/// They end with this.
-pub(crate) struct Three<'m> {
-    machine: &'m Machine,
+/// The three hosts. They are killed when this value is dropped.
+pub(crate) struct ThreeHosts<'m> {
+    host: &'m Host,
     running: [Option<Child>; 3],
-    _beside: [Child; 2],
+    _backends: [Child; 2],
 }
 
-fn ip(words: &str) {
-    output(Command::new("ip").args(words.split(' '))).unwrap();
+fn ip(args: &str) {
+    output(Command::new("ip").args(args.split(' '))).unwrap();
 }
 
 pub(crate) fn address(index: usize) -> String {
     format!("10.7.0.{}", index + 1)
 }
 
-// === impl Three ===
+// === impl ThreeHosts ===
 
-impl<'m> Three<'m> {
-    /// Starts the first one, gives the others its keys as docs/guides/self-hosted.md says, and starts them.
-    pub(crate) fn start(machine: &'m Machine) -> Self {
-        let mut three = Self::start_two(machine, &address(2));
+impl<'m> ThreeHosts<'m> {
+    /// Starts the first host. Then adds the other two hosts to the cluster and starts them. The
+    /// procedure follows docs/guides/self-hosted.md.
+    pub(crate) fn start(host: &'m Host) -> Self {
+        let mut three = Self::start_two(host, &address(2));
         three.boot(2);
         three
     }
 
-    /// The same, but the last one stays down, and all take it to be at `third`.
-    pub(crate) fn start_two(machine: &'m Machine, third: &str) -> Self {
+    /// Like [`Self::start`], but does not start the third host. `third` is the third host's
+    /// address, which is written to every host's configuration.
+    pub(crate) fn start_two(host: &'m Host, third: &str) -> Self {
         ip("link add machines type bridge");
-        ip(&format!("addr add {BESIDE}/24 dev machines"));
+        ip(&format!("addr add {BACKEND_ADDRESS}/24 dev machines"));
         ip("link set machines up");
-        let home = machine.home();
-        // Where the package `trilby-etcd` is not installed, it is looked for beside `trilby`.
+        let home = host.home();
+        // Without the `trilby-etcd` package, `trilby` looks for etcd next to its own executable.
         fs::copy(
             tool(Group::Etcd, "scheduler/etcd"),
             home.join("bundle/etcd"),
@@ -106,19 +111,28 @@ impl<'m> Three<'m> {
         for name in NAMES {
             fs::create_dir_all(home.join(name).join("data")).unwrap();
             let peers = format!("peers: {{vm1: 10.7.0.1, vm2: 10.7.0.2, vm3: {third}}}");
-            // Placement gets no proof that a machine has lost power, so its actors wait this long.
+            // Placement cannot confirm that a host has lost power, so the host's actors wait for
+            // this timeout.
             let hold = "unreachable-host-timeout: 15s";
             let config = format!("name: {name}\n{peers}\n{hold}\ndata-dir: data\n");
             fs::write(home.join(name).join("config.yaml"), config).unwrap();
         }
         let mut redis = Command::new("redis-server");
-        redis.args(["--bind", BESIDE, "--protected-mode", "no", "--save", ""]);
+        redis.args([
+            "--bind",
+            BACKEND_ADDRESS,
+            "--protected-mode",
+            "no",
+            "--save",
+            "",
+        ]);
         let mut ledger = Command::new(home.join("bundle/testapp"));
-        let beside = [&mut redis, &mut ledger].map(|it| it.stdout(Stdio::null()).spawn().unwrap());
+        let backends =
+            [&mut redis, &mut ledger].map(|command| command.stdout(Stdio::null()).spawn().unwrap());
         let mut three = Self {
-            machine,
+            host,
             running: [None, None, None],
-            _beside: beside,
+            _backends: backends,
         };
         three.boot(0);
         three.join();
@@ -126,21 +140,22 @@ impl<'m> Three<'m> {
         three
     }
 
-    /// Replaces a text in the settings of a machine, for its next start.
+    /// Replaces text in a host's configuration file. The change takes effect at the host's next
+    /// start.
     pub(crate) fn edit(&self, index: usize, old: &str, new: &str) {
-        let file = self.machine.home().join(NAMES[index]).join("config.yaml");
+        let file = self.host.home().join(NAMES[index]).join("config.yaml");
         fs::write(&file, fs::read_to_string(&file).unwrap().replace(old, new)).unwrap();
     }
 
-    /// Waits until a process of a machine has written this.
-    pub(crate) fn says(&self, index: usize, text: &str) {
-        let has_said = || Ok(self.log(index).contains(text).then_some(()));
-        until(text, DEADLINE, has_said).unwrap();
+    /// Waits until a host's log contains `text`.
+    pub(crate) fn wait_for_log(&self, index: usize, text: &str) {
+        let is_logged = || Ok(self.log(index).contains(text).then_some(()));
+        until(text, DEADLINE, is_logged).unwrap();
     }
 
-    /// Starts a machine that is down.
+    /// Starts a host that is down.
     pub(crate) fn boot(&mut self, index: usize) {
-        let home = self.machine.home();
+        let home = self.host.home();
         let log = fs::File::options()
             .create(true)
             .append(true)
@@ -155,7 +170,7 @@ impl<'m> Three<'m> {
         let network = |id: &str| fs::read_link(Path::new("/proc").join(id).join("ns/net")).ok();
         let outer = network("self");
         let has_own = || Ok((network(&id.to_string()) != outer).then_some(()));
-        until("a network of its own", DEADLINE, has_own).unwrap();
+        until("the host has its own network namespace", DEADLINE, has_own).unwrap();
         ip(&format!(
             "link add vm{id} type veth peer name eth0 netns {id}"
         ));
@@ -163,25 +178,28 @@ impl<'m> Three<'m> {
         self.running[index] = Some(boot);
     }
 
-    /// As if its power failed: nobody is told that its connections are closed.
+    /// Kills a host as if it lost power. The other hosts get no notification that their connections
+    /// to this host are dead.
     pub(crate) fn kill(&mut self, index: usize) {
-        let mut machine = self.running[index].take().unwrap();
-        ip(&format!("link set vm{} down", machine.id()));
-        machine.kill().unwrap();
-        machine.wait().unwrap();
+        let mut host = self.running[index].take().unwrap();
+        ip(&format!("link set vm{} down", host.id()));
+        host.kill().unwrap();
+        host.wait().unwrap();
     }
 
-    /// Kills placement's leader while a sidecar's answer to its ping is not acknowledged, and returns the
-    /// machine of that sidecar.
+    /// Kills the placement leader in the middle of a ping to a sidecar. At that point, the sidecar
+    /// has replied, but the leader has not sent a TCP acknowledgment. Returns the index of that
+    /// sidecar's host.
     pub(crate) fn kill_leader_during_ping(&mut self) -> usize {
         let leader = self.leader();
         let other = (leader + 1) % NAMES.len();
         output(self.enter(leader).args(["nft", DROP_FOR_PLACEMENT])).unwrap();
         let to_leader = format!("dst {}:50005", address(leader));
-        // All of them, since daprd keeps the connections of its attempts without a leader.
+        // Check all connections, because daprd keeps those that it opened while there was no
+        // leader.
         let retransmits = || {
             let connections = self.connections(other, &to_leader);
-            let all = connections.lines().all(|it| it.contains("timer:(on,"));
+            let all = connections.lines().all(|line| line.contains("timer:(on,"));
             Ok((all && !connections.is_empty()).then_some(()))
         };
         until("a sidecar retransmits", DEADLINE, retransmits).unwrap();
@@ -189,10 +207,10 @@ impl<'m> Three<'m> {
         other
     }
 
-    /// Cuts all machines off from each other until placement's leader has stepped down, and says that it
-    /// knows no leader.
+    /// Disconnects all hosts from each other. The partition lasts until the placement leader has
+    /// stepped down and reports that no leader exists.
     pub(crate) fn partition(&self) {
-        let count = || [0, 1, 2].map(|it| self.log(it).matches("stepping down").count());
+        let count = || [0, 1, 2].map(|index| self.log(index).matches("stepping down").count());
         let before = count();
         ip("link set machines down");
         let stepped_down = || Ok(count().iter().zip(before).position(|(a, b)| *a != b));
@@ -200,37 +218,46 @@ impl<'m> Three<'m> {
         let knows_none = || {
             Ok(self
                 .status(leader)
-                .contains("a leader of placement")
+                .contains("a placement leader")
                 .then_some(()))
         };
-        until("it knows no leader", DEADLINE, knows_none).unwrap();
+        until(
+            "the former leader reports that there is no leader",
+            DEADLINE,
+            knows_none,
+        )
+        .unwrap();
         ip("link set machines up");
     }
 
-    /// What `trilby status` prints on a machine.
+    /// Returns the output of `trilby status` on a host.
     fn status(&self, index: usize) -> String {
         let mut status = self.enter(index);
-        status.arg(self.machine.home().join("bundle/trilby"));
+        status.arg(self.host.home().join("bundle/trilby"));
         String::from_utf8(status.arg("status").output().unwrap().stdout).unwrap()
     }
 
-    /// The machine whose placement was elected last; a line of the log begins with its time.
+    /// Returns the index of the most recently elected placement leader. This method finds the
+    /// latest election by comparing log lines, which start with a timestamp.
     fn leader(&self) -> usize {
         let elections = (0..NAMES.len()).filter_map(|index| {
             let log = self.log(index);
-            let line = log.lines().rfind(|it| it.contains("leading: elected"))?;
+            let line = log
+                .lines()
+                .rfind(|line| line.contains("elected placement leader"))?;
             Some((line.to_owned(), index))
         });
         elections.max().unwrap().1
     }
 
-    /// The TCP connections of a machine that match a filter of `ss`, a line for each, with its timer.
+    /// Returns a host's established TCP connections that match an `ss` filter. Each line shows one
+    /// connection and its TCP timer.
     fn connections(&self, index: usize, filter: &str) -> String {
         let ss = ["ss", "-Htno", "state", "established", filter];
         output(self.enter(index).args(ss)).unwrap()
     }
 
-    /// Runs the command of its arguments in the network of a machine.
+    /// Returns a command that runs its arguments in a host's network namespace.
     fn enter(&self, index: usize) -> Command {
         let id = self.running[index].as_ref().unwrap().id();
         let mut nsenter = Command::new("nsenter");
@@ -239,41 +266,46 @@ impl<'m> Three<'m> {
     }
 
     fn join(&self) {
-        until("the others have joined the first machine", DEADLINE, || {
-            let mut join = Command::new("sh");
-            Ok(output(join.current_dir(self.machine.home()).args(["-ec", JOIN])).ok())
-        })
+        until(
+            "the other hosts have joined the first host",
+            DEADLINE,
+            || {
+                let mut join = Command::new("sh");
+                Ok(output(join.current_dir(self.host.home()).args(["-ec", JOIN])).ok())
+            },
+        )
         .unwrap();
     }
 
-    /// What its processes wrote.
+    /// Returns the combined output of a host's processes.
     fn log(&self, index: usize) -> String {
-        fs::read_to_string(self.machine.home().join(NAMES[index]).join("log")).unwrap()
+        fs::read_to_string(self.host.home().join(NAMES[index]).join("log")).unwrap()
     }
 
-    /// The end of that, for a person who looks for a failure.
+    /// Returns the last 300 lines of a host's log, for debugging a failed test.
     fn tail(&self, index: usize) -> String {
         let log = self.log(index);
-        // etcd says this ten times a second while a member is down, which would leave no room for the rest.
+        // etcd logs this ten times per second while a member is down, which would crowd out
+        // everything else.
         let is_kept = |line: &&str| !line.contains("dropped internal Raft message");
         let lines: Vec<&str> = log.lines().filter(is_kept).collect();
         lines[lines.len().saturating_sub(300)..].join("\n")
     }
 }
 
-/// Has the daprd of a machine do something, as soon as it can.
+/// Sends a POST request to a host's daprd, and retries until it succeeds.
 pub(crate) fn post_at(index: usize, path: &str, body: &Value) {
     let done = || Ok(call_at(&address(index), "POST", 3500, path, body).ok());
     until(path, DEADLINE, done).unwrap();
 }
 
-impl Drop for Three<'_> {
+impl Drop for ThreeHosts<'_> {
     fn drop(&mut self) {
         if thread::panicking() {
-            (0..NAMES.len()).for_each(|it| eprintln!("{}:\n{}", NAMES[it], self.tail(it)));
+            (0..NAMES.len()).for_each(|index| eprintln!("{}:\n{}", NAMES[index], self.tail(index)));
         }
-        for machine in self.running.iter_mut().flatten() {
-            let _ = machine.kill();
+        for host in self.running.iter_mut().flatten() {
+            let _ = host.kill();
         }
     }
 }

@@ -1,4 +1,5 @@
-//! A sidecar that takes part in rounds until it falls silent after the table.
+//! A simulated sidecar that can stall placement's table dissemination. It does so by not
+//! acknowledging placement's UPDATE message.
 
 use std::sync::{
     Arc,
@@ -11,7 +12,8 @@ use trilby_proto::placement::v1::{Host, HostOperation, placement_client::Placeme
 
 use crate::sidecars::operation;
 
-/// While this lives, its stream does, as far as the server has it so.
+/// A simulated sidecar that can stall table dissemination. Its stream stays open until this value
+/// is dropped or the server closes the stream.
 pub(crate) struct Blocker {
     silent: Arc<AtomicBool>,
     _stream: JoinSet<()>,
@@ -20,25 +22,29 @@ pub(crate) struct Blocker {
 // === impl Blocker ===
 
 impl Blocker {
-    /// Joins the leader at this address; returns when it was unlocked.
+    /// Connects to the placement leader at `address`, and waits for the leader's first UNLOCK
+    /// message.
     pub(crate) async fn join(address: String) -> Self {
         let silent = Arc::new(AtomicBool::new(false));
-        let (unlocked, mut news) = mpsc::channel(8);
+        let (unlocked, mut unlocks) = mpsc::channel(8);
         let mut stream = JoinSet::new();
-        stream.spawn(take_part(address, Arc::clone(&silent), unlocked));
-        news.recv().await.expect("the blocker is served");
+        stream.spawn(run_stream(address, Arc::clone(&silent), unlocked));
+        unlocks
+            .recv()
+            .await
+            .expect("the blocker should be unlocked");
         Self {
             silent,
             _stream: stream,
         }
     }
 
-    pub(crate) fn fall_silent(&self) {
+    pub(crate) fn stop_acknowledging(&self) {
         self.silent.store(true, Ordering::Release);
     }
 }
 
-async fn take_part(address: String, silent: Arc<AtomicBool>, unlocked: mpsc::Sender<()>) {
+async fn run_stream(address: String, silent: Arc<AtomicBool>, unlocked: mpsc::Sender<()>) {
     let client = PlacementClient::connect(format!("http://{address}")).await;
     let (sender, messages) = mpsc::channel(8);
     let host = Host {
@@ -61,13 +67,13 @@ async fn take_part(address: String, silent: Arc<AtomicBool>, unlocked: mpsc::Sen
         if operation == HostOperation::Update && silent.load(Ordering::Acquire) {
             continue;
         }
-        let answer = Host {
+        let ack = Host {
             operation: operation.into(),
             version: Some(order.version),
             entities: vec![],
             ..host.clone()
         };
-        if sender.send(answer).await.is_err() {
+        if sender.send(ack).await.is_err() {
             return;
         }
     }

@@ -1,4 +1,5 @@
-//! Real sidecars, each with an application: one that only calls, and two that host actors.
+//! Real daprd processes, each with an app. One app only makes calls, and the other two apps run
+//! actors.
 
 use std::{
     io::{BufRead, BufReader},
@@ -16,7 +17,7 @@ use trilby_cluster::{Group, free_ports};
 use crate::{
     orders::{Order, Orders},
     programs::{program, tool},
-    replicas::{Life, Replica, Replicas},
+    replicas::{Incarnation, Replica, Replicas},
 };
 
 pub(crate) struct Daprds {
@@ -27,7 +28,7 @@ pub(crate) struct Daprds {
     resources: TempDir,
 }
 
-/// Their app IDs, and whether they host actors.
+/// The app IDs. Each ID is paired with a flag that is true if the app hosts actors.
 pub(crate) const APPS: [(&str, bool); 3] = [("front", false), ("one", true), ("two", true)];
 const STORE: &str = "\
 apiVersion: dapr.io/v1alpha1
@@ -42,8 +43,8 @@ spec:
 // === impl Daprds ===
 
 impl Daprds {
-    /// The first of them. The sidecars know the replicas by a list of addresses, as on plain
-    /// machines.
+    /// Starts the first `count` apps of [`APPS`] and their sidecars. The sidecars get a static list
+    /// of replica addresses, as in a self-hosted deployment.
     pub(crate) fn start(count: usize, replicas: &Replicas) -> Self {
         let resources = tempfile::tempdir().unwrap();
         std::fs::write(resources.path().join("store.yaml"), STORE).unwrap();
@@ -74,20 +75,22 @@ impl Daprds {
         self.ports.push(http);
     }
 
-    /// Where the sidecars are called.
+    /// Returns the HTTP ports of the sidecars.
     pub(crate) fn ports(&self) -> &[u16] {
         &self.ports
     }
 
-    /// Waits until one replica, other than the one in this life, has unlocked them all.
-    pub(crate) async fn settled_within(&self, time: Duration, gone: Option<Life>) {
-        let other = |by: Life| Some(by) != gone;
+    /// Waits until all sidecars have received an UNLOCK message from the same placement replica.
+    /// `gone` identifies a former leader process, whose messages are ignored.
+    pub(crate) async fn wait_until_settled(&self, time: Duration, gone: Option<Incarnation>) {
+        let other = |source: Incarnation| Some(source) != gone;
         let settled = |orders: &Orders| orders.unlocked_by().is_some_and(other);
         self.wait_within(time, settled).await;
     }
 
-    /// Waits until all have a table that they are not unlocked with.
-    pub(crate) async fn updated_within(&self, time: Duration) {
+    /// Waits until every sidecar is in the middle of a table dissemination. At that point, each
+    /// sidecar has received UPDATE from placement, but not yet UNLOCK.
+    pub(crate) async fn wait_until_updated(&self, time: Duration) {
         self.wait_within(time, Orders::are_updated).await;
     }
 
@@ -98,10 +101,15 @@ impl Daprds {
             }
         };
         let waited = timeout(time, waiting).await;
-        assert!(waited.is_ok(), "not in time: {:?}", self.orders.lock());
+        assert!(
+            waited.is_ok(),
+            "timed out waiting for the sidecars: {:?}",
+            self.orders.lock()
+        );
     }
 
-    /// Checks what they were sent since the last check.
+    /// Checks the placement orders (LOCK, UPDATE, UNLOCK) that the sidecars have received since the
+    /// last check.
     pub(crate) fn check_orders(&self) {
         self.orders.lock().check();
     }
@@ -148,29 +156,30 @@ fn flags(app: &str, port: u16, http: u16, resources: &Path, replicas: &Replicas)
         "--metrics-listen-address=127.0.0.1".into(),
         "--mode=standalone".into(),
         "--enable-mtls=false".into(),
-        // Orders are logged at this level only.
+        // daprd logs placement orders only at debug level.
         "--log-level=debug".into(),
     ]
 }
 
-/// Reads a sidecar's log to its end.
+/// Reads a sidecar's log until the log is closed. Records each connection to placement and each
+/// placement order (LOCK, UPDATE, UNLOCK).
 fn follow(log: ChildStdout, index: usize, orders: &Mutex<Orders>, replicas: &[Replica]) {
     for line in BufReader::new(log).lines().map_while(Result::ok) {
-        if let Some(address) = said(&line, "Connected to placement service: ") {
-            let by = replicas
+        if let Some(address) = text_after(&line, "Connected to placement service: ") {
+            let source = replicas
                 .iter()
                 .position(|replica| replica.address() == address);
-            let by = by.unwrap();
-            let life = (by, replicas[by].restarts());
-            orders.lock().connected(index, &line, life);
-        } else if let Some(order) = said(&line, "Handling placement order=") {
+            let source = source.unwrap();
+            let incarnation = (source, replicas[source].restarts());
+            orders.lock().connected(index, &line, incarnation);
+        } else if let Some(order) = text_after(&line, "Handling placement order=") {
             orders.lock().handled(index, &line, Order::parse(order));
         }
     }
 }
 
-/// What follows these words in a line's message.
-fn said<'l>(line: &'l str, words: &str) -> Option<&'l str> {
-    let (_, rest) = line.split_once(words)?;
+/// Returns the rest of a log line's message after `prefix`.
+fn text_after<'l>(line: &'l str, prefix: &str) -> Option<&'l str> {
+    let (_, rest) = line.split_once(prefix)?;
     rest.split('"').next()
 }

@@ -1,19 +1,20 @@
-//! Three replicas of placement as plain processes that are killed, stopped and frozen at random,
-//! under sidecars, simulated and real: a leader soon each time, and never two that hand out tables.
-//! And replicas that are replaced by those of another maker.
+//! Runs three placement replicas as local processes, with simulated and real sidecars. The replicas
+//! are killed, stopped and frozen at random. A new leader must be elected quickly, and two replicas
+//! must never send tables at the same time. Other tests replace Trilby's replicas with Dapr's and
+//! back.
 //!
-//! `PLACEMENT_ROUNDS` says how often something is done to them, `PLACEMENT_SEED` what.
+//! `PLACEMENT_ROUNDS` sets the number of faults, and `PLACEMENT_SEED` seeds their selection.
 
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
     clippy::panic,
-    reason = "a test may fail loudly"
+    reason = "tests may panic"
 )]
 
 mod blocker;
 mod daprds;
-mod harm;
+mod fault;
 mod http;
 mod orders;
 #[path = "../programs/mod.rs"]
@@ -26,17 +27,18 @@ use std::time::{Duration, Instant};
 
 use blocker::Blocker;
 use daprds::{APPS, Daprds};
-use harm::Random;
-use replicas::{Maker, Replicas};
+use fault::Random;
+use replicas::{Implementation, Replicas};
 use sidecars::Sidecars;
 use visits::Visits;
 
-/// Within what a leader must be there again.
-const FAIL_OVER: Duration = Duration::from_secs(10);
-/// Longer than a leader of either kind goes on without a majority.
+/// Timeout for electing a new leader.
+const FAILOVER_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long to wait after removing a replica. A leader that has lost its quorum steps down within
+/// this time, in both Trilby and Dapr.
 const LEASE: Duration = Duration::from_millis(2500);
-/// Starts of everything.
-const START: Duration = Duration::from_mins(1);
+/// Timeout for all processes to start.
+const START_TIMEOUT: Duration = Duration::from_mins(1);
 const SIDECARS: usize = 12;
 
 fn variable(name: &str) -> Option<u64> {
@@ -47,156 +49,192 @@ fn rounds() -> u64 {
     variable("PLACEMENT_ROUNDS").unwrap_or(8)
 }
 
-async fn led() -> Replicas {
+async fn start_with_leader() -> Replicas {
     let replicas = Replicas::start();
-    replicas.led_within(FAIL_OVER).await;
+    replicas.wait_for_leader(FAILOVER_TIMEOUT).await;
     replicas
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn kills_and_pauses_leave_one_leader() {
-    let (replicas, mut random) = (led().await, Random::seeded());
+    let (replicas, mut random) = (start_with_leader().await, Random::seeded());
     let sidecars = Sidecars::start(SIDECARS, &replicas);
-    sidecars.settled_within(FAIL_OVER, None).await;
+    sidecars.wait_until_settled(FAILOVER_TIMEOUT, None).await;
     let mut longest = Duration::ZERO;
     for round in 0..rounds() {
         random.pause().await;
-        let harm = random.harm(&replicas).await;
-        sidecars.settled_within(FAIL_OVER, Some(harm.victim)).await;
-        longest = longest.max(harm.led_after);
-        let settled = harm.since.elapsed();
-        println!("round {round}: {harm}, settled after {settled:.2?}");
+        let fault = random.inject_fault(&replicas).await;
+        sidecars
+            .wait_until_settled(FAILOVER_TIMEOUT, Some(fault.victim))
+            .await;
+        longest = longest.max(fault.failover_time);
+        let settled = fault.since.elapsed();
+        println!("round {round}: {fault}, settled after {settled:.2?}");
         sidecars.check_one_leader();
     }
     let orders = sidecars.orders();
-    println!("longest without a leader {longest:.2?}, {orders} orders");
+    println!("longest time without a leader {longest:.2?}, {orders} orders");
 }
 
-/// Real daprd, unmodified: what it is sent is read from its log, and its actors are called.
+/// Checks that actors stay available while placement replicas are killed and paused. The test calls
+/// actors through unmodified daprd processes, and reads the placement orders from their logs.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn actors_answer_through_kills_and_pauses() {
-    let (replicas, mut random) = (led().await, Random::seeded());
+async fn actors_stay_available_during_kills_and_pauses() {
+    let (replicas, mut random) = (start_with_leader().await, Random::seeded());
     let daprds = Daprds::start(APPS.len(), &replicas);
-    daprds.settled_within(START, None).await;
+    daprds.wait_until_settled(START_TIMEOUT, None).await;
     let visits = Visits::start(daprds.ports());
-    visits.answered_within(START, Instant::now()).await;
-    visits.forget();
+    visits
+        .wait_for_responses(START_TIMEOUT, Instant::now())
+        .await;
+    visits.reset();
     let (mut longest, mut slowest) = (Duration::ZERO, Duration::ZERO);
     let (mut calls, mut failed) = (0, 0);
     for round in 0..rounds() {
         random.pause().await;
-        let harm = random.harm(&replicas).await;
-        daprds.settled_within(FAIL_OVER, Some(harm.victim)).await;
-        visits.answered_within(FAIL_OVER, Instant::now()).await;
-        let settled = harm.since.elapsed();
+        let fault = random.inject_fault(&replicas).await;
+        daprds
+            .wait_until_settled(FAILOVER_TIMEOUT, Some(fault.victim))
+            .await;
+        visits
+            .wait_for_responses(FAILOVER_TIMEOUT, Instant::now())
+            .await;
+        let settled = fault.since.elapsed();
         daprds.check_orders();
-        let outcome = visits.check(&harm);
-        println!("round {round}: {harm}, all answer after {settled:.2?}, {outcome}");
-        (longest, slowest) = (longest.max(harm.led_after), slowest.max(outcome.slowest));
+        let outcome = visits.check(&fault);
+        println!("round {round}: {fault}, all actors respond after {settled:.2?}, {outcome}");
+        (longest, slowest) = (
+            longest.max(fault.failover_time),
+            slowest.max(outcome.slowest),
+        );
         (calls, failed) = (calls + outcome.calls, failed + outcome.failed);
     }
     println!(
-        "longest without a leader {longest:.2?}; {calls} calls of actors, slowest {slowest:.2?}, \
+        "longest time without a leader {longest:.2?}; {calls} actor calls, slowest {slowest:.2?}, \
          {failed} failed"
     );
 }
 
-/// Ours are replaced by Dapr's own replicas one by one, and back, as a StatefulSet does it. Any two have a leader.
+/// Checks that Trilby's placement replicas can be replaced with Dapr's, and vice versa. The
+/// replicas are replaced one by one, as in a StatefulSet rollout. Any two running replicas must
+/// elect a leader.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn either_kind_takes_the_place_of_the_other() {
-    let replicas = led().await;
+async fn dapr_and_trilby_replicas_replace_each_other() {
+    let replicas = start_with_leader().await;
     let daprds = Daprds::start(APPS.len(), &replicas);
-    daprds.settled_within(START, None).await;
+    daprds.wait_until_settled(START_TIMEOUT, None).await;
     let visits = Visits::start(daprds.ports());
-    visits.answered_within(START, Instant::now()).await;
-    visits.forget();
-    for maker in [Maker::Dapr, Maker::Ours] {
+    visits
+        .wait_for_responses(START_TIMEOUT, Instant::now())
+        .await;
+    visits.reset();
+    for implementation in [Implementation::Dapr, Implementation::Trilby] {
         for replica in (0..3).rev() {
-            let leader = replicas.life(replicas.led_within(FAIL_OVER).await);
-            let removed = replicas.life(replica);
+            let leader = replicas.incarnation(replicas.wait_for_leader(FAILOVER_TIMEOUT).await);
+            let removed = replicas.incarnation(replica);
             replicas.remove(replica).await;
             tokio::time::sleep(LEASE).await;
-            replicas.led_within(FAIL_OVER).await;
-            replicas.add(replica, maker).await;
-            daprds.settled_within(FAIL_OVER, Some(removed)).await;
-            visits.answered_within(FAIL_OVER, Instant::now()).await;
+            replicas.wait_for_leader(FAILOVER_TIMEOUT).await;
+            replicas.add(replica, implementation).await;
+            daprds
+                .wait_until_settled(FAILOVER_TIMEOUT, Some(removed))
+                .await;
+            visits
+                .wait_for_responses(FAILOVER_TIMEOUT, Instant::now())
+                .await;
             daprds.check_orders();
-            let next = replicas.life(replicas.led_within(FAIL_OVER).await);
+            let next = replicas.incarnation(replicas.wait_for_leader(FAILOVER_TIMEOUT).await);
             let outcome = visits.check_replacement(next != leader);
-            println!("replica {replica} to {maker:?}: leader {leader:?} to {next:?}, {outcome}");
+            println!(
+                "replica {replica} to {implementation:?}: leader {leader:?} to {next:?}, {outcome}"
+            );
         }
     }
 }
 
-/// A rolling update that is stuck at the second pod goes on only when the third is ready.
+/// Checks that one Dapr replica and one Trilby replica elect a leader while the remaining replica
+/// is down. This situation occurs when a rolling update is stuck at the second pod. The update then
+/// continues only if the third pod is ready.
 #[tokio::test]
-async fn one_of_each_kind_elect_a_leader() {
-    let replicas = led().await;
+async fn one_dapr_and_one_trilby_replica_elect_a_leader() {
+    let replicas = start_with_leader().await;
     replicas.remove(0).await;
-    replicas.add(0, Maker::Dapr).await;
+    replicas.add(0, Implementation::Dapr).await;
     replicas.remove(1).await;
-    for (replica, maker) in [(2, Maker::Ours), (0, Maker::Dapr)] {
+    for (replica, implementation) in [(2, Implementation::Trilby), (0, Implementation::Dapr)] {
         replicas.remove(replica).await;
-        replicas.add(replica, maker).await;
-        assert_eq!(replicas.led_within(START).await, 0);
+        replicas.add(replica, implementation).await;
+        assert_eq!(replicas.wait_for_leader(START_TIMEOUT).await, 0);
     }
 }
 
-/// Real daprd keeps what had changed blocked if its stream ends before the UNLOCK, and does not
-/// free it if the next table is the same. It was told of other rings meanwhile.
+/// Checks that no actor stays blocked if the leader dies during a table dissemination. If daprd
+/// loses its stream before it receives UNLOCK, calls to the changed actor types stay blocked.
+/// Receiving the same table again does not unblock these types. The new leader therefore first
+/// sends a table with different hash rings.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_lost_in_mid_round_leaves_no_actor_blocked() {
-    let replicas = led().await;
+async fn leader_loss_during_a_round_leaves_no_actor_blocked() {
+    let replicas = start_with_leader().await;
     let mut daprds = Daprds::start(APPS.len() - 1, &replicas);
     let visits = Visits::start(daprds.ports());
-    visits.answered_within(START, Instant::now()).await;
+    visits
+        .wait_for_responses(START_TIMEOUT, Instant::now())
+        .await;
     drop(visits);
-    let leader = replicas.led_within(FAIL_OVER).await;
+    let leader = replicas.wait_for_leader(FAILOVER_TIMEOUT).await;
     let blocker = Blocker::join(replicas.addresses()[leader].clone()).await;
-    blocker.fall_silent();
+    blocker.stop_acknowledging();
     daprds.start_next(&replicas);
-    daprds.updated_within(START).await;
-    let gone = Some(replicas.life(leader));
+    daprds.wait_until_updated(START_TIMEOUT).await;
+    let gone = Some(replicas.incarnation(leader));
     replicas.kill(leader).await;
-    daprds.settled_within(FAIL_OVER, gone).await;
+    daprds.wait_until_settled(FAILOVER_TIMEOUT, gone).await;
     let visits = Visits::start(daprds.ports());
-    visits.answered_within(FAIL_OVER, Instant::now()).await;
+    visits
+        .wait_for_responses(FAILOVER_TIMEOUT, Instant::now())
+        .await;
 }
 
-/// After a leader was lost, no table goes out from which hosts are missing that it served.
+/// Checks that a new leader's tables include all hosts that the previous leader served.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_new_leader_waits_for_the_hosts_of_the_last() {
-    let replicas = led().await;
+async fn new_leader_waits_for_hosts_of_previous_leader() {
+    let replicas = start_with_leader().await;
     let sidecars = Sidecars::start(SIDECARS, &replicas);
-    sidecars.settled_within(FAIL_OVER, None).await;
-    let leader = replicas.led_within(FAIL_OVER).await;
-    let (before, gone) = (sidecars.orders(), Some(replicas.life(leader)));
+    sidecars.wait_until_settled(FAILOVER_TIMEOUT, None).await;
+    let leader = replicas.wait_for_leader(FAILOVER_TIMEOUT).await;
+    let (before, gone) = (sidecars.orders(), Some(replicas.incarnation(leader)));
     replicas.kill(leader).await;
-    sidecars.settled_within(FAIL_OVER, gone).await;
+    sidecars.wait_until_settled(FAILOVER_TIMEOUT, gone).await;
     assert_eq!(
         sidecars.partial_tables_after(before),
         0,
-        "a table was spread without hosts that were there before"
+        "a table was sent without the hosts of the previous leader"
     );
 }
 
-/// The sidecars stay with the frozen leader and keep their actors, so a new host must get none.
+/// Checks that a new leader keeps the hash ring of the previous leader, which is frozen. The
+/// existing sidecars stay connected to the frozen leader and keep running their actors. The new
+/// leader must therefore not assign actors to a new host.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_leader_serves_the_ring_of_a_frozen_leader() {
-    let replicas = led().await;
+    let replicas = start_with_leader().await;
     let sidecars = Sidecars::start(SIDECARS, &replicas);
-    sidecars.settled_within(FAIL_OVER, None).await;
-    replicas.suspend(replicas.led_within(FAIL_OVER).await).await;
-    let leader = replicas.led_within(FAIL_OVER).await;
-    let hosts = sidecars.table_of_a_newcomer(&replicas, leader).await;
+    sidecars.wait_until_settled(FAILOVER_TIMEOUT, None).await;
+    replicas
+        .suspend(replicas.wait_for_leader(FAILOVER_TIMEOUT).await)
+        .await;
+    let leader = replicas.wait_for_leader(FAILOVER_TIMEOUT).await;
+    let hosts = sidecars
+        .first_table_size_of_new_host(&replicas, leader)
+        .await;
     assert_eq!(hosts, SIDECARS);
 }
 
-/// Bytes of any kind on the peer port do no harm.
+/// Checks that arbitrary bytes on the peer port neither crash a replica nor change the leader.
 #[tokio::test]
 async fn garbage_on_the_peer_port_is_tolerated() {
-    let replicas = led().await;
-    let leader = replicas.led_within(FAIL_OVER).await;
+    let replicas = start_with_leader().await;
+    let leader = replicas.wait_for_leader(FAILOVER_TIMEOUT).await;
     let garbage: [&[u8]; 4] = [
         b"GET / HTTP/1.1\r\n\r\n",
         &[0xff; 4096],
@@ -205,11 +243,11 @@ async fn garbage_on_the_peer_port_is_tolerated() {
     ];
     for bytes in garbage.iter().cycle().take(400) {
         for peer in replicas.peer_addresses() {
-            replicas::throw(&peer, bytes).await;
+            replicas::send_and_close(&peer, bytes).await;
         }
     }
     tokio::time::sleep(Duration::from_secs(3)).await;
-    let after = replicas.led_within(FAIL_OVER).await;
+    let after = replicas.wait_for_leader(FAILOVER_TIMEOUT).await;
     assert_eq!(after, leader, "the leader changed");
     assert_eq!(replicas.restarts(), 0, "a replica died");
 }

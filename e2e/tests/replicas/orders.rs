@@ -1,12 +1,14 @@
-//! What real sidecars were sent by which replica, as their logs tell.
+//! Tracks placement orders (LOCK, UPDATE, UNLOCK) by reading the logs of real sidecars. Also tracks
+//! which replica sent each placement order.
 
 use std::time::Duration;
 
-use trilby_e2e::Reigns;
+use trilby_e2e::LeaderTerms;
 
-use crate::replicas::Life;
+use crate::replicas::Incarnation;
 
-/// An order as a sidecar took it in.
+/// A placement order (LOCK, UPDATE or UNLOCK) that a sidecar handled, with the order's table
+/// version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Order {
     Lock(u64),
@@ -15,36 +17,39 @@ pub(crate) enum Order {
 }
 
 #[derive(Debug)]
-enum What {
-    Connected(Life),
+enum Event {
+    Connected(Incarnation),
     Handled(Order),
 }
 
-/// How far one sidecar is.
+/// The placement messages (LOCK, UPDATE, UNLOCK) that one sidecar has handled on its current
+/// stream.
 #[derive(Clone, Copy, Debug, Default)]
 struct State {
-    by: Option<Life>,
+    source: Option<Incarnation>,
     last: Option<Order>,
-    /// The version of its first LOCK: that of the last round before it connected.
+    /// The table version in the first LOCK message that the sidecar received. This version belongs
+    /// to the last table that placement disseminated before the sidecar connected.
     joined: Option<u64>,
     locked: Option<u64>,
     updated: Option<u64>,
 }
 
-/// The orders of all sidecars.
+/// The placement orders (LOCK, UPDATE, UNLOCK) that all sidecars have received.
 pub(crate) struct Orders {
-    /// As the logs were read.
+    /// State of each sidecar after the most recently read log line.
     latest: Vec<State>,
-    /// As they happened, up to the last check.
+    /// State of each sidecar at the time of the last check. This state is built by replaying the
+    /// events sorted by timestamp.
     checked: Vec<State>,
-    unchecked: Vec<(Duration, usize, What)>,
-    reigns: Reigns<Life>,
+    unchecked: Vec<(Duration, usize, Event)>,
+    terms: LeaderTerms<Incarnation>,
 }
 
 // === impl Order ===
 
 impl Order {
-    /// Such as `update version=3`.
+    /// Parses a placement order from log text such as `update version=3`.
     pub(crate) fn parse(text: &str) -> Self {
         let (word, version) = text.split_once(" version=").unwrap();
         let version = version.parse().unwrap();
@@ -59,15 +64,15 @@ impl Order {
 // === impl State ===
 
 impl State {
-    fn take_in(&mut self, what: &What) {
-        match what {
-            What::Connected(by) => {
+    fn apply(&mut self, event: &Event) {
+        match event {
+            Event::Connected(source) => {
                 *self = Self {
-                    by: Some(*by),
+                    source: Some(*source),
                     ..Self::default()
                 }
             }
-            What::Handled(order) => {
+            Event::Handled(order) => {
                 self.last = Some(*order);
                 match order {
                     Order::Lock(version) => {
@@ -85,72 +90,80 @@ impl State {
 // === impl Orders ===
 
 impl Orders {
-    /// Of so many sidecars.
+    /// Returns an empty tracker for `count` sidecars.
     pub(crate) fn of(count: usize) -> Self {
         Self {
             latest: vec![State::default(); count],
             checked: vec![State::default(); count],
             unchecked: Vec::new(),
-            reigns: Reigns::default(),
+            terms: LeaderTerms::default(),
         }
     }
 
-    pub(crate) fn connected(&mut self, sidecar: usize, line: &str, by: Life) {
-        self.note(sidecar, line, What::Connected(by));
+    pub(crate) fn connected(&mut self, sidecar: usize, line: &str, source: Incarnation) {
+        self.record(sidecar, line, Event::Connected(source));
     }
 
     pub(crate) fn handled(&mut self, sidecar: usize, line: &str, order: Order) {
-        self.note(sidecar, line, What::Handled(order));
+        self.record(sidecar, line, Event::Handled(order));
     }
 
-    fn note(&mut self, sidecar: usize, line: &str, what: What) {
-        self.latest[sidecar].take_in(&what);
-        self.unchecked.push((time(line), sidecar, what));
+    fn record(&mut self, sidecar: usize, line: &str, event: Event) {
+        self.latest[sidecar].apply(&event);
+        self.unchecked.push((time(line), sidecar, event));
     }
 
-    /// The one replica that has unlocked all sidecars, if there is one.
-    pub(crate) fn unlocked_by(&self) -> Option<Life> {
-        let by = self.latest.first()?.by?;
-        let unlocked =
-            |state: &State| state.by == Some(by) && matches!(state.last, Some(Order::Unlock(_)));
-        self.latest.iter().all(unlocked).then_some(by)
+    /// Returns the placement replica that has sent UNLOCK to all sidecars, or `None` if no replica
+    /// has done so.
+    pub(crate) fn unlocked_by(&self) -> Option<Incarnation> {
+        let source = self.latest.first()?.source?;
+        let unlocked = |state: &State| {
+            state.source == Some(source) && matches!(state.last, Some(Order::Unlock(_)))
+        };
+        self.latest.iter().all(unlocked).then_some(source)
     }
 
-    /// Whether all are in the middle of a round, with its table.
+    /// Returns true if the last placement order that each sidecar received is an UPDATE.
     pub(crate) fn are_updated(&self) -> bool {
         let updated = |state: &State| matches!(state.last, Some(Order::Update(_)));
         self.latest.iter().all(updated)
     }
 
-    /// Never do two replicas send orders at once; and whenever a sidecar is unlocked, all that
-    /// this replica serves have the table.
+    /// Asserts that two replicas never sent placement orders at the same time. Also asserts that
+    /// each replica sent UNLOCK only after all sidecars connected to that replica had received the
+    /// table.
     pub(crate) fn check(&mut self) {
         self.unchecked.sort_by_key(|(at, ..)| *at);
-        for (at, sidecar, what) in std::mem::take(&mut self.unchecked) {
-            self.checked[sidecar].take_in(&what);
-            let Some(by) = self.checked[sidecar].by else {
+        for (at, sidecar, event) in std::mem::take(&mut self.unchecked) {
+            self.checked[sidecar].apply(&event);
+            let Some(source) = self.checked[sidecar].source else {
                 continue;
             };
-            if let What::Handled(order) = what {
-                self.reigns.note(by, at);
-                self.check_order(by, order);
+            if let Event::Handled(order) = event {
+                self.terms.record(source, at);
+                self.check_order(source, order);
             }
         }
-        assert_eq!(self.reigns.overlap(), None, "two led at once");
+        assert_eq!(
+            self.terms.overlap(),
+            None,
+            "two replicas led at the same time"
+        );
     }
 
-    fn check_order(&self, by: Life, order: Order) {
+    fn check_order(&self, source: Incarnation, order: Order) {
         let Order::Unlock(version) = order else {
             return;
         };
-        let served = |state: &&State| state.by == Some(by);
+        let served = |state: &&State| state.source == Some(source);
         for state in self.checked.iter().filter(served) {
-            // One that came later holds its calls until it has a table; another may be in the next round.
+            // A sidecar that joined later holds its calls until it has a table. Others may already
+            // be in the next round.
             let later = state.joined.is_none_or(|joined| joined >= version);
             let later = later || state.locked > Some(version);
             assert!(
                 later || state.updated == Some(version),
-                "{by:?} sent UNLOCK {version} while a sidecar had another table"
+                "{source:?} sent UNLOCK {version} while a sidecar had another table"
             );
         }
     }
@@ -162,7 +175,7 @@ impl std::fmt::Debug for Orders {
     }
 }
 
-/// The time of a line, since 1970.
+/// Returns the timestamp of a log line as the time since the Unix epoch.
 fn time(line: &str) -> Duration {
     let stamp = line.split('"').nth(1).unwrap_or_default();
     let stamp: jiff::Timestamp = stamp.parse().unwrap();
@@ -173,38 +186,38 @@ fn time(line: &str) -> Duration {
 mod tests {
     use super::*;
 
-    fn noted(what: &[(u64, usize, What)]) -> Orders {
+    fn orders_from(events: &[(u64, usize, Event)]) -> Orders {
         let mut orders = Orders::of(2);
-        for (second, sidecar, what) in what {
+        for (second, sidecar, event) in events {
             let line = format!("time=\"2026-01-01T00:00:{second:02}Z\" level=debug");
-            match what {
-                What::Connected(by) => orders.connected(*sidecar, &line, *by),
-                What::Handled(order) => orders.handled(*sidecar, &line, *order),
+            match event {
+                Event::Connected(source) => orders.connected(*sidecar, &line, *source),
+                Event::Handled(order) => orders.handled(*sidecar, &line, *order),
             }
         }
         orders
     }
 
-    const CONNECTED: What = What::Connected((0, 0));
+    const CONNECTED: Event = Event::Connected((0, 0));
 
     fn round(unlock_at: u64) -> Orders {
         use Order::{Lock, Unlock, Update};
-        noted(&[
+        orders_from(&[
             (0, 0, CONNECTED),
             (0, 1, CONNECTED),
-            (0, 0, What::Handled(Lock(0))),
-            (0, 1, What::Handled(Lock(0))),
-            (1, 0, What::Handled(Lock(1))),
-            (1, 1, What::Handled(Lock(1))),
-            (2, 0, What::Handled(Update(1))),
-            (4, 1, What::Handled(Update(1))),
-            (unlock_at, 0, What::Handled(Unlock(1))),
-            (9, 1, What::Handled(Unlock(1))),
+            (0, 0, Event::Handled(Lock(0))),
+            (0, 1, Event::Handled(Lock(0))),
+            (1, 0, Event::Handled(Lock(1))),
+            (1, 1, Event::Handled(Lock(1))),
+            (2, 0, Event::Handled(Update(1))),
+            (4, 1, Event::Handled(Update(1))),
+            (unlock_at, 0, Event::Handled(Unlock(1))),
+            (9, 1, Event::Handled(Unlock(1))),
         ])
     }
 
     #[test]
-    fn all_have_the_table_before_one_is_unlocked() {
+    fn accepts_unlock_after_all_sidecars_are_updated() {
         let mut orders = round(5);
         assert_eq!(orders.unlocked_by(), Some((0, 0)));
         orders.check();
@@ -212,7 +225,7 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "had another table")]
-    fn an_early_unlock_is_seen() {
+    fn detects_early_unlock() {
         round(3).check();
     }
 }

@@ -1,4 +1,5 @@
-//! Three replicas, each started again when it ends, as a kubelet would; ours, or Dapr's own.
+//! Runs three placement replicas, using Trilby's or Dapr's binary. Each replica is restarted when
+//! it exits, as a kubelet would do.
 
 use std::{
     net::Ipv4Addr,
@@ -21,18 +22,19 @@ use tokio::{
 use trilby_cluster::{Group, free_ports};
 
 use crate::{
-    FAIL_OVER, http,
+    FAILOVER_TIMEOUT, http,
     programs::{program, tool},
 };
 
-/// Whose placement.
+/// A placement implementation.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Maker {
-    Ours,
+pub(crate) enum Implementation {
+    Trilby,
     Dapr,
 }
 
-/// Each has an address of its own, since all answer sidecars on one port, as in a cluster.
+/// The address and ports of a replica. As in a cluster, all replicas use the same API port, so each
+/// replica needs its own IP address.
 #[derive(Clone, Copy)]
 struct Ports {
     host: Ipv4Addr,
@@ -42,8 +44,9 @@ struct Ports {
     metrics: u16,
 }
 
-/// A replica, and how often it had been started again. A leader serves in one life only.
-pub(crate) type Life = (usize, usize);
+/// Identifies one process of a replica by the replica's index and restart count. Each process
+/// becomes the leader at most once.
+pub(crate) type Incarnation = (usize, usize);
 
 pub(crate) struct Replica {
     ports: Ports,
@@ -52,20 +55,21 @@ pub(crate) struct Replica {
 }
 
 struct Running {
-    /// What is started when it ends; nothing while it is being replaced.
-    maker: Option<Maker>,
+    /// The implementation (Trilby or Dapr) to start when the process exits. `None` while the
+    /// replica is being replaced.
+    implementation: Option<Implementation>,
     child: Child,
 }
 
 pub(crate) struct Replicas {
     replicas: Arc<Vec<Replica>>,
-    over: Arc<AtomicBool>,
+    stopped: Arc<AtomicBool>,
 }
 
-/// Within what a replica answers, unless it is dead or frozen.
-const ANSWER_TIMEOUT: Duration = Duration::from_millis(300);
+/// Timeout for a replica's response. Only a dead or frozen replica takes longer.
+const RESPONSE_TIMEOUT: Duration = Duration::from_millis(300);
 const RESTART: Duration = Duration::from_millis(300);
-/// Between two looks for a leader.
+/// Interval at which the replicas are polled to find the leader.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 impl Replicas {
@@ -74,31 +78,31 @@ impl Replicas {
         let ports: Vec<_> = (1..=3).map(|index| Ports::free(index, api)).collect();
         let replicas = (0..3).map(|index| Replica {
             ports: ports[index],
-            running: Mutex::new(Running::start(Maker::Ours, index, &ports)),
+            running: Mutex::new(Running::start(Implementation::Trilby, index, &ports)),
             restarts: AtomicUsize::new(0),
         });
         let all = Self {
             replicas: Arc::new(replicas.collect()),
-            over: Arc::default(),
+            stopped: Arc::default(),
         };
         all.watch(ports);
         all
     }
 
     fn watch(&self, ports: Vec<Ports>) {
-        let (replicas, over) = (Arc::clone(&self.replicas), Arc::clone(&self.over));
+        let (replicas, stopped) = (Arc::clone(&self.replicas), Arc::clone(&self.stopped));
         std::thread::spawn(move || {
-            while !over.load(Ordering::Acquire) {
+            while !stopped.load(Ordering::Acquire) {
                 std::thread::sleep(RESTART);
                 for (index, replica) in replicas.iter().enumerate() {
                     let mut running = replica.running.lock();
-                    let ended = running.child.try_wait().unwrap().is_some();
-                    if let Some(maker) = running.maker
-                        && ended
-                        && !over.load(Ordering::Acquire)
+                    let has_exited = running.child.try_wait().unwrap().is_some();
+                    if let Some(implementation) = running.implementation
+                        && has_exited
+                        && !stopped.load(Ordering::Acquire)
                     {
                         replica.restarts.fetch_add(1, Ordering::Relaxed);
-                        *running = Running::start(maker, index, &ports);
+                        *running = Running::start(implementation, index, &ports);
                     }
                 }
             }
@@ -120,33 +124,37 @@ impl Replicas {
             .collect()
     }
 
-    /// Stops a replica, and starts none in its place.
+    /// Stops a replica and does not restart it.
     pub(crate) async fn remove(&self, replica: usize) {
         let running = &self.replicas[replica].running;
-        running.lock().maker = None;
+        running.lock().implementation = None;
         self.signal(replica, Signal::TERM);
-        let ended = async {
+        let exited = async {
             while running.lock().child.try_wait().unwrap().is_none() {
                 sleep(POLL_INTERVAL).await;
             }
         };
-        timeout(FAIL_OVER, ended).await.expect("it ends in time");
+        timeout(FAILOVER_TIMEOUT, exited)
+            .await
+            .expect("the replica should exit in time");
     }
 
-    /// Starts a replica in the place of one that was removed, and waits until it is ready.
-    pub(crate) async fn add(&self, replica: usize, maker: Maker) {
-        self.replicas[replica].running.lock().maker = Some(maker);
+    /// Starts a replica in place of a removed one, and waits until it is ready.
+    pub(crate) async fn add(&self, replica: usize, implementation: Implementation) {
+        self.replicas[replica].running.lock().implementation = Some(implementation);
         let port = self.replicas[replica].ports.health;
         let ready = async {
             while http::get(port, "/healthz").await.is_err() {
-                sleep(ANSWER_TIMEOUT).await;
+                sleep(RESPONSE_TIMEOUT).await;
             }
         };
-        let ready = timeout(FAIL_OVER * 3, ready).await;
-        ready.unwrap_or_else(|_| panic!("replica {replica} of {maker:?} is not ready"));
+        let ready = timeout(FAILOVER_TIMEOUT * 3, ready).await;
+        ready.unwrap_or_else(|_| {
+            panic!("replica {replica} ({implementation:?}) did not become ready")
+        });
     }
 
-    /// Where sidecars go, replica by replica.
+    /// Returns each replica's address for sidecar connections.
     pub(crate) fn addresses(&self) -> Vec<String> {
         self.replicas.iter().map(Replica::address).collect()
     }
@@ -160,25 +168,27 @@ impl Replicas {
     }
 
     async fn end(&self, replica: usize, signal: Signal) -> Duration {
-        let gone = self.life(replica);
+        let gone = self.incarnation(replica);
         self.signal(replica, signal);
-        self.led_by_another_within(FAIL_OVER, gone).await
+        self.wait_for_new_leader(FAILOVER_TIMEOUT, gone).await
     }
 
-    /// Freezes a replica; returns when it goes on. Another one must lead meanwhile.
+    /// Freezes a replica for `time` and then resumes it. Returns how long the test had to wait for
+    /// another replica to be the leader.
     pub(crate) async fn freeze(&self, replica: usize, time: Duration) -> Duration {
         let since = Instant::now();
-        let led = self.suspend(replica).await;
+        let failover_time = self.suspend(replica).await;
         sleep(time.saturating_sub(since.elapsed())).await;
         self.signal(replica, Signal::CONT);
-        led
+        failover_time
     }
 
-    /// Freezes a replica for good. Returns how long it took until another replica led.
+    /// Freezes a replica without resuming it. Returns how long the test had to wait for another
+    /// replica to be the leader.
     pub(crate) async fn suspend(&self, replica: usize) -> Duration {
-        let frozen = self.life(replica);
+        let frozen = self.incarnation(replica);
         self.signal(replica, Signal::STOP);
-        self.led_by_another_within(FAIL_OVER, frozen).await
+        self.wait_for_new_leader(FAILOVER_TIMEOUT, frozen).await
     }
 
     fn signal(&self, replica: usize, signal: Signal) {
@@ -186,11 +196,12 @@ impl Replicas {
         kill_process(pid, signal).unwrap();
     }
 
-    /// The replica whose state endpoint shows a state.
+    /// Returns the index of the leader. This method queries each replica's state endpoint, which
+    /// returns data only on the leader.
     async fn leader(&self) -> Option<usize> {
         for (index, replica) in self.replicas.iter().enumerate() {
             let shown = http::get(replica.ports.health, "/placement/state");
-            let shown = timeout(ANSWER_TIMEOUT, shown).await;
+            let shown = timeout(RESPONSE_TIMEOUT, shown).await;
             if matches!(shown, Ok(Ok(state)) if state.trim() != "null") {
                 return Some(index);
             }
@@ -198,37 +209,41 @@ impl Replicas {
         None
     }
 
-    /// Waits for a leader: one look may miss it on a busy machine.
-    pub(crate) async fn led_within(&self, time: Duration) -> usize {
+    /// Polls until there is a leader, and returns the leader's index. A single poll is not enough,
+    /// because it can miss the leader on a busy host.
+    pub(crate) async fn wait_for_leader(&self, time: Duration) -> usize {
         self.leader_within(time, None).await
     }
 
-    /// Waits for a leader other than the one in this life; says how long.
-    async fn led_by_another_within(&self, time: Duration, gone: Life) -> Duration {
+    /// Waits for a leader, and returns the elapsed time. The replica process `gone` does not count
+    /// as a leader.
+    async fn wait_for_new_leader(&self, time: Duration, gone: Incarnation) -> Duration {
         let since = Instant::now();
         self.leader_within(time, Some(gone)).await;
         since.elapsed()
     }
 
-    async fn leader_within(&self, time: Duration, gone: Option<Life>) -> usize {
-        let led = async {
+    async fn leader_within(&self, time: Duration, gone: Option<Incarnation>) -> usize {
+        let elected = async {
             loop {
                 match self.leader().await {
-                    Some(leader) if Some(self.life(leader)) != gone => return leader,
+                    Some(leader) if Some(self.incarnation(leader)) != gone => return leader,
                     _ => sleep(POLL_INTERVAL).await,
                 }
             }
         };
-        timeout(time, led).await.expect("a leader in time")
+        timeout(time, elected)
+            .await
+            .expect("a leader should be elected in time")
     }
 
-    pub(crate) fn life(&self, replica: usize) -> Life {
+    pub(crate) fn incarnation(&self, replica: usize) -> Incarnation {
         (replica, self.replicas[replica].restarts())
     }
 }
 
 impl Replica {
-    /// Where sidecars go.
+    /// Returns the address that sidecars connect to.
     pub(crate) fn address(&self) -> String {
         format!("{}:{}", self.ports.host, self.ports.api)
     }
@@ -240,7 +255,7 @@ impl Replica {
 
 impl Drop for Replicas {
     fn drop(&mut self) {
-        self.over.store(true, Ordering::Release);
+        self.stopped.store(true, Ordering::Release);
         for replica in self.replicas.iter() {
             let child = &mut replica.running.lock().child;
             let _ = child.kill();
@@ -267,13 +282,13 @@ impl Ports {
 }
 
 impl Running {
-    fn start(maker: Maker, index: usize, ports: &[Ports]) -> Self {
+    fn start(implementation: Implementation, index: usize, ports: &[Ports]) -> Self {
         let peers = ports.iter().map(Ports::peer_address).enumerate();
         let peers: Vec<_> = peers
             .map(|(id, address)| format!("p{id}={address}"))
             .collect();
         let own = ports[index];
-        let mut command = Command::new(maker.program());
+        let mut command = Command::new(implementation.program());
         command
             .arg(format!("--id=p{index}"))
             .arg(format!("--initial-cluster={}", peers.join(",")))
@@ -284,22 +299,25 @@ impl Running {
             .arg("--healthz-listen-address=127.0.0.1")
             .args(["--metadata-enabled=true", "--log-level=warn"])
             .stdout(Stdio::null());
-        let (maker, child) = (Some(maker), command.spawn().unwrap());
-        Self { maker, child }
+        let (implementation, child) = (Some(implementation), command.spawn().unwrap());
+        Self {
+            implementation,
+            child,
+        }
     }
 }
 
-impl Maker {
+impl Implementation {
     fn program(self) -> PathBuf {
         match self {
-            Self::Ours => program("placement"),
+            Self::Trilby => program("placement"),
             Self::Dapr => tool(Group::DaprPlacement, "dapr-placement"),
         }
     }
 }
 
-/// Sends bytes and hangs up.
-pub(crate) async fn throw(address: &str, bytes: &[u8]) {
+/// Connects to `address`, sends the bytes and closes the connection.
+pub(crate) async fn send_and_close(address: &str, bytes: &[u8]) {
     let mut stream = TcpStream::connect(address).await.unwrap();
     let _ = stream.write_all(bytes).await;
 }

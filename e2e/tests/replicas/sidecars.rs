@@ -1,4 +1,5 @@
-//! Sidecars that look for the leader as real ones do, and note down what each replica sends.
+//! Simulated sidecars that find the placement leader in the same way as daprd. They record the
+//! placement orders (LOCK, UPDATE, UNLOCK) that each replica sends.
 
 use std::{
     collections::BTreeSet,
@@ -14,29 +15,31 @@ use tokio::{
 };
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, transport::Endpoint};
-use trilby_e2e::Reigns;
+use trilby_e2e::LeaderTerms;
 use trilby_proto::placement::v1::{
     Host, HostOperation, PlacementOrder, placement_client::PlacementClient,
 };
 
-use crate::replicas::{Life, Replica, Replicas};
+use crate::replicas::{Incarnation, Replica, Replicas};
 
-/// What one sidecar was sent.
+/// A placement order (LOCK, UPDATE or UNLOCK) that a sidecar received.
 struct Sent {
     at: Instant,
-    by: Life,
-    /// How many hosts the table had.
+    source: Incarnation,
+    /// Number of hosts in the placement table, or `None` if the order contains no table.
     hosts: Option<usize>,
 }
 
 #[derive(Default)]
 struct Journal {
     sent: Vec<Sent>,
-    /// By which replica each sidecar is unlocked, with how many hosts.
-    unlocked: Vec<Option<(Life, usize)>>,
+    /// One entry per sidecar. An entry holds the replica that sent UNLOCK to the sidecar, and the
+    /// number of hosts in the sidecar's table. The entry is `None` while the sidecar is waiting for
+    /// UNLOCK.
+    unlocked: Vec<Option<(Incarnation, usize)>>,
 }
 
-/// What the sidecars share.
+/// State that the sidecar tasks share.
 #[derive(Clone)]
 struct Shared {
     replicas: Arc<Vec<Replica>>,
@@ -64,7 +67,7 @@ impl Sidecars {
         };
         let mut tasks = JoinSet::new();
         for index in 0..count {
-            tasks.spawn(live(index, shared.clone()));
+            tasks.spawn(run_sidecar(index, shared.clone()));
         }
         Self {
             journal,
@@ -74,9 +77,10 @@ impl Sidecars {
         }
     }
 
-    /// Waits until one replica, other than the one in this life, has unlocked all sidecars with a
-    /// table of all of them.
-    pub(crate) async fn settled_within(&self, time: Duration, gone: Option<Life>) {
+    /// Waits until all sidecars have received an UNLOCK message from the same replica. Each
+    /// sidecar's placement table must also list all sidecars. `gone` identifies a former leader
+    /// process, whose messages are ignored.
+    pub(crate) async fn wait_until_settled(&self, time: Duration, gone: Option<Incarnation>) {
         let settled = async {
             while !self.is_settled(gone) {
                 sleep(Duration::from_millis(10)).await;
@@ -85,23 +89,28 @@ impl Sidecars {
         let waited = timeout(time, settled).await;
         assert!(
             waited.is_ok(),
-            "not settled: {:?}",
+            "timed out waiting for all sidecars to be unlocked: {:?}",
             self.journal.lock().unlocked
         );
     }
 
-    fn is_settled(&self, gone: Option<Life>) -> bool {
+    fn is_settled(&self, gone: Option<Incarnation>) -> bool {
         let journal = self.journal.lock();
-        let by = journal.unlocked.iter().flatten().map(|(by, _)| *by);
-        let by: BTreeSet<_> = by.collect();
-        let full = |unlocked: &Option<(Life, usize)>| {
+        let source = journal.unlocked.iter().flatten().map(|(source, _)| *source);
+        let source: BTreeSet<_> = source.collect();
+        let full = |unlocked: &Option<(Incarnation, usize)>| {
             unlocked.is_some_and(|(_, hosts)| hosts == self.count)
         };
-        by.len() == 1 && by.first() != gone.as_ref() && journal.unlocked.iter().all(full)
+        source.len() == 1 && source.first() != gone.as_ref() && journal.unlocked.iter().all(full)
     }
 
-    /// Connects one more host to a replica, and returns the size of the first table that it gets.
-    pub(crate) async fn table_of_a_newcomer(&self, replicas: &Replicas, replica: usize) -> usize {
+    /// Connects one more actor host to a replica. Returns the number of hosts in the first table
+    /// that the new host receives.
+    pub(crate) async fn first_table_size_of_new_host(
+        &self,
+        replicas: &Replicas,
+        replica: usize,
+    ) -> usize {
         let journal = Arc::new(Mutex::new(Journal {
             unlocked: vec![None; self.count + 1],
             ..Journal::default()
@@ -119,8 +128,8 @@ impl Sidecars {
             }
         };
         tokio::select! {
-            status = serve(self.count, replica, &shared) => panic!("the stream ended: {status:?}"),
-            hosts = timeout(crate::FAIL_OVER, unlocked) => hosts.expect("a table in time"),
+            status = serve(self.count, replica, &shared) => panic!("the stream closed: {status:?}"),
+            hosts = timeout(crate::FAILOVER_TIMEOUT, unlocked) => hosts.expect("a table should arrive in time"),
         }
     }
 
@@ -134,24 +143,25 @@ impl Sidecars {
         tables.filter(|hosts| *hosts < self.count).count()
     }
 
-    /// No two replicas sent orders at once.
+    /// Asserts that two replicas never sent placement orders (LOCK, UPDATE, UNLOCK) at the same
+    /// time.
     pub(crate) fn check_one_leader(&self) {
-        let mut reigns = Reigns::default();
+        let mut terms = LeaderTerms::default();
         for sent in &self.journal.lock().sent {
-            reigns.note(sent.by, sent.at.duration_since(self.since));
+            terms.record(sent.source, sent.at.duration_since(self.since));
         }
-        assert_eq!(reigns.overlap(), None, "two led at once");
+        assert_eq!(terms.overlap(), None, "two replicas led at the same time");
     }
 }
 
-async fn live(index: usize, shared: Shared) {
+async fn run_sidecar(index: usize, shared: Shared) {
     let mut next = index;
     loop {
         let replica = next % shared.replicas.len();
         let status = serve(index, replica, &shared).await;
         shared.journal.lock().unlocked[index] = None;
         next += 1;
-        // As real sidecars do: a pause only if nobody was there.
+        // Like daprd, back off only if the replica was unreachable.
         let pause = if status.is_none() {
             250 + 40 * index
         } else {
@@ -161,7 +171,8 @@ async fn live(index: usize, shared: Shared) {
     }
 }
 
-/// One stream; its status, or nothing if the replica could not be reached.
+/// Simulates a sidecar on one stream to a replica, until the stream ends. Returns the stream's
+/// final gRPC status, or `None` if the replica was unreachable.
 async fn serve(index: usize, replica: usize, shared: &Shared) -> Option<Status> {
     let address = shared.replicas[replica].address();
     let endpoint = Endpoint::from_shared(format!("http://{address}")).unwrap();
@@ -185,10 +196,10 @@ async fn serve(index: usize, replica: usize, shared: &Shared) -> Option<Status> 
         .report_dapr_status(ReceiverStream::new(messages))
         .await;
     let mut orders = match call {
-        Ok(answer) => answer.into_inner(),
+        Ok(response) => response.into_inner(),
         Err(status) => return Some(status),
     };
-    let by = (replica, shared.replicas[replica].restarts());
+    let source = (replica, shared.replicas[replica].restarts());
     let mut hosts = 0;
     loop {
         let order = match orders.message().await {
@@ -197,29 +208,29 @@ async fn serve(index: usize, replica: usize, shared: &Shared) -> Option<Status> 
             Err(status) => return Some(status),
         };
         hosts = table_size(&order).unwrap_or(hosts);
-        shared.note(index, by, hosts, &order);
-        let answer = Host {
+        shared.record(index, source, hosts, &order);
+        let ack = Host {
             operation: operation(&order).into(),
             version: Some(order.version),
             entities: vec![],
             ..host.clone()
         };
-        if sender.send(answer).await.is_err() {
-            return Some(Status::unknown("the stream ended"));
+        if sender.send(ack).await.is_err() {
+            return Some(Status::unknown("the stream closed"));
         }
     }
 }
 
 impl Shared {
-    fn note(&self, index: usize, by: Life, hosts: usize, order: &PlacementOrder) {
+    fn record(&self, index: usize, source: Incarnation, hosts: usize, order: &PlacementOrder) {
         let (at, hosts_sent) = (Instant::now(), table_size(order));
         let mut journal = self.journal.lock();
         journal.sent.push(Sent {
             at,
-            by,
+            source,
             hosts: hosts_sent,
         });
-        journal.unlocked[index] = (order.operation == "unlock").then_some((by, hosts));
+        journal.unlocked[index] = (order.operation == "unlock").then_some((source, hosts));
     }
 }
 

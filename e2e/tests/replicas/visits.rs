@@ -1,4 +1,4 @@
-//! Calls of actors through real sidecars, one after the other for each actor.
+//! Calls actors through real sidecars. The calls to each actor are sequential.
 
 use std::{
     collections::BTreeSet,
@@ -13,9 +13,9 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use crate::{FAIL_OVER, harm::Harm, http};
+use crate::{FAILOVER_TIMEOUT, fault::Fault, http};
 
-/// Who calls, and what came of it.
+/// The tasks that call the actors, and their results.
 pub(crate) struct Visits {
     journal: Arc<Mutex<Journal>>,
     _tasks: JoinSet<()>,
@@ -39,17 +39,17 @@ struct Failure {
     error: String,
 }
 
-/// What is known of one actor.
+/// The observed state of one actor.
 #[derive(Default)]
 struct Actor {
-    /// When the last call was made that was answered.
-    answered: Option<Instant>,
-    /// In which application it lived, and its count.
-    life: Option<(String, u64)>,
+    /// Start time of the last successful call.
+    last_success: Option<Instant>,
+    /// The app that last hosted the actor, and the value of the actor's call counter at that time.
+    last_seen: Option<(String, u64)>,
     failed_since: u64,
 }
 
-/// What came of the calls since the last look.
+/// Summary of the calls since the last check.
 pub(crate) struct Outcome {
     pub(crate) calls: usize,
     pub(crate) failed: usize,
@@ -57,13 +57,14 @@ pub(crate) struct Outcome {
 }
 
 const ACTORS: usize = 12;
-/// Between two calls of one actor.
+/// Delay between two calls to the same actor.
 const PAUSE: Duration = Duration::from_millis(200);
-/// A new life begins with one call, which may have been tried twice.
-const BEGINNING: u64 = 2;
-/// A call that waits for a leader does not fail sooner. daprd gives up after 5 s, and needs a part
-/// of that time to find the leader.
-const PATIENCE: Duration = Duration::from_secs(3);
+/// The highest value of an actor's call counter that is accepted in the first response after an
+/// activation. The counter can exceed 1, because the first call may have been attempted twice.
+const MAX_INITIAL_COUNT: u64 = 2;
+/// The minimum time that a failed call must have waited for a placement leader. This time is less
+/// than daprd's 5 s timeout, because daprd needs part of the timeout to find the leader.
+const MIN_WAIT_FOR_LEADER: Duration = Duration::from_secs(3);
 
 // === impl Visits ===
 
@@ -84,43 +85,44 @@ impl Visits {
         }
     }
 
-    /// Waits until every actor has answered a call that was made after this moment.
-    pub(crate) async fn answered_within(&self, time: Duration, after: Instant) {
-        let answered = async {
-            while !self.journal.lock().all_answered(after) {
+    /// Waits until every actor has responded to a new call. Only calls that started later than the
+    /// instant `after` count.
+    pub(crate) async fn wait_for_responses(&self, time: Duration, after: Instant) {
+        let all_responded = async {
+            while !self.journal.lock().all_responded_since(after) {
                 sleep(Duration::from_millis(10)).await;
             }
         };
-        let waited = timeout(time, answered).await;
+        let waited = timeout(time, all_responded).await;
         assert!(
             waited.is_ok(),
-            "actors do not answer: {:?}",
+            "timed out waiting for the actors to respond: {:?}",
             self.journal.lock().failures
         );
     }
 
-    /// Forgets the calls so far, which may have come before the actors.
-    pub(crate) fn forget(&self) {
+    /// Discards the results so far, which may include calls made before the actors were available.
+    pub(crate) fn reset(&self) {
         self.journal.lock().take();
     }
 
-    /// Checks the calls since the last look, in which this was done to a replica. All is well
-    /// again now.
-    pub(crate) fn check(&self, harm: &Harm) -> Outcome {
+    /// Checks the calls made since the last check. `fault` is the fault that was injected in that
+    /// period. The replicas must have recovered before this method is called.
+    pub(crate) fn check(&self, fault: &Fault) -> Outcome {
         let (outcome, failures) = self.outcome();
         assert!(
-            failures.is_empty() || !harm.spares_the_leader(),
-            "calls failed while the leader was there: {failures:?}"
+            failures.is_empty() || !fault.hit_follower(),
+            "calls failed although the leader was not affected: {failures:?}"
         );
         assert!(
-            outcome.slowest < FAIL_OVER,
+            outcome.slowest < FAILOVER_TIMEOUT,
             "a call took {:?}",
             outcome.slowest
         );
         outcome
     }
 
-    /// Checks the calls since the last check, during which one replica was replaced.
+    /// Checks the calls made since the last check. Use this method after one replica was replaced.
     pub(crate) fn check_replacement(&self, leader_changed: bool) -> Outcome {
         let (outcome, failures) = self.outcome();
         assert!(
@@ -129,15 +131,20 @@ impl Visits {
         );
         assert!(
             is_one_election(&failures),
-            "more calls failed than those that waited for one election: {failures:?}"
+            "more calls failed than one election explains: {failures:?}"
         );
         outcome
     }
 
-    /// What came of the calls since the last look, and those that failed.
+    /// Removes and returns the results since the last check: a summary of the calls, and the list
+    /// of failed calls.
     fn outcome(&self) -> (Outcome, Vec<Failure>) {
         let mut journal = self.journal.lock();
-        assert_eq!(journal.splits, Vec::<String>::new(), "actors lived twice");
+        assert_eq!(
+            journal.splits,
+            Vec::<String>::new(),
+            "an actor was active in two apps"
+        );
         journal.take()
     }
 }
@@ -152,9 +159,9 @@ impl fmt::Display for Outcome {
 // === impl Journal ===
 
 impl Journal {
-    fn all_answered(&self, after: Instant) -> bool {
-        let answered = |actor: &Actor| actor.answered.is_some_and(|sent| sent >= after);
-        self.actors.iter().all(answered)
+    fn all_responded_since(&self, after: Instant) -> bool {
+        let has_responded = |actor: &Actor| actor.last_success.is_some_and(|sent| sent >= after);
+        self.actors.iter().all(has_responded)
     }
 
     fn take(&mut self) -> (Outcome, Vec<Failure>) {
@@ -167,12 +174,12 @@ impl Journal {
         (outcome, failures)
     }
 
-    fn note(&mut self, actor: usize, sent: Instant, answer: Result<String, String>) {
+    fn record(&mut self, actor: usize, sent: Instant, response: Result<String, String>) {
         self.calls += 1;
         self.slowest = self.slowest.max(sent.elapsed());
-        match answer {
-            Ok(said) => {
-                if let Some(split) = self.actors[actor].answered(sent, &said) {
+        match response {
+            Ok(body) => {
+                if let Some(split) = self.actors[actor].observe(sent, &body) {
                     self.splits.push(format!("actor {actor}: {split}"));
                 }
             }
@@ -192,50 +199,52 @@ impl Journal {
 // === impl Actor ===
 
 impl Actor {
-    /// Says what is wrong if the actor went on in an application that it had left.
-    fn answered(&mut self, sent: Instant, said: &str) -> Option<String> {
-        let mut words = said.split_whitespace();
-        let (app, count) = (words.next().unwrap(), words.next().unwrap());
+    /// Records an actor's response. Returns an error message if the response came from an outdated
+    /// activation, after the actor had moved to another app.
+    fn observe(&mut self, sent: Instant, body: &str) -> Option<String> {
+        let mut fields = body.split_whitespace();
+        let (app, count) = (fields.next().unwrap(), fields.next().unwrap());
         let count: u64 = count.parse().unwrap();
-        let before = self.life.replace((app.to_owned(), count));
-        self.answered = Some(sent);
-        let begins = count <= BEGINNING + std::mem::take(&mut self.failed_since);
-        let goes_on = before
+        let before = self.last_seen.replace((app.to_owned(), count));
+        self.last_success = Some(sent);
+        let is_new_activation = count <= MAX_INITIAL_COUNT + std::mem::take(&mut self.failed_since);
+        let continues = before
             .as_ref()
             .is_none_or(|(home, last)| home == app && *last < count);
-        (!begins && !goes_on).then(|| format!("{said} after {before:?}"))
+        (!is_new_activation && !continues).then(|| format!("{body} after {before:?}"))
     }
 }
 
-/// Returns true if each actor lost at most one call, and that call timed out waiting for a leader.
+/// Returns true if a single leader election explains all failures. At most one call to each actor
+/// may have failed, and that call must have timed out waiting for a leader.
 ///
-/// On a busy machine an election can outlast the timeout of one call, but not that of two.
+/// On a busy host, an election can take longer than one call timeout, but not longer than two.
 fn is_one_election(failures: &[Failure]) -> bool {
     let mut actors = BTreeSet::new();
     failures
         .iter()
-        .all(|failure| failure.waited >= PATIENCE && actors.insert(failure.actor))
+        .all(|failure| failure.waited >= MIN_WAIT_FOR_LEADER && actors.insert(failure.actor))
 }
 
-/// Calls an actor through one sidecar after the other.
+/// Calls an actor in a loop, through each sidecar in turn.
 async fn visit(actor: usize, sidecars: Vec<u16>, journal: Arc<Mutex<Journal>>) {
     let path = format!("/v1.0/actors/counter/actor-{actor}/method/visit");
     for sidecar in sidecars.into_iter().cycle() {
         let sent = Instant::now();
-        let answer = timeout(FAIL_OVER * 2, http::get(sidecar, &path)).await;
-        let answer = answer.unwrap_or_else(|_| Err("no answer".into()));
-        journal.lock().note(actor, sent, answer);
+        let response = timeout(FAILOVER_TIMEOUT * 2, http::get(sidecar, &path)).await;
+        let response = response.unwrap_or_else(|_| Err("no response".into()));
+        journal.lock().record(actor, sent, response);
         sleep(PAUSE).await;
     }
 }
 
 #[test]
-fn an_actor_that_goes_on_where_it_had_left_is_seen() {
+fn detects_actor_that_resumes_in_its_previous_app() {
     let (mut actor, now) = (Actor::default(), Instant::now());
-    for said in ["one 1", "one 2", "one 3", "two 1", "two 2", "two 3"] {
-        assert_eq!(actor.answered(now, said), None);
+    for body in ["one 1", "one 2", "one 3", "two 1", "two 2", "two 3"] {
+        assert_eq!(actor.observe(now, body), None);
     }
-    assert!(actor.answered(now, "one 4").is_some());
+    assert!(actor.observe(now, "one 4").is_some());
 }
 
 #[test]
@@ -246,12 +255,12 @@ fn an_election_explains_one_timed_out_call_per_actor() {
         error: String::new(),
     };
     assert!(is_one_election(&[
-        failure(0, PATIENCE),
-        failure(1, PATIENCE)
+        failure(0, MIN_WAIT_FOR_LEADER),
+        failure(1, MIN_WAIT_FOR_LEADER)
     ]));
     assert!(!is_one_election(&[
-        failure(0, PATIENCE),
-        failure(0, PATIENCE)
+        failure(0, MIN_WAIT_FOR_LEADER),
+        failure(0, MIN_WAIT_FOR_LEADER)
     ]));
     assert!(!is_one_election(&[failure(0, Duration::ZERO)]));
 }

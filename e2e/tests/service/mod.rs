@@ -1,4 +1,4 @@
-//! One binary of the workspace as a child process.
+//! Runs a workspace binary as a child process.
 
 use std::{
     io::{Read, Write},
@@ -8,13 +8,14 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Longer than any start; a slow machine under load is no failure.
+/// Timeout for a service to start or exit. It is generous so that tests pass on a slow, busy host.
 const DEADLINE: Duration = Duration::from_secs(30);
 
-/// A binary of the profile that this test has, with a nearly empty environment, as Dapr's harness starts it.
+/// Returns a command that runs a workspace binary built with the same Cargo profile as this test.
+/// The command's environment is cleared, as it is in Dapr's integration test harness.
 pub(crate) fn program(name: &str) -> Command {
     let test = std::env::current_exe().unwrap();
-    // Cargo puts tests into `deps`, below the folder of the programs.
+    // Cargo puts test executables in `deps`, a subfolder of the one with the binaries.
     let folder = test.parent().and_then(Path::parent).unwrap();
     let mut command = Command::new(folder.join(name));
     command.env_clear().stdin(Stdio::null());
@@ -38,7 +39,7 @@ impl Service {
     ) -> Self {
         let mut command = program(name);
         let child = command.args(flags).stdout(Stdio::null()).spawn();
-        let child = child.unwrap_or_else(|error| panic!("start {name}: {error}"));
+        let child = child.unwrap_or_else(|error| panic!("failed to start {name}: {error}"));
         Self {
             child,
             port,
@@ -52,22 +53,22 @@ impl Service {
     }
 
     pub(crate) fn healthy(&self) {
-        self.answers(200);
+        self.wait_for_health_status(200);
     }
 
-    /// Waits until `/healthz` answers with a status.
-    pub(crate) fn answers(&self, status: u16) {
-        let wanted = format!("HTTP/1.1 {status} ");
-        let begun = Instant::now();
+    /// Waits until `/healthz` returns this HTTP status.
+    pub(crate) fn wait_for_health_status(&self, status: u16) {
+        let expected = format!("HTTP/1.1 {status} ");
+        let started = Instant::now();
         let mut last = String::new();
-        while begun.elapsed() < DEADLINE {
+        while started.elapsed() < DEADLINE {
             last = get(self.healthz, "/healthz").unwrap_or_else(|error| error.to_string());
-            if last.starts_with(&wanted) {
+            if last.starts_with(&expected) {
                 return;
             }
             std::thread::sleep(Duration::from_millis(20));
         }
-        panic!("no {status} from /healthz in time; last: {last}");
+        panic!("timed out waiting for status {status} from /healthz; last response: {last}");
     }
 
     pub(crate) fn metrics(&self) -> String {
@@ -83,20 +84,20 @@ impl Service {
     /// Sends SIGINT and returns the exit code.
     pub(crate) fn interrupt(&mut self) -> Option<i32> {
         self.signal("INT");
-        let begun = Instant::now();
-        while begun.elapsed() < DEADLINE {
+        let started = Instant::now();
+        while started.elapsed() < DEADLINE {
             if let Some(status) = self.child.try_wait().unwrap() {
                 return status.code();
             }
             std::thread::sleep(Duration::from_millis(10));
         }
-        panic!("it did not end in time");
+        panic!("timed out waiting for the process to exit");
     }
 }
 
 impl Drop for Service {
     fn drop(&mut self) {
-        // Ended already where the test interrupted it.
+        // Errors are ignored because the test may have stopped the process already.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
@@ -108,7 +109,7 @@ fn get(port: u16, path: &str) -> std::io::Result<String> {
         stream,
         "GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n"
     )?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer)?;
-    Ok(answer)
+    let mut response = String::new();
+    stream.read_to_string(&mut response)?;
+    Ok(response)
 }

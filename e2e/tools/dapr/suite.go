@@ -1,6 +1,6 @@
 //go:build integration
 
-// Package tools keeps the modules that only Dapr's integration suite needs in the graph.
+// Package tools keeps the dependencies of Dapr's integration suite in the module graph.
 package tools
 
 import _ "github.com/dapr/dapr/tests/integration"

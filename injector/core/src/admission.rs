@@ -1,12 +1,13 @@
-//! The checks of a review that come before the pod is read (Dapr:
-//! `pkg/injector/service/handler.go`).
+//! Checks an admission request's object kind and caller. These checks run before the pod is fully
+//! parsed (Dapr: `pkg/injector/service/handler.go`).
 
 use trilby_model::quoted;
 use trilby_sidecar::{Admission, Defaults, SidecarConfig, Skip, Warning, plan};
 
 use crate::{Callers, Request, UserInfo};
 
-/// Decides a review. `defaults` are those of the pod's namespace.
+/// Decides how to respond to an admission request. `defaults` are the default annotations of the
+/// pod's namespace.
 pub fn admit(
     request: &Request<'_>,
     callers: &Callers,
@@ -34,9 +35,9 @@ pub fn admit(
 
 fn unauthorized(user: &UserInfo) -> Warning {
     Warning::new(format!(
-        "the pod gets no sidecar: {} is not allowed to have pods injected; create it through a \
-         Deployment or another controller, or add the account as namespace:name to the chart's \
-         value dapr_sidecar_injector.allowedServiceAccounts",
+        "no sidecar was injected: user {} is not allowed to request sidecar injection; create the \
+         pod through a Deployment or another controller, or add the service account as \
+         namespace:name to the Helm value dapr_sidecar_injector.allowedServiceAccounts",
         quoted(&user.username)
     ))
 }
@@ -48,7 +49,8 @@ mod tests {
 
     use super::*;
 
-    /// Reviews an annotated object of this kind, sent by a user in `group`.
+    /// Returns the injection plan for a Dapr-enabled object of the given kind. The request comes
+    /// from a user in `group`.
     fn review(kind: &str, group: &str) -> InjectionPlan {
         let annotations = json!({"dapr.io/enabled": "true", "dapr.io/app-id": "cart"});
         let request = json!({"kind": {"kind": kind}, "namespace": "default",

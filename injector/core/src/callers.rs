@@ -1,10 +1,11 @@
-//! Who may have a pod injected: service accounts by pattern or UID, and cluster administrators.
+//! Authorizes requests for sidecar injection. Service accounts are allowed by name pattern or by
+//! UID. Cluster administrators are always allowed.
 
 use std::collections::BTreeSet;
 
 use crate::{Glob, GlobError, UserInfo};
 
-/// The accounts of the controllers that make pods on a user's behalf (Dapr:
+/// Service accounts of the controllers that create pods on behalf of users (Dapr:
 /// `pkg/injector/service/injector.go`).
 const CONTROLLERS: [&str; 10] = [
     "kube-system:replicaset-controller",
@@ -21,38 +22,39 @@ const CONTROLLERS: [&str; 10] = [
 
 const ADMINISTRATORS: &str = "system:masters";
 
-/// The set of callers whose annotated pods get a sidecar.
+/// The callers that are allowed to request sidecar injection.
 #[derive(Clone, Debug, Default)]
 pub struct Callers {
     patterns: Vec<Pattern>,
-    wanted: Vec<String>,
+    entries: Vec<String>,
     uids: BTreeSet<String>,
 }
 
-/// A service account as the API server lists it.
+/// A service account, as listed by the API server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Account {
-    /// Its namespace.
+    /// Namespace of the service account.
     pub namespace: String,
-    /// Its name.
+    /// Name of the service account.
     pub name: String,
-    /// Its UID.
+    /// UID of the service account.
     pub uid: String,
 }
 
-/// Why an entry of the allowed service accounts can't be used.
+/// An invalid entry in the list of allowed service accounts.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum PatternError {
-    /// Not exactly one colon, or nothing on both sides of it.
+    /// The entry is not in the form `namespace:name`. It must have exactly one colon, and at least
+    /// one of the two parts must be non-empty.
     #[error("allowed service account \"{0}\" is not of the form namespace:name")]
     Shape(String),
-    /// A half is no pattern.
+    /// The namespace or the name is not a valid glob pattern.
     #[error("allowed service account \"{entry}\" has a malformed pattern")]
     Glob {
-        /// The whole entry.
+        /// The complete `namespace:name` entry.
         entry: String,
-        /// What is wrong with it.
+        /// The syntax error in the pattern.
         #[source]
         source: GlobError,
     },
@@ -67,25 +69,27 @@ struct Pattern {
 // === impl Callers ===
 
 impl Callers {
-    /// The built-in controllers, and those of two comma lists of `namespace:name` patterns: the
-    /// current setting and its deprecated twin.
+    /// Creates the allowlist from the built-in controllers and two comma-separated lists of
+    /// `namespace:name` patterns. `allowed` comes from the current setting, and `deprecated` comes
+    /// from the older setting that it replaces.
     ///
     /// # Errors
-    /// The first entry that is no pattern.
+    /// Returns an error for the first entry that is not a valid `namespace:name` pattern.
     pub fn new(allowed: &str, deprecated: &str) -> Result<Self, PatternError> {
         let lists = allowed.split(',').chain(deprecated.split(','));
         let entries = lists.map(str::trim).filter(|entry| !entry.is_empty());
         let patterns = CONTROLLERS.into_iter().chain(entries).map(Pattern::parse);
-        let wanted = allowed.split(',').filter(|entry| !entry.is_empty());
+        let to_resolve = allowed.split(',').filter(|entry| !entry.is_empty());
         Ok(Self {
             patterns: patterns.collect::<Result<_, _>>()?,
-            wanted: wanted.chain(CONTROLLERS).map(str::to_owned).collect(),
+            entries: to_resolve.chain(CONTROLLERS).map(str::to_owned).collect(),
             uids: BTreeSet::new(),
         })
     }
 
-    /// Takes the UIDs of those `accounts` that are named literally, and returns the entries for
-    /// which there is none.
+    /// Finds the service account in `accounts` for each allowlist entry, and stores the account's
+    /// UID. Only entries without wildcards are resolved. Returns the entries for which no account
+    /// was found.
     pub fn resolve(&mut self, accounts: &[Account]) -> Vec<&str> {
         let uid = |entry: &str| {
             let (namespace, name) = entry.split_once(':')?;
@@ -95,20 +99,20 @@ impl Callers {
                 .find(found)
                 .map(|account| account.uid.clone())
         };
-        self.uids = self.wanted.iter().filter_map(|entry| uid(entry)).collect();
-        self.wanted
+        self.uids = self.entries.iter().filter_map(|entry| uid(entry)).collect();
+        self.entries
             .iter()
             .map(String::as_str)
             .filter(|entry| uid(entry).is_none())
             .collect()
     }
 
-    /// Whether `user` may have a pod injected.
+    /// Returns true if `user` is allowed to request sidecar injection.
     pub fn allows(&self, user: &UserInfo) -> bool {
         let by_name = |(namespace, name): (&str, &str)| {
             self.patterns
                 .iter()
-                .any(|p| p.namespace.matches(namespace) && p.name.matches(name))
+                .any(|pattern| pattern.namespace.matches(namespace) && pattern.name.matches(name))
         };
         service_account(&user.username).is_some_and(by_name)
             || self.uids.contains(&user.uid)
@@ -116,7 +120,8 @@ impl Callers {
     }
 }
 
-/// Namespace and name of `system:serviceaccount:<namespace>:<name>`; parts after that don't count.
+/// Extracts the namespace and name from `system:serviceaccount:<namespace>:<name>`. Any further
+/// colon-separated parts are ignored.
 fn service_account(username: &str) -> Option<(&str, &str)> {
     let mut parts = username.strip_prefix("system:serviceaccount:")?.split(':');
     Some((parts.next()?, parts.next()?))
@@ -132,8 +137,8 @@ impl Pattern {
         if name.contains(':') || (namespace.is_empty() && name.is_empty()) {
             return Err(shape());
         }
-        let glob = |half: &str| {
-            half.parse().map_err(|source| PatternError::Glob {
+        let glob = |part: &str| {
+            part.parse().map_err(|source| PatternError::Glob {
                 entry: entry.into(),
                 source,
             })
@@ -184,13 +189,13 @@ mod tests {
     #[case::two_colons("a:b:c")]
     #[case::nothing(":")]
     #[case::class("[:x")]
-    fn refuses(#[case] allowed: &str) {
+    fn rejects_malformed_entry(#[case] allowed: &str) {
         assert!(Callers::new(allowed, "").is_err());
         assert!(Callers::new("", allowed).is_err());
     }
 
     #[test]
-    fn allows_by_uid_and_tells_who_is_missing() {
+    fn allows_by_uid_and_reports_missing_accounts() {
         let mut callers = Callers::new("ns:name,gone:too", "").unwrap();
         let account = Account {
             namespace: "ns".into(),

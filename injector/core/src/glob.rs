@@ -1,21 +1,25 @@
-//! Patterns over a whole text, in the syntax of Go's `path.Match`.
+//! Glob patterns in the syntax of Go's `path.Match`. A pattern must match the entire string.
 
 use std::str::FromStr;
 
-/// A compiled pattern: `*` any run without `/`, `?` one character but `/`, `[a-z]` and `[^x]`
-/// classes, `\` takes the next character as it is.
+/// A compiled glob pattern.
+///
+/// - `*` matches any sequence of characters except `/`.
+/// - `?` matches one character except `/`.
+/// - `[a-z]` and `[^x]` match one character of a class.
+/// - `\` escapes the next character.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Glob(Vec<Token>);
 
-/// Why a text is no pattern.
+/// A syntax error in a glob pattern.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum GlobError {
-    /// A class has no closing bracket, no content, or half a range.
+    /// A character class is not closed, is empty, or contains an incomplete range.
     #[error("\"{0}\" has a character class that is empty or not closed")]
     Class(String),
-    /// The pattern ends in a lone backslash.
-    #[error("\"{0}\" ends in a lone backslash")]
+    /// The pattern ends with a backslash that escapes nothing.
+    #[error("\"{0}\" ends with an unescaped backslash")]
     Escape(String),
 }
 
@@ -23,7 +27,7 @@ pub enum GlobError {
 enum Token {
     Literal(char),
     Any,
-    Run,
+    Star,
     Class {
         negated: bool,
         ranges: Vec<(char, char)>,
@@ -33,7 +37,7 @@ enum Token {
 // === impl Glob ===
 
 impl Glob {
-    /// Whether the whole of `text` matches.
+    /// Returns true if the pattern matches all of `text`.
     pub fn matches(&self, text: &str) -> bool {
         let text: Vec<char> = text.chars().collect();
         matches(&self.0, &text)
@@ -48,7 +52,7 @@ impl FromStr for Glob {
         let mut tokens = Vec::new();
         while let Some(next) = rest.next() {
             tokens.push(match next {
-                '*' => Token::Run,
+                '*' => Token::Star,
                 '?' => Token::Any,
                 '[' => class(&mut rest).ok_or_else(|| GlobError::Class(pattern.into()))?,
                 '\\' => Token::Literal(
@@ -64,7 +68,8 @@ impl FromStr for Glob {
 
 type Chars<'a> = std::iter::Peekable<std::str::Chars<'a>>;
 
-/// Reads a class whose bracket was taken already; `None` if it is malformed.
+/// Parses a character class such as `[a-z]`, starting after the opening bracket. Returns `None` if
+/// the class is malformed.
 fn class(rest: &mut Chars<'_>) -> Option<Token> {
     let negated = rest.next_if_eq(&'^').is_some();
     let mut ranges = Vec::new();
@@ -92,10 +97,10 @@ fn class_char(rest: &mut Chars<'_>) -> Option<char> {
 // === impl Token ===
 
 impl Token {
-    fn takes(&self, c: char) -> bool {
+    fn accepts(&self, c: char) -> bool {
         match self {
             Self::Literal(literal) => *literal == c,
-            Self::Any | Self::Run => c != '/',
+            Self::Any | Self::Star => c != '/',
             Self::Class { negated, ranges } => {
                 ranges.iter().any(|(low, high)| (*low..=*high).contains(&c)) != *negated
             }
@@ -103,18 +108,19 @@ impl Token {
     }
 }
 
-/// Walks both at once; at a mismatch the latest `*` takes one character more.
+/// Matches `tokens` against `text` from left to right. On a mismatch, the search backtracks to the
+/// most recent `*`, which then consumes one more character.
 fn matches(tokens: &[Token], text: &[char]) -> bool {
     let (mut token, mut at) = (0, 0);
     let mut star: Option<(usize, usize)> = None;
     while at < text.len() || token < tokens.len() {
         match tokens.get(token) {
-            Some(Token::Run) => {
+            Some(Token::Star) => {
                 star = Some((token, at));
                 token += 1;
                 continue;
             }
-            Some(one) if text.get(at).is_some_and(|c| one.takes(*c)) => {
+            Some(expected) if text.get(at).is_some_and(|c| expected.accepts(*c)) => {
                 (token, at) = (token + 1, at + 1);
                 continue;
             }
@@ -140,10 +146,10 @@ mod tests {
     #[rstest]
     #[case::exact("ns", "ns", true)]
     #[case::suffix("ns", "ns1", false)]
-    #[case::run("ns-*", "ns-", true)]
-    #[case::run_in_the_middle("a*b*c", "axxbxbyc", true)]
-    #[case::run_not_matching("a*b", "axc", false)]
-    #[case::run_stops_at_slash("*", "a/b", false)]
+    #[case::star("ns-*", "ns-", true)]
+    #[case::star_in_the_middle("a*b*c", "axxbxbyc", true)]
+    #[case::star_not_matching("a*b", "axc", false)]
+    #[case::star_stops_at_slash("*", "a/b", false)]
     #[case::one("staging-?", "staging-A", true)]
     #[case::one_only("staging-?", "staging-AB", false)]
     #[case::one_needed("a?", "a", false)]
@@ -157,7 +163,11 @@ mod tests {
     #[case::case_sensitive("NS", "ns", false)]
     #[case::empty("", "", true)]
     #[case::empty_pattern("", "a", false)]
-    fn matches_as_go(#[case] pattern: &str, #[case] text: &str, #[case] expected: bool) {
+    fn matches_like_go_path_match(
+        #[case] pattern: &str,
+        #[case] text: &str,
+        #[case] expected: bool,
+    ) {
         assert_eq!(pattern.parse::<Glob>().unwrap().matches(text), expected);
     }
 
@@ -168,13 +178,13 @@ mod tests {
     #[case("[a-]")]
     #[case("[-a]")]
     #[case("a\\")]
-    fn refuses(#[case] pattern: &str) {
+    fn rejects_malformed_pattern(#[case] pattern: &str) {
         assert!(pattern.parse::<Glob>().is_err());
     }
 
     proptest! {
         #[test]
-        fn a_text_without_special_characters_matches_itself(text in "[a-z0-9-]{0,20}") {
+        fn literal_pattern_matches_itself(text in "[a-z0-9-]{0,20}") {
             prop_assert!(text.parse::<Glob>().unwrap().matches(&text));
         }
 

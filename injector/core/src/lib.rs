@@ -1,4 +1,4 @@
-//! The injector's decisions about an `AdmissionReview`, without I/O.
+//! Decides how the injector responds to an `AdmissionReview`. This crate does no I/O.
 //!
 //! [`admit`] checks the kind of the object and authorizes the caller. `trilby-sidecar` then builds
 //! the patch, and [`Review`] encodes the response.

@@ -1,26 +1,30 @@
-//! What is told about pods that ask for a sidecar and have none, as Events for whoever made them.
+//! Builds Events about pods that requested a sidecar but did not get one. Each Event is attached to
+//! the pod's controller.
 //!
-//! Most pods are made by a controller, which keeps the warnings of a response to itself. (If a pod
-//! is refused, the controller writes the reason into an Event of its own, `FailedCreate`.)
+//! Events are needed because most pods are created by a controller, which does not show admission
+//! warnings to the user. The injector publishes no Event for a rejected pod. In that case, the
+//! controller itself records a `FailedCreate` Event with the reason.
 //!
-//! Anybody who reaches the webhook can post a review. So a review only says where to look, and what
-//! is told follows from the pods that are there.
+//! Any client that can reach the webhook can post a forged `AdmissionReview`. The injector
+//! therefore uses a review only to choose which pods to inspect. The content of an Event comes from
+//! pods that exist in the cluster.
 
 use std::collections::BTreeSet;
 
 use k8s_openapi::api::core::v1::ObjectReference;
 use serde::Deserialize;
 use trilby_config::name::is_label;
-use trilby_sidecar::{Head, Metadata, Warning, almost_enabled};
+use trilby_sidecar::{Metadata, PartialPod, Warning, opt_in_warnings};
 
 use crate::Request;
 
-/// Pods without a sidecar of their own or a shared one, by their labels.
+/// Label selector for pods that have no sidecar and are not bound to a shared instance.
 pub const WITHOUT_DAPR: &str = "!dapr.io/sidecar-injected,!trilby.dev/bound-to";
-/// UIDs have 36 characters.
-const LONGEST_UID: usize = 64;
+/// Maximum accepted length of an owner UID, in bytes. Real UIDs have 36 characters.
+const MAX_UID_LEN: usize = 64;
 
-/// Who may have made a pod that was let through without a sidecar.
+/// The controller of a pod that got no sidecar. This data comes from the untrusted admission
+/// request, so the controller may not exist.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PodOwner {
     /// Namespace of the pod.
@@ -29,28 +33,31 @@ pub struct PodOwner {
     pub uid: String,
 }
 
-/// A pod of the cluster; its metadata is enough.
+/// A pod in the cluster, reduced to its metadata.
 #[derive(Debug, Deserialize)]
 #[serde(transparent)]
-pub struct BarePod(Head);
+pub struct BarePod(PartialPod);
 
-/// An Event to be written.
+/// An Event to publish about a pod that has no sidecar.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Notice {
-    /// The controller that made the pod.
+    /// The controller that created the pod.
     pub regarding: ObjectReference,
-    /// Why the pod has no sidecar, and what to do about it.
+    /// The Event message. It explains why the pod has no sidecar and how to fix the problem.
     pub note: String,
 }
 
 // === impl PodOwner ===
 
 impl PodOwner {
-    /// The controller of the pod in `request`; none if nothing will come of the request, or nobody
-    /// but the caller made the pod, who reads the response.
+    /// Returns the controller of the pod in `request`.
+    ///
+    /// Returns `None` for a dry run, for an invalid namespace or UID, and for a pod without a
+    /// controller. A pod without a controller needs no Event, because its creator sees the warnings
+    /// in the admission response.
     pub fn of(request: &Request<'_>) -> Option<Self> {
-        let head = Head::read(request.object).filter(|_| !request.dry_run)?;
-        let uid = head.metadata.controller()?.uid.clone();
+        let partial = PartialPod::read(request.object).filter(|_| !request.dry_run)?;
+        let uid = partial.metadata.controller()?.uid.clone();
         let owner = Self {
             namespace: request.namespace.clone(),
             uid,
@@ -59,16 +66,18 @@ impl PodOwner {
     }
 
     fn is_plausible(&self) -> bool {
-        is_label(&self.namespace) && (1..=LONGEST_UID).contains(&self.uid.len())
+        is_label(&self.namespace) && (1..=MAX_UID_LEN).contains(&self.uid.len())
     }
 }
 
 // === impl Notice ===
 
 impl Notice {
-    /// What to tell the `owners` (UIDs) of these pods, once each.
+    /// Returns Events about the `pods` that tried to opt in to Dapr but have no sidecar. Each Event
+    /// is attached to a pod's controller, whose UID must be in `owners`. Each controller gets at
+    /// most one Event.
     pub fn about(pods: &[BarePod], namespace: &str, mut owners: BTreeSet<String>) -> Vec<Self> {
-        let notice = |BarePod(Head { metadata }): &BarePod| {
+        let notice = |BarePod(PartialPod { metadata }): &BarePod| {
             let owner = metadata.controller()?;
             let note = note(metadata).filter(|_| owners.remove(&owner.uid))?;
             let regarding = ObjectReference {
@@ -85,17 +94,17 @@ impl Notice {
     }
 }
 
-/// Why a pod has no sidecar; none if it wants none.
+/// Explains why a pod has no sidecar. Returns `None` if the pod does not try to opt in to Dapr.
 fn note(metadata: &Metadata) -> Option<String> {
     if metadata.opt_in().is_none() {
-        let warnings = almost_enabled(metadata);
+        let warnings = opt_in_warnings(metadata);
         return warnings.first().map(Warning::to_string);
     }
-    let remedy = "add it to the chart's value dapr_sidecar_injector.allowedServiceAccounts, and \
-                  delete the pod";
+    let remedy = "add the service account to the Helm value dapr_sidecar_injector.allowedServiceAccounts, \
+         then delete the pod";
     Some(format!(
-        "Pod {} asks for a sidecar and has none: the account that made it is not allowed to have \
-         pods injected; {remedy}",
+        "Pod {} requests a sidecar but has none: the account that created it is not allowed to \
+         request sidecar injection; {remedy}",
         metadata.name
     ))
 }
@@ -120,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn a_review_says_who_made_the_pod() {
+    fn reads_the_pod_controller_from_the_request() {
         let expected = PodOwner {
             namespace: "shop".into(),
             uid: "u1".into(),
@@ -129,14 +138,14 @@ mod tests {
     }
 
     #[rstest]
-    #[case::rehearsal("shop", true, owners())]
-    #[case::person("shop", false, json!([]))]
+    #[case::dry_run("shop", true, owners())]
+    #[case::no_controller("shop", false, json!([]))]
     #[case::path("shop/../x", false, owners())]
     #[case::no_namespace("", false, owners())]
     #[case::long_namespace(&"x".repeat(64), false, owners())]
     #[case::long_uid("shop", false, json!([{"uid": "x".repeat(65), "controller": true}]))]
     #[case::no_uid("shop", false, json!([{"controller": true}]))]
-    fn others_are_not_looked_for(
+    fn ignores_dry_runs_and_missing_or_invalid_owners(
         #[case] namespace: &str,
         #[case] dry_run: bool,
         #[case] owners: Value,
@@ -152,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn each_maker_hears_once_and_only_if_a_pod_of_it_asks_in_vain() {
+    fn notifies_each_owner_once_and_only_about_a_missing_sidecar() {
         let pods = [
             pod("true", "a"),
             pod("true", "a"),
@@ -162,7 +171,7 @@ mod tests {
         ];
         let owners = ["a", "b", "c", "gone"].map(str::to_owned).into();
         let notices = Notice::about(&pods, "shop", owners);
-        let told: Vec<_> = notices
+        let notified: Vec<_> = notices
             .iter()
             .map(|notice| serde_json::to_value(&notice.regarding).unwrap())
             .collect();
@@ -170,8 +179,8 @@ mod tests {
             json!({"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": name, "uid": name,
                 "namespace": "shop"})
         };
-        assert_eq!(told, [owner("a"), owner("b")]);
+        assert_eq!(notified, [owner("a"), owner("b")]);
         assert!(notices[0].note.contains("allowedServiceAccounts"));
-        assert!(notices[1].note.contains("write \"true\" or \"false\""));
+        assert!(notices[1].note.contains("use \"true\" or \"false\""));
     }
 }

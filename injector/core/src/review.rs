@@ -1,80 +1,82 @@
-//! The `AdmissionReview` on the wire, `v1` and `v1beta1` alike.
+//! Wire format of `AdmissionReview`. The same types serve `v1` and `v1beta1`.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use trilby_sidecar::{Denial, Injection, Warning, nullable};
 
-/// What the API server passes on of all warnings together (Kubernetes: `endpoints/filters/warning.go`).
+/// Maximum total size of the warnings that the API server forwards to a client, in bytes
+/// (Kubernetes: `endpoints/filters/warning.go`).
 const MAX_WARNINGS_BYTES: usize = 4096;
 
-/// A review as the API server posts it.
+/// An `AdmissionReview` as sent by the API server.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Review<'a> {
-    /// Echoed in the answer.
+    /// API version of the review. It is copied into the response.
     #[serde(default, deserialize_with = "nullable")]
     pub api_version: String,
-    /// Echoed in the answer.
+    /// Kind of the review. It is copied into the response.
     #[serde(default, deserialize_with = "nullable")]
     pub kind: String,
-    /// What is asked.
+    /// The admission request.
     #[serde(borrow)]
     pub request: Request<'a>,
 }
 
-/// What is asked.
+/// The `request` field of an `AdmissionReview`.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Request<'a> {
-    /// Echoed in the answer.
+    /// Unique ID of the request. It is copied into the response.
     #[serde(default, deserialize_with = "nullable")]
     pub uid: String,
-    /// Kind of the object.
+    /// Kind of the object being admitted.
     #[serde(default, deserialize_with = "nullable")]
     pub kind: GroupVersionKind,
-    /// Namespace of the object; the object itself may not name it yet.
+    /// Namespace of the object being admitted. The namespace may still be missing from the object's
+    /// own metadata.
     #[serde(default, deserialize_with = "nullable")]
     pub namespace: String,
-    /// Who asks.
+    /// The user who sent the request to the API server.
     #[serde(default, deserialize_with = "nullable")]
     pub user_info: UserInfo,
-    /// Whether nothing will come of it.
+    /// True if the API server will not persist the object.
     #[serde(default, deserialize_with = "nullable")]
     pub dry_run: bool,
-    /// The object, as text.
+    /// The object being admitted, as unparsed JSON.
     #[serde(borrow)]
     pub object: Option<&'a RawValue>,
 }
 
-/// Kind of the object; group and version don't matter here.
+/// The type of the object being admitted. The injector ignores the group and version.
 #[derive(Debug, Default, Deserialize)]
 pub struct GroupVersionKind {
-    /// Its kind.
+    /// Kind of the object, such as `Pod`.
     #[serde(default, deserialize_with = "nullable")]
     pub kind: String,
 }
 
-/// Who asks.
+/// The user who sent a request to the API server.
 #[derive(Clone, Debug, Default, Deserialize)]
 pub struct UserInfo {
-    /// Name, for a service account `system:serviceaccount:<namespace>:<name>`.
+    /// Name of the user. For a service account, it is `system:serviceaccount:<namespace>:<name>`.
     #[serde(default, deserialize_with = "nullable")]
     pub username: String,
-    /// UID of the account.
+    /// UID of the user or service account.
     #[serde(default, deserialize_with = "nullable")]
     pub uid: String,
-    /// Groups of the account.
+    /// Groups that the user belongs to.
     #[serde(default, deserialize_with = "nullable")]
     pub groups: Vec<String>,
 }
 
-/// A body that is no review.
+/// Error for a request body that is not a valid `AdmissionReview`.
 #[derive(Debug, thiserror::Error)]
 #[error("the body is not an AdmissionReview with a request")]
 pub struct ReviewError(#[source] serde_json::Error);
 
-/// The answer, ready to be written.
+/// An `AdmissionReview` response, ready to be serialized.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Response {
@@ -107,44 +109,44 @@ struct Status {
     message: String,
 }
 
-/// Serialises as `{}`, which Go's clients expect in a status.
+/// An empty JSON object (`{}`). Go clients expect this value in the `metadata` field of a status.
 #[derive(Debug, Serialize)]
 struct Empty {}
 
 // === impl Review ===
 
 impl<'a> Review<'a> {
-    /// Reads a body.
+    /// Parses an HTTP request body as an `AdmissionReview`.
     ///
     /// # Errors
-    /// The body is not JSON, or not a review with a request.
+    /// Fails if the body is not JSON, or is not an `AdmissionReview` with a `request` field.
     pub fn read(body: &'a [u8]) -> Result<Self, ReviewError> {
         serde_json::from_slice(body).map_err(ReviewError)
     }
 
-    /// Allows the object as it is.
+    /// Returns a response that admits the object unchanged.
     pub fn allow(self, warnings: &[Warning]) -> Response {
-        self.answer(Body {
+        self.respond(Body {
             warnings: texts(warnings),
             ..Body::allowed()
         })
     }
 
-    /// Refuses the object.
+    /// Returns a response that rejects the object.
     pub fn deny(self, denial: &Denial) -> Response {
-        self.answer(Body::denied(denial.to_string()))
+        self.respond(Body::denied(denial.to_string()))
     }
 
-    /// Allows the object with changes, if there are any.
+    /// Returns a response that admits the object and applies the patch. An empty patch is omitted.
     ///
     /// # Errors
-    /// The patch can't be written as JSON.
+    /// Fails if the patch cannot be serialized as JSON.
     pub fn patch(self, injection: &Injection) -> Result<Response, serde_json::Error> {
         if injection.patch.is_empty() {
             return Ok(self.allow(&injection.warnings));
         }
         let patch = serde_json::to_vec(&injection.patch)?;
-        Ok(self.answer(Body {
+        Ok(self.respond(Body {
             patch: Some(STANDARD.encode(patch)),
             patch_type: Some("JSONPatch"),
             warnings: texts(&injection.warnings),
@@ -152,7 +154,7 @@ impl<'a> Review<'a> {
         }))
     }
 
-    fn answer(self, body: Body) -> Response {
+    fn respond(self, body: Body) -> Response {
         let body = Body {
             uid: self.request.uid,
             ..body
@@ -165,7 +167,8 @@ impl<'a> Review<'a> {
     }
 }
 
-/// No more than the API server passes on.
+/// Returns the texts of the warnings, in order. Omits trailing warnings as needed to keep the total
+/// size within [`MAX_WARNINGS_BYTES`].
 fn texts(warnings: &[Warning]) -> Vec<String> {
     let mut bytes = 0;
     let texts = warnings.iter().map(ToString::to_string);
@@ -179,7 +182,8 @@ fn texts(warnings: &[Warning]) -> Vec<String> {
 // === impl Response ===
 
 impl Response {
-    /// The answer to a body that could not be read: nothing of it can be echoed.
+    /// Returns a rejection for a request body that could not be parsed. The UID, kind and API
+    /// version are unknown, so the response leaves them empty.
     pub fn unreadable(error: &ReviewError) -> Self {
         let message = format!("{error}: {}", error.0);
         Self {
@@ -230,20 +234,20 @@ mod tests {
     #[test]
     fn echoes_version_and_uid() {
         let review = Review::read(REVIEW.as_bytes()).unwrap();
-        let answer = serde_json::to_value(review.allow(&[])).unwrap();
+        let response = serde_json::to_value(review.allow(&[])).unwrap();
         let expected = json!({"kind": "AdmissionReview", "apiVersion": "admission.k8s.io/v1beta1",
             "response": {"uid": "u1", "allowed": true}});
-        assert_eq!(answer, expected);
+        assert_eq!(response, expected);
     }
 
     #[test]
-    fn warnings_without_end_are_not_answered() {
+    fn limits_the_total_size_of_warnings() {
         let warnings: Vec<_> = (0..5_000)
             .map(|number| Warning::new(format!("dapr.io/{number} is unknown")))
             .collect();
         let review = Review::read(REVIEW.as_bytes()).unwrap();
-        let answer = serde_json::to_string(&review.allow(&warnings)).unwrap();
-        assert!(answer.contains("dapr.io/0") && answer.len() < 2 * MAX_WARNINGS_BYTES);
+        let response = serde_json::to_string(&review.allow(&warnings)).unwrap();
+        assert!(response.contains("dapr.io/0") && response.len() < 2 * MAX_WARNINGS_BYTES);
     }
 
     #[rstest]
@@ -252,14 +256,14 @@ mod tests {
     #[case("[]")]
     #[case(r#"{"kind":"AdmissionReview"}"#)]
     #[case(r#"{"request":null}"#)]
-    fn answers_what_is_no_review(#[case] body: &str) {
+    fn rejects_a_body_that_is_not_a_review(#[case] body: &str) {
         let error = Review::read(body.as_bytes()).unwrap_err();
-        let answer = serde_json::to_value(Response::unreadable(&error)).unwrap();
-        assert_eq!(answer["response"]["allowed"], json!(false));
-        assert_eq!(answer["response"]["uid"], json!(""));
-        assert!(answer.get("kind").is_none());
+        let response = serde_json::to_value(Response::unreadable(&error)).unwrap();
+        assert_eq!(response["response"]["allowed"], json!(false));
+        assert_eq!(response["response"]["uid"], json!(""));
+        assert!(response.get("kind").is_none());
         assert!(
-            answer["response"]["status"]["message"]
+            response["response"]["status"]["message"]
                 .as_str()
                 .unwrap()
                 .contains("AdmissionReview")

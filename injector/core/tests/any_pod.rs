@@ -1,7 +1,8 @@
-//! Whatever a pod looks like: the patch applies, adds daprd or its whereabouts once, takes nothing
-//! away, and a second review changes nothing.
+//! Property tests that run admission on arbitrary pods. The patch must apply cleanly and must
+//! remove nothing. It must add exactly one of the following: a daprd container, or the shared
+//! instance's endpoints. Admitting the patched pod again must change nothing.
 
-#![expect(clippy::unwrap_used, reason = "a test may fail loudly")]
+#![expect(clippy::unwrap_used, reason = "tests may panic on failure")]
 
 use std::collections::BTreeMap;
 
@@ -26,7 +27,7 @@ fn config() -> SidecarConfig {
         shared_instances: true,
         scheduler: true,
         host_ip: true,
-        native: Native::OfJobs,
+        native: Native::JobsOnly,
         shutdown_delay: Some(7),
         entrypoint_tolerations: Vec::new(),
         sockets_folder: "/sockets".into(),
@@ -68,7 +69,7 @@ fn plan_with(object: &Value, defaults: &Defaults) -> InjectionPlan {
     .plan
 }
 
-/// Any small JSON value.
+/// Generates an arbitrary small JSON value.
 fn any_json() -> impl Strategy<Value = Value> {
     let leaf = prop_oneof![
         Just(Value::Null),
@@ -92,7 +93,8 @@ fn any_json() -> impl Strategy<Value = Value> {
     })
 }
 
-/// A place in a pod that is read: the object, and its member.
+/// Picks one of the pod fields that the injector reads. The result is the JSON pointer of the
+/// parent object and the name of the field.
 fn member() -> impl Strategy<Value = (&'static str, &'static str)> {
     prop::sample::select(vec![
         ("/metadata", "labels"),
@@ -110,7 +112,7 @@ fn member() -> impl Strategy<Value = (&'static str, &'static str)> {
     ])
 }
 
-/// Every annotation that changes more than one value on daprd's command line.
+/// Generates pod annotations. Omits annotations whose only effect is to set one daprd argument.
 fn annotations() -> impl Strategy<Value = Value> {
     let key = prop_oneof![
         Just("enable-native-sidecar"),
@@ -149,16 +151,16 @@ fn annotations() -> impl Strategy<Value = Value> {
     })
 }
 
-/// A list that may be absent, `null`, or hold up to `most` values.
+/// Generates a list that is missing, is `null`, or has up to `max_len` values.
 fn list(
     value: impl Strategy<Value = Value> + 'static,
-    most: usize,
+    max_len: usize,
 ) -> BoxedStrategy<Option<Value>> {
-    let values = prop::collection::vec(value, 0..=most).prop_map(|values| Some(values.into()));
+    let values = prop::collection::vec(value, 0..=max_len).prop_map(|values| Some(values.into()));
     prop_oneof![1 => Just(None), 1 => Just(Some(Value::Null)), 6 => values].boxed()
 }
 
-/// An object of these members and one that nobody knows.
+/// Builds a JSON object with the given fields and one field that is unknown to the injector.
 fn object(members: Vec<(&'static str, Option<Value>)>) -> Value {
     let mut object: Map<String, Value> = members
         .into_iter()
@@ -190,7 +192,7 @@ fn shared_mode() -> impl Strategy<Value = &'static str> {
     prop_oneof![Just("shared-deployment"), Just("shared-daemonset")]
 }
 
-/// Gives the values of a list the names `<prefix>0`, `<prefix>1` and so on.
+/// Names the items of a list `<prefix>0`, `<prefix>1` and so on.
 fn named(list: Option<Value>, prefix: &str) -> Option<Value> {
     let mut list = list?;
     for (index, value) in list.as_array_mut().into_iter().flatten().enumerate() {
@@ -238,7 +240,8 @@ fn components() -> Vec<Component> {
     ]
 }
 
-/// Whether all of `before` is in `after`, lists as their beginning; `null` counts as nothing.
+/// Returns true if `after` contains everything in `before`. Lists may have extra items at the end.
+/// A `null` in `before` matches anything.
 fn survives(before: &Value, after: &Value) -> bool {
     match (before, after) {
         (Value::Null, _) => true,
@@ -261,8 +264,8 @@ fn names(pod: &Value, list: &str) -> Vec<String> {
 
 proptest! {
     #[test]
-    fn is_injected_once_and_keeps_all_it_had(before in pod(), identity_token: bool, mtls: bool) {
-        let InjectionPlan::Inject(candidate) = plan(&before) else { unreachable!("an enabled pod") };
+    fn injects_once_and_preserves_the_pod(before in pod(), identity_token: bool, mtls: bool) {
+        let InjectionPlan::Inject(candidate) = plan(&before) else { unreachable!("expected the pod to be injected") };
         let inputs = InjectionInputs { trust_anchors: "PEM".into(), mtls, identity_token };
         let components = if candidate.wants_components() { components() } else { Vec::new() };
         let injection = candidate.inject(&config(), &inputs, &components).unwrap();
@@ -277,7 +280,7 @@ proptest! {
             let total = all.len();
             all.sort();
             all.dedup();
-            prop_assert_eq!(all.len(), total, "names are unique");
+            prop_assert_eq!(all.len(), total, "names must be unique");
         }
         prop_assert!(matches!(plan(&after), InjectionPlan::Skip(Skip::Injected, _)));
         for warning in &injection.warnings {
@@ -286,29 +289,29 @@ proptest! {
     }
 
     #[test]
-    fn is_bound_once_and_keeps_all_it_had(mut before in pod(), mode in shared_mode()) {
+    fn binds_once_and_preserves_the_pod(mut before in pod(), mode in shared_mode()) {
         before["metadata"]["annotations"]["trilby.dev/mode"] = mode.into();
-        let InjectionPlan::Bind(binding) = plan(&before) else { unreachable!("a pod of a shared mode") };
+        let InjectionPlan::Bind(binding) = plan(&before) else { unreachable!("expected the pod to be bound") };
         let binding = binding.bind(&config()).unwrap();
         let mut after = before.clone();
         json_patch::patch(&mut after, &binding.patch).unwrap();
 
         prop_assert!(survives(&before, &after), "{after}");
         for list in ["containers", "initContainers"] {
-            prop_assert_eq!(names(&before, list), names(&after, list), "no daprd");
+            prop_assert_eq!(names(&before, list), names(&after, list), "binding must not add containers");
             for container in after["spec"][list].as_array().into_iter().flatten() {
-                let told = container["env"].to_string();
-                prop_assert_eq!(told.matches("\"DAPR_HTTP_ENDPOINT\"").count(), 1);
-                prop_assert!(told.contains("\"DAPR_API_TOKEN\""));
+                let env = container["env"].to_string();
+                prop_assert_eq!(env.matches("\"DAPR_HTTP_ENDPOINT\"").count(), 1);
+                prop_assert!(env.contains("\"DAPR_API_TOKEN\""));
             }
         }
         prop_assert_eq!(&after["metadata"]["labels"]["trilby.dev/bound-to"], "app");
-        let InjectionPlan::Bind(again) = plan(&after) else { unreachable!("a bound pod") };
+        let InjectionPlan::Bind(again) = plan(&after) else { unreachable!("expected the pod to be bound again") };
         prop_assert!(again.bind(&config()).unwrap().patch.is_empty());
     }
 
     #[test]
-    fn no_body_makes_it_panic(body in prop_oneof![
+    fn never_panics_on_any_body(body in prop_oneof![
         prop::collection::vec(any::<u8>(), 0..64),
         any_json().prop_map(|value| value.to_string().into_bytes()),
         (any_json(), any_json(), any_json()).prop_map(|(kind, user, object)| json!({"request": {
@@ -324,7 +327,7 @@ proptest! {
     }
 
     #[test]
-    fn no_member_of_a_pod_makes_it_panic(key in member(), value in any_json(), defaults in annotations()) {
+    fn never_panics_on_any_pod_field(key in member(), value in any_json(), defaults in annotations()) {
         let mut pod = json!({"metadata": {"name": "p", "annotations":
             {"dapr.io/enabled": "true", "dapr.io/app-id": "app"}}, "spec": {"containers": [{}]}});
         pod.pointer_mut(key.0).unwrap()[key.1] = value;
@@ -341,7 +344,7 @@ proptest! {
     }
 
     #[test]
-    fn no_object_makes_it_panic(text in ".{0,40}", number: i64) {
+    fn never_panics_on_any_object(text in ".{0,40}", number: i64) {
         for object in [json!(text), json!(number), json!([text]), json!({"metadata": text}),
             json!({"metadata": {"annotations": {"dapr.io/enabled": "true", "dapr.io/app-id": text}}, "spec": {}})] {
             let _ = plan(&object);
@@ -349,7 +352,7 @@ proptest! {
     }
 }
 
-/// `count` containers with a variable and a mount each.
+/// Returns a pod with `count` containers, each with one environment variable and one volume mount.
 fn crowded(count: usize) -> Value {
     let container = |index| {
         json!({"name": format!("c{index}"), "image": "i", "env": [{"name": "X", "value": "1"}],
@@ -363,10 +366,10 @@ fn crowded(count: usize) -> Value {
 }
 
 #[test]
-fn a_pod_of_500_containers_is_a_pod() {
+fn injects_a_pod_with_500_containers() {
     let before = crowded(500);
     let InjectionPlan::Inject(candidate) = plan(&before) else {
-        unreachable!("an enabled pod")
+        unreachable!("expected the pod to be injected")
     };
     let injection = candidate.inject(&config(), &inputs(), &[]).unwrap();
     let mut after = before.clone();
@@ -374,6 +377,6 @@ fn a_pod_of_500_containers_is_a_pod() {
     assert!(survives(&before, &after));
     let containers = after["spec"]["containers"].as_array().unwrap();
     assert_eq!(containers.len(), 501);
-    let told = |container: &&Value| container["env"].to_string().contains("DAPR_HTTP_PORT");
-    assert_eq!(containers.iter().filter(told).count(), 498);
+    let has_port = |container: &&Value| container["env"].to_string().contains("DAPR_HTTP_PORT");
+    assert_eq!(containers.iter().filter(has_port).count(), 498);
 }

@@ -1,4 +1,4 @@
-//! A control plane whose injector is asked about pods.
+//! Simulates the injector of one control plane.
 
 use std::{collections::BTreeMap, env, fs};
 
@@ -20,10 +20,11 @@ use super::{
 };
 use crate::{Kubernetes, Settings};
 
-/// Where the injector of the control plane is if nobody says otherwise.
+/// Default namespace of the control plane.
 const NAMESPACE: &str = "dapr-system";
 
-/// One control plane of the cluster, or the one that a chart without values would make.
+/// A control plane to simulate. It is either found in the cluster or modeled on the Helm chart's
+/// default values.
 pub(super) struct ControlPlane {
     namespaces: Selector,
     objects: Selector,
@@ -35,7 +36,7 @@ pub(super) struct ControlPlane {
 // === impl ControlPlane ===
 
 impl ControlPlane {
-    /// All of the cluster; at least one.
+    /// Returns all control planes in the cluster, or a default one if there are none.
     pub(super) async fn all(
         kubernetes: Option<&Kubernetes>,
         scheduler: bool,
@@ -49,12 +50,12 @@ impl ControlPlane {
         }
         let mut all = Vec::new();
         for webhook in webhooks {
-            all.push(Self::of(webhook, kubernetes, scheduler).await?);
+            all.push(Self::from_webhook(webhook, kubernetes, scheduler).await?);
         }
         Ok(all)
     }
 
-    async fn of(
+    async fn from_webhook(
         webhook: MutatingWebhook,
         kubernetes: Option<&Kubernetes>,
         scheduler: bool,
@@ -63,8 +64,8 @@ impl ControlPlane {
         let namespace = service.map_or_else(|| NAMESPACE.into(), |service| service.namespace);
         let deployed = deployed(kubernetes, &namespace).await;
         let lookup = |name: &str| {
-            let own = env::var(name).ok().or_else(|| deployed.get(name).cloned());
-            own.or_else(|| otherwise(name).map(str::to_owned))
+            let value = env::var(name).ok().or_else(|| deployed.get(name).cloned());
+            value.or_else(|| chart_default(name).map(str::to_owned))
         };
         let scheduler = scheduler && deployed.get(SCHEDULER).is_none_or(|on| truthy(on));
         let mut settings = Settings::read(&lookup, "", scheduler)?;
@@ -80,7 +81,7 @@ impl ControlPlane {
         })
     }
 
-    /// Whether the API server asks its injector about `pod`.
+    /// Returns true if the API server would send `pod` to this control plane's injector.
     pub(super) fn serves(&self, namespace: &Namespace, pod: &Value) -> bool {
         let labels = pod["metadata"]["labels"].clone();
         let labels: BTreeMap<String, String> = serde_json::from_value(labels).unwrap_or_default();
@@ -99,14 +100,14 @@ impl ControlPlane {
         match admission.plan {
             InjectionPlan::Skip(skip, warnings) => {
                 let headline = format!("{subject}: no sidecar: {skip}");
-                Ok(Outcome::bare(pod, headline, warnings))
+                Ok(Outcome::unchanged(pod, headline, warnings))
             }
-            InjectionPlan::Deny(denial) => Ok(Outcome::refused(
+            InjectionPlan::Deny(denial) => Ok(Outcome::rejected(
                 pod,
-                format!("{subject}: refused: {denial}"),
+                format!("{subject}: rejected: {denial}"),
             )),
             InjectionPlan::Inject(candidate) => {
-                let headline = format!("{subject}: sidecar with app-id {}", admission.app_id);
+                let headline = format!("{subject}: sidecar with app ID {}", admission.app_id);
                 self.injected(*candidate, namespace, pod, headline).await
             }
             InjectionPlan::Bind(binding) => self.bound(*binding, namespace, pod, &subject),
@@ -137,7 +138,7 @@ impl ControlPlane {
     ) -> Result<Outcome, PreviewError> {
         let config = &self.settings.config;
         let headline = format!(
-            "{subject}: bound to the shared instance {} ({}) of app-id {}",
+            "{subject}: bound to the shared instance {} ({}) of app ID {}",
             binding.names().instance(),
             binding.mode(),
             binding.names().app_id()
@@ -154,19 +155,27 @@ impl ControlPlane {
             Some(kubernetes) => kubernetes.components(candidate.namespace()).await.ok(),
             None => None,
         };
-        let unknown = || Warning::new("the Components of the namespace are not known here");
+        let unknown = || {
+            Warning::new(
+                "pluggable components are not shown because the namespace's Components could not be \
+             listed",
+            )
+        };
         let warning = listed.is_none().then(unknown);
         (listed.unwrap_or_default(), warning)
     }
 }
 
-/// An absent selector takes all; so does one that can't be read, which no API server accepts.
+/// Converts a Kubernetes label selector to a `Selector`. A missing or invalid selector matches
+/// everything. Invalid selectors do not occur in practice, because the API server rejects them.
 fn selector(selector: Option<LabelSelector>) -> Selector {
     let selector = selector.and_then(|selector| selector.try_into().ok());
     selector.unwrap_or_default()
 }
 
-/// Settings of the cluster's injector; none if this is its container, or there is no cluster.
+/// Returns the environment variables of the deployed injector. Returns an empty map if there is no
+/// cluster. Also returns an empty map if the preview runs inside the injector's container and
+/// therefore already has these variables.
 async fn deployed(kubernetes: Option<&Kubernetes>, namespace: &str) -> BTreeMap<String, String> {
     match kubernetes {
         Some(kubernetes) if env::var_os("SIDECAR_IMAGE").is_none() => {
@@ -176,8 +185,8 @@ async fn deployed(kubernetes: Option<&Kubernetes>, namespace: &str) -> BTreeMap<
     }
 }
 
-/// What the chart sets unless told otherwise.
-fn otherwise(name: &str) -> Option<&'static str> {
+/// Returns the Helm chart's default value of the environment variable `name`.
+fn chart_default(name: &str) -> Option<&'static str> {
     match name {
         "NAMESPACE" => Some(NAMESPACE),
         "SIDECAR_IMAGE" => Some("ghcr.io/dapr/daprd:1.18.9"),

@@ -1,4 +1,5 @@
-//! `injector preview`: what would become of the pods and resources of a manifest, and why.
+//! `injector preview`: shows how sidecar injection would change the pods in a manifest. Also lints
+//! the Dapr resources in the manifest.
 
 mod cluster;
 mod control_plane;
@@ -18,55 +19,57 @@ use trilby_sidecar::{misplaced, workload};
 use self::{cluster::Namespace, control_plane::ControlPlane, outcome::Outcome};
 use crate::{SettingsError, kubernetes::CallError};
 
-/// Print the pods of a manifest with their sidecars, and where each setting comes from
+/// Preview sidecar injection for a manifest, and show where each setting comes from
 #[derive(Clone, Debug, clap::Args)]
 pub struct Preview {
-    /// Manifest with pods, or with what makes them; - for standard input
+    /// Manifest file with pods, workloads or Dapr resources; use - for standard input
     #[arg(short = 'f', long)]
     filename: PathBuf,
-    /// Namespace of objects that name none
+    /// Namespace for objects that do not specify one
     #[arg(short, long, default_value = "default")]
     namespace: String,
-    /// Kubeconfig of the cluster whose namespaces and injectors are asked
+    /// Path of the kubeconfig file used to read namespaces and injector settings from the cluster
     #[arg(long)]
     kubeconfig: Option<PathBuf>,
-    /// Ask no cluster
+    /// Do not connect to a cluster
     #[arg(long)]
     offline: bool,
 }
 
-/// Why there is no preview.
+/// An error that prevents the preview.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum PreviewError {
-    /// The manifest can't be read, or the preview not written.
-    #[error("{} could not be read or the preview not be written", .0.display())]
+    /// Reading the manifest or writing the preview failed.
+    #[error("failed to read {} or to write the preview", .0.display())]
     Io(PathBuf, #[source] io::Error),
-    /// The manifest is no YAML.
-    #[error("the manifest could not be read")]
+    /// The manifest is not valid YAML.
+    #[error("failed to parse the manifest")]
     Yaml(#[from] trilby_config::yaml::YamlError),
-    /// The kubeconfig that was named can't be used.
-    #[error("cannot connect to the cluster")]
+    /// The specified kubeconfig cannot be used.
+    #[error("failed to connect to the cluster")]
     Client(#[from] trilby_k8s::ClientError),
-    /// The cluster doesn't answer.
-    #[error("the cluster could not be asked; --offline does without it")]
+    /// A Kubernetes API call failed.
+    #[error("failed to query the cluster (use --offline to preview without it)")]
     Cluster(#[from] CallError),
-    /// The environment can't be used.
-    #[error("the settings could not be read")]
+    /// The injector's settings are invalid.
+    #[error("failed to read the injector's settings")]
     Settings(#[from] SettingsError),
-    /// A patch doesn't fit.
-    #[error("the patch could not be written as JSON")]
+    /// The patch cannot be serialized.
+    #[error("failed to serialize the patch as JSON")]
     Json(#[from] serde_json::Error),
-    /// A patch doesn't fit.
-    #[error("the patch does not apply to the pod")]
+    /// The patch cannot be applied to the pod.
+    #[error("failed to apply the patch to the pod")]
     Patch(#[from] json_patch::PatchError),
-    /// The manifest has no pods, no templates of pods and no resources.
-    #[error("the manifest creates no pods, and has no resources of Dapr")]
-    Nothing,
+    /// The manifest contains no pods, pod templates or Dapr resources.
+    #[error("the manifest contains no pods, workloads or Dapr resources")]
+    EmptyManifest,
 }
 
-/// Prints the preview. Exit code 1 if it can't, if a pod would be refused, or if a resource keeps
-/// daprd from starting.
+/// Prints the preview and returns the exit code.
+///
+/// The exit code is 1 if the preview fails, if a pod would be rejected, or if a resource would
+/// prevent daprd from starting.
 pub fn block_on(preview: &Preview, scheduler: bool) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -83,39 +86,39 @@ pub fn block_on(preview: &Preview, scheduler: bool) -> ExitCode {
     }
 }
 
-/// Whether a pod would be refused, or daprd would fail.
+/// Prints the preview. Returns true if a pod would be rejected or daprd would fail to start.
 async fn print(preview: &Preview, scheduler: bool) -> Result<bool, PreviewError> {
     let failed = |error| PreviewError::Io(preview.filename.clone(), error);
     let manifest = read(&preview.filename).map_err(failed)?;
     let objects = objects(&manifest)?;
     let kubernetes = cluster::connect(preview).await?;
     let control_planes = ControlPlane::all(kubernetes.as_ref(), scheduler).await?;
-    let (mut any, mut refused) = (false, false);
+    let (mut any, mut rejected) = (false, false);
     for object in &objects {
         let name = workload::namespace_of(object, &preview.namespace);
         if let Some((text, fails)) = resource::outcome(object, name) {
             io::stdout().write_all(text.as_bytes()).map_err(failed)?;
-            (any, refused) = (true, refused || fails);
+            (any, rejected) = (true, rejected || fails);
         }
         let Some(pod) = workload::pod_of(object, &preview.namespace) else {
             continue;
         };
         let namespace = Namespace::read(kubernetes.as_ref(), name).await?;
-        let serves = |one: &&ControlPlane| one.serves(&namespace, &pod);
+        let serves = |control_plane: &&ControlPlane| control_plane.serves(&namespace, &pod);
         let misplaced = misplaced(object, &pod);
         let mut outcome = match control_planes.iter().find(serves) {
-            Some(one) => one.outcome(object, pod, &namespace).await?,
+            Some(control_plane) => control_plane.outcome(object, pod, &namespace).await?,
             None => Outcome::unserved(object, pod, name),
         };
         outcome.warnings.extend(misplaced);
         let text = outcome.text()?;
         io::stdout().write_all(text.as_bytes()).map_err(failed)?;
-        (any, refused) = (true, refused || outcome.refused);
+        (any, rejected) = (true, rejected || outcome.rejected);
     }
     if any {
-        Ok(refused)
+        Ok(rejected)
     } else {
-        Err(PreviewError::Nothing)
+        Err(PreviewError::EmptyManifest)
     }
 }
 
@@ -128,7 +131,7 @@ fn read(path: &Path) -> io::Result<String> {
     Ok(text)
 }
 
-/// The objects of a manifest, those of its lists among them.
+/// Parses the objects of a manifest. A Kubernetes `List` object is expanded into its items.
 fn objects(manifest: &str) -> Result<Vec<Value>, PreviewError> {
     let documents: Vec<Value> = trilby_config::yaml::documents(manifest)?;
     let flat = documents.into_iter().flat_map(|document| {

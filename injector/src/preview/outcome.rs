@@ -1,20 +1,20 @@
-//! What becomes of one pod, as it is printed.
+//! Formats the preview of one pod.
 
 use serde_json::Value;
 use trilby_sidecar::{Injection, Setting, Warning, misspelt};
 
 use super::PreviewError;
 
-/// What becomes of one pod.
+/// The result of previewing injection for one pod.
 pub(super) struct Outcome {
     pod: Value,
     headline: String,
     settings: Vec<Setting>,
     pub(super) warnings: Vec<Warning>,
-    pub(super) refused: bool,
+    pub(super) rejected: bool,
 }
 
-/// Kind, namespace and name of the object in which a pod is described.
+/// Formats an object as `Kind namespace/name`.
 pub(super) fn subject(object: &Value, namespace: &str) -> String {
     let kind = object["kind"].as_str().unwrap_or("?");
     let name = object["metadata"]["name"].as_str().unwrap_or("?");
@@ -24,30 +24,30 @@ pub(super) fn subject(object: &Value, namespace: &str) -> String {
 // === impl Outcome ===
 
 impl Outcome {
-    /// A pod that stays as it is.
-    pub(super) fn bare(pod: Value, headline: String, mut warnings: Vec<Warning>) -> Self {
+    /// Returns the outcome for a pod that is not modified.
+    pub(super) fn unchanged(pod: Value, headline: String, mut warnings: Vec<Warning>) -> Self {
         warnings.extend(misspelt(&pod["metadata"]["annotations"]));
         Self {
             pod,
             headline,
             settings: Vec::new(),
             warnings,
-            refused: false,
+            rejected: false,
         }
     }
 
-    /// A pod about which no injector is asked.
+    /// Returns the outcome for a pod that no injector webhook selects.
     pub(super) fn unserved(object: &Value, pod: Value, namespace: &str) -> Self {
         let subject = subject(object, namespace);
-        let reason = "no injector is asked about this pod; see the labels of its namespace and the \
-                      selectors of the MutatingWebhookConfiguration";
-        Self::bare(pod, format!("{subject}: no sidecar: {reason}"), Vec::new())
+        let reason = "no injector webhook selects this pod; check the labels of its namespace and the \
+             selectors of the MutatingWebhookConfiguration";
+        Self::unchanged(pod, format!("{subject}: no sidecar: {reason}"), Vec::new())
     }
 
-    pub(super) fn refused(pod: Value, headline: String) -> Self {
+    pub(super) fn rejected(pod: Value, headline: String) -> Self {
         Self {
-            refused: true,
-            ..Self::bare(pod, headline, Vec::new())
+            rejected: true,
+            ..Self::unchanged(pod, headline, Vec::new())
         }
     }
 
@@ -60,14 +60,15 @@ impl Outcome {
         json_patch::patch(&mut pod, &injection.patch)?;
         Ok(Self {
             settings,
-            ..Self::bare(pod, headline, injection.warnings)
+            ..Self::unchanged(pod, headline, injection.warnings)
         })
     }
 
-    /// A YAML document: what is said about the pod as comment, then the pod.
+    /// Renders the outcome as a YAML document. The headline, warnings and settings come first, as
+    /// comments. The pod follows.
     pub(super) fn text(&self) -> Result<String, PreviewError> {
         let mut pod = self.pod.clone();
-        // The owner is known by kind and name alone.
+        // The owner reference is incomplete: only its kind and name are known.
         if let Some(metadata) = pod["metadata"].as_object_mut() {
             metadata.remove("ownerReferences");
         }

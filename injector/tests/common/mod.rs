@@ -1,6 +1,6 @@
-//! An API server made of a closure, trust anchors, settings and reviews.
+//! Shared test fixtures: a fake API server, trust anchors, settings and admission reviews.
 
-#![allow(dead_code, reason = "not every test needs everything")]
+#![allow(dead_code, reason = "not every test uses every fixture")]
 
 use std::{convert::Infallible, sync::Arc};
 
@@ -14,20 +14,21 @@ use trilby_injector::{
     Kubernetes, Metrics, Settings, events, namespaces::Namespaces, webhook::Webhook,
 };
 
-/// A call to the API server: `GET /path?query`, and the body.
+/// A request to the fake API server. `line` has the form `GET /path?query`.
 pub(crate) struct Call {
     pub(crate) line: String,
     pub(crate) accept: String,
     pub(crate) body: Vec<u8>,
 }
 
-/// An API server that answers each call with what `answer` gives; `None` is "not found".
+/// Returns a client for a fake API server. The server passes each request to `handler` and responds
+/// with the result. If `handler` returns `None`, the server responds with 404.
 pub(crate) fn kubernetes(
-    answer: impl Fn(Call) -> Option<Value> + Send + Sync + 'static,
+    handler: impl Fn(Call) -> Option<Value> + Send + Sync + 'static,
 ) -> Kubernetes {
-    let answer = Arc::new(answer);
+    let handler = Arc::new(handler);
     let service = tower::service_fn(move |request: Request<Body>| {
-        let answer = answer.clone();
+        let handler = handler.clone();
         async move {
             let line = format!("{} {}", request.method(), request.uri());
             let accept = request.headers().get("accept");
@@ -35,21 +36,21 @@ pub(crate) fn kubernetes(
                 .map_or("", |accept| accept.to_str().unwrap())
                 .to_owned();
             let body = request.into_body().collect_bytes().await.unwrap().to_vec();
-            Ok::<_, Infallible>(response(answer(Call { line, accept, body })))
+            Ok::<_, Infallible>(response(handler(Call { line, accept, body })))
         }
     });
     Kubernetes::new(Client::new(service, "default"))
 }
 
-fn response(answer: Option<Value>) -> Response<Body> {
+fn response(object: Option<Value>) -> Response<Body> {
     let not_found = json!({"kind": "Status", "apiVersion": "v1", "metadata": {}, "code": 404,
         "status": "Failure", "message": "not found", "reason": "NotFound"});
-    let status = if answer.is_some() {
+    let status = if object.is_some() {
         StatusCode::OK
     } else {
         StatusCode::NOT_FOUND
     };
-    let body = answer.unwrap_or(not_found).to_string().into_bytes();
+    let body = object.unwrap_or(not_found).to_string().into_bytes();
     Response::builder()
         .status(status)
         .body(Body::from(body))
@@ -88,7 +89,8 @@ pub(crate) fn webhook(kubernetes: Kubernetes, mtls: bool, metrics: Metrics) -> W
     }
 }
 
-/// A review of an enabled pod with these annotations besides, by an allowed service account.
+/// Returns an admission review in which an allowed service account creates a Dapr-enabled pod. The
+/// prefix `dapr.io/` is added to each key of `annotations`.
 pub(crate) fn review(annotations: &[(&str, &str)]) -> Value {
     let mut review = json!({"kind": "AdmissionReview", "apiVersion": "admission.k8s.io/v1",
         "request": {"uid": "u1", "kind": {"version": "v1", "kind": "Pod"}, "namespace": "default",

@@ -1,11 +1,12 @@
-//! Metrics of other processes, in Prometheus' text format.
+//! A parser for the Prometheus text exposition format.
 
 use std::collections::BTreeMap;
 
-/// A line of it: name, labels and value.
+/// The metric name, labels and value of one sample.
 pub type Sample<'a> = (&'a str, BTreeMap<&'a str, &'a str>, f64);
 
-/// The samples of a text; what is none is passed over. Escapes in the values of labels stay as they are.
+/// Parses the samples in `text` and skips all other lines. Escape sequences in label values are not
+/// decoded.
 pub fn samples(text: &str) -> impl Iterator<Item = Sample<'_>> {
     text.lines().filter_map(sample)
 }
@@ -20,7 +21,7 @@ fn sample(line: &str) -> Option<Sample<'_>> {
     Some((name, labels, rest.split_whitespace().next()?.parse().ok()?))
 }
 
-/// Reads labels up to the closing brace, and returns them with the text after it.
+/// Parses labels up to the closing brace. Returns the labels and the text after the brace.
 fn labels(mut text: &str) -> Option<(BTreeMap<&str, &str>, &str)> {
     let mut labels = BTreeMap::new();
     loop {
@@ -45,8 +46,9 @@ fn closing_quote(text: &str) -> Option<usize> {
     })
 }
 
-/// The labels and values of one metric that counts whole things, such as jobs or seconds.
-#[expect(clippy::cast_possible_truncation, reason = "the values are whole")]
+/// Returns the labels and value of every sample that belongs to the metric `name`. The metric must
+/// have integer values, such as a number of jobs or seconds.
+#[expect(clippy::cast_possible_truncation, reason = "the values are integers")]
 pub fn series<'a>(
     text: &'a str,
     name: &'a str,
@@ -60,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reads_samples_alone() {
+    fn skips_lines_that_are_not_samples() {
         let text = "# HELP a b\na_total{x=\"1\",y=\"a/b\"} 3 1700000000\nplain 1\na{x=\"\"} NaN?\n";
         let found: Vec<_> = samples(text).collect();
         let labels = BTreeMap::from([("x", "1"), ("y", "a/b")]);

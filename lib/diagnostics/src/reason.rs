@@ -1,34 +1,37 @@
-//! What can be wrong with Dapr in a cluster: the one list of names, meanings and remedies.
+//! The catalog of problems that Trilby can report, each with a name, severity, meaning and remedy.
 //!
-//! A reason is that of a condition or an Event, and the name of what `trilby check` finds.
-//! `docs/guides/troubleshooting.md` has the same list.
+//! The name appears as the `reason` of conditions and Events. The name also identifies each problem
+//! (finding) that `trilby check` reports. `docs/reference/findings.md` is generated from this
+//! catalog.
 
 use serde::Serialize;
 
-/// How bad something is.
+/// The severity of a problem.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Severity {
-    /// It works, and could be better.
+    /// The installation works, but could be improved.
     Advice,
-    /// It works now; the next restart, upgrade or loss of a node hurts.
+    /// The installation works now, but the next restart, upgrade or node failure can disrupt it.
     Warning,
-    /// Calls fail or pods do not start, now or within days.
+    /// Calls are failing or pods cannot start. Also used if such failures will begin within days.
     Critical,
 }
 
 // === impl Severity ===
 
 impl Severity {
-    /// All of them, the least first.
+    /// All severities, from lowest to highest.
     pub const ALL: [Self; 3] = [Self::Advice, Self::Warning, Self::Critical];
 
-    /// The one of this name, if there is one.
+    /// Returns the severity called `name`, if there is one.
     pub fn named(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|it| it.name() == name)
+        Self::ALL
+            .into_iter()
+            .find(|severity| severity.name() == name)
     }
 
-    /// As flags and output for programs have it.
+    /// Returns the name used in command-line flags and machine-readable output.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Advice => "advice",
@@ -38,41 +41,43 @@ impl Severity {
     }
 }
 
-/// Makes [`Reason`] from lines of name, severity, meaning and remedy.
+/// Defines [`Reason`] from entries that consist of a name, a severity, a meaning and a remedy.
 macro_rules! reasons {
     ($($name:ident $severity:ident $meaning:literal, $remedy:literal;)*) => {
-        /// What is wrong, in one word.
-        #[allow(clippy::doc_markdown, reason = "terminals show the meaning too")]
+        /// A type of problem, identified by a machine-readable name.
+        #[allow(clippy::doc_markdown, reason = "the meaning is also printed as plain text")]
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
         pub enum Reason {
             $(#[doc = $meaning] $name,)*
         }
 
         impl Reason {
-            /// All of them, by topic.
+            /// All reasons, grouped by topic.
             pub const ALL: &[Self] = &[$(Self::$name),*];
 
-            /// The one of this name, if there is one.
+            /// Returns the reason called `name`, if there is one.
             pub fn named(name: &str) -> Option<Self> {
-                Self::ALL.iter().copied().find(|it| it.name() == name)
+                Self::ALL.iter().copied().find(|reason| reason.name() == name)
             }
 
-            /// As conditions, Events and findings have it.
+            /// Returns the name used in conditions, Events and findings.
             pub const fn name(self) -> &'static str {
                 match self { $(Self::$name => stringify!($name),)* }
             }
 
-            /// How bad it is, unless a finding says otherwise.
+            /// Returns the default severity. An individual report of this problem can use a
+            /// different severity.
             pub const fn severity(self) -> Severity {
                 match self { $(Self::$name => Severity::$severity,)* }
             }
 
-            /// What it means.
+            /// Returns a description of the problem and its effect.
             pub const fn meaning(self) -> &'static str {
                 match self { $(Self::$name => $meaning,)* }
             }
 
-            /// What to do: a command, a value of the chart, or a field.
+            /// Returns the default remedy, such as running a command, or setting a Helm value or a
+            /// field.
             pub const fn remedy(self) -> &'static str {
                 match self { $(Self::$name => $remedy,)* }
             }
@@ -80,322 +85,462 @@ macro_rules! reasons {
     };
 }
 
+// === impl Reason ===
+
+impl Reason {
+    /// Returns the URL of this reason's section on the documentation site.
+    pub fn documentation_url(self) -> String {
+        let (site, anchor) = (env!("CARGO_PKG_HOMEPAGE"), self.name().to_lowercase());
+        format!("{site}/reference/findings.html#{anchor}")
+    }
+}
+
 reasons! {
-    // The control plane is there.
+    // Control plane installation and health.
     ClusterUnreachable Critical
-        "the API server did not answer, or lets you read nothing",
-        "try `kubectl version` with the same context; look at kubeconfig, VPN and credentials. Who may see one namespace alone names it with `-n`";
+        "the Kubernetes API server did not respond, or denied all read requests",
+        "run `kubectl version` with the same context, and check your kubeconfig, VPN and \
+         credentials. If you can access only one namespace, select it with `-n`";
     ControlPlaneMissing Critical
-        "operator, sentry or injector is not installed: new pods get no sidecar, or one that can't start",
-        "`helm upgrade --install`, or scale the Deployment up again";
+        "the operator, sentry or injector is not installed. New pods either get no sidecar or get \
+         a sidecar that cannot start",
+        "install the control plane with `helm upgrade --install`, or scale the Deployment back up";
     ServiceNotReady Critical
-        "pods of a service of the control plane are not ready; a warning while enough others are",
-        "`kubectl describe` the pod; its messages are in docs/guides/troubleshooting.md";
+        "a control plane service has pods that are not ready. The severity drops to warning if \
+         enough pods are ready to keep the service working",
+        "run `kubectl describe pod` on the affected pods, and look up the error in \
+         docs/guides/troubleshooting.md";
     ServiceRestarting Warning
-        "a service of the control plane ended with an error in the last hour, and not for the first time",
-        "the message says why; after OOMKilled raise the memory limit";
+        "a control plane container has restarted repeatedly, and last failed within the past hour",
+        "fix the cause that the message reports. If the container was OOMKilled, raise the \
+         service's memory limit";
     VersionsMixed Warning
-        "services of one control plane run different versions: an upgrade stopped halfway, or a value names an image",
-        "repeat `helm upgrade`, without values that name images";
+        "the services of one control plane run different versions. Either an upgrade did not \
+         finish, or a Helm value overrides an image",
+        "remove Helm values that override images, and run `helm upgrade` again";
     MutableImageTag Warning
-        "an image without a fixed version: the next start of a pod may bring another one",
-        "set `global.tag` to a version";
+        "a control plane image is not pinned to a version, so a restarted pod may run a different \
+         version",
+        "set the Helm value `global.tag` to a specific version";
     KubernetesTooOld Warning
-        "before Kubernetes 1.28 pods start without their sidecar while no injector answers",
-        "upgrade Kubernetes";
+        "the cluster runs a Kubernetes version before 1.28. On these versions, pods start without \
+         a sidecar whenever the injector is unavailable",
+        "upgrade to Kubernetes 1.28 or later";
     SchedulerMissing Warning
-        "there is no scheduler, though a state store for actors: their reminders, workflows and jobs never run",
-        "set `global.scheduler.enabled=true`";
+        "the cluster has an actor state store, but the scheduler is not installed. Apps that use \
+         actor reminders, workflows or jobs need the scheduler",
+        "set the Helm value `global.scheduler.enabled=true`";
     CrdsOutdated Warning
-        "a CustomResourceDefinition is of an earlier release, so the API server drops newer fields and conditions of its objects",
-        "set `dapr_operator.crdUpdates.enabled=true`; if it is, the operator's log names the field for which it keeps the definition";
+        "a CRD is older than the operator, so the API server drops newer fields from resources of \
+         that kind",
+        "set the Helm value `dapr_operator.crdUpdates.enabled=true`. If that value is already \
+         set, check the operator's log for the field that blocks the update";
     ConversionFailing Critical
-        "the API server can't convert Subscriptions from one version to another, so neither people nor sidecars can read them",
-        "restart the operator, which writes `spec.conversion` of the definition again; keep GitOps tools off that field";
+        "the API server cannot convert Subscriptions between API versions, so neither users nor \
+         sidecars can read them",
+        "restart the operator, which restores `spec.conversion` in the Subscription CRD. \
+         Configure GitOps tools to ignore that field";
 
-    // The API server asks the injector.
+    // Sidecar injection webhook.
     WebhookMissing Critical
-        "the API server does not ask the injector, so new pods get no sidecar",
-        "`helm upgrade`, which restores the MutatingWebhookConfiguration";
+        "no admission webhook is registered for the injector, so new pods get no sidecar",
+        "run `helm upgrade` to restore the MutatingWebhookConfiguration";
     WebhookUntrusted Critical
-        "the API server does not trust the injector's certificate: annotated pods are refused, or start without their sidecar",
-        "restart the injector, which writes `caBundle` again; keep GitOps tools off that field";
+        "the API server does not trust the injector's certificate. Pods that request a sidecar \
+         are rejected, or start without a sidecar",
+        "restart the injector, which restores `caBundle` in the MutatingWebhookConfiguration. \
+         Configure GitOps tools to ignore that field";
     InjectionOptional Warning
-        "pods start without their sidecar while no injector answers, and nothing replaces them",
-        "set `dapr_sidecar_injector.webhookFailurePolicy=Fail`, or `dapr_operator.watchInterval`";
+        "while the injector is unavailable, new pods start without a sidecar. These pods are not \
+         replaced automatically",
+        "to reject such pods, set the Helm value \
+         `dapr_sidecar_injector.webhookFailurePolicy=Fail`. To evict them instead, set \
+         `dapr_operator.watchInterval=5m`";
     NamespaceNotServed Critical
-        "workloads ask for sidecars in a namespace that no injector serves, so they get none",
-        "correct the label `trilby.dev/revision` of the namespace, or the injector's `namespaceSelector`; apps can't run in the control plane's namespace";
+        "workloads request a sidecar but get none, because no injector webhook selects their \
+         namespace",
+        "fix the namespace's `trilby.dev/revision` label or the webhook's `namespaceSelector`. If \
+         the apps are in the control plane's namespace, move them to another namespace";
     NamespaceServedTwice Warning
-        "the injectors of two control planes serve one namespace, and either may get a pod",
-        "uninstall one, or give one a revision: docs/guides/revisions.md";
+        "two control planes select the same namespace, so a pod may get its sidecar from either \
+         control plane",
+        "uninstall one control plane, or install it as a separate revision; see \
+         docs/guides/revisions.md";
     PodSecurityViolated Critical
-        "a namespace enforces the restricted Pod Security Standard, and the injector's sidecars don't meet it, so Kubernetes refuses the pods",
-        "set `dapr_sidecar_injector.sidecarDropALLCapabilities=true` and `sidecarRunAsNonRoot=true`";
+        "the injected sidecar violates the restricted Pod Security Standard. The namespace \
+         enforces that standard, so Kubernetes rejects the pods",
+        "set the Helm values `dapr_sidecar_injector.sidecarDropALLCapabilities=true` and \
+         `dapr_sidecar_injector.sidecarRunAsNonRoot=true`";
 
-    // The control plane outlives the loss of a pod, a node or a disk.
+    // Control plane availability and storage.
     SingleReplica Warning
-        "a service is a single pod, for more than 20 apps: when its node fails, no sidecar starts for minutes",
-        "set `global.ha.enabled=true`";
+        "a control plane service has only one replica, and more than 20 apps depend on it. If the \
+         replica's node fails, sidecars cannot start for several minutes",
+        "set the Helm value `global.ha.enabled=true`";
     ReplicasColocated Warning
-        "one node or zone has so many pods of a service that the others can't go on without it",
-        "make room on other nodes, then delete one of the pods; `global.ha.topologyKey` says how they are spread";
+        "too many pods of a control plane service run on the same node or in the same zone. If \
+         that node or zone fails, the service becomes unavailable",
+        "free up capacity on other nodes, then delete one of the pods to reschedule it. The Helm \
+         value `global.ha.topologyKey` controls how pods are spread";
     NoDisruptionBudget Advice
-        "a drain of nodes may evict all pods of a service at once",
-        "set `global.ha.enabled=true`, which brings budgets";
+        "a control plane service has no PodDisruptionBudget, so draining nodes may evict all of \
+         its pods at the same time",
+        "set the Helm value `global.ha.enabled=true`, which creates PodDisruptionBudgets";
     DrainBlocked Warning
-        "all pods are ready, and their PodDisruptionBudget still lets none go: their nodes can't be drained",
-        "set `global.ha.disruption.maximumUnavailable`, or more replicas";
+        "the PodDisruptionBudget of a control plane service allows no evictions, even when all \
+         pods are ready. The nodes of these pods cannot be drained",
+        "set the Helm value `global.ha.disruption.maximumUnavailable`, or add replicas";
     NoResourceRequests Advice
-        "a service requests neither CPU nor memory, so it is among the first to starve on a full node",
-        "set its `resources`; the chart's values.yaml suggests some";
+        "a control plane service has no CPU or memory requests. On a busy node, its pods are \
+         among the first to be throttled or evicted",
+        "set `resources` for the service in the Helm values. The chart's values.yaml suggests \
+         amounts";
     NoPriorityClass Advice
-        "a service has no priority over apps, and may be evicted for one",
-        "set `global.priorityClassName=system-cluster-critical`";
+        "a control plane service has no priority class, so its pods may be evicted in favor of \
+         app pods",
+        "set the Helm value `global.priorityClassName=system-cluster-critical`";
     MemoryNearLimit Warning
-        "a service of the control plane uses more than 90 % of its memory limit, and is killed when it reaches it",
-        "raise `resources.limits.memory` of the service in the chart's values";
+        "a control plane service uses more than 90% of its memory limit, and will be OOM-killed \
+         if it reaches the limit",
+        "raise `resources.limits.memory` for the service in the Helm values";
     ActorTableLarge Warning
-        "the actor table of a namespace is close to the 4 MiB that sidecars accept; beyond that no actor of it can be called",
-        "move some apps with actors to another namespace, or give them fewer actor types";
+        "the actor placement table of a namespace is almost 4 MiB, the maximum size that sidecars \
+         accept. If the table grows larger, all actor calls in the namespace fail",
+        "move some apps that host actors to another namespace, or reduce the number of actor types";
     SchedulerInMemory Warning
-        "the scheduler keeps jobs, reminders and workflows in memory: they are lost when all its pods end",
-        "export the jobs, uninstall, delete old claims, and install with `dapr_scheduler.cluster.inMemoryStorage=false`: docs/concepts/scheduler.md#disks";
+        "the scheduler has no persistent volumes. If all scheduler pods terminate, all jobs, \
+         reminders and workflows are lost",
+        "export the jobs, uninstall the release, delete old PVCs, and reinstall with \
+         `dapr_scheduler.cluster.inMemoryStorage=false`; see docs/guides/scheduler-operations.md";
     SchedulerVolumeSmall Warning
-        "no job is taken when the scheduler's disk is full; Dapr's chart asked for 1Gi before 1.17.7",
-        "enlarge the claims to 16Gi, if their StorageClass lets you: `kubectl edit pvc`";
+        "a scheduler volume is smaller than the recommended 16Gi. When the volume is full, the \
+         scheduler rejects new jobs. Before 1.17.7, Dapr's chart requested only 1Gi",
+        "expand the scheduler's PVCs to 16Gi with `kubectl edit pvc`, if their StorageClass \
+         allows expansion";
     StorageClassNotFound Critical
-        "nothing provisions a disk of the scheduler, so its pod stays Pending",
-        "if the claim names no class, make one the default; else uninstall, delete the claims, and install with a class that exists: docs/concepts/scheduler.md#disks";
+        "a scheduler pod stays Pending, because the StorageClass of its PVC is unset or does not \
+         exist",
+        "if the PVC has no StorageClass, mark a StorageClass as the cluster default. Otherwise, \
+         uninstall the release, delete the PVCs, and reinstall with an existing StorageClass. See \
+         docs/guides/scheduler-operations.md";
     SchedulerVolumeNotExpandable Advice
-        "the StorageClass does not let the scheduler's disks grow",
-        "set `allowVolumeExpansion: true`, if its driver can do it; or `dapr_scheduler.cluster.storageClassName` before the first install";
+        "the StorageClass of the scheduler's volumes does not allow volume expansion",
+        "set `allowVolumeExpansion: true` on the StorageClass, if its driver supports expansion. \
+         For a new installation, you can choose another class with \
+         `dapr_scheduler.cluster.storageClassName`";
 
-    // Certificates last.
+    // Certificates and trust.
     CaExpiring Warning
-        "the last root certificate of the control plane expires within 60 days, and no other follows: after that no sidecar talks to another",
-        "put a new CA in place, or let sentry rotate its own: docs/concepts/certificates.md";
+        "the control plane's root certificate expires within 60 days, and no replacement exists. \
+         After the certificate expires, sidecars cannot communicate with each other",
+        "install a new CA. If sentry manages the CA, you can enable automatic rotation instead. \
+         See docs/concepts/certificates.md";
     TrustAnchorsExpiring Warning
-        "the last root certificate that running sidecars know expires within 60 days; they learn of others only when their pods restart",
-        "restart the workload, or let sentry do it: `trilby.dev/restart-window`";
+        "running sidecars trust only root certificates that expire within 60 days. A sidecar \
+         loads new root certificates only when its pod restarts",
+        "restart the workload. To let sentry restart it automatically, set the \
+         `trilby.dev/restart-window` annotation";
     RotationDisabled Warning
-        "nothing replaces the certificates of the control plane before they expire",
-        "set `dapr_sentry.rotation.enabled=true`";
+        "automatic CA rotation is disabled, so the control plane's certificates are not renewed \
+         before they expire",
+        "set the Helm value `dapr_sentry.rotation.enabled=true`";
     MutualTlsDisabled Warning
-        "sidecars talk to each other in the clear, and believe any caller",
-        "set `global.mtls.enabled=true`, then restart the workloads";
+        "mTLS is disabled, so traffic between sidecars is unencrypted and unauthenticated",
+        "set the Helm value `global.mtls.enabled=true`, then restart the workloads";
     SigningFailing Warning
-        "sentry refuses many requests for certificates; a sidecar without one talks to nobody",
-        "`kubectl logs` of sentry names the callers and the causes";
+        "sentry is rejecting many certificate requests. Without a certificate, a sidecar cannot \
+         connect to other sidecars or to the control plane",
+        "run `kubectl logs` on the sentry pods to see which clients are rejected and why";
     TrustBundleRepaired Warning
-        "something keeps writing to the ConfigMap with the root certificates, and sentry keeps repairing it",
-        "`kubectl get --show-managed-fields -o yaml` names the writer; keep GitOps tools off its `data`";
+        "another client keeps overwriting the ConfigMap with the root certificates, and sentry \
+         keeps restoring the ConfigMap",
+        "identify the client with `kubectl get configmap dapr-trust-bundle --show-managed-fields \
+         -o yaml`, and configure GitOps tools to ignore the ConfigMap's `data`";
     IssuerKeyInRelease Warning
-        "the key of the CA is a value of the Helm release, so it is in each of its revisions, and an upgrade without it drops it",
-        "put the CA into the Secret `dapr-trust-bundle` yourself, and remove `dapr_sentry.tls` from the values: docs/concepts/certificates.md";
+        "the CA's private key is set in the Helm values, so Helm stores the key in every revision \
+         of the release. If an upgrade omits that value, Helm deletes the key from the Secret",
+        "store the CA directly in the Secret `dapr-trust-bundle`, and remove `dapr_sentry.tls` \
+         from the Helm values; see docs/concepts/certificates.md";
     ClockSkewed Warning
-        "the clock of a node is off: new certificates and tokens may not be valid there, and jobs come early or late",
-        "have the node synchronize its clock by NTP";
+        "a node's clock differs from the API server's clock. New certificates and tokens may be \
+         invalid on that node, and jobs may run early or late",
+        "synchronize the node's clock with NTP";
 
-    // Pods have their sidecar, and it runs.
+    // Sidecar presence and health.
     SidecarMissing Critical
-        "pods that ask for a sidecar run without one: they were created while the injector was unavailable, or by an account that it does not serve",
-        "restart the workload; if that does not help, `kubectl describe` it: the injector's Event says why";
+        "pods request a sidecar but are running without one. Either the injector was unavailable, \
+         or the account that created the pods is not allowed to use the injector",
+        "restart the workload. If the sidecar is still missing, run `kubectl describe` on the \
+         workload and read the injector's Event";
     SidecarCrashing Critical
-        "daprd does not start, or keeps crashing; the message is its last error",
-        "correct what the message names: most often a Component, or an address in it";
+        "the daprd sidecar fails to start or keeps crashing. The message shows daprd's last error",
+        "fix the error that the message shows. The most common cause is a misconfigured \
+         Component, for example a wrong address";
     SidecarWaitingForApp Critical
-        "daprd has run for two minutes and is not ready; most often nothing listens at the port where it expects the app",
-        "set `dapr.io/app-port` to the port at which the app listens, or remove it if there is none";
+        "the daprd sidecar is still not ready after two minutes, usually because the app is not \
+         listening on the configured port",
+        "set `dapr.io/app-port` to the port that the app listens on, or remove the annotation if \
+         the app has no port";
     JobNeverCompletes Warning
-        "the app of a Job has ended, and its sidecar keeps the pod running",
-        "set `dapr.io/enable-native-sidecar: \"true\"` in the pod template (Kubernetes 1.29), or have the app call /v1.0/shutdown";
+        "the app containers of a Job have exited, but the sidecar keeps the pod running, so the \
+         Job never completes",
+        "on Kubernetes 1.29 or later, set `dapr.io/enable-native-sidecar: \"true\"` in the pod \
+         template. Alternatively, make the app call the sidecar's /v1.0/shutdown endpoint";
     NoSidecarResources Advice
-        "sidecars may take all memory of their nodes",
-        "set `dapr.io/sidecar-memory-limit`, for all by `dapr_sidecar_injector.sidecarDefaults`";
+        "sidecars have no memory limit, so they can use all of their node's memory",
+        "set the `dapr.io/sidecar-memory-limit` annotation on the workload. To set a limit for \
+         all workloads, use the Helm value `dapr_sidecar_injector.sidecarDefaults`";
     NoGoMemoryLimit Advice
-        "sidecars have a memory limit that Go's garbage collector does not know of, so they may be killed before it runs",
-        "add `GOMEMLIMIT` with 90 % of the limit to `dapr.io/env`, such as `GOMEMLIMIT=230MiB`";
+        "sidecars have a memory limit but no `GOMEMLIMIT`, so they may be OOM-killed before the \
+         Go garbage collector frees memory",
+        "set `GOMEMLIMIT` to 90% of the memory limit in the `dapr.io/env` annotation, for example \
+         `GOMEMLIMIT=230MiB`";
     SidecarUnreachable Advice
-        "a sidecar did not say what it has loaded, so ResourceNotLoaded, ActorStoreMissing and DuplicateSubscription were not checked for its app",
-        "let the console, or the API server for `trilby check`, reach port 3501 of the pods";
+        "a sidecar's metadata could not be read, so three checks were skipped for its app: \
+         ResourceNotLoaded, ActorStoreMissing and DuplicateSubscription",
+        "allow traffic to port 3501 of the pods. `trilby check` connects through the API server, \
+         and a console in the cluster connects directly";
     SidecarOutdated Warning
-        "sidecars are older than what the injector gives to new pods; advice if only the last number differs",
+        "some sidecars run an older daprd than the version that the control plane injects. The \
+         severity drops to advice if only the patch version differs",
         "restart the workload";
     SidecarTooNew Warning
-        "sidecars are newer than what the injector gives to new pods, by an annotation or after a downgrade",
-        "remove `dapr.io/sidecar-image`, or upgrade the control plane";
+        "some sidecars run a newer daprd than the version that the control plane injects. Either \
+         an annotation overrides the image, or the control plane was downgraded",
+        "remove the `dapr.io/sidecar-image` annotation, or upgrade the control plane";
 
-    // Workloads say what they mean.
+    // Workloads and their annotations.
     FailedCreate Critical
-        "the API server refuses the pods of an app, as they are with their sidecar",
-        "correct what the message names, such as the sidecar's requests and limits, or a quota";
+        "the API server rejects the pods of a workload that uses a sidecar",
+        "fix the cause that the message reports. Common causes are invalid resource requests or \
+         limits for the sidecar, and an exceeded quota";
     InvalidAnnotation Warning
-        "an annotation has no effect; critical if it keeps pods or their sidecars from starting",
-        "correct the annotation of the pod template";
+        "a Dapr annotation is invalid or has no effect. The severity rises to critical if the \
+         annotation prevents a pod or sidecar from starting",
+        "fix the annotation in the pod template";
     AnnotationDeprecated Advice
-        "an annotation still works, and a later release of Dapr may drop it",
-        "replace it with the one that the message names";
+        "an annotation is deprecated. It still works, but a future Dapr release may remove it",
+        "replace the annotation with the one that the message suggests";
     ConfigurationNotFound Critical
-        "`dapr.io/config` names a Configuration that is not in the namespace, and daprd does not start without it",
-        "create the Configuration, or correct the annotation";
+        "the `dapr.io/config` annotation refers to a Configuration that does not exist in the \
+         namespace. daprd cannot start without that Configuration",
+        "create the Configuration, or fix the `dapr.io/config` annotation";
     ServiceNameTaken Warning
-        "two workloads have one app ID, or something else has the name of the app's Service: callers reach only some of the pods",
-        "give each workload an app ID of its own, or delete the Service that is in the way";
+        "callers reach only some of an app's pods. Either two workloads have the same app ID, or \
+         an unrelated Service already uses the name `<app-id>-dapr`",
+        "give each workload its own app ID, or delete the conflicting Service";
     GracePeriodTooShort Warning
-        "Kubernetes kills the pod before daprd has ended as its annotations ask for: calls and messages are lost",
-        "raise `terminationGracePeriodSeconds` in the pod template, or lower the annotations";
+        "the pod's termination grace period is shorter than the time that daprd needs to shut \
+         down. Kubernetes can kill daprd early, which loses in-flight calls and messages",
+        "raise `terminationGracePeriodSeconds` in the pod template, or lower \
+         `dapr.io/block-shutdown-duration` or `dapr.io/graceful-shutdown-seconds`";
 
-    // Sidecars can use their resources.
+    // Dapr resources and their references.
     SidecarStartFails Critical
-        "daprd does not start with the resource, and running sidecars may exit when they reload it",
-        "correct the field that the message names";
+        "an error in the resource prevents daprd from starting. Running sidecars may exit when \
+         they reload the resource",
+        "fix the field that the message reports";
     SidecarStartMayFail Warning
-        "some releases of daprd do not start with the resource",
-        "correct the field that the message names";
+        "the resource may prevent daprd from starting, depending on the daprd version or the \
+         available pluggable components",
+        "fix the field that the message reports";
     InvalidFieldsIgnored Warning
-        "daprd starts, and does not use part of the resource",
-        "correct the field that the message names";
+        "the resource has invalid fields, so daprd starts but ignores part of the resource",
+        "fix the field that the message reports";
     ResourceNotLoaded Critical
-        "a sidecar runs without a Component that is meant for its app, so calls to it fail: it could not be started and has `ignoreErrors`, or takes a restart",
-        "the log of daprd says why; correct that, and restart the workload if it is not loaded then";
+        "a sidecar has not loaded a Component that its app may use, so calls to the Component \
+         fail. Either the Component failed to initialize and has `ignoreErrors` set, or the \
+         sidecar needs a restart to load it",
+        "fix the error in daprd's log, and restart the workload if the Component is still not \
+         loaded";
     ResourceNeverLoaded Advice
-        "no sidecar loads the Component, so nobody knows whether it works",
-        "move it to the namespace of its app, or delete it";
+        "the Component's namespace has no Dapr apps. No sidecar loads the Component, so mistakes \
+         in the Component go unnoticed",
+        "move the Component to the namespace of its app, or delete it";
     ActorStoreMissing Critical
-        "an app hosts actors or runs workflows, and no state store in its scope is marked for them, so they fail",
-        "add `actorStateStore: \"true\"` to the `spec.metadata` of one state store, and restart the workload";
+        "an app hosts actors or runs workflows but has no actor state store, so its actors and \
+         workflows fail",
+        "choose one state store that the app can use, and add `actorStateStore: \"true\"` to its \
+         `spec.metadata`. Then restart the workload";
     SecretNotFound Critical
-        "a Secret that a resource or an annotation refers to is missing, so new sidecars do without the resource, or don't start",
-        "create the Secret, or correct the reference";
+        "a resource or annotation refers to a Secret that does not exist. New sidecars either \
+         fail to start or start without the resource",
+        "create the Secret, or fix the reference";
     SecretKeyNotFound Critical
-        "the Secret is there and lacks the key, so the field is empty, or sidecars don't start",
-        "add the key to the Secret, or correct the reference";
+        "a Secret does not contain the key that a resource or annotation refers to. Sidecars \
+         either fail to start or get an empty value",
+        "add the key to the Secret, or fix the reference";
     SecretForbidden Critical
-        "the operator may not read a Secret that a resource refers to, so sidecars do without the resource",
-        "allow the service account `dapr-operator` to get it";
+        "a resource refers to a Secret that the operator is not allowed to read, so sidecars run \
+         without the resource",
+        "grant the `dapr-operator` service account `get` permission on the Secret";
     SecretStoreNotFound Critical
-        "`auth.secretStore` names no secret store of the namespace, and sidecars wait for it",
-        "create the store, or correct the name";
+        "`auth.secretStore` refers to a secret store that does not exist in the namespace, so \
+         sidecars keep waiting for the store",
+        "create the secret store Component, or fix the name in `auth.secretStore`";
     AppNotFound Advice
-        "`scopes` name an app that the namespace does not have",
-        "correct the scope, or the app's annotation `dapr.io/app-id`";
+        "the `scopes` of a resource list an app ID that does not exist in the namespace",
+        "fix the entry in `scopes`, or the app's `dapr.io/app-id` annotation";
     MiddlewareNotFound Critical
-        "a Configuration names HTTP middleware that is no Component of its namespace; daprd leaves it out and says nothing, so calls pass that it should refuse",
-        "create the Component, or correct name and type of the handler";
+        "a Configuration refers to an HTTP middleware Component that is not available to the app. \
+         daprd silently skips the middleware, so requests bypass its checks",
+        "create the Component, or fix the name and type of the handler in the Configuration";
     PubsubNotFound Critical
-        "a subscription names a pub/sub component that its app does not have, so no message arrives",
-        "correct `spec.pubsubname`, create the Component, or add the app to its `scopes`";
+        "a subscription refers to a pub/sub Component that is not available to the app, so no \
+         messages are delivered",
+        "fix `spec.pubsubname`, create the Component, or add the app to the Component's `scopes`";
     DuplicateSubscription Warning
-        "an app subscribes to a topic twice, by its code or by Subscriptions, and daprd uses only one of them",
-        "remove one of the two";
+        "an app subscribes to the same topic twice, and daprd uses only one of the subscriptions. \
+         Subscriptions can come from the app's code or from Subscription resources",
+        "remove one of the two subscriptions";
     NoAppPort Critical
-        "a Subscription is for an app that daprd can't call, so no message arrives",
+        "an app has a Subscription but no app port, so daprd cannot deliver messages to it",
         "set `dapr.io/app-port` in the pod template";
     NoDeadLetterTopic Advice
-        "messages that an app can't handle are dropped, or come again for ever",
-        "set `spec.deadLetterTopic`";
+        "a Subscription has no dead letter topic. If the app fails to process a message, the \
+         message is dropped or redelivered indefinitely",
+        "set `spec.deadLetterTopic` in the Subscription";
     InMemoryComponent Warning
-        "a component keeps its data in the memory of each sidecar: pods do not see each other's, and lose it when they restart",
-        "use a real store or broker; in-memory ones are for tests";
+        "a Component keeps its data in the memory of each sidecar. The data is not shared between \
+         pods, and is lost when a pod restarts",
+        "use an external state store or message broker. In-memory components are intended for \
+         testing";
     PlaintextSecret Warning
-        "a password or key is written in a Component, for all to read who may read components",
-        "put it into a Secret, and refer to it by `secretKeyRef`";
+        "a Component contains a password or key in plain text, visible to every user who can read \
+         Components",
+        "move the value to a Secret, and refer to it with `secretKeyRef`";
     NoScopes Advice
-        "every app of the namespace loads the component, and may use it",
-        "name the apps that need it in `scopes`";
+        "a Component has no `scopes`, so every app in the namespace loads it and can use it",
+        "list the apps that need the Component in its `scopes`";
     MetricsCardinalityHigh Warning
-        "daprd counts the calls to each URL apart: where URLs have ids in them, its memory and that of Prometheus grow without end",
-        "set `pathMatching` beside `increasedCardinality`, with paths such as /orders/{id}; or `increasedCardinality: false`";
+        "daprd records separate metrics for each URL path. If paths contain IDs, the memory usage \
+         of daprd and Prometheus keeps growing",
+        "in the Configuration's HTTP metrics settings, set `pathMatching` to patterns such as \
+         /orders/{id}, or set `increasedCardinality: false`";
     PolicyWithoutTarget Warning
-        "a Resiliency names an app or component that is not there, so the policy has no effect",
-        "correct the name below `spec.targets`";
+        "a Resiliency resource targets an app or Component that does not exist, so the policy has \
+         no effect",
+        "fix the name in `spec.targets`";
     NoResiliency Advice
-        "calls between the apps of a namespace have no timeouts, and only the retries that are built into daprd",
-        "create a Resiliency";
+        "a namespace has no Resiliency resource, so calls between its apps have no timeouts and \
+         use only daprd's built-in retries",
+        "create a Resiliency resource with timeout and retry policies";
     MetricsDisabled Advice
-        "a service or a sidecar has no metrics, so nothing can alert on it",
-        "set `global.prometheus.enabled=true`, or remove `dapr.io/enable-metrics`";
+        "metrics are disabled for a control plane service or a sidecar, so it cannot be monitored",
+        "for the control plane, set the Helm value `global.prometheus.enabled=true`. For a \
+         sidecar, remove the `dapr.io/enable-metrics` annotation";
     TraceSamplingHigh Advice
-        "every call is traced, which costs time and storage where there are many",
-        "lower `spec.tracing.samplingRate`, such as to 0.01";
+        "every call is traced, which adds latency and storage costs under heavy traffic",
+        "lower `spec.tracing.samplingRate` in the Configuration, for example to 0.01";
 
-    // Shared instances serve their apps.
+    // Shared instances.
     InstancesNotReady Critical
-        "no pod of a shared instance has been ready for two minutes, so its app has no daprd",
-        "`kubectl describe` its pods, which the message names";
+        "an app cannot use Dapr, because its shared instance (the daprd that all its pods share) \
+         has had no ready pods for two minutes",
+        "run `kubectl describe` on the pods that the message identifies";
     InvalidSpec Critical
-        "no instance can be made of a SharedInstance, so its app has no daprd",
-        "correct what the message names";
+        "a SharedInstance has invalid settings, so its pods cannot be created and its app cannot \
+         use Dapr",
+        "fix the setting that the message reports";
     NameTaken Critical
-        "other objects have the names that a shared instance needs, so it is not created or changed",
-        "delete or rename them, or choose another app ID";
+        "a shared instance cannot be created or updated, because unrelated objects already use \
+         the names that it needs",
+        "delete or rename the conflicting objects, or choose another app ID";
     AppIdTaken Warning
-        "two SharedInstances have one app ID, and only one of them is used",
-        "delete one, or change its `spec.appId`";
+        "two SharedInstances have the same app ID, and only the older one is used",
+        "delete one of the SharedInstances, or recreate it with a different `spec.appId`";
     SettingsConflict Warning
-        "workloads that share an instance have different annotations; those of the older one hold",
-        "make them equal, or give each workload an app ID of its own";
+        "workloads that share one daprd have conflicting annotations. The annotations of the \
+         oldest workload apply",
+        "use the same annotations on all of the workloads, or give each workload its own app ID";
     SidecarWithSameAppId Warning
-        "an app ID is that of sidecars and of a shared instance at once",
-        "make `trilby.dev/mode` the same on all its workloads";
+        "some workloads of an app use sidecars, while other workloads with the same app ID use a \
+         shared instance",
+        "set `trilby.dev/mode` to the same value on all workloads with that app ID";
 
-    // Nobody can do more than they should.
+    // Security.
     ApiExposed Critical
-        "the sidecar's API listens on all addresses and asks for no token: every pod of the cluster may act as the app",
-        "set `dapr.io/api-token-secret`, or remove `dapr.io/sidecar-listen-addresses`";
+        "the sidecar's API listens on all addresses and requires no token, so any pod in the \
+         cluster can impersonate the app",
+        "set the `dapr.io/api-token-secret` annotation, or remove \
+         `dapr.io/sidecar-listen-addresses`";
     DebugEnabled Warning
-        "a debugger or profiler of daprd is open: who reaches it can read the app's messages and secrets",
-        "remove `dapr.io/enable-debug` and `dapr.io/enable-profiling`";
+        "daprd's debugger or profiler is enabled. Any client that reaches the debug or profiling \
+         port can read the app's messages and secrets",
+        "remove the `dapr.io/enable-debug` and `dapr.io/enable-profiling` annotations";
     DefaultAccountReadsSecrets Warning
-        "every pod of a namespace that has no service account of its own may read all its Secrets, as Dapr's chart has it by default",
-        "set `dapr_rbac.secretReader.enabled=false`, and give a Role to the accounts of apps that need it";
+        "pods that use the `default` service account can read all Secrets in their namespace. \
+         Dapr's chart grants this permission by default",
+        "set the Helm value `dapr_rbac.secretReader.enabled=false`. Then grant a Role to the \
+         service account of each app that needs Secrets";
     PlacementStateExposed Warning
-        "placement may show hosts and actor types to any pod, at /placement/state",
-        "set `dapr_placement.metadataTokenSecret`, or `dapr_placement.metadataEnabled=false`";
+        "placement serves /placement/state without authentication, so any pod can list the actor \
+         hosts and actor types",
+        "set the Helm value `dapr_placement.metadataTokenSecret` to require a token, or set \
+         `dapr_placement.metadataEnabled=false`";
     MetadataWritable Advice
-        "any pod of the cluster may read and label the metadata of sidecars, at port 3501",
-        "create a NetworkPolicy that allows what the apps need, such as port 50002 of their sidecars, and port 3501 to the console alone";
+        "a namespace has no NetworkPolicy. Through port 3501, any pod in the cluster can read and \
+         modify the metadata of the namespace's sidecars",
+        "create a NetworkPolicy that opens port 3501 only to the console. Keep the apps' own \
+         ports and sidecar port 50002 open";
     NoApiToken Advice
-        "any process in the pod may use the sidecar's API",
-        "set `dapr.io/api-token-secret`, and have the app send the header dapr-api-token";
+        "the sidecar's API requires no token, so any process in the pod can use it",
+        "set the `dapr.io/api-token-secret` annotation, and make the app send the token in the \
+         dapr-api-token header";
     NoAppToken Advice
-        "whoever reaches the app's port counts as its sidecar",
-        "set `dapr.io/app-token-secret`, and have the app compare the header dapr-api-token";
+        "the app has no token for authenticating its sidecar. Any client that reaches the app's \
+         port can impersonate the sidecar",
+        "set the `dapr.io/app-token-secret` annotation, and make the app verify the token in the \
+         dapr-api-token header";
     CallsUnrestricted Advice
-        "every app of the trust domain may call this one",
-        "set `spec.accessControl` of the Configuration that `dapr.io/config` names";
+        "an app has no access control policy, so every app in the trust domain can invoke it",
+        "set `spec.accessControl` in the app's Configuration. The `dapr.io/config` annotation \
+         contains the name of that Configuration";
     SecretsUnrestricted Advice
-        "apps may read every secret of a secret store",
-        "set `spec.secrets.scopes` of the Configurations that their `dapr.io/config` names";
+        "apps have unrestricted access to all secrets in a secret store",
+        "set `spec.secrets.scopes` in each app's Configuration. The `dapr.io/config` annotation \
+         contains the name of that Configuration";
 
-    // An upgrade that is planned (`--to`).
+    // Planned upgrades (`trilby check --to`).
     ReleaseSkipped Warning
-        "the upgrade skips a minor release, which nobody tests",
-        "upgrade one minor release after another";
+        "the upgrade skips a minor release. Such upgrades are not tested",
+        "upgrade one minor release at a time";
     SidecarsTooOld Warning
-        "after the upgrade sidecars would be more than a minor release older than their control plane, which nobody tests",
-        "restart the workloads before the upgrade";
+        "after the upgrade, sidecars would be more than one minor release behind the control \
+         plane. That combination is not tested",
+        "restart the workloads before the upgrade to update their sidecars";
     SchedulerWillStop Critical
-        "the values turn off the scheduler that is there: jobs, reminders and workflows would stop",
-        "set `global.scheduler.enabled=true`";
+        "the new Helm values disable the running scheduler, so jobs, reminders and workflows \
+         would stop",
+        "set the Helm value `global.scheduler.enabled=true`";
     SchedulerCannotScale Critical
-        "the upgrade changes the number of scheduler replicas, but the running or the new release cannot scale: etcd would lose its quorum or split into two clusters",
-        "keep the current number of replicas in this upgrade, and scale in a separate one: docs/guides/migrate.md, point 4";
+        "the upgrade changes the number of scheduler replicas, but the old or the new release \
+         does not support scaling. The scheduler's etcd would lose its quorum or split into two \
+         clusters",
+        "keep the current number of replicas during this upgrade, and scale in a later upgrade. \
+         See docs/guides/migrate.md";
     ResourceWillBeIgnored Critical
-        "the release does not know the kind of a resource, so it would have no effect any more",
-        "do without the resource first, or choose another release";
+        "an existing resource would stop having any effect, because the target release does not \
+         support resources of that kind",
+        "stop using the resource before the upgrade, or choose a release that supports it";
     VolumeClaimsDiffer Critical
-        "Kubernetes refuses to change the disks of a StatefulSet, so the upgrade would fail halfway",
-        "docs/guides/migrate.md, points 4 and 5";
+        "the upgrade would fail partway through, because Kubernetes does not allow changing the \
+         volume claim templates of a StatefulSet",
+        "for the scheduler, keep the current storage settings in the Helm values. For placement, \
+         delete the StatefulSet with `--cascade=orphan` right before the upgrade. See \
+         docs/guides/migrate.md";
     RollbackImpossible Critical
-        "releases of Dapr before 1.17.7 can't read a trust bundle with Ed25519 keys: sentry would not start",
-        "go to 1.17.7 or later";
+        "the trust bundle contains Ed25519 keys. Dapr releases before 1.17.7 cannot read these \
+         keys, so sentry would fail to start",
+        "choose Dapr 1.17.7 or later as the target release";
     TrustBundleWillBeEmptied Critical
-        "certificates came from values of the chart, and the new values lack them: Helm would empty the bundle, and Dapr's sentry make a root that no running sidecar trusts",
-        "repeat `dapr_sentry.tls.root.certPEM`, `issuer.certPEM` and `issuer.keyPEM` in the values";
+        "the new Helm values omit the CA certificates that the current values contain. Helm would \
+         empty the trust bundle, and Dapr's sentry would generate a root certificate that no \
+         running sidecar trusts",
+        "copy `dapr_sentry.tls.root.certPEM`, `dapr_sentry.tls.issuer.certPEM` and \
+         `dapr_sentry.tls.issuer.keyPEM` to the new Helm values";
 
     UnknownReasonIgnored Warning
-        "the annotation `trilby.dev/ignore` names something that is never found",
-        "correct the name: docs/guides/troubleshooting.md has all";
+        "the `trilby.dev/ignore` annotation contains a name that does not match any finding",
+        "fix the name in the annotation. For the valid names, see docs/reference/findings.md";
 }

@@ -1,4 +1,6 @@
-//! Trust anchors that follow their file, and the `ConfigMap` behind it until there are any.
+//! Trust anchors (root certificates) that are reloaded when their file changes. The file is mounted
+//! from a `ConfigMap`. Until the file is usable, the trust anchors can be read directly from that
+//! `ConfigMap`.
 
 use std::{
     convert::Infallible,
@@ -18,17 +20,20 @@ use tokio_util::sync::CancellationToken;
 use trilby_identity_core::{BundleError, TrustBundle};
 use trilby_runtime::{Process, chain};
 
-/// How often the file is read again. A kubelet replaces a mounted file by swapping a link two
-/// folders up, which a watch of the file itself misses; reading 2 KB a second misses nothing.
+/// Interval between reads of the trust anchors file.
+///
+/// The file is polled because a watch on it would miss updates. The kubelet updates a mounted file
+/// by swapping a symlink two directories up. Polling catches every change and reads only 2 KB per
+/// second.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The `ConfigMap` in which sentry publishes the roots.
+/// Name of the `ConfigMap` in which sentry publishes the trust anchors.
 const CONFIG_MAP: &str = "dapr-trust-bundle";
 
-/// How long the API server may take to give it.
+/// Timeout for reading the trust bundle `ConfigMap` from the API server.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The roots of the trust domain, as they are now. Clones see the same.
+/// The current root certificates of the trust domain. Clones share the same state.
 #[derive(Clone, Debug)]
 pub struct TrustAnchors {
     path: Option<PathBuf>,
@@ -42,21 +47,22 @@ struct Anchors {
     roots: Arc<RootCertStore>,
 }
 
-/// Why the anchors could not be read.
+/// An error from loading the trust anchors.
 #[derive(Debug, thiserror::Error)]
 enum ReadError {
-    #[error("the trust anchors file could not be read")]
+    #[error("failed to read the trust anchors file")]
     File(#[from] std::io::Error),
-    #[error("the trust anchors file could not be used")]
+    #[error("failed to parse the trust anchors file")]
     Bundle(#[from] BundleError),
-    #[error("a trust anchor could not be used")]
+    #[error("failed to use a trust anchor as a root certificate")]
     Root(#[from] rustls::Error),
 }
 
 // === impl TrustAnchors ===
 
 impl TrustAnchors {
-    /// Anchors that follow a PEM file, once [`run`](Self::run) runs. The file may come later.
+    /// Creates trust anchors that track a PEM file. The file is read only while [`run`](Self::run)
+    /// is running, and does not need to exist yet.
     pub fn follow(path: impl AsRef<Path>) -> Self {
         Self {
             path: Some(path.as_ref().to_owned()),
@@ -65,19 +71,22 @@ impl TrustAnchors {
         }
     }
 
-    /// Also asks for the `ConfigMap` of sentry in this namespace, until there are any anchors. The
-    /// file is a volume of it, but a kubelet may take more than a minute to bring what sentry has
-    /// just published. The key is the file's name.
+    /// Adds a fallback source: sentry's `ConfigMap` in `namespace`. The fallback is used only until
+    /// the first trust anchors are loaded.
+    ///
+    /// The trust anchors file is mounted from that `ConfigMap`. After sentry publishes the
+    /// `ConfigMap`, the kubelet may take more than a minute to update the file. The file name is
+    /// used as the `ConfigMap` key.
     #[must_use]
     pub fn or_config_map(mut self, client: Client, namespace: &str) -> Self {
         self.config_maps = Some(Arc::new(Api::namespaced(client, namespace)));
         self
     }
 
-    /// Anchors that stay as they are.
+    /// Creates trust anchors that never change.
     ///
     /// # Errors
-    /// If rustls can't use one of the certificates as a root.
+    /// Fails if rustls cannot use one of the certificates as a root.
     pub fn fixed(bundle: TrustBundle) -> Result<Self, rustls::Error> {
         let current = watch::Sender::new(Some(Anchors::new(bundle)?));
         Ok(Self {
@@ -87,15 +96,15 @@ impl TrustAnchors {
         })
     }
 
-    /// Follows the file in a task of `process`, as [`run`](Self::run) does.
+    /// Spawns [`run`](Self::run) as a task of `process`.
     pub fn spawn(&self, process: &Process) {
         let (anchors, stopping) = (self.clone(), process.stopping());
         let task = async move { anchors.run(stopping).await };
         process.spawn_until_stopping("trust-anchors", task);
     }
 
-    /// Follows the file until `stopping`. A file that can't be read or parsed is reported once
-    /// and changes nothing; the anchors from before go on.
+    /// Reloads the file on every change until `stopping` is canceled. If the file cannot be read or
+    /// parsed, the error is logged once and the previous trust anchors stay in use.
     pub async fn run(self, stopping: CancellationToken) {
         stopping.run_until_cancelled(self.poll()).await;
     }
@@ -121,16 +130,17 @@ impl TrustAnchors {
         }
     }
 
-    /// What sentry has published, if it has and may be asked for.
+    /// Fetches the trust anchors from sentry's `ConfigMap`. Returns `None` if the fallback is not
+    /// configured, the request fails, or sentry has not published the trust anchors yet.
     async fn published(&self, path: &Path) -> Option<String> {
-        let asked = timeout(READ_TIMEOUT, self.config_maps.as_ref()?.get(CONFIG_MAP));
-        match asked.await.ok()? {
+        let request = timeout(READ_TIMEOUT, self.config_maps.as_ref()?.get(CONFIG_MAP));
+        match request.await.ok()? {
             Ok(found) => {
                 let text = found.data?.remove(path.file_name()?.to_str()?);
                 text.filter(|text| !text.is_empty())
             }
             Err(error) => {
-                tracing::debug!(%error, "the ConfigMap {CONFIG_MAP} could not be read");
+                tracing::debug!(%error, "failed to read ConfigMap {CONFIG_MAP}");
                 None
             }
         }
@@ -152,7 +162,7 @@ impl TrustAnchors {
         }
     }
 
-    /// The bundle, or nothing before the file was first read.
+    /// Returns the current trust bundle, or `None` if none has been loaded yet.
     pub fn current(&self) -> Option<Arc<TrustBundle>> {
         self.current
             .borrow()
@@ -160,29 +170,29 @@ impl TrustAnchors {
             .map(|anchors| anchors.bundle.clone())
     }
 
-    /// Waits until there are anchors.
+    /// Waits until trust anchors are loaded, and returns the bundle.
     pub async fn ready(&self) -> Arc<TrustBundle> {
         let mut changes = self.current.subscribe();
-        // The sender lives as long as self, so that the channel can't close here.
+        // The channel cannot close here, because `self` owns the sender.
         let ready = changes.wait_for(Option::is_some).await;
         match ready
             .ok()
-            .and_then(|anchors| anchors.as_ref().map(|a| a.bundle.clone()))
+            .and_then(|anchors| anchors.as_ref().map(|anchors| anchors.bundle.clone()))
         {
             Some(bundle) => bundle,
             None => std::future::pending().await,
         }
     }
 
-    /// Waits for the next change after `seen`, and gives the new bundle.
+    /// Waits until the trust bundle differs from `seen`, and returns the new bundle.
     pub async fn changed(&self, seen: &Arc<TrustBundle>) -> Arc<TrustBundle> {
         let mut changes = self.current.subscribe();
-        let other = |anchors: &Option<Anchors>| {
+        let differs = |anchors: &Option<Anchors>| {
             anchors
                 .as_ref()
                 .is_some_and(|anchors| anchors.bundle != *seen)
         };
-        let _ = changes.wait_for(other).await;
+        let _ = changes.wait_for(differs).await;
         self.ready().await
     }
 

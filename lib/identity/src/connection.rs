@@ -1,4 +1,4 @@
-//! An accepted connection, plain or TLS, and who is at its other end.
+//! An accepted plaintext or TLS connection, with the identity of its peer.
 
 use std::{
     io,
@@ -12,7 +12,7 @@ use tonic::transport::server::Connected;
 use trilby_identity_core::svid;
 use trilby_net::{Client, Peer, Socket};
 
-/// A connection of a [`Listener`](crate::Listener).
+/// A connection accepted by a [`Listener`](crate::Listener).
 #[derive(Debug)]
 pub struct Connection {
     stream: Stream,
@@ -100,7 +100,8 @@ impl AsyncWrite for Connection {
         }
     }
 
-    // Else HTTP/2 writes a message in two pieces, each a system call and a packet.
+    // Without vectored writes, HTTP/2 writes each message in two parts, and each part costs a
+    // system call and a packet.
     fn poll_write_vectored(
         self: Pin<&mut Self>,
         context: &mut Context<'_>,

@@ -1,4 +1,4 @@
-//! The way to servers that are known by their SPIFFE ID.
+//! Connects to servers and authenticates them by their SPIFFE ID.
 
 use std::{io, sync::Arc, time::Duration};
 
@@ -11,35 +11,38 @@ use tokio::{
 use tokio_rustls::TlsConnector;
 use tonic::transport::{Channel, Endpoint, Error};
 
-/// A connection that was dialled, with or without TLS.
+/// An outbound connection, with or without TLS.
 pub trait Socket: AsyncRead + AsyncWrite + Send + Sync + Unpin {}
 
 impl<S: AsyncRead + AsyncWrite + Send + Sync + Unpin> Socket for S {}
 
-/// Connects to `address`, `host:port`; by TLS if that is given. The name is looked up each time.
+/// Connects to `address` (`host:port`), using TLS if `tls` is set. The host name is resolved on
+/// every call.
 ///
 /// # Errors
-/// If nobody answers there, or it is another than `tls` expects.
+/// Fails if the TCP connection or the TLS handshake fails. For example, the handshake fails if the
+/// server does not have the identity that `tls` expects.
 pub async fn dial(address: &str, tls: Option<&Arc<ClientConfig>>) -> io::Result<Box<dyn Socket>> {
     let stream = TcpStream::connect(address).await?;
     stream.set_nodelay(true)?;
     let Some(tls) = tls else {
         return Ok(Box::new(stream));
     };
-    // The server is known by its SPIFFE ID; a name is needed but never checked.
+    // The server is authenticated by its SPIFFE ID. rustls requires a server name, but it is never
+    // checked.
     let name = ServerName::try_from("dapr").map_err(io::Error::other)?;
     let connector = TlsConnector::from(Arc::clone(tls));
     Ok(Box::new(connector.connect(name, stream).await?))
 }
 
-/// A gRPC channel over what [`dial`] gives, connected within a time.
+/// Opens a gRPC channel that connects with [`dial`].
 ///
 /// # Errors
-/// If it cannot be connected.
+/// Fails if `address` is invalid, or the connection is not established within `connect_timeout`.
 pub async fn channel(
     address: &str,
     tls: Option<Arc<ClientConfig>>,
-    within: Duration,
+    connect_timeout: Duration,
 ) -> Result<Channel, Error> {
     let target = address.to_owned();
     let dial = tower::service_fn(move |_| {
@@ -48,7 +51,7 @@ pub async fn channel(
     });
     let endpoint = Endpoint::from_shared(format!("http://{address}"))?;
     endpoint
-        .connect_timeout(within)
+        .connect_timeout(connect_timeout)
         .connect_with_connector(dial)
         .await
 }

@@ -1,4 +1,4 @@
-//! A server's certificate from files that people provide.
+//! A server certificate loaded from user-provided files.
 
 use std::{io, path::PathBuf, sync::Arc, time::Duration};
 
@@ -16,24 +16,24 @@ use tokio::{sync::watch, time::sleep};
 use trilby_runtime::{FileWatch, chain};
 use zeroize::Zeroizing;
 
-/// How often the files are looked at.
+/// How often the certificate and key files are checked for changes.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Why the files make no certificate.
+/// An error from loading a certificate and its private key from files.
 #[derive(Debug, thiserror::Error)]
 pub enum FileCertificateError {
-    /// One of them can't be read.
-    #[error("read {0}")]
+    /// The certificate file or the key file cannot be read.
+    #[error("failed to read {0}")]
     Read(String, #[source] io::Error),
-    /// One of them holds no certificate, or no key.
-    #[error("the certificate or its key is not PEM")]
+    /// A file is not valid PEM, or the key file contains no private key.
+    #[error("the certificate or its private key is not valid PEM")]
     Pem(#[from] pem::Error),
-    /// They don't belong together, or are of an unknown kind.
-    #[error("the certificate and its key can't be used")]
+    /// The certificate is missing or does not match the key, or the key type is unsupported.
+    #[error("the certificate and its private key do not match or are not supported")]
     Unusable(#[from] rustls::Error),
 }
 
-/// A server's certificate from files, reloaded when they change.
+/// A server certificate that is loaded from files and reloaded when they change.
 #[derive(Debug)]
 pub struct FileCertificate {
     files: [PathBuf; 2],
@@ -41,17 +41,18 @@ pub struct FileCertificate {
     current: Arc<Current>,
 }
 
-/// The certificate in use, looked up at each handshake.
+/// The certificate that is currently in use. Each TLS handshake looks it up here.
 #[derive(Debug)]
 struct Current(watch::Sender<Arc<CertifiedKey>>);
 
 // === impl FileCertificate ===
 
 impl FileCertificate {
-    /// Reads the chain, leaf first, and the leaf's key.
+    /// Reads a certificate chain (leaf first) and the leaf's private key from PEM files.
     ///
     /// # Errors
-    /// If they can't be used.
+    /// Fails if a file cannot be read or parsed. Also fails if the key is unsupported or does not
+    /// match the certificate.
     pub async fn read(chain: PathBuf, key: PathBuf) -> Result<Self, FileCertificateError> {
         let files = [chain, key];
         let watch = FileWatch::new(files.clone()).await;
@@ -63,10 +64,11 @@ impl FileCertificate {
         })
     }
 
-    /// A server that shows it and offers the protocols of `alpn`, such as `h2`.
+    /// Returns a TLS server configuration that presents this certificate and offers the `alpn`
+    /// protocols, such as `h2`.
     ///
     /// # Errors
-    /// If the crypto provider offers no TLS version.
+    /// Fails if the crypto provider supports none of the default TLS versions.
     pub fn server(&self, alpn: &[&[u8]]) -> Result<Arc<ServerConfig>, rustls::Error> {
         let builder = ServerConfig::builder_with_provider(aws_lc_rs::default_provider().into());
         let builder = builder.with_safe_default_protocol_versions()?;
@@ -76,8 +78,8 @@ impl FileCertificate {
         Ok(Arc::new(config))
     }
 
-    /// Takes each new certificate into use, for ever. One that can't be used is logged, and the one
-    /// in use stays.
+    /// Reloads the certificate whenever its files change. Never returns. If the new files are
+    /// unusable, logs an error and keeps the current certificate.
     pub async fn follow(mut self) {
         loop {
             sleep(POLL_INTERVAL).await;
@@ -91,7 +93,7 @@ impl FileCertificate {
                     tracing::error!(
                         error,
                         ?files,
-                        "cannot use a new certificate; using the old one"
+                        "failed to reload certificate; keeping the previous one"
                     );
                 }
             }

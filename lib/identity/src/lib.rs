@@ -1,12 +1,13 @@
-//! Certificates that follow rotation: TLS for servers and clients, and the client of sentry.
+//! TLS servers and clients that support certificate rotation. Also contains a client that obtains
+//! certificates from sentry, Dapr's CA.
 //!
 //! ```text
 //! trust file --> TrustAnchors --+--> tls::server / tls::client --> Listener, channels
 //! sentry ------> Provider --> Identity --^
 //! ```
 //!
-//! Certificate and anchors are looked up per handshake, so a rotation needs no restart and drops
-//! no connection.
+//! The certificate and the trust anchors are looked up on every handshake, so a rotation needs no
+//! restart and closes no connections.
 
 mod anchors;
 mod connection;
@@ -29,10 +30,11 @@ pub use listener::Listener;
 pub use provider::{Provider, ProviderError, Request};
 pub use svid::{Identity, KeyKind, Svid, SvidError};
 
-/// Makes aws-lc-rs the one crypto provider of the process: the first line of every `main`.
+/// Installs aws-lc-rs as the default crypto provider of the process. Call this at the start of
+/// every `main`.
 ///
-/// A second call changes nothing.
+/// Repeated calls have no effect.
 pub fn install_crypto_provider() {
-    // The error says that a provider is installed already, which is what is wanted.
+    // An error only means that a provider is already installed.
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
 }

@@ -1,4 +1,4 @@
-//! One listener for axum and tonic alike, plain or TLS.
+//! A plaintext or TLS listener that works with both axum and tonic.
 
 use std::{
     io,
@@ -17,13 +17,17 @@ use crate::{
     tls::{self, Clients},
 };
 
-/// Connections of a port that wait for their clients. One takes 7 KiB before its handshake and 35
-/// KiB after it, so a flood costs 70 MiB at most.
+/// Maximum number of connections on one port that may be waiting for their clients to send data.
+///
+/// Each connection uses 7 KiB before the TLS handshake and 35 KiB afterward. A flood of connections
+/// therefore uses at most 70 MiB.
 const MAX_WAITING: usize = 2048;
-/// The limit for connections that arrive at once. Before their handshakes they take 56 MiB.
+/// Maximum number of connections that may be waiting for client data when many sidecars reconnect
+/// at once. At this limit, the connections use a total of 56 MiB before their TLS handshakes.
 const MAX_BURST: usize = 8192;
 
-/// Accepts connections; however many say nothing, the next one shakes hands at once.
+/// A listener that runs TLS handshakes concurrently, so that silent clients never delay a new
+/// connection.
 #[derive(Debug)]
 pub struct Listener {
     port: trilby_net::Listener,
@@ -34,14 +38,13 @@ pub struct Listener {
 // === impl Listener ===
 
 impl Listener {
-    /// Listens on these addresses, as [`trilby_net::Listener::bind`] does; with TLS if a configuration is
-    /// given.
+    /// Listens on `addresses` using [`trilby_net::Listener::bind`]. Serves TLS if `tls` is set.
     ///
     /// # Errors
-    /// If one is in use, or none can be bound.
+    /// Fails if an address is in use, or none of the addresses can be bound.
     #[expect(
         clippy::unused_async,
-        reason = "makes callers be within a runtime, which it needs"
+        reason = "binding needs a tokio runtime, and async makes callers run inside one"
     )]
     pub async fn bind(
         addresses: &[SocketAddr],
@@ -54,10 +57,12 @@ impl Listener {
         })
     }
 
-    /// Listens with the TLS of [`tls::server`], as soon as there is an identity for it.
+    /// Waits until `identity` has a certificate, then listens with the TLS configuration of
+    /// [`tls::server`].
     ///
     /// # Errors
-    /// As [`Self::bind`], or if there is no such TLS.
+    /// Fails if the TLS configuration cannot be built, an address is in use, or none of the
+    /// addresses can be bound.
     pub async fn bind_tls(
         addresses: &[SocketAddr],
         identity: &Identity,
@@ -69,25 +74,26 @@ impl Listener {
         Self::bind(addresses, Some(tls)).await
     }
 
-    /// Makes room for all sidecars of a cluster to reconnect at once, as they do after a failover.
+    /// Raises the connection limit so that all sidecars of a cluster can reconnect simultaneously,
+    /// as they do after a failover.
     ///
-    /// Use this only where the handshake requires a client certificate, or where the network is
-    /// trusted. Otherwise an untrusted client could make the process use 280 MiB.
+    /// Use this method only if the handshake requires a client certificate or the network is
+    /// trusted. Otherwise, an untrusted client could make the process use 280 MiB of memory.
     #[must_use]
     pub fn with_reconnect_burst(self) -> Self {
         let port = self.port.with_burst(MAX_BURST);
         Self { port, ..self }
     }
 
-    /// Where it listens.
+    /// Returns the local address of the listener.
     ///
     /// # Errors
-    /// If the socket can't tell.
+    /// Fails if the operating system cannot report the socket's address.
     pub fn address(&self) -> io::Result<SocketAddr> {
         self.port.address()
     }
 
-    /// The next connection whose handshake is done. May be dropped before its end.
+    /// Returns the next connection that has completed its handshake. This method is cancel safe.
     pub async fn next(&mut self) -> Connection {
         loop {
             tokio::select! {
@@ -106,7 +112,7 @@ impl Listener {
         }
     }
 
-    /// The connections as a stream, for tonic's `serve_with_incoming_shutdown`.
+    /// Returns a stream of accepted connections, for tonic's `serve_with_incoming_shutdown`.
     pub fn incoming(self) -> impl Stream<Item = io::Result<Connection>> + Send {
         futures::stream::unfold(self, |mut listener| async move {
             let connection = listener.next().await;
@@ -115,17 +121,18 @@ impl Listener {
     }
 }
 
-/// The socket itself ends a handshake that takes too long.
+/// Runs the server side of a TLS handshake. The [`Socket`] enforces the timeout.
 async fn handshake(tls: TlsAcceptor, socket: Socket) -> Option<Connection> {
     let address = socket.client().address();
     match tls.accept(socket).await {
         Ok(stream) => Some(Connection::tls(stream)),
         Err(error) => {
-            tracing::debug!(%error, %address, "a handshake failed");
+            tracing::debug!(%error, %address, "TLS handshake failed");
             if is_plain(&error) {
-                // Such a sidecar goes on trying and says little; anybody else could fill the log.
+                // A sidecar without mTLS keeps retrying and logs little, so warn here. Warn only
+                // once, because any client could otherwise flood the log.
                 WARNED.call_once(|| {
-                    tracing::warn!(%address, "refused a client without TLS; sidecars need --enable-mtls");
+                    tracing::warn!(%address, "rejected a client without TLS; sidecars need --enable-mtls");
                 });
             }
             None
@@ -135,11 +142,11 @@ async fn handshake(tls: TlsAcceptor, socket: Socket) -> Option<Connection> {
 
 static WARNED: Once = Once::new();
 
-/// Whether the client began with something other than TLS.
+/// Returns true if the handshake failed because the client sent something other than TLS.
 fn is_plain(error: &io::Error) -> bool {
     let error = error.get_ref().and_then(|error| error.downcast_ref());
-    let other = Error::InvalidMessage(InvalidMessage::InvalidContentType);
-    error.is_some_and(|error: &Error| *error == other)
+    let not_tls = Error::InvalidMessage(InvalidMessage::InvalidContentType);
+    error.is_some_and(|error: &Error| *error == not_tls)
 }
 
 impl Accept for Listener {

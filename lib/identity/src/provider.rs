@@ -1,4 +1,4 @@
-//! Gets this process's SVID from sentry, and renews it.
+//! Obtains this process's SVID (workload certificate) from sentry and renews it.
 
 use std::{
     path::PathBuf,
@@ -14,51 +14,56 @@ use trilby_runtime::{Backoff, Process, chain, now};
 
 use crate::{Identity, KeyKind, TrustAnchors, sentry, tls};
 
-/// The name of sentry among the control plane's SPIFFE IDs.
+/// The app ID in sentry's SPIFFE ID.
 const SENTRY: &str = "dapr-sentry";
-/// The clock is read at least this often, since it may jump.
+/// Maximum interval between two reads of the wall clock during the wait for a certificate renewal.
+/// The wall clock is read repeatedly because it may jump.
 const CLOCK_INTERVAL: Duration = Duration::from_mins(1);
-/// Between attempts at the first SVID. Short to the end: at a first install the control plane is
-/// ready when the last of these is over.
-const FIRST_WAIT: Duration = Duration::from_millis(100);
-const LONGEST_WAIT: Duration = Duration::from_secs(1);
-/// After a failed renewal, while the old SVID still serves.
+/// Initial and maximum backoff between attempts to get the first SVID (workload certificate). The
+/// maximum is short, because a long backoff would delay the control plane's readiness on a first
+/// install.
+const INITIAL_BACKOFF: Duration = Duration::from_millis(100);
+const MAX_BACKOFF: Duration = Duration::from_secs(1);
+/// Delay before retrying a failed certificate renewal. The old certificate stays in use during the
+/// delay.
 const RENEWAL_RETRY: Duration = Duration::from_secs(10);
-/// Between two renewals at least, however short a life sentry gives.
-const SHORTEST_WAIT: Duration = Duration::from_secs(1);
+/// Minimum interval between certificate renewals. Applies even if sentry issues certificates with a
+/// very short lifetime.
+const MIN_RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Who asks which sentry for what.
+/// Parameters for requesting a certificate from sentry.
 #[derive(Clone, Debug)]
 pub struct Request {
-    /// The service's name, such as `dapr-operator`.
+    /// The name of the requesting service, such as `dapr-operator`.
     pub app_id: &'static str,
-    /// The namespace of the control plane, sentry's too.
+    /// The control plane namespace, in which both this service and sentry run.
     pub namespace: String,
     /// The trust domain of the control plane.
     pub trust_domain: TrustDomain,
-    /// Where sentry is, `host:port`.
+    /// The address of sentry, as `host:port`.
     pub sentry_address: String,
-    /// The kind of key to make.
+    /// The type of private key to generate.
     pub key: KeyKind,
-    /// Whether the process runs in Kubernetes, where a service account's token proves who it is.
+    /// True if the process runs in Kubernetes, where it authenticates with a service account token.
     pub kubernetes: bool,
-    /// The file of a token that proves it, instead of the one that the environment names.
+    /// Path of the token to authenticate with. Overrides `DAPR_SENTRY_TOKEN_FILE`.
     pub token_file: Option<PathBuf>,
 }
 
-/// Why no provider could be made.
+/// An error from creating a [`Provider`].
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ProviderError {
-    /// The namespace is not legal in a SPIFFE ID.
-    #[error("sentry has no SPIFFE ID in this namespace")]
+    /// The namespace is not valid in a SPIFFE ID.
+    #[error("failed to build sentry's SPIFFE ID from the namespace")]
     Sentry(#[from] WorkloadError),
-    /// No TLS.
-    #[error("TLS to sentry could not be set up")]
+    /// The TLS client configuration cannot be built.
+    #[error("failed to configure TLS for the connection to sentry")]
     Tls(#[from] rustls::Error),
 }
 
-/// Keeps an [`Identity`] filled.
+/// Obtains SVIDs (workload certificates) from sentry, so that an [`Identity`] always has a valid
+/// one.
 #[derive(Debug)]
 pub struct Provider {
     request: Request,
@@ -70,10 +75,11 @@ pub struct Provider {
 // === impl Provider ===
 
 impl Provider {
-    /// A provider that does nothing until it runs.
+    /// Creates a provider. It does not contact sentry until [`run`](Self::run) is called.
     ///
     /// # Errors
-    /// If the namespace makes no SPIFFE ID for sentry.
+    /// Fails if the namespace is not valid in a SPIFFE ID, or the TLS configuration cannot be
+    /// built.
     pub fn new(request: Request, anchors: TrustAnchors) -> Result<Self, ProviderError> {
         let domain = request.trust_domain.clone();
         let sentry = Workload::new(domain, &*request.namespace, SENTRY).spiffe_id()?;
@@ -86,12 +92,13 @@ impl Provider {
         })
     }
 
-    /// The identity that this provider fills.
+    /// Returns the [`Identity`] that this provider updates.
     pub fn identity(&self) -> Identity {
         self.identity.clone()
     }
 
-    /// Gets an identity in a task of `process`, as [`run`](Self::run) does.
+    /// Spawns [`run`](Self::run) as a task of `process`. Returns the [`Identity`] that the task
+    /// updates.
     pub fn spawn(self, process: &Process) -> Identity {
         let (identity, stopping) = (self.identity(), process.stopping());
         let task = async move { self.run(stopping).await };
@@ -99,50 +106,56 @@ impl Provider {
         identity
     }
 
-    /// Gets the first SVID, then renews it at half of its life, until `stopping`.
+    /// Obtains the first SVID (workload certificate), then renews each SVID halfway through its
+    /// lifetime. Runs until `stopping` is canceled.
     ///
-    /// Sentry may come up later than this process, and may refuse at first what it has not heard
-    /// of yet; so every failure is logged and tried again, the first SVID with growing waits.
+    /// Every failure is logged and retried. Failures are expected if sentry starts later than this
+    /// process or does not know the workload yet. Retries for the first SVID use exponential
+    /// backoff.
     pub async fn run(self, stopping: CancellationToken) {
         tokio::select! {
             () = stopping.cancelled() => {}
-            () = self.keep() => {}
+            () = self.renew_forever() => {}
         }
     }
 
-    async fn keep(&self) {
+    async fn renew_forever(&self) {
         self.anchors.ready().await;
-        let mut waits = Backoff::new(FIRST_WAIT, LONGEST_WAIT);
+        let mut backoff = Backoff::new(INITIAL_BACKOFF, MAX_BACKOFF);
         loop {
             match sentry::fetch(&self.request, self.tls.clone()).await {
                 Ok(svid) => {
-                    tracing::info!(spiffe_id = %svid.spiffe_id(), "got an identity from sentry");
+                    tracing::info!(spiffe_id = %svid.spiffe_id(), "obtained an identity from sentry");
                     let renew_at = renewal(svid.renew_at(), svid.not_after(), now().into());
                     self.identity.set(svid);
                     sleep_until(renew_at).await;
                 }
                 Err(error) => {
                     let error = chain(&error);
-                    tracing::error!(error, "cannot get an identity from sentry; retrying");
-                    sleep(self.wait(&mut waits)).await;
+                    tracing::error!(error, "failed to obtain an identity from sentry; retrying");
+                    sleep(self.retry_delay(&mut backoff)).await;
                 }
             }
         }
     }
 
-    fn wait(&self, waits: &mut Backoff) -> Duration {
+    fn retry_delay(&self, backoff: &mut Backoff) -> Duration {
         match self.identity.current() {
             Some(_) => RENEWAL_RETRY,
-            None => waits.next_wait(),
+            None => backoff.next_wait(),
         }
     }
 }
 
-/// At half of the validity. That can be over from the start, where clocks differ or a certificate
-/// is back-dated further than it lasts; then after a third of what is left.
+/// Returns the time at which to renew a certificate.
+///
+/// The time is normally `half`, the midpoint of the validity period. However, renewal always waits
+/// for at least a third of the remaining lifetime, because the midpoint may already have passed.
+/// That happens if clocks are skewed, or if the certificate is backdated by more than its remaining
+/// lifetime.
 fn renewal(half: SystemTime, end: SystemTime, now: SystemTime) -> SystemTime {
     let left = end.duration_since(now).unwrap_or_default();
-    half.max(now + (left / 3).max(SHORTEST_WAIT))
+    half.max(now + (left / 3).max(MIN_RENEWAL_INTERVAL))
 }
 
 async fn sleep_until(time: SystemTime) {
@@ -156,14 +169,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn never_renews_without_a_pause() {
+    fn always_waits_before_renewing() {
         let now = SystemTime::now();
         let (minutes, seconds) = (Duration::from_mins, Duration::from_secs);
         let in_time = renewal(now + minutes(30), now + minutes(65), now);
         assert_eq!(in_time, now + minutes(30));
         let back_dated = renewal(now - minutes(3), now + minutes(9), now);
         assert_eq!(back_dated, now + minutes(3));
-        let ended = renewal(now - minutes(9), now - minutes(1), now);
-        assert_eq!(ended, now + seconds(1));
+        let expired = renewal(now - minutes(9), now - minutes(1), now);
+        assert_eq!(expired, now + seconds(1));
     }
 }

@@ -1,4 +1,4 @@
-//! The current certificate, per handshake.
+//! Supplies rustls with the current certificate on every handshake.
 
 use std::sync::Arc;
 

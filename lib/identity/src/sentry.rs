@@ -1,4 +1,4 @@
-//! The client of sentry: one request, one connection.
+//! The sentry client. Opens a new connection for each request.
 
 use std::{sync::Arc, time::Duration};
 
@@ -9,44 +9,44 @@ use trilby_proto::sentry::v1::{SignCertificateRequest, ca_client::CaClient};
 
 use crate::{Request, Svid, SvidError, channel, token};
 
-/// Connect, and sign, may take this long each.
-const ATTEMPT: Duration = Duration::from_secs(3);
+/// Timeout for connecting to sentry. The signing request has a separate timeout of the same length.
+const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Why sentry gave no certificate.
+/// An error from requesting a certificate from sentry.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum FetchError {
-    #[error("the token for sentry could not be read")]
+    #[error("failed to read the token for sentry")]
     Token(#[from] token::TokenError),
-    #[error("no certificate could be requested or used")]
+    #[error("failed to create the signing request or to load the issued certificate")]
     Svid(#[from] SvidError),
-    #[error("sentry at {address} could not be reached")]
+    #[error("failed to connect to sentry at {address}")]
     Connect {
         address: String,
         #[source]
         source: tonic::transport::Error,
     },
-    #[error("sentry at {address} refused the certificate: {status}")]
-    Refused {
+    #[error("sentry at {address} rejected the signing request: {status}")]
+    Rejected {
         address: String,
         status: Box<tonic::Status>,
     },
-    #[error("the key could not be made")]
+    #[error("failed to generate the private key")]
     Key(#[from] tokio::task::JoinError),
 }
 
-/// Asks sentry for a certificate of a new key.
+/// Generates a private key and requests a certificate for it from sentry.
 pub(crate) async fn fetch(request: &Request, tls: Arc<ClientConfig>) -> Result<Svid, FetchError> {
     let kind = request.key;
-    // An RSA key takes long enough to hold up other tasks.
+    // Generating an RSA key is slow enough to delay other tasks.
     let (key, csr) = tokio::task::spawn_blocking(move || kind.request()).await??;
     let mut client = CaClient::new(connect(&request.sentry_address, tls).await?);
     let mut message = tonic::Request::new(message(request, csr)?);
-    message.set_timeout(ATTEMPT);
+    message.set_timeout(TIMEOUT);
     let response =
         client
             .sign_certificate(message)
             .await
-            .map_err(|status| FetchError::Refused {
+            .map_err(|status| FetchError::Rejected {
                 address: request.sentry_address.clone(),
                 status: Box::new(status),
             })?;
@@ -73,7 +73,7 @@ fn message(request: &Request, csr: String) -> Result<SignCertificateRequest, Fet
 }
 
 async fn connect(address: &str, tls: Arc<ClientConfig>) -> Result<Channel, FetchError> {
-    let connected = channel(address, Some(tls), ATTEMPT).await;
+    let connected = channel(address, Some(tls), TIMEOUT).await;
     connected.map_err(|source| FetchError::Connect {
         address: address.to_owned(),
         source,

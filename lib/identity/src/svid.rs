@@ -1,4 +1,5 @@
-//! The identity of this process: a certificate chain, its key, and their holder.
+//! The identity of this process. An [`Svid`] holds a certificate chain and its private key. An
+//! [`Identity`] is a shared handle to the current SVID.
 
 use std::{
     fmt,
@@ -17,16 +18,17 @@ use rustls_pki_types::{
 use tokio::sync::watch;
 use trilby_identity_core::SpiffeId;
 
-/// The kind of key that a process makes for itself.
+/// The type of private key that a process generates for its certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KeyKind {
-    /// What every Dapr process has but the two below.
+    /// Ed25519, used by every Dapr process that does not serve webhooks.
     Ed25519,
-    /// For the two that serve webhooks: some managed API servers refuse Ed25519 there.
+    /// 2048-bit RSA, used by the two services that serve webhooks. Some managed API servers reject
+    /// Ed25519 webhook certificates.
     Rsa2048,
 }
 
-/// A certificate chain with its key. The key shows in no `Debug`.
+/// A certificate chain and its private key. The `Debug` output omits the key.
 pub struct Svid {
     certified: Arc<CertifiedKey>,
     key: PrivateKeyDer<'static>,
@@ -35,36 +37,37 @@ pub struct Svid {
     not_after: SystemTime,
 }
 
-/// Why a chain and a key make no identity.
+/// An error from creating an [`Svid`] or its signing request.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum SvidError {
-    /// The chain is no PEM or empty.
-    #[error("the certificate chain could not be read")]
+    /// The certificate chain is not valid PEM.
+    #[error("failed to parse the certificate chain")]
     Chain(#[source] pem::Error),
-    /// No certificate in the chain.
+    /// The chain contains no certificate.
     #[error("the certificate chain is empty")]
     Empty,
-    /// The leaf is no SVID.
-    #[error("the leaf is no SVID")]
+    /// The leaf certificate is not a valid SVID.
+    #[error("the leaf certificate is not a valid SVID")]
     Leaf(#[from] trilby_identity_core::svid::SvidError),
-    /// The key is of a kind that can't be used.
-    #[error("the private key could not be used")]
+    /// The private key is malformed or of an unsupported type.
+    #[error("failed to load the private key")]
     Key(#[source] rustls::Error),
-    /// No key or request could be made.
-    #[error("the key or its signing request could not be made")]
+    /// Generating the private key or the signing request failed.
+    #[error("failed to generate the private key or the signing request")]
     Request(#[from] rcgen::Error),
 }
 
 // === impl KeyKind ===
 
 impl KeyKind {
-    /// A new key and its signing request as PEM: no subject, no names, for sentry adds those.
+    /// Generates a private key and a PEM-encoded certificate signing request. The request has no
+    /// subject or SANs, because sentry sets them.
     ///
-    /// An RSA key takes some 100 ms of CPU.
+    /// Generating an RSA key takes about 100 ms of CPU time.
     ///
     /// # Errors
-    /// If the crypto library fails.
+    /// Fails if the crypto library cannot generate the key or sign the request.
     pub(crate) fn request(self) -> Result<(PrivateKeyDer<'static>, String), SvidError> {
         let key = match self {
             Self::Ed25519 => KeyPair::generate_for(&PKCS_ED25519)?,
@@ -80,10 +83,11 @@ impl KeyKind {
 // === impl Svid ===
 
 impl Svid {
-    /// The identity of a chain, leaf first, and the leaf's key.
+    /// Creates an SVID from a certificate chain (leaf first) and the leaf's private key.
     ///
     /// # Errors
-    /// If the leaf is no SVID or the key can't sign.
+    /// Fails if the chain is empty, the leaf is not a valid SVID, or the key cannot be used for
+    /// signing.
     pub fn new(
         chain: Vec<CertificateDer<'static>>,
         key: &PrivateKeyDer<'_>,
@@ -101,37 +105,38 @@ impl Svid {
         })
     }
 
-    /// As [`new`](Self::new), with the chain as PEM.
+    /// Creates an SVID from a PEM-encoded certificate chain (leaf first) and the leaf's private
+    /// key.
     ///
     /// # Errors
-    /// As there, and if the text is no PEM.
+    /// Fails if `chain` is not valid PEM, or if [`Self::new`] rejects the chain or the key.
     pub fn from_pem(chain: &[u8], key: &PrivateKeyDer<'_>) -> Result<Self, SvidError> {
         let chain = CertificateDer::pem_slice_iter(chain).collect::<Result<_, _>>();
         Self::new(chain.map_err(SvidError::Chain)?, key)
     }
 
-    /// Leaf first, then its issuers.
+    /// Returns the certificate chain: the leaf, followed by its issuers.
     pub fn chain(&self) -> &[CertificateDer<'static>] {
         &self.certified.cert
     }
 
-    /// The leaf's key, for programs that read it from a file.
+    /// Returns the private key, so that it can be written to a file for other programs.
     pub fn key(&self) -> &PrivateKeyDer<'static> {
         &self.key
     }
 
-    /// Who it is.
+    /// Returns the SPIFFE ID of the leaf certificate.
     pub fn spiffe_id(&self) -> &SpiffeId {
         &self.spiffe_id
     }
 
-    /// The last second of the leaf's validity.
+    /// Returns the time at which the leaf certificate expires.
     pub fn not_after(&self) -> SystemTime {
         self.not_after
     }
 
-    /// When to ask for the next one: at half of the validity, back-dating included, as all of
-    /// Dapr's processes do.
+    /// Returns the time at which to renew the certificate. This time is halfway between `notBefore`
+    /// and `notAfter`, even if `notBefore` is backdated. All Dapr processes renew at this point.
     pub fn renew_at(&self) -> SystemTime {
         let life = self
             .not_after
@@ -158,8 +163,8 @@ fn time(seconds: i64) -> SystemTime {
     UNIX_EPOCH + Duration::from_secs(u64::try_from(seconds).unwrap_or_default())
 }
 
-/// The holder of the current SVID. Clones see the same; a new one is served from the next
-/// handshake on.
+/// A shared handle to the current SVID. Clones share the same state. A new SVID takes effect on the
+/// next handshake.
 #[derive(Clone, Debug, Default)]
 pub struct Identity {
     current: Arc<watch::Sender<Option<Arc<Svid>>>>,
@@ -168,17 +173,17 @@ pub struct Identity {
 // === impl Identity ===
 
 impl Identity {
-    /// A holder without an SVID yet.
+    /// Creates an identity that has no SVID yet.
     pub fn empty() -> Self {
         Self::default()
     }
 
-    /// Replaces the SVID.
+    /// Replaces the current SVID.
     pub fn set(&self, svid: Svid) {
         self.current.send_replace(Some(Arc::new(svid)));
     }
 
-    /// The SVID, or nothing before the first.
+    /// Returns the current SVID, or `None` if none has been set yet.
     pub fn current(&self) -> Option<Arc<Svid>> {
         self.current.borrow().clone()
     }
@@ -188,7 +193,7 @@ impl Identity {
         self.changed(None).await;
     }
 
-    /// Waits for another SVID than the one `seen`, and gives it.
+    /// Waits until the current SVID differs from `seen`, and returns the new SVID.
     pub async fn changed(&self, seen: Option<&Arc<Svid>>) -> Arc<Svid> {
         let mut changes = self.current.subscribe();
         let is_new = |current: &Option<Arc<Svid>>| match (current, seen) {
@@ -198,7 +203,7 @@ impl Identity {
         let current = changes.wait_for(is_new).await;
         match current.ok().and_then(|svid| svid.clone()) {
             Some(svid) => svid,
-            // The sender lives as long as self, so that the channel can't close here.
+            // The channel cannot close here, because `self` owns the sender.
             None => std::future::pending().await,
         }
     }

@@ -1,7 +1,8 @@
-//! rustls configurations whose certificate and anchors are looked up per handshake.
+//! rustls configurations that look up the certificate and the trust anchors on every handshake.
 //!
-//! TLS 1.2 at least. No session is resumed: a resumed one would carry an identity past its
-//! rotation, and tickets cost memory per sidecar.
+//! The minimum version is TLS 1.2. Session resumption is disabled for two reasons. First, a resumed
+//! session would keep an old identity valid after a certificate rotation. Second, session tickets
+//! use memory for every sidecar.
 
 use std::sync::Arc;
 
@@ -17,16 +18,17 @@ use crate::{
     verifier::{AnyClient, ExpectedServer},
 };
 
-/// Whom a server lets in.
+/// The client authentication policy of a TLS server.
 #[derive(Clone, Copy, Debug)]
 pub enum Clients<'a> {
-    /// Everybody; no certificate is asked for.
+    /// Accept any client, without requesting a certificate.
     Any,
-    /// Those with an SVID under these anchors.
+    /// Require a client SVID that chains to these trust anchors.
     Mtls(&'a TrustAnchors),
 }
 
-/// Certificates end by the clock that they are renewed by.
+/// The time source that rustls uses to check certificate expiry. The same clock schedules
+/// certificate renewals.
 #[derive(Debug)]
 struct Clock;
 
@@ -43,11 +45,11 @@ fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::aws_lc_rs::default_provider())
 }
 
-/// A server that shows the identity's current SVID and offers the protocols of `alpn`, such as
-/// `h2`.
+/// Returns a TLS server configuration that presents the current SVID of `identity` and offers the
+/// `alpn` protocols, such as `h2`.
 ///
 /// # Errors
-/// If the crypto provider offers none of the TLS versions.
+/// Fails if the crypto provider supports neither TLS 1.2 nor TLS 1.3.
 pub fn server(
     identity: &Identity,
     clients: Clients<'_>,
@@ -70,10 +72,11 @@ pub fn server(
     Ok(Arc::new(config))
 }
 
-/// A gRPC client of the server that has the SPIFFE ID `expected`; it shows `identity`, if any.
+/// Returns a TLS configuration for a gRPC client. The client accepts a server only if the server's
+/// SPIFFE ID is `expected`. If `identity` is set, the client presents its current SVID.
 ///
 /// # Errors
-/// If the crypto provider offers none of the TLS versions.
+/// Fails if the crypto provider supports neither TLS 1.2 nor TLS 1.3.
 pub fn client(
     identity: Option<&Identity>,
     anchors: &TrustAnchors,

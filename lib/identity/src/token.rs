@@ -1,4 +1,4 @@
-//! The token by which a process proves to sentry who it is.
+//! Reads the token with which a process authenticates to sentry.
 
 use std::{
     env, io,
@@ -8,19 +8,20 @@ use std::{
 use secrecy::SecretString;
 use trilby_proto::sentry::v1::sign_certificate_request::TokenValidator;
 
-/// The variable that names another token file.
+/// Environment variable that overrides the path of the token file.
 const OVERRIDE: &str = "DAPR_SENTRY_TOKEN_FILE";
-/// The token that the chart mounts, bound to sentry as audience.
+/// Path of the projected service account token that the Helm chart mounts. The token's audience is
+/// sentry.
 const BOUND: &str = "/var/run/secrets/dapr.io/sentrytoken/token";
-/// The service account's general token.
+/// Path of the default service account token.
 const LEGACY: &str = "/var/run/secrets/kubernetes.io/serviceaccount/token";
 
-/// The token file can't be used.
+/// An error from reading the token file.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum TokenError {
-    #[error("{OVERRIDE} is set but empty: name a file, or unset it")]
+    #[error("{OVERRIDE} is set but empty: set it to a file path, or unset it")]
     NoName,
-    #[error("the token file {path} could not be read")]
+    #[error("failed to read token file {path}")]
     Unreadable {
         path: PathBuf,
         #[source]
@@ -30,15 +31,17 @@ pub(crate) enum TokenError {
     Empty(PathBuf),
 }
 
-/// The token and who is to check it, read anew for each request since tokens rotate.
+/// Returns the token for authenticating to sentry, and the validator that sentry should check it
+/// with. Call this function for every request, because tokens rotate.
 ///
-/// Without any token file, `given` or found, the token is empty and sentry's default validator decides.
+/// If no token file is configured or found, the token is empty and sentry uses its default
+/// validator.
 pub(crate) fn read(
     kubernetes: bool,
-    given: Option<&Path>,
+    configured: Option<&Path>,
 ) -> Result<(SecretString, TokenValidator), TokenError> {
-    let given = given.map(|path| path.as_os_str().to_owned());
-    if let Some(name) = given.or_else(|| env::var_os(OVERRIDE)) {
+    let configured = configured.map(|path| path.as_os_str().to_owned());
+    if let Some(name) = configured.or_else(|| env::var_os(OVERRIDE)) {
         let validator = if kubernetes {
             TokenValidator::Kubernetes
         } else {
@@ -72,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_empty_or_missing_file_is_an_error_that_names_it() {
+    fn rejects_missing_or_empty_token_file() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("token");
         let missing = from_file(path.clone()).unwrap_err();

@@ -1,4 +1,5 @@
-//! Peers are checked by chain and SPIFFE ID, never by host name (as in go-spiffe's tlsconfig).
+//! Verifies peers by certificate chain and SPIFFE ID, as go-spiffe's `tlsconfig` package does. Host
+//! names are never checked.
 
 use std::sync::Arc;
 
@@ -20,7 +21,7 @@ use trilby_identity_core::{SpiffeId, svid};
 
 use crate::TrustAnchors;
 
-/// Servers of one SPIFFE ID.
+/// A verifier that only accepts servers with the expected SPIFFE ID.
 #[derive(Debug)]
 pub(crate) struct ExpectedServer {
     pub(crate) anchors: TrustAnchors,
@@ -28,7 +29,8 @@ pub(crate) struct ExpectedServer {
     pub(crate) provider: Arc<CryptoProvider>,
 }
 
-/// Clients of any SPIFFE ID under the anchors; what each may do is decided later, from the ID.
+/// A verifier that accepts any client whose SVID chains to the trust anchors. Authorization happens
+/// later, based on the SPIFFE ID.
 #[derive(Debug)]
 pub(crate) struct AnyClient {
     pub(crate) anchors: TrustAnchors,
@@ -38,18 +40,20 @@ pub(crate) struct AnyClient {
 fn roots(anchors: &TrustAnchors) -> Result<Arc<RootCertStore>, Error> {
     anchors
         .roots()
-        .ok_or_else(|| Error::General("there are no trust anchors yet".into()))
+        .ok_or_else(|| Error::General("no trust anchors have been loaded yet".into()))
 }
 
-/// Refuses a leaf that is no SVID of a workload; the reason stays local.
+/// Returns the SPIFFE ID in the peer's leaf certificate. Fails if the certificate is not a workload
+/// SVID. The reason for a failure is logged but not sent to the peer.
 fn peer_id(leaf: &CertificateDer<'_>) -> Result<SpiffeId, Error> {
     svid::peer_id(leaf).map_err(|error| {
-        tracing::debug!(%error, "a peer's certificate was refused");
+        tracing::debug!(%error, "rejected peer certificate");
         CertificateError::ApplicationVerificationFailure.into()
     })
 }
 
-/// What both traits ask for with the same methods: the handshake's signatures.
+/// Implements the handshake signature methods, which are the same for the server and client
+/// verifier traits.
 macro_rules! verify_signatures {
     () => {
         fn verify_tls12_signature(
@@ -107,7 +111,7 @@ impl ServerCertVerifier for ExpectedServer {
         if id == self.expected {
             return Ok(ServerCertVerified::assertion());
         }
-        tracing::debug!(%id, expected = %self.expected, "a server has another identity");
+        tracing::debug!(%id, expected = %self.expected, "server has an unexpected SPIFFE ID");
         Err(CertificateError::ApplicationVerificationFailure.into())
     }
 
@@ -117,7 +121,8 @@ impl ServerCertVerifier for ExpectedServer {
 // === impl AnyClient ===
 
 impl ClientCertVerifier for AnyClient {
-    /// None: a client has one identity and needs no hint.
+    /// Returns an empty list of CA hints. Hints help a client choose a certificate, but each client
+    /// has only one.
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &[]
     }

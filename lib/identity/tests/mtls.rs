@@ -1,4 +1,4 @@
-//! Handshakes over real sockets: who gets in, as whom, and what rotation changes.
+//! Tests mTLS handshakes over real sockets: authentication, peer identity and certificate rotation.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail loudly")]
 
@@ -43,7 +43,7 @@ async fn dial(
     let stream = TcpStream::connect(address).await?;
     let name = ServerName::try_from("any").unwrap();
     let mut stream = TlsConnector::from(config).connect(name, stream).await?;
-    // TLS 1.3 tells a client of its refusal only when it reads.
+    // With TLS 1.3, a client only learns that it was rejected when it reads.
     let read = tokio::time::timeout(Duration::from_millis(300), stream.read_u8()).await;
     match read {
         Ok(Err(error)) if error.kind() != std::io::ErrorKind::UnexpectedEof => Err(error),
@@ -52,7 +52,7 @@ async fn dial(
 }
 
 #[tokio::test]
-async fn a_client_of_the_same_roots_is_known_by_its_id() {
+async fn identifies_trusted_client_by_spiffe_id() {
     let authority = Authority::new();
     let anchors = authority.anchors();
     let mut listener = listen(&holder(&authority, SERVER), &anchors).await;
@@ -65,27 +65,27 @@ async fn a_client_of_the_same_roots_is_known_by_its_id() {
 }
 
 #[tokio::test]
-async fn a_client_of_other_roots_is_refused() {
-    let (authority, stranger) = (Authority::new(), Authority::new());
+async fn rejects_client_from_untrusted_ca() {
+    let (authority, untrusted) = (Authority::new(), Authority::new());
     let anchors = authority.anchors();
     let mut listener = listen(&holder(&authority, SERVER), &anchors).await;
     let address = listener.address().unwrap();
-    let config = client(&holder(&stranger, APP), &anchors, SERVER);
+    let config = client(&holder(&untrusted, APP), &anchors, SERVER);
     tokio::select! {
-        _ = listener.next() => panic!("a stranger got in"),
+        _ = listener.next() => panic!("an untrusted client was accepted"),
         result = dial(config, address) => assert!(result.is_err()),
     }
 }
 
 #[tokio::test]
-async fn a_server_of_another_id_is_refused() {
+async fn rejects_server_with_unexpected_spiffe_id() {
     let authority = Authority::new();
     let anchors = authority.anchors();
     let mut listener = listen(&holder(&authority, SERVER), &anchors).await;
     let address = listener.address().unwrap();
     let config = client(&holder(&authority, APP), &anchors, APP);
     tokio::select! {
-        _ = listener.next() => panic!("the handshake was not broken off"),
+        _ = listener.next() => panic!("the client did not abort the handshake"),
         result = dial(config, address) => assert!(result.is_err()),
     }
 }
@@ -103,7 +103,7 @@ async fn a_rotated_certificate_is_served_at_the_next_handshake() {
 }
 
 #[tokio::test]
-async fn silent_peers_hold_up_nobody() {
+async fn silent_clients_do_not_block_handshakes() {
     let authority = Authority::new();
     let anchors = authority.anchors();
     let mut listener = listen(&holder(&authority, SERVER), &anchors).await;

@@ -1,4 +1,5 @@
-//! The client of sentry against a certificate authority over a real socket.
+//! Tests trust anchor reloading and the sentry client. The client connects to a CA over a real
+//! socket.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail loudly")]
 
@@ -15,9 +16,9 @@ use trilby_runtime::now;
 const SENTRY: &str = "spiffe://td/ns/dapr-system/dapr-sentry";
 const LIFE: Duration = Duration::from_hours(24);
 
-async fn sentry(refusals: u32) -> Sentry {
+async fn sentry(rejections: u32) -> Sentry {
     trilby_identity::install_crypto_provider();
-    Sentry::start(Arc::default(), SENTRY, LIFE, refusals).await
+    Sentry::start(Arc::default(), SENTRY, LIFE, rejections).await
 }
 
 fn provider(sentry: &Sentry, key: KeyKind) -> Provider {
@@ -34,24 +35,25 @@ fn provider(sentry: &Sentry, key: KeyKind) -> Provider {
 }
 
 #[tokio::test]
-async fn gets_an_identity_with_an_rsa_key_after_a_refusal() {
+async fn obtains_rsa_identity_after_a_rejection() {
     let sentry = sentry(1).await;
     let provider = provider(&sentry, KeyKind::Rsa2048);
     let identity = provider.identity();
     tokio::select! {
         () = identity.ready() => {}
-        () = provider.run(CancellationToken::new()) => panic!("the provider ended"),
+        () = provider.run(CancellationToken::new()) => panic!("the provider exited"),
     }
     let id = identity.current().unwrap().spiffe_id().to_string();
     assert_eq!(id, "spiffe://td/ns/dapr-system/dapr-operator");
-    assert_eq!(sentry.asked(), 2);
+    assert_eq!(sentry.request_count(), 2);
 }
 
-/// Shorter than a connection may take to be made, since the clock goes on meanwhile.
+/// How far the test advances the paused clock at a time. The clock keeps advancing while a
+/// connection is being established, so this value must be shorter than the connect timeout.
 const STEP: Duration = Duration::from_secs(2);
 
 #[tokio::test(start_paused = true)]
-async fn renews_at_half_of_the_life() {
+async fn renews_at_half_of_the_lifetime() {
     let sentry = sentry(0).await;
     let provider = provider(&sentry, KeyKind::Ed25519);
     let identity = provider.identity();
@@ -65,19 +67,19 @@ async fn renews_at_half_of_the_life() {
     };
     tokio::select! {
         () = three_days => {}
-        () = provider.run(CancellationToken::new()) => panic!("the provider ended"),
+        () = provider.run(CancellationToken::new()) => panic!("the provider exited"),
     }
-    assert_eq!(sentry.asked(), 7);
+    assert_eq!(sentry.request_count(), 7);
 }
 
 #[tokio::test]
-async fn anchors_follow_a_swapped_link_and_survive_nonsense() {
+async fn anchors_reload_after_symlink_swap_and_ignore_invalid_content() {
     let (first, second) = (Authority::new().pem(), Authority::new().pem());
     let folder = tempfile::tempdir().unwrap();
     let (data, path) = (folder.path().join("data"), folder.path().join("ca.crt"));
     let anchors = TrustAnchors::follow(&path);
     let publish = |pem: &str| {
-        // As a kubelet does: a new file, then the link to it replaced at once.
+        // Like the kubelet, write a new file and then atomically replace the symlink.
         let fresh = folder.path().join(format!("data-{}", pem.len()));
         std::fs::write(&fresh, pem).unwrap();
         let link = folder.path().join("link");
@@ -99,24 +101,26 @@ async fn anchors_follow_a_swapped_link_and_survive_nonsense() {
     };
     tokio::select! {
         () = test => {}
-        () = anchors.clone().run(CancellationToken::new()) => panic!("the watch ended"),
+        () = anchors.clone().run(CancellationToken::new()) => panic!("the trust anchor task exited"),
     }
     assert!(TrustBundle::from_pem(second).is_ok());
 }
 
-/// At a first install the kubelet made the volume before sentry had published anything.
+/// Checks that the trust anchors are read from the `ConfigMap` while the mounted file is empty. The
+/// file is empty on a first install, because the kubelet creates the volume before sentry publishes
+/// the trust anchors.
 #[tokio::test]
-async fn anchors_come_from_the_config_map_until_the_file_holds_any() {
+async fn anchors_fall_back_to_config_map_while_file_is_empty() {
     let (published, mounted) = (Authority::new().pem(), Authority::new().pem());
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("ca.crt");
     std::fs::write(&path, "").unwrap();
-    let answer = json!({"metadata": {"name": "dapr-trust-bundle"}, "data": {"ca.crt": &published}});
+    let body = json!({"metadata": {"name": "dapr-trust-bundle"}, "data": {"ca.crt": &published}});
     let api = tower::service_fn(move |request: http::Request<Body>| {
         let expected = "/api/v1/namespaces/dapr-system/configmaps/dapr-trust-bundle";
         assert_eq!(request.uri().path(), expected);
         std::future::ready(Ok::<_, std::io::Error>(http::Response::new(Body::from(
-            answer.to_string().into_bytes(),
+            body.to_string().into_bytes(),
         ))))
     });
     let client = kube::Client::new(api, "default");
@@ -130,6 +134,6 @@ async fn anchors_come_from_the_config_map_until_the_file_holds_any() {
     };
     tokio::select! {
         () = test => {}
-        () = anchors.clone().run(CancellationToken::new()) => panic!("the watch ended"),
+        () = anchors.clone().run(CancellationToken::new()) => panic!("the trust anchor task exited"),
     }
 }

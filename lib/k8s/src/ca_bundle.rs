@@ -1,7 +1,8 @@
-//! Keeps the CA bundles of webhooks equal to the trust anchors.
+//! Keeps the `caBundle` of webhooks in sync with the trust anchors.
 //!
-//! The API server calls a webhook only if it can verify it. Whoever wipes the bundle (a forced
-//! upgrade, a tool that applies a repository) would end that, so it is written again now and then.
+//! The API server calls a webhook only if it can verify the webhook's certificate. A forced upgrade
+//! or a `GitOps` tool can clear the bundle and break the webhook. The bundle is therefore rewritten
+//! periodically.
 
 use std::{convert::Infallible, fmt::Debug, time::Duration};
 
@@ -17,15 +18,18 @@ use tokio::time::timeout;
 use trilby_identity::TrustAnchors;
 use trilby_runtime::{Backoff, chain};
 
-/// How long a wiped bundle may go unseen. Writing what is there changes nothing in the API server.
+/// Interval between writes of the CA bundle. If another tool clears the bundle, the next write
+/// restores it. Writing an unchanged bundle is a no-op in the API server.
 const WRITE_INTERVAL: Duration = Duration::from_secs(30);
 
-/// The first and the longest wait after a failure.
+/// Initial and maximum backoff after a failed write.
 const RETRY_INTERVALS: [Duration; 2] = [Duration::from_millis(200), WRITE_INTERVAL];
 
-/// Writes the trust anchors into an object at once, at each change of theirs, and now and then, for
-/// ever. `patch` makes the change from the bundle as such objects have it, PEM in base64.
-/// `on_attempt` hears how each attempt went.
+/// Keeps the CA bundle of the object `name` in sync with the trust anchors. Writes the bundle at
+/// startup, after every change to the trust anchors, and every 30 seconds. Never returns.
+///
+/// `patch` receives the bundle as base64-encoded PEM and returns the patch to apply. `on_attempt`
+/// is called with the result of every write.
 pub async fn keep_ca_bundle<K: Clone + DeserializeOwned + Debug>(
     api: Api<K>,
     name: &str,
@@ -49,7 +53,7 @@ pub async fn keep_ca_bundle<K: Clone + DeserializeOwned + Debug>(
             Err(error) => {
                 if !std::mem::replace(&mut is_failing, true) {
                     let error = chain(&error);
-                    tracing::warn!(error, "cannot write the CA bundle to {name}; retrying");
+                    tracing::warn!(error, "failed to write the CA bundle to {name}; retrying");
                 }
                 backoff.next_wait()
             }
@@ -60,8 +64,9 @@ pub async fn keep_ca_bundle<K: Clone + DeserializeOwned + Debug>(
     }
 }
 
-/// The change of a webhook configuration that has one webhook. `add` also replaces, and unlike
-/// `replace` it needs no value to be there.
+/// Returns a patch that sets the `caBundle` of the first webhook in a webhook configuration. The
+/// patch uses `add`, which works whether or not the field exists. `replace` would fail if the field
+/// is absent.
 pub fn webhook_patch(bundle: String) -> Patch<Value> {
     let path = ["webhooks", "0", "clientConfig", "caBundle"];
     Patch::Json(json_patch::Patch(vec![PatchOperation::Add(AddOperation {

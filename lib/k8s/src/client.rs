@@ -1,4 +1,4 @@
-//! A client from what the process finds: flag, environment, cluster, home.
+//! Creates a Kubernetes client from a kubeconfig or from the pod's service account.
 
 use std::{
     env,
@@ -14,53 +14,57 @@ use rustls_pki_types::InvalidDnsNameError;
 
 use super::connection::{self, connect};
 
-/// Why there is no client.
+/// An error from creating a Kubernetes client.
 #[derive(Debug, thiserror::Error)]
 pub enum ClientError {
     /// A kubeconfig is unreadable or incomplete.
-    #[error("the kubeconfig {path} could not be used")]
+    #[error("failed to load kubeconfig {path}")]
     Kubeconfig {
-        /// Where it is.
+        /// The path of the kubeconfig, or the name of the requested context.
         path: String,
-        /// What is wrong with it.
+        /// The underlying error.
         #[source]
         source: KubeconfigError,
     },
-    /// In a pod, but without its service account's files.
-    #[error("the service account of this pod could not be used")]
+    /// The process runs in a pod, but cannot read the service account files.
+    #[error("failed to load the service account credentials of this pod")]
     InCluster(#[source] InClusterError),
-    /// Neither in a pod nor with a kubeconfig.
-    #[error("no way to a Kubernetes API: not in a pod, and no --kubeconfig, KUBECONFIG or home")]
-    Nowhere,
-    /// The kubeconfig's `tls-server-name` is none.
+    /// The process does not run in a pod, and no kubeconfig is configured.
+    #[error(
+        "no Kubernetes configuration found: not running in a pod, and none of --kubeconfig, \
+         KUBECONFIG and HOME is set"
+    )]
+    NotConfigured,
+    /// The kubeconfig's `tls-server-name` is not a valid server name.
     #[error("the tls-server-name of the kubeconfig is not a valid server name")]
     ServerName(#[source] InvalidDnsNameError),
-    /// The configuration is readable but makes no client.
-    #[error("the Kubernetes client could not be made")]
+    /// The configuration was loaded, but a client cannot be built from it.
+    #[error("failed to create the Kubernetes client")]
     Client(#[source] kube::Error),
 }
 
-/// A client from, in this order: the flag, `$KUBECONFIG`, the pod's service account,
-/// `$HOME/.kube/config`. There is no client-side rate limit.
+/// Creates a Kubernetes client without a client-side rate limit. Uses the first available
+/// configuration, in this order: the `--kubeconfig` flag, `$KUBECONFIG`, the pod's service account,
+/// `$HOME/.kube/config`.
 ///
-/// A pod is recognised by both `KUBERNETES_SERVICE_HOST` and `KUBERNETES_SERVICE_PORT`; one
-/// alone falls through, as in client-go.
+/// As in client-go, the service account is only used if both `KUBERNETES_SERVICE_HOST` and
+/// `KUBERNETES_SERVICE_PORT` are set.
 ///
 /// # Errors
-/// If none of them can be used.
+/// Fails if no configuration is found, or the selected one is unreadable or invalid.
 pub async fn client(flag: Option<&Path>) -> Result<Client, ClientError> {
     let config = match source(flag) {
-        Some(Source::File(path)) => from_file(&path).await?,
-        Some(Source::Pod) => Config::incluster_env().map_err(ClientError::InCluster)?,
-        None => return Err(ClientError::Nowhere),
+        Some(ConfigSource::File(path)) => from_file(&path).await?,
+        Some(ConfigSource::Pod) => Config::incluster_env().map_err(ClientError::InCluster)?,
+        None => return Err(ClientError::NotConfigured),
     };
     connect(config, connection::tcp())
 }
 
-/// A client of one context of a kubeconfig, as `kubectl --context` has it.
+/// Creates a client for one context of a kubeconfig, like `kubectl --context`.
 ///
 /// # Errors
-/// If there is no such context, or it can't be used.
+/// Fails if the context does not exist or its configuration is invalid.
 pub async fn context_client(kubeconfig: Kubeconfig, context: &str) -> Result<Client, ClientError> {
     let options = KubeConfigOptions {
         context: Some(context.to_owned()),
@@ -74,21 +78,21 @@ pub async fn context_client(kubeconfig: Kubeconfig, context: &str) -> Result<Cli
     connect(config, connection::tcp())
 }
 
-enum Source {
+enum ConfigSource {
     File(PathBuf),
     Pod,
 }
 
-fn source(flag: Option<&Path>) -> Option<Source> {
+fn source(flag: Option<&Path>) -> Option<ConfigSource> {
     let set = |name: &str| env::var_os(name).filter(|value| !value.is_empty());
     let named = flag
         .filter(|path| !path.as_os_str().is_empty())
         .map(PathBuf::from);
     let file = named.or_else(|| set("KUBECONFIG").map(PathBuf::from));
     let pod = set("KUBERNETES_SERVICE_HOST").and(set("KUBERNETES_SERVICE_PORT"));
-    let home = || set("HOME").map(|home| Source::File(Path::new(&home).join(".kube/config")));
-    file.map(Source::File)
-        .or_else(|| pod.map(|_| Source::Pod))
+    let home = || set("HOME").map(|home| ConfigSource::File(Path::new(&home).join(".kube/config")));
+    file.map(ConfigSource::File)
+        .or_else(|| pod.map(|_| ConfigSource::Pod))
         .or_else(home)
 }
 

@@ -1,4 +1,5 @@
-//! HTTP to the API server, with an end to every wait (docs/adr/0005).
+//! The HTTP connection to the API server. Every operation that waits for the server has a timeout
+//! (docs/adr/0005).
 
 use std::{sync::Arc, time::Duration};
 
@@ -31,34 +32,37 @@ use trilby_runtime::BoxError;
 
 use super::{ClientError, Sanitizer};
 
-/// A connection on which nothing came for so long is asked for a sign of life.
+/// How long a connection may go without incoming data before the client sends a ping.
 const PING_AFTER: Duration = Duration::from_secs(30);
-/// One that gives none within this is given up, with all its requests and watches.
+/// Timeout for the response to a ping. If no response arrives in time, the connection is closed and
+/// all its requests and watches fail.
 const PING_TIMEOUT: Duration = Duration::from_secs(15);
-/// The head of an answer has to be there by then, repeats included. kube-apiserver itself gives up
-/// after a minute (its flag `--request-timeout`).
-const ANSWER_TIMEOUT: Duration = Duration::from_mins(1);
-/// The time for the body of a JSON response, unless it is a watch. Pings do not detect a single stream
-/// that stalls, for example in a proxy.
+/// Timeout for receiving the response headers, including retries. kube-apiserver itself times out
+/// requests after a minute (`--request-timeout`).
+const RESPONSE_TIMEOUT: Duration = Duration::from_mins(1);
+/// Timeout for reading the body of a JSON response. Does not apply to watches. Pings cannot replace
+/// this timeout, because they still succeed when a single HTTP/2 stream stalls, for example in a
+/// proxy.
 const BODY_TIMEOUT: Duration = Duration::from_mins(1);
-/// The longest silence on a connection without pings: just above that of a watch, which kube ends
-/// after 295 s.
+/// Read timeout for connections that do not support pings. The value is slightly longer than kube's
+/// own timeout, which closes a watch after 295 s without data.
 const READ_TIMEOUT: Duration = Duration::from_mins(5);
-/// Repeats after 429, 503 and 504, when the server asks for that or after these pauses; then the
-/// caller hears of it.
-const REPEATS: (Duration, Duration, u32) = (Duration::from_millis(200), Duration::from_secs(5), 4);
-/// All watches share a connection, and one whose reader is slow must not hold up the others: only
-/// the window of its own stream bounds it (bytes).
+/// Minimum backoff, maximum backoff and maximum number of retries after status 429, 503 or 504. A
+/// `Retry-After` header overrides the backoff. After the last retry, the caller gets the error.
+const RETRIES: (Duration, Duration, u32) = (Duration::from_millis(200), Duration::from_secs(5), 4);
+/// HTTP/2 flow control window of the connection, in bytes. All watches share one connection, and
+/// each watch also has its own stream window. The connection window is large so that one slow
+/// reader cannot fill it and block the other watches.
 const CONNECTION_WINDOW: u32 = 1 << 30;
 
 type ResponseBody = UnsyncBoxBody<Bytes, BoxError>;
 
-/// TCP, which notices by itself when the other host is gone. That matters only where HTTP/1.1 is
-/// spoken, which has no pings.
+/// Returns a TCP connector that uses TCP keepalive to detect an unreachable API server. Keepalive
+/// only matters for HTTP/1.1, which has no pings.
 pub(super) fn tcp() -> HttpConnector {
     let mut connector = HttpConnector::new();
     connector.enforce_http(false);
-    // A body would otherwise wait for the delayed acknowledgement of its headers, for 40 ms.
+    // With Nagle's algorithm, a body would wait 40 ms for the delayed ACK of its headers.
     connector.set_nodelay(true);
     connector.set_connect_timeout(Some(PING_TIMEOUT));
     connector.set_keepalive(Some(PING_AFTER));
@@ -67,14 +71,14 @@ pub(super) fn tcp() -> HttpConnector {
     connector
 }
 
-/// A client whose connections `connector` makes.
+/// Creates a Kubernetes client that opens its connections with `connector`.
 ///
-/// It speaks HTTP/2 where the server does. A server that says nothing any more, be it frozen or
-/// behind a network that drops packets, is noticed within 45 seconds; then all that was asked of it
-/// fails, and the next request makes a new connection.
+/// The client uses HTTP/2 if the server supports it. It detects an unresponsive server within 45
+/// seconds, whether the server is frozen or the network drops packets. All requests in flight then
+/// fail, and the next request opens a new connection.
 ///
 /// # Errors
-/// If the configuration is contradictory, or names a proxy.
+/// Fails if the configuration is invalid or sets a proxy, which is not supported.
 pub fn connect<C>(config: Config, connector: C) -> Result<Client, ClientError>
 where
     C: Service<Uri> + Clone + Send + Sync + 'static,
@@ -83,7 +87,7 @@ where
     C::Error: Into<BoxError>,
 {
     if config.proxy_url.is_some() {
-        // It says that there is no support for that.
+        // Let kube return its own error about unsupported proxies.
         return Client::try_from(config).map_err(ClientError::Client);
     }
     let http = legacy::Client::builder(TokioExecutor::new())
@@ -93,10 +97,10 @@ where
         .http2_keep_alive_timeout(PING_TIMEOUT)
         .http2_initial_connection_window_size(CONNECTION_WINDOW)
         .build::<_, Body>(timed(tls(&config, connector)?));
-    let (shortest, longest, repeats) = REPEATS;
-    let policy = RetryPolicy::new(shortest, longest, repeats, true).unwrap_or_default();
+    let (min_backoff, max_backoff, retries) = RETRIES;
+    let policy = RetryPolicy::new(min_backoff, max_backoff, retries, true).unwrap_or_default();
     let service = ServiceBuilder::new()
-        .map_future(in_time)
+        .map_future(with_response_timeout)
         .layer(config.base_uri_layer())
         .layer(RetryLayer::new(policy))
         .option_layer(config.auth_layer().map_err(ClientError::Client)?)
@@ -115,11 +119,12 @@ fn is_watch(uri: &Uri) -> bool {
     parameters.any(|parameter| parameter == "watch=true")
 }
 
-/// Sanitizes a JSON body and gives it a deadline. kube ends a silent watch by itself.
+/// Repairs unparsable values in a JSON response body, and sets a deadline for reading the body.
+/// Watches get no deadline, because kube closes a silent watch by itself.
 fn guarded(response: Response<Incoming>, is_watch: bool) -> Response<ResponseBody> {
     let response = response.map(|body| body.map_err(BoxError::from).boxed_unsync());
     let content_type = response.headers().get(CONTENT_TYPE);
-    if !content_type.is_some_and(|it| it.as_bytes().starts_with(b"application/json")) {
+    if !content_type.is_some_and(|value| value.as_bytes().starts_with(b"application/json")) {
         return response;
     }
     let response = response.map(sanitized);
@@ -146,8 +151,10 @@ fn with_deadline(mut body: ResponseBody) -> ResponseBody {
     StreamBody::new(frames).boxed_unsync()
 }
 
-async fn in_time<T>(answer: impl Future<Output = Result<T, BoxError>>) -> Result<T, BoxError> {
-    timeout(ANSWER_TIMEOUT, answer).await?
+async fn with_response_timeout<T>(
+    response: impl Future<Output = Result<T, BoxError>>,
+) -> Result<T, BoxError> {
+    timeout(RESPONSE_TIMEOUT, response).await?
 }
 
 fn timed<C>(connector: C) -> TimeoutConnector<C>
@@ -160,12 +167,13 @@ where
     let mut connector = TimeoutConnector::new(connector);
     connector.set_connect_timeout(Some(PING_AFTER));
     connector.set_read_timeout(Some(READ_TIMEOUT));
-    // A connection that was idle before gets the whole time for an answer.
+    // Restart the read timeout on each write, so that a request on a previously idle connection
+    // gets the full timeout.
     connector.set_reset_reader_on_write(true);
     connector
 }
 
-/// As kube's own connector, but HTTP/2 is offered as well.
+/// Returns a TLS connector that offers HTTP/2 and otherwise matches kube's default connector.
 fn tls<C>(config: &Config, connector: C) -> Result<HttpsConnector<C>, ClientError> {
     let mut tls = config.rustls_client_config().map_err(ClientError::Client)?;
     tls.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
@@ -188,7 +196,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn connections_send_small_writes_at_once() {
+    async fn connections_set_tcp_nodelay() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let uri = format!("https://{}", listener.local_addr().unwrap());
         let connection = tcp().call(uri.parse().unwrap()).await.unwrap();

@@ -1,19 +1,19 @@
-//! What the API server says by refusing.
+//! Classifies API server errors by their HTTP status code.
 
 use kube::Error;
 
-/// Whether something is not there. A path that the API server does not serve at all may be answered without
-/// a reason, so the code decides.
+/// Returns true if the error is 404 Not Found. Uses the status code, because the `reason` field may
+/// be missing for a path that the API server does not serve.
 pub fn is_missing(error: &Error) -> bool {
     has_code(error, 404)
 }
 
-/// Whether this process may not do that.
+/// Returns true if the error is 403 Forbidden: this process lacks the required permission.
 pub fn is_forbidden(error: &Error) -> bool {
     has_code(error, 403)
 }
 
-/// Whether somebody else wrote first.
+/// Returns true if the error is 409 Conflict: another client wrote the object first.
 pub fn is_conflict(error: &Error) -> bool {
     has_code(error, 409)
 }

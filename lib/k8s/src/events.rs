@@ -1,4 +1,4 @@
-//! Events, by which objects say what became of them (`kubectl describe`).
+//! Publishes Kubernetes Events, which `kubectl describe` shows for an object.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -13,27 +13,31 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 use trilby_runtime::chain;
 
-/// An Event is worth no longer wait.
+/// Timeout for publishing one Event.
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// The API server refuses longer notes (bytes; `note` in the API reference of `events.k8s.io/v1`).
-const LONGEST_NOTE: usize = 1024;
+/// Maximum length of an Event's note, in bytes. The API server rejects longer notes (see `note` in
+/// the API reference of `events.k8s.io/v1`).
+const MAX_NOTE_BYTES: usize = 1024;
 
-/// How long one Event about something that lasts is enough: the API server keeps each for an hour.
+/// Interval after which the Event for an ongoing problem is published again. The API server keeps
+/// Events for an hour.
 const REPEAT_INTERVAL: Duration = Duration::from_mins(50);
 
-/// Publishes Events in the name of a service.
+/// Publishes Kubernetes Events on behalf of a service.
 #[derive(Clone)]
 pub struct Events {
     client: Client,
     reporter: Reporter,
-    /// What [`Self::warn_once`] wrote last, by the UID of the object and the note.
+    /// The last time that [`Self::warn_once`] published each warning. The key is the object's UID
+    /// and the Event's note (message).
     written: Arc<Mutex<HashMap<(String, String), Instant>>>,
 }
 
 // === impl Events ===
 
 impl Events {
-    /// `reporter` is the name that readers see, such as `dapr-operator`.
+    /// Creates a publisher. `reporter` is shown as the source of its Events, for example
+    /// `dapr-operator`.
     pub fn new(client: Client, reporter: &str) -> Self {
         Self {
             client,
@@ -42,8 +46,11 @@ impl Events {
         }
     }
 
-    /// Says that something is wrong with an object. `action` is what was being done, `reason` a
-    /// word in `CamelCase`. Returns whether it was written; if not, it is in the log.
+    /// Publishes a Warning Event about an object. `action` is the operation that was attempted, and
+    /// `reason` is a `CamelCase` word.
+    ///
+    /// Returns true if the Event was published. If publishing fails, the Event's message (`note`)
+    /// is logged instead.
     pub async fn warn(
         &self,
         about: &ObjectReference,
@@ -55,7 +62,9 @@ impl Events {
         self.publish(EventType::Warning, about, texts).await
     }
 
-    /// The same of something that lasts, unless there is such an Event still.
+    /// Publishes a Warning Event about an ongoing problem. Does nothing if the same message
+    /// (`note`) was published for the object in the last 50 minutes. Returns true if an Event was
+    /// published.
     pub async fn warn_once(
         &self,
         about: &ObjectReference,
@@ -79,15 +88,16 @@ impl Events {
         is_written
     }
 
-    /// Says of each Event of [`Self::warn_once`] about an object that its note does not hold any more, unless it
-    /// is among those that last: nobody could tell from the Warning.
-    pub async fn resolve(&self, about: &ObjectReference, action: &str, lasting: &[&str]) {
+    /// Tells users which problems of an object are gone. Publishes a `Resolved` Event for each
+    /// earlier warning from [`Self::warn_once`], unless the warning's note (message) is in
+    /// `ongoing`.
+    pub async fn resolve(&self, about: &ObjectReference, action: &str, ongoing: &[&str]) {
         let is_resolved = |(uid, note): &(String, String)| {
-            about.uid.as_ref() == Some(uid) && !lasting.contains(&note.as_str())
+            about.uid.as_ref() == Some(uid) && !ongoing.contains(&note.as_str())
         };
         let resolved: Vec<_> = {
             let mut written = self.written.lock();
-            written.extract_if(|it, _| is_resolved(it)).collect()
+            written.extract_if(|key, _| is_resolved(key)).collect()
         };
         for ((_, note), _) in resolved {
             let note = format!("this is resolved: {note}");
@@ -95,7 +105,7 @@ impl Events {
         }
     }
 
-    /// The same, of something that is as it should be.
+    /// Publishes a Normal Event about an object. Returns true if the Event was published.
     pub async fn inform(
         &self,
         about: &ObjectReference,
@@ -116,11 +126,12 @@ impl Events {
         let event = Event {
             type_,
             reason: reason.to_owned(),
-            note: Some(note[..note.floor_char_boundary(LONGEST_NOTE)].to_owned()),
+            note: Some(note[..note.floor_char_boundary(MAX_NOTE_BYTES)].to_owned()),
             action: action.to_owned(),
             secondary: None,
         };
-        // One that is used again repeats the note of its first Event with the same reason.
+        // Create a new recorder each time. A reused one repeats the note of its first Event with
+        // the same reason.
         let recorder = Recorder::new(self.client.clone(), self.reporter.clone());
         let error = match timeout(TIMEOUT, recorder.publish(&event, about)).await {
             Ok(Ok(())) => return true,
@@ -129,7 +140,7 @@ impl Events {
         };
         let (kind, name) = (about.kind.as_deref(), about.name.as_deref());
         let namespace = about.namespace.as_deref();
-        let text = "cannot write an Event";
+        let text = "failed to publish Event";
         tracing::warn!(error, kind, namespace, name, note, "{text}");
         false
     }
@@ -140,11 +151,11 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::testing::answers;
+    use crate::testing::scripted_api;
 
     #[tokio::test(start_paused = true)]
-    async fn what_lasts_has_one_event_for_as_long_as_that_is_kept() {
-        let script = answers(|_, _| (201, json!({"metadata": {"name": "event"}})));
+    async fn ongoing_warning_is_published_once_per_interval() {
+        let script = scripted_api(|_, _| (201, json!({"metadata": {"name": "event"}})));
         let events = Events::new(script.client(), "test");
         let about = |uid: &str| ObjectReference {
             uid: Some(uid.to_owned()),

@@ -1,4 +1,4 @@
-//! The way to the Kubernetes API: client, lists, watches, work queues, Events, Leases.
+//! Access to the Kubernetes API: client, lists, watches, work queues, Events and Leases.
 
 mod ca_bundle;
 mod client;

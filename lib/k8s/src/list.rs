@@ -1,4 +1,4 @@
-//! Objects of one namespace or of all, and lists of any length.
+//! Namespace-scoped API handles and paginated lists.
 
 use std::fmt::Debug;
 
@@ -8,10 +8,11 @@ use k8s_openapi::NamespaceResourceScope;
 use kube::{Api, Client, Error, Resource, api::ListParams};
 use serde::de::DeserializeOwned;
 
-/// Objects that are in memory at once.
-const PAGE: u32 = 500;
+/// Number of objects per page of a list. Only one page is in memory at a time.
+const PAGE_SIZE: u32 = 500;
 
-/// The objects of a kind, in one namespace if it is given, else in all.
+/// Returns an [`Api`] for objects of kind `K` in `namespace`. If `namespace` is `None`, the `Api`
+/// covers all namespaces.
 pub fn scoped_api<K>(client: Client, namespace: Option<&str>) -> Api<K>
 where
     K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
@@ -22,17 +23,17 @@ where
     }
 }
 
-/// The objects of `api` that `params` selects, read page by page. With an
-/// `Api<PartialObjectMeta<_>>` only their metadata is asked for.
+/// Lists the objects in `api` that match `params`, and streams them one page at a time. Use an
+/// `Api<PartialObjectMeta<_>>` to request only the objects' metadata.
 ///
 /// # Errors
-/// The stream ends with the first error.
+/// If a request fails, the stream yields the error and ends.
 pub fn list<K>(api: Api<K>, params: ListParams) -> impl Stream<Item = Result<K, Error>> + Send
 where
     K: Clone + DeserializeOwned + Debug + Send + 'static,
 {
     try_stream! {
-        let mut next = Some(params.limit(PAGE));
+        let mut next = Some(params.limit(PAGE_SIZE));
         while let Some(params) = next {
             let page = api.list(&params).await?;
             for object in page.items {

@@ -1,4 +1,4 @@
-//! Objects of the API server, of any kind, reduced to what is needed of them.
+//! A Kubernetes object of any kind, reduced to the fields that the caller needs.
 
 use std::borrow::Cow;
 
@@ -10,12 +10,12 @@ use kube::{
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
-/// An object with what is kept of all its fields: what cannot be understood here must not spoil a
-/// list.
+/// A Kubernetes object of any kind, converted from JSON to `T`. The conversion cannot fail, so one
+/// malformed object cannot fail a whole list.
 #[derive(Clone, Debug)]
 pub struct Object<T = Value> {
     metadata: ObjectMeta,
-    /// What is kept.
+    /// The data that `T` extracts from the object's JSON.
     pub content: T,
 }
 

@@ -13,19 +13,23 @@ use trilby_runtime::Process;
 
 use super::Events;
 
-/// The number of Events that can wait for the API server. Further Events are dropped.
+/// Maximum number of Events that can be queued for the API server. Further Events are dropped.
 const QUEUE_LENGTH: usize = 64;
-/// The period to which [`MAX_PER_PERIOD`] applies. An identical Event is published once per period.
+/// The time window for the Event rate limit ([`MAX_PER_PERIOD`]). Identical Events are published
+/// only once in this window.
 const PERIOD: Duration = Duration::from_mins(5);
-/// The maximum number of Events with one reason per [`PERIOD`]. Tenants can cause some Events.
+/// Maximum number of Events per reason in each [`PERIOD`]. The limit is needed because tenants can
+/// trigger some Events.
 const MAX_PER_PERIOD: usize = 10;
-/// How long [`PodEvents::start_until_dropped`] publishes during a shutdown, which may take 20 s.
+/// How long [`PodEvents::start_until_dropped`] keeps publishing Events during a shutdown. This is
+/// shorter than the 20 s limit for the whole shutdown.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(18);
 
 /// Publishes Events about the pod of this process without blocking the caller.
 ///
-/// Events are rate-limited per reason and are dropped if the API server is slow, so callers must
-/// also log the condition. The default value discards all Events, for use outside Kubernetes.
+/// Events are rate-limited per reason and are dropped if the API server is slow. Callers must
+/// therefore also log what they report. `PodEvents::default()` discards all Events, for use outside
+/// Kubernetes.
 #[derive(Clone, Debug, Default)]
 pub struct PodEvents {
     queue: Option<Sender<PodEvent>>,
@@ -39,25 +43,28 @@ struct PodEvent {
     note: String,
 }
 
-/// The notes published during the last [`PERIOD`], by reason.
+/// The notes (messages) of the Events that were published during the last [`PERIOD`], grouped by
+/// Event reason.
 #[derive(Debug, Default)]
 struct Recent(HashMap<&'static str, Vec<(Instant, String)>>);
 
 // === impl PodEvents ===
 
 impl PodEvents {
-    /// Starts the task that publishes Events as `controller`, for example `dapr-scheduler`.
+    /// Starts the task that publishes Events. `controller` is shown as the source of the Events,
+    /// for example `dapr-scheduler`.
     ///
     /// The environment variables `NAMESPACE`, `POD_NAME` and `POD_UID` identify the pod. Events are
-    /// discarded if one of them is not set or if there is no client.
+    /// discarded if any of these variables is not set, or if `client` is `None`.
     pub fn start(process: &Process, client: Option<Client>, controller: &str) -> Self {
         Self::start_with(client, controller, |task| {
             process.spawn_until_stopping("events", task);
         })
     }
 
-    /// Starts the task as [`start`](Self::start) does, for Events that occur during the shutdown.
-    /// The process waits up to 18 s for all clones to be dropped and their Events to be published.
+    /// Like [`start`](Self::start), but keeps publishing Events during shutdown. Before exiting,
+    /// the process waits until all clones of the returned value are dropped and all their Events
+    /// are published. This wait lasts at most 18 s.
     pub fn start_until_dropped(
         process: &Process,
         client: Option<Client>,
@@ -113,7 +120,8 @@ impl PodEvents {
 // === impl Recent ===
 
 impl Recent {
-    /// Records an Event and returns true, unless it is a repetition or exceeds the rate limit.
+    /// Returns true and records the Event if it may be published. Returns false if the Event
+    /// repeats a recent one or exceeds the rate limit.
     fn admit(&mut self, event: &PodEvent) -> bool {
         let notes = self.0.entry(event.reason).or_default();
         notes.retain(|(published, _)| published.elapsed() < PERIOD);
@@ -126,7 +134,8 @@ impl Recent {
     }
 }
 
-/// `kubectl describe pod` selects Events by the UID, so the name alone is not enough.
+/// Returns a reference to this process's pod. The reference includes the pod's UID, because
+/// `kubectl describe pod` selects Events by UID.
 fn own_pod() -> Option<ObjectReference> {
     Some(ObjectReference {
         api_version: Some("v1".into()),
@@ -158,11 +167,11 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::testing::answers;
+    use crate::testing::scripted_api;
 
     #[tokio::test(start_paused = true)]
     async fn a_flood_with_one_reason_does_not_suppress_other_events() {
-        let api = answers(|_, _| (201, json!({"metadata": {"name": "event"}})));
+        let api = scripted_api(|_, _| (201, json!({"metadata": {"name": "event"}})));
         let (queue, queued) = mpsc::channel(QUEUE_LENGTH);
         let reporter = PodEvents { queue: Some(queue) };
         for number in 0..3 * MAX_PER_PERIOD {

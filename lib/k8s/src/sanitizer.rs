@@ -1,10 +1,12 @@
-//! Repairs JSON that the API server accepts from a tenant but our libraries cannot parse.
+//! Repairs JSON that Trilby's libraries cannot parse. The API server accepts such JSON, so any
+//! tenant can put it into an object.
 //!
-//! One such object would fail the list or watch of its kind for all namespaces. There are two
-//! repairs, and all other bytes pass unchanged:
+//! A single unparsable object would make every list or watch of its kind fail, for all namespaces.
+//! The sanitizer makes two repairs and leaves all other bytes unchanged:
 //!
-//! - A timestamp field of Kubernetes is clamped to the range of `jiff`. Fields are identified by
-//!   their path, so annotations, labels, data and the specs of Dapr's resources never match.
+//! - Kubernetes timestamp fields are clamped to the range that `jiff` supports. These fields are
+//!   identified by their path. Timestamps in annotations, labels, data and the specs of Dapr's
+//!   resources are therefore never changed.
 //! - An object or array becomes `null` if it exceeds the nesting limit of `serde_json`.
 
 mod scope;
@@ -13,25 +15,29 @@ use trilby_net::JsonScanner;
 
 use scope::Scope;
 
-/// The number of levels that `serde_json` parses. The API server accepts 10,000.
+/// The maximum nesting depth that `serde_json` parses. The API server accepts 10,000 levels.
 const MAX_DEPTH: usize = 127;
-/// The maximum length of a field name or timestamp, in bytes and with quotes.
+/// The maximum length of a field name or timestamp that the sanitizer inspects, in bytes, including
+/// the quotes.
 const MAX_STRING: usize = 64;
-/// The replacement of a time before the year 0.
+/// The timestamp that replaces any time before the year 0.
 const EARLIEST: &str = "0000-01-01T00:00:00Z";
-/// The latest time that is passed on. It is 22 hours before [`jiff::Timestamp::MAX`], so that
-/// callers can add a timeout to it.
+/// The latest timestamp that the sanitizer outputs. Later timestamps are replaced with this value.
+/// The value is 22 hours before [`jiff::Timestamp::MAX`], so that callers can add a timeout without
+/// overflow.
 const LATEST: &str = "9999-12-29T23:59:59Z";
 
 /// Repairs one body of JSON, which may arrive in chunks of any size.
 #[derive(Debug, Default)]
 pub struct Sanitizer {
     scanner: JsonScanner,
-    /// The scopes of the open objects and arrays, up to [`MAX_DEPTH`].
+    /// The [`Scope`] of each JSON object or array that is not closed yet, outermost first. The list
+    /// has at most [`MAX_DEPTH`] entries.
     scopes: Vec<Scope>,
-    /// The number of open objects and arrays beyond [`MAX_DEPTH`].
+    /// How many levels deeper than [`MAX_DEPTH`] the input is currently nested. Input is skipped
+    /// while this number is above zero.
     skipped_depth: usize,
-    /// The scope of the value that follows a colon.
+    /// The [`Scope`] of the current field's value. Set when the colon after the field name is read.
     value: Option<Scope>,
     /// The first [`MAX_STRING`] bytes of the current string.
     string: Vec<u8>,
@@ -40,7 +46,8 @@ pub struct Sanitizer {
 // === impl Sanitizer ===
 
 impl Sanitizer {
-    /// Returns the repaired form of the next chunk. A timestamp is withheld until it is complete.
+    /// Repairs the next chunk of the body and returns the result. If the chunk ends inside a
+    /// timestamp, that timestamp is returned with a later chunk.
     pub fn sanitize(&mut self, chunk: &[u8]) -> Vec<u8> {
         let mut output = Vec::with_capacity(chunk.len());
         for &byte in chunk {
@@ -54,7 +61,8 @@ impl Sanitizer {
         output
     }
 
-    /// Starts to replace an object or array that is nested too deeply.
+    /// Writes `null` in place of an object or array that is nested too deeply, and starts skipping
+    /// its content.
     fn cut(&mut self, output: &mut Vec<u8>) {
         output.extend(b"null");
         self.skipped_depth = 1;
@@ -119,9 +127,10 @@ fn push_time(string: &[u8], output: &mut Vec<u8>) {
     }
 }
 
-/// Returns the replacement of a time that is out of range.
+/// Returns a replacement for `time` if `time` is outside the supported range.
 ///
-/// The API server converts times to UTC, so an offset can produce the years -1 and 10000.
+/// Such timestamps occur because the API server converts times to UTC. A time zone offset can then
+/// shift the year to -1 or 10000.
 fn clamped(time: &str) -> Option<&'static str> {
     if time.starts_with("-0001-") {
         return Some(EARLIEST);

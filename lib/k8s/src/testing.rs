@@ -1,5 +1,5 @@
-//! An API server in memory, for tests.
-#![expect(clippy::unwrap_used, reason = "a test fails by it")]
+//! An in-memory API server with scripted responses, for tests.
+#![expect(clippy::unwrap_used, reason = "a panic fails the test")]
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -11,55 +11,59 @@ use kube::client::Body;
 use parking_lot::Mutex;
 use serde_json::Value;
 
-type Answer = dyn Fn(&str, &str) -> (u16, Value) + Send + Sync;
+type Responder = dyn Fn(&str, &str) -> (u16, Value) + Send + Sync;
 
-/// An API server that answers by method and path, and remembers what it was asked.
+/// An in-memory API server that responds based on method and path, and records the requests.
 #[derive(Clone)]
 pub struct Script {
-    answer: Arc<Answer>,
-    asked: Arc<Mutex<Vec<(String, Value)>>>,
+    respond: Arc<Responder>,
+    requests: Arc<Mutex<Vec<(String, Value)>>>,
 }
 
-/// An API server that answers by method and path.
-pub fn answers(answer: impl Fn(&str, &str) -> (u16, Value) + Send + Sync + 'static) -> Script {
+/// Creates an in-memory API server. `respond` maps the method and path of each request to a status
+/// code and a JSON body.
+pub fn scripted_api(
+    respond: impl Fn(&str, &str) -> (u16, Value) + Send + Sync + 'static,
+) -> Script {
     Script {
-        answer: Arc::new(answer),
-        asked: Arc::default(),
+        respond: Arc::new(respond),
+        requests: Arc::default(),
     }
 }
 
 // === impl Script ===
 
 impl Script {
-    /// The way to it.
+    /// Returns a client that sends its requests to this server.
     pub fn client(&self) -> Client {
         let script = self.clone();
         let service = tower::service_fn(move |request: Request<Body>| {
             let script = script.clone();
-            async move { Ok::<_, Infallible>(script.take(request).await) }
+            async move { Ok::<_, Infallible>(script.handle(request).await) }
         });
         Client::new(service, "default")
     }
 
-    /// Method, content type and field manager of each request.
+    /// Returns a summary of each request so far. A summary consists of the method, the content type
+    /// (for PATCH only) and the field manager, separated by spaces.
     pub fn calls(&self) -> Vec<String> {
-        self.asked
+        self.requests
             .lock()
             .iter()
             .map(|(call, _)| call.clone())
             .collect()
     }
 
-    /// The body of each request.
+    /// Returns the JSON body of each request so far.
     pub fn bodies(&self) -> Vec<Value> {
-        self.asked
+        self.requests
             .lock()
             .iter()
             .map(|(_, body)| body.clone())
             .collect()
     }
 
-    async fn take(&self, request: Request<Body>) -> Response<Body> {
+    async fn handle(&self, request: Request<Body>) -> Response<Body> {
         let (parts, body) = request.into_parts();
         let query = parts.uri.query().unwrap_or_default();
         let manager = query
@@ -73,11 +77,11 @@ impl Script {
         let words = [Some(parts.method.as_str()), kind, manager];
         let call = words.into_iter().flatten().collect::<Vec<_>>().join(" ");
         let body = body.collect().await.unwrap().to_bytes();
-        self.asked
+        self.requests
             .lock()
             .push((call, serde_json::from_slice(&body).unwrap_or_default()));
-        let (code, answer) = (self.answer)(parts.method.as_str(), parts.uri.path());
-        let body = Body::from(answer.to_string().into_bytes());
+        let (code, response) = (self.respond)(parts.method.as_str(), parts.uri.path());
+        let body = Body::from(response.to_string().into_bytes());
         Response::builder().status(code).body(body).unwrap()
     }
 }

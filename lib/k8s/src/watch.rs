@@ -1,4 +1,4 @@
-//! List, then watch, for ever.
+//! List-and-watch streams that retry forever.
 
 use std::{borrow::Cow, fmt::Debug, time::Duration};
 
@@ -12,29 +12,30 @@ use kube::{
 use serde::de::DeserializeOwned;
 use trilby_runtime::{ActiveWatch, Backoff, chain};
 
-/// A change of what is watched.
+/// A change to the watched objects.
 #[derive(Debug, Clone)]
 pub enum Event<K> {
-    /// All there is; what is not in it is gone.
+    /// The complete set of objects, as returned by a list request. Any object that is not included
+    /// no longer exists.
     Reset(Vec<K>),
-    /// An object as it is now.
+    /// An object was created or updated.
     Apply(K),
-    /// An object as it was when it went.
+    /// An object was deleted. Holds its last known state.
     Delete(K),
 }
 
-/// Objects of a list that are in memory at once, before they are reduced: some have 50 KB, of which
-/// little is kept.
-const PAGE: u32 = 100;
+/// Number of objects per page of a list. Pages are small because a whole page is held in memory
+/// before unneeded fields are dropped. A single object can take 50 KB.
+const PAGE_SIZE: u32 = 100;
 
-/// The first and the longest pause after an error.
+/// Initial and maximum backoff after a watch error.
 const RETRY_INTERVALS: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(30)];
 
-/// What kube's watcher says of `api`, for ever. Lists are read in pages, whatever `config` says.
-/// After an error there is a pause, longer each time and with jitter.
+/// Streams the events of kube's watcher for `api`, and never ends. Lists are always paginated,
+/// regardless of `config`. Errors are followed by exponential backoff with jitter.
 ///
-/// kube's own adapter for that takes the beginning of a list for a success, so its pauses never
-/// grow where lists fail.
+/// This function does not use kube's backoff adapter. That adapter treats the start of a list
+/// request as a success, so its delay never grows when list requests keep failing.
 pub fn events<K>(
     api: Api<K>,
     config: Config,
@@ -44,23 +45,23 @@ where
 {
     stream! {
         let _counted = ActiveWatch::start();
-        let config = config.page_size(PAGE);
+        let config = config.page_size(PAGE_SIZE);
         let mut backoff = Backoff::new(RETRY_INTERVALS[0], RETRY_INTERVALS[1]);
         for await event in watcher(api, config) {
-            let is_begun = matches!(event, Ok(watcher::Event::Init | watcher::Event::InitApply(_)));
+            let is_listing = matches!(event, Ok(watcher::Event::Init | watcher::Event::InitApply(_)));
             let is_error = event.is_err();
             yield event;
             if is_error {
                 backoff.wait().await;
-            } else if !is_begun {
+            } else if !is_listing {
                 backoff.reset();
             }
         }
     }
 }
 
-/// Follows the objects of `api` that `params` selects. The stream never ends; errors are logged
-/// and retried, later each time, with jitter.
+/// Watches the objects in `api` that match `params`. The stream never ends. Errors are logged and
+/// retried with exponential backoff and jitter.
 pub fn watch<K>(api: Api<K>, params: ListParams) -> impl Stream<Item = Event<K>> + Send
 where
     K: Resource<DynamicType = ()> + Clone + DeserializeOwned + Debug + Send + 'static,
@@ -68,9 +69,11 @@ where
     watch_reduced(api, K::kind(&()), params, Some)
 }
 
-/// The same, but of each object only that is kept which `reduce` makes of it, as soon as it is
-/// read; those of which it makes nothing are passed over. So a list of any length needs little
-/// memory. `kind` is the one that logs name.
+/// Watches objects like [`watch`], but keeps only the value that `reduce` returns for each object.
+/// An object is skipped if `reduce` returns `None`.
+///
+/// `reduce` is applied as each object is read, so even a long list needs little memory. `kind` is
+/// used in log messages.
 pub fn watch_reduced<K, T>(
     api: Api<K>,
     kind: impl Into<Cow<'static, str>>,
@@ -84,8 +87,12 @@ where
     watch_optional(api, kind, params, |_| false, reduce).filter_map(ready)
 }
 
-/// The same of a kind that the API server may not know, or not let this process read: `is_missing` tells
-/// by the error of a list. That is logged and told once, as none, until the kind can be listed.
+/// Watches objects like [`watch_reduced`], but tolerates an unavailable kind. A kind is unavailable
+/// if it is not installed or if this process may not read it.
+///
+/// `is_missing` returns true for list errors that indicate an unavailable kind. After such an
+/// error, the stream logs the error once and yields `None` once. The list request is then retried
+/// until it succeeds.
 pub fn watch_optional<K, T>(
     api: Api<K>,
     kind: impl Into<Cow<'static, str>>,
@@ -104,19 +111,20 @@ where
             _ => false,
         };
         let is_missing = event.as_ref().is_err_and(is_list);
-        let is_known = std::mem::replace(&mut was_missing, is_missing) && is_missing;
+        let is_repeated = std::mem::replace(&mut was_missing, is_missing) && is_missing;
         if let Err(error) = &event
-            && !is_known
+            && !is_repeated
         {
             let (error, kind) = (chain(error), &*kind);
-            tracing::warn!(error, kind, "cannot watch this kind; retrying");
+            tracing::warn!(error, kind, "failed to watch resources; retrying");
         }
-        let missing = (is_missing && !is_known).then_some(None);
+        let missing = (is_missing && !is_repeated).then_some(None);
         ready(event.ok().map(Some).or(missing))
     })
 }
 
-/// Its errors are not logged. It goes on after each.
+/// Watches objects and keeps only the value that `reduce` returns for each object. Yields errors
+/// instead of logging them, and continues after each error.
 fn try_watch<K, T>(
     api: Api<K>,
     params: ListParams,
@@ -174,15 +182,15 @@ mod tests {
     use tokio::time::{Instant, sleep};
 
     use super::*;
-    use crate::{is_missing, testing::answers};
+    use crate::{is_missing, testing::scripted_api};
 
     #[tokio::test(start_paused = true)]
-    async fn a_kind_that_comes_late_is_found() {
-        let is_there = Arc::new(AtomicBool::new(false));
-        let answer = Arc::clone(&is_there);
-        let script = answers(move |_, _| {
+    async fn finds_kind_that_is_installed_later() {
+        let is_installed = Arc::new(AtomicBool::new(false));
+        let is_served = Arc::clone(&is_installed);
+        let script = scripted_api(move |_, _| {
             let items = json!({"metadata": {"resourceVersion": "1"}, "items": []});
-            if answer.load(Ordering::Relaxed) {
+            if is_served.load(Ordering::Relaxed) {
                 (200, items)
             } else {
                 (404, json!({"code": 404}))
@@ -191,12 +199,12 @@ mod tests {
         let (api, params) = (Api::<Pod>::all(script.client()), ListParams::default());
         let mut events = pin!(watch_optional(api, "Pod", params, is_missing, Some));
         assert!(events.next().await.unwrap().is_none());
-        let comes = async {
+        let install = async {
             sleep(Duration::from_hours(1)).await;
-            is_there.store(true, Ordering::Relaxed);
+            is_installed.store(true, Ordering::Relaxed);
             Instant::now()
         };
-        let (event, since) = tokio::join!(events.next(), comes);
+        let (event, since) = tokio::join!(events.next(), install);
         assert!(matches!(event, Some(Some(Event::Reset(all))) if all.is_empty()));
         assert!(since.elapsed() <= Duration::from_secs(30), "{since:?}");
     }

@@ -1,4 +1,4 @@
-//! What a controller has to work on, and when.
+//! A work queue for controllers, with delays and retries.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -16,13 +16,14 @@ use kube::runtime::scheduler::{ScheduleRequest, Scheduler, scheduler};
 use tokio::time::Instant;
 use trilby_runtime::Backoff;
 
-/// A queue with delays. A key is in it once, however often it is added, and is not worked on twice
-/// at once. What failed comes again, later each time.
+/// A queue of keys to reconcile. Adding a key that is already queued does not create a duplicate.
+/// The same key is never processed twice at the same time. Failed keys are retried with exponential
+/// backoff.
 ///
-/// It is kube's scheduler with what its own `Controller` has around it, for controllers whose keys
-/// are no objects that one watch follows.
+/// The queue wraps kube's scheduler and adds the same logic as kube's `Controller`. Use it for
+/// controllers whose keys do not correspond to the objects of a single watch.
 pub struct WorkQueue<K> {
-    at_once: usize,
+    concurrency: usize,
     retries: [Duration; 2],
     requests: UnboundedSender<ScheduleRequest<K>>,
     scheduler: Pin<Box<Scheduler<K, UnboundedReceiver<ScheduleRequest<K>>>>>,
@@ -33,12 +34,12 @@ pub struct WorkQueue<K> {
 // === impl WorkQueue ===
 
 impl<K: Clone + Eq + Hash> WorkQueue<K> {
-    /// Up to `at_once` keys are worked on at once. The first and the longest wait after failures
-    /// are `retries`.
-    pub fn new(at_once: usize, retries: [Duration; 2]) -> Self {
+    /// Creates a queue that processes up to `concurrency` keys at a time. `retries` holds the
+    /// initial and the maximum backoff after a failure.
+    pub fn new(concurrency: usize, retries: [Duration; 2]) -> Self {
         let (requests, received) = unbounded();
         Self {
-            at_once,
+            concurrency,
             retries,
             requests,
             scheduler: Box::pin(scheduler(received)),
@@ -47,21 +48,22 @@ impl<K: Clone + Eq + Hash> WorkQueue<K> {
         }
     }
 
-    /// Asks for work on a key after a while, or sooner if that was asked for already.
+    /// Schedules `key` to be processed after the delay `after`. If the key is already queued, it is
+    /// processed at the earlier of the two times.
     pub fn add(&self, key: K, after: Duration) {
         let request = ScheduleRequest {
             message: key,
             run_at: Instant::now() + after,
         };
-        // The other end is in here.
+        // Sending cannot fail, because `self` owns the receiver.
         let _ = self.requests.unbounded_send(request);
     }
 
-    /// The next key that is due. It is worked on until [`Self::succeeded`] or [`Self::failed`]. May
-    /// be dropped before its end.
+    /// Waits for the next key that is due. The key is in progress until [`Self::succeeded`] or
+    /// [`Self::failed`] is called for it. This method is cancel safe.
     pub async fn next(&mut self) -> K {
         let running = &self.running;
-        if running.len() >= self.at_once {
+        if running.len() >= self.concurrency {
             return pending().await;
         }
         let scheduler = self.scheduler.as_mut();
@@ -73,19 +75,19 @@ impl<K: Clone + Eq + Hash> WorkQueue<K> {
         key
     }
 
-    /// Ends the work on a key.
+    /// Marks `key` as processed, and resets its backoff.
     pub fn succeeded(&mut self, key: &K) {
         self.running.remove(key);
         self.failures.remove(key);
     }
 
-    /// The same, to be tried again. Returns when.
+    /// Marks `key` as failed, and schedules a retry. Returns the delay before the retry.
     pub fn failed(&mut self, key: K) -> Duration {
         self.running.remove(&key);
-        let [first, longest] = self.retries;
+        let [initial, max] = self.retries;
         let backoff = self.failures.entry(key.clone());
         let wait = backoff
-            .or_insert_with(|| Backoff::new(first, longest))
+            .or_insert_with(|| Backoff::new(initial, max))
             .next_wait();
         self.add(key, wait);
         wait
@@ -104,13 +106,13 @@ mod tests {
         WorkQueue::new(2, [SECOND, SECOND * 60])
     }
 
-    /// The next key, if there is one before a second has passed.
+    /// Returns the next key, or `None` if no key is due within a second.
     async fn next(queue: &mut WorkQueue<&'static str>) -> Option<&'static str> {
         timeout(SECOND, queue.next()).await.ok()
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_key_is_worked_on_once_at_a_time_and_none_is_forgotten() {
+    async fn deduplicates_keys_and_requeues_key_added_in_progress() {
         let mut queue = queue();
         queue.add("a", Duration::ZERO);
         queue.add("a", Duration::ZERO);
@@ -123,7 +125,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn no_more_are_worked_on_than_may_be() {
+    async fn limits_concurrency() {
         let mut queue = queue();
         for key in ["a", "b", "c"] {
             queue.add(key, Duration::ZERO);
@@ -136,7 +138,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_soonest_time_counts() {
+    async fn earliest_scheduled_time_wins() {
         let mut queue = queue();
         for seconds in [9, 3, 7] {
             queue.add("a", SECOND * seconds);
@@ -150,7 +152,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn waits_grow_until_a_success() {
+    async fn backoff_grows_until_success() {
         let mut queue = queue();
         let mut waits = Vec::new();
         for _ in 0..4 {

@@ -1,4 +1,4 @@
-//! The CA bundle of a webhook, in an API server in memory.
+//! Tests writing a webhook's CA bundle against an in-memory API server.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -9,17 +9,17 @@ use serde_json::json;
 use tokio::time::timeout;
 use trilby_identity::TrustAnchors;
 use trilby_identity_core::TrustBundle;
-use trilby_k8s::{keep_ca_bundle, testing::answers, webhook_patch};
+use trilby_k8s::{keep_ca_bundle, testing::scripted_api, webhook_patch};
 
 #[tokio::test(start_paused = true)]
-async fn it_is_written_until_it_is_there_and_again_in_case_it_is_wiped() {
+async fn retries_until_written_then_rewrites_periodically() {
     let count = AtomicUsize::new(0);
-    // The chart's object comes later than the first two attempts.
-    let script = answers(move |_, path| {
+    // The webhook configuration only exists from the third attempt on.
+    let script = scripted_api(move |_, path| {
         let prefix = "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations/";
         assert_eq!(path.strip_prefix(prefix), Some("injector"));
-        let is_there = count.fetch_add(1, Ordering::Relaxed) >= 2;
-        (if is_there { 200 } else { 404 }, json!({"code": 404}))
+        let exists = count.fetch_add(1, Ordering::Relaxed) >= 2;
+        (if exists { 200 } else { 404 }, json!({"code": 404}))
     });
     let certified = rcgen::generate_simple_self_signed(vec!["root".into()]).unwrap();
     let bundle = TrustBundle::from_pem(certified.cert.pem()).unwrap();

@@ -1,4 +1,4 @@
-//! Leader election over networks and with API servers that fail. The clock is paused.
+//! Tests leader election under network and API server failures, with a paused clock.
 #![expect(
     clippy::unwrap_used,
     clippy::expect_used,
@@ -30,7 +30,7 @@ const NAME: &str = "operator.dapr.io";
 const DURATION: Duration = Duration::from_secs(15);
 const SECOND: Duration = Duration::from_secs(1);
 
-/// A replica, and the way between it and the API server.
+/// A replica that takes part in leader election.
 struct Replica {
     health: Health,
     leading: watch::Receiver<bool>,
@@ -53,18 +53,25 @@ impl Replica {
         }
     }
 
-    /// How long it takes until it leads.
+    /// Waits until the replica is the leader, and returns how long that took.
     async fn leads(&mut self) -> Duration {
         let begun = Instant::now();
         let led = timeout(60 * SECOND, self.leading.wait_for(|leading| *leading)).await;
-        led.expect("it leads in time").unwrap();
+        led.expect("the replica should become the leader in time")
+            .unwrap();
         begun.elapsed()
     }
 
-    /// When it ceased to lead.
+    /// Waits until the replica's election task exits. Returns the time of the exit and the task's
+    /// result.
     async fn ends(self) -> (Instant, Result<(), LeaseError>) {
         let result = timeout(60 * SECOND, self.task).await;
-        (Instant::now(), result.expect("it ends in time").unwrap())
+        (
+            Instant::now(),
+            result
+                .expect("the election task should exit in time")
+                .unwrap(),
+        )
     }
 }
 
@@ -72,18 +79,18 @@ fn holder(server: &ApiServer) -> serde_json::Value {
     server.get(&format!("{LEASES}/{NAME}")).unwrap()["spec"].clone()
 }
 
-/// Whether it is a renewal by this replica.
+/// Returns true if the request writes the Lease with `identity` as its holder.
 fn is_by(request: &Request, identity: &str) -> bool {
     request.body["spec"]["holderIdentity"] == identity
 }
 
 #[rstest]
 #[case::hang(|| Reaction::Silence)]
-#[case::fail(|| Reaction::Refuse { code: 500, retry_after: None })]
-#[case::are_put_off(|| Reaction::Refuse { code: 429, retry_after: Some(30) })]
-#[case::end_early(|| Reaction::Truncate)]
+#[case::fail(|| Reaction::Reject { code: 500, retry_after: None })]
+#[case::are_throttled(|| Reaction::Reject { code: 429, retry_after: Some(30) })]
+#[case::are_truncated(|| Reaction::Truncate)]
 #[tokio::test(start_paused = true)]
-async fn a_leader_whose_renewals(#[case] reaction: fn() -> Reaction) {
+async fn leader_exits_before_failover_when_renewals(#[case] reaction: fn() -> Reaction) {
     let server = ApiServer::new();
     let mut one = Replica::start(&server, "one");
     one.leads().await;
@@ -98,15 +105,15 @@ async fn a_leader_whose_renewals(#[case] reaction: fn() -> Reaction) {
     let began = Instant::now();
     assert!(
         began - ended >= 3 * SECOND,
-        "they part by {:?}",
+        "the gap between the two leaders was only {:?}",
         began - ended
     );
-    // Renewals may arrive although their answers don't.
+    // A renewal may succeed even though its response is lost.
     assert!(led <= 2 * DURATION, "{led:?}");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_out_of_reach_ends_without_a_word_to_the_api_server() {
+async fn partitioned_leader_exits_without_contacting_api_server() {
     let server = ApiServer::new();
     let mut one = Replica::start(&server, "one");
     one.leads().await;
@@ -118,7 +125,7 @@ async fn a_leader_out_of_reach_ends_without_a_word_to_the_api_server() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_failure_that_passes_costs_nothing() {
+async fn leader_survives_short_outages() {
     let server = ApiServer::new();
     let mut one = Replica::start(&server, "one");
     one.leads().await;
@@ -133,7 +140,7 @@ async fn a_failure_that_passes_costs_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_renews_for_an_hour_and_does_nothing_else() {
+async fn steady_leader_sends_only_renewals_and_watches() {
     let server = ApiServer::new();
     let mut one = Replica::start(&server, "one");
     one.leads().await;
@@ -153,7 +160,7 @@ async fn a_leader_renews_for_an_hour_and_does_nothing_else() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_that_stops_hands_over_at_once() {
+async fn stopping_leader_hands_over_immediately() {
     let server = ApiServer::new();
     let mut one = Replica::start(&server, "one");
     one.leads().await;
@@ -174,7 +181,10 @@ async fn a_stalled_leader_exits_and_is_replaced_within_30_seconds() {
     let _stalled = one.health.monitor("controller").iteration();
     let ((exited, result), failover) = tokio::join!(one.ends(), other.leads());
     assert!(matches!(result, Err(LeaseError::Lost(NAME))));
-    assert!(exited < Instant::now(), "two replicas led at once");
+    assert!(
+        exited < Instant::now(),
+        "two replicas were the leader at the same time"
+    );
     assert!(failover <= 30 * SECOND, "{failover:?}");
 }
 
@@ -205,12 +215,14 @@ async fn a_stalled_standby_acquires_the_lease_only_after_it_recovers() {
     other.leads().await;
 }
 
-/// As client-go writes it. Its clock is an hour fast, or slow; that says nothing.
+/// Checks that a Lease held by Dapr's operator is not taken over before the Lease expires. The test
+/// writes the Lease as client-go does. The holder's clock is an hour ahead or behind, and this skew
+/// must not affect the result.
 #[rstest]
 #[case("2026-01-01T01:00:00.000000Z")]
 #[case("2025-12-31T23:00:00.000000Z")]
 #[tokio::test(start_paused = true)]
-async fn the_lease_of_daprs_operator_is_respected_until_it_ran_out(#[case] time: &str) {
+async fn respects_lease_of_dapr_operator_until_it_expires(#[case] time: &str) {
     let server = ApiServer::new();
     let spec = json!({
         "holderIdentity": "dapr-operator-0_6f1c", "leaseDurationSeconds": 15,
@@ -232,26 +244,26 @@ async fn the_lease_of_daprs_operator_is_respected_until_it_ran_out(#[case] time:
 }
 
 #[tokio::test(start_paused = true)]
-async fn two_never_lead_at_once_whatever_fails() {
+async fn at_most_one_leader_under_random_failures() {
     let server = ApiServer::new();
     let mut replicas: Vec<_> = (0..3).map(|_| None).collect();
     let mut terms = 0;
-    // An hour of bad luck, the same each time.
+    // Simulate an hour of deterministic, pseudo-random failures.
     for step in 0_u32..360 {
-        let luck = step.wrapping_mul(2_654_435_761) >> 24;
-        server.network().set(match luck {
+        let roll = step.wrapping_mul(2_654_435_761) >> 24;
+        server.network().set(match roll {
             0..=3 => Condition::Silent,
             4..=7 => Condition::Refusing,
             8..=11 => Condition::Delayed(SECOND),
             _ => Condition::Normal,
         });
-        if luck == 12 {
+        if roll == 12 {
             server.network().strand();
         }
         for (number, replica) in replicas.iter_mut().enumerate() {
             let ended = replica
                 .as_ref()
-                .is_none_or(|it: &Replica| it.task.is_finished());
+                .is_none_or(|replica: &Replica| replica.task.is_finished());
             if ended {
                 *replica = Some(Replica::start(&server, &format!("{number}-{step}")));
                 terms += 1;
@@ -259,8 +271,9 @@ async fn two_never_lead_at_once_whatever_fails() {
         }
         sleep(10 * SECOND).await;
         let leading = replicas.iter().flatten();
-        let leading = leading.filter(|it| !it.task.is_finished() && *it.leading.borrow());
+        let leading =
+            leading.filter(|replica| !replica.task.is_finished() && *replica.leading.borrow());
         assert!(leading.count() <= 1, "step {step}");
     }
-    assert!(terms > 10, "enough has failed");
+    assert!(terms > 10, "the failures should cause several restarts");
 }

@@ -1,4 +1,5 @@
-//! Watches over networks and with API servers that fail. The clock is paused: it moves on only when everybody waits.
+//! Tests watches under network and API server failures. The clock is paused, and only advances when
+//! all tasks are idle.
 #![expect(
     clippy::unwrap_used,
     clippy::expect_used,
@@ -29,8 +30,8 @@ fn put(server: &ApiServer, name: &str) {
     server.put(PODS, json!({"metadata": {"name": name}}));
 }
 
-/// The event as a word and names.
-fn told(event: Event<Pod>) -> String {
+/// Formats an event as its type followed by the pod names.
+fn describe(event: Event<Pod>) -> String {
     match event {
         Event::Reset(all) => {
             let names: Vec<_> = all.iter().map(ResourceExt::name_any).collect();
@@ -43,10 +44,13 @@ fn told(event: Event<Pod>) -> String {
 
 async fn next(events: &mut Events, within: Duration) -> String {
     let event = timeout(within, events.next()).await;
-    event.expect("an event comes in time").map(told).unwrap()
+    event
+        .expect("an event should arrive in time")
+        .map(describe)
+        .unwrap()
 }
 
-/// A server with the pod `a`, and a watch that has listed it.
+/// Returns an API server that has a pod named `a`, and a watch that has already listed that pod.
 async fn watched() -> (ApiServer, Events) {
     let server = ApiServer::new();
     put(&server, "a");
@@ -60,7 +64,7 @@ fn is_list(request: &Request) -> bool {
 }
 
 #[tokio::test(start_paused = true)]
-async fn changes_are_told_in_order() {
+async fn reports_changes_in_order() {
     let (server, mut events) = watched().await;
     put(&server, "b");
     server.delete(&format!("{PODS}/a"));
@@ -69,16 +73,16 @@ async fn changes_are_told_in_order() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_deeply_nested_object_stops_no_watch() {
+async fn deeply_nested_object_does_not_break_watch() {
     let (server, mut events) = watched().await;
-    let deep = (0..200).fold(json!({}), |it, _| json!({"f:a": it}));
+    let deep = (0..200).fold(json!({}), |inner, _| json!({"f:a": inner}));
     let metadata = json!({"name": "deep", "managedFields": [{"fieldsV1": deep}]});
     server.put(PODS, json!({"metadata": metadata}));
     assert_eq!(next(&mut events, MINUTE).await, "apply deep");
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_out_of_range_time_stops_no_watch_or_list_and_annotations_are_unchanged() {
+async fn out_of_range_time_does_not_break_watch_or_list_and_annotations_are_unchanged() {
     let (server, mut events) = watched().await;
     let annotations = json!({"expiry-time": "9999-12-31"});
     let managed = json!([{"time": "10000-01-01T09:59:59Z"}]);
@@ -91,7 +95,7 @@ async fn an_out_of_range_time_stops_no_watch_or_list_and_annotations_are_unchang
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_server_that_lists_and_then_stays_silent_is_left_within_a_minute() {
+async fn reconnects_within_a_minute_when_connection_goes_silent() {
     let (server, mut events) = watched().await;
     server.network().strand();
     put(&server, "b");
@@ -99,7 +103,7 @@ async fn a_server_that_lists_and_then_stays_silent_is_left_within_a_minute() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_network_that_comes_back_after_hours_brings_what_was_missed() {
+async fn delivers_missed_changes_after_long_outage() {
     let (server, mut events) = watched().await;
     server.network().set(Condition::Silent);
     put(&server, "b");
@@ -110,39 +114,41 @@ async fn a_network_that_comes_back_after_hours_brings_what_was_missed() {
 
 #[rstest]
 #[case::silence(|| Reaction::Silence)]
-#[case::an_error(|| Reaction::Refuse { code: 500, retry_after: None })]
-#[case::half_an_answer(|| Reaction::Truncate)]
+#[case::an_error(|| Reaction::Reject { code: 500, retry_after: None })]
+#[case::truncated_response(|| Reaction::Truncate)]
 #[tokio::test(start_paused = true)]
-async fn a_request_that_fails_is_repeated(
+async fn retries_failed_request(
     #[case] reaction: fn() -> Reaction,
     #[values(true, false)] watches: bool,
 ) {
     let server = ApiServer::new();
     put(&server, "a");
-    let asked = AtomicU32::new(0);
+    let attempts = AtomicU32::new(0);
     server.react(move |request| {
-        let meant = request.is_watch() == watches;
-        (meant && asked.fetch_add(1, Ordering::Relaxed) == 0).then(reaction)
+        let is_target = request.is_watch() == watches;
+        (is_target && attempts.fetch_add(1, Ordering::Relaxed) == 0).then(reaction)
     });
     let mut events: Events = Box::pin(watch(Api::all(server.client()), ListParams::default()));
     assert_eq!(next(&mut events, 2 * MINUTE).await, "reset a");
-    // The half of a bookmark, if nothing else.
+    // Wait long enough for the watch to receive at least a bookmark, which can then be truncated.
     sleep(10 * MINUTE).await;
     put(&server, "b");
     assert_eq!(next(&mut events, 2 * MINUTE).await, "apply b");
 }
 
-/// The server still responds to pings. A silent watch is normal, so it has the longer limit of kube.
+/// Checks that a list or watch request is retried if its response body stalls. The server keeps
+/// responding to pings. Long silences are normal for a watch, so a watch is retried only after
+/// kube's longer watch timeout.
 #[rstest]
 #[case::list(false, 2 * MINUTE)]
 #[case::watch(true, 6 * MINUTE)]
 #[tokio::test(start_paused = true)]
-async fn a_request_whose_body_stalls_is_repeated(#[case] watches: bool, #[case] within: Duration) {
+async fn retries_request_whose_body_stalls(#[case] watches: bool, #[case] within: Duration) {
     let server = ApiServer::new();
-    let asked = AtomicU32::new(0);
+    let attempts = AtomicU32::new(0);
     server.react(move |request| {
-        let meant = request.is_watch() == watches;
-        (meant && asked.fetch_add(1, Ordering::Relaxed) == 0).then_some(Reaction::Stall)
+        let is_target = request.is_watch() == watches;
+        (is_target && attempts.fetch_add(1, Ordering::Relaxed) == 0).then_some(Reaction::Stall)
     });
     let mut events: Events = Box::pin(watch(Api::all(server.client()), ListParams::default()));
     assert_eq!(next(&mut events, within).await, "reset ");
@@ -151,7 +157,7 @@ async fn a_request_whose_body_stalls_is_repeated(#[case] watches: bool, #[case] 
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_watch_from_a_forgotten_version_begins_with_a_new_list() {
+async fn relists_when_resource_version_is_compacted() {
     let (server, mut events) = watched().await;
     server.network().set(Condition::Refusing);
     server.network().cut();
@@ -162,12 +168,12 @@ async fn a_watch_from_a_forgotten_version_begins_with_a_new_list() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_busy_server_is_asked_again_when_it_says() {
+async fn honors_retry_after() {
     let server = ApiServer::new();
     let begun = Instant::now();
     server.react(move |_| {
         let busy = begun.elapsed() < Duration::from_secs(20);
-        busy.then_some(Reaction::Refuse {
+        busy.then_some(Reaction::Reject {
             code: 429,
             retry_after: Some(7),
         })
@@ -178,7 +184,7 @@ async fn a_busy_server_is_asked_again_when_it_says() {
         server
             .take_requests()
             .iter()
-            .filter(|it| is_list(it))
+            .filter(|request| is_list(request))
             .count(),
         4
     );
@@ -188,10 +194,10 @@ async fn a_busy_server_is_asked_again_when_it_says() {
 #[case::all(false)]
 #[case::watches(true)]
 #[tokio::test(start_paused = true)]
-async fn a_server_that_fails_for_an_hour_is_not_flooded(#[case] only_watches: bool) {
+async fn backs_off_while_server_fails_for_an_hour(#[case] only_watches: bool) {
     let (server, mut events) = watched().await;
     server.react(move |request| {
-        let refused = Reaction::Refuse {
+        let refused = Reaction::Reject {
             code: 500,
             retry_after: None,
         };
@@ -200,22 +206,22 @@ async fn a_server_that_fails_for_an_hour_is_not_flooded(#[case] only_watches: bo
     server.network().cut();
     server.take_requests();
     assert!(timeout(60 * MINUTE, events.next()).await.is_err());
-    let asked = server.take_requests().len();
-    assert!((120..=250).contains(&asked), "{asked}");
+    let requests = server.take_requests().len();
+    assert!((120..=250).contains(&requests), "{requests}");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_watch_without_news_costs_a_request_in_five_minutes() {
+async fn idle_watch_sends_one_request_per_five_minutes() {
     let (server, mut events) = watched().await;
     server.take_requests();
     assert!(timeout(60 * MINUTE, events.next()).await.is_err());
-    let asked = server.take_requests();
-    assert!(asked.len() <= 13, "{}", asked.len());
-    assert!(asked.iter().all(Request::is_watch));
+    let requests = server.take_requests();
+    assert!(requests.len() <= 13, "{}", requests.len());
+    assert!(requests.iter().all(Request::is_watch));
 }
 
 #[tokio::test(start_paused = true)]
-async fn long_lists_come_in_pages() {
+async fn paginates_long_lists() {
     let server = ApiServer::new();
     for number in 0..1001 {
         put(&server, &format!("pod-{number:04}"));
@@ -228,14 +234,14 @@ async fn long_lists_come_in_pages() {
     let api: Api<Pod> = Api::all(server.client());
     let mut events = pin!(watch_reduced(api, "Pod", ListParams::default(), even));
     let Some(Event::Reset(names)) = events.next().await else {
-        panic!("the list comes first");
+        panic!("the first event should be a reset");
     };
     assert_eq!(names.len(), 201);
     let limits = server.take_requests();
     assert!(
         limits
             .iter()
-            .filter(|it| is_list(it))
-            .all(|it| it.query["limit"] == "100")
+            .filter(|request| is_list(request))
+            .all(|request| request.query["limit"] == "100")
     );
 }

@@ -1,16 +1,17 @@
-//! The annotation that asks for Dapr, and how "no" is spelled.
+//! The `dapr.io/enabled` annotation and the accepted spellings of true and false.
 
-/// Annotation that asks for a sidecar; see [`enables_sidecar`].
+/// Annotation that requests a sidecar. See [`enables_sidecar`] for its values.
 pub const ENABLED: &str = "dapr.io/enabled";
 
-/// Whether this value of `dapr.io/enabled` has the injector give a pod its sidecar: `true` in any case.
+/// Returns true if this value of `dapr.io/enabled` makes the injector add a sidecar.
 ///
-/// Other spellings of true are none: for the injector, and for whoever checks what it would do.
+/// Only the value `true`, in any letter case, enables the sidecar. Other spellings, such as `yes`
+/// or `1`, do not. Code that predicts the injector's behavior must apply the same rule.
 pub fn enables_sidecar(text: &str) -> bool {
     text.eq_ignore_ascii_case("true")
 }
 
-/// Whether `value` is a usual spelling of "false".
+/// Returns true if `value` is empty or a common spelling of "false".
 pub fn is_known_false(value: &str) -> bool {
     let value = value.trim().to_ascii_lowercase();
     matches!(

@@ -1,30 +1,30 @@
-//! Kinds of resources that sidecars read.
+//! The kinds of Dapr resources that sidecars read.
 
 use trilby_crds::{GROUP, ResourceType};
 
-/// A kind of resource that sidecars read.
+/// A kind of Dapr resource that sidecars read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Kind {
-    /// Building blocks.
+    /// Configures an implementation of a building block, such as a state store.
     Component,
-    /// Settings.
+    /// Holds daprd settings.
     Configuration,
-    /// Services outside of Dapr.
+    /// Describes an HTTP service that does not use Dapr.
     HttpEndpoint,
-    /// Servers of the Model Context Protocol.
+    /// Describes a Model Context Protocol server.
     McpServer,
-    /// Timeouts, retries and circuit breakers.
+    /// Defines timeouts, retries and circuit breakers.
     Resiliency,
-    /// Deliveries of topics.
+    /// Routes the messages of a pub/sub topic to an app.
     Subscription,
-    /// Who may act on workflows.
+    /// Controls which callers may operate on workflows.
     WorkflowAccessPolicy,
 }
 
 // === impl Kind ===
 
 impl Kind {
-    /// All kinds.
+    /// All resource kinds.
     pub const ALL: [Self; 7] = [
         Self::Component,
         Self::Configuration,
@@ -35,7 +35,8 @@ impl Kind {
         Self::WorkflowAccessPolicy,
     ];
 
-    /// What the API server calls it, in the version that sidecars understand.
+    /// Returns the group, version, kind and plural name of the resource. The version is the API
+    /// version that sidecars understand.
     pub const fn resource_type(self) -> ResourceType {
         let (version, kind, plural) = match self {
             Self::Component => ("v1alpha1", "Component", "components"),
@@ -51,13 +52,13 @@ impl Kind {
         ResourceType::new(GROUP, version, kind, plural)
     }
 
-    /// Name of the kind in objects.
+    /// Returns the value of the `kind` field in objects of this kind.
     pub const fn name(self) -> &'static str {
         self.resource_type().kind
     }
 
-    /// Whether sidecars start their runtime anew when a resource of the kind changes, instead of
-    /// replacing what it stands for (Dapr: `pkg/runtime/hotreload`).
+    /// Returns true if sidecars restart their runtime when a resource of this kind changes.
+    /// Sidecars reload the other kinds without a restart (Dapr: `pkg/runtime/hotreload`).
     pub const fn restarts_sidecars(self) -> bool {
         matches!(
             self,
@@ -65,8 +66,9 @@ impl Kind {
         )
     }
 
-    /// Clusters that were installed before the kind existed do without it: its absence is not an
-    /// error for sidecars, but an empty list (Dapr: `pkg/operator/api`).
+    /// Returns true if the CRD of this kind may be missing. For example, a cluster may have been
+    /// set up before the kind existed. If the CRD is missing, sidecars receive an empty list
+    /// instead of an error (Dapr: `pkg/operator/api`).
     pub const fn is_optional(self) -> bool {
         matches!(self, Self::McpServer | Self::WorkflowAccessPolicy)
     }

@@ -1,4 +1,4 @@
-//! Whether a pod, or the template of one, opts in to Dapr.
+//! Determines whether a pod or pod template opts in to Dapr.
 
 use std::collections::BTreeMap;
 
@@ -10,27 +10,28 @@ use crate::{
     },
 };
 
-/// That a pod opts in to Dapr, and how.
+/// Describes how a pod opts in to Dapr.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OptIn<'a> {
-    /// The mode, as it is written; none leaves it to the namespace, then the cluster, then
-    /// [`Mode::Sidecar`].
+    /// The mode that the pod requests, not yet validated. If `None`, the first available default
+    /// applies: the namespace's mode, then the cluster's mode, then [`Mode::Sidecar`].
     pub mode: Option<&'a str>,
-    /// Whether the pod is a function of `OpenFunction`, so that its app-id may follow from its
-    /// name; see [`function_app_id`](crate::shared::function_app_id).
+    /// True if the pod runs an `OpenFunction` function. The app ID can then be derived from the
+    /// function's name. See [`function_app_id`](crate::shared::function_app_id).
     pub is_function: bool,
 }
 
-/// Whether and how a pod with these annotations, and these labels, opts in to Dapr.
+/// Determines from a pod's annotations and labels how the pod opts in to Dapr. Returns `None` if
+/// the pod does not opt in.
 ///
-/// `dapr.io/enabled` decides, and `trilby.dev/mode` says how. Where a pod has annotations of
-/// `OpenFunction`, they say both, as far as those two don't.
+/// `dapr.io/enabled` turns Dapr on, and `trilby.dev/mode` selects the mode. If either is not set,
+/// the pod's `OpenFunction` annotations are used instead.
 pub fn opt_in(
     annotations: &BTreeMap<String, String>,
     has_label: impl Fn(&str) -> bool + Copy,
 ) -> Option<OptIn<'_>> {
     let enabled = annotations.get(ENABLED).map(|value| enables_sidecar(value));
-    let own = annotations.get(MODE).map(String::as_str);
+    let pod_mode = annotations.get(MODE).map(String::as_str);
     if function::is_proxy(has_label) {
         return (enabled == Some(true)).then_some(OptIn {
             mode: Some(Mode::Sidecar.as_str()),
@@ -38,28 +39,30 @@ pub fn opt_in(
         });
     }
     let function = Function::read(annotations);
-    let mode = match (own, function) {
+    let mode = match (pod_mode, function) {
         (None, Some(function)) => Some(function.mode?.as_str()),
-        (own, _) => own,
+        (pod_mode, _) => pod_mode,
     };
-    let is_served = function::is_served(has_label);
-    let wanted = match enabled {
+    let is_function_pod = function::is_function_pod(has_label);
+    let opts_in = match enabled {
         Some(true) => true,
         None => function.is_some_and(|function| function.mode.is_some()),
-        // In OpenFunction's words that means no sidecar.
-        Some(false) if is_served => own.is_some_and(is_elsewhere),
+        // OpenFunction sets `dapr.io/enabled` to "false" to mean "no sidecar", not "no Dapr".
+        Some(false) if is_function_pod => pod_mode.is_some_and(is_shared_or_unknown),
         Some(false) => {
-            function.is_some_and(|function| function.enabled) && mode.is_some_and(is_elsewhere)
+            function.is_some_and(|function| function.enabled)
+                && mode.is_some_and(is_shared_or_unknown)
         }
     };
-    wanted.then_some(OptIn {
+    opts_in.then_some(OptIn {
         mode,
-        is_function: is_served || function.is_some(),
+        is_function: is_function_pod || function.is_some(),
     })
 }
 
-/// Whether a mode puts daprd elsewhere. One that nobody knows may: its author should hear of it.
-fn is_elsewhere(mode: &str) -> bool {
+/// Returns true if `mode` is a shared mode or is unknown. Treating an unknown mode as shared
+/// ensures that the pod's author gets an error about the mode.
+fn is_shared_or_unknown(mode: &str) -> bool {
     mode.parse().is_ok_and(Mode::is_shared) || mode.parse::<Mode>().is_err()
 }
 
@@ -75,14 +78,15 @@ mod tests {
     const SERVING: &str = "openfunction.io/serving";
     const PROXY: &str = "openfunction.io/proxy";
 
-    /// The mode, "-" if it is left open; none if the pod does not opt in.
+    /// Returns the mode that the pod requests, or "-" if the pod sets no mode. Returns `None` if
+    /// the pod does not opt in to Dapr.
     fn mode_of(annotations: &[(&str, &str)], labels: &[&str]) -> Option<String> {
         let pairs = annotations.iter();
         let annotations = pairs
             .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
             .collect();
         let opt_in = opt_in(&annotations, |label| labels.contains(&label));
-        opt_in.map(|it| it.mode.unwrap_or("-").to_owned())
+        opt_in.map(|opt_in| opt_in.mode.unwrap_or("-").to_owned())
     }
 
     #[rstest]
@@ -93,7 +97,7 @@ mod tests {
     #[case::unknown(&[(ENABLED, "true"), (MODE, "x")], Some("x"))]
     #[case::not_enabled(&[(MODE, "shared-daemonset")], None)]
     #[case::disabled(&[(ENABLED, "false"), (MODE, "shared-daemonset")], None)]
-    fn dapr_decides_and_the_mode_says_how(
+    fn enabled_annotation_opts_in_and_mode_annotation_selects_the_mode(
         #[case] annotations: &[(&str, &str)],
         #[case] expected: Option<&str>,
     ) {
@@ -116,7 +120,7 @@ mod tests {
     #[case::disabled(&[(ENABLED, "false"), (SERVICE, "standalone")], None)]
     #[case::mode_wins(&[(ENABLE, "true"), (SERVICE, "sidecar"), (MODE, "shared-daemonset")], Some("shared-daemonset"))]
     #[case::mode_wins_over_off(&[(ENABLED, "true"), (ENABLE, "false"), (MODE, "sidecar")], Some("sidecar"))]
-    fn open_functions_annotations_decide_both(
+    fn openfunction_annotations_opt_in_and_select_the_mode(
         #[case] annotations: &[(&str, &str)],
         #[case] expected: Option<&str>,
     ) {
@@ -126,12 +130,12 @@ mod tests {
     #[rstest]
     #[case::has_a_proxy(&[(ENABLED, "false"), (ENABLE, "true")], &[SERVING], None)]
     #[case::taken_over(&[(ENABLED, "false"), (SERVICE, "none"), (MODE, "shared-deployment")], &[SERVING], Some("shared-deployment"))]
-    #[case::mistaken(&[(ENABLED, "false"), (MODE, "shared")], &[SERVING], Some("shared"))]
+    #[case::unknown_mode(&[(ENABLED, "false"), (MODE, "shared")], &[SERVING], Some("shared"))]
     #[case::no_sidecar(&[(ENABLED, "false"), (MODE, "sidecar")], &[SERVING], None)]
     #[case::with_sidecar(&[(ENABLED, "true"), (SERVICE, "sidecar")], &[SERVING], Some("sidecar"))]
     #[case::proxy(&[(ENABLED, "true"), (SERVICE, "standalone"), (MODE, "shared-deployment")], &[PROXY], Some("sidecar"))]
     #[case::proxy_without(&[(ENABLE, "true")], &[PROXY], None)]
-    fn what_open_function_made_keeps_its_proxy(
+    fn pods_created_by_openfunction_keep_their_proxy(
         #[case] annotations: &[(&str, &str)],
         #[case] labels: &[&str],
         #[case] expected: Option<&str>,
@@ -147,7 +151,7 @@ mod tests {
     #[case(r#"{"name": ""}"#, None)]
     #[case(r#"{"version": "v1"}"#, None)]
     #[case("sink", None)]
-    fn a_function_is_an_app(#[case] context: &str, #[case] expected: Option<&str>) {
+    fn derives_app_id_from_function_context(#[case] context: &str, #[case] expected: Option<&str>) {
         assert_eq!(function_app_id(context, "shop").as_deref(), expected);
     }
 }

@@ -1,11 +1,13 @@
 //! Quoting of user input in messages.
 
-/// Longest part of an annotation's value that is quoted, in characters: Kubernetes cuts warnings.
-const QUOTED: usize = 48;
+/// Maximum number of characters quoted from an annotation value. Kubernetes truncates long
+/// warnings.
+const MAX_QUOTED_CHARS: usize = 48;
 
-/// `value` in quotes, escaped (a warning travels in an HTTP header), and cut if long.
+/// Returns `value` in quotes, truncated if it is long. Special characters are escaped, because
+/// warnings are sent in an HTTP header.
 pub fn quoted(value: &str) -> String {
-    let cut: String = value.chars().take(QUOTED).collect();
+    let cut: String = value.chars().take(MAX_QUOTED_CHARS).collect();
     let rest = if cut.len() < value.len() { "…" } else { "" };
     format!("{:?}", format!("{cut}{rest}"))
 }
@@ -15,6 +17,9 @@ mod tests {
 
     #[test]
     fn truncates_long_values() {
-        assert_eq!(quoted(&"x".repeat(500)).chars().count(), QUOTED + 3);
+        assert_eq!(
+            quoted(&"x".repeat(500)).chars().count(),
+            MAX_QUOTED_CHARS + 3
+        );
     }
 }

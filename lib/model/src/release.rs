@@ -1,13 +1,14 @@
-//! Which daprd a sidecar has. An older one ends on a flag that it doesn't know.
+//! Detects the daprd version of a sidecar. The version matters because daprd exits on an unknown
+//! flag.
 
 use std::fmt;
 
-/// A release of Dapr.
+/// A Dapr release version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Release {
-    /// Major, minor and patch.
+    /// Major, minor and patch version numbers.
     numbers: [u16; 3],
-    /// False for a release candidate, which may lack what its release has.
+    /// False for a release candidate, which may lack features of the final release.
     is_final: bool,
 }
 
@@ -22,17 +23,18 @@ impl Release {
         }
     }
 
-    /// Major and minor number, which say what fits together.
+    /// Returns the major and minor version numbers, which determine compatibility.
     pub const fn minor(self) -> (u16, u16) {
         let [major, minor, _] = self.numbers;
         (major, minor)
     }
 
-    /// That of `image`, by its tag; none if that is no version, such as `latest`.
+    /// Parses the release from the tag of `image`. Returns `None` if the tag is missing or is not a
+    /// version, such as `latest`.
     pub fn of(image: &str) -> Option<Self> {
         let name = image.split('@').next()?.rsplit('/').next()?;
         let (_, tag) = name.split_once(':')?;
-        // Platform and variant follow, as in 1.18.3-mariner.
+        // The tag may have a platform or variant suffix, as in 1.18.3-mariner.
         let (version, rest) = tag.split_once('-').unwrap_or((tag, ""));
         let numbers = version.split('.').map(|number| number.parse().ok());
         let numbers: Vec<u16> = numbers.collect::<Option<_>>()?;
@@ -69,7 +71,7 @@ mod tests {
     #[case::digest_alone("daprd@sha256:12", false)]
     #[case::too_short("daprd:1.19", false)]
     #[case::empty("", false)]
-    fn tells_whether_an_image_is_new_enough(#[case] image: &str, #[case] expected: bool) {
+    fn compares_image_tag_with_minimum_release(#[case] image: &str, #[case] expected: bool) {
         let since = Release::new([1, 18, 3]);
         assert_eq!(Release::of(image) >= Some(since), expected);
     }

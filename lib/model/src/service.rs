@@ -1,4 +1,5 @@
-//! The headless Service `<app-id>-dapr`, through which sidecars reach the daprd of an app.
+//! Builds the headless Service `<app-id>-dapr`. Sidecars use this Service to reach the daprd of
+//! another app.
 
 use std::collections::BTreeMap;
 
@@ -17,16 +18,17 @@ const GRPC_PORT: i32 = 50001;
 const INTERNAL_PORT: i32 = 50002;
 const METRICS_PORT: i32 = 9090;
 
-/// The spec of a workload whose pods have daprd.
+/// The parts of a Dapr-enabled workload's spec that determine its `<app-id>-dapr` Service.
 #[derive(Clone, Debug, PartialEq)]
 pub struct WorkloadSpec {
-    /// Labels of its pods.
+    /// Labels that select the workload's pods.
     pub selector: BTreeMap<String, String>,
-    /// The annotations `dapr.io/...` of its pods.
+    /// The `dapr.io/...` annotations of the pod template.
     pub annotations: BTreeMap<String, String>,
 }
 
-/// The Service in front of pods with daprd, without namespace and owner.
+/// Builds the headless Service for a workload's daprd containers. The caller sets the namespace and
+/// the owner.
 pub fn build(name: String, app_id: &str, spec: &WorkloadSpec, mtls: bool) -> Service {
     Service {
         metadata: ObjectMeta {
@@ -92,21 +94,22 @@ fn port(name: &str, port: i32, target: i32, protocol: &str) -> ServicePort {
 // === impl WorkloadSpec ===
 
 impl WorkloadSpec {
-    /// Pods of a shared instance have their Service from elsewhere.
+    /// Reads the `spec` of a workload. Returns `None` if Dapr is not enabled or the workload is a
+    /// shared instance. The Service of a shared instance is created separately.
     pub fn read(spec: &Value) -> Option<Self> {
         let pods = &spec["template"]["metadata"];
-        let mut annotations = texts(&pods["annotations"]);
+        let mut annotations = string_map(&pods["annotations"]);
         annotations.retain(|key, _| key.starts_with("dapr.io/"));
         let is_enabled = annotations
             .get(ENABLED)
-            .is_some_and(|it| enables_sidecar(it));
+            .is_some_and(|value| enables_sidecar(value));
         (is_enabled && pods["labels"][INSTANCE].is_null()).then(|| Self {
-            selector: texts(&spec["selector"]["matchLabels"]),
+            selector: string_map(&spec["selector"]["matchLabels"]),
             annotations,
         })
     }
 
-    /// Empty if there is none.
+    /// Returns the app ID annotation, or an empty string if it is not set.
     pub fn app_id(&self) -> &str {
         self.annotation(APP_ID).unwrap_or_default()
     }
@@ -116,13 +119,15 @@ impl WorkloadSpec {
         value.filter(|value| !value.is_empty())
     }
 
-    /// A number that cannot be read counts as not given; the injector is the one to complain.
+    /// Returns the port in annotation `key`. Returns `default` if the annotation is missing or is
+    /// not a number. The injector warns about invalid values.
     fn port(&self, key: &str, default: i32) -> i32 {
         let port = self.annotation(key).and_then(|value| value.parse().ok());
         port.unwrap_or(default)
     }
 
-    /// Pairs `key=value`, separated by commas. Entries that are no pair are passed over.
+    /// Parses the comma-separated `key=value` pairs of `dapr.io/sidecar-svc-annotations`. Malformed
+    /// entries are skipped.
     fn service_annotations(&self) -> impl Iterator<Item = (&str, &str)> {
         let text = self.annotation("dapr.io/sidecar-svc-annotations");
         text.unwrap_or_default()
@@ -133,6 +138,6 @@ impl WorkloadSpec {
     }
 }
 
-fn texts(map: &Value) -> BTreeMap<String, String> {
+fn string_map(map: &Value) -> BTreeMap<String, String> {
     BTreeMap::deserialize(map).unwrap_or_default()
 }

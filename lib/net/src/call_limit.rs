@@ -1,4 +1,4 @@
-//! What each caller of a gRPC server may have under way.
+//! Limits the number of in-flight calls that each caller can make to a gRPC server.
 
 use std::{
     fmt,
@@ -15,23 +15,25 @@ use tonic::{Status, body::Body};
 use tower::{Layer, Service};
 use trilby_identity_core::SpiffeId;
 
-use crate::{Call, Quota, Share, Source};
+use crate::{Call, Quota, Share, SourceAddress};
 use crate::{
     Peer,
     message_limit::{MessageLimit, Taken},
 };
 
-/// Bounds the calls under way of each caller, over all its connections. A caller is a SPIFFE ID, or
-/// a source address where clients show no certificate. Also bounds the large requests of each namespace.
+/// A tower layer that limits each caller's in-flight calls, counted across all of the caller's
+/// connections. A caller is identified by its SPIFFE ID. A caller without a certificate is
+/// identified by its source address. The layer also limits the memory used by each namespace's
+/// large requests.
 #[derive(Clone, Debug)]
 pub struct CallLimit {
-    each: usize,
+    max_calls: usize,
     wait: Duration,
     calls: Quota<Caller>,
     messages: MessageLimit,
 }
 
-/// A server within a [`CallLimit`].
+/// A gRPC service wrapped by a [`CallLimit`].
 #[derive(Clone, Debug)]
 pub struct LimitedCalls<S> {
     server: S,
@@ -41,11 +43,11 @@ pub struct LimitedCalls<S> {
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 enum Caller {
     Workload(Arc<SpiffeId>),
-    Source(Source),
+    Address(SourceAddress),
 }
 
-/// A response that holds something, such as a share of a quota, until a server within a [`CallLimit`] has
-/// sent it.
+/// Returns a gRPC response that keeps `held` alive until the response has been sent. `held` can be
+/// a [`Share`] of a quota, for example. The server must use a [`CallLimit`].
 pub fn holding<T>(message: T, held: impl Send + Sync + 'static) -> tonic::Response<T> {
     let mut response = tonic::Response::new(message);
     response.extensions_mut().insert(Arc::new(held));
@@ -55,13 +57,14 @@ pub fn holding<T>(message: T, held: impl Send + Sync + 'static) -> tonic::Respon
 // === impl CallLimit ===
 
 impl CallLimit {
-    /// Up to `each` calls under way for every caller; one more waits so long for another to end,
-    /// and is then refused as `RESOURCE_EXHAUSTED`.
-    pub fn new(each: usize, wait: Duration) -> Self {
+    /// Creates a limit of `max_calls` in-flight calls per caller. An additional call waits up to
+    /// `wait` for another call to finish. If none finishes in time, the waiting call is rejected
+    /// with `RESOURCE_EXHAUSTED`.
+    pub fn new(max_calls: usize, wait: Duration) -> Self {
         Self {
-            each,
+            max_calls,
             wait,
-            calls: Quota::new(each),
+            calls: Quota::new(max_calls),
             messages: MessageLimit::new(),
         }
     }
@@ -71,9 +74,9 @@ impl CallLimit {
         let share = timeout(self.wait, self.calls.take(caller.clone())).await;
         let share = share.map_err(|_| {
             Status::resource_exhausted(format!(
-                "{caller} has {} calls under way over all its connections, which is the most; end \
-                 some, or try again later",
-                self.each
+                "{caller} has reached its limit of {} in-flight calls across all connections; \
+                 finish some calls or retry later",
+                self.max_calls
             ))
         })?;
         Ok((share, peer.call()))
@@ -107,7 +110,7 @@ where
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
-        // The one that said it is ready, as tower asks for.
+        // tower requires calling the instance that was polled for readiness, not its clone.
         let next = self.server.clone();
         let mut server = std::mem::replace(&mut self.server, next);
         let limit = self.limit.clone();
@@ -122,8 +125,8 @@ where
             let taken = Taken::default();
             let request = request.map(|body| limit.messages.limit(body, peer, Arc::clone(&taken)));
             let response = server.call(request).await?;
-            // The call goes on until the last frame is sent, and so does what its handler gave the
-            // response as an extension.
+            // The call stays in flight until the last frame is sent. Keep the extensions that the
+            // handler added to the response alive until then too.
             let held = (call, taken, response.extensions().clone());
             let within_call = |body: Body| {
                 Body::new(body.map_frame(move |frame| {
@@ -142,16 +145,16 @@ impl From<&Peer> for Caller {
     fn from(peer: &Peer) -> Self {
         match peer.shared_id() {
             Some(id) => Self::Workload(Arc::clone(id)),
-            None => Self::Source(peer.address().ip().into()),
+            None => Self::Address(peer.address().ip().into()),
         }
     }
 }
 
 impl fmt::Display for Caller {
-    fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Workload(id) => id.fmt(to),
-            Self::Source(source) => source.fmt(to),
+            Self::Workload(id) => id.fmt(f),
+            Self::Address(address) => address.fmt(f),
         }
     }
 }
@@ -166,7 +169,8 @@ mod tests {
 
     use super::*;
 
-    /// A call from a connection of its own, answered with a message.
+    /// Makes a call on a new connection from the address `10.0.0.<last>`. The server responds with
+    /// one message.
     async fn call(limit: &CallLimit, id: Option<&str>, last: u8) -> Response<Body> {
         let server = service_fn(async |_: Request<Body>| {
             Ok::<_, Infallible>(Response::new(Body::new(Full::from("message"))))
@@ -180,28 +184,32 @@ mod tests {
         limit.layer(server).oneshot(request).await.unwrap()
     }
 
-    fn refusal(response: &Response<Body>) -> Option<Status> {
+    fn rejection(response: &Response<Body>) -> Option<Status> {
         Status::from_header_map(response.headers())
     }
 
     #[tokio::test]
-    async fn an_app_has_its_calls_over_all_connections() {
+    async fn limit_applies_across_all_connections_of_an_app() {
         const SHOP: Option<&str> = Some("spiffe://td/ns/default/shop");
         let limit = CallLimit::new(2, Duration::ZERO);
-        let under_way = [call(&limit, SHOP, 1).await, call(&limit, SHOP, 2).await];
-        assert!(under_way.iter().all(|response| refusal(response).is_none()));
-        let refused = refusal(&call(&limit, SHOP, 3).await).unwrap();
-        assert_eq!(refused.code(), Code::ResourceExhausted);
-        let who = "spiffe://td/ns/default/shop has 2 calls under way";
-        assert!(refused.message().starts_with(who), "{refused}");
+        let in_flight = [call(&limit, SHOP, 1).await, call(&limit, SHOP, 2).await];
+        assert!(
+            in_flight
+                .iter()
+                .all(|response| rejection(response).is_none())
+        );
+        let rejected = rejection(&call(&limit, SHOP, 3).await).unwrap();
+        assert_eq!(rejected.code(), Code::ResourceExhausted);
+        let expected = "spiffe://td/ns/default/shop has reached its limit of 2 in-flight calls";
+        assert!(rejected.message().starts_with(expected), "{rejected}");
         let other = call(&limit, Some("spiffe://td/ns/default/bank"), 1).await;
-        assert!(refusal(&other).is_none());
-        drop(under_way);
-        assert!(refusal(&call(&limit, SHOP, 3).await).is_none());
+        assert!(rejection(&other).is_none());
+        drop(in_flight);
+        assert!(rejection(&call(&limit, SHOP, 3).await).is_none());
     }
 
     #[tokio::test]
-    async fn the_apps_of_a_namespace_share_the_memory_for_large_requests() {
+    async fn apps_in_a_namespace_share_the_large_request_limit() {
         let limit = CallLimit::new(10, Duration::ZERO);
         let server = service_fn(async |request: Request<Body>| {
             let read = request.into_body().collect().await;
@@ -228,7 +236,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_a_handler_holds_for_a_response_is_held_until_it_is_sent() {
+    async fn response_extensions_live_until_the_body_is_sent() {
         let held = Arc::new(());
         let given = Arc::clone(&held);
         let server = service_fn(move |_: Request<Body>| {
@@ -248,15 +256,15 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn without_certificates_an_address_has_them_and_waits() {
+    async fn limits_by_address_without_certificate_and_waits_for_a_slot() {
         let limit = CallLimit::new(1, Duration::from_secs(10));
         let first = call(&limit, None, 1).await;
-        assert!(refusal(&call(&limit, None, 2).await).is_none());
-        assert!(refusal(&call(&limit, None, 1).await).is_some());
+        assert!(rejection(&call(&limit, None, 2).await).is_none());
+        assert!(rejection(&call(&limit, None, 1).await).is_some());
         let (second, ()) = tokio::join!(call(&limit, None, 1), async {
             tokio::time::sleep(Duration::from_secs(9)).await;
             drop(first);
         });
-        assert!(refusal(&second).is_none());
+        assert!(rejection(&second).is_none());
     }
 }

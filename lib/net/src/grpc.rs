@@ -1,4 +1,4 @@
-//! gRPC for callers on the pod network.
+//! A gRPC server that limits the resources available to untrusted clients on the pod network.
 
 use std::time::Duration;
 
@@ -7,23 +7,26 @@ use tower::layer::util::{Identity, Stack};
 
 use crate::CallLimit;
 
-/// A client that went without a word is noticed after this, and its calls end.
-const PING_EVERY: Duration = Duration::from_mins(1);
+/// Interval between HTTP/2 pings, which detect clients that disappeared without closing their
+/// connection. The calls of such a client are then canceled.
+const PING_INTERVAL: Duration = Duration::from_mins(1);
 const PING_TIMEOUT: Duration = Duration::from_secs(20);
-/// What a client may send ahead on one call, and on all of a connection. Requests are small; what
-/// is sent ahead is memory.
+/// Sizes of the HTTP/2 flow control windows per call and per connection, in bytes. Small windows
+/// are enough, because requests are small. Small windows also save memory, because the server must
+/// buffer all data that it has received but not yet read.
 const STREAM_WINDOW: u32 = 16 * 1024;
 const CONNECTION_WINDOW: u32 = 64 * 1024;
-/// Calls of one connection, with those that wait for the limit.
-const CALLS_OF_CONNECTION: u32 = 1000;
+/// Maximum number of calls per connection, including calls that are waiting for the [`CallLimit`].
+const MAX_CALLS_PER_CONNECTION: u32 = 1000;
 
-/// A server whose callers have no more under way than `limit` says, and take little memory each.
+/// Returns a gRPC server builder that applies `limit` to every caller and keeps the memory per
+/// connection low.
 pub fn grpc(limit: CallLimit) -> Server<Stack<CallLimit, Identity>> {
     Server::builder()
-        .http2_keepalive_interval(Some(PING_EVERY))
+        .http2_keepalive_interval(Some(PING_INTERVAL))
         .http2_keepalive_timeout(Some(PING_TIMEOUT))
         .initial_stream_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW)
-        .max_concurrent_streams(CALLS_OF_CONNECTION)
+        .max_concurrent_streams(MAX_CALLS_PER_CONNECTION)
         .layer(limit)
 }

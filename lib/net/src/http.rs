@@ -1,4 +1,4 @@
-//! HTTP/1.1 for ports whose callers nobody knows: webhooks, probes, metrics.
+//! An HTTP/1.1 server for ports with unauthenticated clients: webhooks, probes and metrics.
 
 use std::{convert::Infallible, sync::Arc, time::Duration};
 
@@ -23,47 +23,50 @@ use tokio::{
 };
 use tower::ServiceExt;
 
-use crate::{Accept, Client, Quota, Share, Source};
+use crate::{Accept, Client, Quota, Share, SourceAddress};
 
-/// All headers of a request; hyper's own bound is 400 KiB for each connection.
-const HEADERS: usize = 16 * 1024;
-/// From the headers to the end of the body. The API server is near, and has it whole.
-const BODY: Duration = Duration::from_secs(10);
-/// The API server waits no longer for a webhook.
-const ANSWER: Duration = Duration::from_secs(30);
-/// Answers under way get this long when the process stops.
-const GRACE: Duration = Duration::from_secs(5);
-/// A body up to this size waits for no other.
-const SMALL: u64 = 64 * 1024;
-/// Larger bodies in memory at once, of which each source has one.
-const LARGE_AT_ONCE: usize = 4;
+/// Maximum total size of a request's headers, in bytes. hyper's default is 400 KiB per connection.
+const MAX_HEADER_BYTES: usize = 16 * 1024;
+/// Timeout for reading a request body. The timeout is short because the client is the Kubernetes
+/// API server. That server is nearby and can send the whole body at once.
+const BODY_TIMEOUT: Duration = Duration::from_secs(10);
+/// Timeout for a handler to respond. The API server never waits longer than this for a webhook.
+const HANDLER_TIMEOUT: Duration = Duration::from_secs(30);
+/// Time that in-flight requests get to complete during shutdown.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
+/// Maximum size of a request body that counts as small, in bytes. Small bodies are read without
+/// waiting for other requests.
+const MAX_SMALL_BODY_BYTES: u64 = 64 * 1024;
+/// Maximum number of large request bodies in memory at a time. Each source address is limited to
+/// one large body at a time.
+const MAX_LARGE_BODIES: usize = 4;
 
-/// What the connections of a port share.
+/// State shared by all connections of a port.
 struct Server {
     router: Router,
-    largest_body: usize,
+    max_body_bytes: usize,
     large: Semaphore,
-    large_of: Quota<Source>,
+    large_per_source: Quota<SourceAddress>,
 }
 
-/// Held while a large body is in memory.
-type Room<'s> = (Share<Source>, Option<SemaphorePermit<'s>>);
+/// The permits that a request holds while its large body is in memory.
+type BodyPermits<'s> = (Share<SourceAddress>, Option<SemaphorePermit<'s>>);
 
-/// Serves `router` until `stopping`, and lets answers under way end.
+/// Serves `router` until `stopping` completes, then gives in-flight requests 5 seconds to finish.
 ///
-/// A handler gets a request when its body has arrived, of up to `largest_body` bytes, with the
-/// caller's address as [`ConnectInfo`].
+/// A handler is called once the whole request body has arrived. Bodies may be up to
+/// `max_body_bytes` long. The client's address is available as [`ConnectInfo`].
 pub async fn serve(
     mut listener: impl Accept,
     router: Router,
-    largest_body: usize,
+    max_body_bytes: usize,
     stopping: impl Future<Output = ()>,
 ) {
     let server = Arc::new(Server {
         router,
-        largest_body,
-        large: Semaphore::new(LARGE_AT_ONCE),
-        large_of: Quota::new(1),
+        max_body_bytes,
+        large: Semaphore::new(MAX_LARGE_BODIES),
+        large_per_source: Quota::new(1),
     });
     let (mut connections, graceful) = (JoinSet::new(), GracefulShutdown::new());
     let mut stopping = std::pin::pin!(stopping);
@@ -71,8 +74,8 @@ pub async fn serve(
         tokio::select! {
             (io, client) = listener.accept() => {
                 let server = Arc::clone(&server);
-                let answer = move |request| Arc::clone(&server).answer(client.clone(), request);
-                let connection = http1().serve_connection(TokioIo::new(io), service_fn(answer));
+                let handle = move |request| Arc::clone(&server).handle(client.clone(), request);
+                let connection = http1().serve_connection(TokioIo::new(io), service_fn(handle));
                 connections.spawn(graceful.watch(connection));
             }
             Some(_) = connections.join_next() => {}
@@ -80,58 +83,69 @@ pub async fn serve(
         }
     }
     drop(listener);
-    if timeout(GRACE, graceful.shutdown()).await.is_err() {
-        tracing::debug!("some connections did not end in time");
+    if timeout(SHUTDOWN_TIMEOUT, graceful.shutdown())
+        .await
+        .is_err()
+    {
+        tracing::debug!("timed out waiting for connections to close");
     }
 }
 
 fn http1() -> Builder {
     let mut builder = Builder::new();
-    // The connection itself ends when its client takes too long.
-    builder.header_read_timeout(None).max_buf_size(HEADERS);
+    // The socket already enforces a timeout on slow clients.
+    builder
+        .header_read_timeout(None)
+        .max_buf_size(MAX_HEADER_BYTES);
     builder
 }
 
 // === impl Server ===
 
 impl Server {
-    async fn answer(
+    async fn handle(
         self: Arc<Self>,
         client: Client,
         request: Request<Incoming>,
     ) -> Result<Response, Infallible> {
         let (mut parts, body) = request.into_parts();
-        let _room = self.room(&client, &body).await;
-        let body = match timeout(BODY, self.read(body)).await {
+        let _permits = self.reserve_memory(&client, &body).await;
+        let body = match timeout(BODY_TIMEOUT, self.read(body)).await {
             Ok(Ok(body)) => body,
             Ok(Err(status)) => return Ok(status.into_response()),
             Err(_) => return Ok(StatusCode::REQUEST_TIMEOUT.into_response()),
         };
         parts.extensions.insert(ConnectInfo(client.address()));
         let _call = client.call();
-        let answer = self
+        let response = self
             .router
             .clone()
             .oneshot(Request::from_parts(parts, body));
-        let answered = timeout(ANSWER, answer).await;
-        answered.unwrap_or_else(|_| Ok(StatusCode::GATEWAY_TIMEOUT.into_response()))
+        let result = timeout(HANDLER_TIMEOUT, response).await;
+        result.unwrap_or_else(|_| Ok(StatusCode::GATEWAY_TIMEOUT.into_response()))
     }
 
-    /// Waits until a body of this size may be in memory.
-    async fn room(&self, client: &Client, body: &Incoming) -> Option<Room<'_>> {
-        if body.size_hint().upper().is_some_and(|size| size <= SMALL) {
+    /// Waits until there is memory for a large request body. Returns `None` immediately if the body
+    /// is small.
+    async fn reserve_memory(&self, client: &Client, body: &Incoming) -> Option<BodyPermits<'_>> {
+        if body
+            .size_hint()
+            .upper()
+            .is_some_and(|size| size <= MAX_SMALL_BODY_BYTES)
+        {
             return None;
         }
-        // In this order, so that a source with many large bodies waits for itself alone.
-        let share = self.large_of.take(client.source()).await;
+        // Take the per-source permit first, so that a source with many large bodies only delays
+        // itself.
+        let share = self.large_per_source.take(client.source()).await;
         Some((share, self.large.acquire().await.ok()))
     }
 
     async fn read(&self, body: Incoming) -> Result<Body, StatusCode> {
-        if body.size_hint().lower() > self.largest_body as u64 {
+        if body.size_hint().lower() > self.max_body_bytes as u64 {
             return Err(StatusCode::PAYLOAD_TOO_LARGE);
         }
-        let body = Limited::new(body, self.largest_body).collect().await;
+        let body = Limited::new(body, self.max_body_bytes).collect().await;
         let body = body.map_err(|error| {
             let is_too_large = error.is::<LengthLimitError>();
             if is_too_large {

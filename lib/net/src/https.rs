@@ -1,4 +1,4 @@
-//! HTTP to servers that have no SPIFFE ID.
+//! HTTP and HTTPS clients for servers that have no SPIFFE ID.
 
 use std::{io, sync::Arc};
 
@@ -16,13 +16,15 @@ use rustls::{ClientConfig, RootCertStore, crypto::aws_lc_rs};
 use rustls_pki_types::{CertificateDer, pem::PemObject};
 use tower::BoxError;
 
-/// Speaks HTTP/1.1, with TLS where the URL says so. Callers set their own deadlines.
+/// An HTTP/1.1 client that uses TLS for `https` URLs. It has no timeouts, so callers must set their
+/// own.
 pub type HttpsClient = Client<HttpsConnector<HttpConnector>, Full<Bytes>>;
 
-/// A client that trusts these CA certificates (PEM), or without any those of the system.
+/// Creates a client that trusts the PEM-encoded CA certificates in `ca`. If `ca` is `None`, the
+/// client trusts the system's root certificates.
 ///
 /// # Errors
-/// If they can't be read, or there are none.
+/// Fails if the CA certificates cannot be loaded, or if no CA certificate is found.
 pub fn https_client(ca: Option<&[u8]>) -> io::Result<HttpsClient> {
     let tls = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()));
     let tls = tls.with_safe_default_protocol_versions();
@@ -39,19 +41,21 @@ pub fn https_client(ca: Option<&[u8]>) -> io::Result<HttpsClient> {
     Ok(Client::builder(TokioExecutor::new()).build(connector))
 }
 
-/// A GET by plain HTTP, with a body of at most `limit` bytes. Callers set their own deadlines.
+/// Sends a plaintext HTTP GET and reads a response body of up to `limit` bytes. Callers must set
+/// their own timeout.
 ///
 /// # Errors
-/// If the server can't be reached, or as [`read_body`]; no status is an error.
+/// Fails if the URL is invalid, the server is unreachable, or the body is truncated or too large. A
+/// response with an HTTP error status is returned as `Ok`.
 pub async fn http_get(url: &str, limit: usize) -> Result<Response<Bytes>, BoxError> {
     let client = Client::builder(TokioExecutor::new()).build_http::<Full<Bytes>>();
     read_body(client.get(url.parse()?).await?, limit).await
 }
 
-/// A response with its whole body.
+/// Reads the whole body of a response into memory.
 ///
 /// # Errors
-/// If that breaks off, or has more than `limit` bytes.
+/// Fails if the body is truncated or longer than `limit` bytes.
 pub async fn read_body<B>(response: Response<B>, limit: usize) -> Result<Response<Bytes>, BoxError>
 where
     B: HttpBody<Error: Into<BoxError>>,
@@ -68,7 +72,7 @@ fn roots(pem: &[u8]) -> io::Result<RootCertStore> {
         roots.add(certificate).map_err(io::Error::other)?;
     }
     if roots.is_empty() {
-        return Err(io::Error::other("there is no certificate in PEM format"));
+        return Err(io::Error::other("no PEM-encoded certificate found"));
     }
     Ok(roots)
 }

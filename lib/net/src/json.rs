@@ -1,11 +1,12 @@
-//! What JSON takes in memory.
+//! Estimates how much memory a JSON document uses once it is parsed.
 
-/// Of each object and array: their entries are allocated several at a time.
-const NESTED: usize = 640;
-/// Of each entry, with its key.
-const ENTRY: usize = 64;
+/// Estimated memory per parsed object or array, in bytes. The estimate is high because a container
+/// allocates space for several entries at once.
+const CONTAINER_BYTES: usize = 640;
+/// Estimated memory per array element or object entry, including its key, in bytes.
+const ENTRY_BYTES: usize = 64;
 
-/// Follows the strings of a JSON text, byte by byte.
+/// A byte-by-byte JSON scanner that tracks whether it is inside a string.
 #[derive(Debug, Default)]
 pub struct JsonScanner {
     in_string: bool,
@@ -13,7 +14,8 @@ pub struct JsonScanner {
 }
 
 impl JsonScanner {
-    /// The next byte, unless it is a part of a string.
+    /// Consumes the next byte of JSON. Returns the byte if it is outside a string. Returns `None`
+    /// if the byte is inside a string or is an opening or closing quote.
     pub const fn outside_strings(&mut self, byte: u8) -> Option<u8> {
         match byte {
             _ if self.is_escaped => self.is_escaped = false,
@@ -27,20 +29,22 @@ impl JsonScanner {
 
 /// Returns true if a JSON text would take more than about `limit` bytes once it is parsed.
 ///
-/// A megabyte of `{}` takes hundreds of megabytes, so it must be refused before it is parsed. The
-/// text does not have to be valid.
+/// Call this function before parsing. One megabyte of repeated `{}` takes hundreds of megabytes
+/// once parsed. The text does not have to be valid JSON.
 pub fn tree_exceeds(json: &[u8], limit: usize) -> bool {
     // Most texts are too short to exceed the limit, and are not scanned.
-    json.len().saturating_mul(NESTED + 1) > limit && tree_size(json) > limit
+    json.len().saturating_mul(CONTAINER_BYTES + 1) > limit && tree_size(json) > limit
 }
 
 fn tree_size(json: &[u8]) -> usize {
     let mut scanner = JsonScanner::default();
-    let sizes = json.iter().map(|it| match scanner.outside_strings(*it) {
-        Some(b'{' | b'[') => NESTED,
-        Some(b',') => ENTRY,
-        _ => 0,
-    });
+    let sizes = json
+        .iter()
+        .map(|byte| match scanner.outside_strings(*byte) {
+            Some(b'{' | b'[') => CONTAINER_BYTES,
+            Some(b',') => ENTRY_BYTES,
+            _ => 0,
+        });
     json.len() + sizes.sum::<usize>()
 }
 
@@ -49,14 +53,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_densest_text_is_not_too_short_for_the_scan() {
-        assert!(tree_exceeds(b"[[", 2 * NESTED + 1));
-        assert!(!tree_exceeds(b"[[", 2 * NESTED + 2));
+    fn length_shortcut_does_not_skip_densest_input() {
+        assert!(tree_exceeds(b"[[", 2 * CONTAINER_BYTES + 1));
+        assert!(!tree_exceeds(b"[[", 2 * CONTAINER_BYTES + 2));
     }
 
     #[test]
-    fn what_strings_hold_counts_as_text() {
+    fn ignores_syntax_inside_strings() {
         assert_eq!(tree_size(br#""{[,\"{[,""#), 10);
-        assert_eq!(tree_size(br#"{"a":[1,2]}"#), 11 + 2 * NESTED + ENTRY);
+        assert_eq!(
+            tree_size(br#"{"a":[1,2]}"#),
+            11 + 2 * CONTAINER_BYTES + ENTRY_BYTES
+        );
     }
 }

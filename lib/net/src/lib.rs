@@ -1,23 +1,25 @@
-//! Connections from the network, within bounds.
+//! Listeners and servers that limit the resource usage of untrusted clients.
 //!
-//! Every pod of a cluster reaches the ports of the control plane. A connection is either in use, because
-//! a call of its client is under way, or *waiting* for its client: to shake hands, to send a request,
-//! to send the next one.
+//! Every pod in a cluster can reach the ports of the control plane. A connection is either *in use*
+//! or *waiting*. A connection is in use while it has a call in flight. Otherwise, it is waiting for
+//! its client to complete the handshake or send a request.
 //!
 //! ```text
 //! accepted --> waiting --- a call begins --> in use
 //!                ^  |                          |
-//!                |  +--> closed: after a time, |
-//!                |       or for a newcomer     |
+//!                |  +--> closed: on timeout,   |
+//!                |       or when evicted       |
 //!                +------- the last call ends --+
 //! ```
 //!
-//! - Waiting connections of a port are bounded in number. A newcomer is always let in; who gives way is the connection that has
-//!   waited longest, of the [`Source`] that has most. So a flood closes its own connections, and
-//!   thousands of honest clients behind one address lose none, as long as there is room.
-//! - A port that all sidecars reconnect to at once has more room for a few seconds: see
-//!   [`Listener::with_burst`].
-//! - Calls under way are bounded for each caller, by a [`Quota`].
+//! - Each port limits its number of waiting connections. A new connection is always accepted. To
+//!   make room, the listener finds the [`SourceAddress`] with the most waiting connections. It
+//!   evicts the connection from that address that has waited longest. A flooding client therefore
+//!   loses its own connections. While the port is below its limit, nothing is evicted, even if
+//!   thousands of legitimate clients share one address.
+//! - Some ports allow a higher limit for a few seconds, because all sidecars may reconnect to them
+//!   simultaneously. See [`Listener::with_burst`].
+//! - A [`Quota`] limits the in-flight calls of each caller.
 
 mod call_limit;
 mod grpc;
@@ -40,4 +42,4 @@ pub use listener::{Accept, Listener};
 pub use peer::Peer;
 pub use quota::{Quota, Share};
 pub use socket::{Call, Client, Socket};
-pub use source::Source;
+pub use source::SourceAddress;

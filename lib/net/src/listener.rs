@@ -1,4 +1,5 @@
-//! A listening socket that is always free for the next client.
+//! A TCP listener that always accepts new connections. To make room, the listener closes
+//! connections that are waiting for their clients to send data.
 
 use std::{
     future::poll_fn,
@@ -10,10 +11,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use rustix::{
-    io::Errno,
-    process::{Resource, getrlimit},
-};
+use rustix::io::Errno;
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::{TcpListener, TcpSocket, TcpStream},
@@ -23,51 +21,60 @@ use tokio::{
 
 use crate::{
     Client, Socket,
-    socket::{Port, Times},
+    socket::{Port, Timeouts},
     waiting::Waiting,
 };
 
-/// A process has up to four ports, each of which leaves descriptors for the others and for files.
+/// A port's waiting connections may use at most the file descriptor limit divided by this number. A
+/// process has up to four ports. Each port must leave descriptors for the other ports and for
+/// files.
 const SHARE_OF_DESCRIPTORS: u64 = 8;
-/// The same divisor for a burst, which only the ports for sidecars allow.
+/// During a burst, a port's waiting connections may use at most the file descriptor limit divided
+/// by this number. Bursts are allowed only on ports that serve sidecars.
 const BURST_SHARE_OF_DESCRIPTORS: u64 = 3;
-/// How many may wait to be accepted: all sidecars of a cluster come at once after a restart, and
-/// whoever finds the queue full tries again only a second later. The kernel has a limit of its own.
+/// Length of the accept queue. The queue is long because all sidecars of a cluster connect
+/// simultaneously after a restart. If the queue is full, a client waits a second before retrying.
+/// The kernel may apply a lower limit.
 const BACKLOG: u32 = 8192;
-/// After a failed accept (no descriptors left, say), before the next.
-const PAUSE: Duration = Duration::from_millis(100);
+/// Delay after a failed accept, for example when the process is out of file descriptors.
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// Where connections come from.
+/// A source of incoming connections, such as a TCP or TLS listener.
 pub trait Accept: Send {
-    /// What is spoken over.
+    /// The byte stream of an accepted connection.
     type Io: AsyncRead + AsyncWrite + Unpin + Send + 'static;
 
-    /// The next connection, and who is at its other end. May be dropped before its end.
+    /// Waits for the next connection, and returns it with its [`Client`]. Must be cancel safe.
     fn accept(&mut self) -> impl Future<Output = (Self::Io, Client)> + Send;
 }
 
-/// A TCP port.
+/// A TCP listener that limits how many connections may wait for their clients to send data. It also
+/// limits how long each connection may wait.
 #[derive(Debug)]
 pub struct Listener {
-    /// One for each address; never empty.
+    /// One socket per bound address. Never empty.
     sockets: Vec<TcpListener>,
     port: Arc<Port>,
-    times: Times,
+    timeouts: Timeouts,
 }
 
 // === impl Listener ===
 
 impl Listener {
-    /// Listens on these addresses, but those of a family that this machine lacks. `[::]` has all of both
-    /// families; what follows it is for where it can't be bound. Up to `most_waiting` connections may wait
-    /// for their clients at once; fewer if the process may open few files.
+    /// Listens on `addresses`. Skips an address if this host does not support its address family.
+    ///
+    /// `[::]` covers both IPv4 and IPv6. Addresses listed after `[::]` are used only if `[::]`
+    /// cannot be bound.
+    ///
+    /// Up to `max_waiting` connections may wait for their clients to send data. This limit is
+    /// reduced if the file descriptor limit is low.
     ///
     /// # Errors
-    /// If one is in use, or none can be bound.
+    /// Fails if an address is in use, or none of the addresses can be bound.
     ///
     /// # Panics
-    /// Outside of a tokio runtime.
-    pub fn bind(addresses: &[SocketAddr], most_waiting: usize) -> io::Result<Self> {
+    /// Panics if called outside a tokio runtime.
+    pub fn bind(addresses: &[SocketAddr], max_waiting: usize) -> io::Result<Self> {
         let (mut sockets, mut failure) = (Vec::new(), io::ErrorKind::InvalidInput.into());
         for address in addresses {
             let is_any = address.ip().is_unspecified();
@@ -83,27 +90,29 @@ impl Listener {
         if sockets.is_empty() {
             return Err(failure);
         }
-        let most_waiting = most_waiting.min(share_of_descriptors(SHARE_OF_DESCRIPTORS));
+        let max_waiting = max_waiting.min(share_of_descriptors(SHARE_OF_DESCRIPTORS));
         Ok(Self {
             sockets,
-            port: Arc::new(Mutex::new(Waiting::new(most_waiting))),
-            times: Times::default(),
+            port: Arc::new(Mutex::new(Waiting::new(max_waiting))),
+            timeouts: Timeouts::default(),
         })
     }
 
-    /// Gives clients other times than half a minute until their first call, and five minutes between
-    /// two. Neither may be longer than a year.
+    /// Sets the client timeouts. `first_call` is how long a client may take to make its first call
+    /// (default 30 seconds). `idle` is how long a client may be idle between calls (default 5
+    /// minutes). Neither timeout may exceed a year.
     #[must_use]
-    pub fn with_times(self, first_call: Duration, idle: Duration) -> Self {
-        let times = Times { first_call, idle };
-        Self { times, ..self }
+    pub fn with_timeouts(self, first_call: Duration, idle: Duration) -> Self {
+        let timeouts = Timeouts { first_call, idle };
+        Self { timeouts, ..self }
     }
 
-    /// Lets up to `burst` connections wait if they arrive at once, or a third of the file
-    /// descriptor limit if that is lower.
+    /// Allows up to `burst` waiting connections when many clients connect at once. This raised
+    /// limit is capped at a third of the file descriptor limit.
     ///
-    /// Between `most_waiting` and this limit, only connections that have waited for 5 s are closed.
-    /// The listener never stops accepting, so a flood cannot fill the backlog for other clients.
+    /// Between the normal limit (`max_waiting`) and the raised limit, the listener evicts only
+    /// connections that have waited for at least 5 s. The listener never stops accepting, so a
+    /// flood cannot fill the accept queue and block other clients.
     #[must_use]
     pub fn with_burst(self, burst: usize) -> Self {
         let burst = burst.min(share_of_descriptors(BURST_SHARE_OF_DESCRIPTORS));
@@ -111,42 +120,47 @@ impl Listener {
         self
     }
 
-    /// Where it listens; the first address if there are several.
+    /// Returns the local address of the listener, or the first one if there are several.
     ///
     /// # Errors
-    /// If the socket can't tell.
+    /// Fails if the operating system cannot report the socket's address.
     pub fn address(&self) -> io::Result<SocketAddr> {
         self.sockets[0].local_addr()
     }
 
-    /// The next connection. May be dropped before its end.
+    /// Waits for the next connection. This method is cancel safe.
     pub async fn next(&mut self) -> Socket {
         loop {
-            // Whatever accepted clients have sent comes first. So one that is found waiting waits for
-            // its client, not for us, however many come at once.
+            // Let accepted connections process their input first. Otherwise, during a burst, a
+            // connection could be evicted as waiting although its client has already sent a
+            // request.
             yield_now().await;
             match poll_fn(|context| self.poll_accept(context)).await {
                 Ok((stream, address)) => {
-                    // Small messages must not wait for others; a failure only costs latency.
+                    // Send small messages without delay. If this fails, it only costs latency.
                     let _ = stream.set_nodelay(true);
                     let port = Arc::clone(&self.port);
-                    return Socket::new(stream, Client::new(address, port, self.times));
+                    return Socket::new(stream, Client::new(address, port, self.timeouts));
                 }
                 Err(error) => {
-                    tracing::warn!(%error, "accepting a connection failed");
-                    // Clients lock themselves before the port, so it must be free by then.
+                    tracing::warn!(%error, "failed to accept a connection");
+                    // A client takes its own lock before the port's lock, so release the port's
+                    // lock before evicting.
                     let evicted = self.port.lock().evict();
                     if let Some(client) = evicted {
                         client.evict();
                     }
-                    sleep(PAUSE).await;
+                    sleep(ACCEPT_RETRY_DELAY).await;
                 }
             }
         }
     }
 
     fn poll_accept(&self, context: &mut Context<'_>) -> Poll<io::Result<(TcpStream, SocketAddr)>> {
-        let mut polled = self.sockets.iter().map(|it| it.poll_accept(context));
+        let mut polled = self
+            .sockets
+            .iter()
+            .map(|socket| socket.poll_accept(context));
         polled.find(Poll::is_ready).unwrap_or(Poll::Pending)
     }
 }
@@ -162,11 +176,16 @@ impl Accept for Listener {
 }
 
 fn share_of_descriptors(divisor: u64) -> usize {
-    let descriptors = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
-    usize::try_from(descriptors / divisor).unwrap_or(usize::MAX)
+    #[cfg(unix)]
+    let limit = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
+    #[cfg(windows)]
+    let limit: Option<u64> = None;
+    let share = limit.and_then(|limit| usize::try_from(limit / divisor).ok());
+    share.unwrap_or(usize::MAX)
 }
 
-/// Whether this machine has no such address, as where IPv6 is off.
+/// Returns true if `error` means that this host lacks the address or the address family, for
+/// example because IPv6 is disabled.
 fn is_missing(error: &io::Error) -> bool {
     let missing = [Errno::ADDRNOTAVAIL, Errno::AFNOSUPPORT];
     Errno::from_io_error(error).is_some_and(|error| missing.contains(&error))
@@ -178,7 +197,9 @@ fn listen(address: SocketAddr) -> io::Result<TcpListener> {
     } else {
         TcpSocket::new_v6()?
     };
-    // As tokio does: a restart must not wait for connections of before to be forgotten.
+    // Set `SO_REUSEADDR` like tokio does, so that a restart need not wait for old connections to
+    // leave `TIME_WAIT`. On Windows, the option would let another process take over the port.
+    #[cfg(unix)]
     socket.set_reuseaddr(true)?;
     socket.bind(address)?;
     socket.listen(BACKLOG)
@@ -191,7 +212,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn one_port_answers_on_both_loopbacks() {
+    async fn accepts_on_both_loopback_addresses() {
         let free = listen((Ipv4Addr::LOCALHOST, 0).into()).unwrap();
         let port = free.local_addr().unwrap().port();
         let both = [
@@ -210,7 +231,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_client_is_disconnected_in_the_middle_of_a_call() {
+    async fn disconnect_aborts_connection_with_call_in_flight() {
         let mut listener = Listener::bind(&[([127, 0, 0, 1], 0).into()], 1).unwrap();
         let _stream = TcpStream::connect(listener.address().unwrap()).await;
         let mut socket = listener.next().await;

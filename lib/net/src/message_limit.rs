@@ -1,6 +1,7 @@
-//! The memory that large gRPC requests take, over all calls of a namespace.
+//! Limits the total memory used by the large gRPC requests of each namespace.
 //!
-//! A call's buffer grows to its largest message and stays so, so that size counts until the call ends.
+//! A call's buffer grows to fit the call's largest message and never shrinks. The size of that
+//! message therefore counts toward the limit until the call ends.
 
 use std::sync::Arc;
 
@@ -11,27 +12,30 @@ use tonic::{Status, body::Body};
 use trilby_identity_core::Workload;
 
 use crate::Peer;
-use crate::{Quota, Share, Source};
+use crate::{Quota, Share, SourceAddress};
 
-/// Of each namespace, or each source address where clients show no certificate.
+/// Maximum memory for the requests of one namespace, in KiB. For clients without a certificate, the
+/// limit applies to each source address instead.
 const MAX_KIB: usize = 64 * 1024;
-/// The buffer that each call has anyway.
+/// Size of the initial buffer that every call gets, in KiB. This buffer does not count toward the
+/// memory limit.
 const FREE_KIB: usize = 8;
-/// Before each message: a flag, and its length in four bytes (gRPC over HTTP2, Length-Prefixed-Message).
+/// Length of the prefix before each gRPC message, in bytes. The prefix is a one-byte flag followed
+/// by a four-byte length (gRPC over HTTP2, Length-Prefixed-Message).
 const PREFIX_BYTES: usize = 5;
 
-/// See the module's text.
+/// The memory quota for large gRPC requests, in KiB per namespace or source address.
 #[derive(Clone, Debug)]
 pub(crate) struct MessageLimit(Quota<String>);
 
-/// What a call has taken, until it is dropped.
+/// The parts of the memory quota that one call has reserved. They are released on drop.
 pub(crate) type Taken = Arc<Mutex<Vec<Share<String>>>>;
 
-/// Finds the lengths of messages in the bytes of a call.
+/// Parses the length prefixes of the messages in a request body.
 #[derive(Default)]
 struct Lengths {
     prefix: Vec<u8>,
-    /// Bytes of the current message that are still to come.
+    /// Number of bytes of the current message that have not arrived yet.
     left: usize,
 }
 
@@ -42,14 +46,18 @@ impl MessageLimit {
         Self(Quota::new(MAX_KIB))
     }
 
-    /// A body that fails when it announces a message for which there is no memory. It does not wait: what
-    /// it has sent ahead would fill the window of its connection, and stall the calls that it waits for.
+    /// Wraps a request body to enforce the memory quota. Reading the body fails if a message's
+    /// declared length exceeds the remaining quota.
+    ///
+    /// Reading fails immediately, because waiting for quota could deadlock. The unread data would
+    /// fill the connection's flow control window. Other calls on the connection could then neither
+    /// finish nor release their quota.
     pub(crate) fn limit(self, body: Body, peer: Peer, taken: Taken) -> Body {
         let (mut lengths, mut kib) = (Lengths::default(), FREE_KIB);
         Body::new(StreamBody::new(BodyStream::new(body).map(move |frame| {
             let frame = frame?;
-            let largest = frame.data_ref().map_or(0, |it| lengths.largest(it)) / 1024;
-            // What can never fit is for the decoder to refuse.
+            let largest = frame.data_ref().map_or(0, |data| lengths.largest(data)) / 1024;
+            // A message that exceeds the whole quota is left for the decoder to reject.
             if (kib + 1..=MAX_KIB).contains(&largest) {
                 taken.lock().push(self.take(&peer, largest - kib)?);
                 kib = largest;
@@ -58,15 +66,15 @@ impl MessageLimit {
         })))
     }
 
-    /// Fails as `UNAVAILABLE`, after which daprd tries again.
+    /// Reserves `kib` of the peer's quota. Fails with `UNAVAILABLE`, which daprd retries.
     fn take(&self, peer: &Peer, kib: usize) -> Result<Share<String>, Status> {
         let owner = match peer.spiffe_id().map(Workload::try_from) {
             Some(Ok(app)) => format!("namespace {}", app.namespace),
-            _ => Source::from(peer.address().ip()).to_string(),
+            _ => SourceAddress::from(peer.address().ip()).to_string(),
         };
         self.0.try_take_many(owner.clone(), kib).ok_or_else(|| {
             Status::unavailable(format!(
-                "{owner} has {} MiB of requests under way, which is the most; try again later",
+                "{owner} has reached its limit of {} MiB of in-flight requests; retry later",
                 MAX_KIB / 1024
             ))
         })
@@ -76,7 +84,8 @@ impl MessageLimit {
 // === impl Lengths ===
 
 impl Lengths {
-    /// The greatest length that the next bytes announce; zero if none.
+    /// Consumes the next chunk of the body. Returns the largest message length that a prefix in
+    /// this chunk declares. Returns zero if the chunk has no prefix.
     fn largest(&mut self, mut bytes: &[u8]) -> usize {
         let mut largest = 0;
         while let Some([byte, rest @ ..]) = bytes.get(self.left..) {
@@ -98,11 +107,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lengths_are_found_wherever_frames_end() {
+    fn parses_lengths_across_frame_boundaries() {
         let bytes = b"\0\0\0\0\x02\xff\xff\0\0\0\0\0\0\0\0\x01\0\xff\xff\xff\xff\xff";
         for size in 1..=bytes.len() {
             let mut lengths = Lengths::default();
-            let largest = bytes.chunks(size).map(|it| lengths.largest(it)).max();
+            let largest = bytes.chunks(size).map(|chunk| lengths.largest(chunk)).max();
             assert_eq!((largest, lengths.left), (Some(256), 251), "{size}");
         }
     }

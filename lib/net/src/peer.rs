@@ -1,11 +1,12 @@
-//! The client of an accepted connection.
+//! The address and identity of a connected client.
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use crate::{Call, Client};
 use trilby_identity_core::SpiffeId;
 
-/// The other end. In tonic handlers it is among the request's extensions.
+/// The address and verified identity of a connection's client. tonic handlers can read the `Peer`
+/// from the request extensions.
 #[derive(Clone, Debug)]
 pub struct Peer {
     address: SocketAddr,
@@ -16,7 +17,7 @@ pub struct Peer {
 // === impl Peer ===
 
 impl Peer {
-    /// A peer made up, for tests of what handlers do with it.
+    /// Creates a peer without a connection, for testing request handlers.
     pub fn new(address: SocketAddr, spiffe_id: Option<SpiffeId>) -> Self {
         Self {
             address,
@@ -25,7 +26,8 @@ impl Peer {
         }
     }
 
-    /// Returns the peer of a connection. `spiffe_id` comes from its verified client certificate.
+    /// Creates the peer for the connection of `client`. `spiffe_id` comes from the verified client
+    /// certificate.
     pub fn of(client: &Client, spiffe_id: Option<SpiffeId>) -> Self {
         Self {
             client: Some(client.clone()),
@@ -33,12 +35,12 @@ impl Peer {
         }
     }
 
-    /// Its address.
+    /// Returns the peer's socket address.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// What its verified certificate says; nothing without mTLS.
+    /// Returns the SPIFFE ID in the peer's verified certificate, or `None` without mTLS.
     pub fn spiffe_id(&self) -> Option<&SpiffeId> {
         self.spiffe_id.as_deref()
     }
@@ -47,17 +49,20 @@ impl Peer {
         self.spiffe_id.as_ref()
     }
 
-    /// Begins a call, which keeps the connection in use. Only for calls that are bounded.
+    /// Marks the connection as in use until the returned [`Call`] is dropped. The listener does not
+    /// limit connections that are in use, so the caller must limit the number of calls. Returns
+    /// `None` if the peer has no connection.
     pub fn call(&self) -> Option<Call> {
         self.client.as_ref().map(Client::call)
     }
 
-    /// Returns the time since anything arrived from the peer, or zero if it has no connection.
+    /// Returns the time since anything last arrived from the peer. Returns zero if the peer has no
+    /// connection.
     pub fn silence(&self) -> Duration {
         self.client.as_ref().map_or(Duration::ZERO, Client::silence)
     }
 
-    /// Ends its connection, with all calls that are under way.
+    /// Closes the peer's connection, aborting all its in-flight calls.
     pub fn disconnect(&self) {
         self.client.iter().for_each(Client::disconnect);
     }

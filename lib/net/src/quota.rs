@@ -1,18 +1,19 @@
-//! How much of something each of many may have at once.
+//! Per-key limits on the concurrent use of a resource.
 
 use std::{collections::HashMap, hash::Hash, sync::Arc};
 
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// Up to `each` shares for every key. Clones are the same quota.
+/// A semaphore per key: each key may hold a fixed number of permits at a time. Clones share the
+/// same state.
 #[derive(Debug)]
 pub struct Quota<K: Eq + Hash> {
-    each: usize,
+    limit: usize,
     taken: Arc<Mutex<HashMap<K, Arc<Semaphore>>>>,
 }
 
-/// One share, until it is dropped.
+/// One or more permits of a [`Quota`]. They are released on drop.
 #[derive(Debug)]
 pub struct Share<K: Eq + Hash> {
     quota: Quota<K>,
@@ -25,22 +26,22 @@ pub struct Share<K: Eq + Hash> {
 impl<K: Eq + Hash> Clone for Quota<K> {
     fn clone(&self) -> Self {
         Self {
-            each: self.each,
+            limit: self.limit,
             taken: Arc::clone(&self.taken),
         }
     }
 }
 
 impl<K: Clone + Eq + Hash> Quota<K> {
-    /// Nobody has a share yet.
-    pub fn new(each: usize) -> Self {
+    /// Creates a quota that allows each key up to `limit` permits.
+    pub fn new(limit: usize) -> Self {
         Self {
-            each,
+            limit,
             taken: Arc::default(),
         }
     }
 
-    /// So many shares for `key` as one, at once or not at all.
+    /// Takes `count` permits for `key` without waiting. Returns `None` if fewer are available.
     pub fn try_take_many(&self, key: K, count: usize) -> Option<Share<K>> {
         let mut share = self.share(key);
         let shares = self.shares(&share.key);
@@ -49,22 +50,23 @@ impl<K: Clone + Eq + Hash> Quota<K> {
         Some(share)
     }
 
-    /// Whether `key` has a share, or waits for one.
+    /// Returns true if `key` holds a permit or is waiting for one.
     pub fn is_used_by(&self, key: &K) -> bool {
         self.taken.lock().contains_key(key)
     }
 
-    /// A share for `key`, once there is one; who asked first gets it first.
+    /// Waits for one permit for `key`. Waiters are served in FIFO order.
     pub async fn take(&self, key: K) -> Share<K> {
         self.take_many(key, 1).await
     }
 
-    /// So many shares for `key` as one, or all that there are if those are fewer.
+    /// Waits for `count` permits for `key`. If `count` exceeds the limit, takes all of the key's
+    /// permits instead.
     pub async fn take_many(&self, key: K, count: usize) -> Share<K> {
         let mut share = self.share(key);
         let shares = self.shares(&share.key);
-        let count = u32::try_from(count.min(self.each)).unwrap_or(u32::MAX);
-        // It fails only if the semaphore is closed, which nobody does.
+        let count = u32::try_from(count.min(self.limit)).unwrap_or(u32::MAX);
+        // Acquiring only fails on a closed semaphore, and this one is never closed.
         share.permit = shares.acquire_many_owned(count).await.ok();
         share
     }
@@ -81,12 +83,12 @@ impl<K: Clone + Eq + Hash> Quota<K> {
         let mut taken = self.taken.lock();
         let shares = taken
             .entry(key.clone())
-            .or_insert_with(|| Arc::new(Semaphore::new(self.each)));
+            .or_insert_with(|| Arc::new(Semaphore::new(self.limit)));
         Arc::clone(shares)
     }
 }
 
-/// Nothing is remembered of who has no share and waits for none.
+/// Removes the key's entry once it has no holders or waiters, so that unused keys take no memory.
 impl<K: Eq + Hash> Drop for Share<K> {
     fn drop(&mut self) {
         self.permit = None;
@@ -105,7 +107,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn one_that_has_all_its_shares_leaves_those_of_others() {
+    async fn exhausted_key_does_not_affect_other_keys() {
         let quota = Quota::new(2);
         let shares = [quota.try_take_many("a", 1), quota.try_take_many("a", 1)];
         assert!(shares.iter().all(Option::is_some));
@@ -117,7 +119,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_waits_gets_the_next_share() {
+    async fn waiter_gets_released_permit() {
         let quota = Quota::new(1);
         let first = quota.take("a").await;
         let mut second = std::pin::pin!(quota.take("a"));
@@ -128,7 +130,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn more_than_there_are_is_all() {
+    async fn request_above_limit_takes_all_permits() {
         let quota = Quota::new(3);
         let all = quota.take_many("a", 5).await;
         assert!(quota.try_take_many("a", 1).is_none());

@@ -1,9 +1,10 @@
-//! An accepted connection, which ends by itself when its client keeps it waiting.
+//! An accepted connection that closes itself when its client is idle for too long.
 
+#[cfg(unix)]
+use std::os::fd::{AsFd, BorrowedFd};
 use std::{
     io,
     net::SocketAddr,
-    os::fd::{AsFd, BorrowedFd},
     pin::Pin,
     sync::Arc,
     task::{Context, Poll, Waker},
@@ -17,23 +18,26 @@ use tokio::{
     time::{Instant, Sleep, sleep_until},
 };
 
-use crate::{Source, waiting::Waiting};
+use crate::{SourceAddress, waiting::Waiting};
 
-/// How long clients may keep a connection waiting.
+/// Timeouts for a connection that is waiting for its client.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Times {
-    /// From being accepted to the first call: handshake, headers, and for plain HTTP the body.
+pub(crate) struct Timeouts {
+    /// Maximum time between accepting a connection and the start of its first call. This time
+    /// includes the handshake and reading the headers. For plain HTTP, it also includes reading the
+    /// body.
     pub(crate) first_call: Duration,
-    /// Between two calls.
+    /// Maximum idle time between two calls.
     pub(crate) idle: Duration,
 }
 
-/// The connections of a port that wait for their clients.
+/// The connections of one port that are waiting for their clients to send data.
 pub(crate) type Port = Mutex<Waiting<Client>>;
 
-/// A TCP connection of a [`Listener`](crate::Listener).
+/// A TCP connection accepted by a [`Listener`](crate::Listener).
 ///
-/// Reading fails when the client has had its time, or has to give way to others.
+/// Reads fail after the client times out. They also fail after the connection is evicted to make
+/// room for other connections.
 #[derive(Debug)]
 pub struct Socket {
     stream: TcpStream,
@@ -41,11 +45,11 @@ pub struct Socket {
     timer: Pin<Box<Sleep>>,
 }
 
-/// The other end of a connection. Clones are the same.
+/// A handle to the client of an accepted connection. Clones refer to the same connection.
 #[derive(Clone, Debug)]
 pub struct Client(Arc<Shared>);
 
-/// A call under way: the connection is in use until it is dropped.
+/// An in-flight call. The connection counts as in use until this value is dropped.
 #[derive(Debug)]
 pub struct Call(Client);
 
@@ -60,26 +64,26 @@ struct Shared {
 #[derive(Debug)]
 struct State {
     calls: usize,
-    /// The number among the waiting ones.
+    /// The connection's sequence number in the port's waiting list, if it is waiting.
     number: Option<u64>,
-    /// When the connection ends, unless a call begins.
-    until: Instant,
-    /// When data, an end of stream or a reset last arrived from the client.
-    heard: Instant,
-    gives_way: bool,
-    disconnects: bool,
+    /// The deadline at which the connection closes, unless a call starts.
+    deadline: Instant,
+    /// The last time that data, an end of stream or a reset arrived from the client.
+    last_activity: Instant,
+    evicted: bool,
+    disconnected: bool,
     closed: bool,
     reader: Option<Waker>,
 }
 
-// === impl Times ===
+// === impl Timeouts ===
 
-impl Default for Times {
+impl Default for Timeouts {
     fn default() -> Self {
         Self {
             first_call: Duration::from_secs(30),
-            // Clients of the API server close after 90 s, and must not meet a connection that closes
-            // just then.
+            // The API server's HTTP clients close idle connections after 90 s. Wait longer, so that
+            // they never reuse a connection just as it is being closed.
             idle: Duration::from_mins(5),
         }
     }
@@ -88,18 +92,18 @@ impl Default for Times {
 // === impl Client ===
 
 impl Client {
-    pub(crate) fn new(address: SocketAddr, port: Arc<Port>, times: Times) -> Self {
+    pub(crate) fn new(address: SocketAddr, port: Arc<Port>, timeouts: Timeouts) -> Self {
         let client = Self(Arc::new(Shared {
             address,
             port,
-            idle: times.idle,
+            idle: timeouts.idle,
             state: Mutex::new(State {
                 calls: 0,
                 number: None,
-                until: Instant::now() + times.first_call,
-                heard: Instant::now(),
-                gives_way: false,
-                disconnects: false,
+                deadline: Instant::now() + timeouts.first_call,
+                last_activity: Instant::now(),
+                evicted: false,
+                disconnected: false,
                 closed: false,
                 reader: None,
             }),
@@ -108,38 +112,41 @@ impl Client {
         client
     }
 
-    /// Its address.
+    /// Returns the client's socket address.
     pub fn address(&self) -> SocketAddr {
         self.0.address
     }
 
-    /// What its connections count for.
-    pub fn source(&self) -> Source {
+    /// Returns the [`SourceAddress`] under which per-source limits count this connection.
+    pub fn source(&self) -> SourceAddress {
         self.0.address.ip().into()
     }
 
-    /// Returns the time since data, an end of stream or a reset last arrived from the client.
+    /// Returns the time since the client last sent anything: data, an end of stream or a reset.
     pub fn silence(&self) -> Duration {
-        self.0.state.lock().heard.elapsed()
+        self.0.state.lock().last_activity.elapsed()
     }
 
-    /// Begins a call. Only for one that is bounded by other means, such as a [`Quota`](crate::Quota).
+    /// Marks the connection as in use until the returned [`Call`] is dropped. The listener does not
+    /// limit connections that are in use. The caller must limit the number of calls, for example
+    /// with a [`Quota`](crate::Quota).
     pub fn call(&self) -> Call {
         let mut state = self.0.state.lock();
         state.calls += 1;
-        state.gives_way = false;
+        state.evicted = false;
         self.leave(&mut state);
         Call(self.clone())
     }
 
-    /// Ends the connection, with all calls that are under way.
+    /// Closes the connection, aborting all its in-flight calls.
     pub fn disconnect(&self) {
         let mut state = self.0.state.lock();
-        state.disconnects = true;
+        state.disconnected = true;
         state.wake();
     }
 
-    /// Counts among the waiting; another one may have to give way.
+    /// Adds this connection to the port's list of waiting connections. Adding it may evict another
+    /// connection.
     fn wait(&self, mut state: MutexGuard<'_, State>) {
         let (number, excess) = self.0.port.lock().enter(self.source(), self.clone());
         state.number = Some(number);
@@ -157,11 +164,11 @@ impl Client {
 
     pub(crate) fn evict(&self) {
         let mut state = self.0.state.lock();
-        // It may have begun one since it was chosen.
+        // The client may have started a call since it was chosen for eviction.
         if state.calls > 0 {
             return;
         }
-        state.gives_way = true;
+        state.evicted = true;
         state.wake();
     }
 
@@ -178,7 +185,7 @@ impl Drop for Call {
         let mut state = client.0.state.lock();
         state.calls -= 1;
         if state.calls == 0 && !state.closed {
-            state.until = Instant::now() + client.0.idle;
+            state.deadline = Instant::now() + client.0.idle;
             client.wait(state);
         }
     }
@@ -198,34 +205,35 @@ impl State {
 
 impl Socket {
     pub(crate) fn new(stream: TcpStream, client: Client) -> Self {
-        let until = client.0.state.lock().until;
+        let deadline = client.0.state.lock().deadline;
         Self {
             stream,
             client,
-            timer: Box::pin(sleep_until(until)),
+            timer: Box::pin(sleep_until(deadline)),
         }
     }
 
-    /// The other end.
+    /// Returns the handle to this connection's client.
     pub fn client(&self) -> &Client {
         &self.client
     }
 
-    /// Why the connection ends, as soon as it has to.
+    /// Resolves with an error as soon as the connection must close: on a disconnect, an eviction or
+    /// a timeout.
     fn poll_end(&mut self, context: &mut Context<'_>) -> Poll<io::Error> {
         loop {
             let mut state = self.client.0.state.lock();
-            if state.disconnects {
+            if state.disconnected {
                 return Poll::Ready(io::ErrorKind::ConnectionAborted.into());
             }
-            if state.gives_way {
+            if state.evicted {
                 return Poll::Ready(io::Error::other("closed to make room for other clients"));
             }
-            if state.calls == 0 && state.until <= Instant::now() {
+            if state.calls == 0 && state.deadline <= Instant::now() {
                 return Poll::Ready(io::ErrorKind::TimedOut.into());
             }
-            let until = match state.calls {
-                0 => state.until,
+            let deadline = match state.calls {
+                0 => state.deadline,
                 _ => Instant::now() + self.client.0.idle,
             };
             match &mut state.reader {
@@ -234,11 +242,11 @@ impl Socket {
             }
             drop(state);
             std::task::ready!(self.timer.as_mut().poll(context));
-            self.timer.as_mut().reset(until);
+            self.timer.as_mut().reset(deadline);
         }
     }
 
-    /// Whatever the client keeps waiting ends with the connection.
+    /// Turns a pending read or write into an error if the connection must close.
     fn or_end<T>(
         &mut self,
         context: &mut Context<'_>,
@@ -257,7 +265,8 @@ impl Drop for Socket {
     }
 }
 
-/// For options of the socket.
+/// Gives access to the file descriptor, for setting socket options.
+#[cfg(unix)]
 impl AsFd for Socket {
     fn as_fd(&self) -> BorrowedFd<'_> {
         self.stream.as_fd()
@@ -272,13 +281,13 @@ impl AsyncRead for Socket {
     ) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         let read = Pin::new(&mut this.stream).poll_read(context, buffer);
-        let is_heard = match &read {
+        let is_active = match &read {
             Poll::Ready(Ok(())) => true,
             Poll::Ready(Err(error)) => error.kind() == io::ErrorKind::ConnectionReset,
             Poll::Pending => false,
         };
-        if is_heard {
-            this.client.0.state.lock().heard = Instant::now();
+        if is_active {
+            this.client.0.state.lock().last_activity = Instant::now();
         }
         this.or_end(context, read)
     }

@@ -1,15 +1,17 @@
-//! Whose connections count together.
+//! Groups client IP addresses for per-source limits.
 
 use std::{
     fmt,
     net::{IpAddr, Ipv6Addr},
 };
 
-/// An IPv4 address, or the /64 of an IPv6 one: whoever has one address there has them all.
+/// The address by which clients are grouped for per-source limits: an IPv4 address, or the /64
+/// prefix of an IPv6 address. A client with one IPv6 address can usually use every address in the
+/// same /64.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
-pub struct Source(IpAddr);
+pub struct SourceAddress(IpAddr);
 
-impl From<IpAddr> for Source {
+impl From<IpAddr> for SourceAddress {
     fn from(address: IpAddr) -> Self {
         match address.to_canonical() {
             IpAddr::V6(address) => {
@@ -21,11 +23,11 @@ impl From<IpAddr> for Source {
     }
 }
 
-impl fmt::Display for Source {
-    fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl fmt::Display for SourceAddress {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0 {
-            IpAddr::V4(address) => address.fmt(to),
-            IpAddr::V6(network) => write!(to, "{network}/64"),
+            IpAddr::V4(address) => address.fmt(f),
+            IpAddr::V6(network) => write!(f, "{network}/64"),
         }
     }
 }
@@ -34,12 +36,12 @@ impl fmt::Display for Source {
 mod tests {
     use super::*;
 
-    fn source(address: &str) -> Source {
+    fn source(address: &str) -> SourceAddress {
         address.parse::<IpAddr>().unwrap().into()
     }
 
     #[test]
-    fn addresses_of_one_host_are_one_source() {
+    fn addresses_of_one_host_share_a_source() {
         assert_eq!(source("::ffff:10.0.0.1"), source("10.0.0.1"));
         assert_ne!(source("10.0.0.2"), source("10.0.0.1"));
         assert_eq!(source("fd00:1:2:3::1"), source("fd00:1:2:3:ffff::"));

@@ -1,4 +1,5 @@
-//! The connections of a port that wait for their clients, and which of them gives way.
+//! Tracks a port's waiting connections and chooses which one to evict. A connection is *waiting*
+//! while the server expects data from the client.
 
 use std::{
     cmp::Reverse,
@@ -8,43 +9,48 @@ use std::{
 
 use tokio::time::Instant;
 
-use crate::Source;
+use crate::SourceAddress;
 
-/// How long a connection may wait before it counts as part of a flood rather than a burst.
+/// How long a waiting connection is protected from eviction during a burst of connections. A
+/// connection that waits longer is treated as part of a flood.
 const GRACE_PERIOD: Duration = Duration::from_secs(5);
 
-/// Waiting connections by source, the oldest first.
+/// The waiting connections of a port, grouped by source address and ordered oldest first.
 #[derive(Debug)]
 pub(crate) struct Waiting<C> {
-    /// Above this count, connections that have waited for [`GRACE_PERIOD`] are closed.
-    most: usize,
-    /// Above this count, connections of any age are closed. At least `most`.
+    /// Soft limit on the number of waiting connections. Above this limit, connections that have
+    /// waited for at least [`GRACE_PERIOD`] are closed.
+    limit: usize,
+    /// Hard limit on the number of waiting connections. Above this limit, connections of any age
+    /// are closed. Never less than `limit`.
     burst: usize,
     count: usize,
     next: u64,
-    sources: HashMap<Source, BTreeMap<u64, (Instant, C)>>,
+    sources: HashMap<SourceAddress, BTreeMap<u64, (Instant, C)>>,
 }
 
 // === impl Waiting ===
 
 impl<C> Waiting<C> {
-    pub(crate) fn new(most: usize) -> Self {
+    pub(crate) fn new(limit: usize) -> Self {
         Self {
-            most,
-            burst: most,
+            limit,
+            burst: limit,
             count: 0,
             next: 0,
             sources: HashMap::new(),
         }
     }
 
-    /// Allows up to `burst` connections while they are within their grace period.
+    /// Raises the hard limit on waiting connections to `burst`. Above the soft limit, a connection
+    /// is protected from eviction only for [`GRACE_PERIOD`].
     pub(crate) fn allow_burst(&mut self, burst: usize) {
-        self.burst = burst.max(self.most);
+        self.burst = burst.max(self.limit);
     }
 
-    /// Adds a connection. Returns its number, and the connection to close if there are too many.
-    pub(crate) fn enter(&mut self, source: Source, connection: C) -> (u64, Option<C>) {
+    /// Adds a waiting connection and returns its sequence number. If too many connections are
+    /// waiting, also returns a connection that the caller must close.
+    pub(crate) fn enter(&mut self, source: SourceAddress, connection: C) -> (u64, Option<C>) {
         let number = self.next;
         self.next += 1;
         self.count += 1;
@@ -54,7 +60,7 @@ impl<C> Waiting<C> {
             .insert(number, (Instant::now(), connection));
         let excess = if self.count > self.burst {
             self.evict()
-        } else if self.count > self.most {
+        } else if self.count > self.limit {
             self.evict_older_than(GRACE_PERIOD)
         } else {
             None
@@ -62,8 +68,8 @@ impl<C> Waiting<C> {
         (number, excess)
     }
 
-    /// Removes a connection, unless it was evicted.
-    pub(crate) fn leave(&mut self, source: Source, number: u64) -> Option<C> {
+    /// Removes a connection and returns it. Returns `None` if it was already evicted.
+    pub(crate) fn leave(&mut self, source: SourceAddress, number: u64) -> Option<C> {
         let waiting = self.sources.get_mut(&source)?;
         let (_, connection) = waiting.remove(&number)?;
         if waiting.is_empty() {
@@ -73,12 +79,14 @@ impl<C> Waiting<C> {
         Some(connection)
     }
 
-    /// Removes the oldest connection of the source that has most.
+    /// Finds the source address with the most waiting connections, and removes that address's
+    /// oldest connection.
     pub(crate) fn evict(&mut self) -> Option<C> {
         self.evict_older_than(Duration::ZERO)
     }
 
-    /// Like [`Self::evict`], but removes nothing if that connection has waited for less than `age`.
+    /// Like [`Self::evict`], but removes nothing if the selected connection has waited for less
+    /// than `age`.
     fn evict_older_than(&mut self, age: Duration) -> Option<C> {
         let oldest = self.sources.iter().filter_map(|(source, waiting)| {
             let (number, (since, _)) = waiting.first_key_value()?;
@@ -95,12 +103,12 @@ mod tests {
 
     use super::*;
 
-    fn source(last: u8) -> Source {
+    fn source(last: u8) -> SourceAddress {
         IpAddr::from([10, 0, 0, last]).into()
     }
 
     #[test]
-    fn the_oldest_of_the_largest_source_gives_way() {
+    fn evicts_oldest_connection_of_largest_source() {
         let mut waiting = Waiting::new(3);
         assert_eq!(waiting.enter(source(1), "honest").1, None);
         assert_eq!(waiting.enter(source(2), "first").1, None);
@@ -110,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn among_equals_the_oldest_gives_way() {
+    fn evicts_oldest_connection_when_sources_tie() {
         let mut waiting = Waiting::new(2);
         waiting.enter(source(2), "first");
         waiting.enter(source(1), "second");
@@ -139,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn who_left_makes_room() {
+    fn leaving_frees_a_slot() {
         let mut waiting = Waiting::new(1);
         let (number, _) = waiting.enter(source(1), "first");
         assert_eq!(waiting.leave(source(1), number), Some("first"));

@@ -1,4 +1,4 @@
-//! What silent, slow and large clients can take from others: nothing.
+//! Tests that silent clients, slow clients and large requests cannot starve other clients.
 
 #![allow(clippy::unwrap_used, reason = "a test may fail loudly")]
 
@@ -14,13 +14,13 @@ use tokio::{
 };
 use trilby_net::{Listener, http};
 
-const MOST_WAITING: usize = 8;
-const LARGEST_BODY: usize = 100_000;
+const MAX_WAITING: usize = 8;
+const MAX_BODY_BYTES: usize = 100_000;
 
-/// A server of its own; `/wait` answers when it is told to.
+/// An HTTP server for one test. `/wait` responds only after `release` is notified.
 struct Server {
     address: SocketAddr,
-    answers: Arc<Notify>,
+    release: Arc<Notify>,
     _task: JoinSet<()>,
 }
 
@@ -32,30 +32,30 @@ impl Server {
     }
 
     fn port() -> Listener {
-        Listener::bind(&["127.0.0.1:0".parse().unwrap()], MOST_WAITING).unwrap()
+        Listener::bind(&["127.0.0.1:0".parse().unwrap()], MAX_WAITING).unwrap()
     }
 
     fn on(listener: Listener) -> Self {
-        let (address, answers) = (listener.address().unwrap(), Arc::new(Notify::new()));
-        let told = answers.clone();
+        let (address, release) = (listener.address().unwrap(), Arc::new(Notify::new()));
+        let released = release.clone();
         let router = Router::new()
             .route("/", any(async |body: Bytes| body.len().to_string()))
-            .route("/wait", any(async move || told.notified().await));
+            .route("/wait", any(async move || released.notified().await));
         let mut task = JoinSet::new();
         task.spawn(http::serve(
             listener,
             router,
-            LARGEST_BODY,
+            MAX_BODY_BYTES,
             std::future::pending(),
         ));
         Self {
             address,
-            answers,
+            release,
             _task: task,
         }
     }
 
-    /// A connection on which this was sent.
+    /// Opens a connection and sends `text` on it.
     async fn send(&self, text: &str) -> TcpStream {
         let mut stream = TcpStream::connect(self.address).await.unwrap();
         stream.write_all(text.as_bytes()).await.unwrap();
@@ -71,10 +71,10 @@ impl Server {
     }
 }
 
-/// All that comes until the server closes the connection.
+/// Reads everything that the server sends until it closes the connection.
 async fn read(mut stream: TcpStream) -> String {
     let mut text = String::new();
-    // A connection that is reset ends, too.
+    // Treat a connection reset like a normal close.
     let _ = stream.read_to_string(&mut text).await;
     text
 }
@@ -82,31 +82,31 @@ async fn read(mut stream: TcpStream) -> String {
 const LAST: &str = "GET / HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n";
 
 #[tokio::test]
-async fn the_next_client_is_served_beside_any_number_of_silent_ones() {
+async fn serves_new_client_despite_many_silent_ones() {
     let server = Server::start();
-    let mut silent = server.silent(20 * MOST_WAITING).await;
+    let mut silent = server.silent(20 * MAX_WAITING).await;
     assert!(
         read(server.send(LAST).await)
             .await
             .starts_with("HTTP/1.1 200 ")
     );
-    // The first of them made room.
+    // The oldest silent connection was evicted.
     assert_eq!(read(silent.remove(0)).await, "");
 }
 
 #[tokio::test]
-async fn a_call_under_way_makes_no_room_for_silent_clients() {
+async fn silent_clients_do_not_evict_in_flight_call() {
     let server = Server::start();
     let call = server.send(&LAST.replace("GET /", "GET /wait")).await;
-    // The answer says that the server has read the request before.
+    // This response shows that the server has read the previous request.
     read(server.send(LAST).await).await;
-    let _silent = server.silent(20 * MOST_WAITING).await;
-    server.answers.notify_one();
+    let _silent = server.silent(20 * MAX_WAITING).await;
+    server.release.notify_one();
     assert!(read(call).await.starts_with("HTTP/1.1 200 "));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_client_has_half_a_minute_for_its_first_request() {
+async fn first_request_times_out_after_30_seconds() {
     let server = Server::start();
     let begun = Instant::now();
     assert_eq!(read(server.send("GET / HTTP/1.1\r\nhost:").await).await, "");
@@ -114,7 +114,7 @@ async fn a_client_has_half_a_minute_for_its_first_request() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_connection_is_kept_between_requests_for_minutes() {
+async fn keeps_idle_connection_for_five_minutes() {
     let server = Server::start();
     let begun = Instant::now();
     let idle = server.send("GET / HTTP/1.1\r\nhost: a\r\n\r\n").await;
@@ -127,9 +127,9 @@ async fn a_connection_is_kept_between_requests_for_minutes() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_port_may_have_other_times() {
+async fn timeouts_are_configurable() {
     let (first_call, idle) = (Duration::from_mins(1), Duration::from_hours(1));
-    let server = Server::on(Server::port().with_times(first_call, idle));
+    let server = Server::on(Server::port().with_timeouts(first_call, idle));
     let begun = Instant::now();
     assert_eq!(read(server.send("").await).await, "");
     assert_eq!(begun.elapsed(), first_call);
@@ -138,7 +138,7 @@ async fn a_port_may_have_other_times() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_body_that_does_not_come_is_not_waited_for() {
+async fn incomplete_body_times_out() {
     let server = Server::start();
     let slow = "POST / HTTP/1.1\r\nhost: a\r\ncontent-length: 9\r\n\r\n1";
     assert!(
@@ -149,7 +149,7 @@ async fn a_body_that_does_not_come_is_not_waited_for() {
 }
 
 #[tokio::test]
-async fn a_body_beyond_the_bound_is_refused_before_it_comes() {
+async fn rejects_oversized_body_early() {
     let server = Server::start();
     let large = "POST / HTTP/1.1\r\nhost: a\r\ncontent-length: 100001\r\n\r\n";
     assert!(
@@ -159,7 +159,7 @@ async fn a_body_beyond_the_bound_is_refused_before_it_comes() {
     );
     let endless = format!(
         "POST / HTTP/1.1\r\nhost: a\r\ntransfer-encoding: chunked\r\n\r\n186A1\r\n{}",
-        "x".repeat(LARGEST_BODY + 1)
+        "x".repeat(MAX_BODY_BYTES + 1)
     );
     assert!(
         read(server.send(&endless).await)
@@ -169,7 +169,7 @@ async fn a_body_beyond_the_bound_is_refused_before_it_comes() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_client_has_one_large_body_in_memory() {
+async fn reads_one_large_body_per_client_at_a_time() {
     let server = Server::start();
     let headers = "POST / HTTP/1.1\r\nhost: a\r\ncontent-length: 99000\r\n\r\n";
     let begun = Instant::now();
@@ -180,12 +180,12 @@ async fn one_client_has_one_large_body_in_memory() {
             .await
             .contains("\r\n\r\n99000")
     );
-    // The stalled one had its ten seconds first; this one was then kept for five minutes.
+    // The stalled request timed out after 10 s. This connection was then idle for 5 minutes.
     assert_eq!(begun.elapsed().as_secs(), 310);
 }
 
 #[tokio::test]
-async fn headers_without_end_are_refused() {
+async fn rejects_oversized_headers() {
     let server = Server::start();
     let endless = format!("GET / HTTP/1.1\r\nhost: {}", "x".repeat(100_000));
     assert!(

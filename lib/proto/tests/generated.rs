@@ -1,6 +1,6 @@
-//! Proves that the committed Rust is what the `.proto` files give.
+//! Checks that the committed Rust code matches the `.proto` files.
 //!
-//! `cargo xtask generate` writes it anew.
+//! Run `cargo xtask generate` to regenerate it.
 
 #![allow(clippy::unwrap_used, reason = "a test may fail loudly")]
 
@@ -22,9 +22,9 @@ fn generate() -> BTreeMap<String, String> {
     tonic_prost_build::configure()
         .emit_rerun_if_changed(false)
         .out_dir(out.path())
-        // Orders are encoded once and shared; maps must come out in one order.
+        // Placement orders are encoded once and shared, so maps must encode deterministically.
         .btree_map(".dapr.proto.placement.v1")
-        // Values of up to megabytes, by the thousand.
+        // Avoid copying etcd values: there are thousands of them, and each can be megabytes.
         .bytes(".etcdserverpb")
         .compile_fds(descriptors)
         .unwrap();
@@ -44,7 +44,7 @@ fn files(folder: &Path) -> BTreeMap<String, String> {
 }
 
 #[test]
-fn committed_code_is_fresh() {
+fn generated_code_is_up_to_date() {
     let fresh = generate();
     let folder = Path::new("src/gen");
     if std::env::var_os("UPDATE_GENERATED").is_some() {
@@ -52,6 +52,6 @@ fn committed_code_is_fresh() {
             fs::write(folder.join(name), text).unwrap();
         }
     }
-    // Not `assert_eq`, which would show all of both.
+    // `assert_eq` would print both versions of all files.
     assert!(files(folder) == fresh, "run `cargo xtask generate`");
 }

@@ -1,46 +1,46 @@
-//! The waits between attempts at something that fails.
+//! Exponential backoff with jitter.
 
 use std::time::Duration;
 
 use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
 
-/// Waits that double up to a bound. Chance makes each up to twice as long as it would be, so that
-/// those who failed together do not come back together.
+/// Exponential backoff: delays that double up to a maximum. Random jitter makes each delay up to
+/// twice as long. If many clients fail at the same time, the jitter spreads out their retries.
 #[derive(Debug)]
 pub struct Backoff {
     builder: ExponentialBuilder,
     waits: ExponentialBackoff,
-    longest: Duration,
+    max: Duration,
 }
 
 // === impl Backoff ===
 
 impl Backoff {
-    /// The first wait is at least `first`, and none is longer than `longest`.
-    pub fn new(first: Duration, longest: Duration) -> Self {
+    /// Creates a backoff whose delays start at `initial` and never exceed `max`.
+    pub fn new(initial: Duration, max: Duration) -> Self {
         let builder = ExponentialBuilder::default()
-            .with_min_delay(first.min(longest / 2))
-            .with_max_delay(longest / 2)
+            .with_min_delay(initial.min(max / 2))
+            .with_max_delay(max / 2)
             .with_jitter()
             .without_max_times();
         Self {
             builder,
             waits: builder.build(),
-            longest,
+            max,
         }
     }
 
-    /// How long to wait before the next attempt.
+    /// Returns the delay before the next attempt, and increases the following delay.
     pub fn next_wait(&mut self) -> Duration {
-        self.waits.next().unwrap_or(self.longest)
+        self.waits.next().unwrap_or(self.max)
     }
 
-    /// Waits before the next attempt.
+    /// Sleeps for the next backoff delay.
     pub async fn wait(&mut self) {
         tokio::time::sleep(self.next_wait()).await;
     }
 
-    /// Begins with the first wait again, after a success.
+    /// Resets the backoff to its initial delay. Call this after a success.
     pub fn reset(&mut self) {
         self.waits = self.builder.build();
     }
@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn waits_grow_to_their_bound_and_begin_anew_after_a_success() {
+    fn delays_grow_to_maximum_and_reset() {
         let seconds = Duration::from_secs;
         let mut backoff = Backoff::new(seconds(1), seconds(30));
         for bounds in [(1, 2), (2, 4), (4, 8), (8, 16), (15, 30), (15, 30)] {

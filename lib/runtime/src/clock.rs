@@ -1,13 +1,14 @@
-//! The time of day.
+//! A wall clock that follows tokio's paused clock in tests.
 
 use std::time::Instant;
 
 use jiff::Timestamp;
 
-/// The time of day, as the system has it.
+/// Returns the current wall-clock time.
 ///
-/// Tests pause tokio's clock and move it on; where it is ahead of the system's, so is this time,
-/// and certificates end by it. Outside of tests tokio's clock is the system's, and never ahead.
+/// Tests can pause and advance tokio's clock. If tokio's clock is ahead of the system clock, the
+/// returned time is ahead by the same amount. This lets certificates expire in simulated time.
+/// Outside tests, the result is always the system time.
 pub fn now() -> Timestamp {
     let tokio = tokio::time::Instant::now().into_std();
     Timestamp::now() + tokio.saturating_duration_since(Instant::now())
@@ -22,7 +23,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn it_is_that_of_the_system() {
+    async fn matches_system_clock() {
         for _ in 0..1000 {
             let [before, now, after] = [Timestamp::now(), now(), Timestamp::now()];
             assert!((before..=after).contains(&now));
@@ -30,11 +31,11 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn it_moves_on_with_a_clock_that_was_paused() {
+    async fn advances_with_paused_tokio_clock() {
         let (begun, month) = (now(), Duration::from_hours(30 * 24));
         advance(month).await;
         let passed = now().duration_since(begun).unsigned_abs();
-        // The system's clock went on meanwhile.
+        // Allow for the real time that the test took.
         assert!(passed.abs_diff(month) < Duration::from_mins(1));
     }
 }

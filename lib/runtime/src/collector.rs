@@ -1,4 +1,4 @@
-//! The process's own figures, under the names that dashboards know.
+//! Process metrics, under the standard names that dashboards expect.
 
 use std::{
     fs,
@@ -13,12 +13,13 @@ use prometheus_client::{
 
 static ACTIVE_WATCHES: AtomicI64 = AtomicI64::new(0);
 
-/// Counts in the metric `process_kubernetes_watches` until it is dropped.
+/// Represents one active Kubernetes watch. The metric `process_kubernetes_watches` counts the watch
+/// until this value is dropped.
 #[derive(Debug)]
 pub struct ActiveWatch(());
 
 impl ActiveWatch {
-    /// Increments the metric.
+    /// Increments `process_kubernetes_watches`. Dropping the returned value decrements the metric.
     pub fn start() -> Self {
         ACTIVE_WATCHES.fetch_add(1, Ordering::Relaxed);
         Self(())
@@ -31,16 +32,17 @@ impl Drop for ActiveWatch {
     }
 }
 
-/// Reads `/proc/self` at each scrape.
+/// Collects the process metrics, reading `/proc/self` on every scrape.
 #[derive(Debug)]
 pub(crate) struct ProcessCollector;
 
-/// Linux reports CPU time in hundredths of a second to every program (`USER_HZ`).
+/// Number of clock ticks per second (`USER_HZ`). Linux reports CPU times in `/proc` in ticks of a
+/// hundredth of a second.
 const TICKS_PER_SECOND: f64 = 100.0;
 
 impl Collector for ProcessCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), std::fmt::Error> {
-        // A kernel that hides /proc costs the figures, not the scrape.
+        // If `/proc` is unavailable, omit these metrics instead of failing the scrape.
         if let Some(bytes) = resident_bytes() {
             let help = "Resident memory size in bytes.";
             gauge(&mut encoder, "process_resident_memory_bytes", help, bytes)?;
@@ -49,16 +51,21 @@ impl Collector for ProcessCollector {
             gauge(
                 &mut encoder,
                 "process_open_fds",
-                "Open file descriptors.",
+                "Number of open file descriptors.",
                 descriptors,
             )?;
         }
         if let Ok(runtime) = tokio::runtime::Handle::try_current() {
             let tasks = runtime.metrics().num_alive_tasks();
             let tasks = i64::try_from(tasks).unwrap_or(i64::MAX);
-            gauge(&mut encoder, "process_tasks", "Asynchronous tasks.", tasks)?;
+            gauge(
+                &mut encoder,
+                "process_tasks",
+                "Number of live async tasks.",
+                tasks,
+            )?;
         }
-        let help = "Watches of the Kubernetes API.";
+        let help = "Number of active Kubernetes API watches.";
         let name = "process_kubernetes_watches";
         gauge(
             &mut encoder,
@@ -86,7 +93,7 @@ fn gauge(
     gauge.encode(encoder.encode_descriptor(name, help, None, gauge.metric_type())?)
 }
 
-/// The memory of this process.
+/// Returns the resident memory of this process, in bytes.
 pub(crate) fn resident_bytes() -> Option<i64> {
     let status = fs::read_to_string("/proc/self/status").ok()?;
     let line = status
@@ -106,7 +113,7 @@ fn open_descriptors() -> Option<i64> {
 
 fn cpu_seconds() -> Option<f64> {
     let stat = fs::read_to_string("/proc/self/stat").ok()?;
-    // The program's name is in brackets and may hold blanks; fields are counted after it.
+    // The program name is in parentheses and may contain spaces, so count the fields after it.
     let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
     let ticks = |index: usize| fields.get(index)?.parse::<f64>().ok();
     Some((ticks(11)? + ticks(12)?) / TICKS_PER_SECOND)
@@ -115,7 +122,7 @@ fn cpu_seconds() -> Option<f64> {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn reads_this_process() {
+    fn reads_metrics_of_this_process() {
         assert!(super::resident_bytes().unwrap() > 100_000);
         assert!(super::open_descriptors().unwrap() > 2);
         assert!(super::cpu_seconds().unwrap() >= 0.0);

@@ -1,36 +1,36 @@
-//! Whether files changed.
+//! Detects changes to files by polling.
 //!
-//! Polled: a Secret volume is replaced by swapping a link several directories up, which watches
-//! of a file miss. Several changes between two polls are one.
+//! The kubelet updates a Secret volume by swapping a symlink several directories up. A watch on the
+//! file itself would miss that update. Multiple changes between two polls are reported as one
+//! change.
 
-use std::{os::unix::fs::MetadataExt as _, path::PathBuf};
+use std::{path::PathBuf, time::SystemTime};
 
-/// Device, inode, length and time of a file; `None` where there is none.
-type Version = Option<(u64, u64, u64, i64, i64)>;
+use crate::os::file_id;
 
-/// Whether files changed since the last poll.
+/// A file's ID, size and modification time, or `None` if the file is missing.
+type Version = Option<((u64, u64), u64, Option<SystemTime>)>;
+
+/// Detects whether any of a set of files changed since the last poll.
 #[derive(Debug)]
 pub struct FileWatch(Vec<(PathBuf, Version)>);
 
 // === impl FileWatch ===
 
 impl FileWatch {
-    /// Changes count from now on.
+    /// Starts watching `files`, with their current state as the baseline.
     pub async fn new(files: impl IntoIterator<Item = PathBuf>) -> Self {
         let mut watch = Self(files.into_iter().map(|file| (file, None)).collect());
         watch.changed().await;
         watch
     }
 
-    /// Whether any file changed since the last call.
+    /// Returns true if any file changed since the last call.
     pub async fn changed(&mut self) -> bool {
         let mut changed = false;
         for (file, seen) in &mut self.0 {
             let metadata = crate::monitored(tokio::fs::metadata(&*file)).await.ok();
-            let version = metadata.map(|file| {
-                let (seconds, nanos) = (file.mtime(), file.mtime_nsec());
-                (file.dev(), file.ino(), file.size(), seconds, nanos)
-            });
+            let version = metadata.map(|file| (file_id(&file), file.len(), file.modified().ok()));
             changed |= std::mem::replace(seen, version) != version;
         }
         changed
@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn sees_what_kubelet_does_to_a_volume() {
+    async fn detects_kubelet_symlink_swap() {
         let volume = tempfile::tempdir().unwrap();
         let path = |name: &str| volume.path().join(name);
         for (name, text) in [("1", "old"), ("2", "new")] {

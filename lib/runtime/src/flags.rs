@@ -1,63 +1,64 @@
-//! The flags that every service has.
+//! The command-line flags shared by all services.
 
 use std::{path::PathBuf, time::Duration};
 
 use clap::Args;
 use trilby_config::GoDuration;
 
-/// The longest shutdown delay that leaves time for the drain.
+/// Maximum time that the process keeps serving after a shutdown signal. A longer delay would leave
+/// too little time for tasks to finish.
 const MAX_SHUTDOWN_DELAY: Duration = Duration::from_secs(15);
 
-/// Logs, health and metrics, as every binary of Dapr's control plane takes them.
+/// The logging, health and metrics flags that every Dapr control plane binary accepts.
 #[derive(Args, Clone, Debug)]
-#[group(skip)] // Else clap takes it for the group of a service's own `Flags`.
+#[group(skip)] // Otherwise the clap group name clashes with a service's own `Flags`.
 pub struct Flags {
-    /// Least severe level to log: debug, info, warn, error or fatal
+    /// Minimum log level: debug, info, warn, error or fatal
     #[arg(long, default_value = "info")]
     pub log_level: String,
-    /// Log JSON instead of text
+    /// Write logs as JSON instead of text
     #[arg(long)]
     pub log_as_json: bool,
     /// Append logs to this file instead of writing them to stdout
     #[arg(long)]
     pub log_file: Option<PathBuf>,
-    /// Where logs go: a comma list of stdout, stderr and files; stdout if neither this nor
+    /// Comma-separated log destinations: stdout, stderr or file paths. Defaults to stdout unless
     /// --log-file is set
     #[arg(long, default_value = "")]
     pub log_outputs: String,
-    /// Size in MB at which a log file is moved aside; 0 for never; when empty 100 if another limit
-    /// is set
+    /// Rotate a log file when it reaches this size in MB. 0 disables rotation. Defaults to 100 if
+    /// another rotation flag is set
     #[arg(long, default_value = "")]
     pub log_file_max_size: String,
-    /// How many log files that were moved aside are kept; 0 for all
+    /// Maximum number of rotated log files to keep. Keeps all if 0 or unset
     #[arg(long, default_value = "")]
     pub log_file_max_backups: String,
-    /// For how many days log files that were moved aside are kept; 0 for ever
+    /// Delete rotated log files after this many days. Keeps them forever if 0 or unset
     #[arg(long, default_value = "")]
     pub log_file_max_age: String,
-    /// What becomes of log files that were moved aside: none or gzip
+    /// Compression for rotated log files: none (default) or gzip
     #[arg(long, default_value = "")]
     pub log_file_compression: String,
-    /// Time in log lines, as a layout of Go's time package; RFC 3339 with nanoseconds when empty
+    /// Timestamp format for log lines, as a Go time layout. Defaults to RFC 3339 with nanoseconds
     #[arg(long, default_value = "")]
     pub log_timestamp_format: String,
     /// Serve Prometheus metrics
     #[arg(long, default_value_t = true)]
     pub enable_metrics: bool,
-    /// Port of the metrics server
+    /// Port to serve Prometheus metrics on
     #[arg(long, default_value_t = 9090)]
     pub metrics_port: u16,
-    /// Address of the metrics server
+    /// Address to serve Prometheus metrics on. Listens on all interfaces if empty
     #[arg(long, default_value = "")]
     pub metrics_listen_address: String,
-    /// Port of the health server
+    /// Port to serve health checks on
     #[arg(long, default_value_t = 8080)]
     pub healthz_port: u16,
-    /// Address of the health server; all when empty
+    /// Address to serve health checks on. Listens on all interfaces if empty
     #[arg(long, default_value = "")]
     pub healthz_listen_address: String,
-    /// How long to go on after SIGTERM, not ready, until Kubernetes sends new connections elsewhere; at
-    /// most 15s
+    /// How long to keep serving after SIGTERM. The process reports not ready during this time, so
+    /// that Kubernetes can route new connections elsewhere. Capped at 15s
     #[arg(long, default_value = "0s")]
     pub shutdown_delay_duration: GoDuration,
 }
@@ -65,14 +66,15 @@ pub struct Flags {
 // === impl Flags ===
 
 impl Flags {
-    /// How long the process goes on after it was asked to stop; at most 15 s.
+    /// Returns how long the process keeps serving after a shutdown signal, capped at 15 s.
     pub fn shutdown_delay(&self) -> Duration {
         let delay = self.shutdown_delay_duration.as_std().unwrap_or_default();
         delay.min(MAX_SHUTDOWN_DELAY)
     }
 
-    /// Those of a service that a person runs for themselves: it logs what goes wrong, and others can't
-    /// ask it for anything.
+    /// Returns the flags for running a service on a user's own computer. With these flags, the
+    /// service logs warnings and errors to stderr, serves no metrics, and binds the health port to
+    /// localhost.
     pub fn personal() -> Self {
         Self {
             log_level: "warn".to_owned(),

@@ -22,7 +22,7 @@ pub struct Health {
     loops: Arc<RwLock<BTreeMap<&'static str, LoopMonitor>>>,
 }
 
-/// One condition, not met at first.
+/// A named readiness condition. It starts out unmet.
 #[derive(Clone, Debug)]
 pub struct Target {
     name: &'static str,
@@ -32,7 +32,8 @@ pub struct Target {
 // === impl Health ===
 
 impl Health {
-    /// Adds a condition that is not met yet; the same name gives the same condition.
+    /// Returns the readiness condition called `name`. The first call registers the condition as
+    /// unmet.
     pub fn target(&self, name: &'static str) -> Target {
         self.targets.write().entry(name).or_insert(false);
         Target {
@@ -41,7 +42,8 @@ impl Health {
         }
     }
 
-    /// Returns the monitor of the main loop with this name, and registers it on first use.
+    /// Returns the stall monitor of the main loop called `name`. The first call registers the
+    /// monitor.
     ///
     /// Both `/livez` and `/healthz` fail while the loop is stalled.
     pub fn monitor(&self, name: &'static str) -> LoopMonitor {
@@ -55,18 +57,20 @@ impl Health {
         stalled.map(|(name, _)| *name).collect()
     }
 
-    /// Returns true if no loop is stalled. A process must not renew a lease unless it is live.
+    /// Returns true if no monitored loop is stalled. If this method returns false, the process must
+    /// not renew any lease.
     pub fn is_live(&self) -> bool {
         self.stalled().is_empty()
     }
 
-    /// Returns true if the process is live, has a condition, and meets all conditions.
+    /// Returns true if no loop is stalled, at least one readiness condition is registered, and all
+    /// conditions are met.
     pub fn is_healthy(&self) -> bool {
         let targets = self.targets.read();
         !targets.is_empty() && targets.values().all(|ready| *ready) && self.is_live()
     }
 
-    /// The names of the conditions that are not met.
+    /// Returns the names of the readiness conditions that are not met.
     pub fn waiting_for(&self) -> Vec<&'static str> {
         let targets = self.targets.read();
         targets
@@ -111,17 +115,17 @@ async fn livez(State(health): State<Health>) -> (StatusCode, String) {
 // === impl Target ===
 
 impl Target {
-    /// The condition is met.
+    /// Marks the condition as met.
     pub fn ready(&self) {
         self.set(true);
     }
 
-    /// The condition is not met, or no longer.
+    /// Marks the condition as not met.
     pub fn unready(&self) {
         self.set(false);
     }
 
-    /// Whether the condition is met.
+    /// Marks the condition as met if `ready` is true, and as not met otherwise.
     pub fn set(&self, ready: bool) {
         let before = self.health.targets.write().insert(self.name, ready);
         if before != Some(ready) {
@@ -138,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn needs_one_condition_and_all_met() {
+    fn healthy_only_when_conditions_exist_and_all_are_met() {
         let health = Health::default();
         assert!(!health.is_healthy());
         let (first, second) = (health.target("first"), health.target("second"));
@@ -151,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn asking_again_for_a_condition_keeps_its_state() {
+    fn registering_a_condition_again_keeps_its_state() {
         let health = Health::default();
         health.target("one").ready();
         health.target("one");
@@ -181,7 +185,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn answers_any_method_on_its_path_alone() {
+    async fn serves_any_method_but_only_health_paths() {
         let health = Health::default();
         let status = async |method: &str, path: &str| {
             let request = Request::builder()

@@ -1,16 +1,18 @@
-//! The server shell: logs, health, metrics, signals, supervised tasks, and drain.
+//! The runtime shared by all services: logging, health checks, metrics, signal handling, supervised
+//! tasks and graceful shutdown.
 //!
-//! A service's `main` parses its flags and hands a start function to [`run`]. That function
-//! spawns supervised tasks through [`Process`] and returns when the service is started:
+//! A service's `main` parses its flags and passes a start function to [`run`]. The start function
+//! spawns supervised tasks through [`Process`], and returns once the service has started:
 //!
 //! ```text
 //! main -> run -> start(Process) -> spawn(task) ...
 //!          |                          |
-//!          +-- signal, or the unexpected end of any task: drain, exit code
+//!          +-- on a signal, or if any task exits unexpectedly: drain, then exit
 //! ```
 //!
-//! Nothing runs unwatched: every task has a name; the end or panic of any of them stops the
-//! process and says which; the drain has a deadline; a second signal ends the wait.
+//! Every task is named and supervised. If a task exits or panics, the process logs the task's name
+//! and shuts down. During shutdown, the process *drains*: it waits for its tasks to finish. A
+//! deadline or a second signal ends the wait.
 
 mod backoff;
 mod clock;
@@ -23,6 +25,7 @@ mod log;
 mod loop_monitor;
 mod memory;
 mod metrics;
+mod os;
 mod root;
 mod run;
 mod tasks;
@@ -36,6 +39,7 @@ pub use health::{Health, Target};
 pub use labels::LabelValues;
 pub use log::chain;
 pub use loop_monitor::{Iteration, LoopMonitor, monitored};
+pub use os::hostname;
 pub use root::{RootRefused, refuse_root};
 pub use run::{Process, Service, cores, run, run_on, supervise};
 pub use tasks::BoxError;

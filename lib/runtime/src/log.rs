@@ -1,7 +1,8 @@
-//! Log lines in Dapr's shape, so that what reads Dapr's logs reads ours.
+//! Logging in Dapr's format. Any tool that parses Dapr's logs can also parse Trilby's logs.
 //!
-//! Text: `time="…" level=info msg="…" instance=… scope=dapr.sentry type=log ver=…`, then the
-//! event's own fields. JSON: the same as an object. The scope is the module path of the event.
+//! A text line is `time="…" level=info msg="…" instance=… scope=dapr.sentry type=log ver=…`,
+//! followed by the event's own fields. A JSON line is an object with the same fields. The scope is
+//! derived from the module path of the event.
 
 mod file;
 mod outputs;
@@ -25,38 +26,40 @@ use tracing_subscriber::{
 
 use crate::Flags;
 
-/// The name of the field that makes an error event a fatal one; tracing has no such level.
+/// Name of the log field that marks an error event as fatal. The field is needed because `tracing`
+/// has no fatal level.
 const FATAL: &str = "fatal";
 
 /// Prefix of the log targets of all crates in this workspace.
 const OWN_TARGETS: &str = "trilby";
 
-/// Longest text of a field in bytes. Some come from strangers, who must not fill the disk.
-const LONGEST_FIELD: usize = 8 * 1024;
+/// Maximum length of a log field, in bytes. The limit prevents untrusted clients from filling the
+/// disk with long values.
+const MAX_FIELD_BYTES: usize = 8 * 1024;
 
-/// Why logging could not be set up.
+/// An error from setting up logging.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum LogError {
     #[error("--log-level \"{0}\" is not one of debug, info, warn, error, fatal")]
     Level(String),
-    #[error("the log file \"{path}\" could not be opened")]
+    #[error("failed to open log file \"{path}\"")]
     File {
         path: String,
         #[source]
         source: io::Error,
     },
-    #[error("{flag} \"{value}\" is not a whole number of 0 or more")]
+    #[error("{flag} \"{value}\" is not a non-negative integer")]
     Number { flag: &'static str, value: String },
     #[error("--log-file-compression \"{0}\" is neither none nor gzip")]
     Compression(String),
 }
 
-/// Sends the events of a service where the flags say.
+/// Installs the global logger with the level, format and destinations in `flags`.
 pub(crate) fn init(flags: &Flags) -> Result<(), LogError> {
     let filter = filter(&flags.log_level)?;
     let format = DaprFormat {
         json: flags.log_as_json,
-        instance: instance(),
+        instance: crate::hostname(),
         time: timestamp::format(&flags.log_timestamp_format),
     };
     install(filter, format, Mutex::new(outputs::open(flags)?));
@@ -71,47 +74,47 @@ where
         .with_ansi(false)
         .with_writer(writer)
         .event_format(format);
-    // A second call in one process (a test) keeps the first subscriber.
+    // If a test calls this twice in one process, the first subscriber stays in place.
     let _ = tracing_subscriber::registry()
         .with(filter)
         .with(layer)
         .try_init();
 }
 
-/// Events of the service, or of several by commas, at the asked level; those of libraries from warnings on, unless debugging.
-/// openraft warns of every message that a peer which is away does not get, several times a
-/// second; placement itself tells of it once. kube dumps each refusal of a watch, which is told in words too.
+/// Returns the log filter for a `--log-level` value.
+///
+/// Trilby's crates log at the requested level. At the debug level, libraries log info messages,
+/// warnings and errors. At all other levels, libraries log at most warnings and errors, and two
+/// noisy libraries log only errors:
+///
+/// - openraft warns about every message to an unreachable peer, several times per second. The
+///   placement service already logs an unreachable peer once.
+/// - kube's watcher dumps every rejected watch. Trilby already logs these rejections in readable
+///   form.
 fn filter(level: &str) -> Result<Targets, LogError> {
-    let (ours, libraries) = match level.to_ascii_lowercase().as_str() {
+    let (trilby, libraries) = match level.to_ascii_lowercase().as_str() {
         "debug" => (LevelFilter::DEBUG, LevelFilter::INFO),
         "info" => (LevelFilter::INFO, LevelFilter::WARN),
         "warn" | "warning" => (LevelFilter::WARN, LevelFilter::WARN),
         "error" | "fatal" => (LevelFilter::ERROR, LevelFilter::ERROR),
         _ => return Err(LogError::Level(level.to_owned())),
     };
-    let repeated = if ours == LevelFilter::DEBUG {
+    let noisy = if trilby == LevelFilter::DEBUG {
         libraries
     } else {
         LevelFilter::ERROR
     };
     Ok(Targets::new()
         .with_default(libraries)
-        .with_target("openraft", repeated)
-        .with_target("kube_runtime::watcher", repeated)
-        .with_target(OWN_TARGETS, ours))
-}
-
-fn instance() -> String {
-    rustix::system::uname()
-        .nodename()
-        .to_string_lossy()
-        .into_owned()
+        .with_target("openraft", noisy)
+        .with_target("kube_runtime::watcher", noisy)
+        .with_target(OWN_TARGETS, trilby))
 }
 
 struct DaprFormat {
     json: bool,
     instance: String,
-    /// As `strftime` takes it.
+    /// The timestamp format, in `strftime` syntax.
     time: String,
 }
 
@@ -144,10 +147,7 @@ impl DaprFormat {
             ("level", level(*metadata.level(), fields.fatal).to_owned()),
             ("msg", fields.message),
             ("instance", self.instance.clone()),
-            (
-                "scope",
-                format!("dapr.{}", metadata.target().replace("::", ".")),
-            ),
+            ("scope", scope(metadata.target())),
             ("type", "log".to_owned()),
             ("ver", env!("CARGO_PKG_VERSION").to_owned()),
         ];
@@ -157,6 +157,13 @@ impl DaprFormat {
 }
 
 type Line = Vec<(&'static str, Value)>;
+
+/// Returns the `scope` field for a module path. The scope of a service starts with `dapr.SERVICE`,
+/// as in Dapr's logs.
+fn scope(target: &str) -> String {
+    let path = target.strip_prefix("trilby_").unwrap_or(target);
+    format!("dapr.{}", path.replace("::", "."))
+}
 
 fn level(level: Level, fatal: bool) -> &'static str {
     match level {
@@ -188,7 +195,7 @@ fn write_text(line: &[(&str, Value)], mut writer: Writer<'_>) -> fmt::Result {
     writer.write_char('\n')
 }
 
-/// Whether a text needs no quotes, by the rule of the logger that Dapr uses.
+/// Returns true if `text` can be logged without quotes, by the same rule as Dapr's logger.
 fn is_plain(text: &str) -> bool {
     let plain = |c: char| c.is_ascii_alphanumeric() || "-._/@^+".contains(c);
     !text.is_empty() && text.chars().all(plain)
@@ -222,7 +229,7 @@ impl Visit for Fields {
         self.put(field, value.into());
     }
 
-    /// Writes an error with its whole chain of causes, once, at this edge.
+    /// Records an error together with its whole chain of causes.
     fn record_error(&mut self, field: &Field, value: &(dyn std::error::Error + 'static)) {
         self.put(field, Value::String(chain(value)));
     }
@@ -235,7 +242,7 @@ impl Visit for Fields {
 impl Fields {
     fn put(&mut self, field: &Field, mut value: Value) {
         if let Value::String(text) = &mut value {
-            text.truncate(text.floor_char_boundary(LONGEST_FIELD));
+            text.truncate(text.floor_char_boundary(MAX_FIELD_BYTES));
         }
         match (field.name(), value) {
             ("message", Value::String(text)) => self.message = text,
@@ -245,8 +252,8 @@ impl Fields {
     }
 }
 
-/// An error and its causes, from the outside in, parted by colons. Where an error repeats its
-/// cause, as those of kube do, that is left out.
+/// Formats an error and its causes, outermost first, separated by colons. Some error messages, such
+/// as kube's, already include their cause. Such a cause appears only once.
 pub fn chain(error: &(dyn Error + 'static)) -> String {
     let texts: Vec<_> = successors(Some(error), |&error| error.source())
         .map(ToString::to_string)
@@ -287,7 +294,12 @@ mod tests {
     }
 
     #[test]
-    fn text_quotes_what_needs_it() {
+    fn scope_omits_the_package_prefix() {
+        assert_eq!(scope(module_path!()), "dapr.runtime.log.tests");
+    }
+
+    #[test]
+    fn text_format_quotes_only_when_needed() {
         let mut text = String::new();
         write_text(&line(), Writer::new(&mut text)).unwrap();
         assert_eq!(
@@ -306,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn levels_are_checked() {
+    fn rejects_unknown_level() {
         assert!(filter("INFO").is_ok());
         assert!(
             filter("chatty")
@@ -317,14 +329,11 @@ mod tests {
     }
 
     #[test]
-    fn causes_follow_their_error() {
+    fn chain_appends_causes() {
         let error = LogError::File {
             path: "x".into(),
             source: io::Error::other("denied"),
         };
-        assert_eq!(
-            chain(&error),
-            "the log file \"x\" could not be opened: denied"
-        );
+        assert_eq!(chain(&error), "failed to open log file \"x\": denied");
     }
 }

@@ -6,25 +6,31 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 tokio::task_local! {
-    /// The monitor of the supervised task that is being polled.
+    /// The stall monitor of the supervised task that is currently running.
     static CURRENT: LoopMonitor;
 }
 
-/// Runs a future as one iteration of the current supervised task, including its time in `.await`.
+/// Runs `future` under the stall monitor of the current supervised task. The future's whole run
+/// time counts as one loop iteration, including time spent in `.await`.
 ///
-/// Use this for a local operation that cannot be canceled, such as reading a file: on a volume that
-/// hangs, each retry after a timeout would block another thread. Do not use it for requests to other
-/// processes, whose outage must not cause restarts. It has no effect outside of a supervised task.
+/// Use this function for a local operation that cannot be canceled, such as reading a file. A
+/// timeout does not help with such an operation. If a volume hangs, each retry would block another
+/// thread.
+///
+/// Do not use this function for requests to other processes. An outage of another process would
+/// count as a stall and restart this process.
+///
+/// Outside a supervised task, the future runs without monitoring.
 pub async fn monitored<F: Future>(future: F) -> F::Output {
     let _iteration = CURRENT.try_with(LoopMonitor::iteration);
     future.await
 }
 
-/// Detects that an iteration of a loop does not complete.
+/// Detects a stalled loop, which is a loop whose current iteration does not complete.
 ///
-/// A loop holds an [`Iteration`] from the moment it has work until it waits for more. An idle loop
-/// is therefore never stalled and needs no periodic wake-up. Clones share their state, so several
-/// tasks that run the same loop can use one monitor.
+/// A loop holds an [`Iteration`] while it is working, and drops the `Iteration` before waiting for
+/// more work. An idle loop is therefore never stalled and needs no periodic wake-up. Clones share
+/// their state, so several tasks that run the same loop can use one monitor.
 #[derive(Clone, Debug, Default)]
 pub struct LoopMonitor {
     running: Arc<Mutex<Running>>,
@@ -33,7 +39,8 @@ pub struct LoopMonitor {
 #[derive(Debug, Default)]
 struct Running {
     next_id: u64,
-    /// Start times by ID. IDs increase, so the first entry is the oldest iteration.
+    /// The start time of each running iteration, keyed by iteration ID. IDs increase, so the first
+    /// entry is the oldest iteration.
     started: BTreeMap<u64, Instant>,
 }
 
@@ -48,9 +55,10 @@ pub struct Iteration {
 // === impl LoopMonitor ===
 
 impl LoopMonitor {
-    /// The duration of one iteration after which the loop counts as stalled.
+    /// How long one iteration may run before the loop counts as stalled.
     ///
-    /// The longest lease lasts 15 s, so another replica takes over within 30 s of a stall.
+    /// The longest lease lasts 15 s. This timeout plus the lease duration is short enough for
+    /// another replica to take over within 30 s of a stall.
     pub const STALL_TIMEOUT: Duration = Duration::from_secs(10);
 
     /// Records the start of an iteration.
@@ -63,10 +71,11 @@ impl LoopMonitor {
         Iteration { id, monitor }
     }
 
-    /// Wraps a future so that each poll of it is one iteration.
+    /// Wraps a future so that the monitor treats each poll as one loop iteration.
     ///
-    /// This detects a future that spins or blocks its thread, for example on a deadlock. Time spent
-    /// in `.await` counts only within [`monitored`], so an unreachable peer never causes a stall.
+    /// The monitor then detects a future that spins or blocks its thread, for example in a
+    /// deadlock. Time spent in `.await` is not counted, except within [`monitored`]. Waiting for an
+    /// unreachable peer therefore never counts as a stall.
     pub fn instrument<F: Future>(self, future: F) -> impl Future<Output = F::Output> {
         // An `async` block that pins the future on its stack would store it twice.
         let mut future = Box::pin(CURRENT.scope(self.clone(), future));

@@ -1,6 +1,7 @@
-//! Gives the system back what a burst of requests has needed.
+//! Returns memory to the operating system after a burst of requests.
 //!
-//! glibc keeps for ever what was freed below something that is still used, in a heap for each thread.
+//! glibc has a heap for each thread. On its own, glibc releases free memory only from the top of a
+//! heap, above the last allocation that is still in use.
 
 use std::{convert::Infallible, time::Duration};
 
@@ -8,51 +9,57 @@ use tokio::time::sleep;
 
 use crate::collector::resident_bytes;
 
-/// Between two looks at how much there is.
+/// Interval between checks of the resident memory.
 const INTERVAL: Duration = Duration::from_secs(30);
 
-/// So many bytes more than after the last time are worth it. A process at rest never gets there.
+/// Growth of the resident memory that triggers the next release of free memory to the operating
+/// system, in bytes. An idle process never reaches this threshold.
 const TRIM_THRESHOLD: i64 = 1024 * 1024;
 
-/// Bytes that may stay free at the end of a heap. That is glibc's own default, but as long as nobody sets it,
-/// it grows to twice the largest block that was ever freed, and [`give_back`] does not reach all heaps' ends.
+/// Maximum free space that glibc keeps at the top of a heap, in bytes.
+///
+/// The value equals glibc's default, but must be set explicitly. Otherwise, glibc raises the limit
+/// to twice the size of the largest block ever freed. [`trim_periodically`] is not enough, because
+/// it does not reach the top of every heap.
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
-const FREE_AT_END: i32 = 128 * 1024;
+const MAX_FREE_AT_HEAP_TOP: i32 = 128 * 1024;
 
-/// Gives memory back whenever there has come more.
-pub(crate) async fn give_back() -> Infallible {
-    let mut needed = 0;
+/// Releases free memory to the operating system whenever the resident memory has grown. Runs
+/// forever.
+pub(crate) async fn trim_periodically() -> Infallible {
+    let mut baseline = 0;
     loop {
         sleep(INTERVAL).await;
         let resident = resident_bytes().unwrap_or_default();
-        if resident > needed + TRIM_THRESHOLD {
+        if resident > baseline + TRIM_THRESHOLD {
             trim();
-            needed = resident_bytes().unwrap_or_default();
+            baseline = resident_bytes().unwrap_or_default();
         }
-        needed = needed.min(resident);
+        baseline = baseline.min(resident);
     }
 }
 
-/// Other systems and C libraries have their own ways.
+/// Does nothing. Other operating systems and C libraries manage free memory themselves.
 #[cfg(not(all(target_os = "linux", target_env = "gnu")))]
 fn trim() {}
 
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
-#[expect(unsafe_code, reason = "glibc can't be asked in another way")]
+#[expect(unsafe_code, reason = "malloc_trim has no safe wrapper")]
 fn trim() {
-    // SAFETY: it may be called at any time by any thread, and touches no memory that is in use.
+    // SAFETY: any thread may call `malloc_trim` at any time, and it does not touch memory that is
+    // in use.
     unsafe { libc::malloc_trim(0) };
 }
 
-/// Bounds what heaps keep at their ends.
+/// Does nothing. Only glibc needs a limit on the free space at the top of its heaps.
 #[cfg(not(all(target_os = "linux", target_env = "gnu")))]
 pub(crate) fn bound_heaps() {}
 
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
-#[expect(unsafe_code, reason = "glibc can't be asked in another way")]
+#[expect(unsafe_code, reason = "mallopt has no safe wrapper")]
 pub(crate) fn bound_heaps() {
-    // SAFETY: it sets a number, and glibc's lock guards that.
-    unsafe { libc::mallopt(libc::M_TRIM_THRESHOLD, FREE_AT_END) };
+    // SAFETY: `mallopt` only sets an integer parameter, under glibc's own lock.
+    unsafe { libc::mallopt(libc::M_TRIM_THRESHOLD, MAX_FREE_AT_HEAP_TOP) };
 }
 
 #[cfg(all(test, target_os = "linux", target_env = "gnu"))]
@@ -62,19 +69,19 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_burst_leaves_no_memory_behind() {
+    async fn releases_memory_after_burst() {
         const BLOCKS: usize = 40_000;
         const SIZE: usize = 1000;
         let mut burst: Vec<_> = (0..BLOCKS).map(|_| vec![1_u8; SIZE]).collect();
-        // What is used still, at the end of the heap, has glibc keep all before it.
+        // A live allocation at the top of the heap makes glibc keep all the memory below it.
         let used = burst.pop();
         drop(burst);
         let before = resident_bytes().unwrap();
-        assert!(timeout(INTERVAL * 2, give_back()).await.is_err());
-        let given_back = before - resident_bytes().unwrap();
+        assert!(timeout(INTERVAL * 2, trim_periodically()).await.is_err());
+        let released = before - resident_bytes().unwrap();
         assert!(
-            given_back > (BLOCKS * SIZE / 2).try_into().unwrap(),
-            "{given_back}"
+            released > (BLOCKS * SIZE / 2).try_into().unwrap(),
+            "{released}"
         );
         drop(used);
     }

@@ -16,15 +16,15 @@ use prometheus_client::{encoding::text::encode, registry::Registry};
 
 use crate::collector::ProcessCollector;
 
-/// What a process counts.
+/// The metrics registry of a process.
 #[derive(Clone)]
 pub(crate) struct Metrics {
     registry: Arc<Mutex<Registry>>,
-    others: Arc<Mutex<Option<Source>>>,
+    external: Arc<Mutex<Option<ExternalMetrics>>>,
 }
 
-/// Gives metrics of another process, in Prometheus' text format.
-type Source = Arc<dyn Fn() -> BoxFuture<'static, String> + Send + Sync>;
+/// A callback that returns the metrics of another process, in the Prometheus text format.
+type ExternalMetrics = Arc<dyn Fn() -> BoxFuture<'static, String> + Send + Sync>;
 
 impl fmt::Debug for Metrics {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -40,7 +40,7 @@ impl Metrics {
         registry.register_collector(Box::new(ProcessCollector));
         Self {
             registry: Arc::new(Mutex::new(registry)),
-            others: Arc::default(),
+            external: Arc::default(),
         }
     }
 
@@ -48,11 +48,12 @@ impl Metrics {
         with(&mut self.registry.lock());
     }
 
-    pub(crate) fn append(&self, source: Source) {
-        *self.others.lock() = Some(source);
+    pub(crate) fn append(&self, source: ExternalMetrics) {
+        *self.external.lock() = Some(source);
     }
 
-    /// Metrics on every path, for GET and HEAD alone, as Dapr's exporters serve them since 1.19.
+    /// Returns a router that serves the metrics on every path, for GET and HEAD only. Dapr's
+    /// exporters have done the same since Dapr 1.19.
     pub(crate) fn router(self) -> Router {
         Router::new().fallback(async move |method: Method| match method {
             Method::GET | Method::HEAD => self.scrape().await,
@@ -66,19 +67,20 @@ impl Metrics {
             return StatusCode::INTERNAL_SERVER_ERROR.into_response();
         }
         let mut text = as_prometheus(&text);
-        let others = self.others.lock().clone();
-        if let Some(others) = others {
-            text.push_str(&others().await);
+        let external = self.external.lock().clone();
+        if let Some(external) = external {
+            text.push_str(&external().await);
         }
         let kind = [(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")];
         (kind, text).into_response()
     }
 }
 
-/// Turns OpenMetrics text into the Prometheus format that Dapr's exporters speak.
+/// Converts OpenMetrics text to the Prometheus text format that Dapr's exporters use.
 ///
-/// OpenMetrics describes a counter by its name without `_total`; readers of the older format
-/// then take the sample for an untyped one, and dashboards and Dapr's own tests drop those.
+/// OpenMetrics declares a counter without the `_total` suffix, but the counter's samples have that
+/// suffix. A parser of the Prometheus text format would therefore treat the samples as untyped.
+/// Dashboards and Dapr's own tests drop untyped samples.
 fn as_prometheus(openmetrics: &str) -> String {
     let mut text = String::with_capacity(openmetrics.len() + 64);
     let counters: Vec<&str> = openmetrics
@@ -114,7 +116,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn only_who_reads_is_answered() {
+    async fn serves_only_get_and_head() {
         for (method, status) in [("GET", 200), ("HEAD", 200), ("POST", 405), ("OPTIONS", 405)] {
             let request = Request::builder().method(method).uri("/any");
             let router = Metrics::new().router();
@@ -130,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn types_stand_before_their_samples() {
+    fn type_lines_match_sample_names() {
         let metrics = Metrics::new();
         let (counter, gauge) = (Counter::<u64>::default(), Gauge::<i64>::default());
         metrics.register(|registry| {

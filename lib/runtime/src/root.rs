@@ -1,22 +1,23 @@
-//! The refusal to run as root.
+//! Prevents a service from running as root.
 
-/// The variable that allows root, if its value is exactly `true`.
+/// Environment variable that allows running as root if its value is exactly `true`.
 const ALLOW: &str = "DAPR_UNSAFE_SKIP_CONTAINER_UID_GID_CHECK";
 
-/// The process runs as root, and nobody allowed it.
+/// An error that stops the process from running as root. It is returned unless
+/// `DAPR_UNSAFE_SKIP_CONTAINER_UID_GID_CHECK` is `true`.
 #[derive(Debug, thiserror::Error)]
 #[error(
     "refusing to run as root (UID 0): set runAsNonRoot in the pod, or {ALLOW}=true to accept it"
 )]
 pub struct RootRefused;
 
-/// Refuses an effective UID of 0 unless the environment allows it.
+/// Checks that the effective UID is not 0, unless the environment allows running as root.
 ///
 /// # Errors
-/// If the process runs as root and the override is not set.
+/// Fails if the process runs as root and `DAPR_UNSAFE_SKIP_CONTAINER_UID_GID_CHECK` is not `true`.
 pub fn refuse_root() -> Result<(), RootRefused> {
     let allowed = std::env::var(ALLOW).is_ok_and(|value| value == "true");
-    check(rustix::process::geteuid().is_root(), allowed)
+    check(crate::os::is_root(), allowed)
 }
 
 fn check(root: bool, allowed: bool) -> Result<(), RootRefused> {
@@ -30,7 +31,7 @@ fn check(root: bool, allowed: bool) -> Result<(), RootRefused> {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn root_needs_leave() {
+    fn rejects_root_unless_allowed() {
         assert!(super::check(true, false).is_err());
         assert!(super::check(true, true).is_ok());
         assert!(super::check(false, false).is_ok());

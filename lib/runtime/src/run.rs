@@ -1,13 +1,11 @@
-//! From flags to an exit code: start, supervise, drain.
+//! The lifecycle of a service: startup, task supervision, graceful shutdown and exit code.
 
 use std::{convert::Infallible, future::pending, process::ExitCode, sync::Arc, time::Duration};
 
 use axum::Router;
 use prometheus_client::registry::Registry;
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::{
     runtime::{Builder, Runtime},
-    signal::unix::{Signal, SignalKind, signal},
     sync::mpsc::UnboundedReceiver,
 };
 use tokio_util::sync::CancellationToken;
@@ -18,33 +16,39 @@ use crate::{
     log::{self, chain},
     memory,
     metrics::Metrics,
+    os::{Signals, raise_open_files},
     tasks::{Ended, Tasks},
 };
 
-/// How long a process may go on after it was asked to stop. Kubernetes kills a pod after 30 s.
+/// Maximum time from a shutdown signal to exit. By default, Kubernetes kills a pod after 30 s.
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// More workers than this cost memory that a control plane has no use for.
+/// Maximum number of tokio worker threads. More threads would cost memory and would not benefit a
+/// control plane.
 const MAX_WORKERS: usize = 4;
 
-/// Connections of the health port, and of the metrics port, that wait for their clients. The
-/// kubelet and Prometheus need a handful.
+/// Maximum number of connections that may wait for their clients to send data. The limit applies
+/// separately to the health port and the metrics port. The kubelet and Prometheus need only a few
+/// connections.
 const MAX_WAITING: usize = 256;
-/// Nobody has anything to send to these ports.
-const LARGEST_BODY: usize = 16 * 1024;
+/// Maximum request body size on the health and metrics ports, in bytes. Clients of these ports have
+/// no reason to send a body.
+const MAX_BODY_BYTES: usize = 16 * 1024;
 
-/// What [`run`] needs to know of a service.
+/// The description of a service that [`run`] starts.
 #[derive(Debug)]
 pub struct Service {
-    /// The name in logs, such as `sentry`; where one process is several services, theirs by commas.
+    /// The service name in logs, such as `sentry`. If one process runs several services, this is a
+    /// comma-separated list of their names.
     pub name: &'static str,
-    /// Logs, health and metrics.
+    /// The logging, health and metrics flags.
     pub flags: Flags,
-    /// What the health port serves besides `/healthz`.
+    /// Additional routes to serve on the health port, next to `/healthz` and `/livez`.
     pub routes: Router,
 }
 
-/// A running process, as its tasks see it. Clones are the same process.
+/// A handle to the running process, for spawning tasks and registering health conditions and
+/// metrics. Clones share the same state.
 #[derive(Clone, Debug)]
 pub struct Process {
     health: Health,
@@ -53,10 +57,11 @@ pub struct Process {
     stopping: CancellationToken,
 }
 
-/// Runs a service until a signal or a failure, and says how it ended.
+/// Runs a service until it receives a shutdown signal or fails, and returns the exit code.
 ///
-/// 0: asked to stop by SIGINT or SIGTERM. 1: the start or any task failed or ended unexpectedly, or a
-/// second signal cut the drain short. (2, a wrong flag, is decided before.)
+/// The exit code is 0 after a shutdown on SIGINT or SIGTERM. It is 1 if startup failed, or if a
+/// task failed or exited unexpectedly. It is also 1 if a second signal interrupted the graceful
+/// shutdown. Invalid flags cause exit code 2 before this function is called.
 pub fn run<F, Fut, E>(service: Service, start: F) -> ExitCode
 where
     F: FnOnce(Process) -> Fut,
@@ -66,7 +71,8 @@ where
     run_on(cores(), service, start)
 }
 
-/// Runs a service like [`run`], with worker threads for only this many cores (at least 1).
+/// Runs a service like [`run`], but sizes the worker thread pool for `cores` CPU cores (at least
+/// 1).
 pub fn run_on<F, Fut, E>(cores: usize, service: Service, start: F) -> ExitCode
 where
     F: FnOnce(Process) -> Fut,
@@ -81,7 +87,7 @@ where
     memory::bound_heaps();
     match runtime(cores).map_err(BoxError::from).and_then(|runtime| {
         let result = runtime.block_on(supervise(service, start));
-        // Whatever outlived its drain is not waited for a second time.
+        // Do not wait again for tasks that outlived the drain.
         runtime.shutdown_background();
         result
     }) {
@@ -105,10 +111,12 @@ fn runtime(cores: usize) -> std::io::Result<Runtime> {
         .build()
 }
 
-/// The same within a runtime that is there already: ends with the service.
+/// Runs a service like [`run`], but inside an existing tokio runtime. Returns when the service has
+/// stopped.
 ///
 /// # Errors
-/// If the start or any task failed or ended unexpectedly, or a second signal cut the drain short.
+/// Fails if startup fails, a task fails or exits unexpectedly, or a second signal interrupts the
+/// graceful shutdown.
 pub async fn supervise<F, Fut, E>(service: Service, start: F) -> Result<(), BoxError>
 where
     F: FnOnce(Process) -> Fut,
@@ -124,15 +132,16 @@ where
     let delay = service.flags.shutdown_delay();
     let (tasks, mut ends) = Tasks::new();
     let process = Process::new(tasks);
-    // Health and metrics answer until the last task has ended.
+    // The health and metrics servers keep running until the last task has finished.
     let (servers, mut server_ends) = Tasks::new();
-    // Known before the servers listen: nobody may find the process healthy before it is started.
+    // Register this condition before the servers listen, so that the process never reports healthy
+    // before it has started.
     let started = process.health.target(START);
     process
         .start_servers(&service.flags, service.routes, &servers)
         .await?;
     process.spawn_until_stopping("memory", async {
-        memory::give_back().await;
+        memory::trim_periodically().await;
     });
     let (starting, stopping) = (start(process.clone()), process.stopping());
     process.tasks.spawn(START, async move {
@@ -142,7 +151,7 @@ where
         }
     });
     let outcome = tokio::select! {
-        () = process.asked_to_stop(&mut signals, delay) => Ok(()),
+        () = process.wait_for_shutdown(&mut signals, delay) => Ok(()),
         error = unexpected_end(&mut ends) => Err(error),
         Some(ended) = server_ends.recv() => Err(failure(ended)),
     };
@@ -153,10 +162,11 @@ where
     outcome
 }
 
-/// The one task that may end: its end says that the service is started.
+/// Name of the startup task, which is the only task that is expected to finish. The service counts
+/// as started once this task finishes.
 const START: &str = "start";
 
-/// The condition that is missed from the signal on.
+/// Name of the readiness condition that fails once a shutdown signal is received.
 const NOT_STOPPING: &str = "not-stopping";
 
 async fn unexpected_end(ends: &mut UnboundedReceiver<Ended>) -> BoxError {
@@ -167,14 +177,14 @@ async fn unexpected_end(ends: &mut UnboundedReceiver<Ended>) -> BoxError {
                 result: Ok(()),
             }) => {}
             Some(ended) => return failure(ended),
-            None => return "the supervisor lost its tasks".into(),
+            None => return "the task supervisor's channel closed unexpectedly".into(),
         }
     }
 }
 
 fn failure(Ended { name, result }: Ended) -> BoxError {
     match result {
-        Ok(()) => format!("{name} ended unexpectedly").into(),
+        Ok(()) => format!("{name} exited unexpectedly").into(),
         Err(error) => format!("{name} failed: {}", chain(&*error)).into(),
     }
 }
@@ -192,17 +202,19 @@ impl Process {
         }
     }
 
-    /// The named conditions behind `/healthz`.
+    /// Returns the readiness conditions and loop monitors behind `/healthz` and `/livez`.
     pub fn health(&self) -> &Health {
         &self.health
     }
 
-    /// Registers metrics under their full names; a counter's name comes without `_total`.
+    /// Registers metrics. Use the full name of each metric, but omit the `_total` suffix of
+    /// counters.
     pub fn metrics(&self, with: impl FnOnce(&mut Registry)) {
         self.metrics.register(with);
     }
 
-    /// Serves with them what a process of this one's own counts, in Prometheus' text format.
+    /// Appends the output of `source` to every scrape, to expose the metrics of a child process.
+    /// The output must be in the Prometheus text format.
     pub fn append_metrics<F>(&self, source: impl Fn() -> F + Send + Sync + 'static)
     where
         F: Future<Output = String> + Send + 'static,
@@ -210,13 +222,13 @@ impl Process {
         self.metrics.append(Arc::new(move || Box::pin(source())));
     }
 
-    /// Starts a task whose end, unless [`stopping`](Self::stopping) is cancelled, stops the
-    /// process with exit code 1.
+    /// Spawns a supervised task. If the task exits before the [`stopping`](Self::stopping) token is
+    /// canceled, the process shuts down with exit code 1.
     ///
-    /// The process is not live while the task has been spinning or blocking its thread for
+    /// The liveness check fails while the task is stalled. A task is stalled once it has been
+    /// spinning or blocking its thread for
     /// [`LoopMonitor::STALL_TIMEOUT`](crate::LoopMonitor::STALL_TIMEOUT). To also limit the time
-    /// that a loop spends in `.await`, use [`Health::monitor`] or
-    /// [`monitored`](crate::monitored).
+    /// that a loop spends in `.await`, use [`Health::monitor`] or [`monitored`](crate::monitored).
     pub fn spawn<E: Into<BoxError>>(
         &self,
         name: &'static str,
@@ -226,7 +238,9 @@ impl Process {
         self.tasks.spawn(name, monitor.instrument(task));
     }
 
-    /// Starts a task that is dropped when the drain begins. It may come to its end before.
+    /// Spawns a supervised task that is dropped during shutdown, when the
+    /// [`stopping`](Self::stopping) token is canceled. If the task finishes before then, the
+    /// process keeps running.
     pub fn spawn_until_stopping(
         &self,
         name: &'static str,
@@ -240,7 +254,8 @@ impl Process {
         });
     }
 
-    /// Cancelled when the drain begins; tasks then end by themselves, soon.
+    /// Returns a token that is canceled during shutdown, when the process starts stopping its
+    /// tasks. Tasks must then finish promptly.
     pub fn stopping(&self) -> CancellationToken {
         self.stopping.clone()
     }
@@ -273,9 +288,10 @@ impl Process {
         Ok(())
     }
 
-    /// Waits for a signal, and then until Kubernetes sends new connections elsewhere. Another signal ends
-    /// that.
-    async fn asked_to_stop(&self, signals: &mut Signals, delay: Duration) {
+    /// Waits for a shutdown signal. Then marks the process as not ready and waits for `delay`. The
+    /// delay gives Kubernetes time to route new connections elsewhere. A second signal skips the
+    /// delay.
+    async fn wait_for_shutdown(&self, signals: &mut Signals, delay: Duration) {
         signals.next().await;
         self.health.target(NOT_STOPPING).unready();
         tokio::select! {
@@ -289,9 +305,9 @@ impl Process {
         tracing::info!("stopping");
         tokio::select! {
             () = self.tasks.ended() => Ok(()),
-            () = signals.next() => Err("a second signal cut the drain short".into()),
+            () = signals.next() => Err("graceful shutdown was interrupted by a second signal".into()),
             () = tokio::time::sleep(timeout) => {
-                tracing::warn!(tasks = ?self.tasks.running(), "the drain took too long");
+                tracing::warn!(tasks = ?self.tasks.running(), "timed out waiting for tasks to stop");
                 Ok(())
             }
         }
@@ -300,7 +316,7 @@ impl Process {
 
 #[expect(
     clippy::unused_async,
-    reason = "makes callers be within a runtime, which listening needs"
+    reason = "binding needs a tokio runtime, and async makes callers run inside one"
 )]
 async fn open(
     name: &'static str,
@@ -311,49 +327,12 @@ async fn open(
     let addresses = trilby_config::listen::addresses(address, port)?;
     let listener = Listener::bind(&addresses, MAX_WAITING);
     let listener =
-        listener.map_err(|error| format!("{name} could not listen on {addresses:?}: {error}"))?;
+        listener.map_err(|error| format!("{name} failed to listen on {addresses:?}: {error}"))?;
     servers.spawn(name, async move {
-        trilby_net::http::serve(listener, router, LARGEST_BODY, pending()).await;
+        trilby_net::http::serve(listener, router, MAX_BODY_BYTES, pending()).await;
         Ok::<_, Infallible>(())
     });
     Ok(())
-}
-
-/// Each connection is a descriptor, and container runtimes start processes with few of them, though
-/// they may have more. Without more, ports hold fewer connections.
-fn raise_open_files() {
-    let limit = getrlimit(Resource::Nofile);
-    let raised = Rlimit {
-        current: limit.maximum,
-        ..limit
-    };
-    if let Err(error) = setrlimit(Resource::Nofile, raised) {
-        tracing::debug!(%error, "the limit of open files could not be raised");
-    }
-}
-
-/// SIGINT and SIGTERM as one.
-struct Signals {
-    interrupt: Signal,
-    terminate: Signal,
-}
-
-// === impl Signals ===
-
-impl Signals {
-    fn new() -> std::io::Result<Self> {
-        Ok(Self {
-            interrupt: signal(SignalKind::interrupt())?,
-            terminate: signal(SignalKind::terminate())?,
-        })
-    }
-
-    async fn next(&mut self) {
-        tokio::select! {
-            _ = self.interrupt.recv() => {}
-            _ = self.terminate.recv() => {}
-        }
-    }
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Supervised tasks: each has a name, and its end is seen.
+//! Supervised tasks. Each task has a name, and its exit is reported to the supervisor.
 
 use std::sync::Arc;
 
@@ -6,19 +6,20 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio_util::task::TaskTracker;
 
-/// Any error of a task, with its causes.
+/// A boxed error of any type, as returned by supervised tasks.
 pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
-/// The end of a task.
+/// The report that a task has exited.
 #[derive(Debug)]
 pub(crate) struct Ended {
-    /// What the task was called.
+    /// The name of the task.
     pub(crate) name: &'static str,
-    /// `Ok` if it returned by itself.
+    /// The task's result. A panic is reported as an error.
     pub(crate) result: Result<(), BoxError>,
 }
 
-/// Where tasks are started; the receiver of [`Tasks::new`] sees their ends.
+/// Spawns and tracks named tasks. The receiver returned by [`Tasks::new`] is notified whenever a
+/// task exits.
 #[derive(Clone, Debug)]
 pub(crate) struct Tasks {
     tracker: TaskTracker,
@@ -39,10 +40,11 @@ impl Tasks {
         (tasks, ends)
     }
 
-    /// Starts a task; its result, or its panic, goes to the receiver.
+    /// Spawns a task. When the task exits, its result or panic is sent to the receiver returned by
+    /// [`Tasks::new`].
     #[expect(
         clippy::disallowed_methods,
-        reason = "this is the one place that spawns"
+        reason = "this is the only place that may spawn tasks directly"
     )]
     pub(crate) fn spawn<F, E>(&self, name: &'static str, future: F)
     where
@@ -63,17 +65,17 @@ impl Tasks {
         if let Some(index) = running.iter().position(|name| *name == ended.name) {
             running.swap_remove(index);
         }
-        // Nobody listens once the drain is over; then the end is of no interest.
+        // The receiver is gone after the drain, when the result no longer matters.
         let _ = self.ended.send(ended);
     }
 
-    /// Ends when every task has ended; no task may start afterwards.
+    /// Waits until every task has exited. No task may be spawned afterward.
     pub(crate) async fn ended(&self) {
         self.tracker.close();
         self.tracker.wait().await;
     }
 
-    /// The names of the tasks that still run.
+    /// Returns the names of the tasks that are still running.
     pub(crate) fn running(&self) -> Vec<&'static str> {
         self.running.lock().clone()
     }
@@ -84,7 +86,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn reports_ends_and_panics_by_name() {
+    async fn reports_failures_and_panics_by_name() {
         let (tasks, mut ends) = Tasks::new();
         tasks.spawn("fails", async { Err(std::io::Error::other("broken")) });
         let ended = ends.recv().await.unwrap();
@@ -98,7 +100,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn waits_for_all() {
+    async fn waits_for_all_tasks() {
         let (tasks, _ends) = Tasks::new();
         let (go, wait) = tokio::sync::oneshot::channel::<()>();
         tasks.spawn("waits", wait);

@@ -1,4 +1,5 @@
-//! The order in which a review is decided (Dapr: `pkg/injector/service/handler.go`,
+//! Decides whether to skip a pod, reject it, inject a sidecar into it, or bind it to a shared
+//! instance. The order of the checks follows Dapr (`pkg/injector/service/handler.go`,
 //! `pod_patch.go`).
 
 mod annotations;
@@ -13,111 +14,114 @@ use trilby_model::{
     shared::{Mode, ModeError, Names},
 };
 
-use self::annotations::{addition, lacking, mode};
+use self::annotations::{missing_annotations, mode, origin_suffix};
 use crate::{
-    Defaults, Setting, SidecarConfig, Source, Warning,
+    Defaults, Setting, SettingOrigin, SidecarConfig, Warning,
     defaults::SettingSources,
     options::Options,
-    pod::{Head, Metadata, Pod},
+    pod::{Metadata, PartialPod, Pod},
     shared::Binding,
 };
 
-pub use self::annotations::almost_enabled;
+pub use self::annotations::opt_in_warnings;
 
-/// A label of 63 characters less the `-dapr` of the app's service.
-const LONGEST_APP_ID: usize = 58;
+/// Maximum length of an app ID. The Service name `<app-id>-dapr` must fit into the 63 characters of
+/// a DNS label.
+const MAX_APP_ID_LEN: usize = 58;
 
-/// A decided review.
+/// The decision for one admission request.
 #[derive(Debug)]
 pub struct Admission {
-    /// The app-id as annotated, else the pod's name; for logs and metrics, empty if neither can be
-    /// one.
+    /// The app ID, for logs and metrics. It comes from the annotation, or from the pod name if the
+    /// annotation is not set. The field is empty if the app ID is invalid.
     pub app_id: String,
-    /// What to do with the pod.
+    /// The action to take for the pod.
     pub plan: InjectionPlan,
 }
 
-/// What to do with a pod.
+/// The action that the injector takes for a pod.
 #[derive(Debug)]
 pub enum InjectionPlan {
-    /// Allow it as it is.
+    /// Admit the pod unchanged.
     Skip(Skip, Vec<Warning>),
-    /// Refuse it.
+    /// Reject the pod.
     Deny(Denial),
-    /// Give it a sidecar.
+    /// Add a daprd sidecar to the pod.
     Inject(Box<Candidate>),
-    /// Tell it where its shared instance is.
+    /// Configure the pod to use its app's shared instance.
     Bind(Box<Binding>),
 }
 
-/// Why a pod is left as it is.
+/// The reason why a pod is admitted unchanged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Skip {
-    /// The object is no pod.
+    /// The object is not a pod.
     #[error("the object is not a Pod")]
     NotAPod,
-    /// The pod doesn't ask for a sidecar.
-    #[error("the pod does not ask for a sidecar")]
+    /// The pod does not opt in to Dapr.
+    #[error("the pod does not request a sidecar")]
     NotEnabled,
-    /// The caller may not ask for one.
-    #[error("the caller is not allowed to have pods injected")]
+    /// The caller is not allowed to request sidecar injection.
+    #[error("the caller is not allowed to request sidecar injection")]
     Unauthorized,
-    /// The pod has its sidecar.
-    #[error("the pod has its sidecar already")]
+    /// The pod already has a daprd container.
+    #[error("the pod already has a sidecar")]
     Injected,
 }
 
-/// Why a pod is refused. The text is shown to the user.
+/// The reason why a pod is rejected. The message is shown to the user.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Denial {
-    /// The object can't be read.
-    #[error("the pod could not be unmarshalled: {0}")]
+    /// The object cannot be parsed as a pod.
+    #[error("failed to unmarshal the pod: {0}")]
     Object(serde_json::Error),
-    /// The app-id can't be used.
+    /// The app ID is missing or invalid.
     #[error(transparent)]
     AppId(#[from] AppIdError),
-    /// Nobody knows the mode: a sidecar beside a shared instance would be a second life of the app.
-    #[error("{error}{}", addition(*.place))]
+    /// The pod's deployment mode is not recognized. The injector does not fall back to a sidecar,
+    /// because the app could then run with both sidecars and a shared instance.
+    #[error("{error}{}", origin_suffix(*.origin))]
     Mode {
-        /// What is wrong with it.
+        /// The parse error, which contains the invalid value.
         error: ModeError,
-        /// Where it is.
-        place: Source,
+        /// The place where the mode is set.
+        origin: SettingOrigin,
     },
-    /// Nobody would make the instance that the pod asks for.
+    /// The pod requests a shared instance, but shared instances are disabled in the cluster.
     #[error(
-        "trilby.dev/mode: shared instances are off in this cluster{}; write \"sidecar\", or switch them \
-         on by the chart's value global.sharedInstances.enabled",
-        addition(*.0)
+        "trilby.dev/mode: shared instances are disabled in this cluster{}; use \"sidecar\", or \
+         enable them with the Helm value global.sharedInstances.enabled",
+        origin_suffix(*.0)
     )]
-    SharedInstancesOff(Source),
-    /// The Components of the pod's namespace can't be listed.
-    #[error("the components to be injected could not be listed: {0}")]
+    SharedInstancesOff(SettingOrigin),
+    /// Listing the Components in the pod's namespace failed.
+    #[error("failed to list the components to inject: {0}")]
     Components(String),
-    /// The patch can't be made.
-    #[error("the pod can't be patched for Dapr: {0}")]
+    /// The patch is too large or cannot be serialized.
+    #[error("failed to patch the pod for Dapr: {0}")]
     Patch(serde_json::Error),
 }
 
-/// A pod that gets its sidecar.
+/// A pod that is accepted for sidecar injection, with its parsed options.
 #[derive(Debug)]
 pub struct Candidate {
     pub(crate) pod: Pod,
     pub(crate) namespace: String,
     pub(crate) app_id: String,
-    /// Annotations that the pod lacks, for those who read them there.
+    /// Annotations to add to the pod, because sentry and the operator read them from the pod.
     pub(crate) annotations: Vec<(&'static str, String)>,
-    source: Source,
+    source: SettingOrigin,
     pub(crate) options: Options,
     pub(crate) warnings: Vec<Warning>,
 }
 
-/// Decides whether a pod in `namespace` gets a sidecar, a shared instance or neither.
+/// Decides whether a pod in `namespace` gets a sidecar, is bound to a shared instance, or neither.
 ///
-/// `authorize` is called only for a pod that opts in to Dapr. If it fails, the pod is admitted
-/// unchanged with the returned warning. `defaults` are those of the namespace.
+/// `authorize` is called only for a pod that opts in to Dapr or cannot be parsed. If `authorize`
+/// fails, its error becomes a warning and the pod is admitted unchanged. `defaults` are the
+/// namespace's default annotations.
 pub fn plan(
     object: Option<&RawValue>,
     namespace: &str,
@@ -125,13 +129,13 @@ pub fn plan(
     config: &SidecarConfig,
     defaults: &Defaults,
 ) -> Admission {
-    let head = Head::read(object);
-    let app_id = head.as_ref().map(|head| app_id(&head.metadata));
-    let app_id = app_id.filter(|app_id| check(app_id, LONGEST_APP_ID).is_ok());
+    let partial = PartialPod::read(object);
+    let app_id = partial.as_ref().map(|partial| app_id(&partial.metadata));
+    let app_id = app_id.filter(|app_id| check(app_id, MAX_APP_ID_LEN).is_ok());
     let app_id = app_id.unwrap_or_default().to_owned();
-    // An object that can't be read passes on: whoever may ask for a sidecar is told the reason.
-    if let Some(head) = head.filter(|head| head.metadata.opt_in().is_none()) {
-        return Admission::skip(app_id, Skip::NotEnabled, almost_enabled(&head.metadata));
+    // An unparsable object is not skipped here, so that an authorized caller gets the parse error.
+    if let Some(partial) = partial.filter(|partial| partial.metadata.opt_in().is_none()) {
+        return Admission::skip(app_id, Skip::NotEnabled, opt_in_warnings(&partial.metadata));
     }
     if let Err(warning) = authorize() {
         return Admission::skip(app_id, Skip::Unauthorized, vec![warning]);
@@ -140,10 +144,10 @@ pub fn plan(
     Admission { app_id, plan }
 }
 
-/// What would become of a pod that a controller of the cluster creates.
+/// Returns the decision that the injector would make if an authorized controller created `pod`.
 ///
 /// # Errors
-/// If the pod is no object.
+/// Fails if `pod` cannot be serialized as JSON.
 pub fn preview(
     pod: &Value,
     config: &SidecarConfig,
@@ -170,7 +174,7 @@ fn plan_authorized(
     with_dapr(pod, namespace, config, defaults).unwrap_or_else(InjectionPlan::Deny)
 }
 
-/// The plan for a pod that is to have Dapr.
+/// Returns the plan for a pod that opts in to Dapr.
 fn with_dapr(
     pod: Pod,
     namespace: &str,
@@ -178,8 +182,8 @@ fn with_dapr(
     defaults: &Defaults,
 ) -> Result<InjectionPlan, Denial> {
     let opt_in = pod.metadata.opt_in();
-    let is_function = opt_in.is_some_and(|it| it.is_function);
-    let mode = mode(opt_in.and_then(|it| it.mode), config, defaults)?;
+    let is_function = opt_in.is_some_and(|opt_in| opt_in.is_function);
+    let mode = mode(opt_in.and_then(|opt_in| opt_in.mode), config, defaults)?;
     let annotated = pod.metadata.annotations.get(APP_ID).map(String::as_str);
     let annotated = annotated.filter(|id| !id.is_empty());
     let function = || pod.function_app_id(namespace).filter(|_| is_function);
@@ -196,7 +200,7 @@ fn with_dapr(
     Ok(InjectionPlan::Inject(Box::new(candidate)))
 }
 
-/// The annotation, or the pod's name where that is absent or empty.
+/// Returns the app ID annotation, or the pod name if the annotation is missing or empty.
 fn app_id(metadata: &Metadata) -> &str {
     let annotated = metadata.annotations.get(APP_ID).filter(|id| !id.is_empty());
     annotated.unwrap_or(&metadata.name)
@@ -217,18 +221,19 @@ impl Admission {
 // === impl Candidate ===
 
 impl Candidate {
-    /// `derived` is the app-id of a pod that has none of its own, `source` says who wants the
-    /// sidecar.
+    /// Validates the app ID and reads the pod's options. `derived` is the fallback app ID for an
+    /// `OpenFunction` function that has no app ID annotation. `source` is the origin of the mode
+    /// setting, such as the pod or its namespace.
     fn new(
         pod: Pod,
         derived: Option<String>,
-        source: Source,
+        source: SettingOrigin,
         namespace: &str,
         config: &SidecarConfig,
         defaults: &Defaults,
     ) -> Result<Self, Denial> {
         let app_id = derived.as_deref().unwrap_or(app_id(&pod.metadata));
-        check(app_id, LONGEST_APP_ID)?;
+        check(app_id, MAX_APP_ID_LEN)?;
         let app_id = app_id.to_owned();
         let sources = SettingSources {
             pod: &pod.metadata,
@@ -237,7 +242,7 @@ impl Candidate {
         };
         let (options, warnings) = Options::read(sources, config);
         Ok(Self {
-            annotations: lacking(&pod.metadata, derived),
+            annotations: missing_annotations(&pod.metadata, derived),
             source,
             pod,
             namespace: namespace.to_owned(),
@@ -247,7 +252,8 @@ impl Candidate {
         })
     }
 
-    /// All settings of the sidecar, and where each comes from. `namespace` as in [`plan`].
+    /// Returns all effective settings of the sidecar, and the origin of each. `namespace` must hold
+    /// the same namespace defaults that were passed to [`plan`].
     pub fn settings(&self, config: &SidecarConfig, namespace: &Defaults) -> Vec<Setting> {
         let sources = SettingSources {
             pod: &self.pod.metadata,
@@ -257,12 +263,12 @@ impl Candidate {
         Options::settings(sources, config, (Mode::Sidecar, self.source))
     }
 
-    /// Whether the Components of the pod's namespace are needed to inject it.
+    /// Returns true if injection needs the Components in the pod's namespace.
     pub fn wants_components(&self) -> bool {
         self.options.components.inject
     }
 
-    /// Namespace of the pod.
+    /// Returns the namespace of the pod.
     pub fn namespace(&self) -> &str {
         &self.namespace
     }

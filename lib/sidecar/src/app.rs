@@ -1,4 +1,5 @@
-//! What the pod's own containers gain: variables and mounts, never a change of what they have.
+//! Adds environment variables and volume mounts to a pod's existing containers. Existing entries
+//! are never changed.
 
 use k8s_openapi::api::core::v1::{EnvVar, VolumeMount};
 
@@ -9,7 +10,7 @@ use crate::{
     sidecar::HTTP_PORT,
 };
 
-/// The variables by which an app finds its sidecar.
+/// Returns the environment variables that an app uses to find its sidecar.
 pub(crate) fn variables(options: &Options) -> Vec<EnvVar> {
     let mut variables = vec![
         plain("DAPR_HTTP_PORT", HTTP_PORT.to_string()),
@@ -24,7 +25,8 @@ pub(crate) fn variables(options: &Options) -> Vec<EnvVar> {
     variables
 }
 
-/// Adds to container `index` of `list` those `variables` whose names it lacks.
+/// Adds `variables` to the container at `index` in `list`. Skips variables that the container
+/// already defines.
 pub(crate) fn add_variables(
     operations: &mut Operations,
     (list, index): (&str, usize),
@@ -36,13 +38,14 @@ pub(crate) fn add_variables(
         return operations.add(&["spec", list, &index, "env"], variables);
     }
     let has = |name: &str| container.env.iter().any(|variable| variable.name == name);
-    let lacking = variables.iter().filter(|variable| !has(&variable.name));
-    lacking
+    let missing = variables.iter().filter(|variable| !has(&variable.name));
+    missing
         .into_iter()
         .try_for_each(|variable| operations.add(&["spec", list, &index, "env", "-"], variable))
 }
 
-/// Adds `mount` to container `index`, unless it has one of the same name or path.
+/// Adds `mount` to the container at `index`. Does nothing if the container already has a mount with
+/// the same name or path.
 pub(crate) fn add_mount(
     operations: &mut Operations,
     index: usize,
@@ -56,7 +59,7 @@ pub(crate) fn add_mount(
     }
     if mounts
         .iter()
-        .any(|own| own.name == mount.name || own.mount_path == mount.mount_path)
+        .any(|existing| existing.name == mount.name || existing.mount_path == mount.mount_path)
     {
         return Ok(());
     }

@@ -1,4 +1,5 @@
-//! Containers of pluggable components that a namespace's Components bring along.
+//! Builds the containers of pluggable components. A Component defines its container in the
+//! `dapr.io/component-container` annotation.
 
 use std::collections::BTreeMap;
 
@@ -10,16 +11,16 @@ use trilby_model::{is_in_scope, quoted};
 use crate::{Warning, pod::nullable, shutdown::Delay};
 
 const CONTAINER: &str = "dapr.io/component-container";
-/// The variable that names the folder of the sockets.
+/// Environment variable that holds the folder of the pluggable component sockets.
 pub(crate) const SOCKETS_FOLDER: &str = "DAPR_COMPONENT_SOCKETS_FOLDER";
 
-/// The part of a Component that injection depends on.
+/// The fields of a Component that affect injection.
 #[derive(Clone, Debug, Default, Deserialize)]
 pub struct Component {
-    /// Its name and annotations.
+    /// Name and annotations of the Component.
     #[serde(default, deserialize_with = "nullable")]
     metadata: Metadata,
-    /// App-ids that may use it; none means all.
+    /// App IDs that may use the Component. An empty list allows all apps.
     #[serde(default, deserialize_with = "nullable")]
     scopes: Vec<String>,
 }
@@ -32,7 +33,7 @@ struct Metadata {
     annotations: BTreeMap<String, String>,
 }
 
-/// A container to be added, as its author wrote it: fields that we don't know are kept.
+/// A pluggable component container to add to the pod. Unknown fields are preserved.
 #[derive(Debug)]
 pub(crate) struct ComponentContainer {
     name: String,
@@ -41,7 +42,8 @@ pub(crate) struct ComponentContainer {
     body: Map<String, Value>,
 }
 
-/// The containers for `app_id`, one per image, none with a name that is `taken`.
+/// Returns the component containers for `app_id`, at most one per image. A container whose name is
+/// in `taken` is skipped with a warning.
 pub(crate) fn containers(
     components: &[Component],
     app_id: &str,
@@ -56,8 +58,8 @@ pub(crate) fn containers(
         let Some(container) = component.container(warnings) else {
             continue;
         };
-        let same_image = |one: &ComponentContainer| one.image == container.image;
-        let same_name = |one: &ComponentContainer| one.name == container.name;
+        let same_image = |other: &ComponentContainer| other.image == container.image;
+        let same_name = |other: &ComponentContainer| other.name == container.name;
         if accepted.iter().any(same_image) {
             continue;
         }
@@ -72,8 +74,8 @@ pub(crate) fn containers(
 
 fn name_taken(name: &str) -> Warning {
     Warning::new(format!(
-        "the component container {} was not added, because the pod has another container of \
-         that name; name it differently in the {CONTAINER} annotation of the Component",
+        "the component container {} was not added, because the pod already has a container with \
+         that name; rename it in the {CONTAINER} annotation of the Component",
         quoted(name)
     ))
 }
@@ -94,10 +96,10 @@ impl Component {
         let container = ComponentContainer::read(text, &self.metadata.name);
         if container.is_none() {
             let problem = format!(
-                "of Component {} is no container and was ignored",
+                "on Component {} is not a valid container and was ignored",
                 quoted(&self.metadata.name)
             );
-            let remedy = "write a container as JSON object";
+            let remedy = "use a container spec in JSON format";
             warnings.push(Warning::annotation(CONTAINER, text, &problem, remedy));
         }
         container
@@ -113,7 +115,7 @@ impl ComponentContainer {
         if body.get("name").is_none_or(|name| name == "") {
             body.insert("name".into(), component.into());
         }
-        // Only to learn whether the API server could read it.
+        // Parsing as a typed container checks that the API server will be able to parse it.
         let container: Container = serde_json::from_value(Value::Object(body.clone())).ok()?;
         let mounts = container.volume_mounts.unwrap_or_default();
         let volumes = mounts.into_iter().map(|mount| mount.name).collect();
@@ -125,14 +127,17 @@ impl ComponentContainer {
         })
     }
 
-    /// Names of the volumes it mounts.
+    /// Returns the names of the volumes that the container mounts.
     pub(crate) fn volumes(&self) -> &[String] {
         &self.volumes
     }
 
-    /// The container with the sockets' variable and mount at the end of its lists. Beside a
-    /// `native` sidecar it is one as well, so that it ends with the pod; beside another it goes on
-    /// for the `delay`, because daprd needs it as long.
+    /// Adds the socket folder's environment variable and volume mount to the container. Returns the
+    /// container as JSON.
+    ///
+    /// `native` is true if daprd is a native sidecar. In that case, this container becomes a native
+    /// sidecar too, so that it terminates with the pod. During a shutdown `delay`, the container
+    /// keeps running because daprd still needs it.
     pub(crate) fn finish(
         mut self,
         variable: &EnvVar,

@@ -1,4 +1,5 @@
-//! Annotations that hold where a pod has none of their name: its namespace's, then the cluster's.
+//! Default annotations. If a pod does not set an annotation, the namespace's default applies. If
+//! the namespace has none, the cluster's default applies.
 
 use std::collections::BTreeMap;
 
@@ -6,11 +7,12 @@ use trilby_model::{APP_ID, ENABLED};
 
 use crate::pod::Metadata;
 
-/// Dapr's annotations, and ours.
+/// Prefixes of Dapr's and Trilby's annotations.
 const PREFIXES: [&str; 2] = ["dapr.io/", "trilby.dev/"];
-/// Others than the injector read these from the pod, or from the template of its controller, and
-/// would not see a default: the API server's match conditions, the operator, the CLI.
-const OF_PODS_ALONE: [&str; 7] = [
+/// Annotations that cannot have a namespace or cluster default. The API server's match conditions,
+/// the operator and the CLI would not see such a default. They read these annotations directly from
+/// the pod or pod template.
+const POD_ONLY: [&str; 7] = [
     ENABLED,
     APP_ID,
     "dapr.io/enable-metrics",
@@ -20,36 +22,36 @@ const OF_PODS_ALONE: [&str; 7] = [
     "dapr.io/sidecar-svc-annotations",
 ];
 
-/// Values for annotations that a pod lacks.
+/// Default values for annotations that a pod does not set.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Defaults(BTreeMap<String, String>);
 
-/// Where a setting comes from. The first place that has the annotation decides, also where its
-/// value can't be used.
+/// The origin of a setting's value. The variants are listed in order of precedence. The first place
+/// that sets the annotation wins, even if the value is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Source {
-    /// An annotation of the pod.
+pub enum SettingOrigin {
+    /// An annotation on the pod.
     Pod,
-    /// An annotation of its namespace.
+    /// An annotation on the pod's namespace.
     Namespace,
-    /// The settings of the injector.
+    /// The injector's cluster-wide configuration.
     Cluster,
-    /// Nobody said anything.
+    /// The built-in default, used when the setting is not configured anywhere.
     BuiltIn,
 }
 
-/// One setting of a sidecar, as it takes effect.
+/// One effective setting of a sidecar.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Setting {
-    /// The annotation that decides it.
+    /// The annotation that controls the setting.
     pub annotation: String,
-    /// Its value; none if nothing is set.
+    /// The effective value, or `None` if the setting is unset.
     pub value: Option<String>,
-    /// Where that comes from.
-    pub source: Source,
+    /// The origin of the value.
+    pub source: SettingOrigin,
 }
 
-/// The places where an annotation is looked for.
+/// The places in which an annotation is looked up, in order of precedence.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SettingSources<'a> {
     pub(crate) pod: &'a Metadata,
@@ -57,7 +59,7 @@ pub(crate) struct SettingSources<'a> {
     pub(crate) cluster: &'a Defaults,
 }
 
-/// Whether an annotation is one of those that can be settings.
+/// Returns true if the annotation has the prefix `dapr.io/` or `trilby.dev/`.
 pub fn is_setting(annotation: &str) -> bool {
     PREFIXES.iter().any(|prefix| annotation.starts_with(prefix))
 }
@@ -65,29 +67,30 @@ pub fn is_setting(annotation: &str) -> bool {
 // === impl Defaults ===
 
 impl Defaults {
-    /// Takes up what can be a default. Also names the annotations of Dapr that only a pod can have.
+    /// Builds defaults from the Dapr and Trilby annotations in `annotations`. Annotations that can
+    /// only be set on a pod are rejected, and their keys are returned too.
     pub fn new(annotations: impl IntoIterator<Item = (String, String)>) -> (Self, Vec<String>) {
-        let ours = annotations.into_iter().filter(|(key, _)| is_setting(key));
-        let (refused, taken): (BTreeMap<_, _>, BTreeMap<_, _>) =
-            ours.partition(|(key, _)| OF_PODS_ALONE.contains(&key.as_str()));
-        (Self(taken), refused.into_keys().collect())
+        let settings = annotations.into_iter().filter(|(key, _)| is_setting(key));
+        let (rejected, accepted): (BTreeMap<_, _>, BTreeMap<_, _>) =
+            settings.partition(|(key, _)| POD_ONLY.contains(&key.as_str()));
+        (Self(accepted), rejected.into_keys().collect())
     }
 
-    /// Whether nothing is set.
+    /// Returns true if there are no defaults.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// The value of an annotation, if there is one.
+    /// Returns the default value of annotation `key`, if there is one.
     pub fn get(&self, key: &str) -> Option<&str> {
         self.0.get(key).map(String::as_str)
     }
 }
 
-// === impl Source ===
+// === impl SettingOrigin ===
 
-impl Source {
-    /// As it is shown to people.
+impl SettingOrigin {
+    /// Returns the name of the origin for display to users.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Pod => "pod",
@@ -101,12 +104,12 @@ impl Source {
 // === impl SettingSources ===
 
 impl<'a> SettingSources<'a> {
-    pub(crate) fn find(&self, key: &str) -> Option<(&'a str, Source)> {
+    pub(crate) fn find(&self, key: &str) -> Option<(&'a str, SettingOrigin)> {
         let pod = self.pod.annotations.get(key).map(String::as_str);
         let places = [
-            (pod, Source::Pod),
-            (self.namespace.get(key), Source::Namespace),
-            (self.cluster.get(key), Source::Cluster),
+            (pod, SettingOrigin::Pod),
+            (self.namespace.get(key), SettingOrigin::Namespace),
+            (self.cluster.get(key), SettingOrigin::Cluster),
         ];
         places
             .into_iter()
@@ -128,8 +131,8 @@ mod tests {
     }
 
     #[test]
-    fn takes_no_annotations_of_others_and_names_those_of_pods() {
-        let (defaults, refused) = Defaults::new(pairs(&[
+    fn ignores_foreign_annotations_and_rejects_pod_only_ones() {
+        let (defaults, rejected) = Defaults::new(pairs(&[
             ("dapr.io/log-level", "debug"),
             ("dapr.io/enabled", "true"),
             ("dapr.io/metrics-port", "1"),
@@ -139,11 +142,11 @@ mod tests {
             defaults,
             Defaults::new(pairs(&[("dapr.io/log-level", "debug")])).0
         );
-        assert_eq!(refused, ["dapr.io/enabled", "dapr.io/metrics-port"]);
+        assert_eq!(rejected, ["dapr.io/enabled", "dapr.io/metrics-port"]);
     }
 
     #[test]
-    fn the_pod_wins_over_the_namespace_over_the_cluster() {
+    fn pod_overrides_namespace_and_namespace_overrides_cluster() {
         let keys = ["dapr.io/a", "dapr.io/b", "dapr.io/c", "dapr.io/d"];
         let having = |number: usize, value: &str| {
             let keys = keys[..number]
@@ -165,27 +168,28 @@ mod tests {
         assert_eq!(
             found,
             [
-                Some(("", Source::Pod)),
-                Some(("n", Source::Namespace)),
-                Some(("c", Source::Cluster)),
+                Some(("", SettingOrigin::Pod)),
+                Some(("n", SettingOrigin::Namespace)),
+                Some(("c", SettingOrigin::Cluster)),
                 None
             ]
         );
     }
 
-    /// So that Helm refuses what the injector would not start with.
+    /// Checks that the chart's schema and the injector reject the same default annotations. If the
+    /// chart accepted such a default, the injector would fail to start.
     #[test]
-    fn the_chart_refuses_the_same_defaults() {
+    fn chart_schema_rejects_the_same_defaults() {
         let schema = include_str!("../../../charts/dapr/values.schema.json");
         let schema: serde_json::Value = serde_json::from_str(schema).unwrap();
         let injector = &schema["properties"]["dapr_sidecar_injector"]["properties"];
         let named = injector["sidecarDefaults"]["properties"]
             .as_object()
             .unwrap();
-        let refused = named
+        let rejected = named
             .iter()
-            .filter(|(_, rule)| rule["$ref"] == "#/definitions/ofPodsAlone");
-        let refused: BTreeSet<_> = refused.map(|(name, _)| name.as_str()).collect();
-        assert_eq!(refused, OF_PODS_ALONE.into());
+            .filter(|(_, rule)| rule["$ref"] == "#/definitions/podOnlyAnnotation");
+        let rejected: BTreeSet<_> = rejected.map(|(name, _)| name.as_str()).collect();
+        assert_eq!(rejected, POD_ONLY.into());
     }
 }

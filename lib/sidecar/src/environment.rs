@@ -1,5 +1,6 @@
-//! What the environment says about all sidecars. A variable that is set but empty counts as set
-//! only where said.
+//! Reads the cluster-wide sidecar settings from the injector's environment variables. An empty
+//! variable counts as unset, except for `SIDECAR_IMAGE`, `SIDECAR_IMAGE_PULL_POLICY` and
+//! `DAPR_COMPONENT_SOCKETS_FOLDER`.
 
 use std::collections::BTreeMap;
 
@@ -15,46 +16,50 @@ const PLACEMENT: &str = "placement";
 const PLACEMENT_ADDRESS: &str = "dapr-placement-server:50005";
 const DOMAIN: &str = "cluster.local";
 const TRUST_DOMAIN: &str = "cluster.local";
-/// First versions of Kubernetes in which these are on by default.
+/// First Kubernetes version that enables native sidecars by default.
 const NATIVE_SIDECARS: (u32, u32) = (1, 29);
+/// First Kubernetes version that enables the `sleep` lifecycle hook by default.
 const SLEEP_HOOKS: (u32, u32) = (1, 30);
-/// A pod that takes longer than this to end is a mistake.
-const MAX_DELAY: u32 = 3600;
-const MODES: &str = "a trilby.dev/mode: sidecar, shared-deployment or shared-daemonset";
-/// daprd's own default.
+/// Maximum shutdown delay, in seconds. A longer delay is treated as a configuration mistake.
+const MAX_DELAY_SECONDS: u32 = 3600;
+const MODES: &str = "a valid trilby.dev/mode (sidecar, shared-deployment or shared-daemonset)";
+/// Default folder of the pluggable component sockets. It equals daprd's default.
 const SOCKETS_FOLDER: &str = "/tmp/dapr-components-sockets";
 
-/// Why the environment can't be used.
+/// A missing or invalid environment variable.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum EnvironmentError {
-    /// A variable that has no default.
+    /// A required variable is not set.
     #[error("the environment variable {0} must be set")]
     Missing(&'static str),
-    /// A value that can't be read.
+    /// A variable has an invalid value.
     #[error("the environment variable {name} is \"{value}\", which is not {expected}")]
     Invalid {
-        /// The variable.
+        /// Name of the variable.
         name: &'static str,
-        /// Its value.
+        /// The invalid value.
         value: String,
-        /// What it should be.
+        /// Description of the expected value.
         expected: &'static str,
     },
 }
 
-/// The environment: a variable's value, if it is set.
+/// Looks up an environment variable. Returns `None` if it is not set.
 type Lookup<'a> = &'a dyn Fn(&str) -> Option<String>;
 
 // === impl SidecarConfig ===
 
 impl SidecarConfig {
-    /// Reads the variables that `env` looks up. `resolv_conf` tells the cluster's domain where no
-    /// variable does; `scheduler` says whether sidecars are told of the scheduler. What is wrong
-    /// but costs only a feature is warned of.
+    /// Reads the sidecar configuration from environment variables. `env` returns the value of a
+    /// variable.
+    ///
+    /// The cluster domain comes from `resolv_conf` unless `KUBE_CLUSTER_DOMAIN` is set. If
+    /// `scheduler` is true, sidecars receive the scheduler's address. If an invalid value merely
+    /// disables a feature, it produces a warning instead of an error.
     ///
     /// # Errors
-    /// A variable is missing, or its value can't be read.
+    /// Fails if a required variable is missing or a value is invalid.
     pub fn read(
         env: Lookup<'_>,
         resolv_conf: &str,
@@ -72,16 +77,17 @@ impl SidecarConfig {
         Ok((config, warning.into_iter().collect()))
     }
 
-    /// The config of any cluster, for questions in which it has no part: only two variables have no
-    /// default.
+    /// Returns a default configuration, with placeholder values for the two required environment
+    /// variables. Use this configuration for work that does not depend on a real cluster's
+    /// settings.
     pub fn placeholder() -> Option<Self> {
         let needed = ["NAMESPACE", "SIDECAR_IMAGE"];
         let env = |name: &str| needed.contains(&name).then(|| "-".to_owned());
         Some(Self::read(&env, "", false).ok()?.0)
     }
 
-    /// Takes back what a Kubernetes of this version (major, minor) is too old for; it would refuse
-    /// the pods.
+    /// Disables the features that this Kubernetes version (major, minor) does not support. The API
+    /// server would reject pods that use them.
     #[must_use]
     pub fn fit_to(self, version: (u32, u32)) -> Self {
         Self {
@@ -114,7 +120,7 @@ fn config(
         actors: None,
         reminders: None,
         scheduler,
-        shared_instances: on(env, "SHARED_INSTANCES_ENABLED"),
+        shared_instances: is_on_or_unset(env, "SHARED_INSTANCES_ENABLED"),
         host_ip: truthy(&text(env, "ENABLE_K8S_DOWNWARD_APIS")),
         native: native(env),
         shutdown_delay: Some(shutdown_delay(env)?),
@@ -129,21 +135,21 @@ fn config(
 fn native(env: Lookup<'_>) -> Native {
     if truthy(&text(env, "NATIVE_SIDECAR_ENABLED")) {
         Native::All
-    } else if on(env, "NATIVE_SIDECAR_IN_JOBS") {
-        Native::OfJobs
+    } else if is_on_or_unset(env, "NATIVE_SIDECAR_IN_JOBS") {
+        Native::JobsOnly
     } else {
         Native::None
     }
 }
 
-/// In seconds.
+/// Reads the default shutdown delay, in seconds.
 fn shutdown_delay(env: Lookup<'_>) -> Result<u32, EnvironmentError> {
     const NAME: &str = "SHUTDOWN_DELAY_SECONDS";
     let value = text(env, NAME);
     match value.parse() {
         _ if value.is_empty() => Ok(0),
-        Ok(seconds @ 0..=MAX_DELAY) => Ok(seconds),
-        _ => Err(invalid(NAME, value, "a whole number from 0 to 3600")),
+        Ok(seconds @ 0..=MAX_DELAY_SECONDS) => Ok(seconds),
+        _ => Err(invalid(NAME, value, "an integer from 0 to 3600")),
     }
 }
 
@@ -151,7 +157,8 @@ fn pull_policy(env: Lookup<'_>) -> PullPolicy {
     env("SIDECAR_IMAGE_PULL_POLICY").map_or(PullPolicy::Always, |value| PullPolicy::parse(&value))
 }
 
-/// Rejects unknown values, so that a typo cannot leave logs exposed.
+/// Reads `SIDECAR_TERMINATION_MESSAGE_POLICY`. An unknown value is an error. Otherwise, a typo
+/// would select the default policy, which exposes daprd's logs in the pod status.
 fn termination_message_policy(
     env: Lookup<'_>,
 ) -> Result<TerminationMessagePolicy, EnvironmentError> {
@@ -164,13 +171,14 @@ fn termination_message_policy(
     }
 }
 
-/// On where the environment is silent, so that sidecars pass the `restricted` standard.
+/// Reads the security context defaults. Each option is enabled unless configured otherwise, so that
+/// sidecars pass the `restricted` Pod Security Standard.
 fn security(env: Lookup<'_>) -> Result<SecurityDefaults, EnvironmentError> {
     Ok(SecurityDefaults {
-        run_as_non_root: on(env, "SIDECAR_RUN_AS_NON_ROOT"),
-        read_only_root: on(env, "SIDECAR_READ_ONLY_ROOT_FILESYSTEM"),
-        drop_all_capabilities: on(env, "SIDECAR_DROP_ALL_CAPABILITIES"),
-        runtime_seccomp: on(env, "SIDECAR_SECCOMP_RUNTIME_DEFAULT"),
+        run_as_non_root: is_on_or_unset(env, "SIDECAR_RUN_AS_NON_ROOT"),
+        read_only_root: is_on_or_unset(env, "SIDECAR_READ_ONLY_ROOT_FILESYSTEM"),
+        drop_all_capabilities: is_on_or_unset(env, "SIDECAR_DROP_ALL_CAPABILITIES"),
+        runtime_seccomp: is_on_or_unset(env, "SIDECAR_SECCOMP_RUNTIME_DEFAULT"),
         run_as_user: id(env, "SIDECAR_RUN_AS_USER")?,
         run_as_group: id(env, "SIDECAR_RUN_AS_GROUP")?,
     })
@@ -181,30 +189,32 @@ fn id(env: Lookup<'_>, name: &'static str) -> Result<Option<i64>, EnvironmentErr
     let id = |value: String| {
         value
             .parse()
-            .map_err(|_| invalid(name, value, "a whole number"))
+            .map_err(|_| invalid(name, value, "an integer"))
     };
     value.map(id).transpose()
 }
 
-/// Bad JSON costs the feature, not the start: that is how charts in use have it.
+/// Parses a JSON list of tolerations. Invalid JSON produces only a warning, because existing charts
+/// expect the injector to start despite such a value.
 fn tolerations(json: &str) -> Result<Vec<Toleration>, Warning> {
     if json.is_empty() {
         return Ok(Vec::new());
     }
     serde_json::from_str(json).map_err(|error| {
         Warning::new(format!(
-            "IGNORE_ENTRYPOINT_TOLERATIONS is no JSON list of tolerations and is ignored: {error}"
+            "IGNORE_ENTRYPOINT_TOLERATIONS is not a JSON list of tolerations and was ignored: \
+             {error}"
         ))
     })
 }
 
-/// A JSON object of annotations and their values.
+/// Reads `SIDECAR_DEFAULTS`, a JSON object that maps annotations to their default values.
 fn defaults(env: Lookup<'_>) -> Result<Defaults, EnvironmentError> {
     const NAME: &str = "SIDECAR_DEFAULTS";
     let Some(json) = non_empty(env, NAME) else {
         return Ok(Defaults::default());
     };
-    let expected = "a JSON object of dapr.io annotations and texts";
+    let expected = "a JSON object that maps dapr.io or trilby.dev annotations to strings";
     let annotations: BTreeMap<String, String> =
         serde_json::from_str(&json).map_err(|_| invalid(NAME, json, expected))?;
     if let Some(foreign) = annotations.keys().find(|key| !is_setting(key)) {
@@ -217,17 +227,17 @@ fn defaults(env: Lookup<'_>) -> Result<Defaults, EnvironmentError> {
         return Err(invalid(NAME, mode.clone(), MODES));
     }
     match Defaults::new(annotations) {
-        (defaults, refused) if refused.is_empty() => Ok(defaults),
-        (_, refused) => Err(invalid(
+        (defaults, rejected) if rejected.is_empty() => Ok(defaults),
+        (_, rejected) => Err(invalid(
             NAME,
-            refused.join(" "),
-            "an annotation that can be a default",
+            rejected.join(" "),
+            "an annotation that supports a default value",
         )),
     }
 }
 
 fn actors(env: Lookup<'_>, config: &SidecarConfig) -> Result<Option<Actors>, EnvironmentError> {
-    if !on(env, "ACTORS_ENABLED") {
+    if !is_on_or_unset(env, "ACTORS_ENABLED") {
         return Ok(None);
     }
     let placement = |service: &str| address(config, "ACTORS_SERVICE_ADDRESS", service);
@@ -241,7 +251,8 @@ fn actors(env: Lookup<'_>, config: &SidecarConfig) -> Result<Option<Actors>, Env
     }))
 }
 
-/// The name `default` stands for reminders without a service of their own.
+/// Reads the reminders service setting and returns it as `name:host:port`. The name `default` means
+/// that no separate service handles reminders.
 fn reminders(env: Lookup<'_>, config: &SidecarConfig) -> Result<Option<String>, EnvironmentError> {
     let name = non_empty(env, "REMINDERS_SERVICE_NAME").filter(|name| name != "default");
     let service = text(env, "REMINDERS_SERVICE_ADDRESS");
@@ -254,7 +265,7 @@ fn reminders(env: Lookup<'_>, config: &SidecarConfig) -> Result<Option<String>, 
     name.map(full).transpose()
 }
 
-/// Turns `name:port` into the full address of a service of the control plane.
+/// Expands `name:port` to the fully qualified address of a control plane service.
 fn address(
     config: &SidecarConfig,
     name: &'static str,
@@ -264,7 +275,11 @@ fn address(
     let parsed = parsed.and_then(|(host, port)| Some((host, port.parse().ok()?)));
     match parsed {
         Some((host, port @ 1_u16..)) => Ok(config.address(host, port)),
-        _ => Err(invalid(name, service.to_owned(), "a service as name:port")),
+        _ => Err(invalid(
+            name,
+            service.to_owned(),
+            "a service address of the form name:port",
+        )),
     }
 }
 
@@ -272,8 +287,8 @@ fn text(env: Lookup<'_>, name: &str) -> String {
     env(name).unwrap_or_default()
 }
 
-/// Whether a switch is on; one that nobody set is.
-fn on(env: Lookup<'_>, name: &str) -> bool {
+/// Returns the value of a boolean variable that defaults to true.
+fn is_on_or_unset(env: Lookup<'_>, name: &str) -> bool {
     non_empty(env, name).is_none_or(|value| truthy(&value))
 }
 

@@ -1,7 +1,7 @@
 //! Builds the daprd container and the pod patch from a pod's annotations.
 //!
-//! The injector applies the result. The operator uses it to report problems in pod templates, and
-//! the shared-instances controller uses it to build the pods of an instance.
+//! The injector applies the result to pods. The operator uses this crate to report problems in pod
+//! templates. The shared-instances controller uses this crate to build the pods of an instance.
 //!
 //! ```text
 //! plan(pod, authorize, cluster settings, namespace defaults)
@@ -11,10 +11,12 @@
 //!   └─ Bind    Binding::bind(cluster) ─ Injection
 //! ```
 //!
-//! A pod is read through a view of the few fields that matter (`pod`) and changed by explicit
-//! patch operations (`patch`), so fields that are newer than this program survive untouched.
-//! Whatever must be looked up (trust anchors, the cluster's Configuration, Components) comes in
-//! as [`InjectionInputs`] and arguments.
+//! The `pod` module parses only the few pod fields that affect injection. The `patch` module
+//! changes the pod through explicit JSON Patch operations. This design preserves fields from newer
+//! Kubernetes versions.
+//!
+//! This crate does no I/O. The caller looks up the trust anchors, the cluster's Configuration and
+//! the Components, and passes them as [`InjectionInputs`] and other arguments.
 
 mod admission;
 mod app;
@@ -38,13 +40,13 @@ pub mod workload;
 mod testing;
 
 pub use admission::{
-    Admission, Candidate, Denial, InjectionPlan, Skip, almost_enabled, plan, preview,
+    Admission, Candidate, Denial, InjectionPlan, Skip, opt_in_warnings, plan, preview,
 };
 pub use components::Component;
-pub use defaults::{Defaults, Setting, Source, is_setting};
+pub use defaults::{Defaults, Setting, SettingOrigin, is_setting};
 pub use environment::EnvironmentError;
 pub use patch::Injection;
-pub use pod::{Head, Metadata, Owner, Toleration, nullable};
+pub use pod::{Metadata, Owner, PartialPod, Toleration, nullable};
 pub use sidecar_config::{
     Actors, InjectionInputs, Native, PullPolicy, SecurityDefaults, SidecarConfig,
     TerminationMessagePolicy,

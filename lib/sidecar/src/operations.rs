@@ -1,4 +1,4 @@
-//! The operations of a patch, as they are put together.
+//! Collects the operations of a JSON Patch and limits their total size.
 
 use json_patch::{AddOperation, PatchOperation, jsonptr::PointerBuf};
 use k8s_openapi::api::core::v1::Volume;
@@ -7,12 +7,13 @@ use serde_json::Value;
 
 use crate::volumes::Volumes;
 
-/// The memory that additions may take: a long value may be repeated for each of many containers.
+/// Maximum estimated memory for all values in a patch, in bytes. Without this limit, a patch could
+/// grow very large by copying a long annotation value into many containers.
 const MAX_BYTES: usize = 4 << 20;
-/// About what a field takes beside its text.
+/// Estimated memory overhead of one JSON object field, in bytes.
 const FIELD_BYTES: usize = 256;
 
-/// Additions in the making.
+/// A list of JSON Patch `add` operations under construction.
 #[derive(Debug, Default)]
 pub(crate) struct Operations {
     pub(crate) list: Vec<PatchOperation>,
@@ -34,7 +35,8 @@ impl Operations {
         self.bytes += size(&value);
         if self.bytes > MAX_BYTES {
             return Err(Error::custom(
-                "it would become too large; shorten its dapr.io annotations, or give it fewer containers",
+                "the patch would be too large; shorten the pod's dapr.io annotations, or reduce \
+                 the number of containers",
             ));
         }
         self.list
@@ -47,16 +49,17 @@ impl Operations {
         self.list.extend(additions.map(add));
     }
 
-    /// Adds those `wanted` that the pod lacks; the first ones of a pod make the list.
+    /// Adds the `desired` volumes that the pod does not have yet. Creates `spec.volumes` if the pod
+    /// has no volumes.
     pub(crate) fn add_volumes(
         &mut self,
         volumes: &mut Volumes,
-        wanted: Vec<Volume>,
+        desired: Vec<Volume>,
     ) -> Result<(), serde_json::Error> {
         let first = volumes.is_empty();
-        let new: Vec<_> = wanted
+        let new: Vec<_> = desired
             .into_iter()
-            .filter_map(|one| volumes.claim(one))
+            .filter_map(|volume| volumes.claim(volume))
             .collect();
         if first && !new.is_empty() {
             return self.add(&["spec", "volumes"], new);
@@ -70,7 +73,7 @@ fn size(value: &Value) -> usize {
     match value {
         Value::String(text) => text.len(),
         Value::Array(items) => items.iter().map(size).sum(),
-        Value::Object(fields) => fields.values().map(|it| FIELD_BYTES + size(it)).sum(),
+        Value::Object(fields) => fields.values().map(|field| FIELD_BYTES + size(field)).sum(),
         _ => 0,
     }
 }

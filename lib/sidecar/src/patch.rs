@@ -1,4 +1,5 @@
-//! From a candidate to patch operations, in a stable order (Dapr: `pkg/injector/patcher`).
+//! Builds the JSON Patch that injects the sidecar. The operations have a stable order (Dapr:
+//! `pkg/injector/patcher`).
 
 use std::slice;
 
@@ -18,27 +19,29 @@ use crate::{
 };
 
 const CONTAINERS: &str = "containers";
-/// Label by which monitors find the pods whose daprd serves metrics.
+/// Label that monitoring systems use to find pods whose daprd serves metrics.
 pub(crate) const METRICS_ENABLED: &str = "dapr.io/metrics-enabled";
 
-/// A patch, and what to tell the user about it. The default changes nothing.
+/// A JSON Patch and the warnings to return with it. The default value changes nothing.
 #[derive(Debug, Default)]
 pub struct Injection {
-    /// Additions only; of what is there, nothing is changed but a pod's grace period and the mode
-    /// of a Function.
+    /// The JSON Patch, which has only `add` operations. The only existing values that it overwrites
+    /// are a pod's termination grace period, Trilby's own labels and the mode of an `OpenFunction`
+    /// Function.
     pub patch: Patch,
-    /// Values that could not be used.
+    /// Warnings for the user, such as invalid annotation values.
     pub warnings: Vec<Warning>,
 }
 
 // === impl Candidate ===
 
 impl Candidate {
-    /// The patch that gives the pod its sidecar. `components` are those of the pod's namespace,
-    /// and only needed if [`wants_components`](Self::wants_components).
+    /// Builds the patch that adds the sidecar to the pod. `components` are the Components in the
+    /// pod's namespace. They are needed only if [`wants_components`](Self::wants_components)
+    /// returns true.
     ///
     /// # Errors
-    /// The patch would be too large, or a part of it can't be written as JSON.
+    /// Fails if the patch would be too large or cannot be serialized as JSON.
     pub fn inject(
         mut self,
         config: &SidecarConfig,
@@ -54,8 +57,8 @@ impl Candidate {
         self.add_parents(&mut operations)?;
         operations.add_volumes(&mut volumes, self.volumes(config, inputs))?;
         let components = self.components(&mut volumes, containers, sockets.as_ref(), delay)?;
-        // daprd looks for the sockets once, when it starts: where it waits for those before it,
-        // it comes after them.
+        // daprd scans for component sockets only once, at startup. Native sidecars start in order,
+        // so a native daprd must come after the component containers.
         let (before, after) = if self.is_native() {
             (components, Operations::default())
         } else {
@@ -67,10 +70,10 @@ impl Candidate {
         self.add_labels(&mut operations)?;
         self.add_annotations(&mut operations)?;
         self.add_to_apps(&mut operations)?;
-        let late = delay
+        let delay_additions = delay
             .into_iter()
             .flat_map(|delay| delay.additions(&self.pod));
-        operations.extend(late);
+        operations.extend(delay_additions);
         operations.list.extend(after.list);
         Ok(Injection {
             patch: Patch(operations.list),
@@ -78,7 +81,8 @@ impl Candidate {
         })
     }
 
-    /// What later operations append to, where the pod lacks it.
+    /// Adds any lists and maps that the pod lacks, so that later patch operations can append to
+    /// them.
     fn add_parents(&self, operations: &mut Operations) -> Result<(), serde_json::Error> {
         if self.pod.spec.containers.is_empty() {
             operations.add(&["spec", "containers"], [(); 0])?;
@@ -118,9 +122,9 @@ impl Candidate {
             mounts,
             sockets_folder: sockets.map(|mount| mount.mount_path.as_str()),
             ignore_entrypoint: self.pod.tolerates_any(&config.entrypoint_tolerations),
-            gates: self.gates(),
+            blocks_app_start: self.blocks_app_start(),
             ready: Health::Full,
-            shutdown_delay: delay.and_then(Delay::of_daprd),
+            shutdown_delay: delay.and_then(Delay::daprd_seconds),
             security: PodSecurity {
                 windows: self.pod.is_windows(),
                 restricted: false,
@@ -133,15 +137,17 @@ impl Candidate {
         self.options.container.native
     }
 
-    /// Whether the pod's containers may wait for daprd. Not where daprd itself waits for one of
-    /// them, or for a person with a debugger.
-    fn gates(&self) -> bool {
+    /// Returns true if the app containers should wait for daprd to start. They can wait only if
+    /// daprd is a native sidecar. They must not wait if daprd itself waits for a component
+    /// container or for a debugger client.
+    fn blocks_app_start(&self) -> bool {
         let waits = self.containers(true).next().is_some();
         self.is_native() && !waits && self.options.listen.debug_port.is_none()
     }
 
-    /// The list to which daprd belongs. Among init containers it is the last one: those of the
-    /// pod run before it, as they do where it is a common container.
+    /// Returns the name of the pod's container list that will receive daprd. A native sidecar
+    /// becomes the last init container. The pod's own init containers therefore run before daprd,
+    /// as they do with a regular sidecar.
     const fn list(&self) -> &'static str {
         if self.is_native() {
             "initContainers"
@@ -162,8 +168,9 @@ impl Candidate {
             .try_for_each(|(label, value)| operations.add(&["metadata", "labels", label], value))
     }
 
-    /// Writes what the pod lacks to it, for the others who read it there: the name of a
-    /// Configuration that is a default, and what follows from another annotation.
+    /// Adds the annotations that sentry and the operator read from the pod. The Configuration name
+    /// is added if it came from a default. For an `OpenFunction` function, the derived annotations
+    /// are added too.
     fn add_annotations(&self, operations: &mut Operations) -> Result<(), serde_json::Error> {
         let name = &self.options.services.configuration;
         if !name.is_empty() && !self.pod.metadata.annotations.contains_key(CONFIGURATION) {
@@ -188,7 +195,9 @@ impl Candidate {
             .try_for_each(|(index, container)| app::add_mount(operations, index, container, &mount))
     }
 
-    /// What component containers of either kind need, if there are any.
+    /// Returns the patch operations that set up pluggable components. The operations cover the
+    /// pod's existing component containers and the `added` containers. The result is empty if there
+    /// are no components.
     fn components(
         &self,
         volumes: &mut Volumes,
@@ -220,7 +229,8 @@ impl Candidate {
         Ok(operations)
     }
 
-    /// The pod's containers that are declared as components, or those that are not.
+    /// If `declared` is true, returns the pod's containers that are declared as pluggable
+    /// components. Otherwise, returns all other containers.
     fn containers(&self, declared: bool) -> impl Iterator<Item = (usize, &Container)> {
         let names = &self.options.components.declared;
         let containers = self.pod.spec.containers.iter().enumerate();
@@ -241,13 +251,15 @@ impl Candidate {
         components::containers(components, &self.app_id, &taken, &mut self.warnings)
     }
 
-    /// The mount of the component sockets, if the pod has components of either kind.
+    /// Returns the volume mount for the component sockets, or `None` if the pod has no pluggable
+    /// components. `injected` is true if the patch adds component containers.
     fn sockets(&self, injected: bool) -> Option<VolumeMount> {
         let any = injected || self.containers(true).next().is_some();
         any.then(|| volumes::mount(volumes::COMPONENTS, &self.options.components.folder))
     }
 
-    /// daprd's mounts; an annotated one whose volume the pod lacks is left out.
+    /// Returns daprd's volume mounts. If an annotation names a volume that the pod does not have,
+    /// that mount is skipped with a warning.
     fn mounts(
         &mut self,
         inputs: &InjectionInputs,
@@ -255,12 +267,12 @@ impl Candidate {
     ) -> Vec<VolumeMount> {
         let container = &self.options.container;
         let mut mounts = Vec::new();
-        for wanted in &container.mounts {
-            if self.pod.has_volume(&wanted.volume) {
-                mounts.push(volumes::annotated_mount(wanted));
+        for requested in &container.mounts {
+            if self.pod.has_volume(&requested.volume) {
+                mounts.push(volumes::annotated_mount(requested));
             } else {
                 self.warnings
-                    .push(volume_missing(&wanted.volume, wanted.read_only));
+                    .push(volume_missing(&requested.volume, requested.read_only));
             }
         }
         if !container.socket_path.is_empty() {
@@ -282,7 +294,7 @@ fn volume_missing(volume: &str, read_only: bool) -> Warning {
     Warning::annotation(
         key,
         volume,
-        "is no volume of the pod and was not mounted",
+        "is not a volume of the pod and was not mounted",
         remedy,
     )
 }

@@ -1,7 +1,7 @@
-//! The few fields of a pod that injection depends on, read permissively.
+//! Lenient parsing of the few pod fields that affect injection.
 //!
-//! Lists and maps may be absent or `null`, and fields that are not named here may have any shape:
-//! a pod from a newer API server is never refused for them.
+//! Lists and maps may be missing or `null`, and all other fields are ignored. A pod from a newer
+//! API server is therefore never rejected because of unknown fields.
 
 use std::collections::BTreeMap;
 
@@ -12,15 +12,16 @@ use trilby_model::{
     shared::{FUNCTION_CONTEXTS, function_app_id},
 };
 
-/// The part that tells whether a pod asks for a sidecar; the rest of its text is skipped.
+/// A pod reduced to its metadata, which is enough to decide whether it opts in to Dapr. All other
+/// fields are skipped during parsing.
 #[derive(Debug, Deserialize)]
-pub struct Head {
+pub struct PartialPod {
     /// The pod's metadata.
     #[serde(default, deserialize_with = "nullable")]
     pub metadata: Metadata,
 }
 
-/// The view of a pod.
+/// The fields of a pod that affect injection.
 #[derive(Debug, Deserialize)]
 pub(crate) struct Pod {
     #[serde(default, deserialize_with = "nullable")]
@@ -43,7 +44,7 @@ pub struct Metadata {
     pub(crate) owner_references: Vec<Owner>,
 }
 
-/// What a pod belongs to.
+/// An entry in a pod's `ownerReferences`.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Owner {
@@ -59,7 +60,7 @@ pub struct Owner {
     /// UID of the owner.
     #[serde(default, deserialize_with = "nullable")]
     pub uid: String,
-    /// Whether it made the pod; one owner at most did.
+    /// True if this owner is the pod's controller. A pod has at most one controller.
     #[serde(default, deserialize_with = "nullable")]
     pub(crate) controller: bool,
 }
@@ -94,7 +95,7 @@ pub(crate) struct Container {
     pub(crate) lifecycle: Option<Lifecycle>,
 }
 
-/// Hooks of a container.
+/// Lifecycle hooks of a container.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Lifecycle {
@@ -110,7 +111,7 @@ pub(crate) struct Mount {
     pub(crate) mount_path: String,
 }
 
-/// A variable; one that comes from elsewhere has no value.
+/// An environment variable. `value` is empty for a variable that uses `valueFrom`.
 #[derive(Debug, Default, Deserialize)]
 pub(crate) struct Variable {
     #[serde(default, deserialize_with = "nullable")]
@@ -119,7 +120,7 @@ pub(crate) struct Variable {
     pub(crate) value: String,
 }
 
-/// Anything that has a name.
+/// Any object with a `name` field. All other fields are ignored.
 #[derive(Debug, Default, Deserialize)]
 pub(crate) struct Named {
     #[serde(default, deserialize_with = "nullable")]
@@ -132,30 +133,31 @@ struct SecurityContext {
     seccomp_profile: Option<IgnoredAny>,
 }
 
-/// A toleration, compared by value in all of its fields; an absent text equals an empty one.
+/// A pod toleration. Two tolerations are equal if all their fields are equal. A missing string
+/// equals an empty one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Toleration {
-    /// The taint's key.
+    /// Key of the tolerated taint.
     #[serde(default, deserialize_with = "nullable")]
     pub key: String,
-    /// `Equal` or `Exists`.
+    /// The match operator: `Equal` or `Exists`.
     #[serde(default, deserialize_with = "nullable")]
     pub operator: String,
-    /// The taint's value.
+    /// Value of the tolerated taint.
     #[serde(default, deserialize_with = "nullable")]
     pub value: String,
-    /// The taint's effect.
+    /// Effect of the tolerated taint.
     #[serde(default, deserialize_with = "nullable")]
     pub effect: String,
-    /// How long the taint is borne, in seconds.
+    /// Time for which the pod tolerates the taint, in seconds.
     pub toleration_seconds: Option<i64>,
 }
 
 /// Deserializes `null` as the default value.
 ///
 /// # Errors
-/// The value is neither `null` nor a valid `T`.
+/// Fails if the value is neither `null` nor a valid `T`.
 pub fn nullable<'de, D, T>(deserializer: D) -> Result<T, D::Error>
 where
     D: Deserializer<'de>,
@@ -164,10 +166,11 @@ where
     Option::deserialize(deserializer).map(Option::unwrap_or_default)
 }
 
-// === impl Head ===
+// === impl PartialPod ===
 
-impl Head {
-    /// Reads the head of `object`; `None` if there is no object, or none that can be read.
+impl PartialPod {
+    /// Parses the metadata of `object`. Returns `None` if the object is missing or cannot be
+    /// parsed.
     pub fn read(object: Option<&RawValue>) -> Option<Self> {
         serde_json::from_str(object?.get()).ok()
     }
@@ -176,25 +179,26 @@ impl Head {
 // === impl Metadata ===
 
 impl Metadata {
-    /// Whether and how the pod opts in to Dapr.
+    /// Returns how the pod opts in to Dapr, or `None` if the pod does not opt in.
     pub fn opt_in(&self) -> Option<OptIn<'_>> {
         opt_in(&self.annotations, |label| self.labels.contains_key(label))
     }
 
-    /// Who made the pod.
+    /// Returns the owner reference of the pod's controller, if it has one.
     pub fn controller(&self) -> Option<&Owner> {
         self.owner_references.iter().find(|owner| owner.controller)
     }
 
-    /// Whether the pod's successor is made when it is gone, as `StatefulSet`s and `DaemonSet`s do,
-    /// also those of others.
-    pub(crate) fn is_gone_before_its_successor(&self) -> bool {
+    /// Returns true if the pod must terminate before its replacement is created. This applies to
+    /// pods of a `StatefulSet` or `DaemonSet`, in any API group.
+    pub(crate) fn terminates_before_replacement(&self) -> bool {
         self.controller()
             .is_some_and(|owner| matches!(owner.kind.as_str(), "StatefulSet" | "DaemonSet"))
     }
 
-    /// Whether a Job made the pod, itself or for a `CronJob`: such a pod has to end by itself.
-    pub(crate) fn is_of_job(&self) -> bool {
+    /// Returns true if a Job controls the pod, including a Job created by a `CronJob`. Such a pod
+    /// must run to completion.
+    pub(crate) fn is_job_pod(&self) -> bool {
         self.controller()
             .is_some_and(|owner| owner.kind == "Job" && owner.api_version.starts_with("batch/"))
     }
@@ -207,7 +211,7 @@ impl Pod {
         serde_json::from_str(object.map_or("null", RawValue::get))
     }
 
-    /// Whether the pod has its sidecar, in either list of containers.
+    /// Returns true if the pod already has a daprd container or init container.
     pub(crate) fn is_injected(&self) -> bool {
         let init = self
             .spec
@@ -223,9 +227,13 @@ impl Pod {
         names.any(|name| name == DAPRD)
     }
 
-    /// The app-id that follows from the pod's being a function of `OpenFunction`.
+    /// Derives the app ID from the `OpenFunction` context variable in the pod's containers.
     pub(crate) fn function_app_id(&self, namespace: &str) -> Option<String> {
-        let variables = self.spec.containers.iter().flat_map(|one| &one.env);
+        let variables = self
+            .spec
+            .containers
+            .iter()
+            .flat_map(|container| &container.env);
         let mut contexts =
             variables.filter(|variable| FUNCTION_CONTEXTS.contains(&variable.name.as_str()));
         contexts.find_map(|context| function_app_id(&context.value, namespace))
@@ -242,12 +250,13 @@ impl Pod {
             .any(|toleration| marks.contains(toleration))
     }
 
-    /// Whether all containers have a seccomp profile by the pod's own choice.
+    /// Returns true if the pod's security context sets a seccomp profile for all containers.
     pub(crate) fn has_seccomp_profile(&self) -> bool {
         self.spec.security_context.seccomp_profile.is_some()
     }
 
-    /// Whether the pod says that it runs on Windows, where Linux security fields are refused.
+    /// Returns true if `spec.os.name` is `windows`. The API server rejects Linux security fields in
+    /// such pods.
     pub(crate) fn is_windows(&self) -> bool {
         self.spec.os.name == "windows"
     }
@@ -271,7 +280,7 @@ mod tests {
     #[case::newer(json!({"kind": 7, "metadata": {"managedFields": 1, "newer": []},
         "spec": {"containers": [{"name": "a", "env": [{"name": "X", "newer": {}}], "newer": 1}],
                  "tolerations": [{"key": "k", "newer": 1}], "newer": {}}}))]
-    fn takes_what_it_does_not_know(#[case] object: serde_json::Value) {
+    fn accepts_null_missing_and_unknown_fields(#[case] object: serde_json::Value) {
         assert!(!read(&object).unwrap().is_injected());
     }
 
@@ -280,7 +289,7 @@ mod tests {
     #[case::text(json!("pod"))]
     #[case::no_spec(json!({"metadata": {}}))]
     #[case::list(json!({"spec": {"containers": {}}}))]
-    fn refuses_what_is_no_pod(#[case] object: serde_json::Value) {
+    fn rejects_objects_that_are_not_pods(#[case] object: serde_json::Value) {
         assert!(read(&object).is_err());
     }
 
@@ -295,10 +304,10 @@ mod tests {
     #[rstest]
     #[case::job("batch/v1", "Job", true, true)]
     #[case::older("batch/v1beta1", "Job", true, true)]
-    #[case::not_its_maker("batch/v1", "Job", false, false)]
+    #[case::not_the_controller("batch/v1", "Job", false, false)]
     #[case::another_kind("batch/v1", "CronJob", true, false)]
     #[case::another_group("batch.example/v1", "Job", true, false)]
-    fn knows_pods_of_jobs(
+    fn detects_job_pods(
         #[case] version: &str,
         #[case] kind: &str,
         #[case] controller: bool,
@@ -307,7 +316,7 @@ mod tests {
         let owner = json!({"apiVersion": version, "kind": kind, "controller": controller});
         let other = json!({"apiVersion": "v1", "kind": "Other", "controller": null});
         let object = json!({"metadata": {"ownerReferences": [other, owner]}, "spec": {}});
-        assert_eq!(read(&object).unwrap().metadata.is_of_job(), expected);
+        assert_eq!(read(&object).unwrap().metadata.is_job_pod(), expected);
     }
 
     #[rstest]

@@ -1,25 +1,29 @@
-//! How a pod ends without a failed call.
+//! Delays the shutdown of a pod so that no request fails.
 //!
-//! Kubernetes tells all containers of a pod to end at the same moment. An app that obeys is gone
-//! while its sidecar still takes calls for it, and a sidecar that obeys is gone while the app still
-//! needs it. So `preStop` hooks let both go on until callers have forgotten the pod: first daprd is
-//! told to end, and finishes the calls and messages that run, and then the app is.
+//! Kubernetes sends SIGTERM to all containers of a pod at the same time. The app could then exit
+//! while the sidecar still accepts requests for the app. The sidecar could also exit while the app
+//! still needs the sidecar.
+//!
+//! To prevent both cases, `preStop` hooks keep the containers running until callers have stopped
+//! using the pod. daprd receives SIGTERM first and finishes its in-flight requests and messages.
+//! The app receives SIGTERM afterward.
 //!
 //! ```text
-//! deleted                              delay - 1 s                    delay
-//!    | daprd: preStop sleeps, serves on    | SIGTERM: ends what runs    |
-//!    | app:   preStop sleeps, serves on                                 | SIGTERM, and its own grace
+//! deleted                            delay - 1 s                     delay
+//!    | daprd: serves during preStop     | SIGTERM: finishes requests   |
+//!    | app:   serves during preStop                                    | SIGTERM, grace period
 //! ```
 //!
-//! daprd has a flag of its own for this, `--dapr-block-shutdown-duration`. It stays off unless the
-//! pod asks for it, because daprd also waits so long, and is not ready meanwhile, each time it
-//! takes over a changed Configuration, Resiliency or `HTTPEndpoint` (Dapr:
-//! `pkg/runtime/runtime.go`, `Run`, and `cmd/daprd/app/app.go`, where a SIGHUP ends the same
-//! context as a SIGTERM).
+//! daprd has its own flag for delaying shutdown, `--dapr-block-shutdown-duration`. The injector
+//! sets this flag only if the pod requests it, because the flag also affects reloads. With the
+//! flag, daprd is blocked and unready for the same duration whenever it reloads a changed
+//! Configuration, Resiliency or `HTTPEndpoint`. The cause is that SIGHUP cancels the same context
+//! as SIGTERM (Dapr: `Run` in `pkg/runtime/runtime.go`, and `cmd/daprd/app/app.go`).
 //!
-//! Pods whose author says how they end are left alone, and so are native sidecars, which the
-//! kubelet stops after the app. A shared daprd is told only by the API server that a pod is
-//! leaving, so pods that are bound to one go on, too.
+//! Pods that configure their own shutdown get no delay. Pods with a native sidecar get no delay
+//! either, because the kubelet stops the sidecar after the app. Pods that use a shared instance do
+//! get a delay. The instance needs that time to learn from the API server that the pod is
+//! terminating.
 
 use json_patch::jsonptr::PointerBuf;
 use serde_json::{Value, json};
@@ -30,38 +34,39 @@ use crate::{
     pod::Pod,
 };
 
-/// How much sooner than the app daprd is told to end, in seconds: the least that a hook can sleep.
-/// After the app it would hand messages to nobody, which some brokers drop.
-const LEAD: u32 = 1;
-/// Grace of a pod that doesn't say, in seconds.
-const GRACE: u32 = 30;
+/// Time between daprd's SIGTERM and the app's SIGTERM, in seconds. daprd must stop first.
+/// Otherwise, its message deliveries to the app would fail, and some brokers drop undelivered
+/// messages. The value is the shortest possible duration of a `sleep` hook.
+const DAPRD_LEAD_SECONDS: u32 = 1;
+/// Kubernetes' default `terminationGracePeriodSeconds`.
+const DEFAULT_GRACE_SECONDS: u32 = 30;
 
-/// The delay of one pod.
+/// The shutdown delay of one pod.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Delay {
-    /// How long the pod's own containers go on, in seconds.
+    /// Time that the app containers keep running after the pod is deleted, in seconds.
     seconds: u32,
-    /// How long the pod may take to end, in seconds.
+    /// The pod's termination grace period before the delay is added, in seconds.
     grace: u32,
 }
 
-/// Where the daprd of a pod is.
+/// Location of the daprd that serves a pod.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Daprd {
-    /// Among the pod's containers.
-    Beside,
-    /// In the pod, as a native sidecar.
+    /// daprd is a regular container in the pod.
+    Regular,
+    /// daprd is a native sidecar in the pod.
     Native,
-    /// In other pods.
-    Elsewhere,
+    /// daprd runs in the pods of a shared instance.
+    Shared,
 }
 
-/// Why a pod gets no delay.
+/// The reason why a pod gets no shutdown delay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Exempt {
     Off,
-    /// The cluster doesn't know the hook.
-    Old,
+    /// The cluster's Kubernetes version does not support `sleep` hooks.
+    Unsupported,
     Native,
     Block,
     Hook,
@@ -71,17 +76,21 @@ enum Exempt {
 // === impl Delay ===
 
 impl Delay {
-    /// How long daprd goes on, in seconds; `None` if it is told to end at once.
-    pub(crate) fn of_daprd(self) -> Option<u32> {
-        self.seconds.checked_sub(LEAD).filter(|rest| *rest > 0)
+    /// Returns how long daprd keeps running after the pod is deleted, in seconds. Returns `None` if
+    /// daprd should receive SIGTERM immediately.
+    pub(crate) fn daprd_seconds(self) -> Option<u32> {
+        self.seconds
+            .checked_sub(DAPRD_LEAD_SECONDS)
+            .filter(|rest| *rest > 0)
     }
 
-    /// The hook that has a container go on.
+    /// Returns the `preStop` handler that keeps a container running for the delay.
     pub(crate) fn hook(self) -> Value {
         json!({"sleep": {"seconds": self.seconds}})
     }
 
-    /// The additions to the pod's own fields: the hooks, and the time that they take.
+    /// Returns the values that the patch adds for the delay. Each existing container gets a
+    /// `preStop` hook, and the pod's grace period is extended by the delay.
     pub(crate) fn additions(self, pod: &Pod) -> impl Iterator<Item = (PointerBuf, Value)> {
         let grace = (
             PointerBuf::from_tokens(["spec", "terminationGracePeriodSeconds"]),
@@ -109,26 +118,31 @@ impl Delay {
 // === impl Exempt ===
 
 impl Exempt {
-    /// What the author of an annotation should know, if anything.
+    /// Returns the problem and the remedy as texts for a warning. The warning tells the user that
+    /// the pod's delay annotation has no effect. Returns `None` if the delay was disabled on
+    /// purpose.
     const fn reason(self) -> Option<(&'static str, &'static str)> {
         match self {
             Self::Off => None,
-            Self::Old => Some(("needs Kubernetes 1.30 and was ignored", "remove it")),
+            Self::Unsupported => Some((
+                "requires Kubernetes 1.30 or later and was ignored",
+                "remove the annotation",
+            )),
             Self::Native => Some((
-                "has no effect with a native sidecar, which ends after the app",
-                "remove it",
+                "has no effect with a native sidecar, which stops after the app",
+                "remove the annotation",
             )),
             Self::Block => Some((
-                "has no effect beside dapr.io/block-shutdown-duration",
-                "remove one of the two",
+                "has no effect when dapr.io/block-shutdown-duration is set",
+                "remove one of the two annotations",
             )),
             Self::Hook => Some((
                 "has no effect in a pod that has a preStop hook",
-                "remove the hook, or the annotation",
+                "remove the hook or the annotation",
             )),
             Self::Grace => Some((
                 "is not shorter than the pod's terminationGracePeriodSeconds and was ignored",
-                "make it shorter, or the grace period longer",
+                "shorten the delay, or increase the grace period",
             )),
         }
     }
@@ -137,25 +151,27 @@ impl Exempt {
 // === impl Candidate ===
 
 impl Candidate {
-    /// The delay of the pod, if it gets one. An annotation of its own without effect is warned of.
+    /// Returns the pod's shutdown delay, if it gets one. Records a warning if the pod's delay
+    /// annotation has no effect.
     pub(crate) fn shutdown_delay(&mut self) -> Option<Delay> {
         let daprd = if self.options.container.native {
             Daprd::Native
         } else {
-            Daprd::Beside
+            Daprd::Regular
         };
         delay(&self.pod, &self.options, daprd, &mut self.warnings)
     }
 }
 
-/// The delay of `pod`, if it gets one. An annotation of its own without effect is warned of.
+/// Returns the shutdown delay of `pod`, if it gets one. Adds a warning if the pod's delay
+/// annotation has no effect.
 pub(crate) fn delay(
     pod: &Pod,
     options: &Options,
     daprd: Daprd,
     warnings: &mut Vec<Warning>,
 ) -> Option<Delay> {
-    let delay = due(pod, options, daprd);
+    let delay = compute_delay(pod, options, daprd);
     let annotated = pod.metadata.annotations.get(SHUTDOWN_DELAY);
     if let (Err(exempt), Some(annotated)) = (&delay, annotated) {
         let warning =
@@ -165,20 +181,22 @@ pub(crate) fn delay(
     delay.ok()
 }
 
-fn due(pod: &Pod, options: &Options, daprd: Daprd) -> Result<Delay, Exempt> {
+fn compute_delay(pod: &Pod, options: &Options, daprd: Daprd) -> Result<Delay, Exempt> {
     let spec = &pod.spec;
-    let seconds = options.shutdown.delay.ok_or(Exempt::Old)?;
+    let seconds = options.shutdown.delay.ok_or(Exempt::Unsupported)?;
     let grace = spec.termination_grace_period_seconds;
-    let grace = grace.map_or(Ok(GRACE), u32::try_from).unwrap_or_default();
+    let grace = grace
+        .map_or(Ok(DEFAULT_GRACE_SECONDS), u32::try_from)
+        .unwrap_or_default();
     let mut hooks = spec
         .containers
         .iter()
-        .filter_map(|one| one.lifecycle.as_ref());
+        .filter_map(|container| container.lifecycle.as_ref());
     if seconds == 0 {
         Err(Exempt::Off)
     } else if daprd == Daprd::Native {
         Err(Exempt::Native)
-    } else if daprd == Daprd::Beside && options.shutdown.block.is_some() {
+    } else if daprd == Daprd::Regular && options.shutdown.block.is_some() {
         Err(Exempt::Block)
     } else if hooks.any(|lifecycle| lifecycle.pre_stop.is_some()) {
         Err(Exempt::Hook)
@@ -214,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn daprd_goes_a_moment_before_the_app_and_the_app_loses_no_time() {
+    fn daprd_stops_one_second_before_the_app_and_grace_period_is_extended() {
         let mut pod = pod(&[]);
         pod["spec"]["terminationGracePeriodSeconds"] = json!(40);
         pod["spec"]["containers"] =
@@ -228,9 +246,10 @@ mod tests {
         assert_eq!(injected.container("b")["lifecycle"], both);
     }
 
-    /// daprd would be out of service for as long at each reload.
+    /// Checks that `--dapr-block-shutdown-duration` is set only if an annotation requests it. The
+    /// flag also makes daprd unavailable for that duration on every reload.
     #[test]
-    fn daprd_blocks_no_shutdown_unless_the_pod_says_so() {
+    fn sets_block_shutdown_duration_only_if_annotated() {
         assert!(!inject(&pod(&[])).args().contains(BLOCK));
         let args = inject(&pod(&[("block-shutdown-duration", "3s")])).args();
         assert!(args.contains(&format!("{BLOCK} 3s")), "{args}");
@@ -240,23 +259,23 @@ mod tests {
     #[case::replaced_in_place("StatefulSet", None, 5)]
     #[case::one_per_node("DaemonSet", None, 5)]
     #[case::replaced_beforehand("ReplicaSet", None, 7)]
-    #[case::said("StatefulSet", Some("7"), 7)]
-    fn a_pod_without_a_successor_goes_sooner(
+    #[case::annotated("StatefulSet", Some("7"), 7)]
+    fn caps_default_delay_for_statefulset_and_daemonset_pods(
         #[case] kind: &str,
-        #[case] said: Option<&str>,
+        #[case] annotated: Option<&str>,
         #[case] seconds: u32,
     ) {
         let mut pod = pod(&[]);
         pod["metadata"]["ownerReferences"] =
             json!([{"apiVersion": "apps/v1", "kind": kind, "controller": true}]);
-        if let Some(said) = said {
-            pod["metadata"]["annotations"][super::SHUTDOWN_DELAY] = json!(said);
+        if let Some(annotated) = annotated {
+            pod["metadata"]["annotations"][super::SHUTDOWN_DELAY] = json!(annotated);
         }
         assert_eq!(inject(&pod).container("main")["lifecycle"], sleep(seconds));
     }
 
     #[test]
-    fn a_pod_that_says_no_grace_has_that_of_kubernetes() {
+    fn extends_the_default_grace_period_if_the_pod_sets_none() {
         let injected = inject(&pod(&[]));
         assert_eq!(injected.pod["spec"]["terminationGracePeriodSeconds"], 37);
     }
@@ -265,7 +284,7 @@ mod tests {
     #[case::off("0", Value::Null, Value::Null)]
     #[case::short("1", sleep(1), Value::Null)]
     #[case::longer("20", sleep(20), sleep(19))]
-    fn the_pod_may_say_another_delay(
+    fn annotation_overrides_the_delay(
         #[case] value: &str,
         #[case] app: Value,
         #[case] daprd: Value,
@@ -295,13 +314,13 @@ mod tests {
     #[case::native(&[("enable-native-sidecar", "true")], json!({}), "native sidecar")]
     #[case::own_block(&[("block-shutdown-duration", "1s")], json!({}), "block-shutdown-duration")]
     #[case::own_hook(&[], json!({"containers": [{"name": "main", "lifecycle": {"preStop": {"exec": {}}}}]}), "preStop hook")]
-    #[case::in_a_hurry(&[], json!({"terminationGracePeriodSeconds": 1}), "grace period")]
-    #[case::at_once(&[], json!({"terminationGracePeriodSeconds": 0}), "grace period")]
-    #[case::no_time(&[], json!({"terminationGracePeriodSeconds": -1}), "grace period")]
-    fn a_pod_that_decides_itself_is_left_alone(
+    #[case::short_grace_period(&[], json!({"terminationGracePeriodSeconds": 1}), "grace period")]
+    #[case::zero_grace_period(&[], json!({"terminationGracePeriodSeconds": 0}), "grace period")]
+    #[case::negative_grace_period(&[], json!({"terminationGracePeriodSeconds": -1}), "grace period")]
+    fn adds_no_delay_if_the_pod_configures_its_own_shutdown(
         #[case] annotations: &[(&str, &str)],
         #[case] spec: Value,
-        #[case] says: &str,
+        #[case] expected: &str,
     ) {
         let mut pod = pod(annotations);
         for (field, value) in spec.as_object().unwrap() {
@@ -317,6 +336,6 @@ mod tests {
 
         pod["metadata"]["annotations"][super::SHUTDOWN_DELAY] = json!("9");
         let warnings = inject(&pod).warnings;
-        assert!(warnings[0].as_str().contains(says), "{warnings:?}");
+        assert!(warnings[0].as_str().contains(expected), "{warnings:?}");
     }
 }

@@ -1,21 +1,23 @@
-//! What holds for every pod of the cluster: settings of the injector, and inputs it looked up.
+//! The cluster-wide inputs for sidecar injection. They consist of the injector's settings and of
+//! values that the injector looks up at run time.
 
 use crate::{Defaults, Toleration};
 
-/// Default port and service names of the control plane (Dapr: `pkg/injector/patcher/services.go`).
+/// Service name of the operator's API. The constants below hold the other service names and the
+/// default port of the control plane (Dapr: `pkg/injector/patcher/services.go`).
 const API: &str = "dapr-api";
 const SENTRY: &str = "dapr-sentry";
 const SCHEDULER: &str = "dapr-scheduler-server-a";
 const TLS_PORT: u16 = 443;
 
-/// Settings of the injector that shape every sidecar.
+/// Injector settings that apply to every sidecar.
 #[derive(Clone, Debug)]
 pub struct SidecarConfig {
-    /// Image of daprd, unless the pod names another.
+    /// Default daprd image. A pod can override it with an annotation.
     pub image: String,
-    /// When the kubelet pulls it.
+    /// Pull policy of the daprd image.
     pub pull_policy: PullPolicy,
-    /// Whether the kubelet copies the log of a failed daprd into the pod status.
+    /// Controls whether the kubelet copies the log of a failed daprd into the pod status.
     pub termination_message_policy: TerminationMessagePolicy,
     /// Namespace of the control plane.
     pub namespace: String,
@@ -23,84 +25,87 @@ pub struct SidecarConfig {
     pub domain: String,
     /// SPIFFE trust domain of the control plane.
     pub trust_domain: String,
-    /// Where actors are placed; `None` where actors are switched off.
+    /// The service that places actors. `None` if actors are disabled.
     pub actors: Option<Actors>,
-    /// `name:host:port` of a reminders service, if one is configured.
+    /// The reminders service as `name:host:port`, if one is configured.
     pub reminders: Option<String>,
-    /// Whether sidecars are told where the scheduler is.
+    /// True if sidecars receive the scheduler's address.
     pub scheduler: bool,
-    /// Whether anybody runs shared instances.
+    /// True if shared instances are enabled in the cluster.
     pub shared_instances: bool,
-    /// Whether daprd learns the pod's address from the downward API.
+    /// True if daprd gets the pod IP from the downward API, as `DAPR_HOST_IP`.
     pub host_ip: bool,
-    /// In which pods daprd becomes a restartable init container, where no annotation says.
+    /// Selects the pods in which daprd is a native sidecar by default. An annotation overrides this
+    /// default.
     pub native: Native,
-    /// How long the containers of a pod go on after the pod was deleted, in seconds, where no
-    /// annotation says; 0 for none, `None` where the cluster has no `preStop` hook `sleep` (it
-    /// came with Kubernetes 1.30).
+    /// Default time that a pod's containers keep running after the pod is deleted, in seconds. A
+    /// value of 0 disables the delay. `None` if the cluster does not support the `sleep` action in
+    /// `preStop` hooks (Kubernetes before 1.30).
     pub shutdown_delay: Option<u32>,
-    /// Tolerations that mark pods whose image entry point is ignored.
+    /// Tolerations that make the daprd container bypass its image's entrypoint. A pod is affected
+    /// if it has any of these tolerations.
     pub entrypoint_tolerations: Vec<Toleration>,
-    /// Folder of the component sockets where the pod doesn't say.
+    /// Default folder of the pluggable component sockets.
     pub sockets_folder: String,
-    /// Annotations that hold where neither pod nor namespace has them.
+    /// Default annotations, used if neither the pod nor its namespace sets them.
     pub defaults: Defaults,
-    /// Security context of daprd.
+    /// Defaults for daprd's security context.
     pub security: SecurityDefaults,
 }
 
-/// Defaults of daprd's security context. With all of them on, as they are when nothing is set,
-/// the container passes the `restricted` Pod Security Standard.
+/// Defaults for daprd's security context. All boolean options are enabled by default, which makes
+/// the container pass the `restricted` Pod Security Standard.
 #[derive(Clone, Debug)]
 #[expect(
     clippy::struct_excessive_bools,
-    reason = "each is one field of the security context"
+    reason = "each bool maps to one field of the security context"
 )]
 pub struct SecurityDefaults {
-    /// `runAsNonRoot`.
+    /// Value of `runAsNonRoot`.
     pub run_as_non_root: bool,
-    /// `readOnlyRootFilesystem`.
+    /// Value of `readOnlyRootFilesystem`.
     pub read_only_root: bool,
-    /// Whether every capability is dropped.
+    /// True if the container drops all Linux capabilities.
     pub drop_all_capabilities: bool,
-    /// Whether the profile `RuntimeDefault` is set where neither the pod nor the annotation has
-    /// one.
+    /// True if the seccomp profile defaults to `RuntimeDefault`. A profile that is set on the pod
+    /// or in an annotation takes precedence.
     pub runtime_seccomp: bool,
-    /// `runAsUser`.
+    /// Value of `runAsUser`, if any.
     pub run_as_user: Option<i64>,
-    /// `runAsGroup`.
+    /// Value of `runAsGroup`, if any.
     pub run_as_group: Option<i64>,
 }
 
-/// Pods in which daprd is a restartable init container: it starts before the pod's containers and
-/// ends after them.
+/// Selects the pods in which daprd is a native sidecar. A native sidecar is a restartable init
+/// container that starts before the app containers and stops after them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Native {
-    /// All.
+    /// All pods get a native sidecar.
     All,
-    /// Those that a Job made: they end by themselves that way.
-    OfJobs,
-    /// None.
+    /// Only pods of Jobs get a native sidecar. A regular sidecar would keep such pods from
+    /// completing.
+    JobsOnly,
+    /// No pod gets a native sidecar by default.
     None,
 }
 
-/// Who places actors.
+/// The service that places actors.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Actors {
     /// The placement service at `host:port`.
     Placement(String),
-    /// Another service, as `name:host:port`.
+    /// A custom actors service, as `name:host:port`.
     Service(String),
 }
 
-/// When the kubelet pulls the image of daprd.
+/// The `imagePullPolicy` of the daprd container.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PullPolicy {
-    /// At each start.
+    /// Pull the image every time the container starts.
     Always,
-    /// Never.
+    /// Never pull the image.
     Never,
-    /// When the node lacks it.
+    /// Pull the image only if the node does not have it.
     IfNotPresent,
 }
 
@@ -109,31 +114,32 @@ pub enum PullPolicy {
 pub enum TerminationMessagePolicy {
     /// The pod status contains no log lines.
     File,
-    /// The pod status contains the last log lines of a failed daprd. Every user who can read the
-    /// pod can read them.
+    /// The pod status contains the last log lines of a failed daprd. These lines are visible to
+    /// every user who can read the pod.
     FallbackToLogsOnError,
 }
 
-/// What was looked up, and may be another at the next pod.
+/// Values that the injector looks up at run time. They can change from one pod to the next.
 #[derive(Clone, Debug)]
 pub struct InjectionInputs {
-    /// PEM of the trust anchors, byte for byte as in their file.
+    /// The trust anchors in PEM format, exactly as they are in their file.
     pub trust_anchors: String,
-    /// Whether sidecars speak mTLS to each other.
+    /// True if sidecars use mTLS with each other.
     pub mtls: bool,
-    /// Whether sidecars prove who they are by a projected service account token.
+    /// True if sidecars authenticate to sentry with a projected service account token.
     pub identity_token: bool,
 }
 
 // === impl SidecarConfig ===
 
 impl SidecarConfig {
-    /// `host:port` of a service of the control plane.
+    /// Returns the fully qualified `host:port` of a control plane service.
     pub fn address(&self, service: &str, port: u16) -> String {
         format!("{service}.{}.svc.{}:{port}", self.namespace, self.domain)
     }
 
-    /// Where sidecars find placement, if that places actors.
+    /// Returns the address of the placement service, or `None` if actors are disabled or use
+    /// another service.
     pub(crate) fn placement(&self) -> Option<&str> {
         match self.actors.as_ref()? {
             Actors::Placement(address) => Some(address),
@@ -153,7 +159,8 @@ impl SidecarConfig {
         self.scheduler.then(|| self.address(SCHEDULER, TLS_PORT))
     }
 
-    /// Audience of the token that sidecars show to sentry.
+    /// Returns sentry's SPIFFE ID. Sidecars authenticate to sentry with a token that has this ID as
+    /// its audience.
     pub(crate) fn sentry_id(&self) -> String {
         format!(
             "spiffe://{}/ns/{}/{SENTRY}",
@@ -165,7 +172,7 @@ impl SidecarConfig {
 // === impl PullPolicy ===
 
 impl PullPolicy {
-    /// Reads a setting; what is not known means "if not present".
+    /// Parses a pull policy. Unknown values are treated as `IfNotPresent`.
     pub fn parse(text: &str) -> Self {
         match text {
             "Always" => Self::Always,
@@ -174,7 +181,7 @@ impl PullPolicy {
         }
     }
 
-    /// As Kubernetes spells it.
+    /// Returns the value as the Kubernetes API spells it.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Always => "Always",

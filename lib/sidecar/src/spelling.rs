@@ -1,4 +1,4 @@
-//! Annotations that nobody reads, since they are misspelt, or in the wrong place.
+//! Detects annotations that have no effect because they are misspelled or on the wrong object.
 
 use std::sync::LazyLock;
 
@@ -10,16 +10,17 @@ use crate::{Defaults, InjectionPlan, SidecarConfig, Warning, preview};
 
 const PREFIX: &str = "dapr.io/";
 
-/// What others than the injector read.
-const OTHERS: [&str; 4] = [
+/// Valid annotations that are not sidecar settings. [`SETTING_KEYS`] does not include them.
+const OTHER_KEYS: [&str; 4] = [
     ENABLED,
     APP_ID,
     "dapr.io/sidecar-svc-annotations",
     "dapr.io/control-plane",
 ];
 
-/// All that the injector reads, as it tells itself.
-static READ: LazyLock<Vec<String>> = LazyLock::new(|| read().unwrap_or_default());
+/// All annotations that the injector reads as sidecar settings. The list is built by simulating the
+/// injection of a minimal pod and recording each annotation that is read.
+static SETTING_KEYS: LazyLock<Vec<String>> = LazyLock::new(|| read().unwrap_or_default());
 
 fn read() -> Option<Vec<String>> {
     let annotations = json!({ENABLED: "true", APP_ID: "app"});
@@ -32,13 +33,17 @@ fn read() -> Option<Vec<String>> {
     Some(settings.map(|setting| setting.annotation).collect())
 }
 
-/// A warning for each annotation that is spelt much like one that is read. Others may be of a newer
-/// Dapr.
+/// Returns a warning for each unknown `dapr.io/` annotation that closely resembles a known one.
+/// Other unknown annotations are not reported, because they may belong to a newer Dapr release.
 pub fn misspelt(annotations: &Value) -> Vec<Warning> {
-    let known = || OTHERS.into_iter().chain(READ.iter().map(String::as_str));
+    let known = || {
+        OTHER_KEYS
+            .into_iter()
+            .chain(SETTING_KEYS.iter().map(String::as_str))
+    };
     let names = annotations.as_object().into_iter().flatten();
     let names = names.map(|(name, _)| name.as_str());
-    let unknown = names.filter(|name| name.starts_with(PREFIX) && known().all(|it| it != *name));
+    let unknown = names.filter(|name| name.starts_with(PREFIX) && known().all(|key| key != *name));
     let misspelt = unknown.filter_map(|name| {
         let meant = trilby_diagnostics::lint::nearest(name, known())?;
         let text = format!("{name} has no effect; did you mean {meant}?");
@@ -47,14 +52,16 @@ pub fn misspelt(annotations: &Value) -> Vec<Warning> {
     misspelt.collect()
 }
 
-/// A warning if a workload itself asks for a sidecar and its pod does not, which is easily overlooked.
+/// Returns a warning if `dapr.io/enabled` is set on the workload's own metadata but not on its pod
+/// template.
 pub fn misplaced(workload: &Value, pod: &Value) -> Option<Warning> {
-    let [enabled, of_pod] = [workload, pod].map(|it| &it["metadata"]["annotations"][ENABLED]);
+    let [enabled, on_pod] =
+        [workload, pod].map(|object| &object["metadata"]["annotations"][ENABLED]);
     let text = format!(
         "{ENABLED} has no effect on the workload itself, so its pods get no sidecar; move the \
          annotations to spec.template.metadata.annotations"
     );
-    let is_misplaced = of_pod.is_null() && enabled.as_str().is_some_and(truthy);
+    let is_misplaced = on_pod.is_null() && enabled.as_str().is_some_and(truthy);
     is_misplaced.then(|| Warning::new(text))
 }
 
@@ -63,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn annotations_that_are_spelt_much_like_others_are_told() {
+    fn warns_about_annotations_that_resemble_known_ones() {
         let annotations = json!({
             "dapr.io/app-port": "80", "dapr.io/app-prot": "80", "dapr.io/of-a-newer-release": "x",
             "dapr.io/sidecar-svc-annotations": "a=b", "example.com/app-prot": "80",

@@ -7,8 +7,7 @@ use crate::{
     SecurityDefaults, SidecarConfig, TerminationMessagePolicy, Warning, plan,
 };
 
-/// The settings of the example in the original's documentation, with everything off that is off
-/// unless asked for.
+/// Returns the settings of the example in Dapr's documentation, with opt-in features disabled.
 pub(crate) fn config() -> SidecarConfig {
     SidecarConfig {
         image: "daprd:test".into(),
@@ -22,7 +21,7 @@ pub(crate) fn config() -> SidecarConfig {
         scheduler: true,
         shared_instances: true,
         host_ip: false,
-        native: Native::OfJobs,
+        native: Native::JobsOnly,
         shutdown_delay: Some(0),
         entrypoint_tolerations: Vec::new(),
         sockets_folder: "/sockets".into(),
@@ -46,7 +45,8 @@ pub(crate) fn inputs() -> InjectionInputs {
     }
 }
 
-/// An enabled pod with app-id `app1`, one container, and these annotations besides.
+/// Returns a Dapr-enabled pod with app ID `app1` and one container. The keys in `annotations` get
+/// the prefix `dapr.io/`.
 pub(crate) fn pod(annotations: &[(&str, &str)]) -> Value {
     let mut pod = json!({
         "metadata": {"name": "p1", "labels": {"l": "1"},
@@ -59,12 +59,13 @@ pub(crate) fn pod(annotations: &[(&str, &str)]) -> Value {
     pod
 }
 
-/// Admits `object` for a caller that is authorized to request a sidecar, or is not.
+/// Runs admission for `object` in a namespace without defaults. `is_authorized` determines whether
+/// the caller may request injection.
 pub(crate) fn admitted(object: &Value, is_authorized: bool, config: &SidecarConfig) -> Admission {
     admitted_with(object, is_authorized, config, &Defaults::default())
 }
 
-/// The same in a namespace with `defaults`.
+/// Runs admission for `object` in a namespace with the given `defaults`.
 pub(crate) fn admitted_with(
     object: &Value,
     is_authorized: bool,
@@ -86,7 +87,7 @@ pub(crate) struct Injected {
     pub(crate) warnings: Vec<Warning>,
 }
 
-/// Injects `object` and applies the patch.
+/// Builds the injection patch for `object` and applies it.
 pub(crate) fn injected(
     object: &Value,
     config: &SidecarConfig,
@@ -109,7 +110,7 @@ pub(crate) fn injected(
 }
 
 impl Injected {
-    /// The container `name`.
+    /// Returns the regular container with the given name.
     pub(crate) fn container(&self, name: &str) -> &Value {
         let containers = self.pod["spec"]["containers"].as_array().unwrap();
         containers
@@ -118,7 +119,7 @@ impl Injected {
             .unwrap()
     }
 
-    /// The names of the containers in `list`.
+    /// Returns the names of the containers in `list`.
     pub(crate) fn names(&self, list: &str) -> Vec<&str> {
         let containers = self.pod["spec"][list].as_array().into_iter().flatten();
         containers
@@ -126,7 +127,7 @@ impl Injected {
             .collect()
     }
 
-    /// daprd's arguments in one line.
+    /// Returns daprd's arguments, joined by spaces.
     pub(crate) fn args(&self) -> String {
         let args = self.container("daprd")["args"].as_array().unwrap();
         args.iter()

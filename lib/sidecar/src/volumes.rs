@@ -1,4 +1,5 @@
-//! Volumes that a pod gains, each name once, and the mounts that go with them.
+//! Builds the volumes and volume mounts that injection adds to a pod. Each volume name is added
+//! only once.
 
 use std::collections::BTreeSet;
 
@@ -9,19 +10,19 @@ use k8s_openapi::api::core::v1::{
 
 use crate::{options::Mount, pod::Pod};
 
-/// Volume of daprd's own socket, and where daprd has it.
+/// Name of the volume for daprd's Unix domain sockets.
 pub(crate) const SOCKET: &str = "dapr-unix-domain-socket";
 pub(crate) const SOCKET_PATH: &str = "/var/run/dapr-sockets";
-/// Volume of the token that daprd shows to sentry.
+/// Name of the volume for the service account token that daprd sends to sentry.
 const TOKEN: &str = "dapr-identity-token";
 const TOKEN_PATH: &str = "/var/run/secrets/dapr.io/sentrytoken";
 const TOKEN_SECONDS: i64 = 7200;
-/// Owner may write, everyone may read.
+/// File mode of the token: writable by the owner and readable by all users.
 const TOKEN_MODE: i32 = 0o644;
-/// Volume of the pluggable components' sockets.
+/// Name of the volume for the sockets of pluggable components.
 pub(crate) const COMPONENTS: &str = "dapr-components-unix-domain-socket";
 
-/// Which volumes a pod has, with those that were added to it.
+/// The names of a pod's volumes, including those that the patch adds.
 #[derive(Debug)]
 pub(crate) struct Volumes {
     names: BTreeSet<String>,
@@ -45,7 +46,8 @@ impl Volumes {
         self.names.is_empty()
     }
 
-    /// Takes a volume up; `None` if its name is taken, and then trusted to be the right one.
+    /// Reserves the volume's name and returns the volume. Returns `None` if a volume with that name
+    /// already exists. The existing volume is then assumed to be suitable.
     pub(crate) fn claim(&mut self, volume: Volume) -> Option<Volume> {
         self.names.insert(volume.name.clone()).then_some(volume)
     }
@@ -108,10 +110,10 @@ pub(crate) fn mount(volume: &str, path: &str) -> VolumeMount {
     }
 }
 
-pub(crate) fn annotated_mount(wanted: &Mount) -> VolumeMount {
-    let read_only = wanted.read_only.then_some(true);
+pub(crate) fn annotated_mount(requested: &Mount) -> VolumeMount {
+    let read_only = requested.read_only.then_some(true);
     VolumeMount {
         read_only,
-        ..mount(&wanted.volume, &wanted.path)
+        ..mount(&requested.volume, &requested.path)
     }
 }

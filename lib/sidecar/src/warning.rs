@@ -1,10 +1,11 @@
-//! What a user is told about a pod that was admitted differently from what its author meant.
+//! Admission warnings. A warning reports that a pod was admitted but will not work as its author
+//! intended.
 
 use std::fmt;
 
 use trilby_model::quoted;
 
-/// One line for the `warnings` of an admission response; `kubectl` prints it.
+/// One entry in the `warnings` of an admission response. `kubectl` prints it to the user.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Warning {
     text: String,
@@ -14,7 +15,7 @@ pub struct Warning {
 // === impl Warning ===
 
 impl Warning {
-    /// A warning in free words.
+    /// Creates a warning with the given text.
     pub fn new(text: impl Into<String>) -> Self {
         Self {
             text: text.into(),
@@ -22,12 +23,12 @@ impl Warning {
         }
     }
 
-    /// Names an annotation, its value, what is wrong with it, and what to write instead.
+    /// Creates a warning about an annotation, in the format `<key>: "<value>" <problem>; <remedy>`.
     pub(crate) fn annotation(key: &str, value: &str, problem: &str, remedy: &str) -> Self {
         Self::new(format!("{key}: {} {problem}; {remedy}", quoted(value)))
     }
 
-    /// The same, where the pod or its sidecar does not start for it.
+    /// Marks the warning as fatal: the problem prevents the pod or its sidecar from starting.
     #[must_use]
     pub fn fatal(self) -> Self {
         Self {
@@ -36,12 +37,12 @@ impl Warning {
         }
     }
 
-    /// Whether the pod or its sidecar does not start for it.
+    /// Returns true if the problem prevents the pod or its sidecar from starting.
     pub const fn is_fatal(&self) -> bool {
         self.is_fatal
     }
 
-    /// The text.
+    /// Returns the text of the warning.
     pub fn as_str(&self) -> &str {
         &self.text
     }
@@ -59,10 +60,10 @@ mod tests {
 
     #[test]
     fn names_annotation_value_and_remedy() {
-        let warning = Warning::annotation("dapr.io/app-port", "a\nb", "is no port", "write 3000");
+        let warning = Warning::annotation("dapr.io/app-port", "a\nb", "is not a port", "use 3000");
         assert_eq!(
             warning.as_str(),
-            r#"dapr.io/app-port: "a\nb" is no port; write 3000"#
+            r#"dapr.io/app-port: "a\nb" is not a port; use 3000"#
         );
     }
 }

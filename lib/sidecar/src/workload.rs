@@ -1,11 +1,12 @@
-//! The pod that comes of a manifest, as its controller would ask for it.
+//! Derives the pod that a controller would create from a workload manifest.
 
 use serde_json::{Map, Value, json};
 
-/// The pod of `object`, in `namespace` unless it names one: itself, or made from its template.
-/// None if no pod comes of it.
+/// Returns `object` itself if it is a Pod. Otherwise, builds a pod from the pod template of
+/// `object`, or returns `None` if there is no template. The pod is placed in `namespace` unless
+/// `object` specifies a namespace.
 pub fn pod_of(object: &Value, namespace: &str) -> Option<Value> {
-    // Objects of a list don't say their kind.
+    // Items of a list response have no `kind`, so a CronJob is detected by its job template.
     let pod = match &object["spec"]["jobTemplate"] {
         _ if object["kind"] == "Pod" => object.clone(),
         job if job.is_object() => {
@@ -13,21 +14,19 @@ pub fn pod_of(object: &Value, namespace: &str) -> Option<Value> {
             job["apiVersion"] = "batch/v1".into();
             job["kind"] = "Job".into();
             job["metadata"]["name"] = object["metadata"]["name"].clone();
-            made_by(&job)?
+            pod_from_template(&job)?
         }
-        _ => made_by(object)?,
+        _ => pod_from_template(object)?,
     };
-    Some(placed(pod, object, namespace))
+    Some(with_namespace(pod, object, namespace))
 }
 
-/// The namespace in which `object` is made.
-pub fn namespace_of<'a>(object: &'a Value, otherwise: &'a str) -> &'a str {
-    object["metadata"]["namespace"]
-        .as_str()
-        .unwrap_or(otherwise)
+/// Returns the namespace of `object`, or `fallback` if it does not set one.
+pub fn namespace_of<'a>(object: &'a Value, fallback: &'a str) -> &'a str {
+    object["metadata"]["namespace"].as_str().unwrap_or(fallback)
 }
 
-fn made_by(controller: &Value) -> Option<Value> {
+fn pod_from_template(controller: &Value) -> Option<Value> {
     let template = controller["spec"]["template"].as_object()?;
     let name = controller["metadata"]["name"].as_str().unwrap_or_default();
     let mut pod: Map<String, Value> = template.clone();
@@ -43,7 +42,7 @@ fn made_by(controller: &Value) -> Option<Value> {
     Some(pod)
 }
 
-fn placed(mut pod: Value, object: &Value, namespace: &str) -> Value {
+fn with_namespace(mut pod: Value, object: &Value, namespace: &str) -> Value {
     if pod["metadata"].is_object() {
         pod["metadata"]["namespace"] = namespace_of(object, namespace).into();
     }
@@ -62,7 +61,7 @@ mod tests {
         "spec": {"template": {"spec": {"x": 1}}}}), Some(("apps/v1", "Deployment")))]
     #[case::cron_job(json!({"apiVersion": "batch/v1", "kind": "CronJob", "metadata": {"name": "w"},
         "spec": {"jobTemplate": {"spec": {"template": {"spec": {"x": 1}}}}}}), Some(("batch/v1", "Job")))]
-    fn makes_the_pod(#[case] object: Value, #[case] expected: Option<(&str, &str)>) {
+    fn derives_pod_from_manifest(#[case] object: Value, #[case] expected: Option<(&str, &str)>) {
         let pod = pod_of(&object, "shop").unwrap();
         assert_eq!(
             (&pod["kind"], &pod["spec"]["x"]),
@@ -83,7 +82,7 @@ mod tests {
     #[case(json!({"kind": "Deployment"}))]
     #[case(json!({"kind": "CronJob", "spec": null}))]
     #[case(json!("Pod"))]
-    fn makes_none(#[case] object: Value) {
+    fn returns_none_without_a_pod_template(#[case] object: Value) {
         assert_eq!(pod_of(&object, "shop"), None);
     }
 }

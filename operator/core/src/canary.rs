@@ -1,10 +1,12 @@
-//! Which sidecars of an app may take up a changed resource now.
+//! Canary rollout: decides which sidecars of an app may load a changed resource.
 //!
-//! A sidecar ends if it can't load a Component, or can't start with a Configuration. So one of the app's takes
-//! it up first. The others follow when that went well, and else keep what they have: a mistake costs one
-//! replica, not the app.
+//! A sidecar exits if it cannot load a Component or cannot start with a Configuration. To limit the
+//! damage, one sidecar of each app loads a change first. This sidecar is the canary. If the canary
+//! stays ready, the other sidecars load the change too. Otherwise they keep the previous version. A
+//! broken resource thus takes down one replica instead of the whole app.
 //!
-//! Pods tell how it went, to each operator alike, also to one that has just started.
+//! The outcome is derived from pod status, so all operator replicas see the same result, including
+//! a replica that has just started.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -18,63 +20,68 @@ use crate::resource::Resource;
 use crate::termination::{Failure, component_names, container_status, last_failure};
 use crate::watchdog::has_sidecar;
 
-/// A sidecar that can't load a Component has ended after this: a Component may take 5 s to start unless its
-/// `initTimeout` says otherwise, and a sidecar as long to end (Dapr: `pkg/runtime/processor/components`).
+/// Maximum time that a sidecar takes to exit if it cannot load a Component. A Component may take 5
+/// s to initialize unless it sets `initTimeout`. The sidecar may take another 5 s to shut down
+/// (Dapr: `pkg/runtime/processor/components`).
 const LOAD_TIME: SignedDuration = SignedDuration::from_secs(12);
 
-/// A sidecar that is not ready for so long is not just starting.
+/// Maximum time that a sidecar may be unready and still count as starting.
 const START_TIME: SignedDuration = SignedDuration::from_mins(1);
 
-/// How long pods are taken to be as they were. All sidecars of a namespace ask at once.
+/// How long a pod list is cached. All sidecars of a namespace need the list at about the same time.
 const CACHE_TIME: SignedDuration = SignedDuration::from_secs(5);
 
-/// The same, if a resource was written since, as far as clocks agree.
+/// How long a pod list is cached if the resource changed after the list was read. Clock skew can
+/// affect the comparison of these two times.
 const OUTDATED_CACHE_TIME: SignedDuration = SignedDuration::from_secs(1);
 
-/// From when a Component is available until all sidecars have loaded it: the first, then the others.
+/// Time until all sidecars of an app have loaded a newly available Component. The canary loads the
+/// Component first, and the other sidecars follow.
 pub const ROLLOUT_TIME: SignedDuration = LOAD_TIME.saturating_mul(2);
 
-/// The apps of a namespace by their ID, as their pods were when they were read last.
+/// Canary state of the apps in one namespace, by app ID, based on the most recent pod list.
 #[derive(Debug, Default)]
 pub struct Namespace {
     apps: HashMap<Box<str>, App>,
     read: Timestamp,
-    /// When they were to be read last, whether or not they could be.
+    /// Time of the last attempt to list the pods, successful or not.
     tried: Timestamp,
 }
 
 #[derive(Debug, Default)]
 struct App {
     sidecars: Vec<SidecarStatus>,
-    /// When the Components that it has loaded were written, by their names.
+    /// The Components that the app has loaded. Maps each Component name to the write time of the
+    /// loaded version.
     loaded: HashMap<Box<str>, Timestamp>,
-    /// When a failed sidecar last held back each Component that is not loaded yet, by name. No canary
-    /// receives the Component meanwhile, so its trial starts again from that time.
+    /// The last time that each Component was withheld because of a sidecar failure, by Component
+    /// name. Contains only Components that are not loaded yet. A withheld Component does not even
+    /// reach the canary, so its canary period restarts at the stored time.
     held_back: HashMap<Box<str>, Timestamp>,
-    /// When the resource was written whose failure was told last.
+    /// Write time of the last resource that was reported as the cause of a sidecar failure.
     reported: Option<Timestamp>,
 }
 
-/// How the sidecar of a pod is.
+/// Status of one pod's sidecar container.
 #[derive(Debug)]
 pub struct SidecarStatus {
     app_id: Box<str>,
     pod: Box<str>,
     address: Option<IpAddr>,
-    /// When it was started last; none before that.
+    /// Start time of the container. `None` if the container is not running.
     started: Option<Timestamp>,
-    /// Whether its container has ever run.
+    /// True if the container has run at least once.
     has_run: bool,
-    /// Since when it has not been ready; none if it is.
+    /// Time since which the sidecar has been unready. `None` if it is ready.
     unready: Option<Timestamp>,
-    /// How it failed last.
+    /// The most recent failure of the container.
     failure: Option<Failure>,
 }
 
 // === impl Namespace ===
 
 impl Namespace {
-    /// Takes all its sidecars as they are now.
+    /// Replaces the status of all sidecars in the namespace.
     pub fn update(&mut self, sidecars: Vec<SidecarStatus>, now: Timestamp) {
         self.read = now;
         self.apps.values_mut().for_each(|app| app.sidecars.clear());
@@ -88,7 +95,7 @@ impl Namespace {
         self.apps.retain(|_, app| !app.sidecars.is_empty());
     }
 
-    /// Whether it is known that an app has loaded a Component as it is.
+    /// Returns true if the app is known to have loaded the current version of a Component.
     pub fn has_loaded(&self, app_id: &str, component: &Resource) -> bool {
         let app = self.apps.get(app_id);
         let loaded = app.and_then(|app| app.loaded.get(component.name()));
@@ -96,7 +103,9 @@ impl Namespace {
         loaded.is_some_and(|loaded| component.written() <= Some(*loaded))
     }
 
-    /// Whether its pods have to be read before a resource is judged. If so, that counts as tried.
+    /// Returns true if the cached pod list is too old to decide whether sidecars may load
+    /// `resource`. In that case, also records `now` as the time of the last attempt to list the
+    /// pods.
     pub fn is_outdated(&mut self, resource: &Resource, now: Timestamp) -> bool {
         let is_older = Some(self.read) < resource.available_since();
         let cache_time = if is_older {
@@ -104,7 +113,7 @@ impl Namespace {
         } else {
             CACHE_TIME
         };
-        // Clocks may be set back.
+        // Use the absolute value because the clock can jump backward.
         let is_outdated = now.duration_since(self.tried).abs() >= cache_time;
         if is_outdated {
             self.tried = now;
@@ -112,20 +121,24 @@ impl Namespace {
         is_outdated
     }
 
-    /// Whether the sidecar at an address may take up a resource now. One that is starting takes up everything.
-    pub fn may_take(&mut self, app_id: &str, address: IpAddr, resource: &Resource) -> bool {
-        // A socket for both families has IPv4 addresses as IPv6 ones.
+    /// Returns true if the sidecar at `address` may load a resource now. A sidecar that is still
+    /// starting may load every resource.
+    pub fn may_load(&mut self, app_id: &str, address: IpAddr, resource: &Resource) -> bool {
+        // A dual-stack socket reports IPv4 peers as IPv4-mapped IPv6 addresses.
         let address = address.to_canonical();
         match (self.apps.get_mut(app_id), resource.written()) {
-            (Some(app), Some(written)) if app.ready().any(|it| it.address == Some(address)) => {
-                app.may_take(address, resource, written, self.read)
+            (Some(app), Some(written))
+                if app.ready().any(|sidecar| sidecar.address == Some(address)) =>
+            {
+                app.may_load(address, resource, written, self.read)
             }
             _ => true,
         }
     }
 
-    /// What people should know of an app if a resource has kept a sidecar of it from being ready for long.
-    /// Said once, with the reason of its Event.
+    /// Returns the reason and note for a warning Event about a failed sidecar of the app. The
+    /// sidecar must have been unready for at least a minute because of `resource`. Each version of
+    /// a resource is reported once.
     pub fn failure(&mut self, app_id: &str, resource: &Resource) -> Option<(&'static str, String)> {
         let (app, written) = (self.apps.get_mut(app_id)?, resource.written()?);
         let (sidecar, since) = app.failed(resource, written)?;
@@ -133,9 +146,12 @@ impl Namespace {
             return None;
         }
         let effect = if app.ready().next().is_some() {
-            format!("since this was changed, so the others of app {app_id} keep what they had")
+            format!(
+                "since this resource changed, so the other sidecars of app {app_id} keep the \
+                 previous version"
+            )
         } else {
-            format!("for a minute, and no other of app {app_id} is")
+            format!("for a minute, and no other sidecar of app {app_id} is ready")
         };
         let (pod, (reason, cause)) = (&sidecar.pod, sidecar.cause());
         let note = format!("the sidecar of pod {pod} has not been ready {effect}; {cause}");
@@ -148,17 +164,24 @@ impl Namespace {
 
 impl App {
     fn ready(&self) -> impl Iterator<Item = &SidecarStatus> {
-        self.sidecars.iter().filter(|it| it.unready.is_none())
+        self.sidecars
+            .iter()
+            .filter(|sidecar| sidecar.unready.is_none())
     }
 
-    /// Returns true if a sidecar has started and become ready since a write, which proves that it works.
+    /// Returns true if a sidecar started after `written` and is now ready. Such a sidecar proves
+    /// that the written resource works.
     fn has_started_with(&self, written: Timestamp) -> bool {
         self.ready().any(|sidecar| sidecar.started > Some(written))
     }
 
-    /// A sidecar that has not been ready since a change, and since when. One that has not been for long
-    /// before it is not looked at, and none if another one has started with it since. Where none is ready,
-    /// the app may just start, or lack something else: there the sidecar must have said what it ended for.
+    /// Returns a sidecar that probably failed because of the change to `resource`. Also returns the
+    /// time at which that sidecar became unready.
+    ///
+    /// Returns `None` if any sidecar has started successfully since the change. Sidecars that were
+    /// unready long before the change are ignored. If no sidecar is ready, the app may still be
+    /// starting or may have an unrelated problem. In that case, a sidecar is returned only if its
+    /// termination message names the resource.
     fn failed(
         &self,
         resource: &Resource,
@@ -169,18 +192,18 @@ impl App {
         }
         let is_up = self.ready().next().is_some();
         let unready = self.sidecars.iter();
-        let mut unready = unready.filter_map(|it| Some((it, it.unready?)));
+        let mut unready = unready.filter_map(|sidecar| Some((sidecar, sidecar.unready?)));
         unready.find(|(sidecar, since)| {
             if is_up {
                 written.duration_since(*since) < START_TIME
             } else {
-                sidecar.ended_for(resource, written)
+                sidecar.exited_because_of(resource, written)
             }
         })
     }
 
     /// Returns true if the ready sidecar at `address` may load a resource.
-    fn may_take(
+    fn may_load(
         &mut self,
         address: IpAddr,
         resource: &Resource,
@@ -188,7 +211,7 @@ impl App {
         now: Timestamp,
     ) -> bool {
         let (name, has_failed) = (resource.name(), self.failed(resource, written).is_some());
-        // Restarts happen one after another anyway.
+        // Restarts already happen one at a time, so only a failure holds them back.
         if resource.kind().restarts_sidecars() {
             return !has_failed;
         }
@@ -203,7 +226,7 @@ impl App {
             self.loaded.insert(name.into(), written);
             return true;
         }
-        let first = self.ready().min_by_key(|it| &it.pod);
+        let first = self.ready().min_by_key(|sidecar| &sidecar.pod);
         first.is_some_and(|first| first.address == Some(address))
     }
 }
@@ -213,13 +236,14 @@ impl App {
 impl SidecarStatus {
     /// Reads the status of a pod's sidecar.
     ///
-    /// Returns `None` if the pod has no sidecar or says nothing about a change: it has terminated, or it is
-    /// being deleted while its sidecar is ready.
+    /// Returns `None` if the pod's status says nothing about whether a resource change works. This
+    /// is the case for pods without a sidecar, terminated pods, and terminating pods whose sidecar
+    /// is still ready.
     pub fn read(pod: &Pod) -> Option<Self> {
         let (metadata, status) = (&pod.metadata, pod.status.as_ref()?);
         let container = container_status(status, DAPRD);
-        let is_ready = container.is_some_and(|it| it.ready);
-        let state = container.and_then(|it| it.state.as_ref()?.running.as_ref());
+        let is_ready = container.is_some_and(|container| container.ready);
+        let state = container.and_then(|container| container.state.as_ref()?.running.as_ref());
         let has_terminated = matches!(status.phase.as_deref(), Some("Failed" | "Succeeded"));
         if !has_sidecar(pod)
             || has_terminated
@@ -227,7 +251,7 @@ impl SidecarStatus {
         {
             return None;
         }
-        let created = metadata.creation_timestamp.as_ref().map(|it| it.0);
+        let created = metadata.creation_timestamp.as_ref().map(|time| time.0);
         let since = || unready_since(status).or(created);
         Some(Self {
             app_id: metadata.labels.as_ref()?.get(APP_ID)?.as_str().into(),
@@ -240,26 +264,35 @@ impl SidecarStatus {
         })
     }
 
-    /// Returns true if the sidecar is overdue to run for the first time, as in a pod that is unschedulable
-    /// or lacks an image. No resource causes that. Until then, the pod may be replacing a failed canary.
+    /// Returns true if the sidecar has never run and has been unready for at least `START_TIME`.
+    /// For example, the pod is unschedulable or its image is missing. No Dapr resource can cause
+    /// such a problem. A pod that has been unready for less time may be the replacement for a
+    /// failed canary.
     fn is_stuck(&self, now: Timestamp) -> bool {
         let is_overdue = |since| now.duration_since(since) >= START_TIME;
         !self.has_run && self.unready.is_some_and(is_overdue)
     }
 
-    /// Why it ended, or where to find that.
+    /// Returns the Event reason and a message. The message gives the cause of the sidecar's exit,
+    /// or says where to find the cause.
     fn cause(&self) -> (&'static str, String) {
         let Some(Failure { cause, .. }) = &self.failure else {
             let hint = format!("see kubectl logs {} --container daprd", self.pod);
             return ("SidecarNotReady", hint);
         };
-        (SidecarCrashing.name(), format!("it ended with: {cause}"))
+        (SidecarCrashing.name(), format!("it exited with: {cause}"))
     }
 
-    /// Whether it ended for a Component as it was written then.
-    fn ended_for(&self, component: &Resource, written: Timestamp) -> bool {
-        let failure = self.failure.as_ref().filter(|it| it.at >= Some(written));
-        failure.is_some_and(|it| component_names(&it.cause).any(|name| name == component.name()))
+    /// Returns true if the sidecar exited at or after the time `written`, and its error message
+    /// mentions the Component.
+    fn exited_because_of(&self, component: &Resource, written: Timestamp) -> bool {
+        let failure = self
+            .failure
+            .as_ref()
+            .filter(|failure| failure.at >= Some(written));
+        failure.is_some_and(|failure| {
+            component_names(&failure.cause).any(|name| name == component.name())
+        })
     }
 }
 
@@ -270,7 +303,8 @@ fn has_run(container: &ContainerStatus) -> bool {
 
 fn unready_since(status: &PodStatus) -> Option<Timestamp> {
     let mut conditions = status.conditions.iter().flatten();
-    let condition = conditions.find(|it| it.type_ == "ContainersReady" && it.status == "False")?;
+    let condition = conditions
+        .find(|condition| condition.type_ == "ContainersReady" && condition.status == "False")?;
     Some(condition.last_transition_time.as_ref()?.0)
 }
 

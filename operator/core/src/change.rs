@@ -1,35 +1,36 @@
-//! A change of a resource, and what an app is told of it.
+//! Resource changes, and the events that they produce for each app.
 
 use std::sync::Arc;
 
 use crate::resource::Resource;
 
-/// A resource before and after.
+/// The state of a resource before and after a change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change {
-    /// What it was; none if it is new.
+    /// The previous version. `None` if the resource was created.
     pub old: Option<Arc<Resource>>,
-    /// What it is; none if it was deleted.
+    /// The current version. `None` if the resource was deleted.
     pub new: Option<Arc<Resource>>,
-    /// Whether it is told of only because the sidecar may have missed it.
+    /// True if the change is replayed in case the sidecar missed it. The sidecar may already have
+    /// the change.
     pub may_be_known: bool,
 }
 
-/// What happened to a resource, as an app sees it.
+/// The type of a resource change, from the point of view of one app.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EventType {
-    /// It is new to the app.
+    /// The resource was created or became visible to the app.
     Created,
-    /// It differs from what the app knew.
+    /// The resource was modified.
     Updated,
-    /// It is there for the app no longer.
+    /// The resource was deleted or is no longer visible to the app.
     Deleted,
 }
 
 // === impl Change ===
 
 impl Change {
-    /// What sidecars have to hear of a new state; none if it is the old one.
+    /// Returns the change from `old` to `new`, or `None` if their content is the same.
     pub(crate) fn between(old: Option<Arc<Resource>>, new: Arc<Resource>) -> Option<Self> {
         let is_same = old.as_ref().is_some_and(|old| old.is_same_as(&new));
         (!is_same).then(|| Self::new(old, Some(new)))
@@ -43,12 +44,13 @@ impl Change {
         }
     }
 
-    /// That a resource is gone.
+    /// Creates the change for a deleted resource.
     pub(crate) const fn deletion(old: Arc<Resource>) -> Self {
         Self::new(Some(old), None)
     }
 
-    /// That a resource is there, for a sidecar that may have it as it is, as it was, or not at all.
+    /// Creates a replayed change for an existing resource. The sidecar may have the current
+    /// version, an older version, or none.
     pub const fn missed(new: Arc<Resource>) -> Self {
         Self {
             old: None,
@@ -57,7 +59,7 @@ impl Change {
         }
     }
 
-    /// That a resource is gone, for a sidecar that may still have it.
+    /// Creates a replayed deletion for a sidecar that may still have the resource.
     pub const fn missed_deletion(old: Arc<Resource>) -> Self {
         Self {
             old: Some(old),
@@ -66,19 +68,23 @@ impl Change {
         }
     }
 
-    /// This and the next change of the resource as one. What a sidecar may know does not go unsaid when it
-    /// is deleted, as a resource does that came and went.
+    /// Merges this change with the next change of the same resource.
+    ///
+    /// A creation and a deletion normally cancel out. If the sidecar may already have the resource,
+    /// the deletion is kept.
     pub(crate) fn followed_by(self, next: Self) -> Self {
         let old = self.old.or(next.old.filter(|_| self.may_be_known));
         Self { old, ..next }
     }
 
-    /// The resource, whichever side knows it.
+    /// Returns the new version of the resource, or the old version if it was deleted.
     pub fn resource(&self) -> Option<&Resource> {
         self.new.as_deref().or(self.old.as_deref())
     }
 
-    /// What an app is told: entering its scope is a creation, leaving it a deletion of what was there.
+    /// Returns the event to send to an app, if any. If the app was added to the resource's scopes,
+    /// it receives a creation event. If the app was removed from the scopes, it receives a deletion
+    /// event for the old version.
     pub fn for_app(self, app_id: &str) -> Option<(EventType, Arc<Resource>)> {
         let visible = |resource: &Arc<Resource>| resource.is_visible_to(app_id);
         match (self.old.filter(visible), self.new.filter(visible)) {
@@ -89,17 +95,18 @@ impl Change {
         }
     }
 
-    /// Whether a sidecar that hears of it starts its runtime anew.
+    /// Returns true if this change makes a sidecar restart its runtime.
     pub fn restarts_sidecars(&self) -> bool {
-        let restarts = |it: &Resource| it.kind().restarts_sidecars();
+        let restarts = |resource: &Resource| resource.kind().restarts_sidecars();
         match (&self.old, &self.new) {
-            (Some(old), Some(new)) => restarts(new) && !old.works_like(new),
+            (Some(old), Some(new)) => restarts(new) && !old.is_equivalent_to(new),
             _ => self.resource().is_some_and(restarts),
         }
     }
 
-    /// Whether sidecars must hear that the old object is gone before they hear of the new one. Those
-    /// that start anew read what is there, and do so once.
+    /// Returns true if the change must be sent as a deletion followed by a creation. Always false
+    /// if changes to this resource kind restart sidecars. Sending both events would be unnecessary,
+    /// because a sidecar reads the current state when it restarts.
     pub(crate) fn is_replacement(&self) -> bool {
         match (&self.old, &self.new) {
             (Some(old), Some(new)) => !new.kind().restarts_sidecars() && old.is_replaced_by(new),
@@ -126,7 +133,7 @@ mod tests {
     #[case(Some(&["other"][..]), Some(&["third"][..]), None)]
     #[case(Some(&["app"][..]), None, Some(Deleted))]
     #[case(Some(&["other"][..]), None, None)]
-    fn scopes_decide_what_an_app_is_told(
+    fn scopes_determine_event_type(
         #[case] old: Option<&[&str]>,
         #[case] new: Option<&[&str]>,
         #[case] expected: Option<EventType>,
@@ -138,7 +145,7 @@ mod tests {
         } else {
             &new
         };
-        let expected = expected.map(|it| (it, Arc::clone(side.as_ref().unwrap())));
+        let expected = expected.map(|event| (event, Arc::clone(side.as_ref().unwrap())));
         assert_eq!(Change::new(old, new).for_app("app"), expected);
     }
 }

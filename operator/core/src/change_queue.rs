@@ -1,10 +1,12 @@
-//! The changes that one stream has not sent yet.
+//! The queue of changes that one update stream has not sent yet.
 //!
-//! A slow sidecar never holds up others and never costs more than one entry for each resource:
-//! changes of the same resource are joined while they wait.
+//! Pending changes of the same resource are merged. A slow sidecar therefore never blocks other
+//! sidecars, and its queue holds at most one entry per resource.
 //!
-//! A resource that was deleted and made again is told of as that: sidecars remember the generation of
-//! what they run, and ignore an update that begins anew at the first (Dapr 1.19).
+//! A resource that was deleted and recreated is sent as a deletion followed by a creation. An
+//! update would not work, because the generation of the recreated resource starts again at 1.
+//! Sidecars remember the generation of each loaded resource and would ignore such an update (Dapr
+//! 1.19).
 
 use std::collections::{HashMap, VecDeque};
 
@@ -13,7 +15,7 @@ use crate::change::Change;
 /// The changes that one stream has not sent yet, oldest first, all from one namespace.
 #[derive(Debug, Default)]
 pub struct ChangeQueue {
-    /// Names of the resources.
+    /// Resource names, in the order in which their changes were queued.
     order: VecDeque<Box<str>>,
     changes: HashMap<Box<str>, Change>,
 }
@@ -21,9 +23,12 @@ pub struct ChangeQueue {
 // === impl ChangeQueue ===
 
 impl ChangeQueue {
-    /// Adds a change, joined with an earlier one of the same resource.
+    /// Adds a change, merging it with a pending change of the same resource.
     pub fn push(&mut self, change: Change) {
-        let Some(name) = change.resource().map(|it| Box::<str>::from(it.name())) else {
+        let Some(name) = change
+            .resource()
+            .map(|resource| Box::<str>::from(resource.name()))
+        else {
             return;
         };
         if let Some(waiting) = self.changes.get_mut(&name) {
@@ -34,10 +39,13 @@ impl ChangeQueue {
         }
     }
 
-    /// Takes a change back that was popped last and not told of. It comes first again, joined with
-    /// what happened to the resource since.
+    /// Puts the most recently popped change back at the front of the queue. Call this if the change
+    /// was not sent. The change is merged with any later change of the same resource.
     pub fn put_back(&mut self, mut change: Change) {
-        let Some(name) = change.resource().map(|it| Box::<str>::from(it.name())) else {
+        let Some(name) = change
+            .resource()
+            .map(|resource| Box::<str>::from(resource.name()))
+        else {
             return;
         };
         if let Some(waiting) = self.changes.remove(&name) {
@@ -48,10 +56,12 @@ impl ChangeQueue {
         self.changes.insert(name, change);
     }
 
-    /// The oldest change that is still one. A replacement is two: deletion, then creation.
+    /// Removes and returns the oldest change. Skips merged changes that have no net effect. A
+    /// resource that was deleted and recreated is returned as two changes: a deletion, then a
+    /// creation.
     ///
-    /// What the sidecar may know comes last: each such change waits for a turn, and a restart makes all of
-    /// them needless.
+    /// Replayed changes come last. Each replayed change must wait until the sidecar may restart,
+    /// and a single restart makes all replayed changes unnecessary.
     pub fn pop(&mut self) -> Option<Change> {
         while let Some(name) = self.pop_name() {
             let mut change = self.changes.remove(&name)?;
@@ -68,8 +78,12 @@ impl ChangeQueue {
     }
 
     fn pop_name(&mut self) -> Option<Box<str>> {
-        let is_news = |name| self.changes.get(name).is_some_and(|it| !it.may_be_known);
-        let position = self.order.iter().position(is_news);
+        let is_fresh = |name| {
+            self.changes
+                .get(name)
+                .is_some_and(|change| !change.may_be_known)
+        };
+        let position = self.order.iter().position(is_fresh);
         self.order.remove(position.unwrap_or_default())
     }
 }
@@ -92,20 +106,22 @@ mod tests {
         component_with(name, &json!({"spec": {"revision": revision}}))
     }
 
-    /// Name and revision of what is popped, each as new.
+    /// Drains the queue and returns the name and revision of each change. Every change must be a
+    /// creation.
     fn pop_all(queue: &mut ChangeQueue) -> Vec<(String, u64)> {
         let changes = std::iter::from_fn(|| queue.pop());
         let new = changes.map(|change| {
             assert_eq!(change.old, None);
             change.new.unwrap()
         });
-        let revision = |it: &Resource| it.to_value()["spec"]["revision"].as_u64().unwrap();
-        new.map(|it| (it.name().to_owned(), revision(&it)))
+        let revision =
+            |resource: &Resource| resource.to_value()["spec"]["revision"].as_u64().unwrap();
+        new.map(|resource| (resource.name().to_owned(), revision(&resource)))
             .collect()
     }
 
     #[test]
-    fn changes_of_a_resource_are_joined_where_the_first_waits_also_if_it_was_put_back() {
+    fn merged_changes_keep_their_position_after_put_back() {
         let (mut index, mut queue) = (Index::default(), ChangeQueue::default());
         for (name, number) in [("b", 1), ("a", 1), ("b", 2), ("c", 1)] {
             queue.push(index.apply(revision(name, number)).unwrap());
@@ -117,9 +133,10 @@ mod tests {
         assert_eq!(pop_all(&mut queue), [("b".into(), 3), ("a".into(), 1)]);
     }
 
-    /// As when it is deleted just after a sidecar has started with it, while that waits to be told of it.
+    /// Checks that a deletion is sent even if a replayed change of the same resource is still
+    /// pending. This happens when a resource is deleted just after a sidecar started with it.
     #[rstest]
-    fn the_deletion_of_what_may_be_known_is_told(#[values(false, true)] is_put_back: bool) {
+    fn sends_deletion_of_replayed_resource(#[values(false, true)] is_put_back: bool) {
         let (resource, mut queue) = (Arc::new(revision("a", 1)), ChangeQueue::default());
         queue.push(Change::missed(Arc::clone(&resource)));
         let waiting = is_put_back.then(|| queue.pop().unwrap());
@@ -133,7 +150,10 @@ mod tests {
     #[rstest]
     #[case::another_object("b", &[EventType::Deleted, EventType::Created])]
     #[case::the_same_object("a", &[EventType::Updated])]
-    fn a_replacement_is_a_deletion_and_a_creation(#[case] uid: &str, #[case] told: &[EventType]) {
+    fn a_replacement_is_a_deletion_and_a_creation(
+        #[case] uid: &str,
+        #[case] expected: &[EventType],
+    ) {
         let component = |uid, generation| {
             let fields = json!({"metadata": {"uid": uid, "generation": generation}});
             component_with("c", &fields)
@@ -143,12 +163,15 @@ mod tests {
         queue.push(index.delete(&component("a", 7)).unwrap());
         queue.push(index.apply(component(uid, 1)).unwrap());
         let changes = std::iter::from_fn(|| queue.pop());
-        let events: Vec<_> = changes.map(|it| it.for_app("app").unwrap().0).collect();
-        assert_eq!(events, told);
+        let events: Vec<_> = changes
+            .map(|change| change.for_app("app").unwrap().0)
+            .collect();
+        assert_eq!(events, expected);
     }
 
     proptest! {
-        /// However changes and reads interleave, a reader ends with what is there.
+        /// Checks that a reader of the queue ends up with the contents of the index, for any order
+        /// of changes and reads.
         #[test]
         fn readers_converge(steps in prop::collection::vec((0..4_u8, 0..3_u8, any::<bool>()), 0..60)) {
             let (mut index, mut queue) = (Index::default(), ChangeQueue::default());
@@ -165,20 +188,20 @@ mod tests {
                     if revision % 3 == 0 {
                         queue.put_back(change);
                     } else {
-                        tell(&mut known, change);
+                        deliver(&mut known, change);
                     }
                 }
             }
             while let Some(change) = queue.pop() {
-                tell(&mut known, change);
+                deliver(&mut known, change);
             }
-            let there: HashMap<String, Arc<Resource>> =
-                index.list("default").map(|it| (it.name().to_owned(), Arc::clone(it))).collect();
-            prop_assert_eq!(known, there);
+            let current: HashMap<String, Arc<Resource>> =
+                index.list("default").map(|resource| (resource.name().to_owned(), Arc::clone(resource))).collect();
+            prop_assert_eq!(known, current);
         }
     }
 
-    fn tell(known: &mut HashMap<String, Arc<Resource>>, change: Change) {
+    fn deliver(known: &mut HashMap<String, Arc<Resource>>, change: Change) {
         let (event, resource) = change.for_app("app").unwrap();
         let name = resource.name().to_owned();
         let old = match event {

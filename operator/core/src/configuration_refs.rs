@@ -1,16 +1,18 @@
-//! Which Configurations belong to an app: those that its pods name.
+//! Tracks which Configurations an app may read. An app may read a Configuration only if one of the
+//! app's pods references it.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use trilby_model::{APP_ID, ENABLED};
 
-/// Annotation with the name of the Configuration.
+/// Pod annotation that holds the name of the sidecar's Configuration.
 pub const CONFIG: &str = "dapr.io/config";
 
-/// The apps of a namespace by their ID, and the Configurations that their pods name.
+/// The Configurations that the pods of a namespace reference, by app ID.
 ///
-/// Usually all pods of an app name the same Configuration. While it is rolled out with another, there
-/// are sidecars of either, and a caller does not say which it is: so both belong to the app.
+/// Usually all pods of an app reference the same Configuration. During a rollout to a different
+/// Configuration, old and new sidecars coexist. A request does not identify its pod, so the app may
+/// read both Configurations.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ConfigurationRefs(HashMap<Box<str>, App>);
 
@@ -23,8 +25,8 @@ struct App {
 // === impl ConfigurationRefs ===
 
 impl ConfigurationRefs {
-    /// Adds a pod; one without a sidecar belongs to no app. Its name is the app ID if no annotation
-    /// gives one.
+    /// Records a pod. Pods that do not enable Dapr are ignored. The app ID defaults to the pod name
+    /// if the annotation is not set.
     pub fn add_pod(&mut self, name: &str, annotations: &BTreeMap<String, String>) {
         let annotation = |key: &str| {
             let value = annotations.get(key).map(String::as_str);
@@ -40,20 +42,22 @@ impl ConfigurationRefs {
         app.configurations.extend(configuration.map(Box::from));
     }
 
-    /// Whether a Configuration belongs to an app.
+    /// Returns true if a pod of the app references the Configuration.
     pub fn contains(&self, app_id: &str, configuration: &str) -> bool {
         let app = self.0.get(app_id);
         app.is_some_and(|app| app.configurations.contains(configuration))
     }
 
-    /// How many pods an app has.
+    /// Returns the number of pods of an app.
     pub fn pods(&self, app_id: &str) -> usize {
         self.0.get(app_id).map_or(0, |app| app.pods)
     }
 }
 
-/// daprd takes the annotation as a CSV record, uses the first field only, and does not start if the record
-/// is not sound. No name has commas or quotes.
+/// Returns the Configuration name from the annotation value.
+///
+/// daprd parses the value as a CSV record, uses only the first field, and fails to start if the
+/// record is malformed. Valid names contain no commas or quotes.
 fn first_field(record: &str) -> Option<&str> {
     let line = record.lines().find(|line| !line.is_empty())?;
     let name = line.split(',').next()?.trim_matches('"');
@@ -67,7 +71,7 @@ mod tests {
 
     use super::*;
 
-    /// What belongs to `app`, and how many pods it has.
+    /// Each case lists the pods, the Configurations that `app` may read, and its pod count.
     #[rstest]
     #[case(json!({"app-0": {ENABLED: "true", APP_ID: "app", CONFIG: "c"}}), &["c"], 1)]
     #[case(json!({"app": {ENABLED: "Yes ", CONFIG: "c"}}), &["c"], 1)]
@@ -86,7 +90,7 @@ mod tests {
     #[case::quoted(json!({"app": {ENABLED: "true", CONFIG: "\n\"c\",d\n"}}), &["c"], 1)]
     #[case::empty_first(json!({"app": {ENABLED: "true", CONFIG: ",d"}}), &[], 1)]
     #[case(json!({}), &[], 0)]
-    fn pods_decide(
+    fn pod_annotations_determine_configurations(
         #[case] all: serde_json::Value,
         #[case] expected: &[&str],
         #[case] count: usize,

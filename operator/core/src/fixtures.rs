@@ -1,4 +1,4 @@
-//! Resources for tests.
+//! Resource builders for unit tests.
 
 use serde_json::{Value, json};
 use trilby_model::Kind;
@@ -9,7 +9,7 @@ pub(crate) fn component(name: &str) -> Resource {
     component_with(name, &json!({}))
 }
 
-/// A component of the namespace `default` with further fields.
+/// Builds a Component in the namespace `default` with additional fields.
 pub(crate) fn component_with(name: &str, fields: &Value) -> Resource {
     let mut object = fields.clone();
     object["metadata"]["name"] = name.into();

@@ -1,4 +1,4 @@
-//! All resources of one kind, and what changed with each event of a watch.
+//! An index of all resources of one kind. The index converts watch events into resource changes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,11 +6,11 @@ use std::sync::Arc;
 use crate::change::Change;
 use crate::resource::Resource;
 
-/// All resources of one kind.
+/// An in-memory index of all resources of one kind.
 #[derive(Debug, Default)]
 pub struct Index {
     was_listed: bool,
-    /// By namespace and name.
+    /// Resources by namespace and name.
     resources: BTreeMap<(Box<str>, Box<str>), Arc<Resource>>,
 }
 
@@ -21,7 +21,8 @@ fn key(namespace: &str, name: &str) -> (Box<str>, Box<str>) {
 // === impl Index ===
 
 impl Index {
-    /// Replaces everything. The first list is where sidecars begin, so it is no change.
+    /// Replaces all resources and returns the changes. The first call returns no changes, because
+    /// sidecars start from that initial state.
     pub fn reset(&mut self, resources: Vec<Resource>) -> Vec<Change> {
         let mut before = std::mem::take(&mut self.resources);
         let mut changes = Vec::new();
@@ -35,21 +36,22 @@ impl Index {
         if was_listed { changes } else { Vec::new() }
     }
 
-    /// Adds or replaces a resource.
+    /// Adds or replaces a resource. Returns the change, or `None` if the content is the same.
     pub fn apply(&mut self, resource: Resource) -> Option<Change> {
         let new = Arc::new(resource);
         let key = key(new.namespace(), new.name());
         Change::between(self.resources.insert(key, Arc::clone(&new)), new)
     }
 
-    /// Removes a resource. What is reported is what sidecars were told last: the final object of
-    /// a watch may say less.
+    /// Removes a resource. The returned change contains the stored version, which sidecars received
+    /// last. The object from the watch's delete event may be incomplete, so the change does not use
+    /// that object.
     pub fn delete(&mut self, resource: &Resource) -> Option<Change> {
         let key = key(resource.namespace(), resource.name());
         self.resources.remove(&key).map(Change::deletion)
     }
 
-    /// The resources of a namespace, by name.
+    /// Returns the resources of a namespace, sorted by name.
     pub fn list(&self, namespace: &str) -> impl Iterator<Item = &Arc<Resource>> {
         let resources = self.resources.range(key(namespace, "")..);
         resources
@@ -57,12 +59,12 @@ impl Index {
             .take_while(move |resource| resource.namespace() == namespace)
     }
 
-    /// All resources, by namespace and name.
+    /// Returns all resources, sorted by namespace and name.
     pub fn all(&self) -> impl Iterator<Item = &Arc<Resource>> {
         self.resources.values()
     }
 
-    /// One resource.
+    /// Returns the resource with the given namespace and name.
     pub fn get(&self, namespace: &str, name: &str) -> Option<&Arc<Resource>> {
         self.resources.get(&key(namespace, name))
     }
@@ -75,19 +77,19 @@ mod tests {
     use super::*;
     use crate::fixtures::{component, component_with};
 
-    /// Names before and after.
+    /// Returns the old and new resource name of each change.
     fn names(changes: &[Change]) -> Vec<[&str; 2]> {
         fn name(side: Option<&Arc<Resource>>) -> &str {
             side.map_or("", |resource| resource.name())
         }
         changes
             .iter()
-            .map(|it| [name(it.old.as_ref()), name(it.new.as_ref())])
+            .map(|change| [name(change.old.as_ref()), name(change.new.as_ref())])
             .collect()
     }
 
     #[test]
-    fn the_first_list_is_no_change_and_later_ones_are_compared() {
+    fn first_list_has_no_changes_and_later_lists_are_diffed() {
         let mut index = Index::default();
         let first = ["same", "gone", "new-content"].map(component);
         assert_eq!(index.reset(first.into()), []);
@@ -100,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn replays_are_no_change_and_a_deletion_reports_what_was_known() {
+    fn ignores_replays_and_deletion_carries_stored_version() {
         let mut index = Index::default();
         let scoped = || component_with("a", &json!({"scopes": ["app"]}));
         assert!(index.apply(scoped()).is_some());
@@ -112,10 +114,11 @@ mod tests {
     }
 
     #[test]
-    fn namespaces_are_apart() {
+    fn namespaces_are_isolated() {
         let mut index = Index::default();
         index.apply(component("a"));
-        let counts = ["defaul", "default", "default2"].map(|it| index.list(it).count());
+        let counts =
+            ["defaul", "default", "default2"].map(|namespace| index.list(namespace).count());
         assert_eq!(counts, [0, 1, 0]);
         assert!(index.get("default", "a").is_some() && index.get("other", "a").is_none());
     }

@@ -1,5 +1,6 @@
-//! What the operator decides, without doing it: which sidecar learns of which resource, what a
-//! secret reference becomes, and which Services must exist.
+//! The operator's decision logic, without any I/O. This crate decides which sidecar receives which
+//! resource, how secret references are resolved, and which Services must exist. The
+//! `trilby-operator` crate performs the I/O.
 //!
 //! ```text
 //! watch -> Index -> Change -> ChangeQueue (one for each stream) -> for_app(app ID) -> event
@@ -11,7 +12,7 @@
 //!
 //! workloads, Services -> ServiceIndex -> ServicePlan
 //! pods -> PodPlan
-//! pods, changed resource -> Namespace (one sidecar of each app takes it first)
+//! pods, changed resource -> Namespace (one sidecar of each app loads it first)
 //! ```
 
 pub mod canary;

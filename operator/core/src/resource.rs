@@ -1,4 +1,5 @@
-//! One resource as the API server sent it: compact JSON, and the few facts decisions need.
+//! A Dapr resource as received from the API server: compact JSON plus the few parsed fields that
+//! the operator needs.
 
 use std::fmt;
 
@@ -10,7 +11,7 @@ use trilby_model::{Kind, is_in_scope};
 
 use crate::secrets;
 
-/// One resource. Its JSON goes to sidecars as it came, so that no field is lost on the way.
+/// A Dapr resource. Its JSON is forwarded to sidecars as received, so unknown fields are preserved.
 #[derive(PartialEq, Eq)]
 pub struct Resource {
     kind: Kind,
@@ -18,7 +19,8 @@ pub struct Resource {
     name: Box<str>,
     uid: Box<str>,
     written: Option<Timestamp>,
-    /// When this operator first received this version. `None` until it is stored.
+    /// When this operator first received this version of the resource. `None` until the resource is
+    /// stored.
     received: Option<Timestamp>,
     scopes: Box<[Box<str>]>,
     secrets: Box<[Box<str>]>,
@@ -31,14 +33,18 @@ pub struct Resource {
 // === impl Resource ===
 
 impl Resource {
-    /// Reads an object of the API server. Who manages which field is of no use to a sidecar and
-    /// is dropped, and so is the status, which is kept apart. None if it has no name or namespace.
+    /// Parses an object from the API server. Returns `None` if it has no name or namespace.
+    ///
+    /// `managedFields` and `status` are removed from the JSON because sidecars do not need them.
+    /// The status conditions are stored separately.
     pub fn new(kind: Kind, mut object: Value) -> Option<Self> {
         let written = written(&object["metadata"]);
         if let Some(metadata) = object.get_mut("metadata").and_then(Value::as_object_mut) {
             metadata.remove("managedFields");
         }
-        let conditions = object.as_object_mut().and_then(|it| it.remove("status"));
+        let conditions = object
+            .as_object_mut()
+            .and_then(|fields| fields.remove("status"));
         let text = |field| Some(Box::from(object["metadata"][field].as_str()?));
         Some(Self {
             kind,
@@ -56,8 +62,9 @@ impl Resource {
         })
     }
 
-    /// Records that this operator receives the resource at `now`. If `known` is the same version, as
-    /// after a relist or a status update, the earlier time is kept.
+    /// Records `now` as the time at which this operator received the resource. If `known` is the
+    /// same version, keeps the time from `known` instead. The same version arrives again after a
+    /// relist or a status update.
     #[must_use]
     pub fn received_at(self, now: Timestamp, known: Option<&Self>) -> Self {
         let version = (&self.uid, self.generation, self.written);
@@ -66,72 +73,78 @@ impl Resource {
         Self { received, ..self }
     }
 
-    /// Its kind.
+    /// Returns the kind of the resource.
     pub fn kind(&self) -> Kind {
         self.kind
     }
 
-    /// Its namespace.
+    /// Returns the namespace of the resource.
     pub fn namespace(&self) -> &str {
         &self.namespace
     }
 
-    /// Its name.
+    /// Returns the name of the resource.
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// The Kubernetes Secrets of its namespace that it refers to.
+    /// Returns the names of the Kubernetes Secrets that the resource references in its namespace.
     pub fn secrets(&self) -> &[Box<str>] {
         &self.secrets
     }
 
-    /// The generation of its content, if the API server counts it.
+    /// Returns `metadata.generation`, if the API server set it.
     pub fn generation(&self) -> Option<i64> {
         self.generation
     }
 
-    /// When it was written last, but for its status, to the second; none if the API server does not say.
+    /// Returns the time of the last write, excluding status updates, with a precision of one
+    /// second. Returns `None` if the object has no timestamps.
     pub fn written(&self) -> Option<Timestamp> {
         self.written
     }
 
-    /// Returns the earliest time at which this operator could send this version to a sidecar: the later of
-    /// the write and its receipt. Returns `None` if the time of the write is unknown.
+    /// Returns the earliest time at which this operator could send this version to a sidecar. The
+    /// result is the later of the write time and the time when the operator received the version.
+    /// Returns `None` if the write time is unknown.
     pub fn available_since(&self) -> Option<Timestamp> {
         self.written?;
         self.written.max(self.received)
     }
 
-    /// Whether a sidecar that hears of it once more takes it for what it knows. It compares an
-    /// `HTTPEndpoint` with decoded secrets to one with encoded ones (Dapr: `pkg/runtime/processor`).
-    pub fn is_recognised(&self) -> bool {
+    /// Returns true if sidecars can detect that they already have this version when it is sent
+    /// again.
+    ///
+    /// Returns false for an `HTTPEndpoint` with secrets. For such a resource, daprd compares
+    /// decoded secret values with encoded ones, so it always sees a difference (Dapr:
+    /// `pkg/runtime/processor`).
+    pub fn is_recognized(&self) -> bool {
         self.kind != Kind::HttpEndpoint || self.secrets.is_empty()
     }
 
-    /// What its status says.
+    /// Returns the conditions in the resource's status.
     pub fn conditions(&self) -> &[Condition] {
         &self.conditions
     }
 
-    /// The app IDs that may see it; all if there are none.
+    /// Returns the app IDs that the resource is scoped to. An empty list means all apps.
     pub fn scopes(&self) -> &[Box<str>] {
         &self.scopes
     }
 
-    /// Whether an app may see it.
+    /// Returns true if the resource's scopes include the app, or are empty.
     pub fn is_visible_to(&self, app_id: &str) -> bool {
         is_in_scope(&self.scopes, app_id)
     }
 
-    /// Whether a change to `newer` is none: the same content, if under another version, as after a write
-    /// to the status.
+    /// Returns true if `newer` has the same content, ignoring `resourceVersion`. For example, a
+    /// status update leaves the content unchanged.
     pub fn is_same_as(&self, newer: &Self) -> bool {
         self.json == newer.json || self.content() == newer.content()
     }
 
-    /// Whether `newer` is another object of the same name: this one was deleted in between. Without
-    /// an identity, a generation that begins anew tells it.
+    /// Returns true if this resource was deleted and `newer` was created with the same name. If a
+    /// UID is missing, `newer` counts as a replacement if its generation is lower.
     pub fn is_replaced_by(&self, newer: &Self) -> bool {
         if self.uid.is_empty() || newer.uid.is_empty() {
             return newer.generation < self.generation && newer.generation.is_some();
@@ -139,12 +152,17 @@ impl Resource {
         self.uid != newer.uid
     }
 
-    /// Whether a sidecar does the same with `newer`: it looks at all but metadata. What refers to Secrets
-    /// may be touched to have them read again.
-    pub fn works_like(&self, newer: &Self) -> bool {
+    /// Returns true if `newer` differs only in metadata, so that a sidecar behaves the same with
+    /// either version.
+    ///
+    /// Always returns false for a resource that references Secrets. Users may update the metadata
+    /// of such a resource to make sidecars read the Secrets again.
+    pub fn is_equivalent_to(&self, newer: &Self) -> bool {
         let body = |resource: &Self| {
             let mut object = typed(resource.kind, resource.to_value());
-            object.as_object_mut().and_then(|it| it.remove("metadata"));
+            object
+                .as_object_mut()
+                .and_then(|fields| fields.remove("metadata"));
             object
         };
         newer.secrets.is_empty() && body(self) == body(newer)
@@ -158,18 +176,18 @@ impl Resource {
         object
     }
 
-    /// The JSON as it came.
+    /// Returns the JSON as received, without `managedFields` and `status`.
     pub fn json(&self) -> &[u8] {
         &self.json
     }
 
-    /// The resource as a value, to be completed.
+    /// Returns the resource as a JSON value, for example to fill in secrets.
     pub fn to_value(&self) -> Value {
-        // What was written by `new` can be read; an empty object stands for the impossible.
+        // `new` serialized this JSON, so parsing cannot fail and the fallback is unreachable.
         serde_json::from_slice(&self.json).unwrap_or_else(|_| Value::Object(Map::new()))
     }
 
-    /// The JSON with its type, as answers to single calls carry it.
+    /// Returns the JSON with `apiVersion` and `kind` set. Unary RPC responses use this form.
     pub fn typed_json(&self) -> Vec<u8> {
         if self.typed {
             return self.json.to_vec();
@@ -177,14 +195,14 @@ impl Resource {
         typed(self.kind, self.to_value()).to_string().into_bytes()
     }
 
-    /// It, as what an Event is about.
+    /// Returns a reference to the resource for use in an Event.
     pub fn object_ref(&self) -> ObjectReference {
         let kind = self.kind.resource_type();
         kind.object_ref(&self.namespace, &self.name, &self.uid)
     }
 }
 
-/// Says its name and nothing of its content, which may be private.
+/// Prints only the kind, namespace and name, because the content may be sensitive.
 impl fmt::Debug for Resource {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let kind = self.kind.name();
@@ -192,7 +210,7 @@ impl fmt::Debug for Resource {
     }
 }
 
-/// The object with its type, which lists of the API server may leave out.
+/// Sets `apiVersion` and `kind` on an object. The API server may omit them from list items.
 pub fn typed(kind: Kind, mut object: Value) -> Value {
     if object.is_object() {
         object["apiVersion"] = kind.resource_type().api_version().into();
@@ -213,7 +231,7 @@ fn written(metadata: &Value) -> Option<Timestamp> {
     times.filter_map(|time| time.as_str()?.parse().ok()).max()
 }
 
-/// Whatever else a status holds is of no use here.
+/// Extracts the conditions from a status and discards all other status fields.
 fn conditions(status: Option<Value>) -> Box<[Condition]> {
     let conditions = status.and_then(|mut status| Some(status.get_mut("conditions")?.take()));
     conditions
@@ -221,7 +239,8 @@ fn conditions(status: Option<Value>) -> Box<[Condition]> {
         .unwrap_or_default()
 }
 
-/// A Configuration has no scopes; sidecars name the one they want.
+/// Extracts the scopes of an object. A Configuration has no scopes, because sidecars request it by
+/// name.
 fn scopes(kind: Kind, object: &Value) -> Box<[Box<str>]> {
     if kind == Kind::Configuration {
         return Box::default();
@@ -244,7 +263,7 @@ mod tests {
     #[case(json!({"scopes": []}), true)]
     #[case(json!({"scopes": ["other", "app"]}), true)]
     #[case(json!({"scopes": ["other"]}), false)]
-    fn scopes_decide_who_sees(#[case] fields: Value, #[case] visible: bool) {
+    fn scopes_determine_visibility(#[case] fields: Value, #[case] visible: bool) {
         assert_eq!(component_with("c", &fields).is_visible_to("app"), visible);
     }
 
@@ -256,7 +275,7 @@ mod tests {
     #[case::spec(json!({"metadata": {"resourceVersion": "2"}, "spec": {"type": "x"}}), false)]
     #[case::scopes(json!({"metadata": {"resourceVersion": "2"}, "scopes": ["a"]}), false)]
     #[case::no_version(json!({}), true)]
-    fn replays_and_writes_to_the_status_are_no_change(#[case] newer: Value, #[case] same: bool) {
+    fn replays_and_status_updates_are_not_changes(#[case] newer: Value, #[case] same: bool) {
         let metadata = json!({"resourceVersion": "1", "managedFields": [1]});
         let older = component_with("c", &json!({"metadata": metadata}));
         assert_eq!(older.is_same_as(&component_with("c", &newer)), same);
@@ -265,11 +284,11 @@ mod tests {
     #[rstest]
     #[case::same(json!({"uid": "a", "generation": 3}), json!({"uid": "a", "generation": 4}), false)]
     #[case::another(json!({"uid": "a", "generation": 3}), json!({"uid": "b", "generation": 3}), true)]
-    #[case::generation_falls(json!({"generation": 3}), json!({"generation": 1}), true)]
-    #[case::generation_grows(json!({"generation": 3}), json!({"generation": 4}), false)]
+    #[case::generation_decreases(json!({"generation": 3}), json!({"generation": 1}), true)]
+    #[case::generation_increases(json!({"generation": 3}), json!({"generation": 4}), false)]
     #[case::nothing_known(json!({}), json!({}), false)]
     #[case::generation_lost(json!({"generation": 3}), json!({}), false)]
-    fn a_replacement_is_told_by_identity(
+    fn detects_replacement_by_uid_or_generation(
         #[case] old: Value,
         #[case] new: Value,
         #[case] replaced: bool,
@@ -284,9 +303,9 @@ mod tests {
     #[case::spec(json!({"spec": {"type": "x"}}), false)]
     #[case::scopes(json!({"scopes": ["a"]}), false)]
     #[case::secret(json!({"spec": {"metadata": [{"secretKeyRef": {"name": "s"}}]}}), false)]
-    fn metadata_changes_nothing_for_a_sidecar(#[case] fields: Value, #[case] same: bool) {
+    fn metadata_only_changes_are_equivalent(#[case] fields: Value, #[case] same: bool) {
         let older = component_with("c", &json!({"metadata": {"labels": {"a": "a"}}}));
-        assert_eq!(older.works_like(&component_with("c", &fields)), same);
+        assert_eq!(older.is_equivalent_to(&component_with("c", &fields)), same);
     }
 
     #[rstest]
@@ -297,12 +316,9 @@ mod tests {
         {"manager": "b", "time": "2026-01-03T00:00:00Z"},
         {"manager": "c", "time": "2026-03-02T00:00:00Z", "subresource": "status"},
     ]}), Some("2026-02-02T00:00:00Z"))]
-    fn the_last_write_is_known_but_for_the_status(
-        #[case] metadata: Value,
-        #[case] time: Option<&str>,
-    ) {
+    fn write_time_ignores_status_updates(#[case] metadata: Value, #[case] time: Option<&str>) {
         let resource = component_with("c", &json!({"metadata": metadata}));
-        assert_eq!(resource.written(), time.map(|it| it.parse().unwrap()));
+        assert_eq!(resource.written(), time.map(|time| time.parse().unwrap()));
     }
 
     #[rstest]
@@ -326,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn the_status_is_kept_apart() {
+    fn status_is_stored_separately() {
         let condition = json!({"type": "Valid", "status": "True"});
         let fields = json!({"status": {"conditions": [condition], "more": 1}});
         let resource = component_with("c", &fields);
@@ -335,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn type_is_added_only_where_it_is_missing_and_asked_for() {
+    fn only_typed_json_adds_missing_type_fields() {
         let fields = json!({"apiVersion": "dapr.io/v1alpha1", "kind": "Component"});
         let (untyped, typed) = (component("c"), component_with("c", &fields));
         assert_eq!(untyped.to_value().get("kind"), None);
@@ -345,7 +361,7 @@ mod tests {
     }
 
     #[test]
-    fn any_json_passes_through() {
+    fn preserves_unknown_json_fields() {
         let object = json!({
             "metadata": {"name": "c", "namespace": "n", "creationTimestamp": null},
             "spec": {"metadata": [{"name": "a", "value": {"deep": [1, 2.5, "<&>", null]}}]},
@@ -359,7 +375,7 @@ mod tests {
     #[case(json!({"metadata": {"name": "c"}}))]
     #[case(json!({"metadata": {"namespace": "n"}}))]
     #[case(json!("text"))]
-    fn objects_without_a_place_are_none(#[case] object: Value) {
+    fn rejects_objects_without_name_or_namespace(#[case] object: Value) {
         assert_eq!(Resource::new(Kind::Component, object), None);
     }
 

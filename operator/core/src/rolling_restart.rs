@@ -1,80 +1,90 @@
-//! Which replicas of an app may restart the runtime of their daprd now.
+//! Rolling restarts: decides which replicas of an app may restart their daprd runtime.
 //!
-//! A sidecar takes up a changed Configuration, `HTTPEndpoint` or Resiliency by starting its runtime anew,
-//! and serves nobody meanwhile. So the replicas of an app are notified one after another, or a quarter of
-//! them at once: the next ones when those before are back and their callers know it.
+//! A sidecar applies a changed Configuration, `HTTPEndpoint` or Resiliency by restarting its
+//! runtime. It serves no requests during the restart. The operator therefore notifies the replicas
+//! of an app in batches. A batch is a quarter of the replicas, but at least one replica. The next
+//! batch starts when the previous batch has reconnected and is reachable again.
 //!
 //! ```text
-//!        a change           notified               connected anew             settled
+//!        a change           notified               reconnected                settled
 //! Ready ---------> Waiting ---------> Restarting ----------------> Settling ----------> Ready
-//!                                         |  stays connected, or is away for too long     ^
+//!                                         |  stays connected, or the restart times out    ^
 //!                                         +-----------------------------------------------+
 //! ```
 //!
-//! Each operator knows the sidecars that are connected to it. Where an app has others too, operators take
-//! turns by the clock: see [`TimeSlot`].
+//! Each operator replica knows only the sidecars that are connected to it. If an app also has
+//! sidecars on other operator replicas, the operators take turns based on the wall clock. See
+//! [`TimeSlot`].
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
-/// What is applied together, by one `kubectl apply`, costs a replica one restart.
+/// Delay before a replica is notified, so that all resources from one `kubectl apply` cause a
+/// single restart.
 pub const BATCH_DELAY: Duration = Duration::from_secs(1);
 
-/// A sidecar that restarts leaves its streams at once. One that is still there after this did not, and
-/// can be notified of the next change.
-const LEAVE_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long the operator waits for a notified sidecar to close its streams. A restarting sidecar
+/// closes its streams immediately. If a sidecar is still connected after this time, it did not
+/// restart and can be notified of the next change.
+const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The longest wait for one that was notified: as long as an app may delay the shutdown of its sidecar,
-/// and the start of its components.
+/// Maximum time to wait for a notified sidecar to reconnect. This allows for an app that delays its
+/// sidecar's shutdown, and for component initialization.
 const RESTART_TIMEOUT: Duration = Duration::from_mins(1);
 
-/// What was changed this long before a sidecar connects it may have missed: the operator that it was
-/// connected to may have ended before it was notified. All replicas of an app were by then.
-pub const LONGEST_ROLLOUT: Duration = Duration::from_mins(10);
+/// Upper bound on the duration of a rolling restart of all replicas of an app.
+///
+/// A sidecar that connects may have missed any change from within this period. The operator that
+/// previously served the sidecar may have exited before sending the change.
+pub const MAX_ROLLING_RESTART: Duration = Duration::from_mins(10);
 
-/// Until callers reach one that is back: their connections are made again.
+/// Time for callers to reconnect to a replica after it has restarted.
 const SETTLE_TIME: Duration = Duration::from_secs(10);
 
-/// One that is away for longer fails its readiness probe, and is out of DNS for a while.
-const READY_FOR: Duration = Duration::from_secs(5);
+/// Longest restart that does not make a replica unready. If a restart takes longer, the replica
+/// fails its readiness probe and is temporarily removed from DNS.
+const MAX_READY_DOWNTIME: Duration = Duration::from_secs(5);
 
-/// Until DNS and those who remember its answers know it again.
+/// Time that a replica needs to reappear in DNS and in DNS caches after being unready.
 const DNS_SETTLE_TIME: Duration = Duration::from_secs(30);
 
-/// Of so many replicas one may be away.
-const REPLICAS_FOR_ONE: usize = 4;
+/// Divisor for the number of replicas that may restart at the same time. With a value of 4, a
+/// quarter of an app's replicas may be unavailable at a time.
+const REPLICAS_PER_RESTART: usize = 4;
 
-/// A restart, and the time to settle. Sidecars are notified only at its beginning.
+/// Length of the time slot in which one operator replica may restart sidecars. A slot covers one
+/// restart plus `SETTLE_TIME`. Sidecars are notified only during the first `NOTIFY_WINDOW` of a
+/// slot.
 const SLOT: Duration = Duration::from_secs(15);
 const NOTIFY_WINDOW: Duration = Duration::from_secs(5);
 
-/// Which part of the time is for one operator, of those that serve the same sidecars.
+/// The recurring time slot in which one operator replica may trigger sidecar restarts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TimeSlot {
-    /// Number of the operator, from 0.
+    /// Zero-based index of this operator replica.
     pub index: usize,
-    /// How many operators there are.
+    /// Total number of operator replicas.
     pub count: usize,
 }
 
-/// The replicas of one app that are connected here, and those that will be again.
+/// The replicas of one app that are connected to this operator or expected to reconnect.
 #[derive(Debug, Default)]
 pub struct Replicas(Vec<Replica>);
 
-/// A sidecar, known by its connection.
+/// A sidecar, identified by the remote address of its connection.
 #[derive(Debug)]
 struct Replica {
     address: SocketAddr,
     streams: usize,
     connected: Duration,
-    /// When it was notified of a change last, here.
+    /// When this operator last notified the sidecar of a change.
     notified: Option<Duration>,
-    /// When it asked last for a change that it can't know.
-    news_asked: Option<Duration>,
+    /// When a restart was last requested for a new change. Replayed changes do not count.
+    fresh_change_at: Option<Duration>,
     state: State,
 }
 
-/// Times are since any fixed moment.
+/// The restart state of a replica. Times are measured from an arbitrary fixed origin.
 #[derive(Clone, Copy, Debug)]
 enum State {
     Ready,
@@ -86,8 +96,11 @@ enum State {
 // === impl Replicas ===
 
 impl Replicas {
-    /// Counts a stream. A new connection from where one was notified of a change is that replica.
-    /// Returns when it was notified, if it is back: it has read what was there then.
+    /// Records a new stream. If a new connection has the IP address of a restarting replica, that
+    /// replica is assumed to have reconnected.
+    ///
+    /// If the replica has reconnected after a restart, returns the time at which it was notified.
+    /// The replica has read all resources that existed at that time.
     pub fn open(&mut self, address: SocketAddr, now: Duration) -> Option<Duration> {
         if let Some(replica) = self.find(address) {
             replica.streams += 1;
@@ -103,13 +116,14 @@ impl Replicas {
             streams: 1,
             connected: now,
             notified,
-            news_asked: None,
+            fresh_change_at: None,
             state: notified.map_or(State::Ready, |at| State::settling(at, now)),
         });
         notified
     }
 
-    /// Counts the end of a stream. One that leaves after it was notified did not know the change.
+    /// Records that a stream has closed. A sidecar that disconnects after a notification is
+    /// restarting, so it gets the full `RESTART_TIMEOUT` to reconnect.
     pub fn close(&mut self, address: SocketAddr) {
         if let Some(replica) = self.find(address) {
             replica.streams = replica.streams.saturating_sub(1);
@@ -120,23 +134,31 @@ impl Replicas {
         self.remove_gone();
     }
 
-    /// Whether a replica may be notified now of a change that makes it restart. If so, it is taken for
-    /// notified. It has to be asked at least once in [`BATCH_DELAY`] for each change that waits.
+    /// Returns true if the replica may restart now to apply a change. In that case, also marks the
+    /// replica as notified. Call this method at least once per [`BATCH_DELAY`] for each pending
+    /// change.
     ///
-    /// A change that `may_be_known` to it takes no turn from one that is new to any replica: there can be
-    /// many, and turns are few where operators share the time.
+    /// New changes have priority. A replayed change (`may_be_known`) waits while any replica has a
+    /// new change pending. Otherwise many replayed changes could use up the chances to restart,
+    /// which are rare when several operators share the time slots.
     pub fn may_restart(&mut self, address: SocketAddr, now: Duration, may_be_known: bool) -> bool {
         self.advance(now);
-        let most_away = (self.0.len() / REPLICAS_FOR_ONE).max(1);
-        let is_one_more_allowed = self.0.iter().filter(|it| it.is_away()).count() < most_away;
-        let has_to_yield = may_be_known && self.0.iter().any(|it| it.has_news(now));
+        let max_unavailable = (self.0.len() / REPLICAS_PER_RESTART).max(1);
+        let is_one_more_allowed = self
+            .0
+            .iter()
+            .filter(|replica| replica.is_unavailable())
+            .count()
+            < max_unavailable;
+        let has_to_yield =
+            may_be_known && self.0.iter().any(|replica| replica.has_fresh_change(now));
         let Some(replica) = self.find(address) else {
             return true;
         };
         if !may_be_known {
-            replica.news_asked = Some(now);
+            replica.fresh_change_at = Some(now);
         }
-        let may_restart = !has_to_yield && replica.ask(now, is_one_more_allowed);
+        let may_restart = !has_to_yield && replica.poll_turn(now, is_one_more_allowed);
         if may_restart {
             replica.notified = Some(now);
             replica.state = State::restarting(now, may_be_known);
@@ -144,14 +166,19 @@ impl Replicas {
         may_restart
     }
 
-    /// How many no other operator can have notified of late. One that is expected back may be with another
-    /// by now, and one that has just connected may come from a restart there.
+    /// Returns the number of replicas that were certainly not notified by another operator
+    /// recently.
+    ///
+    /// Disconnected replicas are not counted, because they may have reconnected to another
+    /// operator. Replicas that have just connected are not counted either, because another operator
+    /// may have restarted them.
     pub fn count(&self, now: Duration) -> usize {
-        let is_here = |it: &&Replica| it.streams > 0 && now >= it.connected + SETTLE_TIME;
+        let is_here =
+            |replica: &&Replica| replica.streams > 0 && now >= replica.connected + SETTLE_TIME;
         self.0.iter().filter(is_here).count()
     }
 
-    /// Whether nobody is connected or expected.
+    /// Returns true if no replica is connected or expected to reconnect.
     pub fn is_empty(&mut self, now: Duration) -> bool {
         self.advance(now);
         self.0.is_empty()
@@ -168,22 +195,24 @@ impl Replicas {
         self.remove_gone();
     }
 
-    /// One that restarts is expected back.
+    /// Removes disconnected replicas. Restarting replicas are kept, because they are expected to
+    /// reconnect.
     fn remove_gone(&mut self) {
-        let is_expected = |it: &Replica| matches!(it.state, State::Restarting { .. });
-        self.0.retain(|it| it.streams > 0 || is_expected(it));
+        let is_expected = |replica: &Replica| matches!(replica.state, State::Restarting { .. });
+        self.0
+            .retain(|replica| replica.streams > 0 || is_expected(replica));
     }
 
     fn find(&mut self, address: SocketAddr) -> Option<&mut Replica> {
-        self.0.iter_mut().find(|it| it.address == address)
+        self.0.iter_mut().find(|replica| replica.address == address)
     }
 }
 
 // === impl TimeSlot ===
 
 impl TimeSlot {
-    /// Whether its operator may notify sidecars now, at a time since 1970. No two may at once, though
-    /// they don't talk to each other.
+    /// Returns true if the operator that owns this slot may notify sidecars at `now`. `now` is the
+    /// time since the Unix epoch. Slots do not overlap, so operators need no coordination.
     pub fn may_notify(self, now: Duration) -> bool {
         let (number, since) = (
             now.as_secs() / SLOT.as_secs(),
@@ -197,26 +226,27 @@ impl TimeSlot {
 // === impl Replica ===
 
 impl Replica {
-    /// Whether it is its turn. The first question begins its wait.
-    fn ask(&mut self, now: Duration, is_one_more_allowed: bool) -> bool {
+    /// Returns true if it is this replica's turn to restart. The first call starts the batch delay.
+    fn poll_turn(&mut self, now: Duration, is_one_more_allowed: bool) -> bool {
         match self.state {
             State::Ready => {
                 self.state = State::Waiting { since: now };
                 false
             }
             State::Waiting { since } => now >= since + BATCH_DELAY && is_one_more_allowed,
-            State::Restarting { since, .. } => now >= since + LEAVE_TIMEOUT,
+            State::Restarting { since, .. } => now >= since + DISCONNECT_TIMEOUT,
             State::Settling { .. } => false,
         }
     }
 
-    /// Whether a change waits for it that it can't know.
-    fn has_news(&self, now: Duration) -> bool {
-        self.news_asked.is_some_and(|at| now < at + BATCH_DELAY)
+    /// Returns true if a new change is pending for this replica. Replayed changes do not count.
+    fn has_fresh_change(&self, now: Duration) -> bool {
+        self.fresh_change_at
+            .is_some_and(|at| now < at + BATCH_DELAY)
     }
 
-    /// Whether callers may miss it.
-    const fn is_away(&self) -> bool {
+    /// Returns true if callers may be unable to reach this replica.
+    const fn is_unavailable(&self) -> bool {
         matches!(
             self.state,
             State::Restarting { .. } | State::Settling { .. }
@@ -227,10 +257,12 @@ impl Replica {
 // === impl State ===
 
 impl State {
-    /// One that may know the change is waited for only if it leaves.
+    /// Returns the state of a replica that was just notified. For a replayed change, the state
+    /// expires after `DISCONNECT_TIMEOUT`. The full `RESTART_TIMEOUT` then applies only if the
+    /// replica disconnects.
     fn restarting(since: Duration, may_be_known: bool) -> Self {
         let wait = if may_be_known {
-            LEAVE_TIMEOUT
+            DISCONNECT_TIMEOUT
         } else {
             RESTART_TIMEOUT
         };
@@ -239,7 +271,7 @@ impl State {
     }
 
     fn settling(notified: Duration, now: Duration) -> Self {
-        let is_in_dns = now.saturating_sub(notified) <= READY_FOR;
+        let is_in_dns = now.saturating_sub(notified) <= MAX_READY_DOWNTIME;
         let wait = if is_in_dns {
             SETTLE_TIME
         } else {

@@ -1,7 +1,7 @@
-//! Secret references, and what they become once the secrets are known.
+//! Finds the secret references in a resource and resolves them to values.
 //!
-//! Sidecars expect the bytes of a secret as a JSON string of their base64, except in
-//! Configurations, which they use as they are (Dapr: `pkg/operator/api`).
+//! Sidecars expect secret values as base64-encoded JSON strings, except in Configurations. In a
+//! Configuration, secret values are plain text (Dapr: `pkg/operator/api`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -12,14 +12,15 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
 use trilby_model::Kind;
 
-/// What the values of an object may take: no gRPC client accepts a larger message unless it is told to.
+/// Maximum total size of the secret values in one object, in MiB. gRPC clients reject larger
+/// messages by default.
 const MAX_MIB: usize = 4;
 
-/// The content of a Kubernetes Secret. Clones share it.
+/// The data of a Kubernetes Secret. Clones share the data.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Secret(Arc<BTreeMap<String, Vec<u8>>>);
 
-/// Why a reference cannot be resolved. Never says what a secret holds.
+/// Error for a secret reference that cannot be resolved. The message never contains secret values.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 #[error("{0}")]
 pub struct Unresolved(String);
@@ -27,56 +28,63 @@ pub struct Unresolved(String);
 // === impl Secret ===
 
 impl Secret {
-    /// A secret with this content.
+    /// Creates a secret from its data.
     pub fn new(data: BTreeMap<String, Vec<u8>>) -> Self {
         Self(data.into())
     }
 
-    /// Its keys.
+    /// Returns the keys of the secret.
     pub fn keys(&self) -> impl Iterator<Item = &str> {
         self.0.keys().map(String::as_str)
     }
 }
 
-/// Says its keys and no values.
+/// Prints only the keys, never the values.
 impl fmt::Debug for Secret {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.debug_set().entries(self.0.keys()).finish()
     }
 }
 
-/// Names of the Kubernetes Secrets that an object refers to, each once.
+/// Returns the names of the Kubernetes Secrets that an object references, without duplicates.
 pub fn referenced(kind: Kind, object: &Value) -> Box<[Box<str>]> {
     let slots = slots(kind, object);
-    let names: BTreeSet<&str> = slots.iter().map(|(_, it)| it.secret).collect();
+    let names: BTreeSet<&str> = slots
+        .iter()
+        .map(|(_, reference)| reference.secret)
+        .collect();
     names.into_iter().map(Box::from).collect()
 }
 
-/// What an object refers to and `has` does not know, by secret and key: the first.
-pub fn lacking(
+/// Finds the first secret reference for which `has` returns false, and returns its Secret name and
+/// key. References are checked in sorted order.
+pub fn first_missing_key(
     kind: Kind,
     object: &Value,
     has: impl Fn(&str, &str) -> bool,
 ) -> Option<(String, String)> {
     let slots = slots(kind, object).into_iter();
-    let named = slots.map(|(_, it)| (it.secret, it.key.unwrap_or(it.secret)));
+    let named =
+        slots.map(|(_, reference)| (reference.secret, reference.key.unwrap_or(reference.secret)));
     let first = named.filter(|(secret, key)| !has(secret, key)).min()?;
     Some((first.0.to_owned(), first.1.to_owned()))
 }
 
-/// The secret store that an object names for its references, if it has some and the store is not
-/// that of Kubernetes.
+/// Returns the name of the secret store that the object uses. Returns `None` if the object has no
+/// secret references or uses the Kubernetes secret store.
 pub fn foreign_store(kind: Kind, object: &Value) -> Option<&str> {
     let (auth, lists) = lists(kind, object);
-    let is_foreign = !in_kubernetes(auth) && lists.iter().any(|it| !entries(object, it).is_empty());
+    let is_foreign =
+        !in_kubernetes(auth) && lists.iter().any(|list| !entries(object, list).is_empty());
     auth["secretStore"].as_str().filter(|_| is_foreign)
 }
 
-/// Fills in the values that an object takes from Kubernetes Secrets. The references stay.
+/// Fills in the value of each reference to a Kubernetes Secret. The references stay in the object.
 ///
 /// # Errors
 ///
-/// If a secret is missing, or the values take more than 4 MiB; for a Configuration also if a key is missing.
+/// Returns an error if a Secret is missing or the values exceed 4 MiB in total. For a
+/// Configuration, each reference must also specify a key that exists and holds valid UTF-8.
 pub fn resolve(
     kind: Kind,
     object: &mut Value,
@@ -102,7 +110,7 @@ pub fn resolve(
     Ok(())
 }
 
-/// The new value of a slot; none if it stays as it is.
+/// Returns the resolved value for a reference, or `None` if the existing value must be kept.
 fn value(
     kind: Kind,
     reference: Reference<'_>,
@@ -117,7 +125,7 @@ fn value(
     }
 }
 
-/// A Configuration is used as it is: nothing is assumed where a key is missing.
+/// Resolves a reference in a Configuration to plain text. The key is required and must exist.
 fn text(reference: Reference<'_>, bytes: Option<&Vec<u8>>) -> Result<Value, Unresolved> {
     let secret = reference.secret;
     let text = match (reference.key, bytes) {
@@ -129,45 +137,53 @@ fn text(reference: Reference<'_>, bytes: Option<&Vec<u8>>) -> Result<Value, Unre
     text.map(Value::String).map_err(Unresolved)
 }
 
-/// A key of a secret. Without one, the name of the secret stands for it.
+/// A reference to a key of a Secret. The key defaults to the name of the Secret.
 #[derive(Clone, Copy)]
 struct Reference<'a> {
     secret: &'a str,
     key: Option<&'a str>,
 }
 
-/// What takes its value from a Kubernetes Secret, by path, in the order in which it is resolved.
-/// None if the sidecar resolves references itself, from another store.
+/// Finds the entries that take their value from a Kubernetes Secret. Returns the JSON pointer and
+/// the secret reference of each entry, in resolution order. The list is empty if the object uses
+/// another secret store, because the sidecar then resolves the references itself.
 fn slots(kind: Kind, object: &Value) -> Vec<(String, Reference<'_>)> {
     let (auth, lists) = lists(kind, object);
     let lists = lists.iter().filter(|_| in_kubernetes(auth));
     lists.flat_map(|list| entries(object, list)).collect()
 }
 
-/// Where an object names its secret store, and the paths of what may refer to secrets. Of an
-/// `MCPServer` the first transport that is set counts.
+/// Returns the object's `auth` section and the JSON pointers of the collections that may contain
+/// secret references. The `auth` section names the secret store. For an `MCPServer`, only the first
+/// configured transport is used.
 fn lists(kind: Kind, object: &Value) -> (&Value, &'static [&'static str]) {
     let endpoint = &object["spec"]["endpoint"];
     match kind {
         Kind::Component => (&object["auth"], &["/spec/metadata"]),
         Kind::HttpEndpoint => (&object["auth"], &["/spec/headers", "/spec/clientTLS"]),
         Kind::Configuration => (&Value::Null, &["/spec/tracing/otel/headers"]),
-        Kind::McpServer => match ["streamableHTTP", "sse", "stdio"].map(|it| &endpoint[it]) {
-            [http, ..] if http.is_object() => {
-                (&http["auth"], &["/spec/endpoint/streamableHTTP/headers"])
+        Kind::McpServer => {
+            match ["streamableHTTP", "sse", "stdio"].map(|transport| &endpoint[transport]) {
+                [http, ..] if http.is_object() => {
+                    (&http["auth"], &["/spec/endpoint/streamableHTTP/headers"])
+                }
+                [_, sse, _] if sse.is_object() => (&sse["auth"], &["/spec/endpoint/sse/headers"]),
+                [.., stdio] => (&stdio["auth"], &["/spec/endpoint/stdio/env"]),
             }
-            [_, sse, _] if sse.is_object() => (&sse["auth"], &["/spec/endpoint/sse/headers"]),
-            [.., stdio] => (&stdio["auth"], &["/spec/endpoint/stdio/env"]),
-        },
+        }
         _ => (&Value::Null, &[]),
     }
 }
 
-/// The entries of a list or map that refer to a secret, by path.
+/// Finds the entries that reference a secret in the list or map at `path`. Returns the JSON pointer
+/// and the secret reference of each entry.
 fn entries<'a>(object: &'a Value, path: &str) -> Vec<(String, Reference<'a>)> {
     let entries: Vec<(String, &Value)> = match object.pointer(path) {
         Some(Value::Array(list)) => (0..list.len()).map(|at| at.to_string()).zip(list).collect(),
-        Some(Value::Object(map)) => map.iter().map(|(key, it)| (key.clone(), it)).collect(),
+        Some(Value::Object(map)) => map
+            .iter()
+            .map(|(key, entry)| (key.clone(), entry))
+            .collect(),
         _ => Vec::new(),
     };
     let text = |value: &'a Value| value.as_str().filter(|text| !text.is_empty());

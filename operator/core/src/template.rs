@@ -1,5 +1,9 @@
-//! What the author of a workload should hear of its pod template: the injector's warnings reach
-//! only the controller that makes the pods, and a daprd that doesn't start names nobody.
+//! Finds problems in the pod template of a workload, so that they can be reported to the workload's
+//! author.
+//!
+//! Without these reports, the author would not see the problems. The injector's warnings reach only
+//! the controller that creates the pods. If daprd fails to start, its error message does not
+//! mention the workload.
 
 mod secret_key;
 
@@ -17,34 +21,35 @@ use crate::configuration_refs::CONFIG;
 use crate::status::Presence;
 use secret_key::{SecretKey, find_secrets};
 
-/// More problems in one template are not told.
-const MOST: usize = 8;
+/// Maximum number of problems reported for one template.
+const MAX_PROBLEMS: usize = 8;
 
-/// A pod template that has to do with Dapr, reduced to what can be wrong with it.
+/// A Dapr-related pod template, reduced to the data needed to find its problems.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Template {
-    /// What is wrong by itself.
+    /// Problems in the template itself, independent of cluster state.
     warnings: Vec<Warning>,
-    /// The Configuration that its sidecars ask for.
+    /// Name of the Configuration that the sidecars request.
     configuration: Option<Box<str>>,
     secrets: Vec<SecretKey>,
 }
 
-/// Something that is wrong with a template.
+/// A problem in a pod template.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TemplateProblem {
-    /// What it is called.
+    /// The reason, used in Events and findings.
     pub reason: Reason,
-    /// What is wrong, its effect and the remedy.
+    /// A message that describes the problem, its effect and the remedy.
     pub text: String,
-    /// Whether pods or their sidecars don't start for it.
+    /// True if the problem prevents pods or their sidecars from starting.
     pub is_fatal: bool,
 }
 
 // === impl Template ===
 
-/// Reads the template of a workload. It is the default if there is nothing to tell of it, now or
-/// later.
+/// Parses the pod template of a workload. Returns the default `Template` if there is nothing to
+/// check. That is the case if the pod template has no problems and references nothing that could be
+/// deleted later.
 impl From<Value> for Template {
     fn from(workload: Value) -> Self {
         Self::read(workload).unwrap_or_default()
@@ -53,14 +58,14 @@ impl From<Value> for Template {
 
 impl Template {
     fn read(mut workload: Value) -> Option<Self> {
-        // Which kind it is makes no difference here.
+        // The actual workload kind does not matter here.
         if let Some(fields) = workload.as_object_mut() {
             fields.insert("kind".to_owned(), "Deployment".into());
         }
         let owner = &workload["metadata"]["ownerReferences"][0]["kind"];
         let pod = pod_of(&workload, "")?;
         let (labels, annotations) = (&pod["metadata"]["labels"], &pod["metadata"]["annotations"]);
-        // What is wrong with a Job of a CronJob is told of that.
+        // Problems of a Job that a CronJob owns are reported on the CronJob.
         if !labels[INSTANCE].is_null() || owner == "CronJob" {
             return None;
         }
@@ -72,17 +77,17 @@ impl Template {
         Some(template)
     }
 
-    /// Reads a pod as its template makes it. None if that can't be told.
+    /// Previews injection for a pod created from the template. Returns `None` if the preview fails.
     fn of_pod(pod: &Value, annotations: &Value) -> Option<Self> {
         let config = SidecarConfig::placeholder()?;
         let plan = preview(pod, &config, &Defaults::default()).ok()?.plan;
         Some(match plan {
             InjectionPlan::Skip(_, warnings) => Self::warned(warnings),
             InjectionPlan::Deny(denial) => {
-                let refusal = format!("its pods are refused: {denial}");
-                Self::warned(vec![Warning::new(refusal).fatal()])
+                let message = format!("the injector rejects the workload's pods: {denial}");
+                Self::warned(vec![Warning::new(message).fatal()])
             }
-            // What its instance needs is told of the SharedInstance.
+            // Missing dependencies of a shared instance are reported on the SharedInstance.
             InjectionPlan::Bind(binding) => Self::warned(binding.bind(&config).ok()?.warnings),
             InjectionPlan::Inject(candidate) => {
                 let inputs = InjectionInputs {
@@ -114,17 +119,18 @@ impl Template {
         }
     }
 
-    /// The Configuration that its sidecars ask for.
+    /// Returns the name of the Configuration that the sidecars request.
     pub fn configuration(&self) -> Option<&str> {
         self.configuration.as_deref()
     }
 
-    /// The Secrets that its sidecars need.
+    /// Returns the names of the Secrets that the sidecars need.
     pub fn secrets(&self) -> impl Iterator<Item = &str> {
-        self.secrets.iter().map(|it| &*it.secret)
+        self.secrets.iter().map(|key| &*key.secret)
     }
 
-    /// What is wrong, by itself or because something is missing in its namespace.
+    /// Returns the problems of the template. These include a Configuration or Secret that is
+    /// missing from the workload's namespace.
     pub fn problems(
         &self,
         namespace: &str,
@@ -146,14 +152,14 @@ impl Template {
         let secrets = self
             .secrets
             .iter()
-            .filter_map(|it| it.missing(namespace, secrets));
+            .filter_map(|key| key.missing(namespace, secrets));
         let missing = configuration.into_iter().chain(secrets);
         let missing = missing.map(|(reason, text)| TemplateProblem {
             reason,
             text,
             is_fatal: true,
         });
-        warnings.chain(missing).take(MOST).collect()
+        warnings.chain(missing).take(MAX_PROBLEMS).collect()
     }
 }
 

@@ -1,89 +1,97 @@
-//! Why a container does not run, as the status of its pod tells.
+//! Determines from a pod's status why a container is not running.
 //!
-//! The injector has the kubelet keep the last lines of a sidecar that failed
-//! (`terminationMessagePolicy: FallbackToLogsOnError`), so nobody needs its log for that.
+//! The injector sets `terminationMessagePolicy: FallbackToLogsOnError`, so the kubelet copies the
+//! last log lines of a failed sidecar into the pod status. No access to the logs is needed.
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, ContainerStatus, PodStatus};
 use serde::Deserialize;
 use serde_json::{Deserializer, Value};
 
-/// More than this of a cause, in bytes, helps nobody.
-const LONGEST: usize = 400;
+/// Maximum length of a failure cause, in bytes.
+const MAX_CAUSE_BYTES: usize = 400;
 
-/// What a container that is just being made waits for.
-const USUAL: [&str; 2] = ["ContainerCreating", "PodInitializing"];
+/// Waiting reasons of a container that is starting normally.
+const STARTUP_REASONS: [&str; 2] = ["ContainerCreating", "PodInitializing"];
 
-/// What a container waits for after it failed; how it failed says more.
+/// The waiting reason that a container has after a failure. The actual cause is in the container's
+/// last termination state.
 const BACK_OFF: &str = "CrashLoopBackOff";
 
-/// The exit code after SIGKILL, of which no log tells the cause.
+/// Exit code of a process killed by SIGKILL. The log of such a process does not show why it was
+/// killed.
 const KILLED: i32 = 137;
 
-/// How a container failed.
+/// The cause and time of a container failure.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
-    /// What it said last, or what Kubernetes says.
+    /// The container's last error message, or the reason and exit code that Kubernetes reports.
     pub cause: String,
-    /// When.
+    /// When the container terminated.
     pub at: Option<Timestamp>,
 }
 
-/// The status of a container of this name; a native sidecar is an init container.
+/// Returns the status of the named container. Init containers are included, because a native
+/// sidecar is an init container.
 pub fn container_status<'a>(pod: &'a PodStatus, name: &str) -> Option<&'a ContainerStatus> {
     let inits = pod.init_container_statuses.iter().flatten();
     let mut all = pod.container_statuses.iter().flatten().chain(inits);
-    all.find(|it| it.name == name)
+    all.find(|container| container.name == name)
 }
 
-/// How a container failed last, whether or not it runs again.
+/// Returns the most recent failure of a container, even if the container is running again.
 pub fn last_failure(status: &ContainerStatus) -> Option<Failure> {
-    let mut ends = [&status.state, &status.last_state]
+    let mut terminations = [&status.state, &status.last_state]
         .into_iter()
-        .filter_map(|it| it.as_ref()?.terminated.as_ref());
-    let end = ends.find(|end| end.exit_code != 0)?;
+        .filter_map(|state| state.as_ref()?.terminated.as_ref());
+    let termination = terminations.find(|termination| termination.exit_code != 0)?;
     Some(Failure {
-        cause: cause(end),
-        at: end.finished_at.as_ref().map(|it| it.0),
+        cause: cause(termination),
+        at: termination.finished_at.as_ref().map(|time| time.0),
     })
 }
 
-/// Why a container could not be started, such as an image or a Secret that is missing.
+/// Returns the reason why a container cannot be started, such as a missing image or Secret.
 pub fn start_failure(status: &ContainerStatus) -> Option<String> {
     let waiting = status.state.as_ref()?.waiting.as_ref()?;
     let reason = waiting.reason.as_deref()?;
-    if reason == BACK_OFF || USUAL.contains(&reason) {
+    if reason == BACK_OFF || STARTUP_REASONS.contains(&reason) {
         return None;
     }
     let message = waiting.message.as_deref().unwrap_or_default();
-    Some(cut(format!("{reason}: {message}").trim_end_matches(": ")))
+    Some(truncate(
+        format!("{reason}: {message}").trim_end_matches(": "),
+    ))
 }
 
-/// The words of a cause that may be Components: daprd names one as in `redis (state.redis/v1)` (Dapr:
-/// `pkg/runtime/errors`).
+/// Returns the words in a failure cause that may be Component names. daprd formats a Component as
+/// `redis (state.redis/v1)` (Dapr: `pkg/runtime/errors`).
 pub fn component_names(cause: &str) -> impl Iterator<Item = &str> {
     let parts = cause.rsplit(" (").skip(1);
-    parts.filter_map(|it| it.rsplit(' ').next())
+    parts.filter_map(|part| part.rsplit(' ').next())
 }
 
-fn cause(end: &ContainerStateTerminated) -> String {
-    let message = end.message.as_deref().filter(|_| end.exit_code != KILLED);
+fn cause(termination: &ContainerStateTerminated) -> String {
+    let message = termination
+        .message
+        .as_deref()
+        .filter(|_| termination.exit_code != KILLED);
     let message = message.unwrap_or_default();
     let lines = || message.lines().rev().filter(|line| !line.trim().is_empty());
     let is_error = |line: &&str| {
         ["level=fatal", "level=error"]
             .iter()
-            .any(|it| line.contains(it))
+            .any(|level| line.contains(level))
     };
     if let Some(line) = lines().find(is_error).or_else(|| lines().next()) {
-        return cut(&said(line));
+        return truncate(&log_message(line));
     }
-    let reason = end.reason.as_deref().unwrap_or("Error");
-    format!("{reason} (exit code {})", end.exit_code)
+    let reason = termination.reason.as_deref().unwrap_or("Error");
+    format!("{reason} (exit code {})", termination.exit_code)
 }
 
-/// The message in a line of a log, as daprd writes them: `level=fatal msg="..."`, or JSON.
-fn said(line: &str) -> String {
+/// Extracts the message from a daprd log line in text (`level=fatal msg="..."`) or JSON format.
+fn log_message(line: &str) -> String {
     if let Ok(Value::Object(fields)) = serde_json::from_str(line)
         && let Some(Value::String(text)) = fields.get("msg")
     {
@@ -96,8 +104,8 @@ fn said(line: &str) -> String {
     message.unwrap_or_else(|| line.trim().to_owned())
 }
 
-fn cut(text: &str) -> String {
-    text[..text.floor_char_boundary(LONGEST)].to_owned()
+fn truncate(text: &str) -> String {
+    text[..text.floor_char_boundary(MAX_CAUSE_BYTES)].to_owned()
 }
 
 #[cfg(test)]
@@ -113,7 +121,7 @@ mod tests {
         serde_json::from_value(status).unwrap()
     }
 
-    fn ended(code: i32, reason: &str, message: &str) -> Value {
+    fn terminated(code: i32, reason: &str, message: &str) -> Value {
         json!({"terminated": {"exitCode": code, "reason": reason, "message": message}})
     }
 
@@ -130,8 +138,8 @@ mod tests {
         let code = if expected.contains("137") { 137 } else { 1 };
         let running = json!({"running": {}});
         for (state, last) in [
-            (ended(code, "OOMKilled", message), json!({})),
-            (running, ended(code, "OOMKilled", message)),
+            (terminated(code, "OOMKilled", message), json!({})),
+            (running, terminated(code, "OOMKilled", message)),
         ] {
             let failure = last_failure(&status(&state, &last)).unwrap();
             assert_eq!(failure.cause, expected);
@@ -139,8 +147,8 @@ mod tests {
     }
 
     #[test]
-    fn who_ended_well_did_not_fail() {
-        let status = status(&json!({}), &ended(0, "Completed", "bye"));
+    fn successful_exit_is_not_a_failure() {
+        let status = status(&json!({}), &terminated(0, "Completed", "bye"));
         assert_eq!(last_failure(&status), None);
     }
 
@@ -153,7 +161,7 @@ mod tests {
         "secret \"x\" not found",
         Some("CreateContainerConfigError: secret \"x\" not found")
     )]
-    fn what_keeps_it_from_starting_is_named(
+    fn reports_why_container_cannot_start(
         #[case] reason: &str,
         #[case] message: &str,
         #[case] expected: Option<&str>,

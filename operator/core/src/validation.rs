@@ -1,5 +1,5 @@
-//! The answer to a review of a resource before it is stored: a refusal of what daprd would not
-//! start with, a warning for all else.
+//! Admission validation of Dapr resources. A resource that would prevent daprd from starting is
+//! rejected. All other problems produce warnings.
 
 use std::sync::Arc;
 
@@ -10,30 +10,35 @@ use trilby_model::Kind;
 use crate::resource::Resource;
 use crate::status::{kept_store, missing_components, second_store};
 
-/// API servers cut warnings that are longer, in bytes.
-const LONGEST_WARNING: usize = 256;
+/// Maximum length of a warning, in bytes. The API server may truncate longer warnings.
+const MAX_WARNING_BYTES: usize = 256;
 
-/// The answer to an `AdmissionReview`; none if it holds no request. What was wrong before is no
-/// reason to refuse a change of something else. `components` are those of a namespace.
-pub fn answer(mut review: Value, components: impl Fn(&str) -> Vec<Arc<Resource>>) -> Option<Value> {
+/// Returns the response to an `AdmissionReview`, or `None` if the review has no request.
+///
+/// A problem that the old object already had does not cause a rejection, so unrelated updates still
+/// succeed. `components` returns the Components of a namespace.
+pub fn respond(
+    mut review: Value,
+    components: impl Fn(&str) -> Vec<Arc<Resource>>,
+) -> Option<Value> {
     let request = review
         .as_object_mut()?
         .remove("request")
         .filter(Value::is_object)?;
-    let found = found(&request, "object");
-    let before = self::found(&request, "oldObject");
-    let (refused, tolerated): (Vec<Problem>, Vec<Problem>) = found
+    let found = object_problems(&request, "object");
+    let before = object_problems(&request, "oldObject");
+    let (fatal, tolerated): (Vec<Problem>, Vec<Problem>) = found
         .into_iter()
         .partition(|problem| problem.effect == Effect::Fails && !before.contains(problem));
     let tolerated = tolerated.iter().map(ToString::to_string);
-    let warnings = tolerated.chain(found_beside(&request, components));
+    let warnings = tolerated.chain(contextual_warnings(&request, components));
     let mut response = json!({
         "uid": request["uid"],
-        "allowed": refused.is_empty(),
+        "allowed": fatal.is_empty(),
         "warnings": warnings.map(warning).collect::<Vec<_>>(),
     });
-    if !refused.is_empty() {
-        let texts: Vec<String> = refused.iter().map(ToString::to_string).collect();
+    if !fatal.is_empty() {
+        let texts: Vec<String> = fatal.iter().map(ToString::to_string).collect();
         let texts = texts.join("; ");
         let message = format!("daprd would fail to start with this resource: {texts}");
         response["status"] = json!({"code": 422, "reason": "Invalid", "message": message});
@@ -43,38 +48,49 @@ pub fn answer(mut review: Value, components: impl Fn(&str) -> Vec<Arc<Resource>>
 }
 
 fn warning(mut text: String) -> String {
-    text.truncate(text.floor_char_boundary(LONGEST_WARNING));
+    text.truncate(text.floor_char_boundary(MAX_WARNING_BYTES));
     text
 }
 
-/// The kind of a request; none if it is not Dapr's, or the object is on its way out.
+/// Returns the kind of the object under review. Returns `None` if it is not a Dapr resource or is
+/// being deleted.
 fn kind(request: &Value) -> Option<Kind> {
     let (kind, metadata) = (&request["kind"], &request["object"]["metadata"]);
-    let is_judged = kind["group"] == trilby_crds::GROUP && metadata["deletionTimestamp"].is_null();
-    let mut kinds = Kind::ALL.into_iter().filter(|_| is_judged);
-    kinds.find(|it| kind["kind"] == it.name())
+    let is_validated =
+        kind["group"] == trilby_crds::GROUP && metadata["deletionTimestamp"].is_null();
+    let mut kinds = Kind::ALL.into_iter().filter(|_| is_validated);
+    kinds.find(|candidate| kind["kind"] == candidate.name())
 }
 
-/// What is wrong with one of the objects of a request by itself.
-fn found(request: &Value, which: &str) -> Vec<Problem> {
-    let problems = kind(request).map(|kind| problems(kind.name(), &request[which]));
+/// Returns the problems of the object in `request[field]`. `field` is either `object` or
+/// `oldObject`.
+fn object_problems(request: &Value, field: &str) -> Vec<Problem> {
+    let problems = kind(request).map(|kind| problems(kind.name(), &request[field]));
     problems.unwrap_or_default()
 }
 
-/// What is wrong with an object beside those that are there. Nothing is refused for that: they may change next.
-fn found_beside(request: &Value, components: impl Fn(&str) -> Vec<Arc<Resource>>) -> Vec<String> {
+/// Returns warnings that depend on other resources in the namespace or on the old object. These
+/// problems never cause a rejection, because the user may update the other resources next.
+fn contextual_warnings(
+    request: &Value,
+    components: impl Fn(&str) -> Vec<Arc<Resource>>,
+) -> Vec<String> {
     let (before, object) = (&request["oldObject"], &request["object"]);
-    // One whose name is yet to be made has no others beside it.
+    // An object that uses `generateName` has no name yet and cannot be compared with other
+    // resources.
     let Some(resource) = kind(request).and_then(|kind| Resource::new(kind, object.clone())) else {
         return Vec::new();
     };
     let components = components(resource.namespace());
-    let components: Vec<&Resource> = components.iter().map(|it| &**it).collect();
+    let components: Vec<&Resource> = components.iter().map(|component| &**component).collect();
     let stores = second_store(&resource, &components).into_iter();
     let stores = stores.chain(kept_store(before, object));
     let missing = missing_components(&resource, &components).into_iter();
     let missing = missing.map(|(_, text)| text);
-    stores.map(|it| it.to_string()).chain(missing).collect()
+    stores
+        .map(|problem| problem.to_string())
+        .chain(missing)
+        .collect()
 }
 
 #[cfg(test)]
@@ -84,7 +100,8 @@ mod tests {
     use super::*;
     use crate::fixtures::component_with;
 
-    /// The answer beside an actor state store `a` in the namespace `default`.
+    /// Returns the admission response for `object`. The namespace `default` already contains the
+    /// actor state store `a`.
     fn review(kind: &str, object: &Value, old: &Value) -> Value {
         let review = json!({
             "apiVersion": "admission.k8s.io/v1",
@@ -98,13 +115,13 @@ mod tests {
         });
         let components = |namespace: &str| {
             let store = component_with("a", &actor_store("old"));
-            let is_near = namespace == store.namespace();
-            Vec::from_iter(is_near.then(|| Arc::new(store)))
+            let is_same_namespace = namespace == store.namespace();
+            Vec::from_iter(is_same_namespace.then(|| Arc::new(store)))
         };
-        let answer = answer(review, components).unwrap();
-        assert_eq!(answer["kind"], "AdmissionReview");
-        assert_eq!(answer["response"]["uid"], "u");
-        answer["response"].clone()
+        let review = respond(review, components).unwrap();
+        assert_eq!(review["kind"], "AdmissionReview");
+        assert_eq!(review["response"]["uid"], "u");
+        review["response"].clone()
     }
 
     fn actor_store(host: &str) -> Value {
@@ -122,7 +139,9 @@ mod tests {
         object
     }
 
-    /// A refusal says what would keep daprd from starting, a warning all else.
+    /// Checks the admission response for each object. `Err` expects a rejection, because the
+    /// problem would prevent daprd from starting. `Ok` holds the start of the expected warning, or
+    /// an empty string for no warning.
     #[rstest]
     #[case::fault("Component", component("stat.redis"), json!(null), Err("spec.type: \"stat.redis\""))]
     #[case::same_fault_before(
@@ -143,10 +162,10 @@ mod tests {
         component("state.redis"),
         Err("spec.type:")
     )]
-    #[case::on_its_way_out("Component", json!({
+    #[case::being_deleted("Component", json!({
         "metadata": {"name": "c", "deletionTimestamp": "2026-01-01T00:00:00Z"}, "spec": {"type": "stat.redis"},
     }), json!(null), Ok(""))]
-    #[case::used_in_part("Component", json!({
+    #[case::ignored_field("Component", json!({
         "metadata": {"name": "c"}, "spec": {"type": "state.redis", "initTimeout": "ä".repeat(500)},
     }), json!(null), Ok("spec.initTimeout:"))]
     #[case::older_version("Subscription", json!({
@@ -155,7 +174,7 @@ mod tests {
     }), json!(null), Ok("spec.routes:"))]
     #[case::other_kind("Pod", component("stat.redis"), json!(null), Ok(""))]
     #[case::second_actor_store("Component", in_default("b", actor_store("old")), json!(null),
-        Ok("spec.metadata: actorStateStore is true here"))]
+        Ok("spec.metadata: actorStateStore is true on both"))]
     #[case::other_host(
         "Component",
         in_default("a", actor_store("new")),
@@ -171,7 +190,7 @@ mod tests {
     #[case::no_middleware("Configuration",
         in_default("c", json!({"spec": {"httpPipeline": {"handlers": [{"name": "x"}]}}})), json!(null),
         Ok("spec.httpPipeline.handlers[0]: there is no Component \"x\""))]
-    fn a_resource_is_refused_warned_of_or_let_through(
+    fn rejects_warns_or_admits_resource(
         #[case] kind: &str,
         #[case] object: Value,
         #[case] old: Value,
@@ -182,9 +201,9 @@ mod tests {
         let warnings = response["warnings"].as_array().unwrap();
         let is_warning = expected.is_ok_and(|text| !text.is_empty());
         assert_eq!(warnings.len(), usize::from(is_warning), "{warnings:?}");
-        let text = |it: &Value| it.as_str().unwrap_or_default().to_owned();
+        let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         let warning = warnings.first().map(text).unwrap_or_default();
-        assert!(warning.len() <= LONGEST_WARNING);
+        assert!(warning.len() <= MAX_WARNING_BYTES);
         match expected {
             Ok(start) => assert!(warning.starts_with(start), "{warning}"),
             Err(part) => {
@@ -199,7 +218,7 @@ mod tests {
     #[case(json!({}))]
     #[case(json!({"request": 1}))]
     #[case(json!([]))]
-    fn a_review_without_a_request_has_no_answer(#[case] review: Value) {
-        assert_eq!(answer(review, |_| Vec::new()), None);
+    fn review_without_request_has_no_response(#[case] review: Value) {
+        assert_eq!(respond(review, |_| Vec::new()), None);
     }
 }

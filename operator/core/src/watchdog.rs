@@ -1,5 +1,6 @@
-//! The watchdog: people are told of pods that should have a sidecar and run without one. If they ask for
-//! it, such pods are evicted, so that their replacements get one.
+//! Decision logic of the watchdog, which reports pods that should have a sidecar but run without
+//! one. If eviction is enabled, the watchdog also evicts these pods so that their replacements get
+//! a sidecar.
 
 mod backoff;
 mod pod;

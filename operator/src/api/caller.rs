@@ -1,4 +1,4 @@
-//! Who calls, by certificate alone.
+//! Identifies and authorizes callers by their client certificate.
 
 use std::net::SocketAddr;
 
@@ -6,16 +6,16 @@ use tonic::{Request, Status};
 use trilby_identity_core::Workload;
 use trilby_net::Peer;
 
-/// An app that calls, and from where.
+/// The app that sent a request, and the connection that it used.
 pub(super) struct Caller {
     pub(super) app: Workload,
-    /// Each connection has its own.
+    /// Remote address, which is unique per connection.
     pub(super) address: SocketAddr,
     pub(super) peer: Peer,
 }
 
-/// The caller, if the request is for its own namespace. Its trust domain may be any that the
-/// trust anchors vouch for.
+/// Returns the caller if the request is for the caller's own namespace. The caller may be in any
+/// trust domain, as long as its certificate validates against the trust anchors.
 pub(super) fn authorize<T>(
     request: &Request<T>,
     namespace: impl FnOnce(&T) -> &str,
@@ -26,7 +26,7 @@ pub(super) fn authorize<T>(
     })?;
     let (own, requested) = (&caller.app.namespace, namespace(request.get_ref()));
     if own != requested {
-        // Clients look for this phrase.
+        // Clients match this phrase, so it must not change.
         let text = "identity does not match requested namespace";
         let text = format!("{text} exp={requested} got={own}");
         return Err(Status::permission_denied(text));

@@ -1,4 +1,4 @@
-//! The gRPC API that sidecars read from.
+//! The gRPC API from which sidecars read their resources.
 
 mod caller;
 mod render;
@@ -25,10 +25,12 @@ use rolling_restarts::RollingRestarts;
 
 pub(crate) use server::serve;
 
-/// How many KiB of lists each namespace may leave unread, and how many of all else.
+/// Per-namespace limit on response data that clients have not read yet, in KiB. List responses and
+/// all other responses are counted separately, each with this limit.
 const MAX_UNSENT_KIB: usize = 32 * 1024;
 
-/// The API: answers from the stores, completed with secrets. Clones share everything.
+/// The operator's gRPC service. It serves resources from the in-memory stores, with secret
+/// references resolved. Clones share all state.
 #[derive(Clone)]
 pub struct Api {
     stores: Stores,
@@ -37,11 +39,13 @@ pub struct Api {
     operators: OperatorReplicas,
     canaries: Arc<Canaries>,
     restarts: Arc<RollingRestarts>,
-    /// KiB of lists that wait to be sent, by namespace.
+    /// Size of the list responses that are waiting to be sent, in KiB by namespace.
     unsent: Quota<Box<str>>,
-    /// KiB of secrets, single resources and events that do: their size is not known before.
+    /// Size of the secrets, single resources and events that are waiting to be sent, in KiB by
+    /// namespace. The size of these responses is known only after their JSON is built, so they are
+    /// counted separately from lists.
     rendered: Quota<Box<str>>,
-    /// Open streams, by their connections.
+    /// Open streams, by connection and resource kind.
     streams: Quota<(SocketAddr, Kind)>,
     stopping: CancellationToken,
 }
@@ -49,8 +53,8 @@ pub struct Api {
 // === impl Api ===
 
 impl Api {
-    /// An API over the stores, of an operator in `namespace`. Pods are looked for in the
-    /// `watched` namespace, or in all.
+    /// Creates the service for an operator that runs in `namespace`. Pods are listed in the
+    /// `watched` namespace, or in all namespaces if `watched` is `None`.
     pub fn new(
         stores: Stores,
         client: &Client,
@@ -72,8 +76,8 @@ impl Api {
         }
     }
 
-    /// The store of a kind, once the API server has answered. None if it does not know the kind and
-    /// sidecars can do without.
+    /// Waits for the first response from the API server and returns the store of a kind. Returns
+    /// `None` if the kind is optional and its CRD is not installed.
     async fn available(&self, kind: Kind) -> Result<Option<&Arc<Store>>, Status> {
         let store = self.stores.of(kind);
         let available = self.stopping.run_until_cancelled(store.available()).await;
@@ -88,7 +92,9 @@ impl Api {
         }
     }
 
-    /// Counts bytes until they are sent. They are in memory already, so nobody waits with them.
+    /// Counts `bytes` against the namespace's quota until the response is sent. Fails immediately
+    /// if the quota is exhausted. Waiting would not save memory, because the response is already
+    /// built.
     fn count(&self, namespace: &str, bytes: usize) -> Result<Share<Box<str>>, Status> {
         let share = self.rendered.try_take_many(namespace.into(), bytes / 1024);
         share.ok_or_else(|| unread(namespace))
@@ -97,7 +103,7 @@ impl Api {
 
 fn unread(namespace: &str) -> Status {
     Status::resource_exhausted(format!(
-        "sidecars of namespace {namespace} asked for more than {} MiB that they have not read",
+        "sidecars in namespace {namespace} have more than {} MiB of unread responses",
         MAX_UNSENT_KIB / 1024
     ))
 }

@@ -1,4 +1,4 @@
-//! From a resource to the bytes that a sidecar gets.
+//! Renders a resource into the JSON that a sidecar receives.
 
 use std::collections::BTreeMap;
 
@@ -10,18 +10,18 @@ use trilby_operator_core::{
 
 use crate::secrets::{SecretError, Secrets};
 
-/// Why a resource cannot be sent.
+/// Error that prevents a resource from being sent to a sidecar.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum RenderError {
-    /// Only this resource is affected.
+    /// A secret reference cannot be resolved. Only this resource is affected.
     #[error(transparent)]
     Unresolved(#[from] Unresolved),
-    /// It cannot be told what the resource should be.
+    /// Reading a Secret failed, so the correct content of the resource is unknown.
     #[error(transparent)]
     Secret(#[from] SecretError),
 }
 
-/// The resource with its type and its secrets, as responses carry it.
+/// Renders a resource for a unary response, with secrets resolved and `apiVersion` and `kind` set.
 pub(super) async fn response(
     resource: &Resource,
     secrets: &Secrets,
@@ -31,15 +31,15 @@ pub(super) async fn response(
     Ok(typed.unwrap_or_else(|| resource.typed_json()))
 }
 
-/// The resource with its secrets and with no more type than it came with, as streams carry it (Dapr:
-/// `tests/integration/suite/operator/api`).
+/// Renders a resource for an update stream, with secrets resolved. Does not add a missing
+/// `apiVersion` or `kind` (Dapr: `tests/integration/suite/operator/api`).
 pub(super) async fn event(resource: &Resource, secrets: &Secrets) -> Result<Vec<u8>, RenderError> {
     let object = complete(resource, secrets).await?;
     let json = object.map(|object| object.to_string().into_bytes());
     Ok(json.unwrap_or_else(|| resource.json().to_vec()))
 }
 
-/// The resource with its secrets; none if it refers to none.
+/// Returns the resource with its secrets resolved, or `None` if it references no Secrets.
 async fn complete(resource: &Resource, secrets: &Secrets) -> Result<Option<Value>, RenderError> {
     if resource.secrets().is_empty() {
         return Ok(None);

@@ -1,4 +1,4 @@
-//! The replicas of all apps that have streams open here, and which of them may restart now.
+//! Tracks which app replicas are connected to this operator and which replicas may restart.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -9,24 +9,26 @@ use jiff::Timestamp;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use trilby_identity_core::Workload;
-use trilby_operator_core::rolling_restart::{LONGEST_ROLLOUT, Replicas};
+use trilby_operator_core::rolling_restart::{MAX_ROLLING_RESTART, Replicas};
 
 use super::caller::Caller;
 
-/// The replicas of all apps that have streams open here.
+/// Restart state of all app replicas that have open streams to this operator.
 #[derive(Debug)]
 pub(super) struct RollingRestarts {
     start: Instant,
     apps: Mutex<HashMap<Workload, Replicas>>,
 }
 
-/// A stream by which a replica hears of what makes it restart its runtime.
+/// Handle for one update stream of an app replica. A stream needs this handle only if its updates
+/// restart the sidecar's runtime.
 pub(super) struct Replica {
     restarts: Arc<RollingRestarts>,
     app: Workload,
     address: SocketAddr,
-    /// What was written or deleted before, it has read; to the second, as Kubernetes writes times.
-    pub(super) has_read: Timestamp,
+    /// The replica is assumed to have read all writes and deletions up to this time. The time is
+    /// truncated to seconds, like Kubernetes timestamps.
+    pub(super) synced_at: Timestamp,
 }
 
 // === impl RollingRestarts ===
@@ -41,22 +43,23 @@ impl Default for RollingRestarts {
 }
 
 impl RollingRestarts {
-    /// Counts a stream, until it is dropped.
+    /// Registers a stream until the returned handle is dropped.
     pub(super) fn open(self: &Arc<Self>, caller: &Caller) -> Replica {
         let (mut apps, now) = (self.apps.lock(), self.start.elapsed());
-        // Apps that ended while a replica was expected back are looked for before the map would grow.
+        // Before the map grows, remove apps that went away while a replica was expected to
+        // reconnect.
         if apps.len() == apps.capacity() {
             apps.retain(|_, replicas| !replicas.is_empty(now));
         }
         let replicas = apps.entry(caller.app.clone()).or_default();
         let notified = replicas.open(caller.address, now);
-        let since_read = notified.map_or(LONGEST_ROLLOUT, |at| now.saturating_sub(at));
-        let read = trilby_runtime::now() - since_read.min(LONGEST_ROLLOUT);
+        let since_read = notified.map_or(MAX_ROLLING_RESTART, |at| now.saturating_sub(at));
+        let read = trilby_runtime::now() - since_read.min(MAX_ROLLING_RESTART);
         Replica {
             restarts: Arc::clone(self),
             app: caller.app.clone(),
             address: caller.address,
-            has_read: Timestamp::from_second(read.as_second()).unwrap_or(read),
+            synced_at: Timestamp::from_second(read.as_second()).unwrap_or(read),
         }
     }
 }
@@ -64,14 +67,15 @@ impl RollingRestarts {
 // === impl Replica ===
 
 impl Replica {
-    /// Whether it may be notified now of a change that makes it restart, unless it knows it. If so, it
-    /// has to be.
+    /// Returns true if the replica may restart now to apply a change. The caller must then send the
+    /// change. `may_be_known` is true for a replayed change, which the replica may already have.
     pub(super) fn may_restart(&self, may_be_known: bool) -> bool {
         self.with(|replicas, now| replicas.may_restart(self.address, now, may_be_known))
             .unwrap_or(true)
     }
 
-    /// How many replicas of its app are connected here, and have been for a while.
+    /// Returns the number of the app's replicas that are connected to this operator. A replica
+    /// counts only after it has been connected long enough to be reachable by other apps.
     pub(super) fn count(&self) -> usize {
         self.with(|replicas, now| replicas.count(now))
             .unwrap_or_default()

@@ -1,4 +1,4 @@
-//! The calls of the API, each in terms of its kind.
+//! The RPC handlers of the operator API, implemented generically over the resource kind.
 
 use std::pin::{Pin, pin};
 use std::sync::Arc;
@@ -24,31 +24,34 @@ use super::render::{RenderError, response};
 use super::updates::Update;
 use super::{Api, unread};
 
-/// Sidecars read at once. Where some don't, others wait this long.
+/// Maximum time that a list request waits while its namespace has too much unsent response data.
+/// Requests wait only if some sidecars do not read their responses promptly.
 const SEND_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How long a sidecar that starts waits here for the API server. daprd gives a call five seconds
-/// (Dapr: `pkg/config`).
+/// How long a read from the API server may take before the operator disconnects a starting sidecar.
+/// daprd sets a deadline of five seconds on each call (Dapr: `pkg/config`).
 const READ_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// The interval at which a list that waits for the canary is checked again.
+/// How often a waiting list request checks whether the canary sidecar has loaded a changed
+/// Component.
 const CANARY_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 type Events<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
-type Answer<T> = Result<Response<T>, Status>;
+type RpcResult<T> = Result<Response<T>, Status>;
 
 impl Api {
-    /// The resources of the caller's namespace that are for it, as `message` carries them. A resource whose
-    /// secret does not exist is left out, so that it does not take the others along.
+    /// Lists the resources that are visible to the caller, and builds the response with `message`.
+    /// If a resource references a Secret that does not exist, only that resource is omitted. The
+    /// list still succeeds.
     async fn list<T>(
         &self,
         caller: &Caller,
         kind: Kind,
         message: fn(Vec<Vec<u8>>) -> T,
-    ) -> Answer<T> {
+    ) -> RpcResult<T> {
         let (store, app) = (self.available(kind).await?, &caller.app);
         let mut resources = store.map_or_else(Vec::new, |store| store.list(&app.namespace));
-        // Before their secrets are read: they are for the same apps.
+        // Filter first, so that only the Secrets of visible resources are read.
         resources.retain(|resource| resource.is_visible_to(&app.app_id));
         if kind == Kind::Component {
             self.await_canaries(caller, &resources).await?;
@@ -67,15 +70,19 @@ impl Api {
                     shares.push(self.count(&app.namespace, secrets)?);
                     documents.push(json);
                 }
-                Err(RenderError::Unresolved(error)) => self.leave_out(caller, &resource, &error)?,
+                Err(RenderError::Unresolved(error)) => {
+                    self.check_omittable(caller, &resource, &error)?;
+                }
                 Err(error) => return Err(Status::unknown(chain(&error))),
             }
         }
         Ok(holding(message(documents), shares))
     }
 
-    /// Reads from the API server. A sidecar that starts would repeat its call on the same connection for as long
-    /// as this operator is cut off: on a new one it may reach another.
+    /// Awaits a read from the API server, and disconnects a starting sidecar if the read is slow.
+    ///
+    /// Without the disconnect, the sidecar would keep retrying on the same connection while this
+    /// operator cannot reach the API server. A new connection may reach another operator replica.
     async fn disconnect_if_slow<F: Future>(&self, caller: &Caller, reading: F) -> F::Output {
         let mut reading = pin!(reading);
         if let Ok(read) = timeout(READ_TIMEOUT, &mut reading).await {
@@ -84,35 +91,40 @@ impl Api {
         let is_streamed = |kind| self.streams.is_used_by(&(caller.address, kind));
         if !Kind::ALL.into_iter().any(is_streamed) {
             let address = caller.address;
-            tracing::warn!(%address, "the API server does not answer; disconnecting a sidecar that starts");
+            tracing::warn!(%address, "API server is not responding; disconnecting starting sidecar");
             caller.peer.disconnect();
         }
         reading.await
     }
 
-    /// Refuses a list without a resource that the sidecar may have: it would unload that. Only one that runs has a
-    /// stream; one that starts would end when it is refused.
-    fn leave_out(
+    /// Decides whether a resource with unresolved secrets may be omitted from a list.
+    ///
+    /// Fails the request if a running sidecar may have loaded the resource. Omitting the resource
+    /// would make that sidecar unload it. A sidecar counts as running if it has an open stream.
+    /// Requests from starting sidecars do not fail, because these sidecars would exit on the error.
+    fn check_omittable(
         &self,
         caller: &Caller,
         resource: &Resource,
-        why: &Unresolved,
+        cause: &Unresolved,
     ) -> Result<(), Status> {
-        tracing::warn!("{resource:?} is not sent to sidecars: {why}");
+        tracing::warn!("not sending {resource:?} to sidecars: {cause}");
         if has_secrets(resource) {
             self.stores.of(resource.kind()).notify_of(resource);
         }
         if self.streams.is_used_by(&(caller.address, resource.kind())) && had_secrets(resource) {
-            return Err(Status::unavailable(format!("{resource:?}: {why}")));
+            return Err(Status::unavailable(format!("{resource:?}: {cause}")));
         }
         Ok(())
     }
 
-    /// Refuses a list with a Component that the sidecar may not load yet. Running sidecars list them each
-    /// minute, load what is new, and keep what they have when they are refused.
+    /// Rejects a list request if the list includes a Component that the sidecar may not load yet.
+    /// Running sidecars list Components every minute and load new ones. If the request fails, these
+    /// sidecars keep their current Components.
     ///
-    /// A sidecar without a stream is restarting its runtime, and exits if it is refused. Its request first
-    /// waits for the canary.
+    /// A sidecar without an open stream is restarting its runtime and would exit if the request
+    /// failed. For such a sidecar, this method first waits until the canary sidecar has loaded the
+    /// Component.
     async fn await_canaries(
         &self,
         caller: &Caller,
@@ -123,7 +135,8 @@ impl Api {
         while let Some(component) = self.canaries.first_withheld(app, address, components).await {
             let is_running = self.streams.is_used_by(&(caller.address, Kind::Component));
             if is_running || self.stopping.is_cancelled() || Instant::now() >= deadline {
-                let text = format!("{component:?} is not for all sidecars of the app yet");
+                let text =
+                    format!("{component:?} is not yet rolled out to all sidecars of the app");
                 return Err(Status::unavailable(text));
             }
             sleep(CANARY_POLL_INTERVAL).await;
@@ -131,24 +144,25 @@ impl Api {
         Ok(())
     }
 
-    /// Waits until a namespace has less than its share of lists that were not read yet. This one counts
-    /// until it is sent.
+    /// Reserves space for this list in the namespace's quota of unsent response data, waiting if
+    /// necessary. The returned reservation counts against the quota until the response is sent.
     async fn share(
         &self,
         namespace: &str,
         resources: &[Arc<Resource>],
     ) -> Result<Share<Box<str>>, Status> {
-        let bytes: usize = resources.iter().map(|it| it.json().len()).sum();
+        let bytes: usize = resources.iter().map(|resource| resource.json().len()).sum();
         let share = self.unsent.take_many(namespace.into(), bytes / 1024);
         let share = timeout(SEND_TIMEOUT, share).await;
         share.map_err(|_| unread(namespace))
     }
 
-    /// One resource of the caller's namespace. One that is for other apps is not there.
-    async fn get(&self, caller: &Workload, kind: Kind, name: &str) -> Answer<Vec<u8>> {
+    /// Returns one resource from the caller's namespace. A resource that is scoped to other apps is
+    /// reported as not found.
+    async fn get(&self, caller: &Workload, kind: Kind, name: &str) -> RpcResult<Vec<u8>> {
         let store = self.available(kind).await?;
         let found = store.and_then(|store| store.get(&caller.namespace, name));
-        let Some(resource) = found.filter(|it| it.is_visible_to(&caller.app_id)) else {
+        let Some(resource) = found.filter(|resource| resource.is_visible_to(&caller.app_id)) else {
             return Err(not_found(kind, &caller.namespace, name));
         };
         let json = response(&resource, &self.secrets).await.map_err(|error| {
@@ -159,8 +173,8 @@ impl Api {
         Ok(holding(json, share))
     }
 
-    /// Refuses a Configuration that no pod of the caller refers to. daprd ends when it is denied one and
-    /// asks again when it is told that nobody knows.
+    /// Rejects a request for a Configuration unless a pod of the calling app references that
+    /// Configuration. daprd exits on `PERMISSION_DENIED` and retries on `UNAVAILABLE`.
     async fn authorize_configuration(&self, caller: &Workload, name: &str) -> Result<(), Status> {
         let (namespace, app_id) = (&caller.namespace, &caller.app_id);
         match self.pods.refer_to(caller, name).await {
@@ -181,7 +195,7 @@ impl Api {
         caller: Caller,
         kind: Kind,
         event: fn(Update) -> T,
-    ) -> Answer<Events<T>> {
+    ) -> RpcResult<Events<T>> {
         let share = self.streams.try_take_many((caller.address, kind), 1);
         let events = self.updates(caller, kind)?.map(move |update| {
             let _is_open = &share;
@@ -191,18 +205,19 @@ impl Api {
     }
 }
 
-/// What says that there is no such resource (Dapr: `pkg/operator/api`).
+/// Returns the status that Dapr's operator uses for a missing resource (Dapr: `pkg/operator/api`).
 fn not_found(kind: Kind, namespace: &str, name: &str) -> Status {
     if kind == Kind::Resiliency {
         return Status::not_found(format!("resiliency {namespace}/{name} not found"));
     }
-    let (what, group) = (kind.name(), trilby_crds::GROUP);
-    let text = format!("error getting {namespace}/{name}: {what}.{group} \"{name}\" not found");
+    let (kind_name, group) = (kind.name(), trilby_crds::GROUP);
+    let text =
+        format!("error getting {namespace}/{name}: {kind_name}.{group} \"{name}\" not found");
     Status::unknown(text)
 }
 
-/// Implements the service: the calls that list a kind or stream its changes are all alike, others are
-/// written out.
+/// Implements the `Operator` service. The list and watch RPCs are generated for each kind, and the
+/// remaining RPCs are written by hand.
 macro_rules! operator {
     (
         list { $($list:ident: $list_request:ident, $response:ident, $items:ident, $listed:ident;)* }
@@ -213,12 +228,12 @@ macro_rules! operator {
         impl Operator for Api {
             $(type $events = Events<v1::$event>;)*
 
-            $(async fn $list(&self, request: Request<v1::$list_request>) -> Answer<v1::$response> {
+            $(async fn $list(&self, request: Request<v1::$list_request>) -> RpcResult<v1::$response> {
                 let caller = authorize(&request, |request| &request.namespace)?;
                 self.list(&caller, Kind::$listed, |$items| v1::$response { $items }).await
             })*
 
-            $(async fn $watch(&self, request: Request<v1::$watch_request>) -> Answer<Self::$events> {
+            $(async fn $watch(&self, request: Request<v1::$watch_request>) -> RpcResult<Self::$events> {
                 let caller = authorize(&request, |request| &request.namespace)?;
                 self.watch(caller, Kind::$watched, |($item, event_type)| v1::$event {
                     $item,
@@ -261,7 +276,7 @@ operator! {
     async fn get_configuration(
         &self,
         request: Request<v1::GetConfigurationRequest>,
-    ) -> Answer<v1::GetConfigurationResponse> {
+    ) -> RpcResult<v1::GetConfigurationResponse> {
         let caller = authorize(&request, |request| &request.namespace)?;
         let name = &request.get_ref().name;
         let reading = async {
@@ -275,15 +290,16 @@ operator! {
     async fn get_resiliency(
         &self,
         request: Request<v1::GetResiliencyRequest>,
-    ) -> Answer<v1::GetResiliencyResponse> {
+    ) -> RpcResult<v1::GetResiliencyResponse> {
         let caller = authorize(&request, |request| &request.namespace)?;
         let name = &request.get_ref().name;
         let response = self.get(&caller.app, Kind::Resiliency, name).await?;
         Ok(response.map(|resiliency| v1::GetResiliencyResponse { resiliency }))
     }
 
-    /// A request that names no namespace is never for the caller's own.
-    async fn list_subscriptions(&self, request: Request<()>) -> Answer<v1::ListSubscriptionsResponse> {
+    /// Always denies the request. The request has no namespace field, so it never matches the
+    /// caller's namespace.
+    async fn list_subscriptions(&self, request: Request<()>) -> RpcResult<v1::ListSubscriptionsResponse> {
         let caller = authorize(&request, |()| "")?;
         let message = |subscriptions| v1::ListSubscriptionsResponse { subscriptions };
         self.list(&caller, Kind::Subscription, message).await

@@ -12,17 +12,17 @@ use trilby_runtime::Target;
 
 use super::Api;
 
-/// Calls under way of an app: a sidecar has a stream for each of seven kinds, and there may be 2,000
-/// sidecars during a rollout of 1,000.
-const MAX_CALLS_OF_APP: usize = 16_000;
+/// Maximum number of in-flight calls per app. A sidecar has one stream for each of the seven
+/// resource kinds. An app with 1,000 replicas may have 2,000 sidecars during a rollout.
+const MAX_CALLS_PER_APP: usize = 16_000;
 
-/// Requests are names, in bytes.
+/// Maximum size of a request, in bytes. Requests contain only names.
 const MAX_REQUEST_BYTES: usize = 16 * 1024;
 
-/// Open calls get this long when the process stops.
+/// Time that in-flight calls get to finish during shutdown.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Serves the API until `stopping`, as soon as there is an identity to serve it with.
+/// Waits for the operator's certificate, then serves the API until `stopping` is canceled.
 pub(crate) async fn serve(
     api: Api,
     addresses: Vec<SocketAddr>,
@@ -36,11 +36,12 @@ pub(crate) async fn serve(
     let Some(listener) = stopping.run_until_cancelled(listening).await else {
         return Ok(());
     };
-    let listener = listener.with_context(|| format!("listen for sidecars on {addresses:?}"))?;
+    let listener =
+        listener.with_context(|| format!("failed to listen for sidecars on {addresses:?}"))?;
     let listener = listener.with_reconnect_burst();
     ready.ready();
     tracing::info!("serving sidecars");
-    let serving = trilby_net::grpc(CallLimit::new(MAX_CALLS_OF_APP, Duration::ZERO))
+    let serving = trilby_net::grpc(CallLimit::new(MAX_CALLS_PER_APP, Duration::ZERO))
         .add_service(OperatorServer::new(api).max_decoding_message_size(MAX_REQUEST_BYTES))
         .serve_with_incoming_shutdown(listener.incoming(), stopping.clone().cancelled_owned());
     let drain_timeout = async {
@@ -48,9 +49,9 @@ pub(crate) async fn serve(
         tokio::time::sleep(DRAIN_TIMEOUT).await;
     };
     tokio::select! {
-        served = serving => served.context("serve sidecars"),
+        served = serving => served.context("failed to serve the sidecar API"),
         () = drain_timeout => {
-            tracing::warn!("some calls did not end in time");
+            tracing::warn!("timed out waiting for in-flight calls to finish");
             Ok(())
         }
     }

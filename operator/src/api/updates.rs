@@ -1,4 +1,4 @@
-//! Streams of changes.
+//! The streams that send resource updates to sidecars.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -26,26 +26,28 @@ use super::{Api, stopping};
 use crate::secrets::Secrets;
 use crate::store::Subscription;
 
-/// Until pods that could not be listed are listed again.
+/// Delay before retrying a failed pod list.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Until it is asked again whether a replica may restart that waits for others.
+/// How often a delayed change is checked again while it waits for other replicas of the app.
 const RESTART_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// A change as it is sent: the resource, and what happened to it.
+/// An update as sent to a sidecar: the resource JSON and the event type.
 pub(super) type Update = (Vec<u8>, ResourceEventType);
 
-/// The sidecar at the other end of a stream.
+/// The sidecar that receives an update stream.
 struct Subscriber {
     app: Workload,
     address: IpAddr,
-    /// For kinds whose changes make it restart.
+    /// Handle for coordinating the sidecar's restart with other replicas. Set only for resource
+    /// kinds whose changes restart the sidecar.
     replica: Option<Replica>,
     api: Api,
 }
 
 impl Api {
-    /// The changes of a kind that a caller may see, from now on until the process stops.
+    /// Returns a stream of changes to the resources of one kind. The stream includes only resources
+    /// that the caller can see, and runs until the operator shuts down.
     pub(super) fn updates(
         &self,
         caller: Caller,
@@ -56,7 +58,7 @@ impl Api {
         }
         let restarts = kind.restarts_sidecars();
         let replica = restarts.then(|| self.restarts.open(&caller));
-        let since = replica.as_ref().map(|replica| replica.has_read);
+        let since = replica.as_ref().map(|replica| replica.synced_at);
         let store = self.stores.of(kind);
         let subscription = store.subscribe(&caller.app.namespace, since);
         let subscriber = Subscriber {
@@ -69,8 +71,8 @@ impl Api {
     }
 }
 
-/// Ends quietly when the process stops. Ends with an error if a change cannot be sent and the
-/// sidecar should ask again.
+/// Builds the update stream. It closes without an error on shutdown. It closes with an error if a
+/// change cannot be sent and the sidecar should reconnect.
 fn stream(
     mut subscription: Subscription,
     subscriber: Subscriber,
@@ -103,8 +105,12 @@ fn resource_event_type(event_type: EventType) -> ResourceEventType {
     }
 }
 
-/// What is sent of a resource. A deletion needs no secrets. A resource whose secret does not exist
-/// waits for the sidecar's next list; if that is unknown, the sidecar is made to list now.
+/// Renders the JSON for an update.
+///
+/// A deletion is sent even if the resource's secrets cannot be resolved. For other updates, returns
+/// `None` if a Secret is missing. The sidecar then gets the resource from a later list request.
+/// Returns an error if reading a Secret fails. The error makes the sidecar list the resources again
+/// immediately.
 async fn json(
     resource: &Resource,
     event_type: EventType,
@@ -114,7 +120,7 @@ async fn json(
         Ok(json) => Ok(Some(json)),
         Err(_) if event_type == EventType::Deleted => Ok(Some(resource.json().to_vec())),
         Err(RenderError::Unresolved(error)) => {
-            tracing::warn!("{resource:?} is not sent to sidecars: {error}");
+            tracing::warn!("not sending {resource:?} to sidecars: {error}");
             Ok(None)
         }
         Err(error) => Err(Status::unavailable(chain(&error))),
@@ -124,9 +130,11 @@ async fn json(
 // === impl Subscriber ===
 
 impl Subscriber {
-    /// Whether a resource is for the app: a Configuration only if its pods refer to it, whatever the
-    /// sidecar says. In doubt they are listed until it is known, since a sidecar never asks for what it
-    /// missed.
+    /// Returns true if the app may read the resource. A Configuration must be referenced by one of
+    /// the app's pods, regardless of what the sidecar claims.
+    ///
+    /// If listing the pods fails, this method retries until it succeeds. Skipping the update is not
+    /// an option, because a sidecar never requests missed updates.
     async fn may_read(&self, resource: &Arc<Resource>) -> bool {
         if resource.kind() != Kind::Configuration {
             return true;
@@ -137,7 +145,10 @@ impl Subscriber {
                 Some(Ok(is_referenced)) => return is_referenced,
                 Some(Err(error)) => {
                     let error = chain(&*error);
-                    tracing::warn!(error, "{resource:?} is not sent to sidecars yet; retrying");
+                    tracing::warn!(
+                        error,
+                        "failed to check which apps may read {resource:?}; retrying"
+                    );
                 }
                 None => return false,
             }
@@ -145,24 +156,28 @@ impl Subscriber {
         }
     }
 
-    /// Whether a change is sent now. One that may end the replica, or makes it restart, waits for others of
-    /// its app, a moment for each question.
+    /// Returns true if the change can be sent now.
+    ///
+    /// If a change can crash or restart the sidecar, the change may have to wait for the app's
+    /// other replicas. In that case, this method sleeps for one poll interval before it returns.
     async fn may_send(&self, change: &Change, event: EventType) -> bool {
         let is_harmless = !change.restarts_sidecars() || self.keeps_components().await;
-        let may_take = async || self.unless_stopping(self.may_take(change)).await == Some(true);
-        if is_harmless && may_take().await && self.may_restart(change).await {
+        let may_load = async || self.unless_stopping(self.may_load(change)).await == Some(true);
+        if is_harmless && may_load().await && self.may_restart(change).await {
             return true;
         }
         let waiting = self.unless_stopping(sleep(RESTART_POLL_INTERVAL));
         let is_stopping = waiting.await.is_none();
-        // The next operator tells of what is new, where the sidecar can see that it is not.
-        let is_recognised = change.new.as_ref().is_some_and(|new| new.is_recognised());
-        let is_last_chance = event == EventType::Deleted || !is_recognised;
+        // On shutdown, the next operator replays recent writes that the sidecar can recognize as
+        // duplicates. Deletions and all other changes must be sent now.
+        let is_recognized = change.new.as_ref().is_some_and(|new| new.is_recognized());
+        let is_last_chance = event == EventType::Deleted || !is_recognized;
         is_harmless && is_stopping && is_last_chance
     }
 
-    /// Whether a restart leaves the sidecar its Components. Waits while it may be loading one: daprd ends if
-    /// a restart cancels that.
+    /// Returns true if the sidecar would still have all its Components after a restart. This method
+    /// first waits for any Component that the sidecar may be loading, because daprd exits if a
+    /// restart interrupts the loading.
     async fn keeps_components(&self) -> bool {
         if let Some(left) = self.component_rollout() {
             self.unless_stopping(sleep(left)).await;
@@ -170,13 +185,17 @@ impl Subscriber {
         !Box::pin(self.lacks_secret()).await
     }
 
-    /// Whether none of the app's sidecars failed by the change, and one has tried it that had to. What is
-    /// deleted ends sidecars only where they restart, and then look for it.
-    async fn may_take(&self, change: &Change) -> bool {
+    /// Returns true if the canary rollout allows this sidecar to load the change. Returns false if
+    /// the change has made any sidecar of the app fail. Also returns false if the change needs a
+    /// canary and the canary has not loaded it yet.
+    ///
+    /// A deletion is checked only if it restarts the sidecar. The restarted sidecar exits if it
+    /// needs the deleted resource.
+    async fn may_load(&self, change: &Change) -> bool {
         let new = change
             .new
             .as_deref()
-            .filter(|it| it.kind() == Kind::Component);
+            .filter(|resource| resource.kind() == Kind::Component);
         let restarting = change.resource().filter(|_| change.restarts_sidecars());
         let Some(resource) = new.or(restarting) else {
             return true;
@@ -190,15 +209,17 @@ impl Subscriber {
     async fn may_restart(&self, change: &Change) -> bool {
         match self.replica.as_ref().filter(|_| change.restarts_sidecars()) {
             Some(replica) => {
-                self.others_wait(replica).await && replica.may_restart(change.may_be_known)
+                self.has_restart_turn(replica).await && replica.may_restart(change.may_be_known)
             }
             None => true,
         }
     }
 
-    /// Whether a Secret is gone of a Component that sidecars of the app may have: they would restart without it.
+    /// Returns true if a Secret is missing for a Component that the app's sidecars may have loaded.
+    /// After a restart, the sidecars would run without that Component.
     async fn lacks_secret(&self) -> bool {
-        let has_any = |it: &Arc<Resource>| !it.secrets().is_empty() && had_secrets(it);
+        let has_any =
+            |component: &Arc<Resource>| !component.secrets().is_empty() && had_secrets(component);
         for component in self.components().filter(has_any) {
             for name in component.secrets() {
                 if let Ok(None) = self.api.secrets.read(&self.app.namespace, name).await {
@@ -216,19 +237,22 @@ impl Subscriber {
             .of(Kind::Component)
             .list(&self.app.namespace);
         all.into_iter()
-            .filter(|it| it.is_visible_to(&self.app.app_id))
+            .filter(|component| component.is_visible_to(&self.app.app_id))
     }
 
-    /// For how much longer sidecars of the app may be loading a changed Component.
+    /// Returns the remaining time during which the app's sidecars may be loading a changed
+    /// Component.
     fn component_rollout(&self) -> Option<Duration> {
         let own = self.components();
-        let ages = own.filter_map(|it| Some(now().duration_since(it.available_since()?).abs()));
+        let ages = own
+            .filter_map(|component| Some(now().duration_since(component.available_since()?).abs()));
         (ROLLOUT_TIME - ages.min()?).try_into().ok()
     }
 
-    /// Whether the other operators leave the app alone: they have no replicas of it, or it is not their
-    /// time.
-    async fn others_wait(&self, replica: &Replica) -> bool {
+    /// Returns true if it is certain that no other operator replica is restarting the app's
+    /// sidecars. This is certain during this operator's time slot, or if all the app's sidecars are
+    /// connected to this operator.
+    async fn has_restart_turn(&self, replica: &Replica) -> bool {
         let count = self.unless_stopping(self.api.pods.count(&self.app)).await;
         let are_all_here = matches!(count, Some(Ok(count)) if count <= replica.count());
         are_all_here || self.api.operators.may_notify().await

@@ -1,18 +1,20 @@
-//! Carries out what was planned for a Service.
+//! Executes the plan for a Service against the API server.
 
 use k8s_openapi::api::core::v1::Service;
 use kube::api::{DeleteParams, Patch, PatchParams, Preconditions};
 use kube::{Api, Client, ResourceExt};
 use serde_json::json;
 use trilby_k8s::is_missing;
-use trilby_operator_core::service::{FIELD_MANAGER, ServiceKey, ServicePlan, adopted, is_ours};
+use trilby_operator_core::service::{
+    FIELD_MANAGER, ServiceKey, ServicePlan, adopted_fields, is_operator_managed,
+};
 
 use crate::metrics::Metrics;
 
-/// The Service as it was applied, and the version that it has since.
+/// The applied Service and its resulting resource version.
 pub(super) type Applied = (Box<Service>, Option<String>);
 
-/// Carries out a plan.
+/// Executes a plan. Returns the key together with the result.
 pub(super) async fn apply(
     client: Client,
     metrics: Metrics,
@@ -31,8 +33,8 @@ pub(super) async fn apply(
     (key, result)
 }
 
-/// Reads first what is there: it may be someone else's, or have been written by the original
-/// operator.
+/// Writes a Service with server-side apply. The existing Service is read first. It might not be
+/// managed by this operator, or Dapr's operator might own some of its fields.
 async fn write(
     api: &Api<Service>,
     metrics: &Metrics,
@@ -41,7 +43,7 @@ async fn write(
 ) -> Result<Option<Applied>, kube::Error> {
     let existing = api.get_opt(&key.name).await?;
     if let Some(existing) = &existing {
-        if !is_ours(existing) {
+        if !is_operator_managed(existing) {
             return Ok(None);
         }
         adopt(api, existing).await?;
@@ -49,7 +51,7 @@ async fn write(
     let params = PatchParams::apply(FIELD_MANAGER).force();
     let patch = Patch::Apply(&service);
     let applied = api.patch(&key.name, &params, &patch).await?;
-    tracing::info!(service = %key, "applied a Service");
+    tracing::info!(service = %key, "applied Service");
     let app_id = service.annotations().get(trilby_model::APP_ID);
     let app_id = app_id.map_or("", String::as_str);
     if existing.is_some() {
@@ -62,7 +64,7 @@ async fn write(
 
 async fn adopt(api: &Api<Service>, existing: &Service) -> Result<(), kube::Error> {
     let metadata = &existing.metadata;
-    let entries = adopted(metadata.managed_fields.as_deref().unwrap_or_default());
+    let entries = adopted_fields(metadata.managed_fields.as_deref().unwrap_or_default());
     if let (Some(entries), Some(name)) = (entries, &metadata.name) {
         let version = &metadata.resource_version;
         let patch = json!({"metadata": {"resourceVersion": version, "managedFields": entries}});
@@ -85,7 +87,7 @@ async fn delete(
     });
     match api.delete(&key.name, &params).await {
         Ok(_) => {
-            tracing::info!(service = %key, "deleted a Service that no workload needs");
+            tracing::info!(service = %key, "deleted Service that no workload needs");
             metrics.deleted.count(app_id);
             Ok(())
         }
@@ -98,7 +100,7 @@ async fn delete(
 mod tests {
     use rstest::rstest;
     use serde_json::Value;
-    use trilby_k8s::testing::{Script, answers};
+    use trilby_k8s::testing::{Script, scripted_api};
 
     use super::*;
 
@@ -111,7 +113,7 @@ mod tests {
         result.unwrap()
     }
 
-    fn ours(managed_fields: &Value) -> Value {
+    fn managed(managed_fields: &Value) -> Value {
         json!({"metadata": {
             "name": "checkout-dapr",
             "resourceVersion": "7",
@@ -126,18 +128,18 @@ mod tests {
 
     #[rstest]
     #[case::new(None, &["GET", APPLY])]
-    #[case::ours(Some(ours(&json!([]))), &["GET", APPLY])]
-    #[case::not_ours(Some(json!({"metadata": {"name": "checkout-dapr"}})), &["GET"])]
+    #[case::managed(Some(managed(&json!([]))), &["GET", APPLY])]
+    #[case::not_managed(Some(json!({"metadata": {"name": "checkout-dapr"}})), &["GET"])]
     #[case::former(
-        Some(ours(&json!([{"manager": "operator", "operation": "Update"}]))),
+        Some(managed(&json!([{"manager": "operator", "operation": "Update"}]))),
         &["GET", MERGE, APPLY]
     )]
     #[tokio::test]
-    async fn what_has_the_name_is_read_first(
+    async fn reads_existing_service_before_applying(
         #[case] existing: Option<Value>,
         #[case] expected: &[&str],
     ) {
-        let script = answers(move |method, _| match (method, &existing) {
+        let script = scripted_api(move |method, _| match (method, &existing) {
             ("GET", None) => (
                 404,
                 json!({"kind": "Status", "code": 404, "reason": "NotFound"}),
@@ -150,8 +152,8 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_the_service_that_was_seen_is_deleted() {
-        let script = answers(|_, _| (200, json!({"kind": "Status", "status": "Success"})));
+    async fn deletes_service_with_uid_precondition() {
+        let script = scripted_api(|_, _| (200, json!({"kind": "Status", "status": "Success"})));
         let (uid, app_id) = ("seen".to_owned(), "checkout".to_owned());
         apply_to(&script, ServicePlan::Delete { uid, app_id }).await;
         assert_eq!(script.bodies()[0]["preconditions"]["uid"], "seen");

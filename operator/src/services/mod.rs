@@ -1,4 +1,4 @@
-//! Makes the Services that workloads should have. Only the leader does.
+//! The controller that manages the Services of Dapr-enabled workloads. Runs on the leader only.
 
 mod apply;
 mod watches;
@@ -19,13 +19,13 @@ use crate::object::reference;
 use apply::{Applied, apply};
 use watches::{Observed, watch};
 
-/// Plans that are carried out at once.
+/// Maximum number of Services that are reconciled concurrently.
 const MAX_CONCURRENT: usize = 8;
 
-/// The first and the longest wait after a failure.
+/// Minimum and maximum delay before a retry.
 const RETRY_INTERVALS: [Duration; 2] = [Duration::from_secs(1), Duration::from_mins(5)];
 
-/// What the controller works on.
+/// State of the Service controller.
 struct Controller {
     client: Client,
     index: ServiceIndex,
@@ -33,7 +33,7 @@ struct Controller {
     queue: WorkQueue<ServiceKey>,
 }
 
-/// Makes and removes Services, for ever.
+/// Runs the Service controller, which creates, updates and deletes Services. Never returns.
 pub(crate) async fn run(
     client: Client,
     namespace: Option<String>,
@@ -55,8 +55,9 @@ pub(crate) async fn run(
 // === impl Controller ===
 
 impl Controller {
-    /// Each stream begins with a list. Nothing is planned before all are there: a workload that is not known
-    /// yet might need what nobody seems to need.
+    /// Runs the control loop. Each watch stream starts with a full list, and reconciliation starts
+    /// only after all lists have arrived. Otherwise a Service could look unneeded only because its
+    /// workload is not known yet.
     async fn run(mut self, mut observed: Vec<BoxStream<'static, Observed>>) {
         let lists = join_all(observed.iter_mut().map(StreamExt::next)).await;
         for list in lists.into_iter().flatten() {
@@ -71,7 +72,7 @@ impl Controller {
                 Some((key, result)) = applying.next() => self.finish(key, result),
                 key = self.queue.next() => {
                     let conflicts = self.index.conflicts(&key).into_iter();
-                    writing.extend(conflicts.map(|it| warn(events.clone(), key.namespace.clone(), it)));
+                    writing.extend(conflicts.map(|conflict| warn(events.clone(), key.namespace.clone(), conflict)));
                     let plan = self.index.plan(&key);
                     applying.push(apply(self.client.clone(), self.metrics.clone(), key, plan));
                 }
@@ -80,7 +81,7 @@ impl Controller {
         }
     }
 
-    /// Remembers what became of a plan. A failed one is tried again after a wait.
+    /// Records the result of updating or deleting a Service. A failure is retried with backoff.
     fn finish(&mut self, key: ServiceKey, result: Result<Option<Applied>, kube::Error>) {
         match result {
             Ok(applied) => {
@@ -91,7 +92,7 @@ impl Controller {
             }
             Err(error) => {
                 let error = chain(&error);
-                tracing::warn!(error, service = %key, "cannot update a Service; retrying");
+                tracing::warn!(error, service = %key, "failed to update Service; retrying");
                 self.queue.failed(key);
             }
         }
@@ -120,7 +121,7 @@ impl Controller {
     }
 }
 
-/// Writes an Event on the workload without a Service.
+/// Publishes a warning Event on a workload that gets no Service.
 async fn warn(events: Events, namespace: Box<str>, conflict: Conflict) {
     let Conflict { workload, message } = conflict;
     let (kind, name) = (workload.kind.clone(), workload.name.clone());

@@ -14,17 +14,19 @@ use trilby_operator_core::service::{Workload, WorkloadKind};
 
 use crate::object::api;
 
-/// What was seen.
+/// A watch event for the Service controller.
 #[derive(Debug)]
 pub(super) enum Observed {
     Workloads(WorkloadKind, Event<Workload>),
     Services(Box<Event<Service>>),
-    /// Names of namespaces, and how their pods get their daprd where they don't say.
+    /// An event for a namespace, with its name and its `trilby.dev/mode` annotation. The annotation
+    /// sets the default mode for the namespace's pods.
     Namespaces(Event<(String, Option<String>)>),
 }
 
-/// Everything that matters to Services, for ever: a stream for each kind. Namespaces do only where they may
-/// say that workloads share a daprd.
+/// Returns one endless event stream for each kind that affects Services. Namespaces are watched
+/// only if `with_namespaces` is true. Namespaces affect Services only if shared instances are
+/// enabled.
 pub(super) fn watch(
     client: &Client,
     kinds: Vec<WorkloadKind>,
@@ -38,15 +40,18 @@ pub(super) fn watch(
     all
 }
 
-/// Also those of others, which may have the name of an app's.
+/// Watches all Services named `*-dapr`. Services that the operator does not manage are included,
+/// because they may use a name that an app needs.
 fn services(client: Client, namespace: Option<&str>) -> BoxStream<'static, Observed> {
-    let read = |service: Service| Some(service).filter(|it| it.name_any().ends_with("-dapr"));
+    let read =
+        |service: Service| Some(service).filter(|service| service.name_any().ends_with("-dapr"));
     let api = scoped_api(client, namespace);
     let events = watch_reduced(api, "Service", ListParams::default(), read);
     events.map(Box::new).map(Observed::Services).boxed()
 }
 
-/// Where this process may not read namespaces, they say nothing.
+/// Watches namespaces. If RBAC forbids reading namespaces, all namespaces are treated as having no
+/// `trilby.dev/mode` annotation.
 fn namespaces(client: Client, namespace: Option<&str>) -> BoxStream<'static, Observed> {
     let resource = ResourceType::new("", "v1", "Namespace", "namespaces");
     let params = namespace.map_or_else(ListParams::default, |namespace| {
@@ -59,7 +64,7 @@ fn namespaces(client: Client, namespace: Option<&str>) -> BoxStream<'static, Obs
     events.map(Observed::Namespaces).boxed()
 }
 
-/// The name of a namespace, and the mode that it says.
+/// Returns the name of a namespace and its `trilby.dev/mode` annotation.
 fn mode(namespace: &Value) -> Option<(String, Option<String>)> {
     let metadata = &namespace["metadata"];
     let mode = metadata["annotations"][MODE].as_str();
@@ -67,7 +72,8 @@ fn mode(namespace: &Value) -> Option<(String, Option<String>)> {
     Some((name.to_owned(), mode.map(str::to_owned)))
 }
 
-/// A kind that the API server does not know has no workloads, until it does.
+/// Watches the workloads of a kind. If the API server does not serve the kind, the list is empty
+/// until the kind's CRD is installed.
 fn workloads(
     client: Client,
     kind: WorkloadKind,

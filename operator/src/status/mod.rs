@@ -1,5 +1,5 @@
-//! Tells people what is wrong with their objects: as conditions in the status, and as Events when
-//! something gets worse. Only the leader does.
+//! The status controller. It reports problems with Dapr resources as status conditions, and
+//! publishes an Event when a condition gets worse. Runs on the leader only.
 
 mod templates;
 mod writer;
@@ -28,19 +28,21 @@ use writer::StatusWriter;
 
 pub(crate) use templates::check_templates;
 
-/// How long the first list of pods is waited for before scopes are left open.
+/// How long to wait for the first pod list. After this time, statuses are written without checking
+/// `scopes`.
 const PODS_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How often apps are forgotten whose pods are gone for long.
+/// Interval for removing apps whose retention period has expired.
 const FORGET_INTERVAL: Duration = Duration::from_hours(1);
 
-/// Until what was written is checked: by then its store has what was applied along with it.
-const APPLY_TIME: Duration = Duration::from_secs(2);
+/// Delay before a changed resource is checked. During the delay, other resources that were applied
+/// at the same time can arrive in the stores.
+const CHECK_DELAY: Duration = Duration::from_secs(2);
 
-/// The first and the longest wait after a failure.
+/// Minimum and maximum delay before a retry.
 const RETRY_INTERVALS: [Duration; 2] = [Duration::from_secs(5), Duration::from_mins(5)];
 
-/// Looks after the status of everything in the stores.
+/// Maintains the status of all resources in the stores.
 struct Controller {
     start: Instant,
     stores: Stores,
@@ -50,12 +52,13 @@ struct Controller {
     queue: WorkQueue<ResourceName>,
 }
 
-/// Writes conditions and Events, for ever. Watches pods of one namespace if it is given.
+/// Runs the status controller, which writes conditions and Events. Never returns. Pods are watched
+/// in `namespace`, or in all namespaces if `namespace` is `None`.
 pub(crate) async fn run(client: Client, namespace: Option<String>, stores: Stores) {
     let pods = scoped_api(client.clone(), namespace.as_deref());
-    let labelled = ListParams::default().labels(APP_ID);
+    let labeled = ListParams::default().labels(APP_ID);
     let read = |pod: PartialObjectMeta<Pod>| app_pod(pod.metadata);
-    let pods = watch_reduced(pods, "Pod", labelled, read);
+    let pods = watch_reduced(pods, "Pod", labeled, read);
     let controller = Controller {
         start: Instant::now(),
         stores,
@@ -87,12 +90,12 @@ impl Controller {
         let mut forget = tokio::time::interval(FORGET_INTERVAL);
         let (mut pods, mut timeout) = (pin!(pods), pin!(sleep(PODS_TIMEOUT)));
         loop {
-            // Scopes cannot be judged before the pods were listed.
+            // Scopes cannot be checked until the pods have been listed.
             let is_ready = self.apps.is_some() || timeout.is_elapsed();
-            // Events come before work, so that nothing is written twice.
+            // Handle watch events before queued work, so that no status is written twice.
             tokio::select! {
                 biased;
-                Some(name) = changed.recv() => self.queue.add(name, APPLY_TIME),
+                Some(name) = changed.recv() => self.queue.add(name, CHECK_DELAY),
                 Some(event) = pods.next() => self.handle_pods(event),
                 _ = forget.tick() => self.forget_apps(),
                 () = &mut timeout, if !is_ready => {}
@@ -115,9 +118,10 @@ impl Controller {
         if was_listed {
             return self.add_scoped_to(&new);
         }
-        // What was checked before has no condition about its scopes.
-        for name in self.stores.all().iter().flat_map(|it| it.names()) {
-            self.queue.add(name, APPLY_TIME);
+        // Resources that were checked before the first pod list have no `ScopesMatched` condition
+        // yet.
+        for name in self.stores.all().iter().flat_map(|store| store.names()) {
+            self.queue.add(name, CHECK_DELAY);
         }
     }
 
@@ -131,22 +135,22 @@ impl Controller {
         for app in apps {
             let stores = self.stores.all().iter();
             let resources = stores.flat_map(|store| store.list(&app.namespace));
-            for resource in resources.filter(|it| it.scopes().contains(&app.id)) {
+            for resource in resources.filter(|resource| resource.scopes().contains(&app.id)) {
                 self.queue.add(ResourceName::of(&resource), Duration::ZERO);
             }
         }
     }
 
-    /// Checks again what names a Component that is gone.
-    fn add_users_of(&self, gone: &ResourceName) {
-        if gone.kind != Kind::Component {
+    /// Queues the resources that mention a deleted Component.
+    fn add_users_of(&self, deleted: &ResourceName) {
+        if deleted.kind != Kind::Component {
             return;
         }
         let stores = self.stores.all().iter();
-        let resources = stores.flat_map(|it| it.list(&gone.namespace));
-        let name = format!("{:?}", gone.name);
-        let names = |it: &Arc<Resource>| {
-            let mut parts = it.json().windows(name.len());
+        let resources = stores.flat_map(|store| store.list(&deleted.namespace));
+        let name = format!("{:?}", deleted.name);
+        let names = |resource: &Arc<Resource>| {
+            let mut parts = resource.json().windows(name.len());
             parts.any(|part| part == name.as_bytes())
         };
         for resource in resources.filter(names) {
@@ -154,7 +158,7 @@ impl Controller {
         }
     }
 
-    /// Checks one resource. What failed is tried again, later each time.
+    /// Checks one resource. Failures are retried with exponential backoff.
     async fn reconcile(&mut self, name: ResourceName) {
         let store = self.stores.of(name.kind);
         let checked = if let Some(resource) = store.get(&name.namespace, &name.name) {
@@ -177,15 +181,16 @@ impl Controller {
         }
     }
 
-    /// Writes what changed. Returns when to check again.
+    /// Writes the status of a resource if the stored status is out of date. Returns the delay until
+    /// the next check.
     async fn check(&mut self, resource: &Resource) -> Result<Option<Duration>, BoxError> {
         let (namespace, names) = (resource.namespace(), resource.secrets().iter());
         let secrets = self
             .secrets
-            .presence(namespace, names.map(|it| &**it))
+            .presence(namespace, names.map(|name| &**name))
             .await?;
         let components = self.stores.of(Kind::Component).list(namespace);
-        let components: Vec<&Resource> = components.iter().map(|it| &**it).collect();
+        let components: Vec<&Resource> = components.iter().map(|component| &**component).collect();
         let inputs = StatusInputs {
             secrets: &secrets,
             components: &components,
@@ -199,7 +204,7 @@ impl Controller {
         for other in other_actor_stores(resource, &components) {
             let mut name = ResourceName::of(resource);
             name.name = other.into();
-            self.queue.add(name, APPLY_TIME);
+            self.queue.add(name, CHECK_DELAY);
         }
         Ok(next_check(resource, &plan.conditions, now))
     }

@@ -1,5 +1,5 @@
-//! Tells of problems in the pod templates of workloads, as Events on the workload: it is the object
-//! that its author looks at when pods don't come, or crash.
+//! Reports problems in pod templates as Events on the workload. When pods crash or are not created,
+//! users look at the workload first.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,17 +33,18 @@ const KINDS: [ResourceType; 5] = [
     ResourceType::new("batch", "v1", "CronJob", "cronjobs"),
 ];
 
-/// Until a new template is checked: what it refers to may come with the same `kubectl apply`.
-const APPLY_TIME: Duration = Duration::from_secs(10);
+/// Delay before a changed pod template is checked. The delay gives the operator time to see
+/// referenced resources that were created by the same `kubectl apply`.
+const CHECK_DELAY: Duration = Duration::from_secs(10);
 
-/// Until a template is checked again, though it is the same.
+/// Interval at which an unchanged template is checked again.
 const CHECK_INTERVAL: Duration = Duration::from_mins(5);
 
-/// Until a workload is checked again whose check failed, or found something.
+/// Delay before a workload is checked again after a check failed or found a problem.
 const RETRY_INTERVAL: Duration = Duration::from_mins(1);
 
-/// A workload with what may be wrong with its template: of a big cluster only this is ever in
-/// memory.
+/// A workload reduced to its parsed template. Full workloads are not kept in memory, which matters
+/// in large clusters.
 type Workload = Object<Template>;
 
 struct Context {
@@ -52,7 +53,8 @@ struct Context {
     events: Events,
 }
 
-/// Checks the templates of all workloads, for ever; those of one namespace if it is given.
+/// Checks the pod templates of all workloads in `namespace`, or in all namespaces if `namespace` is
+/// `None`. Never returns.
 pub(crate) async fn check_templates(
     client: Client,
     namespace: Option<String>,
@@ -82,26 +84,23 @@ async fn control(
         let regarding = workload.object_ref(&resource);
         async move { context.check(&workload.content, regarding).await }
     };
-    let config = Config::default().concurrency(1).debounce(APPLY_TIME);
+    let config = Config::default().concurrency(1).debounce(CHECK_DELAY);
     let checks = controller.with_config(config);
     let checks = checks.run(check, |_, _, _| Action::requeue(RETRY_INTERVAL), context);
     checks
         .for_each(async |result| match result {
-            // A workload that was deleted since its check was due.
+            // `ObjectNotFound` means that the workload was deleted after its check was scheduled.
             Ok(_) | Err(controller::Error::ObjectNotFound(_)) => {}
             Err(error) => {
                 let (error, kind) = (chain(&error), kind.kind);
-                tracing::warn!(
-                    error,
-                    kind,
-                    "cannot check pod templates of this kind; retrying"
-                );
+                tracing::warn!(error, kind, "failed to check pod templates; retrying");
             }
         })
         .await;
 }
 
-/// An item for each Configuration that goes: sidecars that name it end, and don't start again.
+/// Yields an item for each deleted Configuration. Sidecars that reference a deleted Configuration
+/// exit and cannot restart.
 fn deletions(configurations: Arc<Store>) -> impl Stream<Item = ()> + Send {
     let (observer, mut names) = unbounded_channel();
     configurations.notify(observer);
@@ -131,8 +130,11 @@ impl Context {
                 .warn_once(&regarding, "Check", reason.name(), text)
                 .await;
         }
-        let lasting: Vec<&str> = problems.iter().map(|it| it.text.as_str()).collect();
-        self.events.resolve(&regarding, "Check", &lasting).await;
+        let remaining: Vec<&str> = problems
+            .iter()
+            .map(|problem| problem.text.as_str())
+            .collect();
+        self.events.resolve(&regarding, "Check", &remaining).await;
         Ok(
             match (*template == Template::default(), problems.is_empty()) {
                 (true, _) => Action::await_change(),

@@ -10,8 +10,11 @@ use crate::watch::follow;
 
 const COMPONENTS: &str = "/apis/dapr.io/v1alpha1/namespaces/shop/components";
 
-/// Looks after the status of all that an API server has.
-#[expect(clippy::disallowed_methods, reason = "there is no process in tests")]
+/// Starts the watches and the status controller against a fake API server.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "tests have no `Process` to spawn tasks on"
+)]
 fn start(server: &ApiServer) {
     let stores = Stores::default();
     for store in stores.all() {
@@ -25,7 +28,7 @@ fn put_component(server: &ApiServer, name: &str, mut component: Value) {
     server.put(COMPONENTS, component);
 }
 
-/// Waits until the conditions of a component have these reasons.
+/// Waits until the conditions of a Component have the expected reasons.
 async fn await_reasons(server: &ApiServer, name: &str, expected: &[&str]) {
     await_reasons_at(server, &format!("{COMPONENTS}/{name}"), expected).await;
 }
@@ -35,24 +38,27 @@ async fn await_reasons_at(server: &ApiServer, path: &str, expected: &[&str]) {
     for _ in 0..100_000 {
         conditions = server.get(path).unwrap()["status"]["conditions"].take();
         let found = conditions.as_array().into_iter().flatten();
-        if found.map(|it| &it["reason"]).eq(expected) {
+        if found.map(|condition| &condition["reason"]).eq(expected) {
             return;
         }
         sleep(Duration::from_millis(10)).await;
     }
-    panic!("{path}: not {expected:?}: {conditions}")
+    panic!("{path}: expected reasons {expected:?}, got {conditions}")
 }
 
-/// Reasons of the Events about objects with the UID `u` that were written.
+/// Returns the reasons of the Events published for objects with the UID `u`.
 fn events(server: &ApiServer) -> Vec<Value> {
     let requests = server.take_requests().into_iter();
-    let events = requests.filter(|it| it.method == "POST" && it.path.ends_with("/shop/events"));
-    let about = events.filter(|it| it.body["regarding"]["uid"] == "u");
-    about.map(|mut it| it.body["reason"].take()).collect()
+    let events = requests
+        .filter(|request| request.method == "POST" && request.path.ends_with("/shop/events"));
+    let about = events.filter(|request| request.body["regarding"]["uid"] == "u");
+    about
+        .map(|mut request| request.body["reason"].take())
+        .collect()
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_missing_secret_is_told_until_it_is_there_with_its_key() {
+async fn reports_missing_secret_until_it_exists_with_its_key() {
     let server = ApiServer::new();
     let entry = json!({"name": "password", "secretKeyRef": {"name": "redis", "key": "p"}});
     let spec = json!({"type": "state.redis", "metadata": [entry]});
@@ -71,7 +77,7 @@ async fn a_missing_secret_is_told_until_it_is_there_with_its_key() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_app_that_comes_matches_its_scope() {
+async fn new_app_satisfies_scope() {
     let server = ApiServer::new();
     let component = json!({"spec": {"type": "state.redis"}, "scopes": ["checkout"]});
     put_component(&server, "c", component);
@@ -89,30 +95,32 @@ async fn an_app_that_comes_matches_its_scope() {
 #[case(json!({"name": "p", "namespace": "shop", "labels": {"b": "c"}}))]
 #[case(json!({"name": "p", "namespace": "shop"}))]
 #[case(json!({"name": "p", "labels": {"dapr.io/app-id": "a"}}))]
-fn other_pods_have_no_app(#[case] metadata: Value) {
+fn pods_without_app_id_or_namespace_have_no_app(#[case] metadata: Value) {
     assert_eq!(app_pod(serde_json::from_value(metadata).unwrap()), None);
 }
 
 #[rstest]
 #[case::once(true, 1..2)]
-#[case::seldom_without_the_right_to(false, 10..31)]
+#[case::backs_off_when_forbidden(false, 10..31)]
 #[tokio::test(start_paused = true)]
-async fn a_status_is_written(#[case] is_allowed: bool, #[case] times: Range<usize>) {
+async fn limits_status_writes(#[case] is_allowed: bool, #[case] times: Range<usize>) {
     let server = ApiServer::new();
     server.react(move |request| {
         let is_refused = !is_allowed && request.path.ends_with("/status");
-        is_refused.then_some(Reaction::Answer(403, json!({"code": 403})))
+        is_refused.then_some(Reaction::Respond(403, json!({"code": 403})))
     });
     put_component(&server, "c", json!({"spec": {"type": "state.redis"}}));
     start(&server);
     sleep(Duration::from_hours(1)).await;
     let requests = server.take_requests().into_iter();
-    let written = requests.filter(|it| it.path.ends_with("/status")).count();
+    let written = requests
+        .filter(|request| request.path.ends_with("/status"))
+        .count();
     assert!(times.contains(&written), "{written}");
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_pods_the_rest_is_told_after_a_while() {
+async fn writes_other_conditions_when_pod_list_times_out() {
     let server = ApiServer::new();
     server.react(|request| (request.path == "/api/v1/pods").then_some(Reaction::Silence));
     put_component(&server, "c", json!({"spec": {"type": "stat.redis"}}));
@@ -121,7 +129,7 @@ async fn without_pods_the_rest_is_told_after_a_while() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn both_of_two_actor_state_stores_are_told() {
+async fn reports_both_conflicting_actor_state_stores() {
     let server = ApiServer::new();
     let mark = json!({"name": "actorStateStore", "value": "true"});
     let component = json!({"spec": {"type": "state.redis", "metadata": [mark]}});
@@ -136,7 +144,7 @@ async fn both_of_two_actor_state_stores_are_told() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn middleware_that_goes_is_missed_by_the_configuration_that_names_it() {
+async fn deleting_middleware_updates_configuration_status() {
     let (server, kind) = (ApiServer::new(), "middleware.http.bearer");
     let component = json!({"spec": {"type": kind, "version": "v1"}});
     let handlers = json!([{"name": "tokens", "type": kind}]);
@@ -147,7 +155,7 @@ async fn middleware_that_goes_is_missed_by_the_configuration_that_names_it() {
         configurations,
         json!({"metadata": {"name": "c", "uid": "u"}, "spec": spec}),
     );
-    // Applied together, though the second comes later.
+    // Simulates one `kubectl apply` in which the Component arrives slightly later.
     sleep(Duration::from_secs(1)).await;
     put_component(&server, "tokens", component.clone());
     let path = format!("{configurations}/c");
@@ -162,7 +170,7 @@ async fn middleware_that_goes_is_missed_by_the_configuration_that_names_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_secret_store_that_goes_is_missed_by_those_who_read_from_it() {
+async fn deleting_secret_store_updates_status_of_its_users() {
     let server = ApiServer::new();
     let entry = json!({"name": "redisPassword", "secretKeyRef": {"name": "redis", "key": "p"}});
     let spec = json!({"type": "state.redis", "metadata": [entry]});
@@ -177,7 +185,7 @@ async fn a_secret_store_that_goes_is_missed_by_those_who_read_from_it() {
     await_reasons(&server, "c", &missing).await;
 }
 
-/// A workload whose pods ask for Configuration `x`, and have these annotations besides.
+/// Builds a workload whose pods reference the Configuration `x` and have additional annotations.
 fn workload(mut annotations: Value) -> Value {
     annotations["dapr.io/enabled"] = "true".into();
     annotations["dapr.io/app-id"] = "checkout".into();
@@ -190,21 +198,21 @@ fn workload(mut annotations: Value) -> Value {
 #[case("apps/v1/namespaces/shop/deployments")]
 #[case("batch/v1/namespaces/shop/jobs")]
 #[tokio::test(start_paused = true)]
-async fn mistakes_in_a_template_are_events_on_its_workload(#[case] path: &str) {
+async fn template_problems_become_events_on_workload(#[case] path: &str) {
     let server = ApiServer::new();
     let annotations = json!({"dapr.io/app-port": "abc"});
     server.put(&format!("/apis/{path}"), workload(annotations));
     let configurations = Store::new(Kind::Configuration);
     configurations.reset(Vec::new());
     let checking = check_templates(server.client(), None, configurations);
-    let ended = tokio::time::timeout(Duration::from_mins(10), checking).await;
-    assert!(ended.is_err());
+    let result = tokio::time::timeout(Duration::from_mins(10), checking).await;
+    assert!(result.is_err());
     let expected = ["InvalidAnnotation", "ConfigurationNotFound"];
     assert_eq!(events(&server), expected);
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_names_a_configuration_hears_soon_that_it_is_gone_and_there_again() {
+async fn workload_gets_events_when_configuration_is_deleted_and_restored() {
     let server = ApiServer::new();
     let deployments = "/apis/apps/v1/namespaces/shop/deployments";
     server.put(deployments, workload(json!({})));
@@ -224,7 +232,7 @@ async fn who_names_a_configuration_hears_soon_that_it_is_gone_and_there_again() 
         assert_eq!(events(&server), ["Resolved"]);
     };
     tokio::select! {
-        () = checking => unreachable!("it goes on for ever"),
+        () = checking => unreachable!("the template controller never returns"),
         () = deleted => {}
     }
 }

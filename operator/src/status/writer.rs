@@ -1,4 +1,4 @@
-//! Writes conditions and Events.
+//! Writes status conditions and Events to the API server.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -17,14 +17,14 @@ use crate::object::api;
 use crate::secrets::CALL_INTERVAL;
 use crate::store::ResourceName;
 
-/// Failures about the same kind are logged this far apart at least.
+/// Minimum interval between log messages about failures for the same resource kind.
 const LOG_INTERVAL: Duration = Duration::from_mins(5);
 
-/// Writes conditions and Events.
+/// Writes status conditions and Events to the API server.
 pub(super) struct StatusWriter {
     client: Client,
     events: Events,
-    /// When a failure was logged last.
+    /// When a failure was last logged, by resource kind.
     logged: BTreeMap<Kind, Instant>,
 }
 
@@ -39,8 +39,8 @@ impl StatusWriter {
         }
     }
 
-    /// Writes the conditions, then an Event for each that got worse. The conditions come first, so
-    /// that an Event is not written twice.
+    /// Writes the conditions, then publishes an Event for each condition that got worse. Writing
+    /// the conditions first prevents duplicate Events on a retry.
     pub(super) async fn write(
         &self,
         resource: &Resource,
@@ -52,8 +52,8 @@ impl StatusWriter {
         let patch = Patch::Merge(json!({"status": {"conditions": plan.conditions}}));
         let params = PatchParams::apply(FIELD_MANAGER);
         api.patch_status(resource.name(), &params, &patch).await?;
-        for worse in &plan.worse {
-            let (reason, note) = (&worse.reason, &worse.message);
+        for condition in &plan.worsened {
+            let (reason, note) = (&condition.reason, &condition.message);
             let regarding = resource.object_ref();
             self.events.warn(&regarding, "Check", reason, note).await;
         }
@@ -61,7 +61,7 @@ impl StatusWriter {
         Ok(())
     }
 
-    /// Logs that a status could not be checked or written, once in a while.
+    /// Logs a failure to check or write a status, at most once per `LOG_INTERVAL` for each kind.
     pub(super) fn log_failure(
         &mut self,
         name: &ResourceName,
@@ -75,7 +75,8 @@ impl StatusWriter {
         self.logged.insert(name.kind, Instant::now());
         tracing::warn!(
             error = chain(error),
-            "cannot update the status of {} {}/{}; retrying it in {wait:?}, and others of its kind too",
+            "failed to update status of {} {}/{}; retrying in {wait:?}; further failures for this \
+             kind are logged at a limited rate",
             name.kind.name(),
             name.namespace,
             name.name,

@@ -1,6 +1,8 @@
-//! Tells of pods that should have a sidecar and run without one. If it is asked to, it evicts them, so that
-//! the injector gives one to their replacements. Only the leader does, and evicts only while the injector is
-//! there.
+//! The watchdog reports pods that should have a sidecar but run without one. Runs on the leader
+//! only.
+//!
+//! If eviction is enabled, the watchdog also evicts these pods so that the injector adds a sidecar
+//! to their replacements. Pods are evicted only while the injector is ready.
 
 use std::time::Duration;
 
@@ -26,30 +28,31 @@ use trilby_runtime::{Backoff, chain};
 use crate::Flags;
 use crate::object::reference;
 
-/// The first and the longest wait after a pass that failed.
+/// Minimum and maximum delay before a failed pass is retried.
 const RETRY_INTERVALS: [Duration; 2] = [Duration::from_secs(5), Duration::from_mins(1)];
 
-/// Between two passes that evict nothing. Each lists the metadata of all pods without the injector's label.
+/// Interval between watchdog passes that report pods but do not evict them. Each pass lists the
+/// metadata of all pods that lack the injector's label.
 const REPORT_INTERVAL: Duration = Duration::from_mins(5);
 
 const INJECTOR: &str = "app=dapr-sidecar-injector";
 
-/// What is said of a pod that stays.
-const NOTE: &str = "this pod should have a sidecar and has none: delete it, and create it again where no \
-    workload does; if that does not help, the Events of the workload say why";
+/// Event note for a pod that lacks a sidecar and is not evicted.
+const NOTE: &str = "this pod is missing its Dapr sidecar; delete the pod, and recreate it if no workload owns \
+     it; if the new pod has no sidecar either, check the Events of the workload";
 
-/// Why a pass failed.
+/// Error that aborts one pass of the watchdog over the pods.
 #[derive(Debug, thiserror::Error)]
 enum PassError {
-    #[error("no injector is ready in namespace {0}, so replacements would have no sidecar either")]
+    #[error("no injector is ready in namespace {0}, so replacement pods would not get a sidecar")]
     NoInjector(String),
-    #[error("call the API server")]
+    #[error("failed to call the API server")]
     Api(#[from] kube::Error),
 }
 
 struct Watchdog {
     client: Client,
-    /// That of the control plane, where the injector is.
+    /// The control plane namespace, where the injector runs.
     namespace: String,
     flags: Flags,
     events: Events,
@@ -57,7 +60,7 @@ struct Watchdog {
     next_eviction: Instant,
 }
 
-/// Makes passes as the schedule says.
+/// Runs watchdog passes on the configured schedule. Never returns.
 pub(crate) async fn run(client: Client, namespace: String, flags: Flags) {
     Box::pin(Watchdog::new(client, namespace, flags).run()).await;
 }
@@ -87,7 +90,10 @@ impl Watchdog {
                 }
                 Err(error) => {
                     let error = chain(&error);
-                    tracing::warn!(error, "cannot reconcile pods without a sidecar; retrying");
+                    tracing::warn!(
+                        error,
+                        "failed to reconcile pods without a sidecar; retrying"
+                    );
                     backoff.next_wait()
                 }
             };
@@ -95,7 +101,8 @@ impl Watchdog {
         }
     }
 
-    /// Until the next pass. If one was to evict pods, and all went, later ones only tell of them.
+    /// Returns the delay until the next pass over the pods. With `Schedule::Once`, eviction is
+    /// disabled as soon as no eviction is left to retry. Later passes only report pods.
     fn interval(&mut self, retry: Option<Duration>) -> Duration {
         match self.flags.watch_interval {
             Schedule::Every(interval) => return interval,
@@ -105,7 +112,8 @@ impl Watchdog {
         REPORT_INTERVAL
     }
 
-    /// Returns how long refused evictions have to wait, if there were any.
+    /// Runs one pass over the pods. If any eviction was rejected, returns the delay until it can be
+    /// retried.
     async fn pass(&mut self) -> Result<Option<Duration>, PassError> {
         let should_evict = self.flags.watch_interval != Schedule::Disabled;
         let may_evict = should_evict && self.is_injector_ready().await?;
@@ -116,7 +124,7 @@ impl Watchdog {
                 && let Err(error) = self.reconcile(&api, &pod, may_evict).await
             {
                 let error = chain(&error);
-                tracing::warn!(error, "cannot evict or label pod {namespace}/{name}");
+                tracing::warn!(error, "failed to evict or label pod {namespace}/{name}");
             }
         }
         if should_evict && !may_evict {
@@ -129,18 +137,23 @@ impl Watchdog {
     async fn is_injector_ready(&self) -> Result<bool, kube::Error> {
         let api: Api<Deployment> = Api::namespaced(self.client.clone(), &self.namespace);
         let injectors = api.list(&ListParams::default().labels(INJECTOR)).await?;
-        let ready = |it: &Deployment| it.status.as_ref().and_then(|it| it.ready_replicas);
-        Ok(injectors.items.iter().filter_map(ready).any(|it| it >= 1))
+        let ready = |injector: &Deployment| injector.status.as_ref()?.ready_replicas;
+        Ok(injectors
+            .items
+            .iter()
+            .filter_map(ready)
+            .any(|count| count >= 1))
     }
 
-    /// Namespace and name of the pods that should have a sidecar and are not known to have one.
-    /// Their metadata tells so much; only of them is more read.
+    /// Returns the namespace and name of each pod that should have a sidecar but is not labeled as
+    /// having one. This method lists only pod metadata. The watchdog later fetches the full object
+    /// of each returned pod.
     async fn candidates(&self) -> Result<Vec<(String, String)>, kube::Error> {
         let api = scoped_api(self.client.clone(), self.flags.watched());
         let pods = list::<PartialObjectMeta<Pod>>(api, ListParams::default().labels(SELECTOR));
         let candidates = pods.try_filter_map(async |pod| {
             let metadata = Some(pod.metadata).filter(wants_sidecar);
-            Ok(metadata.and_then(|it| Some((it.namespace?, it.name?))))
+            Ok(metadata.and_then(|metadata| Some((metadata.namespace?, metadata.name?))))
         });
         candidates.try_collect().await
     }
@@ -171,7 +184,8 @@ impl Watchdog {
         evicted.map(drop)
     }
 
-    /// Returns whether the pod goes now.
+    /// Evicts a pod unless backoff or a `PodDisruptionBudget` prevents it. Returns true if the pod
+    /// was evicted.
     async fn evict(
         &mut self,
         api: &Api<Pod>,
@@ -188,13 +202,14 @@ impl Watchdog {
         let now = now();
         match evict(api, &name, &pod.metadata).await {
             Ok(_) => {}
-            // A `PodDisruptionBudget` that keeps a pod for now is no failure.
+            // An eviction that a `PodDisruptionBudget` blocks is retried later and is not an error.
             Err(kube::Error::Api(status)) if status.code == 429 => {
                 self.backoff.refused(&owner.uid, now);
                 let reason = status.message;
                 tracing::info!(
                     reason,
-                    "pod {namespace}/{name} without a sidecar stays for now"
+                    "eviction of pod {namespace}/{name} without a sidecar was rejected; retrying \
+                     later"
                 );
                 return Ok(false);
             }
@@ -208,7 +223,7 @@ impl Watchdog {
         Ok(true)
     }
 
-    /// Evenly spaced, never in a burst.
+    /// Returns the minimum time between evictions. Evictions are spaced evenly, without bursts.
     fn eviction_interval(&self) -> Duration {
         let per_minute = u32::try_from(self.flags.max_pod_restarts_per_minute).unwrap_or_default();
         let interval = Duration::from_mins(1).checked_div(per_minute);
@@ -222,8 +237,10 @@ impl Watchdog {
     }
 }
 
-/// Evicts this pod and no later one of the same name. (`Api::evict` of kube sends its options under
-/// a name that the API server does not know.)
+/// Evicts a pod, with a UID precondition so that a newer pod with the same name is not evicted.
+///
+/// kube's `Api::evict` is not used because it sends the delete options under a field name that the
+/// API server does not know.
 async fn evict(api: &Api<Pod>, name: &str, pod: &ObjectMeta) -> Result<Status, kube::Error> {
     let eviction = EvictionRequest {
         metadata: ObjectMeta {
@@ -245,12 +262,13 @@ async fn evict(api: &Api<Pod>, name: &str, pod: &ObjectMeta) -> Result<Status, k
 
 fn note(name: &str, eviction: Eviction) -> String {
     let note =
-        format!("evicted pod {name}, which had no sidecar, so that its replacement gets one");
+        format!("evicted pod {name} because it had no sidecar, so that its replacement gets one");
     match eviction {
         Eviction::First => note,
         Eviction::Repeated => format!(
-            "{note}; it was a replacement itself, so find out why the injector does not inject: see \
-             Events and warnings of the pods' owner, its namespace and its service account"
+            "{note}; this pod had already replaced an evicted pod, so injection keeps failing: \
+             check the Events and warnings of the pod's owner, its namespace and its service \
+             account"
         ),
     }
 }

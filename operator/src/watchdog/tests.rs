@@ -26,7 +26,7 @@ fn pod(name: &str, container: &str, owner: Option<&str>) -> Value {
     })
 }
 
-/// An API server with an injector of so many ready replicas, and these pods.
+/// Returns a fake API server with the given pods and an injector that has `ready` ready replicas.
 fn cluster(ready: i32, pods: &[Value]) -> ApiServer {
     let server = ApiServer::new();
     let metadata = json!({"name": "injector", "labels": {"app": "dapr-sidecar-injector"}});
@@ -48,16 +48,17 @@ fn watchdog(server: &ApiServer, evictions_per_minute: i64, labels_pods: bool) ->
     Watchdog::new(server.client(), "dapr-system".to_owned(), flags)
 }
 
-/// Method and path of each request that wrote. No later pod of the same name is evicted.
+/// Returns the method and path of each write request. Asserts that each eviction has the pod's UID
+/// as a precondition.
 fn writes(server: &ApiServer) -> Vec<String> {
     let requests = server.take_requests().into_iter();
-    let writes = requests.filter(|it| it.method != "GET");
-    let write = |it: Request| {
-        let uid = &it.body["deleteOptions"]["preconditions"]["uid"];
-        let evicted = it.path.strip_suffix("/eviction");
+    let writes = requests.filter(|request| request.method != "GET");
+    let write = |request: Request| {
+        let uid = &request.body["deleteOptions"]["preconditions"]["uid"];
+        let evicted = request.path.strip_suffix("/eviction");
         let evicted = evicted.and_then(|pod| pod.rsplit('/').next());
         assert_eq!(uid.as_str(), evicted.map(uid_of).as_deref());
-        format!("{} {}", it.method, it.path)
+        format!("{} {}", request.method, request.path)
     };
     writes.map(write).collect()
 }
@@ -69,9 +70,9 @@ const EVENT: &str = "POST /apis/events.k8s.io/v1/namespaces/shop/events";
 #[case::without_sidecar(pod("a", "app", Some("r")), false, &[EVICT, EVENT])]
 #[case::without_owner(pod("a", "app", None), false, &[EVENT])]
 #[case::sidecar(pod("a", "daprd", Some("r")), false, &[])]
-#[case::labelling(pod("a", "daprd", Some("r")), true, &["PATCH /api/v1/namespaces/shop/pods/a"])]
+#[case::labeling(pod("a", "daprd", Some("r")), true, &["PATCH /api/v1/namespaces/shop/pods/a"])]
 #[tokio::test]
-async fn pods_are_evicted_labelled_or_reported(
+async fn pods_are_evicted_labeled_or_reported(
     #[case] pod: Value,
     #[case] label: bool,
     #[case] expected: &[&str],
@@ -82,16 +83,16 @@ async fn pods_are_evicted_labelled_or_reported(
 }
 
 #[tokio::test]
-async fn pods_that_a_budget_keeps_are_tried_again_later() {
+async fn retries_evictions_blocked_by_disruption_budget() {
     let server = cluster(1, &["a", "b"].map(|name| pod(name, "app", Some("r"))));
     server.react(|request| {
         let is_eviction = request.path.ends_with("/eviction");
-        is_eviction.then_some(Reaction::Answer(429, json!({"code": 429})))
+        is_eviction.then_some(Reaction::Respond(429, json!({"code": 429})))
     });
     let mut watchdog = watchdog(&server, 0, false);
     assert!(watchdog.pass().await.unwrap().is_some());
     let mut written = writes(&server);
-    // The client itself repeats it a few times.
+    // The Kubernetes client retries the eviction request a few times by itself.
     written.retain(|request| request != EVICT);
     assert_eq!(written, [EVENT, EVENT]);
     assert!(watchdog.pass().await.unwrap().is_some());
@@ -99,7 +100,7 @@ async fn pods_that_a_budget_keeps_are_tried_again_later() {
 }
 
 #[tokio::test]
-async fn without_an_injector_pods_are_reported_and_stay() {
+async fn reports_but_does_not_evict_without_ready_injector() {
     let server = cluster(0, &[pod("a", "app", Some("r"))]);
     let error = watchdog(&server, 0, true).pass().await.unwrap_err();
     assert!(matches!(error, PassError::NoInjector(_)));
@@ -107,7 +108,7 @@ async fn without_an_injector_pods_are_reported_and_stay() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn evictions_are_spaced_and_the_first_is_free() {
+async fn evictions_are_spaced_and_first_is_immediate() {
     let server = cluster(1, &["a", "b", "c"].map(|name| pod(name, "app", Some(name))));
     let begun = Instant::now();
     watchdog(&server, 20, false).pass().await.unwrap();
@@ -117,37 +118,38 @@ async fn evictions_are_spaced_and_the_first_is_free() {
     }
 }
 
-/// The second pod comes when the first pass is over.
+/// Checks that a pod that is not evicted is reported only once. The second pod is created after the
+/// watchdog's first pass has finished.
 #[rstest]
 #[case::never(Schedule::Disabled, &[EVENT, EVENT])]
 #[case::once(Schedule::Once, &[EVICT, EVENT, EVENT])]
 #[tokio::test(start_paused = true)]
-async fn a_pod_that_is_not_to_be_evicted_is_reported_once(
+async fn reports_pod_once_if_it_is_not_evicted(
     #[case] schedule: Schedule,
     #[case] expected: &[&str],
 ) {
     let server = cluster(1, &[pod("a", "app", Some("r"))]);
     let mut watchdog = watchdog(&server, 0, false);
     watchdog.flags.watch_interval = schedule;
-    let comes = async {
+    let add_pod = async {
         sleep(Duration::from_mins(1)).await;
         server.put(PODS, pod("b", "app", Some("r")));
         sleep(Duration::from_mins(30)).await;
     };
     tokio::select! {
-        () = Box::pin(watchdog.run()) => unreachable!("it goes on for ever"),
-        () = comes => {}
+        () = Box::pin(watchdog.run()) => unreachable!("the watchdog never returns"),
+        () = add_pod => {}
     }
     assert_eq!(writes(&server), expected);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_pass_is_tried_until_it_succeeds() {
+async fn retries_failed_pass_with_backoff() {
     let server = cluster(0, &[]);
     let run = Box::pin(watchdog(&server, 0, false).run());
-    let ended = tokio::time::timeout(Duration::from_mins(10), run).await;
-    assert!(ended.is_err());
+    let result = tokio::time::timeout(Duration::from_mins(10), run).await;
+    assert!(result.is_err());
     let mut requests = server.take_requests();
-    requests.retain(|it| it.path.ends_with("/deployments"));
+    requests.retain(|request| request.path.ends_with("/deployments"));
     assert!((10..=23).contains(&requests.len()));
 }

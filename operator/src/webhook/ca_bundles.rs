@@ -1,4 +1,5 @@
-//! Tells the API server which trust anchors vouch for the webhooks, and where conversions are made.
+//! Updates the webhook settings in the API server: the CA bundles, and the address of the
+//! conversion webhook.
 
 use k8s_openapi::api::admissionregistration::v1::ValidatingWebhookConfiguration;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
@@ -9,14 +10,16 @@ use trilby_identity::TrustAnchors;
 use trilby_k8s::{is_missing, keep_ca_bundle, webhook_patch};
 use trilby_runtime::Target;
 
-/// The CRD of Subscriptions.
+/// Name of the Subscription CRD.
 const SUBSCRIPTIONS: &str = "subscriptions.dapr.io";
 
-/// What the chart makes.
+/// Name of the `ValidatingWebhookConfiguration` that the Helm chart creates.
 const VALIDATION: &str = "dapr-resource-validation";
 
-/// Keeps the trust anchors in the CRD of Subscriptions, for ever. `ready` is set as soon as they
-/// are there; a cluster without the CRD has nothing to convert.
+/// Keeps the CA bundle in the Subscription CRD in sync with the trust anchors. Never returns.
+///
+/// `ready` is set once the bundle is written. `ready` is also set if the CRD does not exist,
+/// because there are then no Subscriptions to convert.
 pub(crate) async fn update_conversion(
     client: Client,
     namespace: String,
@@ -33,13 +36,14 @@ pub(crate) async fn update_conversion(
     keep_ca_bundle(api, SUBSCRIPTIONS, anchors, patch, on_attempt).await;
 }
 
-/// Keeps the trust anchors in the configuration of the validating webhook, for ever.
+/// Keeps the CA bundle of the validating webhook in sync with the trust anchors. Never returns.
 pub(crate) async fn update_validation(client: Client, anchors: TrustAnchors) {
     let api = Api::<ValidatingWebhookConfiguration>::all(client);
     keep_ca_bundle(api, VALIDATION, anchors, webhook_patch, |_| ()).await;
 }
 
-/// The place goes along: a CRD that was applied by hand has none, or that of another installation.
+/// Builds the patch that sets the CA bundle in the CRD. The patch also sets the webhook's Service.
+/// A manually applied CRD may name no Service, or the Service of another installation.
 fn conversion_patch(namespace: &str, bundle: &str) -> Patch<Value> {
     let (name, path) = (trilby_crds::CONVERSION_SERVICE, "/convert");
     let service = json!({"namespace": namespace, "name": name, "path": path});
@@ -53,7 +57,7 @@ mod tests {
     use std::time::Duration;
 
     use rstest::rstest;
-    use trilby_k8s::testing::answers;
+    use trilby_k8s::testing::scripted_api;
     use trilby_runtime::Health;
 
     use super::*;
@@ -61,20 +65,20 @@ mod tests {
     #[rstest]
     #[case::written(200, true)]
     #[case::nothing_to_convert(404, true)]
-    #[case::refused(403, false)]
+    #[case::forbidden(403, false)]
     #[tokio::test(start_paused = true)]
-    async fn conversions_are_ready_when_the_api_server_trusts_them(
+    async fn ready_once_ca_bundle_is_written_or_crd_is_missing(
         #[case] code: u16,
         #[case] is_ready: bool,
     ) {
-        let script = answers(move |_, _| (code, json!({"code": code})));
+        let script = scripted_api(move |_, _| (code, json!({"code": code})));
         let certified = rcgen::generate_simple_self_signed(vec!["root".into()]).unwrap();
         let bundle = trilby_identity_core::TrustBundle::from_pem(certified.cert.pem()).unwrap();
         let (anchors, health) = (TrustAnchors::fixed(bundle).unwrap(), Health::default());
         let (namespace, ready) = ("elsewhere".to_owned(), health.target("webhook"));
         let updating = update_conversion(script.client(), namespace, anchors, ready);
-        let ended = tokio::time::timeout(Duration::from_secs(1), updating).await;
-        assert!(ended.is_err());
+        let result = tokio::time::timeout(Duration::from_secs(1), updating).await;
+        assert!(result.is_err());
         assert_eq!(health.is_healthy(), is_ready);
         let client_config = &script.bodies()[0]["spec"]["conversion"]["webhook"]["clientConfig"];
         assert_eq!(client_config["service"]["namespace"], "elsewhere");

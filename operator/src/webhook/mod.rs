@@ -1,4 +1,4 @@
-//! Conversion of Subscriptions, and validation of resources, for the API server.
+//! The webhook server, which converts Subscriptions and validates resources for the API server.
 
 mod ca_bundles;
 
@@ -23,16 +23,19 @@ use crate::store::Store;
 
 pub(crate) use ca_bundles::{update_conversion, update_validation};
 
-/// A list of Subscriptions is converted in one review: this is 10,000 with 3 KiB each, and
-/// Kubernetes suggests to have no more resources of a kind.
+/// Maximum size of a conversion request, in bytes. One request converts a whole list of
+/// Subscriptions. The limit allows 10,000 Subscriptions of 3 KiB each. Kubernetes recommends at
+/// most 10,000 resources of one kind.
 const MAX_CONVERSION_BYTES: usize = 32 * 1024 * 1024;
-/// A resource and what it was before; etcd takes 1.5 MiB for each.
+/// Maximum size of a validation request, in bytes. A request holds the new and the old object, and
+/// etcd allows 1.5 MiB per object.
 const MAX_VALIDATION_BYTES: usize = 4 * 1024 * 1024;
-/// Most memory that the objects of a review may take.
+/// Maximum memory for the parsed JSON of a webhook request, in bytes.
 const MAX_TREE_BYTES: usize = 8 * MAX_CONVERSION_BYTES;
 
-/// Serves conversions, and validations if the `components` are given that resources are judged beside, until
-/// `stopping`. Waits for an identity first.
+/// Waits for the operator's certificate, then serves the webhooks until `stopping` is canceled.
+/// `components` is the store that resources are validated against. If `components` is `None`,
+/// validation is disabled.
 pub(crate) async fn serve(
     addresses: Vec<SocketAddr>,
     identity: Identity,
@@ -43,14 +46,15 @@ pub(crate) async fn serve(
     let Some(listener) = stopping.run_until_cancelled(listening).await else {
         return Ok(());
     };
-    let listener = listener.with_context(|| format!("listen for webhooks on {addresses:?}"))?;
+    let listener =
+        listener.with_context(|| format!("failed to listen for webhooks on {addresses:?}"))?;
     let (router, stopped) = (router(components), stopping.cancelled());
     trilby_net::http::serve(listener, router, MAX_CONVERSION_BYTES, stopped).await;
     Ok(())
 }
 
 fn router(components: Option<Arc<Store>>) -> Router {
-    let convert = any(async |body: Bytes| answer(&body, conversion::answer));
+    let convert = any(async |body: Bytes| handle_review(&body, conversion::handle_review));
     let limit = DefaultBodyLimit::max(MAX_CONVERSION_BYTES);
     let router = Router::new().route("/convert", convert.layer(limit));
     let Some(components) = components else {
@@ -58,19 +62,19 @@ fn router(components: Option<Arc<Store>>) -> Router {
     };
     let validate = any(async move |body: Bytes| {
         let components = |namespace: &str| components.list(namespace);
-        answer(&body, |review| validation::answer(review, components))
+        handle_review(&body, |review| validation::respond(review, components))
     });
     let limit = DefaultBodyLimit::max(MAX_VALIDATION_BYTES);
     router.route("/validate", validate.layer(limit))
 }
 
-fn answer(body: &[u8], decide: impl FnOnce(Value) -> Option<Value>) -> Response {
+fn handle_review(body: &[u8], decide: impl FnOnce(Value) -> Option<Value>) -> Response {
     let body = Sanitizer::default().sanitize(body);
     if trilby_net::tree_exceeds(&body, MAX_TREE_BYTES) {
         return StatusCode::PAYLOAD_TOO_LARGE.into_response();
     }
     match serde_json::from_slice(&body).ok().and_then(decide) {
-        Some(answer) => Json(answer).into_response(),
+        Some(response) => Json(response).into_response(),
         None => StatusCode::BAD_REQUEST.into_response(),
     }
 }
@@ -96,23 +100,24 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_review_is_answered() {
+    async fn converts_subscription() {
         let request = json!({
             "uid": "u",
-            "deep": (0..200).fold(json!(1), |it, _| json!([it])),
+            "deep": (0..200).fold(json!(1), |nested, _| json!([nested])),
             "desiredAPIVersion": "dapr.io/v2alpha1",
             "objects": [{"apiVersion": "dapr.io/v1alpha1", "kind": "Subscription", "spec": {"route": "/a"}}],
         });
         let review = json!({
             "apiVersion": "apiextensions.k8s.io/v1", "kind": "ConversionReview", "request": request,
         });
-        let (status, answer) = post("/convert", review.to_string()).await;
+        let (status, response) = post("/convert", review.to_string()).await;
         assert_eq!(status, StatusCode::OK);
-        let converted = &answer["response"]["convertedObjects"][0];
+        let converted = &response["response"]["convertedObjects"][0];
         assert_eq!(converted["apiVersion"], "dapr.io/v2alpha1");
     }
 
-    /// The API server stores the converted object, so a change here would be permanent.
+    /// Checks that conversion does not change annotations that look like timestamps. The API server
+    /// stores the converted object, so any change would be permanent.
     #[tokio::test]
     async fn conversion_preserves_annotations_that_look_like_times() {
         let annotations = json!({"expiry-time": "9999-12-31T23:59:59Z"});
@@ -136,13 +141,13 @@ mod tests {
             "kind": {"group": "dapr.io", "kind": "Component"},
             "object": {"spec": {"type": "stat.redis"}},
         }});
-        let (status, answer) = post("/validate", review.to_string()).await;
+        let (status, response) = post("/validate", review.to_string()).await;
         assert_eq!(status, StatusCode::OK);
-        assert_eq!(answer["response"]["allowed"], false);
+        assert_eq!(response["response"]["allowed"], false);
     }
 
     #[tokio::test]
-    async fn nothing_is_validated_where_that_is_off() {
+    async fn validation_endpoint_is_absent_when_disabled() {
         let request = Request::post("/validate").body(Body::empty()).unwrap();
         let response = router(None).oneshot(request).await.unwrap();
         assert_eq!(response.status(), StatusCode::NOT_FOUND);
@@ -152,10 +157,10 @@ mod tests {
     #[case("/convert", "{", StatusCode::BAD_REQUEST)]
     #[case("/validate", "{}", StatusCode::BAD_REQUEST)]
     #[case("/convert", "{}", StatusCode::BAD_REQUEST)]
-    #[case::would_fill_the_memory("/convert", &format!("[{}1]", "{},".repeat(500_000)), StatusCode::PAYLOAD_TOO_LARGE)]
+    #[case::exceeds_memory_limit("/convert", &format!("[{}1]", "{},".repeat(500_000)), StatusCode::PAYLOAD_TOO_LARGE)]
     #[case("/other", "{}", StatusCode::NOT_FOUND)]
     #[tokio::test]
-    async fn the_rest_is_refused(
+    async fn rejects_invalid_requests(
         #[case] path: &str,
         #[case] body: &str,
         #[case] expected: StatusCode,

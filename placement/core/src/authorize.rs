@@ -1,100 +1,105 @@
-//! Who may say what: the checks every inbound message passes, in the order Dapr makes them
+//! Validates and authorizes the messages of sidecars. The checks run in the same order as in Dapr
 //! (`pkg/placement/internal/authorizer`).
 
 use trilby_identity_core::Workload;
 
 use crate::{
+    address::MESSAGE_LIMIT,
     host::{Host, Operation},
-    table::MESSAGE_LIMIT,
 };
 
-/// The maximum length in bytes of each name in a message. A DNS name has at most 253.
+/// The maximum length of each name in a message, in bytes. For comparison, a DNS name has at most
+/// 253 bytes.
 const MAX_NAME_BYTES: usize = 512;
 
-/// What is known of the client behind a stream.
+/// The identity of the client that opened a stream.
 #[derive(Clone, Debug)]
 pub enum Client {
-    /// The server runs without TLS: claims are believed.
+    /// The server runs without TLS, so the app ID and namespace in messages are not verified.
     Plain,
-    /// TLS, but no SPIFFE ID with a namespace and an app.
+    /// The client uses TLS, but has no SPIFFE ID that contains a namespace and an app ID.
     Unidentified,
-    /// TLS with a certificate of this workload. Its trust domain is not compared.
+    /// The client presented a certificate for this workload. The trust domain is not checked.
     Workload(Workload),
 }
 
-/// Why a message was refused.
+/// The reason why a sidecar's message was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
-pub enum Refusal {
-    /// mTLS is on, and the certificate names no workload.
-    #[error("the client's certificate names no workload")]
+pub enum AuthorizeError {
+    /// mTLS is enabled, and the client certificate does not identify a workload.
+    #[error("the client certificate does not identify a workload")]
     Unidentified,
-    /// A version with no operation says neither what is reported nor what is acknowledged.
-    #[error("a host message with a version needs an operation")]
+    /// The message has a version but no operation, so it could be a report or an acknowledgment.
+    #[error("a host message with a version must specify an operation")]
     VersionWithoutOperation,
-    /// The client has no identity.
-    #[error("a host message needs an app ID and a namespace")]
+    /// The app ID or the namespace in the message is empty.
+    #[error("a host message must specify an app ID and a namespace")]
     Anonymous,
-    /// A name exceeds the limit. Names are kept as long as the stream, and count for no quota.
-    #[error("field {0} of the host message must have at most {MAX_NAME_BYTES} bytes")]
+    /// A name exceeds the length limit. Names need their own limit, because no quota covers them
+    /// and they stay in memory while the stream is open.
+    #[error("field {0} of the host message must not exceed {MAX_NAME_BYTES} bytes")]
     TooLong(&'static str),
-    /// The app ID is another's.
-    #[error("app ID {claimed} is not that of the client's SPIFFE ID ({own})")]
+    /// The app ID in the message differs from the one in the client certificate.
+    #[error("app ID {claimed} does not match the one in the client's SPIFFE ID ({actual})")]
     AppId {
-        /// What the message says.
+        /// The app ID in the message.
         claimed: String,
-        /// What the certificate says.
-        own: String,
+        /// The app ID in the client certificate.
+        actual: String,
     },
-    /// The namespace is another's.
-    #[error("namespace {claimed} is not that of the client's SPIFFE ID ({own})")]
+    /// The namespace in the message differs from the one in the client certificate.
+    #[error("namespace {claimed} does not match the one in the client's SPIFFE ID ({actual})")]
     Namespace {
-        /// What the message says.
+        /// The namespace in the message.
         claimed: String,
-        /// What the certificate says.
-        own: String,
+        /// The namespace in the client certificate.
+        actual: String,
     },
-    /// No sidecar would accept a table with this host in it.
-    #[error("the host names more actor types than fit into a table")]
-    Types,
-    /// An internal actor type (workflows) of another app. The text is part of the contract.
+    /// The host reports too many actor types. Even without other hosts, the table would be too
+    /// large for sidecars to accept.
+    #[error("the host reports more actor types than fit in a placement table")]
+    TooManyTypes,
+    /// The host reports an internal actor type of another app, such as a workflow type. Clients
+    /// depend on the exact error text.
     #[error("entity {entity} is not allowed for app ID {app_id} in namespace {namespace}")]
     Entity {
-        /// The refused actor type.
+        /// The rejected actor type.
         entity: String,
-        /// The app that claims it.
+        /// The app ID of the host that reported the type.
         app_id: String,
-        /// The namespace that claims it.
+        /// The namespace of the host that reported the type.
         namespace: String,
     },
 }
 
-/// Decides whether `client` may send `host`.
+/// Checks that `client` is allowed to send the message `host`.
 ///
 /// # Errors
-/// The first check that fails.
-pub fn authorize(client: &Client, host: &Host) -> Result<(), Refusal> {
+/// Returns an error if the client has no identity, or if the message is incomplete or too large.
+/// Also returns an error if the message claims another app's identity or internal actor types.
+pub fn authorize(client: &Client, host: &Host) -> Result<(), AuthorizeError> {
     if matches!(client, Client::Unidentified) {
-        return Err(Refusal::Unidentified);
+        return Err(AuthorizeError::Unidentified);
     }
     if host.operation == Operation::Unknown && host.version.is_some() {
-        return Err(Refusal::VersionWithoutOperation);
+        return Err(AuthorizeError::VersionWithoutOperation);
     }
     if host.id.is_empty() || host.namespace.is_empty() {
-        return Err(Refusal::Anonymous);
+        return Err(AuthorizeError::Anonymous);
     }
     check_lengths(host)?;
     if let Client::Workload(workload) = client {
-        own_name(workload, host)?;
+        check_identity(workload, host)?;
     }
-    own_entities(host)?;
-    if weight(host) > MESSAGE_LIMIT {
-        return Err(Refusal::Types);
+    check_entities(host)?;
+    if table_bytes(host) > MESSAGE_LIMIT {
+        return Err(AuthorizeError::TooManyTypes);
     }
     Ok(())
 }
 
-fn check_lengths(host: &Host) -> Result<(), Refusal> {
+fn check_lengths(host: &Host) -> Result<(), AuthorizeError> {
     let fields = [
         ("name", &host.name),
         ("id", &host.id),
@@ -102,32 +107,39 @@ fn check_lengths(host: &Host) -> Result<(), Refusal> {
         ("namespace", &host.namespace),
     ];
     let long = fields.iter().find(|(_, text)| text.len() > MAX_NAME_BYTES);
-    long.map_or(Ok(()), |(field, _)| Err(Refusal::TooLong(field)))
+    long.map_or(Ok(()), |(field, _)| Err(AuthorizeError::TooLong(field)))
 }
 
-/// What a table has to hold for this host alone, in bytes: its name, twice, and its app ID for
-/// each type.
-fn weight(host: &Host) -> usize {
-    let each = 2 * host.name.len() + host.id.len();
-    host.entities.iter().map(|entity| entity.len() + each).sum()
+/// Returns the number of bytes that this host adds to a table. Each actor type lists the host's
+/// name twice and its app ID once.
+fn table_bytes(host: &Host) -> usize {
+    let entry_bytes = 2 * host.name.len() + host.id.len();
+    host.entities
+        .iter()
+        .map(|entity| entity.len() + entry_bytes)
+        .sum()
 }
 
-fn own_name(workload: &Workload, host: &Host) -> Result<(), Refusal> {
+fn check_identity(workload: &Workload, host: &Host) -> Result<(), AuthorizeError> {
     if host.id != workload.app_id {
-        let (claimed, own) = (host.id.clone(), workload.app_id.clone());
-        return Err(Refusal::AppId { claimed, own });
+        let (claimed, actual) = (host.id.clone(), workload.app_id.clone());
+        return Err(AuthorizeError::AppId { claimed, actual });
     }
     if host.namespace != workload.namespace {
-        let (claimed, own) = (host.namespace.clone(), workload.namespace.clone());
-        return Err(Refusal::Namespace { claimed, own });
+        let (claimed, actual) = (host.namespace.clone(), workload.namespace.clone());
+        return Err(AuthorizeError::Namespace { claimed, actual });
     }
     Ok(())
 }
 
-fn own_entities(host: &Host) -> Result<(), Refusal> {
-    match host.entities.iter().find(|entity| !is_own(entity, host)) {
+fn check_entities(host: &Host) -> Result<(), AuthorizeError> {
+    match host
+        .entities
+        .iter()
+        .find(|entity| !is_entity_allowed(entity, host))
+    {
         None => Ok(()),
-        Some(entity) => Err(Refusal::Entity {
+        Some(entity) => Err(AuthorizeError::Entity {
             entity: entity.clone(),
             app_id: host.id.clone(),
             namespace: host.namespace.clone(),
@@ -135,17 +147,22 @@ fn own_entities(host: &Host) -> Result<(), Refusal> {
     }
 }
 
-/// `dapr.internal.<namespace>.<app ID>[.more]` belongs to that app; any other name is free. It is
-/// compared from the left, since namespaces outside of Kubernetes may contain dots.
-fn is_own(entity: &str, host: &Host) -> bool {
-    let Some(internal) = below(entity, "dapr.internal") else {
+/// Returns true if the host may report this actor type.
+///
+/// A type named `dapr.internal.<namespace>.<app ID>[.suffix]` is reserved for the app that it
+/// names. Any host may report any other type. The name is matched by prefix rather than split at
+/// dots, because namespaces outside Kubernetes may contain dots.
+fn is_entity_allowed(entity: &str, host: &Host) -> bool {
+    let Some(internal) = strip_segments(entity, "dapr.internal") else {
         return true;
     };
-    below(internal, &host.namespace).is_some_and(|app| below(app, &host.id).is_some())
+    strip_segments(internal, &host.namespace)
+        .is_some_and(|app| strip_segments(app, &host.id).is_some())
 }
 
-/// What comes after `prefix` and a dot; nothing if there is no more. None if the name is another.
-fn below<'n>(name: &'n str, prefix: &str) -> Option<&'n str> {
+/// Strips `prefix` and the following dot from `name`. Returns an empty string if `name` equals
+/// `prefix`. Returns `None` if `name` neither equals `prefix` nor starts with `prefix` and a dot.
+fn strip_segments<'n>(name: &'n str, prefix: &str) -> Option<&'n str> {
     let rest = name.strip_prefix(prefix)?;
     if rest.is_empty() {
         Some(rest)
@@ -188,7 +205,7 @@ mod tests {
     #[case("dapr.internal.default.app-1.bar.foo", true)]
     #[case("dapr.internal.default.app-2", false)]
     #[case("dapr.internal.other.app-1", false)]
-    fn keeps_internal_types_to_their_app(#[case] entity: &str, #[case] allowed: bool) {
+    fn reserves_internal_types_for_their_app(#[case] entity: &str, #[case] allowed: bool) {
         let host = host("app-1", "default", &["free", entity]);
         for client in [Client::Plain, workload("app-1", "default")] {
             assert_eq!(authorize(&client, &host).is_ok(), allowed, "{entity}");
@@ -206,47 +223,47 @@ mod tests {
     }
 
     #[test]
-    fn words_the_refusal_of_a_type_as_clients_expect() {
-        let refusal = authorize(&Client::Plain, &host("a", "ns", &["dapr.internal"])).unwrap_err();
+    fn entity_error_has_the_text_that_clients_expect() {
+        let error = authorize(&Client::Plain, &host("a", "ns", &["dapr.internal"])).unwrap_err();
         assert_eq!(
-            refusal.to_string(),
+            error.to_string(),
             "entity dapr.internal is not allowed for app ID a in namespace ns"
         );
     }
 
     #[rstest]
-    #[case::own("app-1", "default", None)]
-    #[case::no_namespace("app-1", "", Some(Refusal::Anonymous))]
-    #[case::no_id("", "default", Some(Refusal::Anonymous))]
+    #[case::matching_identity("app-1", "default", None)]
+    #[case::no_namespace("app-1", "", Some(AuthorizeError::Anonymous))]
+    #[case::no_id("", "default", Some(AuthorizeError::Anonymous))]
     #[case::other_app("app-2", "default",
-        Some(Refusal::AppId { claimed: "app-2".into(), own: "app-1".into() }))]
+        Some(AuthorizeError::AppId { claimed: "app-2".into(), actual: "app-1".into() }))]
     #[case::other_namespace("app-1", "foo",
-        Some(Refusal::Namespace { claimed: "foo".into(), own: "default".into() }))]
+        Some(AuthorizeError::Namespace { claimed: "foo".into(), actual: "default".into() }))]
     fn compares_claims_with_the_certificate(
         #[case] id: &str,
         #[case] namespace: &str,
-        #[case] refusal: Option<Refusal>,
+        #[case] error: Option<AuthorizeError>,
     ) {
-        let answer = authorize(&workload("app-1", "default"), &host(id, namespace, &[]));
-        assert_eq!(answer.err(), refusal);
+        let result = authorize(&workload("app-1", "default"), &host(id, namespace, &[]));
+        assert_eq!(result.err(), error);
     }
 
     #[test]
-    fn needs_an_operation_with_a_version_but_not_the_reverse() {
+    fn version_requires_operation_but_operation_does_not_require_version() {
         let mut host = host("a", "ns", &[]);
         host.version = Some(0);
         assert_eq!(
             authorize(&Client::Plain, &host),
-            Err(Refusal::VersionWithoutOperation)
+            Err(AuthorizeError::VersionWithoutOperation)
         );
         (host.operation, host.version) = (Operation::Lock, None);
         assert_eq!(authorize(&Client::Plain, &host), Ok(()));
     }
 
     #[test]
-    fn asks_for_an_identity_before_anything_else() {
-        let answer = authorize(&Client::Unidentified, &Host::default());
-        assert_eq!(answer, Err(Refusal::Unidentified));
+    fn checks_client_identity_first() {
+        let result = authorize(&Client::Unidentified, &Host::default());
+        assert_eq!(result, Err(AuthorizeError::Unidentified));
     }
 
     #[rstest]
@@ -254,7 +271,7 @@ mod tests {
     #[case("id", |host: &mut Host, text| host.id = text)]
     #[case("pod", |host: &mut Host, text| host.pod = text)]
     #[case("namespace", |host: &mut Host, text| host.namespace = text)]
-    fn a_name_beyond_the_limit_is_refused(
+    fn rejects_name_over_length_limit(
         #[case] field: &'static str,
         #[case] set: fn(&mut Host, String),
     ) {
@@ -262,12 +279,12 @@ mod tests {
         set(&mut host, "x".repeat(MAX_NAME_BYTES));
         assert_eq!(authorize(&Client::Plain, &host), Ok(()));
         set(&mut host, "x".repeat(MAX_NAME_BYTES + 1));
-        let refusal = Refusal::TooLong(field);
-        assert_eq!(authorize(&Client::Plain, &host), Err(refusal));
+        let error = AuthorizeError::TooLong(field);
+        assert_eq!(authorize(&Client::Plain, &host), Err(error));
     }
 
     #[test]
-    fn a_host_that_no_table_can_hold_is_refused() {
+    fn rejects_host_with_too_many_actor_types() {
         let mut host = Host {
             name: "10.0.0.1:50002".into(),
             ..host("app", "default", &[])
@@ -277,6 +294,9 @@ mod tests {
         host.entities = (0..150_000)
             .map(|number| format!("type-{number}"))
             .collect();
-        assert_eq!(authorize(&Client::Plain, &host), Err(Refusal::Types));
+        assert_eq!(
+            authorize(&Client::Plain, &host),
+            Err(AuthorizeError::TooManyTypes)
+        );
     }
 }

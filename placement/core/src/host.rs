@@ -1,68 +1,73 @@
-//! What a sidecar says about itself.
+//! The message that a sidecar sends to placement.
 
 use serde::{Serialize, Serializer};
 
-/// The message of a sidecar: who it is, what it hosts, and what it reports or acknowledges.
+/// A message from a sidecar. It identifies the sidecar, and either reports the sidecar's actor
+/// types or acknowledges a placement order (LOCK, UPDATE or UNLOCK).
 ///
-/// The field order and the omitted zero values are those of the state endpoint's JSON, which
-/// follows the protobuf message `dapr.proto.placement.v1.Host`.
+/// The fields are serialized in the order that the state endpoint uses, and zero values are
+/// omitted. This JSON format follows the protobuf message `dapr.proto.placement.v1.Host`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Host {
-    /// The address other sidecars call, `host:port`; also this host's key in the hash ring.
+    /// The `host:port` at which other sidecars call this sidecar. This name is also the host's key
+    /// in the hash ring.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub name: String,
-    /// An extra port; sidecars leave it 0.
+    /// An additional port. Sidecars always send 0.
     #[serde(skip_serializing_if = "is_zero")]
     pub port: i64,
-    /// A load figure nobody uses; echoed.
+    /// The load of the host. Unused, but returned by the state endpoint.
     #[serde(skip_serializing_if = "is_zero")]
     pub load: i64,
-    /// The actor types it hosts.
+    /// The actor types that the sidecar hosts.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub entities: Vec<String>,
     /// The app ID.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub id: String,
-    /// A pod name; echoed.
+    /// The pod name. Unused, but returned by the state endpoint.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub pod: String,
-    /// The actor API level; echoed.
+    /// The actor API level. Unused, but returned by the state endpoint.
     #[serde(skip_serializing_if = "is_zero")]
     pub api_level: u32,
     /// The namespace of the app.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub namespace: String,
-    /// What the message is for.
+    /// The purpose of the message: a report or an acknowledgment.
     #[serde(skip_serializing_if = "Operation::is_unknown")]
     pub operation: Operation,
-    /// The version it acknowledges. Absent and 0 differ.
+    /// The table version that the message acknowledges. `None` is not the same as version 0.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<u64>,
-    /// Whether the stream comes from the IP address in `name`. The server determines this.
+    /// True if the stream comes from the IP address in `name`. Set by the server, not the client.
     #[serde(skip)]
     pub is_verified: bool,
 }
 
-/// What a message is for (`HostOperation` of the protobuf contract).
+/// The purpose of a sidecar's message (`HostOperation` in the protobuf API).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Operation {
-    /// Not said: the client means whatever the namespace waits for. Sidecars before 1.17 do so.
+    /// No operation is set, as in messages from sidecars before Dapr 1.17. During a dissemination
+    /// round, the message acknowledges the current step (LOCK, UPDATE or UNLOCK). At other times,
+    /// the message reports actor types.
     #[default]
     Unknown,
-    /// A report of the hosted types.
+    /// Reports the actor types that the sidecar hosts.
     Report,
-    /// An answer to LOCK.
+    /// Acknowledges a LOCK.
     Lock,
-    /// An answer to UPDATE.
+    /// Acknowledges an UPDATE.
     Update,
-    /// An answer to UNLOCK.
+    /// Acknowledges an UNLOCK.
     Unlock,
 }
 
 // === impl Host ===
 
 impl Host {
-    /// Whether a table made with `other` in place of this host would differ, or its owner would.
+    /// Returns true if `other` has a different namespace, or differs in any field that the table
+    /// stores.
     pub fn differs(&self, other: &Self) -> bool {
         self.entities != other.entities
             || self.id != other.id
@@ -76,7 +81,7 @@ impl Host {
 // === impl Operation ===
 
 impl Operation {
-    /// The operation of a wire number; `None` for a number the contract does not know.
+    /// Converts a protobuf enum value. Returns `None` if the API does not define the value.
     pub fn from_wire(number: i32) -> Option<Self> {
         match number {
             0 => Some(Self::Unknown),

@@ -1,4 +1,4 @@
-//! What each stream reported, and the table made of it.
+//! The host that each stream has reported, and the table built from these hosts.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -7,13 +7,14 @@ use std::{
 };
 
 use crate::{
+    address::Address,
     host::Host,
     stream::StreamId,
-    table::{Address, HostState, Table},
+    table::{HostState, Table},
 };
 
-/// The hosts with at least one actor type, by stream; owns the [`Table`], so that the two can
-/// never disagree.
+/// The hosts that have at least one actor type, keyed by stream. This struct also owns the
+/// [`Table`], so that the hosts and the table are always consistent.
 #[derive(Debug, Default)]
 pub struct Hosts {
     by_stream: BTreeMap<StreamId, Host>,
@@ -26,17 +27,17 @@ pub struct Hosts {
 // === impl Hosts ===
 
 impl Hosts {
-    /// The table of these hosts.
+    /// Returns the table built from these hosts.
     pub fn table(&self) -> &Table {
         &self.table
     }
 
-    /// Grows with every change of the table.
+    /// Returns a counter that increases with every change to the table.
     pub fn revision(&self) -> u64 {
         self.revision
     }
 
-    /// All hosts, in the order of their streams.
+    /// Returns all hosts, ordered by stream ID.
     pub fn iter(&self) -> impl Iterator<Item = &Host> {
         self.by_stream.values()
     }
@@ -45,12 +46,13 @@ impl Hosts {
         self.by_stream.contains_key(&stream)
     }
 
-    /// Takes in a report; a host without types is no host. Says whether anything changed.
+    /// Records the host that a stream reported, and returns true if anything changed. A host that
+    /// reports no actor types is removed.
     pub(crate) fn report(&mut self, stream: StreamId, mut host: Host) -> bool {
         host.entities.sort_unstable();
         let changed = match self.by_stream.get(&stream) {
             None => !host.entities.is_empty(),
-            Some(known) => known.differs(&host),
+            Some(current) => current.differs(&host),
         };
         if changed {
             self.remove(stream);
@@ -59,7 +61,7 @@ impl Hosts {
         changed
     }
 
-    /// Says whether the stream had a host.
+    /// Removes the host of a stream. Returns true if the stream had one.
     pub(crate) fn remove(&mut self, stream: StreamId) -> bool {
         let Some(host) = self.by_stream.remove(&stream) else {
             return false;
@@ -70,8 +72,8 @@ impl Hosts {
         true
     }
 
-    /// Sets the addresses of pods that are being deleted. Returns whether that changes what
-    /// sidecars would read.
+    /// Sets the addresses of pods that are being deleted. Returns true if this changes the table
+    /// that is sent to sidecars.
     pub(crate) fn set_terminating(&mut self, terminating: Arc<BTreeSet<IpAddr>>) -> bool {
         let before = self.table.content();
         for (stream, host) in &self.by_stream {
@@ -89,13 +91,15 @@ impl Hosts {
         self.table.content() != before
     }
 
-    /// Lists exactly these hosts for the actor type until [`Self::thaw`].
+    /// Makes the table list exactly the hosts in `ring` for this actor type, until [`Self::thaw`]
+    /// is called.
     pub(crate) fn freeze(&mut self, actor_type: &str, ring: &[Arc<Address>]) {
         self.table.freeze(actor_type, ring);
         self.revision += 1;
     }
 
-    /// Lists the connected hosts for the actor type again.
+    /// Undoes [`Self::freeze`], so that the table lists the connected hosts of the actor type
+    /// again.
     pub(crate) fn thaw(&mut self, actor_type: &str) {
         self.table.thaw(actor_type);
         self.revision += 1;
@@ -111,10 +115,11 @@ impl Hosts {
     }
 }
 
-/// A host's name is where it is called: its pod's address with a port.
+/// Returns whether the host's pod is terminating. The name of a host is its pod IP and a port.
 fn host_state(terminating: &BTreeSet<IpAddr>, host: &Host) -> HostState {
     let address = || host.name.parse::<SocketAddr>().ok();
-    if !terminating.is_empty() && address().is_some_and(|it| terminating.contains(&it.ip())) {
+    if !terminating.is_empty() && address().is_some_and(|socket| terminating.contains(&socket.ip()))
+    {
         HostState::Terminating
     } else {
         HostState::Active
@@ -148,13 +153,13 @@ mod tests {
     }
 
     #[test]
-    fn keeps_the_table_in_step() {
+    fn updates_table_when_hosts_change() {
         let mut hosts = Hosts::default();
         assert!(hosts.report(StreamId(1), host("b", &["x", "y"])));
         assert!(hosts.report(StreamId(2), host("a", &["y"])));
         assert!(
             !hosts.report(StreamId(1), host("b", &["y", "x"])),
-            "the order is no change"
+            "reordering the types must not count as a change"
         );
         let both = vec!["a".to_owned(), "b".to_owned()];
         assert_eq!(
@@ -172,7 +177,7 @@ mod tests {
         );
         assert!(
             hosts.report(StreamId(1), host("b", &[])),
-            "the last type is gone"
+            "removing the last type must count as a change"
         );
         assert!(!hosts.contains(StreamId(1)));
         assert!(hosts.remove(StreamId(2)));
@@ -180,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn lists_a_name_once_and_believes_its_newest_stream() {
+    fn lists_duplicate_name_once_with_data_of_newest_stream() {
         let mut hosts = Hosts::default();
         for (stream, id) in [(1, "old"), (2, "new")] {
             let host = Host {
@@ -193,7 +198,7 @@ mod tests {
             hosts
                 .table()
                 .types()
-                .flat_map(|(_, hosts)| hosts.map(|a| a.id.clone()))
+                .flat_map(|(_, hosts)| hosts.map(|address| address.id.clone()))
                 .collect()
         };
         assert_eq!(ids(&hosts), ["new"]);
@@ -202,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn sees_a_new_address() {
+    fn updates_table_when_address_changes() {
         let mut hosts = Hosts::default();
         hosts.report(StreamId(1), host("a", &["x"]));
         assert!(hosts.report(StreamId(1), host("b", &["x"])));
@@ -215,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn leaves_out_who_is_about_to_end_unless_nobody_else_is_there() {
+    fn omits_terminating_host_unless_type_has_no_active_host() {
         let mut hosts = Hosts::default();
         hosts.report(StreamId(1), host("10.0.0.1:50002", &["x", "y"]));
         hosts.report(StreamId(2), host("[fd00::2]:50002", &["y"]));
@@ -230,7 +235,7 @@ mod tests {
         );
         assert!(
             !hosts.set_terminating(terminating(&["10.0.0.1"])),
-            "nobody here had the other address"
+            "no host has the removed address, so the table must not change"
         );
         assert!(
             hosts.set_terminating(terminating(&["10.0.0.1", "fd00::2"])),
@@ -242,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_host_at_the_address_of_one_that_ended_is_like_any_other() {
+    fn lists_new_host_that_reuses_address_of_terminated_pod() {
         let mut hosts = Hosts::default();
         hosts.set_terminating(terminating(&["10.0.0.1"]));
         hosts.report(StreamId(1), host("10.0.0.1:50002", &["x"]));

@@ -1,17 +1,22 @@
-//! What placement decides: membership and dissemination rounds as a state machine.
+//! The logic of placement: a state machine for host membership and dissemination rounds.
 //!
 //! ```text
 //!   stream opened, message, stream closed            LOCK, UPDATE, UNLOCK to a stream
 //!            ──────────────►  [Namespace]  ──────────────►  [Outbox] of that stream
-//!      the time, its deadline     │                         close a silent stream
+//!      current time, deadline     │                         close an unresponsive stream
 //!                                 └── [Hosts]: what each stream reported, and the [Table]
-//!                                     type → hosts that is kept in step with it
+//!                                     of hosts per actor type, built from those reports
 //! ```
 //!
-//! One [`Namespace`] stands for one tenant; tenants share nothing. Nothing here performs I/O or
-//! reads a clock: time is handed in as a [`Now`], and the shell executes the [`Command`]s.
+//! A *host* is a sidecar that hosts actors, and the *table* lists the hosts of each actor type. A
+//! *dissemination round* sends a new table to all sidecars of a namespace.
+//!
+//! Each [`Namespace`] is one tenant, and tenants share no state. This crate is a *core*: it
+//! performs no I/O and does not read the clock. The *shell* (`trilby-placement`) passes in the
+//! current time as a [`Now`] and executes the returned [`Command`]s.
 
-pub mod authorize;
+pub mod address;
+mod authorize;
 pub mod host;
 pub mod hosts;
 pub mod namespace;
@@ -24,7 +29,8 @@ pub mod state;
 pub mod stream;
 pub mod table;
 
-pub use authorize::{Client, Refusal, authorize};
+pub use address::{Address, MESSAGE_LIMIT};
+pub use authorize::{AuthorizeError, Client, authorize};
 pub use host::{Host, Operation};
 pub use hosts::Hosts;
 pub use namespace::{Command, Counts, Event, Namespace, Now, Release, RoundTimeout, Settings};
@@ -35,4 +41,4 @@ pub use rings::Rings;
 pub use roster::{Change, Roster, Update};
 pub use state::{StateTable, StateTables};
 pub use stream::StreamId;
-pub use table::{Address, MESSAGE_LIMIT, Table};
+pub use table::Table;

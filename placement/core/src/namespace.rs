@@ -1,31 +1,34 @@
-//! One tenant: its streams, its hosts, and the rounds that spread the table.
+//! The state of one namespace: its streams, its hosts, and the rounds that disseminate its table.
 //!
-//! A round is LOCK, UPDATE, UNLOCK to every registered stream, each step begun when no answer is
-//! missing in the one before (`pkg/placement/internal/loops/disseminator`). Where this differs
-//! from Dapr, it does so on purpose:
+//! A dissemination round sends LOCK, UPDATE and UNLOCK to every registered stream. Each step starts
+//! when all streams have acknowledged the previous one
+//! (`pkg/placement/internal/loops/disseminator`). The following differences from Dapr are
+//! intentional:
 //!
-//! - An answer counts only for the version and step that is being waited for, and missing
-//!   answers are counted again after every event, so a closed stream can never stall a round.
-//! - The timeout runs for each stream from the first order it left unanswered. A round begun
-//!   anew by somebody's report does not give a silent stream more time.
-//! - Reports begin a round anew in LOCK only, and only in the first half of a timeout; later ones
-//!   wait for the next round. Constant change cannot keep a round from completing.
-//! - A deadline is asked for, not armed: there is no timer that could fire for a finished round.
-//! - A sidecar that is back on a new stream, with the same name and types, gets the table alone: no
-//!   round spreads what everybody has.
-//! - Joins and leaves that came during a round wait for others for half as long as it took, but
-//!   not for longer than a quarter of a second: the longer rounds are, the fewer there are. What
-//!   comes between rounds is never delayed.
-//! - The first orders on a stream release what an interrupted round of an earlier stream left
-//!   blocked in the sidecar.
-//! - A host whose pod is being deleted loses its actors while it can still answer for them: it is
-//!   left out of the table before its stream closes.
-//! - Each change raises the version by one, even if several share a round, so that the version
-//!   tells how many changes were made, whatever the timing.
-//! - A host that may not know that its stream has ended is *held*: the rings of its types do not
-//!   change until it is known to have stopped its actors, or until a timeout.
-//! - With several replicas, a table is replicated before its UNLOCK, so the next leader can hold
-//!   the hosts that do not reconnect.
+//! - An acknowledgment counts only if it matches the current version and step. Missing
+//!   acknowledgments are recounted after every event, so a closed stream cannot stall a round.
+//! - A stream's timeout starts at the first placement order that the stream has not acknowledged.
+//!   When a report restarts the round, an unresponsive stream does not get more time.
+//! - A report restarts a round only during LOCK, and only in the first half of the timeout. Later
+//!   reports wait for the next round, so constant changes cannot keep a round from completing.
+//! - The caller queries the next deadline instead of setting timers, so no timer can fire for a
+//!   round that has finished.
+//! - A sidecar that reconnects with the same name and actor types receives the table directly. No
+//!   round runs, because the other sidecars already have that table.
+//! - If sidecars join or leave during a round, the next round is delayed to batch further joins and
+//!   leaves. The delay is half the duration of the finished round, up to 250 ms. Slower rounds
+//!   therefore run less often. Joins and leaves that arrive between rounds are never delayed.
+//! - An interrupted round can leave actor types blocked in a sidecar. When the sidecar reconnects,
+//!   the first placement orders on the new stream unblock these types.
+//! - A host whose pod is being deleted is removed from the table before its stream closes. Its
+//!   actors therefore move while the host can still respond to calls.
+//! - Each change increments the version, even if several changes share a round. The version
+//!   therefore equals the number of changes, regardless of timing.
+//! - A host is *held* if it may be unaware that its stream has closed. The hash rings of its actor
+//!   types then stay unchanged. The hold ends when the host is known to have stopped its actors, or
+//!   after a timeout.
+//! - With several replicas, a table is replicated before its UNLOCK is sent. The next leader
+//!   therefore knows the table, and can hold the hosts that do not reconnect.
 
 mod holds;
 mod members;
@@ -50,118 +53,125 @@ use crate::{
     stream::StreamId,
 };
 
-/// Monotonic time since any fixed moment.
+/// Monotonic time, measured from an arbitrary fixed point.
 pub type Now = Duration;
 
-/// How long rounds may take.
+/// The timeouts and options of dissemination rounds.
 #[derive(Clone, Copy, Debug)]
 pub struct Settings {
-    /// How long a stream may leave a round unanswered (`--disseminate-timeout`).
+    /// How long a stream may take to acknowledge a LOCK, UPDATE or UNLOCK
+    /// (`--disseminate-timeout`).
     pub timeout: Duration,
-    /// The pause after a round, for joins and leaves to gather (`--disseminate-coalesce-window`);
-    /// zero for one that depends on how long rounds take.
+    /// How long joins and leaves are batched after a dissemination round
+    /// (`--disseminate-coalesce-window`). If zero, this time depends on the duration of the round.
     pub window: Duration,
-    /// How long an unreachable host is held at most (`--unreachable-host-timeout`). Zero disables
-    /// holds.
+    /// The maximum time that an unreachable host keeps its actors (`--unreachable-host-timeout`).
+    /// If zero, the actors move immediately.
     pub unreachable_host_timeout: Duration,
-    /// Whether there are other replicas to which tables are replicated.
+    /// True if placement has several replicas, so that tables must be replicated.
     pub replicated: bool,
 }
 
-/// What happened.
+/// An input to the state machine of a [`Namespace`].
 #[derive(Clone, Debug)]
 pub enum Event {
-    /// A stream was opened; `host` is its first message, which was authorised.
+    /// A stream was opened, and its first message was authorized.
     Opened {
         /// The new stream.
         stream: StreamId,
-        /// Its first message.
+        /// The first message on the stream.
         host: Host,
     },
-    /// A later message, which was authorised.
+    /// An open stream delivered another message, which was authorized.
     Received {
-        /// The stream it came on.
+        /// The stream that delivered the message.
         stream: StreamId,
-        /// The message.
+        /// The received message.
         host: Host,
     },
-    /// A stream was closed, and its sidecar knows that.
+    /// A stream was closed, and its sidecar knows that the stream is closed.
     Closed {
         /// The closed stream.
         stream: StreamId,
     },
-    /// A stream ended while its sidecar was unreachable. The sidecar may still run actors.
+    /// A stream was closed while its sidecar was unreachable. The sidecar may still run actors.
     Lost {
         /// The lost stream.
         stream: StreamId,
     },
-    /// The process of a held host no longer exists.
+    /// The process of a held (unreachable) host no longer exists.
     Gone {
         /// The name of the host.
         name: String,
     },
     /// A [`Command::Replicate`] has completed.
     Replicated {
-        /// The version in that command.
+        /// The version from the [`Command::Replicate`].
         version: u64,
     },
-    /// The pods at these addresses, and no others, are being deleted.
+    /// The set of pods that are being deleted has changed.
     Terminating {
-        /// Where their sidecars are called.
+        /// The IP addresses of all pods that are being deleted. Replaces the previous set.
         addresses: Arc<BTreeSet<IpAddr>>,
     },
 }
 
-/// What the shell must do.
+/// An action that the caller (the I/O layer) must perform for a [`Namespace`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Command {
-    /// Put an order into the stream's outbox.
+    /// Add a placement order (such as LOCK) to a stream's outbox.
     Send {
-        /// Where to.
+        /// The stream that receives the placement order.
         stream: StreamId,
-        /// What.
+        /// The placement order to send.
         order: Order,
     },
-    /// End a stream, which is forgotten already.
+    /// Close a stream that timed out. The namespace has already removed the stream.
     Close {
-        /// Which.
+        /// The stream to close.
         stream: StreamId,
-        /// Why.
+        /// The error to return to the client.
         timeout: RoundTimeout,
     },
-    /// Watch a held host, and report [`Event::Gone`] if its process no longer exists.
+    /// Watch an unreachable host that keeps its actors. Report [`Event::Gone`] if the host's
+    /// process no longer exists.
     Hold {
         /// The name of the host.
         name: String,
-        /// Whether the host connected from the IP address in its name.
+        /// True if the host connected from the IP address in its name.
         is_verified: bool,
     },
-    /// Stop watching a host. A host that a new leader expected may not have been watched yet.
+    /// Stop watching an unreachable host. On a new leader, this command can be issued for a host
+    /// that is not watched yet.
     Release {
         /// The name of the host.
         name: String,
-        /// Why the hold ended.
+        /// The reason why the host no longer keeps its actors.
         cause: Release,
     },
-    /// Replicate [`Namespace::settled`], and then report [`Event::Replicated`].
+    /// Replicate the table that [`Namespace::settled`] returns, and then report
+    /// [`Event::Replicated`].
     Replicate {
-        /// The version to report.
+        /// The version to pass back in [`Event::Replicated`].
         version: u64,
     },
 }
 
-/// Why the hold of a host ended.
+/// The reason why placement stops reserving actors for an unreachable host. The actors may then
+/// move.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Release {
-    /// The host opened a new stream. daprd deactivates all actors before it does so.
+    /// The host opened a new stream. daprd deactivates all its actors before it reconnects.
     Reconnected,
     /// The process of the host no longer exists.
     Gone,
-    /// The timeout passed. If the host is still running, its actors can run twice.
+    /// The host was unreachable for longer than the timeout. If the host is still running, its
+    /// actors can be active on two hosts at once.
     Expired,
 }
 
-/// A stream left a round unanswered. The text is part of the contract with clients.
+/// The error for a stream that did not acknowledge a LOCK, UPDATE or UNLOCK in time. Clients depend
+/// on the exact error text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("dissemination timeout after {timeout} for version {version}")]
 pub struct RoundTimeout {
@@ -169,32 +179,35 @@ pub struct RoundTimeout {
     version: u64,
 }
 
-/// The figures of the two gauges of a namespace.
+/// The stream counts of a namespace, which are exported as two gauges.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// Registered streams.
+    /// The number of registered streams.
     pub runtimes: usize,
-    /// Registered streams whose first message named types; `None` before there was any.
+    /// The number of registered streams whose first message listed actor types. `None` if no such
+    /// stream has registered yet.
     pub actor_runtimes: Option<usize>,
 }
 
-/// The state of one namespace. See the module's text.
+/// The state machine of one namespace. See the [module documentation](self) for its rules.
 #[derive(Debug)]
 pub struct Namespace {
     settings: Settings,
     version: u64,
     round: Option<Round>,
     members: Members,
-    /// First messages of streams that opened during a round or a window, in order of arrival.
+    /// The first message of each stream that is waiting to be registered, in order of arrival.
+    /// These streams opened during a dissemination round or a coalescing window.
     waiting: BTreeMap<StreamId, Host>,
     hosts: Hosts,
-    /// Their hosts stay in the table until the next round.
+    /// Closed streams whose hosts stay in the table until the next round.
     closed_streams: Vec<StreamId>,
-    /// Changes of the table that no round has spread yet.
+    /// The number of table changes that no round has disseminated yet.
     changes: u64,
     window_ends: Option<Now>,
     warm_up: Option<WarmUp>,
-    /// The last table that all members acknowledged. Sidecars activate actors by no later one.
+    /// The last table that all registered streams acknowledged. No sidecar activates actors based
+    /// on a newer table.
     settled: Arc<Rings>,
     holds: Holds,
     commands: Vec<Command>,
@@ -203,7 +216,7 @@ pub struct Namespace {
 // === impl Namespace ===
 
 impl Namespace {
-    /// A namespace without streams, at version 0.
+    /// Creates a namespace without streams, at version 0.
     pub fn new(settings: Settings) -> Self {
         Self {
             settings,
@@ -222,10 +235,11 @@ impl Namespace {
         }
     }
 
-    /// Returns the namespace of a new leader that knows the table of the previous leader.
+    /// Creates a namespace for a new leader that knows the table of the previous leader.
     ///
-    /// All hosts of the table are held from `now` until they reconnect. The first round waits for
-    /// them until `ends`, and up to 8 s longer while they keep arriving.
+    /// From `now` on, all hosts in the table are held (they keep their actors) until they
+    /// reconnect. The first dissemination round waits for these hosts until `ends`. While hosts
+    /// keep reconnecting, the wait is extended by up to 8 s.
     pub fn with_table(settings: Settings, table: Rings, now: Now, ends: Now) -> Self {
         let hosts = table.hosts().keys();
         let names: BTreeSet<_> = hosts.map(|address| address.name.clone()).collect();
@@ -238,10 +252,11 @@ impl Namespace {
         namespace
     }
 
-    /// Returns the namespace of a new leader that does not know the hosts of the previous leader.
+    /// Creates a namespace for a new leader that does not know the hosts of the previous leader.
     ///
-    /// The first round waits until `ends`, and up to 8 s longer while hosts keep arriving.
-    /// Otherwise the first host to reconnect would be assigned all actors.
+    /// The first dissemination round is delayed until `ends`. While hosts keep reconnecting, the
+    /// delay is extended by up to 8 s. Without this delay, the first host to reconnect would be
+    /// assigned all actors.
     pub fn with_unknown_hosts(settings: Settings, ends: Now) -> Self {
         Self {
             warm_up: Some(WarmUp::new(None, ends)),
@@ -249,8 +264,8 @@ impl Namespace {
         }
     }
 
-    /// Handles one event. The commands must be executed before the next call, because an
-    /// UPDATE means the table as it is now.
+    /// Handles one event. The caller must execute the returned commands before the next call. An
+    /// UPDATE command refers to the current table, and the next call may change that table.
     pub fn handle(&mut self, now: Now, event: Event) -> Vec<Command> {
         match event {
             Event::Opened { stream, host } => self.open(stream, host, now),
@@ -267,8 +282,8 @@ impl Namespace {
         std::mem::take(&mut self.commands)
     }
 
-    /// To be called when no event is at hand, after [`Namespace::tick`] as well: one LOCK then
-    /// stands for all reports since the last call.
+    /// Finishes a batch of events, so that all actor type reports in the batch share one LOCK. Call
+    /// this when no more events are pending, and after each [`Namespace::tick`].
     pub fn flush(&mut self, now: Now) -> Vec<Command> {
         if self.restarts_round(now) {
             self.start(now);
@@ -278,7 +293,8 @@ impl Namespace {
         std::mem::take(&mut self.commands)
     }
 
-    /// To be called when [`Namespace::deadline`] is reached; harmless at any other time.
+    /// Handles expired timeouts. Call this when [`Namespace::deadline`] is reached. Calling it at
+    /// any other time is harmless.
     pub fn tick(&mut self, now: Now) -> Vec<Command> {
         if self.window_ends.is_some_and(|ends| ends <= now) {
             self.window_ends = None;
@@ -290,7 +306,8 @@ impl Namespace {
         std::mem::take(&mut self.commands)
     }
 
-    /// When [`Namespace::tick`] must be called, if nothing else happens before.
+    /// Returns the time at which [`Namespace::tick`] must be called. Any event can change this
+    /// deadline.
     pub fn deadline(&self) -> Option<Now> {
         let round = self.round.as_ref().map(Round::deadline);
         let warm_up = self.warm_up.as_ref().map(|warm_up| warm_up.ends);
@@ -298,7 +315,7 @@ impl Namespace {
         deadlines.into_iter().flatten().min()
     }
 
-    /// The hosts and their table.
+    /// Returns the hosts and their table.
     pub fn hosts(&self) -> &Hosts {
         &self.hosts
     }
@@ -308,22 +325,24 @@ impl Namespace {
         &self.settled
     }
 
-    /// Returns true if the namespace must be kept even without streams.
+    /// Returns true if the namespace is waiting for hosts to reconnect. Such a namespace must be
+    /// kept even if it has no streams.
     pub fn awaits_hosts(&self) -> bool {
         !self.holds.is_empty() || self.warm_up.is_some()
     }
 
-    /// The version of the last round begun; 0 before the first.
+    /// Returns the version of the most recently started round, or 0 before the first round.
     pub fn version(&self) -> u64 {
         self.version
     }
 
-    /// Whether a stream takes part in rounds; one that waits does not yet.
+    /// Returns true if the stream takes part in dissemination rounds. Returns false while the
+    /// stream is still waiting to be registered.
     pub fn is_registered(&self, stream: StreamId) -> bool {
         self.members.contains(stream)
     }
 
-    /// The figures of the gauges.
+    /// Returns the values of the stream gauges.
     pub fn counts(&self) -> Counts {
         self.members.counts()
     }
@@ -341,21 +360,23 @@ impl Namespace {
         match (host.operation, self.round.as_ref().map(Round::step)) {
             (Operation::Report, _) | (Operation::Unknown, None) => self.report(stream, host),
             (Operation::Unknown, Some(_)) => self.acknowledge(stream),
-            (answer, Some(step)) if step.is_answered_by(answer) => self.answer(stream, &host),
+            (operation, Some(step)) if step.is_acknowledged_by(operation) => {
+                self.acknowledge_if_current(stream, &host);
+            }
             _ => {}
         }
     }
 
     fn report(&mut self, stream: StreamId, host: Host) {
-        let asks = host.operation == Operation::Report;
+        let requests_table = host.operation == Operation::Report;
         if self.hosts.report(stream, host) {
             self.changes += 1;
-        } else if asks && self.round.is_none() && !self.hosts.contains(stream) {
+        } else if requests_table && self.round.is_none() && !self.hosts.contains(stream) {
             self.push(stream);
         }
     }
 
-    fn answer(&mut self, stream: StreamId, host: &Host) {
+    fn acknowledge_if_current(&mut self, stream: StreamId, host: &Host) {
         if host.version.is_none_or(|version| version == self.version) {
             self.acknowledge(stream);
         }

@@ -1,34 +1,37 @@
-//! The orders to sidecars.
+//! The orders that placement sends to sidecars (`PlacementOrder` in the protobuf API).
 
 use crate::host::Operation;
 
-/// What an order is for.
+/// The kind of a placement order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// A new table is coming.
+    /// Announces a new table.
     Lock,
-    /// The table, as an UPDATE with another replication factor, so that each hash ring changes:
-    /// sent first on a stream. Not a step of a round: its answer is outdated when it arrives.
+    /// An UPDATE that makes every hash ring change, by using a different replication factor. A
+    /// reset is sent at the start of a stream and is not part of a dissemination round. Its
+    /// acknowledgment is ignored as outdated.
     Reset,
-    /// The table.
+    /// Carries the new table.
     Update,
-    /// Everybody has the table.
+    /// Confirms that all sidecars have the new table.
     Unlock,
 }
 
-/// An order to a sidecar. An UPDATE carries the table as it is when the command is returned.
+/// A placement order to a sidecar, such as LOCK. An UPDATE does not contain the table. Instead, it
+/// refers to the table that the namespace has when it returns the send command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Order {
-    /// What to do.
+    /// The kind of placement order.
     pub step: Step,
-    /// The version of the round, or of the table pushed.
+    /// The version of the dissemination round. For a placement order that is sent outside a round,
+    /// this is the version of the table.
     pub version: u64,
 }
 
 // === impl Step ===
 
 impl Step {
-    pub(crate) fn is_answered_by(self, operation: Operation) -> bool {
+    pub(crate) fn is_acknowledged_by(self, operation: Operation) -> bool {
         matches!(
             (self, operation),
             (Self::Lock, Operation::Lock)

@@ -1,19 +1,22 @@
-//! What waits to be written to one stream.
+//! The bounded queue of placement orders (LOCK, UPDATE, UNLOCK) that have not been written to a
+//! stream yet.
 
 use std::collections::VecDeque;
 
 use crate::order::{Order, Step};
 
-/// The unsent orders of one stream, each with what the shell writes for it.
+/// The unsent placement orders of one stream, stored as encoded frames.
 ///
-/// A newer LOCK supersedes everything unsent before it, and an UPDATE or UNLOCK is only kept if
-/// it belongs to the last LOCK. So the outbox holds at most the first LOCK and reset, one LOCK, one
-/// UPDATE and one UNLOCK: a stream that is not read takes bounded memory and delays nobody.
+/// A newer LOCK replaces all unsent orders. An UPDATE or UNLOCK is kept only if it belongs to the
+/// latest LOCK. The outbox therefore holds at most the initial LOCK and reset, plus one LOCK, one
+/// UPDATE and one UNLOCK. If a client does not read its stream, memory use stays bounded and no
+/// other stream is delayed.
 #[derive(Debug)]
 pub struct Outbox<F> {
     locked: Option<u64>,
     unsent: VecDeque<F>,
-    /// How many of these are never superseded: all up to a reset.
+    /// The number of frames at the front of the queue that must be kept when a newer LOCK is
+    /// queued. These are the frame of the reset (`Step::Reset`) and all frames before it.
     kept: usize,
 }
 
@@ -30,7 +33,7 @@ impl<F> Default for Outbox<F> {
 }
 
 impl<F> Outbox<F> {
-    /// Adds an order, written as `frame`.
+    /// Queues a placement order for sending, unless it is outdated. `frame` is the encoded `order`.
     pub fn push(&mut self, order: Order, frame: F) {
         if order.step == Step::Lock && self.locked.is_none_or(|locked| locked <= order.version) {
             self.locked = Some(order.version);
@@ -44,13 +47,13 @@ impl<F> Outbox<F> {
         }
     }
 
-    /// The next frame to write.
+    /// Removes and returns the next frame to write.
     pub fn pop(&mut self) -> Option<F> {
         self.kept = self.kept.saturating_sub(1);
         self.unsent.pop_front()
     }
 
-    /// Forgets what is unsent.
+    /// Discards all unsent frames.
     pub fn clear(&mut self) {
         self.kept = 0;
         self.unsent.clear();
@@ -64,14 +67,14 @@ mod tests {
     use super::*;
 
     #[rstest]
-    #[case::a_round(&["L1", "U1", "N1"], "L1 U1 N1")]
+    #[case::complete_round(&["L1", "U1", "N1"], "L1 U1 N1")]
     #[case::newer_lock(&["L1", "U1", "L2"], "L2")]
-    #[case::push_again(&["L3", "U3", "N3", "L3", "U3", "N3"], "L3 U3 N3")]
+    #[case::repeated_push(&["L3", "U3", "N3", "L3", "U3", "N3"], "L3 U3 N3")]
     #[case::older_lock(&["L2", "L1"], "L2")]
     #[case::older_update(&["L2", "U1", "U2"], "L2 U2")]
-    #[case::reset_in_any_case(&["L1", "P1", "L2", "U2", "L3"], "L1 P1 L3")]
+    #[case::reset_is_never_dropped(&["L1", "P1", "L2", "U2", "L3"], "L1 P1 L3")]
     #[case::nothing_without_lock(&["U1", "N1"], "")]
-    fn keeps_what_belongs_to_the_last_lock(#[case] orders: &[&str], #[case] kept: &str) {
+    fn keeps_only_orders_of_latest_lock(#[case] orders: &[&str], #[case] kept: &str) {
         let mut outbox = Outbox::default();
         for text in orders {
             outbox.push(order(text), *text);

@@ -1,26 +1,26 @@
-//! The list of placement replicas, as `--initial-cluster` gives it.
+//! Parses the list of placement replicas in `--initial-cluster`.
 
 use std::collections::BTreeMap;
 
-/// The replicas by ID; never empty, and contains this replica.
+/// The addresses of all placement replicas, by ID. Always includes this replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Peers {
     own: String,
     all: BTreeMap<String, String>,
 }
 
-/// Why a list of replicas cannot be used.
+/// The reason why a list of replicas is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum PeersError {
     /// This replica is not in the list.
     #[error(
-        "--initial-cluster lists no replica with this one's --id \"{id}\" (it lists: {listed})"
+        "--initial-cluster does not include this replica's --id \"{id}\" (listed IDs: {listed})"
     )]
     OwnMissing {
         /// The ID of this replica.
         id: String,
-        /// The IDs found.
+        /// The comma-separated IDs in the list.
         listed: String,
     },
 }
@@ -28,11 +28,11 @@ pub enum PeersError {
 // === impl Peers ===
 
 impl Peers {
-    /// Reads entries `id=host:port`. An entry that does not split at `=` in exactly two is
-    /// passed over, as Dapr does; of two with one ID the last counts.
+    /// Parses entries of the form `id=host:port`. As in Dapr, an entry without exactly one `=` is
+    /// skipped. If two entries have the same ID, the last one wins.
     ///
     /// # Errors
-    /// If `id` is not among them.
+    /// Returns an error if no entry has the ID `id`.
     pub fn parse<'e>(
         id: &str,
         entries: impl IntoIterator<Item = &'e str>,
@@ -51,27 +51,27 @@ impl Peers {
         })
     }
 
-    /// The `host:port` of this replica.
+    /// Returns the `host:port` of this replica.
     pub fn own_address(&self) -> &str {
         self.all.get(&self.own).map_or("", String::as_str)
     }
 
-    /// The ID of this replica.
+    /// Returns the ID of this replica.
     pub fn own(&self) -> &str {
         &self.own
     }
 
-    /// The IDs of all replicas.
+    /// Returns the IDs of all replicas.
     pub fn ids(&self) -> impl Iterator<Item = &str> {
         self.all.keys().map(String::as_str)
     }
 
-    /// The `host:port` of a replica.
+    /// Returns the `host:port` of the replica with this ID.
     pub fn address(&self, id: &str) -> Option<&str> {
         self.all.get(id).map(String::as_str)
     }
 
-    /// How many replicas there are.
+    /// Returns the number of replicas, including this one.
     pub fn count(&self) -> usize {
         self.all.len()
     }
@@ -90,13 +90,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reads_the_list_and_drops_what_is_no_entry() {
+    fn parses_list_and_skips_malformed_entries() {
         let peers = Peers::parse("a", ["a = h:1 ", "b=h:2", "c", "d=e=f", ""]).unwrap();
         assert_eq!((peers.own_address(), peers.count()), ("h:1", 2));
     }
 
     #[test]
-    fn needs_itself_in_the_list() {
+    fn rejects_list_without_own_id() {
         let error = Peers::parse("x", ["a=h:1", "b=h:2"]).unwrap_err();
         assert!(error.to_string().contains("--initial-cluster"), "{error}");
         assert!(error.to_string().contains("a, b"), "{error}");

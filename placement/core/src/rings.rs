@@ -5,7 +5,7 @@ use std::{
     sync::{Arc, OnceLock},
 };
 
-use crate::table::{Address, MESSAGE_LIMIT};
+use crate::address::{Address, MESSAGE_LIMIT};
 
 /// The hash rings that sidecars build from one table: the hosts of each actor type.
 #[derive(Debug, Default)]
@@ -13,7 +13,8 @@ pub struct Rings {
     by_type: BTreeMap<Arc<str>, Vec<Arc<Address>>>,
     /// A lower bound of the encoded size of the table, in bytes.
     bytes: usize,
-    /// Built on first use, because most tables are replaced before a host is looked up.
+    /// The actor types of each host. This index is built on first use, because most tables are
+    /// replaced before any host is looked up.
     by_host: OnceLock<BTreeMap<Arc<Address>, Vec<Arc<str>>>>,
 }
 
@@ -35,7 +36,8 @@ impl Rings {
         }
     }
 
-    /// Returns false if the table is too large for a sidecar to have received it.
+    /// Returns false if the table is known to exceed the message size limit. In that case, no
+    /// sidecar can have received the table.
     pub(crate) fn fits_in_a_message(&self) -> bool {
         self.bytes <= MESSAGE_LIMIT
     }
@@ -44,7 +46,7 @@ impl Rings {
         self.by_type.get(actor_type).map_or(&[], Vec::as_slice)
     }
 
-    /// Returns each host with the actor types in whose rings it is, ordered by name.
+    /// Returns a map from each host to its actor types, sorted by host name.
     pub(crate) fn hosts(&self) -> &BTreeMap<Arc<Address>, Vec<Arc<str>>> {
         self.by_host.get_or_init(|| {
             let mut by_host = BTreeMap::<_, Vec<_>>::new();
@@ -58,13 +60,13 @@ impl Rings {
         })
     }
 
-    /// Returns the actor types in whose rings a host with this name is.
+    /// Returns the actor types whose hash rings contain the named host.
     pub(crate) fn types_of(&self, name: &str) -> Vec<Arc<str>> {
         let named = self.named(name);
         named.flat_map(|(_, types)| types).cloned().collect()
     }
 
-    /// Returns true if a host with this name connected from the IP address in the name.
+    /// Returns true if the named host connected from the IP address in its name.
     pub(crate) fn is_verified(&self, name: &str) -> bool {
         self.named(name).any(|(address, _)| address.is_verified)
     }
@@ -81,7 +83,7 @@ impl Rings {
     }
 }
 
-/// Collects hosts with their actor types.
+/// Builds the rings from hosts and their actor types.
 impl FromIterator<(Address, Vec<String>)> for Rings {
     fn from_iter<I: IntoIterator<Item = (Address, Vec<String>)>>(hosts: I) -> Self {
         let mut by_type = BTreeMap::<_, Vec<_>>::new();

@@ -1,33 +1,35 @@
-//! The tables of a leader as they are replicated to its followers.
+//! The roster: the format in which the leader replicates its placement tables to followers.
 //!
-//! Each host is one string, its *record*: a JSON array of name, app ID, port, actor types
-//! and whether the name is verified.
-//! Release 1.18.2-trilby.2 replicates bare names in the same messages, so replicas of both
-//! releases accept each other's log during a rolling update.
+//! Each host is stored as one string, called its *record*. A record is a JSON array of the name,
+//! the app ID, the port, the actor types, and whether the name is verified.
+//!
+//! Release 1.18.2-trilby.2 uses the same messages, but stores only a host name in each string.
+//! Because the messages are the same, replicas of both releases accept each other's log during a
+//! rolling update.
 
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
 use serde::{Deserialize, Serialize};
 
-use crate::{rings::Rings, table::Address};
+use crate::{address::Address, rings::Rings};
 
-/// The size limit of a roster in bytes of JSON, so that a snapshot fits in one message.
+/// The maximum size of a roster in bytes of JSON, so that a snapshot fits in one message.
 const MAX_BYTES: usize = 4_000_000;
-/// The size limit of one namespace in bytes, which is about 7,000 hosts of workflows.
+/// The maximum size of one namespace in bytes, enough for about 7,000 workflow hosts.
 const MAX_NAMESPACE_BYTES: usize = 1_500_000;
-/// The size limit of one entry of the log in bytes, and therefore of one record.
+/// The maximum size of one log entry, in bytes. This also limits the size of one host record.
 const MAX_ENTRY_BYTES: usize = 256 << 10;
-/// The bytes of JSON around the namespace and the records of a [`Change`].
+/// The size of the JSON syntax around the namespace and the records of a [`Change`], in bytes.
 const CHANGE_OVERHEAD: usize = 40;
-/// The only record of a namespace whose table does not fit. It decodes to no host, so a new leader
-/// knows that the namespace has unknown hosts.
+/// The marker record that replaces a namespace's table if the table is too large. The marker cannot
+/// be decoded as a host. It tells a new leader that the namespace's hosts are unknown.
 const OVERSIZED: &str = "oversized";
 
-/// The records of the hosts by namespace. A namespace without hosts is not listed.
+/// The host records of each namespace. Namespaces without hosts are omitted.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Roster(BTreeMap<String, BTreeSet<String>>);
 
-/// A change of the records of one namespace.
+/// A change to one namespace: the host records to add and the host records to remove.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Change {
     namespace: String,
@@ -35,26 +37,29 @@ pub struct Change {
     left: Vec<String>,
 }
 
-/// The log entries that bring a roster up to date.
+/// The log entries that bring a roster (the replicated placement tables) up to date.
 #[derive(Debug, Default)]
 pub struct Update {
-    /// The entries in the order in which they must be written. Each has at most 256 KiB.
+    /// The entries in the order in which they must be written. Each is at most 256 KiB.
     ///
-    /// Namespaces are ordered by their new size, so evictions come first and large tables last.
-    /// New records precede the removal of old ones. If only some entries are applied, a host whose
-    /// record changed therefore stays in the rings of the types that it kept.
+    /// Namespaces are sorted by their new size, so evictions come first and large tables last. New
+    /// records are added before old ones are removed. This sequence matters if only some entries
+    /// are applied. A host whose record changed then remains in the hash rings of the types that it
+    /// still hosts.
     pub entries: Vec<Vec<Change>>,
-    /// The namespaces whose tables exceed a size limit. The entries replace them by a marker,
-    /// because a partial ring is not one that sidecars have.
+    /// The namespaces whose tables exceed a size limit. The log entries replace each such table
+    /// with a marker. Truncating the table instead would produce hash rings that differ from those
+    /// that sidecars use.
     pub oversized: Vec<String>,
-    /// The bytes left in the last entry.
-    room: usize,
+    /// The free space in the last entry, in bytes.
+    free_bytes: usize,
 }
 
 // === impl Roster ===
 
 impl Roster {
-    /// Returns each namespace with its table, or with `None` if the records have another format.
+    /// Returns pairs of namespace and placement table. A table is `None` if it was too large to
+    /// replicate or is stored in an unknown format.
     pub fn tables(&self) -> impl Iterator<Item = (&str, Option<Rings>)> {
         self.0.iter().map(|(namespace, records)| {
             let hosts = records.iter().map(|record| decode(record));
@@ -68,37 +73,40 @@ impl Roster {
         records.filter(|record| *record != OVERSIZED).count()
     }
 
-    /// Returns the entries that replace the tables of these namespaces. If the roster is full, they
-    /// evict the largest namespaces, so that a large tenant cannot displace a small one.
+    /// Returns the log entries that replace the tables of these namespaces. If the roster is full,
+    /// the entries evict the largest namespaces. A large tenant therefore cannot displace a small
+    /// one.
     pub fn update<'t>(&self, tables: impl IntoIterator<Item = (&'t str, &'t Rings)>) -> Update {
-        let (mut update, mut wanted) = (Update::default(), BTreeMap::new());
+        let (mut update, mut desired) = (Update::default(), BTreeMap::new());
         for (namespace, rings) in tables {
             let records = encode(namespace, rings).unwrap_or_else(|| update.evict(namespace));
-            wanted.insert(namespace, records);
+            desired.insert(namespace, records);
         }
-        self.make_room(&mut wanted, &mut update);
-        let mut wanted = Vec::from_iter(wanted);
-        wanted.sort_by_cached_key(|(namespace, records)| size(namespace, records));
+        self.make_room(&mut desired, &mut update);
+        let mut desired = Vec::from_iter(desired);
+        desired.sort_by_cached_key(|(namespace, records)| size(namespace, records));
         let none = BTreeSet::new();
-        for (namespace, records) in wanted {
+        for (namespace, records) in desired {
             update.replace(namespace, self.0.get(namespace).unwrap_or(&none), &records);
         }
         update
     }
 
-    /// Adds evictions to `wanted` until the roster with these records is within its limit.
+    /// Adds evictions to `desired` until the resulting roster is within its size limit.
     fn make_room<'n>(
         &'n self,
-        wanted: &mut BTreeMap<&'n str, BTreeSet<String>>,
+        desired: &mut BTreeMap<&'n str, BTreeSet<String>>,
         update: &mut Update,
     ) {
-        let known = self
+        let current = self
             .0
             .iter()
             .map(|(name, records)| (name.as_str(), records));
-        let kept = known.filter(|(name, _)| !wanted.contains_key(name));
-        let all = kept.chain(wanted.iter().map(|(name, records)| (*name, records)));
-        let mut sizes: BinaryHeap<_> = all.map(|(name, it)| (size(name, it), name)).collect();
+        let kept = current.filter(|(name, _)| !desired.contains_key(name));
+        let all = kept.chain(desired.iter().map(|(name, records)| (*name, records)));
+        let mut sizes: BinaryHeap<_> = all
+            .map(|(name, records)| (size(name, records), name))
+            .collect();
         let mut used: usize = sizes.iter().map(|(bytes, _)| bytes).sum();
         while used > MAX_BYTES
             && let Some((bytes, namespace)) = sizes.pop()
@@ -111,7 +119,7 @@ impl Roster {
             let remaining = size(namespace, &marker);
             used -= bytes - remaining;
             sizes.push((remaining, namespace));
-            wanted.insert(namespace, marker);
+            desired.insert(namespace, marker);
         }
     }
 
@@ -131,7 +139,8 @@ impl Roster {
 // === impl Update ===
 
 impl Update {
-    /// Returns for each changed namespace how many entries must be written to complete its change.
+    /// Returns a count for each changed namespace: the number of log entries that must be written
+    /// before the namespace's change is complete.
     pub fn entries_needed(&self) -> BTreeMap<String, usize> {
         let entries = self.entries.iter().zip(1..);
         let changes = entries.flat_map(|(entry, count)| {
@@ -142,31 +151,32 @@ impl Update {
         changes.collect()
     }
 
-    /// Lists the namespace as oversized, and returns the records that replace its table.
+    /// Adds the namespace to `oversized`, and returns the marker record that replaces its table.
     fn evict(&mut self, namespace: &str) -> BTreeSet<String> {
         self.oversized.push(namespace.into());
         [OVERSIZED.into()].into()
     }
 
-    fn replace(&mut self, namespace: &str, known: &BTreeSet<String>, wanted: &BTreeSet<String>) {
-        for record in wanted.difference(known) {
+    fn replace(&mut self, namespace: &str, current: &BTreeSet<String>, desired: &BTreeSet<String>) {
+        for record in desired.difference(current) {
             let change = self.change_for(namespace, record);
             change.joined.push(record.clone());
         }
-        for record in known.difference(wanted) {
+        for record in current.difference(desired) {
             let change = self.change_for(namespace, record);
             change.left.push(record.clone());
         }
     }
 
-    /// Returns a change of the namespace in an entry that has room for the record.
+    /// Returns the namespace's [`Change`] in the last log entry. Starts a new entry if `record`
+    /// does not fit in the last one.
     fn change_for(&mut self, namespace: &str, record: &str) -> &mut Change {
         let bytes = entry_bytes(namespace, record);
-        if bytes > self.room {
+        if bytes > self.free_bytes {
             self.entries.push(Vec::new());
-            self.room = MAX_ENTRY_BYTES;
+            self.free_bytes = MAX_ENTRY_BYTES;
         }
-        self.room = self.room.saturating_sub(bytes);
+        self.free_bytes = self.free_bytes.saturating_sub(bytes);
         let last = self.entries.len() - 1;
         let entry = &mut self.entries[last];
         let current = entry.pop_if(|change| change.namespace == namespace);
@@ -178,7 +188,8 @@ impl Update {
     }
 }
 
-/// Returns the records of a table, or `None` if they exceed the size of a namespace or an entry.
+/// Returns the host records of a table. Returns `None` if the records exceed the size limit for a
+/// namespace, or if one record does not fit in a log entry.
 fn encode(namespace: &str, rings: &Rings) -> Option<BTreeSet<String>> {
     let records = rings.hosts().iter().map(|(address, types)| {
         let types: Vec<&str> = types.iter().map(AsRef::as_ref).collect();
@@ -215,12 +226,13 @@ fn size(namespace: &str, records: &BTreeSet<String>) -> usize {
     }
 }
 
-/// Returns the size of a change with this record alone, in bytes.
+/// Returns the size of a change that contains only this record, in bytes.
 fn entry_bytes(namespace: &str, record: &str) -> usize {
     CHANGE_OVERHEAD + json_bytes(namespace) + json_bytes(record)
 }
 
-/// Returns an upper bound of the size of a string in JSON, with its quotes and a separator.
+/// Returns an upper bound for a string's size in JSON. The size includes the quotes and a
+/// separator.
 fn json_bytes(text: &str) -> usize {
     let escaped = text.bytes().map(|byte| match byte {
         0..0x20 => 6,
@@ -247,7 +259,7 @@ mod tests {
         hosts.map(|(name, types)| (address(name), types)).collect()
     }
 
-    /// Returns a table of about this many kilobytes.
+    /// Returns a table of approximately the given size in kilobytes.
     fn large(kilobytes: usize) -> Rings {
         rings((0..kilobytes).map(|host| (host.to_string(), vec!["\"".repeat(240)])))
     }
@@ -300,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn a_small_table_is_complete_before_a_large_one() {
+    fn small_table_is_written_before_large_table() {
         let (big, small) = (large(1_000), large(1));
         let update = Roster::default().update([("big", &big), ("small", &small)]);
         let needed = update.entries_needed();

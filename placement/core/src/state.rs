@@ -1,7 +1,8 @@
-//! What `/placement/state` shows.
+//! The JSON response of `/placement/state`.
 //!
-//! The shape is that of Go's JSON encoder over the protobuf messages `StatePlacementTables` and
-//! `StatePlacementTable`: snake case, numbers as numbers, zero values and empty lists omitted.
+//! The format matches the output of Go's JSON encoder for the protobuf messages
+//! `StatePlacementTables` and `StatePlacementTable`. Keys are in snake case, numbers are not
+//! quoted, and zero values and empty lists are omitted.
 
 use std::collections::BTreeMap;
 
@@ -9,21 +10,21 @@ use serde::Serialize;
 
 use crate::{host::Host, namespace::Namespace};
 
-/// All namespaces with at least one stream.
+/// The state of all namespaces that have at least one stream.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct StateTables {
-    /// By namespace.
+    /// The tables, by namespace.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub tables: BTreeMap<String, StateTable>,
 }
 
-/// One namespace.
+/// The state of one namespace.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct StateTable {
-    /// The hosts with types, by name.
+    /// The hosts that have actor types, ordered by name.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub hosts: Vec<Host>,
-    /// The version of the last round begun.
+    /// The version of the most recently started round.
     #[serde(skip_serializing_if = "is_unversioned")]
     pub version: u64,
 }
@@ -57,7 +58,7 @@ mod tests {
     use crate::Operation;
 
     #[test]
-    fn omits_what_is_empty() {
+    fn omits_empty_fields() {
         let mut state = StateTables::default();
         assert_eq!(to_value(&state).unwrap(), json!({}));
         state.tables.insert("default".into(), StateTable::default());

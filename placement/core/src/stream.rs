@@ -1,5 +1,6 @@
-//! What a stream is known by.
+//! Stream identifiers.
 
-/// A stream, numbered by the shell in the order of opening; never reused within a namespace.
+/// The ID of a stream. The server numbers streams in the order in which they open, and never reuses
+/// an ID within a namespace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StreamId(pub u64);

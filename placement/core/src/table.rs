@@ -1,4 +1,4 @@
-//! The table sidecars get: for each actor type the hosts that serve it.
+//! The placement table that is sent to sidecars. It lists the hosts of each actor type.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -6,46 +6,29 @@ use std::{
     sync::Arc,
 };
 
-use crate::{host::Host, rings::Rings, stream::StreamId};
+use crate::{address::Address, host::Host, rings::Rings, stream::StreamId};
 
-/// The most that a sidecar accepts in one message, in bytes: gRPC-Go's default, which it does not
-/// raise.
-pub const MESSAGE_LIMIT: usize = 4 * 1024 * 1024;
-
-/// What a sidecar reads of a host in a table: the ring key, the app to authenticate, the port.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Address {
-    /// `Host.name`: the key of the host in the ring, and where it is called.
-    pub name: String,
-    /// `Host.id`: the app ID the caller expects in the host's certificate.
-    pub id: String,
-    /// `Host.port`.
-    pub port: i64,
-    /// `Host.is_verified`. It is replicated with the table, but not sent to sidecars.
-    pub is_verified: bool,
-}
-
-/// The hosts of each actor type, ordered by name, kept up to date host by host.
+/// The hosts of each actor type, ordered by name and updated incrementally.
 ///
-/// Terminating hosts are left out, unless a type has no others. A frozen type keeps a fixed list
-/// of hosts, whichever hosts are connected.
+/// Terminating hosts are omitted unless a type has no other hosts. A frozen type keeps a fixed list
+/// of hosts, regardless of which hosts are connected.
 #[derive(Debug, Default)]
 pub struct Table {
     types: BTreeMap<String, TypeHosts>,
-    /// The sum of the hashes of all that a sidecar would read.
+    /// The sum of the hashes of all entries that are sent to sidecars.
     content: u64,
 }
 
-/// Whether the pod of a host is being deleted.
+/// The lifecycle state of a host's pod.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum HostState {
-    /// It is not.
+    /// The pod is not being deleted.
     Active,
-    /// It is; actors move to other hosts.
+    /// The pod is being deleted, so its actors move to other hosts.
     Terminating,
 }
 
-/// The hosts of one type.
+/// The hosts of one actor type.
 #[derive(Debug, Default)]
 struct TypeHosts {
     active: Row,
@@ -53,33 +36,34 @@ struct TypeHosts {
     frozen: Option<Row>,
 }
 
-/// Hosts by name and stream.
+/// A set of hosts, keyed by name and stream.
 #[derive(Debug, Default)]
 struct Row {
     hosts: BTreeMap<(Arc<str>, StreamId), Arc<Address>>,
-    /// The sum of the hashes of what a sidecar would read of them.
+    /// A checksum of these hosts: the sum of the hashes of their table entries, as sidecars would
+    /// receive them.
     content: u64,
 }
 
 // === impl Table ===
 
 impl Table {
-    /// Each type with its hosts; both in bytewise order.
+    /// Returns each actor type with its hosts. Types and hosts are sorted bytewise.
     pub fn types(&self) -> impl Iterator<Item = (&str, impl Iterator<Item = &Address>)> {
         let types = self.types.iter();
-        types.map(|(name, hosts)| (name.as_str(), hosts.chosen().newest().map(Arc::as_ref)))
+        types.map(|(name, hosts)| (name.as_str(), hosts.published().newest().map(Arc::as_ref)))
     }
 
-    /// Returns a copy of what sidecars would read now.
+    /// Returns a snapshot of the table as sidecars would receive it now.
     pub(crate) fn rings(&self) -> Rings {
-        let ring = |hosts: &TypeHosts| hosts.chosen().newest().cloned().collect();
+        let ring = |hosts: &TypeHosts| hosts.published().newest().cloned().collect();
         let types = self.types.iter();
         let rings = types.map(|(name, hosts)| (name.as_str().into(), ring(hosts)));
         Rings::new(rings.collect())
     }
 
-    /// Differs when what sidecars would read differs. A host that is there twice under one name
-    /// makes no difference, nor does the order of events.
+    /// Returns a hash of the table as sidecars would receive it. The hash does not depend on the
+    /// order of events, or on how many streams report the same host.
     pub(crate) fn content(&self) -> u64 {
         self.content
     }
@@ -101,7 +85,8 @@ impl Table {
         }
     }
 
-    /// Lists exactly these hosts for the type until [`Self::thaw`].
+    /// Makes the table list exactly the hosts in `ring` for this actor type, until [`Self::thaw`]
+    /// is called.
     pub(crate) fn freeze(&mut self, entity: &str, ring: &[Arc<Address>]) {
         let mut row = Row::default();
         for address in ring {
@@ -114,12 +99,13 @@ impl Table {
         self.change(entity, |hosts| hosts.frozen = Some(row));
     }
 
-    /// Lists the connected hosts for the type again.
+    /// Undoes [`Self::freeze`], so that the table lists the connected hosts of the actor type
+    /// again.
     pub(crate) fn thaw(&mut self, entity: &str) {
         self.change(entity, |hosts| hosts.frozen = None);
     }
 
-    /// Changes the hosts of a type and keeps `content` up to date.
+    /// Applies `change` to the hosts of an actor type and updates the content hash.
     fn change(&mut self, entity: &str, change: impl FnOnce(&mut TypeHosts)) {
         if !self.types.contains_key(entity) {
             self.types.insert(entity.to_owned(), TypeHosts::default());
@@ -127,11 +113,11 @@ impl Table {
         let Some(hosts) = self.types.get_mut(entity) else {
             return;
         };
-        let before = hosts.chosen().content;
+        let before = hosts.published().content;
         change(hosts);
-        let after = hosts.chosen().content;
+        let after = hosts.published().content;
         self.content = self.content.wrapping_sub(before).wrapping_add(after);
-        if hosts.chosen().hosts.is_empty() {
+        if hosts.published().hosts.is_empty() {
             self.types.remove(entity);
         }
     }
@@ -147,8 +133,8 @@ impl TypeHosts {
         }
     }
 
-    /// The hosts that are sent to sidecars.
-    fn chosen(&self) -> &Row {
+    /// Returns the hosts that are sent to sidecars.
+    fn published(&self) -> &Row {
         if let Some(frozen) = &self.frozen {
             frozen
         } else if self.active.hosts.is_empty() {
@@ -184,7 +170,7 @@ impl Row {
         self.content = self.content.wrapping_sub(before).wrapping_add(after);
     }
 
-    /// A hash of what sidecars read of the host with this name; 0 if there is none.
+    /// Returns the hash of the entry for the host with this name, or 0 if there is no such host.
     fn digest(&self, entity: &str, name: &Arc<str>) -> u64 {
         let of_name = (Arc::clone(name), StreamId(0))..=(Arc::clone(name), StreamId(u64::MAX));
         let newest = self.hosts.range(of_name).next_back();
@@ -195,7 +181,8 @@ impl Row {
         })
     }
 
-    /// Two streams may carry one name while a sidecar reconnects; the newer one speaks for it.
+    /// Returns one entry per host name. While a sidecar reconnects, two streams can have the same
+    /// name, and the newer stream takes precedence.
     fn newest(&self) -> impl Iterator<Item = &Arc<Address>> {
         let mut hosts = self.hosts.iter().peekable();
         std::iter::from_fn(move || {

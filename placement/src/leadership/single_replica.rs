@@ -1,4 +1,4 @@
-//! A replica without peers.
+//! Leadership for a replica without peers.
 
 use std::time::Duration;
 
@@ -7,16 +7,18 @@ use tokio_util::sync::CancellationToken;
 use trilby_placement_core::Peers;
 
 use crate::{
-    election::{ElectionHandle, Role},
+    election::ElectionHandle,
     own_address::{OwnAddressError, resolve},
+    role::Role,
 };
 
-/// After a connection could not be accepted.
+/// The delay before retrying after a failure to accept a connection.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
-/// A replica without peers leads as soon as it listens on the peer port.
+/// A replica without peers. It becomes the leader as soon as it listens on the peer port.
 ///
-/// Probes expect that port to be open; connections are closed unread.
+/// The peer port is open only because probes expect it. Incoming connections are closed without
+/// being read.
 #[derive(Debug)]
 pub(crate) struct SingleReplica {
     address: String,
@@ -43,7 +45,7 @@ impl SingleReplica {
                 listener.map_err(|source| OwnAddressError::Listen { address, source })?;
             election.lease.renew_unlimited();
             election.role.send_replace(Role::Leader);
-            tracing::info!("leading: this is the only replica");
+            tracing::info!("became the leader because this is the only replica");
             close_connections(&listener).await
         };
         stopping
@@ -56,7 +58,7 @@ impl SingleReplica {
 async fn close_connections(listener: &TcpListener) -> ! {
     loop {
         if let Err(error) = listener.accept().await {
-            tracing::debug!(%error, "a connection to the peer port failed");
+            tracing::debug!(%error, "failed to accept connection on peer port");
             // The process may be out of file descriptors until some are closed.
             tokio::time::sleep(RETRY_INTERVAL).await;
         }
@@ -95,7 +97,7 @@ mod tests {
             assert_eq!(
                 connection.read(&mut [0; 8]).await.unwrap_or(0),
                 0,
-                "closed unread"
+                "the connection must be closed without data"
             );
             stopping.cancel();
         };
@@ -115,7 +117,7 @@ mod tests {
         assert!(
             error
                 .to_string()
-                .contains("listening for peers on 127.0.0.1:"),
+                .contains("failed to listen for peers on 127.0.0.1:"),
             "{error}"
         );
     }

@@ -1,4 +1,4 @@
-//! Follows the elections: waits to be elected, serves as the leader, transfers the leadership.
+//! The leader's life cycle: wait to be elected, serve as the leader, and transfer leadership.
 
 use std::time::Duration;
 
@@ -11,12 +11,9 @@ use super::{
     migration::Migration, peer_server::LeaderContact, replication::replicate_tables,
     state_machine::StateMachine,
 };
-use crate::{
-    election::{ElectionHandle, Role},
-    namespaces::lost_leadership,
-};
+use crate::{election::ElectionHandle, namespaces::lost_leadership, role::Role};
 
-/// Makes this replica serve while it leads.
+/// Serves sidecars while this replica is the Raft leader.
 pub(super) struct LeaderLoop {
     raft: RaftNode,
     election: ElectionHandle,
@@ -25,15 +22,16 @@ pub(super) struct LeaderLoop {
     migration: Migration,
 }
 
-/// Of two replicas that stand at once, one can win and then be deposed by the higher vote of the other.
-/// That is no reason to exit, and is over by this time.
+/// How long after its election a replica can lose leadership without exiting. If two replicas are
+/// candidates at the same time, the first winner can lose leadership again. This happens when the
+/// other candidate has a higher Raft vote.
 const SPLIT_VOTE_TIME: Duration = Duration::from_secs(1);
-/// How often the role is checked if no event comes.
+/// The interval at which the role is rechecked if the Raft state does not change.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// A follower without a leader for this long is not ready: short enough for health to show a slow
-/// election, long enough not to show each.
+/// How long a follower can be without a leader before it becomes unready. A slow election exceeds
+/// this time, but a normal election does not.
 const NO_LEADER_TIMEOUT: Duration = VOTE_HOLDOFF.saturating_mul(3);
-/// How long a leader that stops waits for each follower to take over.
+/// The time that a stopping leader waits for each follower to take over.
 const TRANSFER_TIMEOUT: Duration = Duration::from_millis(500);
 
 // === impl LeaderLoop ===
@@ -55,7 +53,8 @@ impl LeaderLoop {
         }
     }
 
-    /// Serves whenever it is elected; only once, unless it steps down.
+    /// Serves sidecars whenever this replica is elected. Returns an error when leadership is lost,
+    /// unless the replica continues as a follower.
     pub(super) async fn run(&mut self) -> Result<(), ReplicasError> {
         loop {
             self.wait_for_election().await?;
@@ -70,7 +69,7 @@ impl LeaderLoop {
         }
     }
 
-    /// Serves until the leadership is lost.
+    /// Serves until leadership is lost, and returns the reason.
     async fn serve_term(&mut self) -> ReplicasError {
         let raft = self.raft.clone();
         let write = move |changes| {
@@ -105,7 +104,8 @@ impl LeaderLoop {
     fn role_without_leadership(&self) -> Role {
         let may_follow =
             *self.election.role.borrow() == Role::Follower || self.migration.is_stable();
-        // Raft calls one that is cut off the leader until it hears of another.
+        // Raft reports a partitioned replica as the leader until it hears from a new one, so check
+        // for recent contact instead.
         if may_follow && self.contact.within(NO_LEADER_TIMEOUT) {
             Role::Follower
         } else {
@@ -113,7 +113,8 @@ impl LeaderLoop {
         }
     }
 
-    /// Leads once a majority has confirmed it, and all entries of the previous leader are applied.
+    /// Starts serving as the leader, and returns false if that is not possible yet. First, a
+    /// majority must confirm this leader, and all entries of the previous leader must be applied.
     async fn become_leader(&mut self) -> bool {
         let confirmed = self.raft.ensure_linearizable(ReadPolicy::ReadIndex);
         let confirmed = matches!(timeout(VOTE_HOLDOFF, confirmed).await, Ok(Ok(_)));
@@ -126,7 +127,7 @@ impl LeaderLoop {
         }
         let roster = self.state_machine.read(Roster::clone);
         let count = roster.count();
-        tracing::info!("leading: elected by the replicas; waiting for {count} hosts to reconnect");
+        tracing::info!("elected placement leader; waiting for {count} hosts to reconnect");
         self.election.namespaces.take_over(&roster);
         self.set_role(Role::Leader);
         true
@@ -138,7 +139,7 @@ impl LeaderLoop {
             .send_if_modified(|current| std::mem::replace(current, role) != role);
     }
 
-    /// Serves as long as a majority responds.
+    /// Renews the lease as long as a majority responds. Returns the reason why leadership ended.
     async fn lead(&self) -> ReplicasError {
         let mut metrics = self.raft.metrics();
         loop {
@@ -159,7 +160,8 @@ impl LeaderLoop {
     }
 
     fn renew_lease(&self) {
-        // In this order: time that passes between the two shortens the lease.
+        // Read the clock first, so that any delay before `elapsed` shortens the lease instead of
+        // extending it.
         let now = Instant::now();
         let acknowledged = self.raft.metrics().borrow_watched().last_quorum_acked;
         let left = acknowledged.and_then(|moment| QUORUM_TIMEOUT.checked_sub(moment.elapsed()));
@@ -168,13 +170,14 @@ impl LeaderLoop {
         }
     }
 
-    /// Lets another replica lead at once, if this one does, rather than after an election timeout.
+    /// Transfers leadership to another replica if this replica is the leader. The other replicas
+    /// then do not have to wait for an election timeout.
     pub(super) async fn transfer_leadership(&mut self) {
         let led = self.election.lease.is_valid();
         self.election.lease.revoke();
         for target in self.transfer_targets() {
-            tracing::info!("transferring the leadership to {target}");
-            // It refuses if it has just started.
+            tracing::info!("transferring leadership to {target}");
+            // The target rejects the transfer if it has just started.
             let requested = self.raft.trigger().transfer_leader(target).await.is_ok();
             if requested && timeout(TRANSFER_TIMEOUT, self.transferred()).await.is_ok() {
                 return;
@@ -185,7 +188,8 @@ impl LeaderLoop {
         }
     }
 
-    /// The reachable followers of our kind, those with the longest log first; none if this one is a follower.
+    /// Returns the reachable Trilby followers, longest log first. The list is empty if this replica
+    /// is not the leader.
     fn transfer_targets(&self) -> Vec<String> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();

@@ -1,4 +1,4 @@
-//! The replicated log of one replica, in memory.
+//! The in-memory Raft log of one replica.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -19,7 +19,7 @@ use parking_lot::Mutex;
 
 use super::Types;
 
-/// The log. Clones are the same log.
+/// The in-memory Raft log. Clones share the same log.
 #[derive(Clone, Debug)]
 pub(super) struct Log(Arc<Mutex<State>>);
 
@@ -33,10 +33,12 @@ struct State {
 // === impl Log ===
 
 impl Log {
-    /// A log whose first entry names the members, the same on each replica.
+    /// Creates a log whose first entry lists the members of the Raft cluster. That entry is
+    /// identical on all replicas.
     ///
-    /// `Raft::initialize` writes that too, but then begins an election without a pre-vote: so a replica that
-    /// has restarted could depose the leader of the first term.
+    /// `Raft::initialize` is not used. It would write the same entry, but then start an election
+    /// without a pre-vote. A restarted replica could then force the leader of the first term to
+    /// step down.
     pub(super) fn new(members: BTreeSet<String>) -> Self {
         let first = LogId::new(RaftLeaderId::new(0, String::new()), 0);
         let membership = Membership::new_with_defaults(vec![members], []);

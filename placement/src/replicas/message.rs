@@ -1,7 +1,7 @@
-//! The messages between replicas, and their format: JSON with a length prefix.
+//! The messages between replicas, encoded as length-prefixed JSON.
 //!
-//! The format is private to one release. During a rolling update the newer and the older replicas
-//! cannot reach each other, and whichever have the majority elect a leader.
+//! The format is not stable across releases. If it changes, old and new replicas cannot communicate
+//! during a rolling update. In that case, whichever group has the majority elects a leader.
 
 use std::{fmt, io};
 
@@ -19,7 +19,8 @@ use trilby_placement_core::{Change, Roster};
 
 use super::Types;
 
-/// In bytes. Other protocols fail here with their first bytes.
+/// The maximum size of a message, in bytes. If a client uses another protocol, its first bytes are
+/// read as a length above this limit. The connection then fails immediately.
 const MAX_MESSAGE_BYTES: usize = 8 << 20;
 
 /// One entry of the replicated log.
@@ -40,14 +41,14 @@ pub(super) enum Request {
     Transfer(TransferLeaderRequest<Types>),
 }
 
-/// Its response.
+/// A replica's response to a [`Request`].
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Reply {
     Append(StreamAppendResult<Types>),
     Vote(VoteResponse<Types>),
     Snapshot(SnapshotResponse<Types>),
     Transfer(TransferLeaderResponse<Types>),
-    /// The request failed, for this reason.
+    /// The request failed. Contains the error message.
     Failed(String),
 }
 
@@ -57,7 +58,8 @@ pub(super) type MessageStream<S> = Framed<S, LengthDelimitedCodec>;
 // === impl Request ===
 
 impl Request {
-    /// Returns the last log ID that a replica has after it has accepted this request to append.
+    /// For an append request, returns the ID of the receiver's last log entry after the receiver
+    /// accepts the request. Returns `None` for other requests.
     pub(super) fn last_log_id(&self) -> Option<LogIdOf<Types>> {
         match self {
             Self::Append(request) => request.last_log_id(),
@@ -74,18 +76,18 @@ impl fmt::Display for Changes {
     }
 }
 
-/// Frames a connection to carry messages.
+/// Wraps a connection in the length-prefixed message framing.
 pub(super) fn framed<S: AsyncRead + AsyncWrite>(stream: S) -> MessageStream<S> {
     let mut codec = LengthDelimitedCodec::builder();
     codec.max_frame_length(MAX_MESSAGE_BYTES).new_framed(stream)
 }
 
-/// A message as bytes.
+/// Serializes a message to JSON.
 pub(super) fn write(message: &impl Serialize) -> io::Result<bytes::Bytes> {
     Ok(serde_json::to_vec(message)?.into())
 }
 
-/// A message from bytes.
+/// Deserializes a message from JSON.
 pub(super) fn read<M: DeserializeOwned>(bytes: &[u8]) -> io::Result<M> {
     Ok(serde_json::from_slice(bytes)?)
 }

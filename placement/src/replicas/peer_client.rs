@@ -25,7 +25,7 @@ use super::{
     migration::{DaprConnection, Migration},
 };
 
-/// Creates the clients of the other replicas.
+/// Creates the Raft clients for the other replicas.
 #[derive(Clone, Debug)]
 pub(super) struct PeerClients {
     pub(super) tls: Option<Arc<ClientConfig>>,
@@ -33,18 +33,20 @@ pub(super) struct PeerClients {
     pub(super) health: Health,
 }
 
-/// The client of one replica: connects with the first request, and again after a failure.
+/// The Raft client for one replica. It connects on the first request, and reconnects after a
+/// failure.
 pub(super) struct PeerClient {
     target: String,
     clients: PeerClients,
-    /// Whether it logs when the replica becomes unreachable or reachable; one client of each does.
+    /// True if this client logs changes in the replica's reachability. This is true only for the
+    /// client that sends heartbeats.
     logs: bool,
     failed: bool,
     connection: Option<Connection>,
 }
 
 enum Connection {
-    Own(MessageStream<Box<dyn Socket>>),
+    Trilby(MessageStream<Box<dyn Socket>>),
     Dapr(DaprConnection),
 }
 
@@ -80,8 +82,9 @@ impl PeerClient {
         request: Request,
         option: &RPCOption,
     ) -> Result<Reply, Unreachable<Types>> {
-        // Without heartbeats the lease of a leader expires and its followers elect another replica.
-        // This also works if the stalled loop is the one that would transfer the leadership.
+        // Stop sending heartbeats, so that this leader's lease expires and the followers elect
+        // another replica. This works even if the stalled loop is the one that would transfer
+        // leadership.
         if !self.clients.health.is_live() {
             return Err(unreachable(&io::Error::other("a main loop is stalled")));
         }
@@ -89,7 +92,7 @@ impl PeerClient {
         let reply = reply.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
         self.log_reachability(reply.as_ref().err());
         match reply {
-            Ok(Reply::Failed(why)) => Err(unreachable(&io::Error::other(why))),
+            Ok(Reply::Failed(reason)) => Err(unreachable(&io::Error::other(reason))),
             Ok(reply) => Ok(reply),
             Err(error) => Err(unreachable(&error)),
         }
@@ -106,8 +109,8 @@ impl PeerClient {
         self.failed = failure.is_some();
     }
 
-    /// A connection is dropped after an error or a timeout: a late response would be taken for that
-    /// of the next request.
+    /// Sends a request and reads the response. The connection is dropped after an error or a
+    /// timeout, because a late response would be mistaken for the response to the next request.
     async fn round_trip(&mut self, request: &Request) -> io::Result<Reply> {
         let (mut connection, is_new) = match self.connection.take() {
             Some(connection) => (connection, false),
@@ -116,7 +119,8 @@ impl PeerClient {
         let directory = &self.clients.migration.directory;
         let reply = connection.send(request, directory.peers()).await;
         if is_new {
-            // Either kind of replica closes a connection that begins in the protocol of the other.
+            // Dapr and Trilby replicas both close a connection that uses the other's protocol, so a
+            // failure means that the next attempt should use the other protocol.
             let is_dapr = matches!(connection, Connection::Dapr(_)) == reply.is_ok();
             directory.set_dapr(&self.target, is_dapr);
         }
@@ -131,7 +135,7 @@ impl PeerClient {
         let is_dapr = directory.is_dapr(&self.target);
         Ok(match request {
             Request::Append(_) if is_dapr => Connection::Dapr(DaprConnection::new(socket)),
-            _ => Connection::Own(message::framed(socket)),
+            _ => Connection::Trilby(message::framed(socket)),
         })
     }
 }
@@ -141,7 +145,7 @@ impl PeerClient {
 impl Connection {
     async fn send(&mut self, request: &Request, peers: &Peers) -> io::Result<Reply> {
         match self {
-            Self::Own(messages) => {
+            Self::Trilby(messages) => {
                 messages.send(message::write(request)?).await?;
                 message::read(
                     &messages
@@ -150,11 +154,12 @@ impl Connection {
                         .ok_or(io::ErrorKind::UnexpectedEof)??,
                 )
             }
-            // It stores no entries, like a replica of ours that restarts.
+            // A Dapr replica stores no entries, which to Raft looks like a Trilby replica that
+            // restarts.
             Self::Dapr(dapr) => Ok(if dapr.heartbeat(peers.own_address()).await? {
                 Reply::Append(Ok(request.last_log_id()))
             } else {
-                Reply::Failed("this replica of Dapr's has voted for one of its own".into())
+                Reply::Failed("the Dapr replica has already voted for another Dapr replica".into())
             }),
         }
     }
@@ -229,14 +234,15 @@ impl RaftNetworkV2<Types> for PeerClient {
         }
     }
 
-    /// A replica that is reachable again must hear from the leader before its election timeout.
+    /// Returns a short retry delay. With a short delay, the leader contacts a recovered replica
+    /// before that replica's election timeout expires.
     fn backoff(&self) -> Option<Backoff> {
         Some(Backoff::new(std::iter::repeat(HEARTBEAT_INTERVAL / 2)))
     }
 }
 
 fn unexpected(reply: &Reply) -> Unreachable<Types> {
-    let text = format!("a replica sent the response to another request: {reply:?}");
+    let text = format!("replica sent a response of the wrong type: {reply:?}");
     unreachable(&io::Error::new(io::ErrorKind::InvalidData, text))
 }
 

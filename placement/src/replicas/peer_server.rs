@@ -24,23 +24,23 @@ use super::{
     migration::{Migration, begins_request},
 };
 
-/// Answers the other replicas.
+/// The server for Raft requests from the other replicas.
 #[derive(Clone)]
 pub(super) struct PeerServer {
     pub(super) raft: RaftNode,
-    /// The SPIFFE ID that clients must have; without TLS none.
+    /// The SPIFFE ID that clients must present, or `None` without TLS.
     pub(super) own: Option<SpiffeId>,
     pub(super) contact: LeaderContact,
     pub(super) migration: Migration,
-    /// Until when this replica does not vote, since it has just started.
+    /// The end of the startup period during which this replica refuses to vote.
     pub(super) holdoff_end: Instant,
 }
 
-/// When this replica last heard from a leader. Clones share it.
+/// The time at which this replica last heard from a leader. Clones share the same value.
 #[derive(Clone, Debug, Default)]
 pub(super) struct LeaderContact(Arc<Mutex<Option<Instant>>>);
 
-/// Replicas hold a handful of connections each.
+/// The maximum number of open peer connections. Each replica needs only a few.
 const MAX_CONNECTIONS: usize = 64;
 
 // === impl PeerServer ===
@@ -53,10 +53,11 @@ impl PeerServer {
             tokio::select! {
                 connection = listener.next() => {
                     let Ok(permit) = Arc::clone(&permits).try_acquire_owned() else {
-                        // Once, since whoever is turned away comes again.
+                        // Log only once, because rejected clients retry.
                         if !std::mem::replace(&mut was_full, true) {
                             let address = connection.connect_info().address();
-                            tracing::warn!(%address, "closing connections of replicas: {MAX_CONNECTIONS} are open");
+                            tracing::warn!(%address, "rejecting peer connections: the limit of {MAX_CONNECTIONS} is \
+                                 reached");
                         }
                         continue;
                     };
@@ -65,7 +66,7 @@ impl PeerServer {
                     connections.spawn(async move {
                         let _permit = permit;
                         if let Err(error) = server.serve_connection(connection).await {
-                            tracing::debug!(%error, "a connection to the peer port ended");
+                            tracing::debug!(%error, "failed to serve peer connection");
                         }
                     });
                 }
@@ -77,9 +78,11 @@ impl PeerServer {
     async fn serve_connection(&self, connection: Connection) -> io::Result<()> {
         let peer = connection.connect_info();
         if self.own.is_some() && peer.spiffe_id() != self.own.as_ref() {
-            return Err(io::Error::other("the certificate is not that of a replica"));
+            return Err(io::Error::other(
+                "the client certificate does not belong to a placement replica",
+            ));
         }
-        // Counts as in use until the idle timeout.
+        // Mark the connection as in use. The idle timeout below closes it.
         let _call = peer.call();
         let mut connection = BufReader::with_capacity(2, connection);
         if begins_request(timeout(IDLE_TIMEOUT, connection.fill_buf()).await??) {
@@ -90,23 +93,23 @@ impl PeerServer {
         }
         let mut messages = message::framed(connection);
         while let Some(bytes) = timeout(IDLE_TIMEOUT, messages.next()).await? {
-            let reply = self.answer(message::read(&bytes?)?).await;
+            let reply = self.handle_request(message::read(&bytes?)?).await;
             messages.send(message::write(&reply)?).await?;
         }
         Ok(())
     }
 
-    async fn answer(&self, request: Request) -> Reply {
+    async fn handle_request(&self, request: Request) -> Reply {
         let raft = &self.raft;
         match request {
             Request::Append(request) => self.append(request).await,
             Request::Vote(_) | Request::PreVote(_) | Request::Transfer(_)
                 if Instant::now() < self.holdoff_end =>
             {
-                Reply::Failed("this replica has just started, and does not vote yet".into())
+                Reply::Failed("this replica has just started and does not vote yet".into())
             }
             Request::PreVote(request) if self.is_better_candidate(&request) => {
-                Reply::Failed("this replica is to take over from Dapr's leader".into())
+                Reply::Failed("this replica will take over from the Dapr leader".into())
             }
             Request::Vote(request) => reply(raft.vote(request).await, Reply::Vote),
             Request::PreVote(request) => reply(raft.pre_vote(request).await, Reply::Vote),
@@ -126,26 +129,28 @@ impl PeerServer {
         }
     }
 
-    /// A rolling update replaces the last replica first, so that is ready, and sidecars reach it at once.
+    /// Returns true if this replica should succeed the Dapr leader, rather than the candidate that
+    /// sent `other`. The replica with the higher ID is preferred. A rolling update replaces that
+    /// replica first, so it is already ready and sidecars can reach it immediately.
     fn is_better_candidate(&self, other: &VoteRequest<Types>) -> bool {
         self.migration.follows_dapr() && *self.raft.node_id() > other.vote.leader_id.node_id
     }
 
     async fn append(&self, request: AppendEntriesRequest<Types>) -> Reply {
-        let answer = self.raft.append_entries(request).await;
-        // A higher vote means that the sender no longer leads.
-        if !matches!(answer, Err(_) | Ok(Err(AppendError::HigherVote(_)))) {
+        let response = self.raft.append_entries(request).await;
+        // A higher vote means that the sender is no longer the leader.
+        if !matches!(response, Err(_) | Ok(Err(AppendError::HigherVote(_)))) {
             self.contact.record();
             if !self.migration.leave_dapr() {
-                return Reply::Failed("Dapr's leader has not stepped down yet".into());
+                return Reply::Failed("the Dapr leader has not stepped down yet".into());
             }
         }
-        reply(answer, |result| Reply::Append(result.map_err(Into::into)))
+        reply(response, |result| Reply::Append(result.map_err(Into::into)))
     }
 }
 
-fn reply<A, E: std::fmt::Display>(answer: Result<A, E>, make: impl Fn(A) -> Reply) -> Reply {
-    answer.map_or_else(|error| Reply::Failed(error.to_string()), make)
+fn reply<A, E: std::fmt::Display>(result: Result<A, E>, make: impl Fn(A) -> Reply) -> Reply {
+    result.map_or_else(|error| Reply::Failed(error.to_string()), make)
 }
 
 // === impl LeaderContact ===
@@ -155,7 +160,7 @@ impl LeaderContact {
         *self.0.lock() = Some(Instant::now());
     }
 
-    /// Whether the last contact is no longer ago than this.
+    /// Returns true if this replica has heard from a leader within `time`.
     pub(super) fn within(&self, time: Duration) -> bool {
         self.0.lock().is_some_and(|last| last.elapsed() < time)
     }

@@ -1,4 +1,4 @@
-//! Writes the tables of the leader to the replicated log.
+//! Writes the leader's tables to the replicated log.
 
 use std::{collections::HashMap, convert::Infallible, fmt::Display, time::Duration};
 
@@ -7,14 +7,16 @@ use tokio::time::sleep;
 use super::{message::Changes, state_machine::StateMachine};
 use crate::{namespaces::Namespaces, shared::SettledTable};
 
-/// The pause after a failed write.
+/// The delay before retrying a failed write.
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Replicates each table that a namespace settles, and confirms it to that namespace.
+/// Replicates each table once all sidecars of its namespace have acknowledged it. Notifies the
+/// namespace when the table is replicated.
 ///
-/// `write` must resolve when the entry is applied to `state_machine`. It has no timeout here: an
-/// abandoned entry could still be committed, and the next entries would build on the wrong state.
-/// A leader that cannot reach a majority loses its lease, which drops this future.
+/// `write` must resolve when the entry is applied to `state_machine`. Writes have no timeout,
+/// because an abandoned entry could still be committed. The next entries would then be based on the
+/// wrong state. If the leader cannot reach a majority, it loses its lease and this future is
+/// dropped.
 pub(super) async fn replicate_tables<W: Future<Output = Result<(), E>>, E: Display>(
     namespaces: &Namespaces,
     state_machine: &StateMachine,
@@ -29,7 +31,8 @@ pub(super) async fn replicate_tables<W: Future<Output = Result<(), E>>, E: Displ
     }
 }
 
-/// Confirms and removes each table as soon as its entries are written.
+/// Writes the tables to the log. Each table is confirmed and removed from `tables` as soon as its
+/// entries are written.
 async fn write_tables<W: Future<Output = Result<(), E>>, E>(
     tables: &mut HashMap<String, SettledTable>,
     state_machine: &StateMachine,
@@ -71,7 +74,7 @@ mod tests {
     use crate::{leader_lease::LeaderLease, send_queue::SendQueue, shared::test_config};
 
     #[tokio::test(start_paused = true)]
-    async fn a_failed_write_is_repeated() {
+    async fn retries_failed_write() {
         let mut config = test_config(LeaderLease::unlimited());
         config.settings.replicated = true;
         let (namespaces, supervisor) = Namespaces::new(config);

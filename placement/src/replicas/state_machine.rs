@@ -1,4 +1,4 @@
-//! The replicated state: the tables that the leader has spread.
+//! The Raft state machine, which stores the tables that the leader has disseminated.
 
 use std::{io, sync::Arc};
 
@@ -14,7 +14,8 @@ use trilby_placement_core::Roster;
 
 use super::Types;
 
-/// The roster after the applied entries of the log. Clones share it.
+/// The Raft state machine. It holds the roster (the replicated placement tables), built from the
+/// applied log entries. Clones share the same state.
 #[derive(Clone, Debug, Default)]
 pub(super) struct StateMachine(Arc<Mutex<State>>);
 
@@ -29,7 +30,7 @@ struct State {
 // === impl StateMachine ===
 
 impl StateMachine {
-    /// Reads the roster. Entries are not applied meanwhile.
+    /// Calls `read` with the roster. No entries are applied during the call.
     pub(super) fn read<T>(&self, read: impl FnOnce(&Roster) -> T) -> T {
         read(&self.0.lock().roster)
     }

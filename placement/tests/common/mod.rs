@@ -1,12 +1,8 @@
-//! A placement server on a port of its own or in memory, and clients of it.
+//! A placement server for tests, on a local port or in memory, and clients for it.
 
-#![allow(dead_code, reason = "each test file uses its part")]
-#![allow(unreachable_pub, reason = "no library")]
-#![allow(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    reason = "a test may fail loudly"
-)]
+#![allow(dead_code, reason = "each test file uses only some of the helpers")]
+#![allow(unreachable_pub, reason = "this module is not a library")]
+#![allow(clippy::unwrap_used, clippy::expect_used, reason = "tests may panic")]
 
 use std::{
     io,
@@ -37,15 +33,15 @@ use tonic::{
 };
 use tower::{ServiceExt, service_fn};
 use trilby_placement::{
-    Config, Gauges, Keepalive, LeaderLease, Namespaces, Role, Rpc, Sessions, Trusted, listen,
-    routes, serve,
+    Config, Gauges, Keepalive, LeaderLease, Namespaces, Role, Rpc, Sessions, TrustedCallers,
+    listen, routes, serve,
 };
 use trilby_placement_core::Settings;
 use trilby_proto::placement::v1::{
     Host, HostOperation, PlacementOrder, placement_client::PlacementClient,
 };
 
-/// Longer than anything here takes, unless it fails.
+/// The timeout for any wait in a test. It is reached only if the test fails.
 pub const TEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 const KEEPALIVE: Keepalive = Keepalive {
@@ -53,24 +49,24 @@ const KEEPALIVE: Keepalive = Keepalive {
     timeout: Duration::from_secs(1),
 };
 
-/// Virtual nodes of a host.
-const FACTOR: i64 = 100;
+/// The number of virtual nodes per host.
+const REPLICATION_FACTOR: i64 = 100;
 
-/// What a connection in memory takes before its writer has to wait (bytes).
-const BUFFER: usize = 64 * 1024;
+/// The buffer size of an in-memory connection, in bytes. The writer blocks when the buffer is full.
+const BUFFER_BYTES: usize = 64 * 1024;
 
 pub struct Server {
     pub address: SocketAddr,
-    /// Takes the server's end of each connection, if clients connect in memory.
+    /// Receives the server side of each connection, if clients connect in memory.
     pub memory: Option<mpsc::Sender<DuplexStream>>,
     pub gauges: Gauges,
     pub namespaces: Namespaces,
     pub role: watch::Sender<Role>,
     pub rpc: Rpc,
     pub stopping: CancellationToken,
-    /// The file of the token of the state endpoint.
+    /// The file with the bearer token for the state endpoint.
     pub token: tempfile::NamedTempFile,
-    /// Whether that endpoint trusts callers on this machine.
+    /// True if the state endpoint trusts callers on the loopback address.
     pub trusts_loopback: bool,
     pub tasks: JoinSet<()>,
     pub accepted: Arc<AtomicUsize>,
@@ -93,7 +89,7 @@ impl Server {
         };
         let config = Config {
             settings,
-            replication_factor: FACTOR,
+            replication_factor: REPLICATION_FACTOR,
             gauges: gauges.clone(),
             lease: LeaderLease::unlimited(),
         };
@@ -123,8 +119,9 @@ impl Server {
         server
     }
 
-    /// For large messages under a paused clock. That runs ahead whenever TCP waits for an
-    /// acknowledgement, since no task has anything to do then.
+    /// Starts a server with in-memory connections, for tests that send large messages while the
+    /// clock is paused. With TCP, the paused clock would jump ahead whenever all tasks wait for a
+    /// TCP acknowledgment.
     pub async fn in_memory(timeout: Duration) -> Self {
         let mut server = Self::start(timeout).await;
         let (memory, incoming) = mpsc::channel(1);
@@ -169,7 +166,7 @@ impl Server {
         PlacementClient::new(channel.unwrap())
     }
 
-    /// A stream on a connection of its own that waits for its first order.
+    /// Opens a stream on a new connection, and waits for the first placement order.
     pub async fn join(&self, host: Host) -> Client {
         Client::open(&mut self.connect().await, host).await.unwrap()
     }
@@ -179,9 +176,10 @@ impl Server {
         serde_json::from_slice(&body).unwrap()
     }
 
-    /// What a caller at this address is answered, who has perhaps a token.
+    /// Requests `/placement/state` as if from `address`, with an optional bearer token. Returns the
+    /// status and the body.
     pub async fn state_for(&self, address: &str, token: Option<&str>) -> (StatusCode, Vec<u8>) {
-        let trusted = Trusted {
+        let trusted = TrustedCallers {
             token: Some(self.token.path().to_owned()),
             loopback: self.trusts_loopback,
         };
@@ -198,8 +196,8 @@ impl Server {
         (status, body.unwrap().to_vec())
     }
 
-    /// Waits until the names of the hosts of `default` are these.
-    pub async fn lists(&self, names: &[&str]) {
+    /// Waits until the namespace `default` lists exactly these hosts.
+    pub async fn wait_for_hosts(&self, names: &[&str]) {
         let listed = async {
             while self.names().await != names {
                 tokio::time::sleep(Duration::from_millis(5)).await;
@@ -229,7 +227,7 @@ impl Server {
 async fn connect_in_memory(
     server: mpsc::Sender<DuplexStream>,
 ) -> io::Result<TokioIo<DuplexStream>> {
-    let (client, accepted) = duplex(BUFFER);
+    let (client, accepted) = duplex(BUFFER_BYTES);
     server.send(accepted).await.map_err(io::Error::other)?;
     Ok(TokioIo::new(client))
 }
@@ -245,39 +243,43 @@ pub fn sessions(role: &watch::Sender<Role>, namespaces: &Namespaces) -> Sessions
 }
 
 impl Client {
-    /// Returns when the server has answered: with an order or a refusal.
+    /// Opens a stream, and waits until the server sends a placement order or rejects the stream.
     pub async fn open(server: &mut PlacementClient<Channel>, host: Host) -> Result<Self, Status> {
         let (sender, messages) = mpsc::channel(16);
         sender.send(host.clone()).await.unwrap();
         let call = server.report_dapr_status(ReceiverStream::new(messages));
-        let answer = timeout(TEST_TIMEOUT, call)
+        let response = timeout(TEST_TIMEOUT, call)
             .await
-            .expect("an answer in time");
+            .expect("timed out waiting for a response");
         let mut client = Self {
             sender: Some(sender),
-            orders: answer?.into_inner(),
+            orders: response?.into_inner(),
             host,
         };
         if client.host.operation() == HostOperation::Report {
-            client.introduced().await?;
+            client.expect_reset().await?;
         }
         Ok(client)
     }
 
-    /// Takes what a client is told first that says what its messages are for.
-    async fn introduced(&mut self) -> Result<(), Status> {
-        let (lock, preview) = (self.next().await?, self.next().await?);
-        assert_eq!((&*lock.operation, &*preview.operation), ("lock", "update"));
-        let tables = preview.tables.unwrap_or_default();
-        assert_ne!(tables.replication_factor, FACTOR, "other rings than any");
+    /// Consumes the initial LOCK and reset. The server sends them only to clients that set
+    /// `operation` in their messages.
+    async fn expect_reset(&mut self) -> Result<(), Status> {
+        let (lock, reset) = (self.next().await?, self.next().await?);
+        assert_eq!((&*lock.operation, &*reset.operation), ("lock", "update"));
+        let tables = reset.tables.unwrap_or_default();
+        assert_ne!(
+            tables.replication_factor, REPLICATION_FACTOR,
+            "a reset must use a different replication factor"
+        );
         Ok(())
     }
 
-    pub async fn say(&self, message: Host) {
+    pub async fn send(&self, message: Host) {
         self.sender.as_ref().unwrap().send(message).await.unwrap();
     }
 
-    /// Ends this side only.
+    /// Half-closes the stream from the client side.
     pub fn close(&mut self) {
         self.sender = None;
     }
@@ -285,8 +287,8 @@ impl Client {
     pub async fn next(&mut self) -> Result<PlacementOrder, Status> {
         let order = timeout(TEST_TIMEOUT, self.orders.message())
             .await
-            .expect("an order in time");
-        order.map(|order| order.expect("a stream never ends without a status"))
+            .expect("timed out waiting for an order");
+        order.map(|order| order.expect("the stream must close with an error status"))
     }
 
     pub async fn end(&mut self) -> (Code, String) {
@@ -303,10 +305,10 @@ impl Client {
         order
     }
 
-    pub async fn answer(&self, operation: HostOperation, version: u64) {
+    pub async fn acknowledge(&self, operation: HostOperation, version: u64) {
         let (id, namespace) = (self.host.id.clone(), self.host.namespace.clone());
         let operation = operation.into();
-        self.say(Host {
+        self.send(Host {
             id,
             namespace,
             operation,
@@ -316,32 +318,39 @@ impl Client {
         .await;
     }
 
-    /// Answers whatever comes until an UNLOCK of `version` or later was answered; the table.
+    /// Acknowledges all placement orders until an UNLOCK arrives for `version` or a later version.
+    /// Returns the table that this UNLOCK confirms.
     pub async fn unlocked(&mut self, version: u64) -> PlacementOrder {
-        self.answer_until(|table| table.version >= version).await
+        self.acknowledge_until(|table| table.version >= version)
+            .await
     }
 
-    /// Answers whatever comes until it is unlocked with a table of just these types.
+    /// Acknowledges all placement orders until an UNLOCK arrives for a table with exactly these
+    /// actor types. Returns that table.
     pub async fn settled(&mut self, types: &[&str]) -> PlacementOrder {
         let types_of = |table: &PlacementOrder| {
             let tables = table.tables.as_ref();
             tables.is_some_and(|tables| tables.entries.keys().eq(types))
         };
-        self.answer_until(types_of).await
+        self.acknowledge_until(types_of).await
     }
 
-    /// Answers whatever comes until it is unlocked with such a table.
-    pub async fn answer_until(&mut self, done: impl Fn(&PlacementOrder) -> bool) -> PlacementOrder {
+    /// Acknowledges all placement orders until an UNLOCK arrives for a table that satisfies `done`.
+    /// Returns that table.
+    pub async fn acknowledge_until(
+        &mut self,
+        done: impl Fn(&PlacementOrder) -> bool,
+    ) -> PlacementOrder {
         let mut table = PlacementOrder::default();
         loop {
             let order = self.next().await.unwrap();
-            let answer = match &*order.operation {
+            let operation = match &*order.operation {
                 "lock" => HostOperation::Lock,
                 "update" => HostOperation::Update,
                 _ => HostOperation::Unlock,
             };
-            self.answer(answer, order.version).await;
-            match answer {
+            self.acknowledge(operation, order.version).await;
+            match operation {
                 HostOperation::Update => table = order,
                 HostOperation::Unlock if done(&table) => return table,
                 _ => {}
@@ -361,7 +370,7 @@ pub fn host(name: &str, entities: &[&str]) -> Host {
     }
 }
 
-/// The value of a series of `default`.
+/// Returns the value of a metric for the namespace `default`.
 pub fn sample(server: &Server, name: &str) -> Option<String> {
     let mut registry = prometheus_client::registry::Registry::default();
     server.gauges.register(&mut registry);

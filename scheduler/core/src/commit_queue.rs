@@ -1,7 +1,7 @@
 //! Decides which writes share a transaction, and when that transaction is sent.
 //!
-//! A transaction costs a Raft proposal and an `fsync`, and each further write in it costs little.
-//! Writes that arrive while a transaction is in flight therefore wait for it and are then sent
+//! Each transaction costs a Raft proposal and an `fsync`, but adding a write to a transaction costs
+//! little. Writes that arrive while a transaction is in flight therefore wait, and are then sent
 //! together. A write on an idle replica does not wait.
 //!
 //! All times are durations since an arbitrary start of a monotonic clock.
@@ -22,30 +22,35 @@ use crate::{
     record::{Begin, Job, from_proto},
 };
 
-/// The most writes per transaction. An external etcd allows 128 operations by default.
+/// Maximum number of writes per transaction. An external etcd allows 128 operations by default.
 pub const MAX_WRITES: usize = 100;
-/// The most job writes per transaction. The remainder is reserved for progress.
+/// Maximum number of job writes per transaction. The rest of [`MAX_WRITES`] is reserved for writes
+/// that record job progress.
 const MAX_JOBS: usize = 64;
-/// The most transactions in flight.
+/// Maximum number of transactions in flight.
 const MAX_TRANSACTIONS: usize = 128;
-/// The longest that a write waits for transactions in flight. A slow disk or a lost proposal
-/// therefore does not serialize all writes.
+/// Maximum time that a write waits for the transactions in flight. The limit prevents a slow disk
+/// or a lost Raft proposal from serializing all writes.
 const MAX_WAIT: Duration = Duration::from_millis(5);
-/// After a transaction with several job writes, the next one waits for as long as that one took,
-/// up to this limit. Concurrent clients then form larger groups.
+/// Maximum pause before the next transaction, after a transaction with several job writes has
+/// completed. Up to this limit, the pause is as long as the completed transaction took. The pause
+/// lets more writes from concurrent clients join the next transaction.
 const MAX_PAUSE: Duration = Duration::from_millis(2);
-/// A shorter pause is skipped, because timers would round it up.
+/// Minimum pause between transactions. A shorter pause is skipped, because timers would round it
+/// up.
 const MIN_PAUSE: Duration = Duration::from_millis(1);
-/// How long the deletion of a finished job waits for another transaction to join. No client waits
-/// for it, and in a workflow the next job usually follows within this time.
+/// How long the deletion of a finished job is delayed, so that it can share a transaction with
+/// other writes. No client waits for the deletion. In a workflow, the next job usually follows
+/// within this time.
 const FINISH_DELAY: Duration = Duration::from_millis(10);
-/// With this many jobs in the store, only jobs that are due at once still share a transaction.
+/// Number of stored jobs at which the sharing of transactions is restricted. From this number on, a
+/// new job may share a transaction only if the job fires once and is already due.
 const MAX_STORED_JOBS: usize = 50_000;
 
 /// Returns true if a new job may share its transaction, and therefore its revision, with others.
 ///
-/// A rollback to Dapr must rewrite each job that shares a revision, before Kubernetes has replaced
-/// the last replica. The number of such jobs that stay in the store is therefore limited.
+/// This function limits how many stored jobs share a revision. During a rollback to Dapr, each of
+/// these jobs must be rewritten before Kubernetes has replaced the last replica.
 pub fn may_share_revision(job: &Job, now: Timestamp, stored_jobs: usize) -> bool {
     let repeats = job
         .spec
@@ -55,14 +60,14 @@ pub fn may_share_revision(job: &Job, now: Timestamp, stored_jobs: usize) -> bool
     stored_jobs < MAX_STORED_JOBS || (is_due && !repeats)
 }
 
-/// The writes of one transaction. No two of them concern the same job.
+/// The writes of one transaction, with at most one write per job.
 #[derive(Debug)]
 pub struct Group<T> {
     /// Requests to store or delete a job, in the order of their arrival.
     pub jobs: Vec<T>,
-    /// Progress of jobs.
+    /// Writes that record the progress of jobs.
     pub progress: Vec<Write>,
-    /// Must be passed to [`CommitQueue::complete`] when the transaction has ended.
+    /// The ticket to pass to [`CommitQueue::complete`] when the transaction has completed.
     pub ticket: Ticket,
 }
 
@@ -71,7 +76,7 @@ pub struct Group<T> {
 #[must_use = "the queue counts the transaction as in flight until the ticket is returned"]
 pub struct Ticket {
     has_progress: bool,
-    /// When the transaction was sent, if it has several job writes.
+    /// Time at which the transaction was sent, or `None` if it has fewer than two job writes.
     sent_with_several_jobs: Option<Duration>,
 }
 
@@ -81,11 +86,12 @@ pub struct CommitQueue<T> {
     jobs: VecDeque<QueuedJob<T>>,
     job_bytes: usize,
     progress: ProgressQueue,
-    /// When the queued progress is due; `None` if there is none.
+    /// Time at which the queued progress writes are due, or `None` if there are none.
     progress_due: Option<Duration>,
     paused_until: Duration,
     in_flight: usize,
-    /// The number of further transactions with progress that can be in flight.
+    /// Number of free slots for transactions that store job progress. Each such transaction
+    /// occupies a slot while it is in flight.
     progress_slots: usize,
 }
 
@@ -100,10 +106,11 @@ struct QueuedJob<T> {
 // === impl CommitQueue ===
 
 impl<T> CommitQueue<T> {
-    /// The largest job that can be queued, in bytes. A larger job needs its own transaction.
+    /// Maximum size of a queued job, in bytes. A larger job needs its own transaction.
     pub const MAX_JOB_BYTES: usize = BYTES_PER_LOG_ENTRY / 2;
 
-    /// Creates a queue that keeps at most `progress_slots` transactions with progress in flight.
+    /// Creates a queue. At most `progress_slots` transactions with progress writes may be in flight
+    /// at once.
     pub fn new(progress_slots: usize) -> Self {
         Self {
             jobs: VecDeque::new(),
@@ -121,7 +128,8 @@ impl<T> CommitQueue<T> {
         MAX_JOBS.saturating_sub(self.jobs.len())
     }
 
-    /// Queues a request that stores `bytes` under a composed job name, or deletes that job.
+    /// Queues a request to store or delete a job. `name` is the job's composed name, and `bytes` is
+    /// the size of the write.
     pub fn push_job(&mut self, now: Duration, name: Arc<str>, bytes: usize, request: T) {
         self.job_bytes += bytes;
         self.jobs.push_back(QueuedJob {
@@ -132,7 +140,7 @@ impl<T> CommitQueue<T> {
         });
     }
 
-    /// Queues the progress of a job.
+    /// Queues a write that records the progress of a job.
     pub fn push_progress(&mut self, now: Duration, write: Write) {
         let due = match write.change {
             Change::Finish => now + FINISH_DELAY,
@@ -142,7 +150,8 @@ impl<T> CommitQueue<T> {
         self.progress.push(write);
     }
 
-    /// Returns when the next transaction is due, or `None` if that depends on another event.
+    /// Returns when the next transaction is due, or `None` if the queue must first wait for another
+    /// event.
     pub fn deadline(&self) -> Option<Duration> {
         if self.in_flight >= MAX_TRANSACTIONS {
             return None;
@@ -178,7 +187,7 @@ impl<T> CommitQueue<T> {
         })
     }
 
-    /// Records that a transaction has ended, successfully or not.
+    /// Records that a transaction has completed, successfully or not.
     #[expect(clippy::needless_pass_by_value, reason = "a ticket is used once")]
     pub fn complete(&mut self, now: Duration, ticket: Ticket) {
         let duration = ticket
@@ -208,8 +217,10 @@ impl<T> CommitQueue<T> {
         progress
     }
 
-    /// Stops at the first job that is already in the group: etcd rejects a transaction that writes
-    /// a key twice, and evaluates all conditions before the first write.
+    /// Removes and returns the job writes for the next transaction.
+    ///
+    /// Stops at the first job that the transaction already writes. etcd rejects a transaction that
+    /// writes a key twice. etcd also evaluates all conditions before the first write.
     fn take_jobs(&mut self, progress: &[Write]) -> Vec<T> {
         if self.jobs.is_empty() {
             return Vec::new();

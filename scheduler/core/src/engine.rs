@@ -1,6 +1,8 @@
-//! The jobs of one replica: which is due, which waits for a stream, and what is written of them.
+//! Tracks the jobs of one replica: which are due, which wait for a stream, and which need a write.
 //!
-//! A job is in one place at a time:
+//! A job is in exactly one state at a time. A *tick* is one scheduled firing of a job. A job is
+//! *staged* if it is due but no stream accepts it. A job is *deferred* if its app, actor type or
+//! namespace has too many unacknowledged bytes (a full *window*).
 //!
 //! ```text
 //!            due                    ack                   written
@@ -11,16 +13,17 @@
 //!  a stream opens     deferred
 //! ```
 //!
-//! So a job never overlaps with itself, has at most one write under way, and repeats one tick at
-//! most if the replica dies. The next tick is queued only when the last one is stored.
+//! As a result, the deliveries of a job never overlap, and a job has at most one write in flight.
+//! The next tick is queued only after the previous one is stored, so at most one tick is repeated
+//! if the replica crashes.
 //!
-//! A counter is written with compare-and-swap. A write that was delayed, for example by a network
-//! partition, therefore cannot undo the progress that another replica has stored since.
+//! A job's counter is written with compare-and-swap. A delayed write therefore cannot undo newer
+//! progress that another replica has stored. A network partition can cause such a delay.
 //!
-//! The engine outlives a change of replicas. [`Engine::stop`] ends deliveries, [`Engine::load`]
-//! takes the jobs that are owned from now on, and [`Engine::start`] drops those that are no more.
-//! What was in flight and is still owned waits for its acknowledgement, where Dapr's scheduler
-//! would deliver it again.
+//! The engine keeps its state when the set of replicas changes. [`Engine::stop`] pauses deliveries,
+//! and [`Engine::load`] begins to load the jobs of the new partition. [`Engine::start`] then drops
+//! the jobs that the replica no longer owns. An in-flight job that the replica still owns keeps
+//! waiting for its acknowledgment. Dapr's scheduler would deliver such a job again.
 
 mod deferred;
 mod entry;
@@ -42,20 +45,22 @@ use self::{
 };
 use crate::{job::Outcome, membership::Partition, record::Counter};
 
-/// What must be written to the store, by one transaction. [`Engine::written`] has to follow, or
-/// the engine has to be dropped.
+/// A change to one job that must be stored atomically.
+///
+/// The caller must either report the result to [`Engine::written`] or drop the engine.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Write {
-    /// The job, and the modification revision that guards the transaction.
+    /// The job's name and modification revision. The change is stored only if the job still has
+    /// this revision.
     pub version: Version,
-    /// What to write.
+    /// The change to store.
     pub change: Change,
 }
 
-/// See [`Write`].
+/// The kind of change that a [`Write`] makes.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Change {
-    /// Puts the counter, if neither the job nor its counter has been modified.
+    /// Writes the job's counter, if neither the job nor the counter has been modified.
     Count {
         /// The new counter.
         counter: Counter,
@@ -80,18 +85,19 @@ pub enum WriteResult {
     CounterModified(Option<StoredCounter>),
 }
 
-/// See the module's text.
+/// The state machine for the jobs of one replica. See the [module documentation](self).
 #[derive(Debug, Default)]
 pub struct Engine {
     partition: Partition,
     phase: Phase,
-    /// Raised by each load; what is not put again until the start is dropped then.
+    /// Number of the current generation of jobs. Each [`Engine::load`] increments it, and
+    /// [`Engine::start`] drops the jobs of older generations.
     generation: u32,
     deliveries: u64,
     jobs: HashMap<Arc<str>, Entry>,
-    /// Queued jobs by the time they are due at.
+    /// Queued jobs, ordered by due time.
     queue: BTreeSet<(Timestamp, Version)>,
-    /// Jobs that no stream takes.
+    /// Names of the due jobs that no stream accepts.
     staged: BTreeSet<Arc<str>>,
     deferred: Deferred,
 }
@@ -107,20 +113,23 @@ enum Phase {
 // === impl Engine ===
 
 impl Engine {
-    /// Hands over nothing more. To be called as soon as another replica may own the jobs.
+    /// Stops firing jobs. Call this as soon as another replica might own this replica's jobs.
     pub fn stop(&mut self) {
         self.phase = Phase::Stopped;
     }
 
-    /// Stops, and begins to load the jobs of this part: [`Engine::put`] has to be called with every
-    /// stored job, those of others are ignored, and then [`Engine::start`]. May be begun anew.
+    /// Stops firing and begins to load the jobs of `partition`.
+    ///
+    /// Call [`Engine::put`] for every stored job, and then [`Engine::start`]. Jobs of other
+    /// partitions are ignored. Calling this method again restarts the load.
     pub fn load(&mut self, partition: Partition) {
         self.phase = Phase::Loading;
         self.partition = partition;
         self.generation = self.generation.wrapping_add(1);
     }
 
-    /// Starts to hand over, when all stored jobs are loaded; ignored if it was stopped meanwhile.
+    /// Starts firing jobs. Call this after all stored jobs are loaded. Does nothing if the engine
+    /// was stopped while the jobs were loading.
     pub fn start(&mut self) {
         if self.phase != Phase::Loading {
             return;
@@ -133,11 +142,11 @@ impl Engine {
         self.phase = Phase::Running;
     }
 
-    /// Takes a job that was loaded, created or changed; its older version is forgotten.
+    /// Adds a job that was loaded, created or changed, and drops its previous version.
     ///
     /// # Errors
-    /// If the record can't be read or does not belong to its key. It is left alone, and its older
-    /// version is forgotten.
+    /// Fails if the record cannot be decoded, has an invalid schedule or does not match its key.
+    /// The record stays in the store, and the previous version is still dropped.
     pub fn put(&mut self, job: StoredJob) -> Result<Option<Write>, JobError> {
         let name: Arc<str> = job.name.as_str().into();
         let found = Entry::new(job, self.partition, self.generation);
@@ -159,7 +168,7 @@ impl Engine {
         Ok(change.map(|change| Write { version, change }))
     }
 
-    /// Forgets a job, whose key is deleted.
+    /// Removes a job whose key was deleted.
     pub fn delete(&mut self, name: &str) {
         if let Some((name, entry)) = self.jobs.remove_entry(name) {
             match entry.state {
@@ -174,14 +183,15 @@ impl Engine {
         }
     }
 
-    /// The next job that is due, if there is one.
+    /// Returns the next due job, if any, and marks it as in flight.
     pub fn next_due(&mut self, now: Timestamp) -> Option<Trigger> {
         self.deadline().filter(|due| *due <= now)?;
         let (_, version) = self.queue.pop_first()?;
         self.hand_over(version)
     }
 
-    /// Takes back a job that was just handed over, until [`Engine::next_deferred`] returns it.
+    /// Postpones the delivery of a job that was just marked as in flight. The job waits until
+    /// [`Engine::next_deferred`] returns it.
     pub fn defer(&mut self, trigger: &Trigger) {
         if let Some(entry) = self.jobs.get_mut(&trigger.version.name) {
             entry.state = State::Deferred;
@@ -195,7 +205,8 @@ impl Engine {
         !self.deferred.is_empty()
     }
 
-    /// Hands over a deferred job of a namespace, for a consumer that `has_room` accepts.
+    /// Returns a deferred job of `namespace`, and marks the job as in flight. Skips the jobs of an
+    /// app or actor type if `has_room` returns false for it.
     pub fn next_deferred(
         &mut self,
         now: Timestamp,
@@ -212,26 +223,30 @@ impl Engine {
         }
     }
 
-    /// Returns true if all jobs are loaded and no other replica can own them.
+    /// Returns true if all jobs of this replica are loaded and no other replica can own them.
     pub fn is_running(&self) -> bool {
         self.phase == Phase::Running
     }
 
-    /// When the next job is due.
+    /// Returns the time at which the next job is due, or `None` if the engine is not running or no
+    /// job is queued.
     pub fn deadline(&self) -> Option<Timestamp> {
         let first = self.queue.first().filter(|_| self.is_running());
         first.map(|(due, _)| *due)
     }
 
-    /// Whether a job that has waited since [`Engine::next_due`] may still be sent: it has not
-    /// changed, and no other replica may own it.
+    /// Returns true if a trigger from [`Engine::next_due`] may still be sent: the job has not
+    /// changed, and no other replica can own it.
     pub fn is_deliverable(&self, trigger: &Trigger) -> bool {
         let entry = self.jobs.get(&trigger.version.name);
         self.is_running() && entry.is_some_and(|entry| entry.has_delivered(trigger))
     }
 
-    /// Ends a delivery. An undeliverable job is staged until [`Engine::release`]. Ignored if the
-    /// delivery does not matter any more.
+    /// Records the outcome of a delivery. Returns the write that stores the outcome, if a write is
+    /// needed.
+    ///
+    /// An undeliverable job waits until [`Engine::release`] is called. The outcome of an obsolete
+    /// delivery is ignored.
     pub fn resolve(
         &mut self,
         now: Timestamp,
@@ -250,7 +265,8 @@ impl Engine {
         })
     }
 
-    /// Completes a write. Returns another write if the first one lost a race and is still needed.
+    /// Records the result of `write`. Returns a new write if `write` conflicted with a concurrent
+    /// change and is still needed.
     ///
     /// The result is ignored unless the job is waiting for exactly this write.
     pub fn written(&mut self, write: Write, result: WriteResult) -> Option<Write> {
@@ -258,7 +274,7 @@ impl Engine {
         let entry = entry.filter(|entry| entry.is_waiting_for(&write))?;
         let version = write.version;
         let change = match (write.change, result) {
-            // A new version of the job arrives by `put`.
+            // If there is a new version of the job, it arrives through `put`.
             (Change::Finish, _) | (_, WriteResult::JobModified) => {
                 self.delete(&version.name);
                 return None;
@@ -275,7 +291,8 @@ impl Engine {
         change.map(|change| Write { version, change })
     }
 
-    /// Queues the staged jobs whose names start with this, since there is a stream for them.
+    /// Queues the jobs of `consumer` (an app or actor type) that were waiting for a stream. Call
+    /// this when a stream accepts those jobs.
     pub fn release(&mut self, consumer: &str) {
         let from = (Bound::Included(consumer), Bound::Unbounded);
         let staged = self.staged.range::<str, _>(from);
@@ -286,7 +303,8 @@ impl Engine {
         }
     }
 
-    /// Counts all jobs, by [`crate::name::consumer`].
+    /// Returns a summary of the jobs of each app and actor type, keyed by
+    /// [`crate::name::consumer`].
     pub fn summaries(&self, now: Timestamp) -> BTreeMap<&str, Summary> {
         summary::summaries(self.jobs.iter().map(|(name, entry)| (&**name, entry)), now)
     }

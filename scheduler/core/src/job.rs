@@ -1,8 +1,10 @@
-//! The life cycle of one version of a job: which tick is next, and what follows a delivery.
+//! The life cycle of one version of a job: when the job fires next, and what happens after a
+//! delivery.
 //!
-//! All that is remembered is in the stored [`Job`] and [`Counter`], so any replica can go on from
-//! them. Ticks are reckoned from the time for which the last one was scheduled, not from when it
-//! was delivered: what is late is made up for, one tick after the other.
+//! A *tick* is one scheduled firing of a job. All state is in the stored [`Job`] and [`Counter`],
+//! so any replica can resume from them. The next tick is computed from the scheduled time of the
+//! previous tick, not from its delivery time. A late job therefore catches up by firing each missed
+//! tick in order.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -11,18 +13,19 @@ use crate::{
     schedule::{Schedule, ScheduleError},
 };
 
-/// What became of a delivery.
+/// The result of a delivery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// The stream acknowledged it.
+    /// The stream reported success.
     Success,
-    /// The stream refused it: the failure policy applies.
+    /// The stream reported a failure, so the job's failure policy applies.
     Failed,
-    /// No stream took it, or the stream ended: nothing is counted, and it waits for another.
+    /// No stream accepted the job, or the stream closed. The attempt is not counted, and the job
+    /// waits for another stream.
     Undeliverable,
 }
 
-/// When the ticks of a job are, as its record says.
+/// Computes a job's scheduled times (*ticks*) and retry times from its stored record.
 #[derive(Clone, Debug)]
 pub struct Ticks {
     schedule: Option<Schedule>,
@@ -35,10 +38,10 @@ pub struct Ticks {
 // === impl Ticks ===
 
 impl Ticks {
-    /// The ticks of a stored job.
+    /// Reads the schedule and the failure policy of a stored job.
     ///
     /// # Errors
-    /// If its schedule can't be read; this release would not have stored it.
+    /// Fails if the schedule cannot be parsed. This release never stores such a job.
     pub fn new(job: &Job) -> Result<Self, ScheduleError> {
         let spec = job.spec.as_ref();
         let schedule = spec.and_then(|spec| spec.schedule.as_deref());
@@ -55,7 +58,7 @@ impl Ticks {
         })
     }
 
-    /// The time of the next tick; `None` if the job is finished.
+    /// Returns the job's next scheduled time, or `None` if the job is finished.
     pub fn next(&self, counter: &Counter) -> Option<Timestamp> {
         let repeats = if self.schedule.is_some() {
             self.repeats
@@ -74,7 +77,8 @@ impl Ticks {
         tick.filter(|tick| self.expiration.is_none_or(|expiration| *tick <= expiration))
     }
 
-    /// Counts a delivery that succeeded. When the job is due next; `None` if it is finished.
+    /// Counts a successful delivery. Returns the job's next scheduled time, or `None` if the job is
+    /// finished.
     pub fn succeed(&self, counter: &mut Counter) -> Option<Timestamp> {
         counter.last_trigger = self.next(counter).map(to_proto);
         counter.count = counter.count.saturating_add(1);
@@ -84,8 +88,8 @@ impl Ticks {
 
     /// Counts a delivery that failed at `failed_at`.
     ///
-    /// Returns the time of the retry. If the tick has no retries left, returns the time of the next
-    /// tick, or `None` if the job is finished.
+    /// Returns the time of the retry. If no retries are left, returns the job's next scheduled
+    /// time, or `None` if the job is finished.
     pub fn fail(&self, counter: &mut Counter, failed_at: Timestamp) -> Option<Timestamp> {
         counter.attempts = counter.attempts.saturating_add(1);
         match self.retries {
@@ -114,7 +118,7 @@ mod tests {
         Timestamp::from_second(second).unwrap()
     }
 
-    /// The ticks of a job that was asked for at second 0.
+    /// Returns the scheduled times ([`Ticks`]) of a job that was created at second 0.
     fn ticks(spec: Spec) -> Ticks {
         Ticks::new(&Job::new(spec, at(0), 1).unwrap()).unwrap()
     }
@@ -130,7 +134,8 @@ mod tests {
         }
     }
 
-    /// The seconds of the first ticks, all of them acknowledged.
+    /// Returns up to five scheduled times of a job, in seconds. Assumes that every delivery
+    /// succeeds.
     fn seconds(ticks: &Ticks) -> Vec<i64> {
         let mut counter = Counter::default();
         let rest = std::iter::from_fn(|| ticks.succeed(&mut counter));
@@ -145,16 +150,16 @@ mod tests {
 
     #[rstest]
     #[case::once("", "3s", "", 0, &[3])]
-    #[case::not_at_the_start("@every 2s", "", "", 0, &[2, 4, 6, 8, 10])]
-    #[case::from_the_due_time_on("@every 2s", "3s", "", 0, &[3, 5, 7, 9, 11])]
+    #[case::first_tick_after_one_interval("@every 2s", "", "", 0, &[2, 4, 6, 8, 10])]
+    #[case::starts_at_the_due_time("@every 2s", "3s", "", 0, &[3, 5, 7, 9, 11])]
     #[case::repeats("@every 2s", "3s", "", 2, &[3, 5])]
-    #[case::the_last_instant_counts("@every 1s", "", "3s", 0, &[1, 2, 3])]
+    #[case::tick_at_expiration_fires("@every 1s", "", "3s", 0, &[1, 2, 3])]
     #[case::ttl_from_the_due_time("@every 1s", "5s", "1s", 0, &[5, 6])]
     #[case::expired("@every 1s", "", "-1s", 0, &[])]
     #[case::never("0 0 0 31 2 *", "", "", 0, &[])]
     #[case::never_again("0 0 0 31 2 *", "1s", "", 0, &[1])]
     #[case::cron("*/20 * * * * *", "5s", "", 3, &[5, 20, 40])]
-    fn schedules(
+    fn computes_tick_times(
         #[case] schedule: &str,
         #[case] due_time: &str,
         #[case] ttl: &str,
@@ -167,7 +172,7 @@ mod tests {
         );
     }
 
-    /// The seconds of all deliveries of a job that always fails.
+    /// Returns up to seven delivery times of a job, in seconds. Assumes that every delivery fails.
     fn attempts(spec: Spec, policy: Policy) -> Vec<i64> {
         let failure_policy = Some(FailurePolicy {
             policy: Some(policy),
@@ -196,15 +201,15 @@ mod tests {
     #[case::drop(Policy::Drop(crate::record::Drop {}), &[10, 20])]
     #[case::counted(retries(Some(3), Some(2)), &[10, 13, 16, 20, 23, 26])]
     #[case::none(retries(Some(3), Some(0)), &[10, 20])]
-    #[case::at_once(retries(None, Some(1)), &[10, 10, 20, 20])]
-    #[case::endless(retries(Some(3), None), &[10, 13, 16, 19, 22, 25, 28])]
-    #[case::never_back_in_time(retries(Some(-3), Some(1)), &[10, 10, 20, 20])]
+    #[case::no_interval(retries(None, Some(1)), &[10, 10, 20, 20])]
+    #[case::unlimited(retries(Some(3), None), &[10, 13, 16, 19, 22, 25, 28])]
+    #[case::negative_interval(retries(Some(-3), Some(1)), &[10, 10, 20, 20])]
     fn retries_and_gives_up(#[case] policy: Policy, #[case] expected: &[i64]) {
         assert_eq!(attempts(spec("@every 10s", "", "", 2), policy), expected);
     }
 
     #[rstest]
-    fn no_interval_overflows(
+    fn extreme_retry_intervals_do_not_overflow(
         #[values(i64::MIN, 0, i64::MAX)] seconds: i64,
         #[values(i32::MIN, i32::MAX)] nanos: i32,
     ) {
@@ -215,9 +220,9 @@ mod tests {
         assert!(attempts(spec("", "1s", "", 0), policy).is_sorted());
     }
 
-    /// As after a restart: attempts count on, the wait between them does not.
+    /// Checks that a restart preserves the number of attempts, but not the wait before the retry.
     #[test]
-    fn goes_on_from_what_is_stored() {
+    fn resumes_from_the_stored_counter() {
         let ticks = ticks(spec("@every 10s", "", "", 0));
         let mut counter = Counter::default();
         assert_eq!(ticks.fail(&mut counter, at(10)), Some(at(11)));

@@ -1,4 +1,4 @@
-//! What the scheduler decides: when jobs fire, who owns them, and which stream gets them.
+//! The scheduler's logic: when jobs fire, which replica owns them, and which stream receives them.
 //!
 //! ```text
 //!  jobs and counters as stored ──►  [Engine]: due queue, staging ──► write a counter, delete a job
@@ -7,12 +7,14 @@
 //!                                      ▼  │
 //!  stream opened, ack, closed ──►  [Streams]: routes, gates ──────► send a job to a stream
 //!
-//!  leadership keys ──► [Replica]: put the own key, wait, or own a part of the jobs
+//!  leadership keys ──► [Replica]: write its key, wait, or own a partition of the jobs
 //! ```
 //!
-//! [`Scheduler`] joins engine and streams; a shell that stores and sends needs nothing else of
-//! them. Nothing here performs I/O, reads a clock or draws a random number. Stored messages are
-//! byte for byte those of Dapr's scheduler ([`record`]).
+//! This is a *core* crate: it performs no I/O, reads no clock and generates no random numbers. The
+//! *shell* (the `trilby-scheduler` crate) does all of that. The shell uses only [`Scheduler`],
+//! which combines the engine and the streams.
+//!
+//! The stored messages are byte for byte the same as those of Dapr's scheduler (see [`record`]).
 
 pub mod commit_queue;
 pub mod engine;

@@ -1,14 +1,15 @@
-//! When etcd is compacted and defragmented, and when it is too full for new jobs.
+//! Decides when to compact and defragment etcd, and when etcd is too full for new jobs.
 //!
-//! etcd's own compactor counts revisions and runs every five minutes, so a few thousand large
-//! writes can fill a disk before it acts. These rules count bytes instead.
+//! etcd's own compactor counts revisions and runs only every five minutes. A few thousand large
+//! writes can fill a disk in that time. This module therefore counts bytes instead of revisions.
 
 const MIB: u64 = 1024 * 1024;
-/// The smallest growth of the used space that triggers a compaction.
+/// Minimum growth of the used space that triggers a compaction, in bytes.
 const MIN_COMPACTION_BYTES: u64 = 16 * MIB;
-/// The smallest gain for which a member that has space left is paused to defragment.
+/// Minimum number of reclaimable bytes that triggers a defragmentation, unless the etcd member is
+/// nearly full. Defragmentation pauses the member.
 const MIN_DEFRAGMENTATION_BYTES: u64 = 256 * MIB;
-/// A Raft log entry stands for at most this many bytes of jobs. See [`padding`].
+/// Maximum number of job bytes per Raft log entry, on average. See [`padding`].
 pub(crate) const BYTES_PER_LOG_ENTRY: usize = 8 * 1024;
 
 /// One measurement of the local etcd member.
@@ -33,7 +34,7 @@ pub struct Limits {
     pub volume: u64,
 }
 
-/// What to do after a [`Sample`], in the order of the fields.
+/// The maintenance to perform after a [`Sample`]. The steps run in the order of the fields.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Plan {
     /// The revision up to which to discard the history.
@@ -47,19 +48,21 @@ pub struct Plan {
 /// Decides on maintenance from a series of samples.
 #[derive(Debug, Default)]
 pub struct Planner {
-    /// The revision of the previous sample. Compaction stays this far behind, so that it does not
-    /// cancel a watch that lags slightly.
+    /// The revision of the previous sample. Compaction stops at this revision, so that a slightly
+    /// lagging watch is not canceled.
     previous_revision: i64,
     compacted_revision: i64,
     /// The lowest used space since the last compaction.
     baseline: u64,
 }
 
-/// Estimates the used space between samples, which lag behind the writes.
+/// Estimates etcd's used space between two samples. A sample does not always include the latest
+/// writes.
 #[derive(Debug, Default)]
 pub struct Estimate {
-    /// The last two samples of the used space, each increased by the bytes admitted since.
-    /// A sample can miss the writes just before it, but the older estimate includes them.
+    /// Two estimates of the used space, one for each of the last two samples. Each estimate is the
+    /// sample plus the bytes accepted since then. The newer sample can miss the writes made just
+    /// before it was taken. The older estimate includes those writes.
     estimates: [u64; 2],
     measured: u64,
 }
@@ -67,16 +70,17 @@ pub struct Estimate {
 // === impl Limits ===
 
 impl Limits {
-    /// Returns the used space at which new jobs are refused.
+    /// Returns the used space at which new jobs are rejected, in bytes.
     ///
-    /// Under its alarm etcd grants no leases, so no replica could start to fire jobs. The soft
-    /// limit keeps etcd below the alarm. It also leaves room on the volume for the write-ahead log
-    /// and for the copy that defragmentation makes.
+    /// The soft limit keeps etcd below the threshold of its `NOSPACE` alarm. During that alarm etcd
+    /// grants no leases, and a replica needs a lease to start firing jobs. The soft limit also
+    /// leaves room on the volume for the write-ahead log and for the database copy made during
+    /// defragmentation.
     pub fn soft_limit(self) -> u64 {
         (self.quota / 5 * 4).min(self.volume / 5 * 2)
     }
 
-    /// Returns true if the member accepts no new jobs.
+    /// Returns true if the etcd member is too full to accept new jobs.
     pub fn is_full(self, sample: Sample) -> bool {
         sample.has_alarm || sample.used >= self.soft_limit()
     }
@@ -92,7 +96,7 @@ impl Planner {
     /// Returns the maintenance that is due.
     pub fn plan(&mut self, sample: Sample, limits: Limits) -> Plan {
         let defragment = needs_defragmentation(sample, limits);
-        // The next write can grow a defragmented file again, so the alarm must end before it.
+        // The next write can grow a defragmented file again, so disarm the alarm before that write.
         let file_size = if defragment {
             sample.used
         } else {
@@ -152,9 +156,9 @@ impl Estimate {
 
 /// Returns the number of empty Raft log entries to append after a write of `bytes`.
 ///
-/// etcd keeps the latest 5,000 entries, and all entries since its last snapshot, in memory and in
-/// the write-ahead log, whatever their size. The empty entries turn that limit on the number of
-/// entries into a limit on bytes.
+/// etcd keeps the latest 5,000 entries and all entries since its last snapshot, regardless of their
+/// size. These entries use both memory and space in the write-ahead log. The empty entries turn
+/// etcd's limit on the number of entries into a limit on bytes.
 pub fn padding(bytes: usize) -> usize {
     bytes.saturating_sub(1) / BYTES_PER_LOG_ENTRY
 }
@@ -212,7 +216,7 @@ mod tests {
     #[case::mostly_used(800, 500, false)]
     #[case::near_the_alarm(901, 700, true)]
     #[case::full(1000, 950, false)]
-    fn defragments_only_for_a_reason(#[case] file: u64, #[case] used: u64, #[case] due: bool) {
+    fn defragments_only_when_it_helps(#[case] file: u64, #[case] used: u64, #[case] due: bool) {
         let sample = sample(1, file, used, false);
         assert_eq!(needs_defragmentation(sample, LIMITS), due);
     }
@@ -235,6 +239,6 @@ mod tests {
         estimate.measure(100);
         assert_eq!(estimate.used(), 100, "nothing is counted twice");
         estimate.measure(10);
-        assert_eq!(estimate.used(), 10, "freed space counts at once");
+        assert_eq!(estimate.used(), 10, "freed space counts immediately");
     }
 }

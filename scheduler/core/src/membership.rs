@@ -1,8 +1,8 @@
-//! Who owns which jobs, agreed on through leased keys in etcd.
+//! Assigns jobs to replicas. The replicas agree on the assignment through leased keys in etcd.
 //!
-//! Each replica counts the leadership keys and writes the total into its own. Once all totals are
-//! the number of keys, there is a quorum: every replica has seen the others, and has stopped firing
-//! by any older count.
+//! Each replica counts the leadership keys and writes the total into its own key. There is a quorum
+//! when every total equals the number of keys. At that point, every replica has seen the others and
+//! has stopped firing jobs under its previous assignment.
 
 use prost::{DecodeError, Message};
 use prost_types::Any;
@@ -12,7 +12,7 @@ use crate::{
     record::{Host, Leadership},
 };
 
-/// One replica in one incarnation.
+/// The identity of one scheduler replica, for the lifetime of one process.
 #[derive(Clone, Debug)]
 pub struct Replica {
     key: String,
@@ -21,60 +21,66 @@ pub struct Replica {
     group_commit: bool,
 }
 
-/// A leadership key as read.
+/// A leadership key as it was read from the store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeadershipKey {
-    /// The key.
+    /// The full key, including the `dapr/leadership/` prefix.
     pub key: String,
-    /// A [`Leadership`], encoded.
+    /// The encoded [`Leadership`].
     pub value: Vec<u8>,
 }
 
-/// What a replica must do about the leadership keys it has read.
+/// The action that a replica must take after reading the leadership keys.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Step {
-    /// Put the own key with this value, attached to the lease, if it does not exist.
+    /// Create this replica's key with this value and attach it to the lease. Do nothing if the key
+    /// exists.
     Join(Vec<u8>),
-    /// Replace the own key's value, attached to the lease, if it still is the one that was read.
+    /// Replace the value of this replica's key and attach the key to the lease. Do nothing if the
+    /// value has changed since it was read.
     Update {
-        /// What was read.
+        /// The value that was read.
         previous: Vec<u8>,
-        /// What to put.
+        /// The new value.
         value: Vec<u8>,
     },
-    /// Read the keys again after the next change of any of them: another has to agree first, or
-    /// another process holds the own key, such as a predecessor whose lease has not expired.
+    /// Wait until a leadership key changes, and then read the keys again. Either another replica
+    /// has not yet updated its replica count, or another process holds this replica's key. That
+    /// process can be a predecessor whose lease has not expired.
     Wait,
-    /// All agree. Unchanged for as long as the same quorum comes of each later reading; with any
-    /// other step, or another quorum, firing must stop.
+    /// All replicas agree on the membership. This replica may fire jobs as long as each later read
+    /// of the leadership keys yields the same quorum. Any other result means that it must stop
+    /// firing.
     Quorum(Quorum),
 }
 
-/// What all replicas have agreed on.
+/// The membership that all replicas have agreed on, as seen by one replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Quorum {
-    /// The own part of the jobs.
+    /// This replica's partition of the jobs.
     pub partition: Partition,
-    /// The addresses of all replicas, in the order of their keys, as `WatchHosts` lists them.
+    /// The addresses of all replicas, in the order of their leadership keys. `WatchHosts` returns
+    /// this list.
     pub hosts: Vec<String>,
-    /// The own part of each concurrency limit. Its index is that of the own address among the
-    /// sorted ones.
+    /// This replica's share of each concurrency limit. The share's index is the position of this
+    /// replica's address in the sorted list of addresses.
     pub share: Partition,
 }
 
-/// One of `count` equal parts; by default the whole.
+/// One of `count` equal shares of something that the replicas divide: either the jobs or a
+/// concurrency limit. The default value is a single share that covers everything.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Partition {
-    /// Which part, from 0.
+    /// Zero-based index of this partition.
     pub index: u64,
-    /// How many there are.
+    /// Total number of partitions.
     pub count: u64,
 }
 
 // === impl Quorum ===
 
 impl Quorum {
-    /// The addresses of the other replicas.
+    /// Returns the addresses of the other replicas.
     pub fn others(&self) -> Vec<String> {
         let numbered = (0..).zip(&self.hosts);
         let others = numbered.filter(|(index, _)| *index != self.partition.index);
@@ -85,12 +91,14 @@ impl Quorum {
 // === impl Partition ===
 
 impl Partition {
-    /// Whether a job with this partition id is in this part.
+    /// Returns true if a job with this partition ID belongs to this partition.
     pub fn owns(self, partition_id: u64) -> bool {
         self.count <= 1 || partition_id % self.count == self.index
     }
 
-    /// The part of a concurrency limit: the parts add up to the limit, but none is zero.
+    /// Returns this partition's share of a concurrency limit.
+    ///
+    /// The shares add up to the limit, except that every share is at least 1.
     pub fn limit(self, limit: u32) -> u32 {
         let count = u32::try_from(self.count.max(1)).unwrap_or(u32::MAX);
         let rest = u64::from(limit % count);
@@ -101,8 +109,8 @@ impl Partition {
 // === impl Replica ===
 
 impl Replica {
-    /// A replica with this id (`--id`) whose rpcs are served at this address. `uid` is drawn at
-    /// random for each incarnation.
+    /// Creates a replica with the given ID (`--id`) that serves RPCs at `address`. The caller must
+    /// generate a random `uid` for each process.
     pub fn new(id: &str, uid: u64, address: String) -> Self {
         let key = format!("{}{id}", name::LEADERSHIP);
         Self {
@@ -130,21 +138,25 @@ impl Replica {
         self.group_commit && keys.iter().all(allows)
     }
 
-    /// Returns true if no other replica in `keys` is certain to keep shared revisions from Dapr's
-    /// scheduler after this one has exited.
+    /// Returns true if this replica must give each job its own revision before it exits.
+    ///
+    /// Dapr's scheduler must never see jobs that share a revision. Another replica can do the
+    /// rewrite instead, but only if all replicas in `keys` allow group commit. The last replica
+    /// must always do the rewrite itself.
     pub fn must_separate_before_exit(&self, keys: &[LeadershipKey]) -> bool {
         !self.may_group_commit(keys) || keys.iter().all(|found| found.key == self.key)
     }
 
-    /// The own leadership key.
+    /// Returns this replica's leadership key.
     pub fn key(&self) -> &str {
         &self.key
     }
 
-    /// What to do, given all keys below `dapr/leadership`, in any order.
+    /// Returns the next action, given all keys under `dapr/leadership` in any order.
     ///
     /// # Errors
-    /// If a value is no [`Leadership`] with a [`Host`]; such a key has to be removed by hand.
+    /// Fails if a value is not a [`Leadership`] that contains a [`Host`]. Such a key must be
+    /// deleted manually.
     pub fn next_step(&self, keys: &[LeadershipKey]) -> Result<Step, DecodeError> {
         let Some(own) = keys.iter().find(|found| found.key == self.key) else {
             return Ok(Step::Join(self.value(keys.len() + 1)));
@@ -168,8 +180,11 @@ impl Replica {
         self.quorum(keys).map(Step::Quorum)
     }
 
-    /// Returns the step that keeps all replicas from a quorum until the next regular step: a total
-    /// of zero, which matches no number of keys. Returns `None` if this replica has not joined.
+    /// Returns an action that blocks a quorum by writing a replica count of zero. Zero never
+    /// matches the number of leadership keys. The block lasts until this replica performs its next
+    /// regular [`Step`].
+    ///
+    /// Returns `None` if this replica has not joined.
     pub fn veto(&self, keys: &[LeadershipKey]) -> Option<Step> {
         let own = keys.iter().find(|found| found.key == self.key)?;
         let is_own = Leadership::decode(&*own.value).is_ok_and(|found| found.uid == self.uid);
@@ -234,7 +249,7 @@ mod tests {
         keys.insert(0, LeadershipKey { key, value });
     }
 
-    /// Lets each replica act on the keys until none has anything to do.
+    /// Runs the membership protocol on all replicas until each replica reports a quorum.
     fn settle(keys: &mut Vec<LeadershipKey>, replicas: &[Replica]) -> Vec<Quorum> {
         for _ in 0..10 {
             let steps = replicas
@@ -259,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn replicas_that_come_and_go_agree_on_parts() {
+    fn replicas_agree_on_partitions_after_joins_and_leaves() {
         let (mut keys, replicas) = (Vec::new(), [replica(0), replica(1), replica(2)]);
         for count in [1, 2, 3] {
             let quorums = settle(&mut keys, &replicas[..count]);
@@ -275,17 +290,17 @@ mod tests {
             }
         }
         keys.retain(|found| found.key != replicas[0].key);
-        let waits = replicas[1].next_step(&keys).unwrap();
-        assert!(matches!(waits, Step::Update { .. }), "{waits:?}");
+        let step = replicas[1].next_step(&keys).unwrap();
+        assert!(matches!(step, Step::Update { .. }), "{step:?}");
         assert_eq!(settle(&mut keys, &replicas[1..])[0].hosts.len(), 2);
     }
 
     #[test]
-    fn nobody_fires_before_all_have_counted_anew() {
+    fn no_quorum_until_all_replicas_update_their_totals() {
         let (mut keys, [one, two]) = (Vec::new(), [replica(0), replica(1)]);
         settle(&mut keys, std::slice::from_ref(&one));
         let Step::Join(value) = two.next_step(&keys).unwrap() else {
-            panic!("the second one joins");
+            panic!("expected the second replica to join");
         };
         put(&mut keys, &two, value);
         assert_eq!(two.next_step(&keys), Ok(Step::Wait));
@@ -298,7 +313,7 @@ mod tests {
         settle(&mut keys, &[one.clone(), two.clone()]);
         assert_eq!(three.veto(&keys), None);
         let Some(Step::Update { value, .. }) = one.veto(&keys) else {
-            panic!("a member can veto");
+            panic!("expected a member to be able to veto");
         };
         put(&mut keys, &one, value);
         keys.retain(|found| found.key != two.key);
@@ -308,7 +323,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_replica_with_a_successor_of_its_kind_may_leave_shared_revisions() {
+    fn shared_revisions_may_remain_only_if_the_other_replicas_allow_group_commit() {
         let [one, two] = [0, 1].map(|id| replica(id).with_group_commit(true));
         let must_separate = |replicas: &[Replica]| {
             let mut keys = Vec::new();
@@ -320,7 +335,8 @@ mod tests {
         assert!(must_separate(&[one.clone(), two.clone(), replica(2)]));
     }
 
-    /// Also after a crash, until the lease of the predecessor has expired.
+    /// Checks that a second process with the same replica ID waits. A replica that restarts after a
+    /// crash also waits, until its predecessor's lease has expired.
     #[test]
     fn another_process_with_the_same_id_waits() {
         let (mut keys, first) = (Vec::new(), replica(0));
@@ -331,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn a_foreign_key_is_an_error() {
+    fn undecodable_leadership_key_is_an_error() {
         let (mut keys, replica) = (Vec::new(), replica(0));
         settle(&mut keys, std::slice::from_ref(&replica));
         let (key, value) = ("dapr/leadership/x".into(), b"x".to_vec());
@@ -341,13 +357,13 @@ mod tests {
 
     proptest! {
         #[test]
-        fn exactly_one_part_has_each_job(partition_id: u64, count in 1_u64..9) {
+        fn exactly_one_partition_owns_each_job(partition_id: u64, count in 1_u64..9) {
             let parts = (0..count).map(|index| Partition { index, count });
             prop_assert_eq!(parts.filter(|part| part.owns(partition_id)).count(), 1);
         }
 
         #[test]
-        fn parts_of_a_limit_add_up_but_none_is_zero(limit in 1_u32.., count in 1_u64..9) {
+        fn shares_of_a_limit_add_up_and_are_at_least_one(limit in 1_u32.., count in 1_u64..9) {
             let parts = (0..count).map(|index| Partition { index, count }.limit(limit));
             let sum: u64 = parts.map(u64::from).sum();
             prop_assert_eq!(sum, u64::from(limit).max(count));

@@ -1,73 +1,78 @@
-//! What jobs are called in storage.
+//! The names and keys under which jobs are stored.
 //!
-//! A composed name says whom a job is delivered to, then its plain name, which may contain the
-//! separator as well. So the plain name is found by the metadata, never by splitting.
+//! A *composed name* consists of the job's delivery target followed by the job's *plain name*. The
+//! client chooses the plain name, which may itself contain the `||` separator. The plain name is
+//! therefore recovered by using the job's metadata, never by splitting at `||`.
 
 use crate::record::{JobMetadata, Target, TargetActorReminder};
 
-/// Before the composed name of a job: the key of its [`crate::record::Job`].
+/// Prefix of the etcd keys that store jobs ([`crate::record::Job`]). The rest of the key is the
+/// job's composed name.
 pub const JOBS: &str = "dapr/jobs/";
-/// Before the composed name of a job: the key of its [`crate::record::Counter`].
+/// Prefix of the etcd keys that store counters ([`crate::record::Counter`]). The rest of the key is
+/// the job's composed name.
 pub const COUNTERS: &str = "dapr/counters/";
-/// Before the id of a replica: the key of its [`crate::record::Leadership`].
+/// Prefix of the etcd keys that store [`crate::record::Leadership`] records. The rest of the key is
+/// the replica's ID.
 pub const LEADERSHIP: &str = "dapr/leadership/";
-/// The longest composed name, in bytes.
+/// Maximum length of a composed name, in bytes.
 pub const MAX_LENGTH: usize = 512;
 
 const FORBIDDEN: [char; 4] = ['/', '\\', '#', '?'];
 
-/// Why a job has no name. The service answers all of them with the code `Unknown`.
+/// The reason why a job name is invalid. The API returns all variants with gRPC code `Unknown`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum NameError {
-    /// The metadata say neither job nor actor reminder.
-    #[error("unknown job type: the metadata have no target")]
+    /// The metadata specifies neither a job nor an actor reminder as the target.
+    #[error("unknown job type: the metadata has no target")]
     Target,
-    /// Nothing at all.
+    /// The name is empty.
     #[error("job name must not be empty")]
     Empty,
-    /// More than [`MAX_LENGTH`] bytes.
-    #[error(
-        "job name \"{0}\" is longer than {MAX_LENGTH} bytes, counted with namespace and target"
-    )]
+    /// The composed name is longer than [`MAX_LENGTH`] bytes.
+    #[error("job name \"{0}\" is longer than {MAX_LENGTH} bytes, including namespace and target")]
     Length(String),
-    /// A character that no key may have, or nothing but dots.
+    /// The name contains a forbidden character, or is `.` or `..`.
     #[error(
         "job name {0:?} is invalid: it must not contain /, \\, #, ? or control characters, \
-         nor be . or .."
+         and must not be . or .."
     )]
     Characters(String),
-    /// The key of a stored job is not the one of its metadata.
+    /// The key of a stored job does not match its metadata.
     #[error("the key of job \"{0}\" does not match its metadata")]
     Mismatch(String),
 }
 
-/// The composed name of a job: `app||<namespace>||<app id>||<name>`, or
+/// Returns the composed name of a job: `app||<namespace>||<app id>||<name>`, or
 /// `actorreminder||<namespace>||<actor type>||<actor id>||<name>`.
 ///
 /// # Errors
-/// If the metadata have no target, or the composed name is not valid.
+/// Fails if the metadata has no target, or if the composed name is too long or contains a forbidden
+/// character.
 pub fn compose(metadata: &JobMetadata, name: &str) -> Result<String, NameError> {
-    let composed = own_prefix(metadata)? + name;
+    let composed = target_prefix(metadata)? + name;
     validate(&composed)?;
     Ok(composed)
 }
 
-/// The plain name of a stored job.
+/// Returns the plain name of a stored job, without namespace and target.
 ///
 /// # Errors
-/// If the composed name is not one of this target.
+/// Fails if the metadata has no target, or if the composed name belongs to a different target.
 pub fn plain<'n>(metadata: &JobMetadata, composed: &'n str) -> Result<&'n str, NameError> {
     composed
-        .strip_prefix(&own_prefix(metadata)?)
+        .strip_prefix(&target_prefix(metadata)?)
         .ok_or_else(|| NameError::Mismatch(composed.to_owned()))
 }
 
-/// What the composed names of all jobs start with that streams of the same kind consume:
-/// `app||<namespace>||<app id>||` or `actorreminder||<namespace>||<actor type>||`.
+/// Returns the name prefix that identifies the job's app or actor type (its *consumer*). All jobs
+/// with this prefix go to the same streams.
+///
+/// The prefix is `app||<namespace>||<app id>||` or `actorreminder||<namespace>||<actor type>||`.
 ///
 /// # Errors
-/// If the metadata have no target.
+/// Fails if the metadata has no target.
 pub fn consumer(metadata: &JobMetadata) -> Result<String, NameError> {
     let namespace = &metadata.namespace;
     Ok(match target(metadata)? {
@@ -76,18 +81,18 @@ pub fn consumer(metadata: &JobMetadata) -> Result<String, NameError> {
     })
 }
 
-/// What the composed names start with that a list or a bulk delete means. An actor target
-/// without id means all actors of the type.
+/// Returns the name prefix that selects the jobs for a list or bulk delete request. An actor target
+/// without an ID selects all actors of the type.
 ///
-/// With `by_prefix` (`id_prefix_match`), the app id or actor id is only the beginning of one.
-/// An actor type is always whole, as it is since Dapr 1.19.
+/// If `by_prefix` (`id_prefix_match`) is set, the app ID or actor ID is matched as a prefix. The
+/// actor type is always matched exactly, as in Dapr 1.19 and later.
 ///
 /// # Errors
-/// If the metadata have no target.
+/// Fails if the metadata has no target.
 pub fn selection(metadata: &JobMetadata, by_prefix: bool) -> Result<String, NameError> {
     let mut prefix = match target(metadata)? {
         Target::Actor(actor) if actor.id.is_empty() => return consumer(metadata),
-        _ => own_prefix(metadata)?,
+        _ => target_prefix(metadata)?,
     };
     if by_prefix {
         prefix.truncate(prefix.len() - "||".len());
@@ -95,7 +100,7 @@ pub fn selection(metadata: &JobMetadata, by_prefix: bool) -> Result<String, Name
     Ok(prefix)
 }
 
-/// What the composed names of a namespace start with; all are deleted with it.
+/// Returns the name prefixes of all jobs in a namespace. These jobs are deleted with the namespace.
 pub fn of_namespace(namespace: &str) -> [String; 2] {
     [
         format!("app||{namespace}||"),
@@ -103,37 +108,40 @@ pub fn of_namespace(namespace: &str) -> [String; 2] {
     ]
 }
 
-/// Checks what a bulk delete starts with: with one more letter it must be a valid name.
+/// Validates the prefix of a bulk delete. The prefix is valid if appending one letter produces a
+/// valid job name.
 ///
 /// # Errors
-/// If it is too long or has a forbidden character.
+/// Fails if the prefix is too long or contains a forbidden character.
 pub fn validate_prefix(prefix: &str) -> Result<(), NameError> {
     validate(&format!("{prefix}a"))
 }
 
-/// The namespace of a composed name or a [`consumer`], and its app ID or actor type.
+/// Splits a composed name or a [`consumer`] prefix. Returns a pair: the namespace, and either the
+/// app ID or the actor type.
 pub fn namespace_and_target(name: &str) -> (&str, &str) {
     let mut parts = name.split("||").skip(1);
     let mut next = || parts.next().unwrap_or_default();
     (next(), next())
 }
 
-/// Whether a consumer is an app, rather than an actor type.
+/// Returns true if the name prefix `consumer` identifies an app, and false if it identifies an
+/// actor type.
 pub(crate) fn is_app(consumer: &str) -> bool {
     consumer.starts_with("app||")
 }
 
-/// The consumer prefix of an app's jobs.
+/// Returns the name prefix shared by all jobs of an app.
 pub(crate) fn app(namespace: &str, app_id: &str) -> String {
     format!("app||{namespace}||{app_id}||")
 }
 
-/// The consumer prefix of an actor type's reminders.
+/// Returns the name prefix shared by all reminders of an actor type.
 pub(crate) fn actor_type(namespace: &str, actor_type: &str) -> String {
     format!("actorreminder||{namespace}||{actor_type}||")
 }
 
-fn own_prefix(metadata: &JobMetadata) -> Result<String, NameError> {
+fn target_prefix(metadata: &JobMetadata) -> Result<String, NameError> {
     let consumer = consumer(metadata)?;
     Ok(match target(metadata)? {
         Target::Job(_) => consumer,
@@ -142,7 +150,10 @@ fn own_prefix(metadata: &JobMetadata) -> Result<String, NameError> {
 }
 
 fn target(metadata: &JobMetadata) -> Result<&Target, NameError> {
-    let target = metadata.target.as_ref().and_then(|it| it.target.as_ref());
+    let target = metadata
+        .target
+        .as_ref()
+        .and_then(|wrapper| wrapper.target.as_ref());
     target.ok_or(NameError::Target)
 }
 
@@ -197,7 +208,7 @@ mod tests {
         "My job: ä@",
         "actorreminder||ns||type||id||My job: ä@"
     )]
-    fn composes_and_recovers(
+    fn composes_name_and_recovers_plain_name(
         #[case] metadata: JobMetadata,
         #[case] name: &str,
         #[case] composed: &str,
@@ -208,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn counts_bytes_with_the_target() {
+    fn length_limit_counts_bytes_and_includes_the_target() {
         let longest = MAX_LENGTH - "app||ns||app||".len();
         assert!(compose(&job(), &"n".repeat(longest)).is_ok());
         let longer = compose(&job(), &"n".repeat(longest + 1));
@@ -217,9 +228,11 @@ mod tests {
     }
 
     #[rstest]
-    fn refuses(#[values("/", "\\", "#", "?", "\0", "\n", "\u{7f}", "\u{9f}")] text: &str) {
-        let refused = Err(NameError::Characters(format!("app||ns||app||a{text}b")));
-        assert_eq!(compose(&job(), &format!("a{text}b")), refused);
+    fn rejects_forbidden_characters(
+        #[values("/", "\\", "#", "?", "\0", "\n", "\u{7f}", "\u{9f}")] text: &str,
+    ) {
+        let rejected = Err(NameError::Characters(format!("app||ns||app||a{text}b")));
+        assert_eq!(compose(&job(), &format!("a{text}b")), rejected);
         assert!(compose(&reminder(text), "name").is_err());
         assert!(validate_prefix(text).is_err());
     }
@@ -234,15 +247,20 @@ mod tests {
         assert_eq!(plain(&job(), name), Err(NameError::Mismatch(name.into())));
     }
 
-    /// What lists and bulk deletes hit beyond the target itself is part of the contract.
+    /// Checks which name prefix is used for a list or bulk delete request. Some requests match more
+    /// jobs than those of the exact target. This behavior is part of the API contract.
     #[rstest]
     #[case::app(job(), false, "app||ns||app||")]
     #[case::apps_by_prefix(job(), true, "app||ns||app")]
     #[case::actor(reminder("id"), false, "actorreminder||ns||type||id||")]
     #[case::actors_by_prefix(reminder("id"), true, "actorreminder||ns||type||id")]
     #[case::all_of_a_type(reminder(""), false, "actorreminder||ns||type||")]
-    #[case::never_by_the_prefix_of_a_type(reminder(""), true, "actorreminder||ns||type||")]
-    fn selects(#[case] metadata: JobMetadata, #[case] by_prefix: bool, #[case] prefix: &str) {
+    #[case::actor_type_is_matched_exactly(reminder(""), true, "actorreminder||ns||type||")]
+    fn returns_selection_prefix(
+        #[case] metadata: JobMetadata,
+        #[case] by_prefix: bool,
+        #[case] prefix: &str,
+    ) {
         assert_eq!(selection(&metadata, by_prefix).as_deref(), Ok(prefix));
     }
 

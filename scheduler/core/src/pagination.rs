@@ -1,9 +1,9 @@
-//! How to read all keys with a prefix from etcd in requests of bounded cost.
+//! Reads all etcd keys that have a given prefix, and limits the cost of each request.
 //!
-//! etcd limits a range request by the number of keys, not by bytes. It also visits every key in
-//! the range to count it, whatever the limit (`server/mvcc/index.go`). A plain cursor therefore
-//! produces responses of gigabytes and takes quadratic time. [`Paginator`] adapts the limit to the
-//! size of the values, and narrows the end of the range to the keys near the cursor.
+//! etcd limits a range request by the number of keys, not by bytes. It also visits every key in the
+//! range to count the keys, regardless of the limit (`server/mvcc/index.go`). A plain cursor
+//! therefore produces responses of gigabytes and takes quadratic time. [`Paginator`] adapts the
+//! limit to the size of the values. It also shortens the range to the keys near the cursor.
 
 /// The number of keys in the first page, when the size of the values is still unknown.
 const FIRST_LIMIT: usize = 8;
@@ -11,9 +11,10 @@ const FIRST_LIMIT: usize = 8;
 const GROWTH: usize = 8;
 /// The intended size of a page, in bytes.
 const PAGE_BYTES: usize = 8 * 1024 * 1024;
-/// A range is narrowed if it contains more than this number of pages.
+/// Maximum number of pages in a range. A range with more pages is narrowed.
 const MAX_PAGES_IN_RANGE: usize = 8;
-/// The number of times that a range is widened by one byte before the steps start to double.
+/// Number of consecutive times that the key range is widened slowly, by removing one byte from its
+/// key prefix. After that, the number of removed bytes starts to double.
 const SHORT_STEPS: u32 = 3;
 
 /// The parameters of one range request.
@@ -30,11 +31,11 @@ pub struct PageRequest {
 /// A summary of the response to a [`PageRequest`].
 #[derive(Clone, Copy, Debug)]
 pub struct PageSummary<'k> {
-    /// The first and the last key returned, if the limit left other keys of the range out.
+    /// The first and last keys returned, or `None` if the response contains the whole range.
     pub truncated: Option<(&'k [u8], &'k [u8])>,
-    /// The number of keys in the range, including those that the limit left out.
+    /// The number of keys in the range, including those omitted because of the limit.
     pub count: usize,
-    /// The size of the largest key and value returned, in bytes; 0 for an empty page.
+    /// The size of the largest returned entry (key plus value), in bytes; 0 for an empty page.
     pub largest: usize,
 }
 
@@ -42,7 +43,7 @@ pub struct PageSummary<'k> {
 #[derive(Debug)]
 pub struct Paginator {
     prefix_length: usize,
-    /// The current range contains the keys that start with this and are not before `start`.
+    /// Key prefix of the current range. The range excludes the keys before `start`.
     subtree: Vec<u8>,
     start: Option<Vec<u8>>,
     limit: usize,
@@ -54,7 +55,8 @@ pub struct Paginator {
 // === impl Paginator ===
 
 impl Paginator {
-    /// Starts to read the keys with a non-empty prefix, at most `max_keys` per page.
+    /// Starts to read the keys that begin with `prefix`, at most `max_keys` per page. `prefix` must
+    /// not be empty.
     pub fn new(prefix: &str, max_keys: usize) -> Self {
         let max_limit = max_keys.max(1);
         Self {
@@ -76,7 +78,7 @@ impl Paginator {
         })
     }
 
-    /// Advances past the response to the current request.
+    /// Moves the read position to the end of `page`, which is the response to the current request.
     pub fn advance(&mut self, page: PageSummary<'_>) {
         match page.truncated {
             Some((first, last)) => self.continue_after(first, last, page.count),
@@ -87,7 +89,8 @@ impl Paginator {
         }
     }
 
-    /// Reduces the limit after a response was too large. Returns false if it is already 1.
+    /// Reduces the number of keys per page after a response was too large. Returns false if that
+    /// number is already 1.
     pub fn shrink(&mut self) -> bool {
         let previous = self.limit;
         self.limit = (self.limit / GROWTH).clamp(1, FIRST_LIMIT);
@@ -135,7 +138,7 @@ mod tests {
 
     const MIB: usize = 1024 * 1024;
 
-    /// What a complete read returned and what it cost.
+    /// The result and the cost of a complete read.
     #[derive(Default)]
     struct Read {
         keys: Vec<Vec<u8>>,
@@ -143,7 +146,8 @@ mod tests {
         largest_page: usize,
     }
 
-    /// Reads the prefix `jobs/` from sorted keys whose values all have `size` bytes.
+    /// Simulates a paginated read of the prefix `jobs/`. `stored` holds the sorted keys, and each
+    /// value has `size` bytes.
     fn read(stored: &[Vec<u8>], size: usize, max_keys: usize) -> Read {
         let (mut paginator, mut read) = (Paginator::new("jobs/", max_keys), Read::default());
         while let Some(PageRequest { start, end, limit }) = paginator.request() {
@@ -169,7 +173,8 @@ mod tests {
         keys
     }
 
-    /// A plain cursor visits each of these keys 1,000 times on average.
+    /// Checks that etcd visits each key fewer than 100 times on average. With a plain cursor, the
+    /// average would be 1,000.
     #[rstest]
     #[case::decimal(|number: u64| number.to_string())]
     #[case::random(|number: u64| format!("{:016x}", number.wrapping_mul(0x9e37_79b9_7f4a_7c15)))]

@@ -1,4 +1,4 @@
-//! The order in which the progress of jobs is stored.
+//! A queue for the writes that record job progress. It serves all namespaces fairly.
 
 use std::{
     collections::{BTreeMap, HashMap, VecDeque},
@@ -40,8 +40,9 @@ impl ProgressQueue {
 
     /// Removes and returns the writes of up to `jobs` jobs, for one transaction.
     ///
-    /// A job has two writes if it moved to another replica and back before the first was stored.
-    /// Only the later one is returned, because etcd rejects a transaction that writes a key twice.
+    /// A job can have two pending writes. This happens if the job moved to another replica and back
+    /// before the first write was stored. Only the later write is returned, because etcd rejects a
+    /// transaction that writes a key twice.
     pub(crate) fn batch(&mut self, jobs: usize) -> Vec<Write> {
         let mut batch = BTreeMap::new();
         while batch.len() < jobs

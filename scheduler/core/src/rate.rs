@@ -2,7 +2,8 @@
 
 use std::{collections::HashMap, time::Duration};
 
-/// A namespace that was idle can use the budget of this period at once.
+/// Size of each token bucket, expressed as the time needed to fill it at the allowed rate. An idle
+/// namespace can use the whole bucket in one burst.
 const BURST: Duration = Duration::from_secs(8);
 
 /// A token bucket per namespace, implemented with the generic cell rate algorithm.
@@ -12,14 +13,15 @@ const BURST: Duration = Duration::from_secs(8);
 pub struct RateLimiter {
     /// The time at which each bucket is full again. A namespace with a full bucket needs no entry.
     refilled: HashMap<String, Duration>,
-    /// The time of the next removal of full buckets.
+    /// The time of the next cleanup, which removes the entries of full buckets.
     next_cleanup: Duration,
 }
 
 // === impl RateLimiter ===
 
 impl RateLimiter {
-    /// Returns how long a namespace must wait until it has paid for the bytes charged so far.
+    /// Returns how long a namespace must wait to be within its rate limit again, given the bytes
+    /// charged so far.
     pub fn delay(&self, namespace: &str, now: Duration) -> Duration {
         let refilled = self.refilled.get(namespace).copied().unwrap_or_default();
         refilled.saturating_sub(now + BURST)

@@ -1,8 +1,9 @@
-//! What is stored in etcd, byte for byte as Dapr's scheduler writes it
-//! (`github.com/diagridio/go-etcd-cron`, `proto/stored`, `proto/api`).
+//! The protobuf messages stored in etcd. The encoding is byte for byte the same as in Dapr's
+//! scheduler (`github.com/diagridio/go-etcd-cron`, `proto/stored`, `proto/api`).
 //!
-//! [`JobMetadata`] and [`FailurePolicy`] have the field numbers of the rpcs' messages as well, so
-//! a shell converts them by encoding one and decoding the other.
+//! [`JobMetadata`] and [`FailurePolicy`] have the same field numbers as the corresponding gRPC
+//! messages. The `trilby-scheduler` crate therefore converts between the two forms by encoding one
+//! type and decoding the other.
 
 mod validation;
 
@@ -15,28 +16,29 @@ pub(crate) use self::validation::{from_proto, to_proto};
 /// A job: the value of `dapr/jobs/<composed name>`.
 #[derive(Clone, PartialEq, Message)]
 pub struct Job {
-    /// Drawn at random for each write; decides which replica owns the job.
+    /// Random number that determines which replica owns the job. Each write of the job generates a
+    /// new number.
     #[prost(uint64, tag = "1")]
     pub partition_id: u64,
-    /// What the first tick is reckoned from.
+    /// The time from which the job's first firing is computed.
     #[prost(oneof = "Begin", tags = "2, 3")]
     pub begin: Option<Begin>,
-    /// No tick is scheduled after this.
+    /// The time after which no firing of the job is scheduled.
     #[prost(message, optional, tag = "4")]
     pub expiration: Option<Timestamp>,
-    /// The job as it was asked for.
+    /// The job as the client submitted it.
     #[prost(message, optional, tag = "5")]
     pub spec: Option<Spec>,
 }
 
-/// The part of a [`Job`] that decides who owns it.
+/// The subset of a [`Job`] that determines which replica owns it.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
-struct Owned {
+struct JobPartition {
     #[prost(uint64, tag = "1")]
     partition_id: u64,
 }
 
-/// The part of a [`Job`] that decides whether it repeats.
+/// The subset of a [`Job`] that determines whether it repeats.
 #[derive(Clone, PartialEq, Eq, Message)]
 struct ScheduledJob {
     #[prost(message, optional, tag = "5")]
@@ -49,47 +51,48 @@ struct ScheduledSpec {
     schedule: Option<String>,
 }
 
-/// What the first tick is reckoned from.
+/// The time from which the first firing of a job is computed.
 #[derive(Clone, Copy, PartialEq, Eq, Oneof)]
 pub enum Begin {
-    /// The first tick is the schedule's first time after this.
+    /// The job first fires at the earliest time after this timestamp that matches the schedule.
     #[prost(message, tag = "2")]
     Start(Timestamp),
-    /// The first tick is this.
+    /// The job first fires at this timestamp.
     #[prost(message, tag = "3")]
     DueTime(Timestamp),
 }
 
-/// A job as it was asked for; times keep their text.
+/// A job as the client submitted it. Times are kept as the original strings.
 #[derive(Clone, PartialEq, Message)]
 pub struct Spec {
-    /// Cron, a descriptor such as `@daily`, or `@every <duration>`.
+    /// A cron expression, a descriptor such as `@daily`, or `@every <duration>`.
     #[prost(string, optional, tag = "1")]
     pub schedule: Option<String>,
-    /// When the job is due first: a date, or a duration from now.
+    /// When the job first fires: a timestamp, or a duration from the time of submission.
     #[prost(string, optional, tag = "2")]
     pub due_time: Option<String>,
-    /// When it expires: a date, or a duration from the due time, or else from now.
+    /// Expiration of the job: a timestamp or a duration. A duration starts at the due time if there
+    /// is one, and otherwise at the time of submission.
     #[prost(string, optional, tag = "3")]
     pub ttl: Option<String>,
-    /// How many ticks there are at most.
+    /// Maximum number of times that the job fires, not counting retries.
     #[prost(uint32, optional, tag = "4")]
     pub repeats: Option<u32>,
-    /// A [`JobMetadata`].
+    /// The encoded [`JobMetadata`].
     #[prost(message, optional, tag = "5")]
     pub metadata: Option<Any>,
-    /// What is delivered.
+    /// The data that is delivered to the target.
     #[prost(message, optional, tag = "6")]
     pub payload: Option<Any>,
-    /// What follows a delivery that failed.
+    /// The policy that applies when a delivery fails.
     #[prost(message, optional, tag = "7")]
     pub failure_policy: Option<FailurePolicy>,
 }
 
-/// What follows a delivery that failed; `dapr.proto.common.v1.JobFailurePolicy` on the wire.
+/// The policy that applies when a delivery fails. Matches `dapr.proto.common.v1.JobFailurePolicy`.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub struct FailurePolicy {
-    /// Nothing, if a client left it out.
+    /// The selected policy, or `None` if the client omitted it.
     #[prost(oneof = "Policy", tags = "1, 2")]
     pub policy: Option<Policy>,
 }
@@ -97,56 +100,56 @@ pub struct FailurePolicy {
 /// The kinds of [`FailurePolicy`].
 #[derive(Clone, Copy, PartialEq, Eq, Oneof)]
 pub enum Policy {
-    /// The tick is given up.
+    /// Skip this firing of the job after a failed delivery.
     #[prost(message, tag = "1")]
     Drop(Drop),
-    /// The tick is tried again.
+    /// Retry this firing of the job after a failed delivery.
     #[prost(message, tag = "2")]
     Constant(Constant),
 }
 
-/// Gives up at once.
+/// A failure policy that skips a failed firing without retrying it.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct Drop {}
 
-/// Tries again at a constant interval.
+/// A failure policy that retries at a constant interval.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct Constant {
-    /// From one attempt to the next; none is zero.
+    /// Time between attempts. Defaults to zero.
     #[prost(message, optional, tag = "1")]
     pub interval: Option<Duration>,
-    /// How often; without end if absent.
+    /// Maximum number of retries. Unlimited if absent.
     #[prost(uint32, optional, tag = "2")]
     pub max_retries: Option<u32>,
 }
 
-/// How far a job has come: the value of `dapr/counters/<composed name>`.
+/// The progress of a job: the value of `dapr/counters/<composed name>`.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct Counter {
-    /// That of the job's version it belongs to.
+    /// Partition ID of the job version that this counter belongs to.
     #[prost(uint64, tag = "1")]
     pub job_partition_id: u64,
-    /// Ticks that were delivered or given up.
+    /// Number of scheduled firings that were delivered, or skipped after failures.
     #[prost(uint32, tag = "2")]
     pub count: u32,
-    /// When the last of them was scheduled.
+    /// Scheduled time of the most recent firing counted in `count`.
     #[prost(message, optional, tag = "3")]
     pub last_trigger: Option<Timestamp>,
-    /// Failed deliveries of the tick that is next.
+    /// Number of failed deliveries for the current scheduled firing.
     #[prost(uint32, tag = "4")]
     pub attempts: u32,
 }
 
-/// A replica: the value of `dapr/leadership/<id>`.
+/// The membership record of a replica: the value of `dapr/leadership/<id>`.
 #[derive(Clone, PartialEq, Message)]
 pub struct Leadership {
-    /// How many replicas this one has counted.
+    /// Number of replicas that this replica has counted.
     #[prost(uint64, tag = "1")]
     pub total: u64,
-    /// Drawn at random for each incarnation.
+    /// Random number that identifies the replica's process.
     #[prost(uint64, tag = "2")]
     pub uid: u64,
-    /// A [`Host`].
+    /// The encoded [`Host`].
     #[prost(message, optional, tag = "3")]
     pub replica_data: Option<Any>,
     /// Whether the replica allows jobs to share a revision. Dapr's scheduler ignores this field and
@@ -155,35 +158,36 @@ pub struct Leadership {
     pub group_commit: bool,
 }
 
-/// Where a replica's rpcs are served; `dapr.proto.scheduler.v1.Host` on the wire.
+/// The gRPC address of a replica. Matches `dapr.proto.scheduler.v1.Host`.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Host {
-    /// Host and port.
+    /// The address, as `host:port`.
     #[prost(string, tag = "1")]
     pub address: String,
 }
 
-/// Whose job it is; `dapr.proto.scheduler.v1.JobMetadata` on the wire.
+/// The owner and the target of a job. Matches `dapr.proto.scheduler.v1.JobMetadata`.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct JobMetadata {
-    /// The app that scheduled it.
+    /// ID of the app that scheduled the job.
     #[prost(string, tag = "1")]
     pub app_id: String,
-    /// Its namespace.
+    /// Namespace of the app that scheduled the job.
     #[prost(string, tag = "2")]
     pub namespace: String,
-    /// Whom it is delivered to.
+    /// The target that the job is delivered to.
     #[prost(message, optional, tag = "3")]
     pub target: Option<JobTargetMetadata>,
-    /// The named gate it has to pass, within that of its actor type.
+    /// Name of a concurrency limit that applies to the job, in addition to the limit of the job's
+    /// actor type.
     #[prost(string, optional, tag = "4")]
     pub concurrency_key: Option<String>,
 }
 
-/// Whom a job is delivered to.
+/// The target that a job is delivered to.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct JobTargetMetadata {
-    /// Nothing, if a client left it out.
+    /// The selected target, or `None` if the client omitted it.
     #[prost(oneof = "Target", tags = "1, 2")]
     pub target: Option<Target>,
 }
@@ -191,35 +195,35 @@ pub struct JobTargetMetadata {
 /// The kinds of [`JobTargetMetadata`].
 #[derive(Clone, PartialEq, Eq, Oneof)]
 pub enum Target {
-    /// The app that scheduled it.
+    /// The job is delivered to the app that scheduled it.
     #[prost(message, tag = "1")]
     Job(TargetJob),
-    /// A reminder, for whoever hosts the actor type.
+    /// The job is a reminder, and is delivered to any sidecar that hosts the actor type.
     #[prost(message, tag = "2")]
     Actor(TargetActorReminder),
 }
 
-/// An app's own job.
+/// The target of a job that an app scheduled for itself.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct TargetJob {}
 
-/// An actor's reminder.
+/// The target of an actor reminder.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct TargetActorReminder {
-    /// The actor's id.
+    /// The actor ID.
     #[prost(string, tag = "1")]
     pub id: String,
-    /// The actor's type.
+    /// The actor type.
     #[prost(string, tag = "2")]
     pub r#type: String,
 }
 
-/// The partition id of an encoded [`Job`], of which nothing else is read.
+/// Returns the partition ID of an encoded [`Job`] without decoding its other fields.
 ///
 /// # Errors
-/// If it is no protobuf message.
+/// Fails if `job` is not a valid protobuf message.
 pub fn partition_id(job: &[u8]) -> Result<u64, DecodeError> {
-    Owned::decode(job).map(|job| job.partition_id)
+    JobPartition::decode(job).map(|job| job.partition_id)
 }
 
 /// Returns true if an encoded [`Job`] has a schedule, and can therefore fire more than once.
@@ -251,7 +255,7 @@ impl Name for Host {
 mod tests {
     use super::*;
 
-    /// Written by hand from the numbers in `proto/stored` and `proto/api`.
+    /// An encoded job, written by hand from the field numbers in `proto/stored` and `proto/api`.
     const STORED: &[&[u8]] = &[
         b"\x08\xac\x02\x1a\x02\x08\x01\x22\x02\x08\x02\x2a\x26",
         b"\x0a\x06@daily\x12\x021s\x1a\x022s\x20\x03\x2a\x03\x0a\x01m\x32\x03\x12\x01p",
@@ -269,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn is_stored_byte_for_byte_as_dapr_does() {
+    fn encoding_matches_dapr_byte_for_byte() {
         let second = |seconds| Timestamp { seconds, nanos: 0 };
         let any = |type_url: &str, value: &[u8]| Any {
             type_url: type_url.into(),

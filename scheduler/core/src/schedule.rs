@@ -1,4 +1,5 @@
-//! The grammar and the arithmetic of schedules and times (`github.com/dapr/kit`, `cron`, `time`).
+//! Parses schedules and times, and computes when a schedule next fires. The syntax follows the
+//! `cron` and `time` packages of `github.com/dapr/kit`.
 
 mod cron;
 mod instant;
@@ -15,24 +16,26 @@ pub use self::{
     instant::{InstantError, instant},
 };
 
-/// The longest schedule, due time or TTL, in bytes. A schedule is parsed again for each tick, so its
-/// length determines its CPU cost. A cron expression that lists every value is about 600 bytes.
+/// Maximum length of a schedule, due time or TTL, in bytes.
+///
+/// The limit saves CPU time, because a schedule is parsed again each time the job fires. For
+/// comparison, a cron expression that lists every value is about 600 bytes.
 pub const MAX_LENGTH: usize = 1024;
 
-/// When a job that repeats is due.
+/// The schedule of a repeating job.
 #[derive(Clone, Debug)]
 pub enum Schedule {
-    /// Times of the calendar.
+    /// A cron expression, or a descriptor such as `@daily`.
     Cron(Cron),
-    /// `@every <duration>`.
+    /// A fixed interval: `@every <duration>`.
     Every(GoDuration),
 }
 
-/// Why a text is no schedule.
+/// The reason why a schedule cannot be parsed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ScheduleError {
-    /// Neither six fields nor a descriptor.
+    /// The schedule has neither six fields nor a known descriptor.
     #[error(
         "expected six fields (second, minute, hour, day of month, month, day of week), \
          @yearly, @monthly, @weekly, @daily, @hourly or @every <duration>, not \"{0}\""
@@ -41,16 +44,17 @@ pub enum ScheduleError {
     /// The text is longer than [`MAX_LENGTH`].
     #[error("the schedule is longer than {MAX_LENGTH} bytes")]
     Length,
-    /// A field is wrong.
+    /// A field of the cron expression is invalid.
     #[error(transparent)]
     Field(#[from] FieldError),
-    /// The duration of `@every` is wrong.
+    /// The duration after `@every` is invalid.
     #[error(transparent)]
     Every(#[from] DurationError),
-    /// The zone is not in the IANA database.
+    /// The time zone is not in the IANA database.
     #[error("unknown time zone \"{0}\"")]
     Zone(String),
-    /// A duration is the same in all zones. The text is part of the contract.
+    /// An `@every` schedule has a time zone, although a time zone has no effect on an interval. The
+    /// error text is part of the API contract.
     #[error("timezone is not supported for @every schedules: {0}")]
     ZoneOfEvery(String),
 }
@@ -58,11 +62,12 @@ pub enum ScheduleError {
 // === impl Schedule ===
 
 impl Schedule {
-    /// The first time after `last`; `None` if there is none within five years.
+    /// Returns the next scheduled time after `last`, or `None` if there is none. For a cron
+    /// expression, the search covers at most five years.
     pub fn next(&self, last: Timestamp) -> Option<Timestamp> {
         match self {
             Self::Cron(cron) => cron.next(last),
-            // A negative duration would go back in time without end.
+            // Treat a negative duration as zero, or the job would move back in time forever.
             Self::Every(every) => {
                 let nanos = every.as_nanos().max(0);
                 last.checked_add(SignedDuration::from_nanos(nanos)).ok()
@@ -108,7 +113,7 @@ mod tests {
         next.map(|next| next.to_string())
     }
 
-    /// 1 January 2026 is a Thursday.
+    /// Checks the next scheduled time for each kind of schedule. 1 January 2026 is a Thursday.
     #[rstest]
     #[case::next_second("* * * * * *", "2026-01-01T00:00:00.5Z", "2026-01-01T00:00:01Z")]
     #[case::strictly_after("0 0 0 * * *", "2026-01-01T00:00:00Z", "2026-01-02T00:00:00Z")]
@@ -119,10 +124,22 @@ mod tests {
     #[case::range_with_step("0 10-40/15 * * * *", "2026-01-01T00:25:00Z", "2026-01-01T00:40:00Z")]
     #[case::start_with_step("0 50/5 * * * *", "2026-01-01T00:50:00Z", "2026-01-01T00:55:00Z")]
     #[case::names("0 0 0 * Feb-MAR tue", "2026-01-01T00:00:00Z", "2026-02-03T00:00:00Z")]
-    #[case::both_days_with_a_star("0 0 0 5 * *", "2026-01-01T00:00:00Z", "2026-01-05T00:00:00Z")]
-    #[case::either_day("0 0 0 13 * fri", "2026-01-02T00:00:00Z", "2026-01-09T00:00:00Z")]
-    #[case::a_step_is_no_star("0 0 0 */20 * 5", "2026-01-01T00:00:00Z", "2026-01-02T00:00:00Z")]
-    #[case::a_step_of_one_is("0 0 0 */1 * 5", "2026-01-03T00:00:00Z", "2026-01-09T00:00:00Z")]
+    #[case::wildcard_weekday("0 0 0 5 * *", "2026-01-01T00:00:00Z", "2026-01-05T00:00:00Z")]
+    #[case::day_of_month_or_weekday(
+        "0 0 0 13 * fri",
+        "2026-01-02T00:00:00Z",
+        "2026-01-09T00:00:00Z"
+    )]
+    #[case::step_is_not_a_wildcard(
+        "0 0 0 */20 * 5",
+        "2026-01-01T00:00:00Z",
+        "2026-01-02T00:00:00Z"
+    )]
+    #[case::step_of_one_is_a_wildcard(
+        "0 0 0 */1 * 5",
+        "2026-01-03T00:00:00Z",
+        "2026-01-09T00:00:00Z"
+    )]
     #[case::leap_day("0 0 0 29 2 *", "2026-01-01T00:00:00Z", "2028-02-29T00:00:00Z")]
     #[case::yearly("@yearly", "2026-01-01T00:00:00Z", "2027-01-01T00:00:00Z")]
     #[case::annually("@annually", "2026-05-01T00:00:00Z", "2027-01-01T00:00:00Z")]
@@ -133,8 +150,8 @@ mod tests {
     #[case::hourly("@hourly", "2026-01-01T01:30:00Z", "2026-01-01T02:00:00Z")]
     #[case::every("@every 1m30s", "2026-01-01T00:00:00.1Z", "2026-01-01T00:01:30.1Z")]
     #[case::every_millisecond("@every 1ms", "2026-01-01T00:00:00Z", "2026-01-01T00:00:00.001Z")]
-    #[case::every_nothing("@every 0s", "2026-01-01T00:00:00Z", "2026-01-01T00:00:00Z")]
-    #[case::never_back_in_time("@every -1s", "2026-01-01T00:00:00Z", "2026-01-01T00:00:00Z")]
+    #[case::zero_interval("@every 0s", "2026-01-01T00:00:00Z", "2026-01-01T00:00:00Z")]
+    #[case::negative_interval("@every -1s", "2026-01-01T00:00:00Z", "2026-01-01T00:00:00Z")]
     #[case::zone(
         "TZ=Asia/Tokyo 0 0 9 * * *",
         "2026-01-01T00:00:00Z",
@@ -150,20 +167,21 @@ mod tests {
         assert_eq!(next(schedule, last).as_deref(), Some(expected));
     }
 
-    /// Berlin skips 02:00 to 03:00 on 29 March 2026 and repeats it on 25 October; Santiago skips
-    /// midnight on 6 September; Lord Howe's clocks change by half an hour.
+    /// Checks schedules across clock changes. Berlin skips the hour from 02:00 to 03:00 on 29 March
+    /// 2026, and repeats that hour on 25 October. Santiago skips midnight on 6 September. Lord
+    /// Howe's clocks change by half an hour.
     #[rstest]
     #[case::skipped_hour(
         "Europe/Berlin 0 30 2 * * *",
         "2026-03-28T12:00:00Z",
         "2026-03-30T00:30:00Z"
     )]
-    #[case::repeated(
+    #[case::repeated_hour_first_time(
         "Europe/Berlin 0 30 2 * * *",
         "2026-10-24T12:00:00Z",
         "2026-10-25T00:30:00Z"
     )]
-    #[case::again(
+    #[case::repeated_hour_second_time(
         "Europe/Berlin 0 30 2 * * *",
         "2026-10-25T00:30:00Z",
         "2026-10-25T01:30:00Z"
@@ -183,12 +201,12 @@ mod tests {
         "2010-11-06T12:00:00Z",
         "2010-11-07T04:00:00Z"
     )]
-    #[case::midnight_comes_twice(
+    #[case::repeated_midnight(
         "America/St_Johns @weekly",
         "2010-11-07T02:30:00Z",
         "2010-11-07T03:30:00Z"
     )]
-    fn follows_the_clocks_of_a_zone(
+    fn follows_time_zone_clock_changes(
         #[case] schedule: &str,
         #[case] last: &str,
         #[case] expected: &str,
@@ -197,7 +215,8 @@ mod tests {
         assert_eq!(next(&schedule, last).as_deref(), Some(expected));
     }
 
-    /// Walks each schedule across every clock change of every zone from 1900 to 2040.
+    /// Checks that the next scheduled time always moves forward across a clock change. Covers all
+    /// clock changes in all time zones from 1900 to 2040.
     #[test]
     fn advances_across_every_clock_change_of_every_zone() {
         let database = jiff::tz::TimeZoneDatabase::bundled();
@@ -221,14 +240,14 @@ mod tests {
     }
 
     #[test]
-    fn refuses_a_schedule_that_is_expensive_to_parse() {
+    fn rejects_schedule_that_is_too_long() {
         let schedule = format!("{} * * * * *", "*,".repeat(MAX_LENGTH));
         let error = schedule.parse::<Schedule>().unwrap_err();
         assert_eq!(error, ScheduleError::Length);
     }
 
     #[test]
-    fn knows_all_zones_and_their_aliases() {
+    fn accepts_all_time_zones_and_aliases() {
         let names = ["Etc/UTC", "GMT", "US/Pacific", "Asia/Calcutta"].map(ToOwned::to_owned);
         let database = jiff::tz::TimeZoneDatabase::bundled();
         let all = database.available().map(|name| name.to_string());
@@ -244,7 +263,7 @@ mod tests {
     #[case::no_second(", * * * * *")]
     #[case::no_minute("TZ=Europe/Berlin * , * * * *")]
     #[case::no_hour("* * , * * *")]
-    fn ends_if_nothing_matches(#[case] schedule: &str) {
+    fn returns_none_if_no_time_matches(#[case] schedule: &str) {
         assert_eq!(next(schedule, "2026-01-01T00:00:00Z"), None);
         assert_eq!(next("@every 1h", "9999-12-30T21:59:59Z"), None);
     }
@@ -270,14 +289,14 @@ mod tests {
     #[case::every_without_unit("@every 5", "is not a duration")]
     #[case::every_with_two_spaces("@every  5s", "is not a duration")]
     #[case::unknown_zone("TZ=Mars/Base @daily", "unknown time zone \"Mars/Base\"")]
-    #[case::small_letters("TZ=europe/berlin @daily", "unknown time zone")]
+    #[case::lowercase_zone("TZ=europe/berlin @daily", "unknown time zone")]
     #[case::zone_alone("TZ=UTC", "expected six fields")]
     #[case::zone_and_space("TZ=UTC ", "expected six fields")]
     #[case::zone_of_every(
         "TZ=UTC @every 1s",
         "timezone is not supported for @every schedules: TZ=UTC @every 1s"
     )]
-    fn refuses(#[case] schedule: &str, #[case] expected: &str) {
+    fn rejects_invalid_schedule(#[case] schedule: &str, #[case] expected: &str) {
         let error = schedule.parse::<Schedule>().unwrap_err().to_string();
         assert!(error.contains(expected), "{error}");
     }
@@ -292,9 +311,10 @@ mod tests {
             }
         }
 
-        /// Against a search of every minute, around changes of the clocks.
+        /// Checks that the next scheduled time matches a minute-by-minute search around clock
+        /// changes.
         #[test]
-        fn misses_no_time(
+        fn matches_brute_force_search(
             hour in 0_i8..4,
             minute in 0_i8..60,
             zone in "Europe/Berlin|Australia/Lord_Howe|America/St_Johns",

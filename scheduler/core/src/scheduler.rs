@@ -1,4 +1,5 @@
-//! One replica of the scheduler: its jobs and its streams.
+//! The state machine of one scheduler replica. It connects the replica's jobs to the sidecars'
+//! streams.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,113 +13,119 @@ use crate::{
     windows::{self, Windows},
 };
 
-/// How many due jobs are fired at most before other events are heard, so that acknowledgements are not
-/// kept waiting by thousands of jobs that are due at once.
-const MAX_FIRED_AT_ONCE: usize = 1_000;
-/// The longest time between two looks for due jobs; the clock may have been set meanwhile.
+/// Maximum number of queued jobs to fire before other events are handled. The limit prevents
+/// thousands of simultaneously due jobs from delaying acknowledgments.
+const MAX_FIRED_PER_BATCH: usize = 1_000;
+/// Maximum time between two checks for due jobs, in case the system clock is changed.
 const MAX_WAIT: SignedDuration = SignedDuration::from_secs(1);
 
-/// What happened.
+/// An input that the caller reports to the [`Scheduler`].
 #[derive(Clone, Debug)]
 pub enum Event {
-    /// The lease of the leadership key was granted or renewed. Nothing is fired from `until` on, even
-    /// if the process was frozen and does not know yet that others have taken its jobs.
+    /// The lease of the leadership key was granted or renewed.
+    ///
+    /// No job fires at or after `until`. This also protects against a frozen process, which may not
+    /// know that other replicas have taken over its jobs.
     Leased {
-        /// When the lease ends, counted from when it was asked for.
+        /// Expiration time of the lease, measured from when the request was sent.
         until: Timestamp,
     },
-    /// There is no quorum, or another one: firing stops. Streams stay open.
+    /// The quorum was lost or has changed. Firing stops, but streams stay open.
     QuorumLost,
-    /// There is a quorum. All stored jobs must follow as [`Event::Put`], then [`Event::Loaded`].
+    /// A quorum was reached. The caller must report each stored job as an [`Event::Put`], and then
+    /// send [`Event::Loaded`].
     Quorum(Quorum),
-    /// All jobs that were stored at one revision have been put; the changes since then follow.
+    /// The initial load is complete: the caller has reported all jobs that existed at one revision.
+    /// Later events report the changes since that revision.
     Loaded,
     /// A job was loaded, created or changed. Jobs of other replicas are ignored.
     Put(StoredJob),
     /// A job's key was deleted.
     Deleted {
-        /// The composed name.
+        /// The composed name of the job.
         name: String,
     },
-    /// A [`Command::Write`] has been carried out.
+    /// A [`Command::Write`] has completed.
     Written {
-        /// The write.
+        /// The completed write.
         write: Write,
-        /// Its result.
+        /// The result of the write.
         result: WriteResult,
     },
-    /// A stream was opened; its first message was authorised.
+    /// A stream was opened, and its first message was authorized.
     Opened {
         /// The new stream.
         stream: StreamId,
-        /// Its first message.
+        /// The subscription from the stream's first message.
         subscription: Subscription,
     },
-    /// A stream has answered a delivery.
+    /// A stream has responded to a delivery.
     Acknowledged {
-        /// The stream.
+        /// The stream that responded.
         stream: StreamId,
-        /// The delivery.
+        /// The delivery ID from [`Command::Send`].
         id: u64,
-        /// The stream's response, or [`Outcome::Undeliverable`] if the shell did not send the job.
+        /// The stream's response, or [`Outcome::Undeliverable`] if the caller did not send the job.
         outcome: Outcome,
     },
-    /// A stream has ended, whatever the reason.
+    /// A stream was closed, for any reason.
     Closed {
-        /// The stream.
+        /// The closed stream.
         stream: StreamId,
     },
 }
 
-/// What the shell must do.
+/// An action that the caller must perform for the [`Scheduler`].
 #[derive(Clone, Debug)]
 pub enum Command {
-    /// Write to the store, and tell when it is done. Writes of different jobs may be joined in one
-    /// transaction, and carried out in any order.
+    /// Write to the store, and report the result as [`Event::Written`]. Writes for different jobs
+    /// may share a transaction and may be executed in any order.
     Write(Write),
     /// Send a job to a stream.
     Send {
-        /// Where to.
+        /// The destination stream.
         stream: StreamId,
-        /// What the stream acknowledges it by.
+        /// The delivery ID that the stream uses in its acknowledgment.
         id: u64,
-        /// What.
+        /// The job to send.
         trigger: Trigger,
     },
-    /// Refuse a stream, which is forgotten already.
-    Refuse {
-        /// Which.
+    /// Reject a stream. The scheduler keeps no state for it.
+    Reject {
+        /// The stream to reject.
         stream: StreamId,
-        /// Why.
+        /// The reason for the rejection.
         error: SubscriptionError,
     },
     /// Report a stored job that cannot be scheduled. It stays in the store and is not fired.
     Skip {
-        /// The composed name.
+        /// The composed name of the job.
         name: String,
-        /// Why.
+        /// The reason why the job cannot be scheduled.
         error: JobError,
     },
-    /// Count a delivery that has ended.
+    /// Record a completed delivery in the metrics.
     Count {
-        /// What it was delivered as.
+        /// Whether the delivery was an app's job or an actor reminder.
         target: TargetType,
-        /// How it ended.
+        /// The result of the delivery.
         outcome: Outcome,
-        /// From when the job was handed over, with the time it waited at a gate.
+        /// Time since the job was handed to the streams, including any wait caused by a concurrency
+        /// limit.
         latency: SignedDuration,
     },
-    /// Set the figures of a gate.
+    /// Update a metric of a concurrency limit.
     Gate(GateMetric),
 }
 
-/// See the module's text.
+/// The state machine of one replica. It consumes [`Event`]s and returns [`Command`]s.
 #[derive(Debug)]
 pub struct Scheduler {
     engine: Engine,
     streams: Streams,
     windows: Windows,
-    /// Namespaces whose windows may have room for deferred jobs.
+    /// Namespaces whose deferred jobs may now be sent, because the namespace has fewer
+    /// unacknowledged bytes than before.
     refunded: BTreeSet<String>,
     leased_until: Timestamp,
     commands: Vec<Command>,
@@ -127,8 +134,8 @@ pub struct Scheduler {
 // === impl Scheduler ===
 
 impl Scheduler {
-    /// Creates a replica that keeps at most about `in_flight_quota` bytes of unacknowledged jobs in
-    /// flight per namespace. Further due jobs wait and are not counted as failed.
+    /// Creates the state machine of a replica. Each namespace may have about `in_flight_quota`
+    /// bytes of unacknowledged jobs. Due jobs beyond that quota wait, and do not count as failed.
     pub fn new(in_flight_quota: u64) -> Self {
         Self {
             engine: Engine::default(),
@@ -140,7 +147,7 @@ impl Scheduler {
         }
     }
 
-    /// Handles one event.
+    /// Handles one event, and returns the commands that the caller must execute.
     pub fn handle(&mut self, now: Timestamp, event: Event) -> Vec<Command> {
         match event {
             Event::Leased { until } => self.leased_until = until,
@@ -171,8 +178,10 @@ impl Scheduler {
         std::mem::take(&mut self.commands)
     }
 
-    /// Hands over jobs that are due. To be called after [`Scheduler::wait`], also if that is zero
-    /// again at once; harmless at any other time.
+    /// Fires due jobs, and returns the commands that the caller must execute.
+    ///
+    /// Call this each time the duration from [`Scheduler::wait`] has elapsed, even if that duration
+    /// is zero several times in a row. Additional calls are harmless.
     pub fn fire_due(&mut self, now: Timestamp) -> Vec<Command> {
         if self.can_fire(now) {
             self.fire_deferred(now);
@@ -182,7 +191,7 @@ impl Scheduler {
         std::mem::take(&mut self.commands)
     }
 
-    /// How long to wait for an event before the next [`Scheduler::fire_due`].
+    /// Returns how long the caller may wait for an event before it calls [`Scheduler::fire_due`].
     pub fn wait(&self, now: Timestamp) -> std::time::Duration {
         let deferred = (!self.refunded.is_empty()).then_some(now);
         let due = deferred.or(self.engine.deadline());
@@ -191,12 +200,13 @@ impl Scheduler {
         wait.try_into().unwrap_or_default()
     }
 
-    /// How many streams are open.
+    /// Returns the number of open streams.
     pub fn streams(&self) -> usize {
         self.streams.count()
     }
 
-    /// Counts all jobs of this replica, by [`crate::name::consumer`].
+    /// Returns a summary of this replica's jobs for each app and actor type
+    /// ([`crate::name::consumer`]).
     pub fn summaries(&self, now: Timestamp) -> BTreeMap<&str, Summary> {
         self.engine.summaries(now)
     }
@@ -218,7 +228,7 @@ impl Scheduler {
     }
 
     fn fire_queued(&mut self, now: Timestamp) {
-        for _ in 0..MAX_FIRED_AT_ONCE {
+        for _ in 0..MAX_FIRED_PER_BATCH {
             match self.engine.next_due(now) {
                 Some(trigger) if self.windows.admits(&trigger) => self.fire(now, trigger),
                 Some(trigger) => self.engine.defer(&trigger),
@@ -246,12 +256,14 @@ impl Scheduler {
 
     fn open(&mut self, now: Timestamp, stream: StreamId, subscription: Subscription) {
         match self.streams.open(now, stream, subscription) {
-            Ok(consumers) => consumers.iter().for_each(|it| self.engine.release(it)),
-            Err(error) => self.commands.push(Command::Refuse { stream, error }),
+            Ok(consumers) => consumers
+                .iter()
+                .for_each(|consumer| self.engine.release(consumer)),
+            Err(error) => self.commands.push(Command::Reject { stream, error }),
         }
     }
 
-    /// Takes what has come of the streams, until nothing comes of it any more.
+    /// Processes the outputs of the streams until they produce no more.
     fn settle(&mut self, now: Timestamp) {
         loop {
             let outputs = self.streams.take_outputs();
@@ -266,7 +278,7 @@ impl Scheduler {
 
     fn execute(&mut self, now: Timestamp, output: Output) {
         match output {
-            // It has waited at a gate for too long.
+            // The job changed, or the replica stopped firing, while the job waited at a gate.
             Output::Send {
                 stream,
                 id,

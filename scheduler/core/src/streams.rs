@@ -1,7 +1,8 @@
-//! The open streams of `WatchJobs`: which of them gets a due job, and what became of it.
+//! Routes due jobs to the open `WatchJobs` streams, and tracks the outcome of each delivery.
 //!
-//! Streams that take the same jobs take turns. What a stream has not acknowledged when it ends is
-//! undeliverable, and so is what has no stream. Limits of concurrency are in [`gates`].
+//! A *consumer* is an app or an actor type, identified by the name prefix of its jobs. The streams
+//! of one consumer are served round-robin. A job is undeliverable if its consumer has no stream, or
+//! if the stream closes before acknowledging it. Concurrency limits are enforced by [`gates`].
 
 mod gates;
 mod route;
@@ -20,41 +21,42 @@ use self::{
 };
 use crate::{engine::Trigger, job::Outcome, membership::Partition};
 
-/// A stream, numbered by the shell; never reused.
+/// Identifies a stream. The caller assigns the IDs and never reuses one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StreamId(pub u64);
 
-/// What comes of an event.
+/// An output of [`Streams`] that the caller must handle.
 #[derive(Clone, Debug)]
 pub enum Output {
     /// Send a job to a stream.
     Send {
-        /// Where to.
+        /// The destination stream.
         stream: StreamId,
-        /// What the stream acknowledges it by: 1, 2, 3 and so on.
+        /// The delivery ID that the stream uses in its acknowledgment. Starts at 1 for each stream.
         id: u64,
-        /// What.
+        /// The job to send.
         trigger: Trigger,
     },
-    /// A delivery has ended.
+    /// A delivery has completed.
     Resolved {
-        /// What was delivered.
+        /// The job that the delivery was for.
         trigger: Trigger,
-        /// How it ended.
+        /// The result of the delivery.
         outcome: Outcome,
-        /// From when the job was handed over, with the time it waited at a gate.
+        /// Time since the job was passed to [`Streams::deliver`], including any wait caused by a
+        /// concurrency limit.
         latency: SignedDuration,
     },
-    /// A gate's figures have changed.
+    /// A metric of a concurrency limit has changed.
     Gate(GateMetric),
 }
 
-/// See the module's text.
+/// The open streams of one replica, with their routes and concurrency limits.
 #[derive(Debug, Default)]
 pub struct Streams {
     share: Partition,
     open: HashMap<StreamId, Stream>,
-    /// By what the names of jobs start with.
+    /// The streams of each app or actor type, keyed by the name prefix of its jobs.
     routes: HashMap<String, Route>,
     gates: HashMap<String, Gates<Handover>>,
     outputs: Vec<Output>,
@@ -68,7 +70,7 @@ struct Stream {
     in_flight: BTreeMap<u64, (Handover, Permit)>,
 }
 
-/// A job that is due, and since when it has been here.
+/// A due job and the time at which it was passed to [`Streams::deliver`].
 #[derive(Debug)]
 struct Handover {
     trigger: Trigger,
@@ -78,10 +80,12 @@ struct Handover {
 // === impl Streams ===
 
 impl Streams {
-    /// Opens a stream. Returns what the names of jobs start with that it takes.
+    /// Opens a stream. Returns the name prefixes of the jobs that the stream accepts, one prefix
+    /// per app or actor type.
     ///
     /// # Errors
-    /// If the stream must be refused.
+    /// Fails if the subscription lists a target type twice, matches no jobs, or exceeds the maximum
+    /// number of concurrency limits.
     pub fn open(
         &mut self,
         now: Timestamp,
@@ -94,7 +98,9 @@ impl Streams {
             .iter()
             .map(|(consumer, _)| consumer.clone())
             .collect();
-        let known = limited.iter().filter_map(|it| self.gates.get(it));
+        let known = limited
+            .iter()
+            .filter_map(|consumer| self.gates.get(consumer));
         if limits.len().max(known.map(Gates::len).sum()) > MAX_LIMITS {
             return Err(SubscriptionError::Limits);
         }
@@ -113,19 +119,20 @@ impl Streams {
             in_flight: BTreeMap::new(),
         };
         self.open.insert(stream, opened);
-        // It may have raised a limit.
+        // The new stream may have raised a limit.
         for consumer in limited {
             self.send_waiting(now, &consumer);
         }
         Ok(consumers)
     }
 
-    /// How many streams are open.
+    /// Returns the number of open streams.
     pub fn count(&self) -> usize {
         self.open.len()
     }
 
-    /// Whether a stream takes the jobs whose names start with this.
+    /// Returns true if at least one open stream accepts the jobs of `consumer` (an app or actor
+    /// type).
     pub fn is_served(&self, consumer: &str) -> bool {
         self.routes.contains_key(consumer)
     }
@@ -136,12 +143,13 @@ impl Streams {
         gates.is_some_and(|gates| !gates.are_open(&trigger.concurrency_key(), self.share))
     }
 
-    /// What has come of the calls since the last time.
+    /// Removes and returns the outputs produced since the last call.
     pub fn take_outputs(&mut self) -> Vec<Output> {
         std::mem::take(&mut self.outputs)
     }
 
-    /// Hands over a job that is due.
+    /// Sends a due job to a stream, or queues the job if a concurrency limit is reached. Reports
+    /// the job as undeliverable if no stream accepts it.
     pub fn deliver(&mut self, now: Timestamp, trigger: Trigger) {
         let handover = Handover {
             trigger,
@@ -164,10 +172,10 @@ impl Streams {
         self.report(&consumer);
     }
 
-    /// Ends a delivery. Ignored if the stream has none with this id.
+    /// Completes a delivery. Does nothing if the stream has no delivery in flight with this ID.
     pub fn acknowledge(&mut self, now: Timestamp, stream: StreamId, id: u64, outcome: Outcome) {
         let stream = self.open.get_mut(&stream);
-        if let Some((handover, permit)) = stream.and_then(|it| it.in_flight.remove(&id)) {
+        if let Some((handover, permit)) = stream.and_then(|open| open.in_flight.remove(&id)) {
             let consumer = handover.trigger.consumer().to_owned();
             self.resolve(now, handover, outcome);
             self.leave(&consumer, &permit);
@@ -175,8 +183,7 @@ impl Streams {
         }
     }
 
-    /// Closes a stream: nothing is sent to it from now on, and what it has not acknowledged is
-    /// undeliverable.
+    /// Closes a stream, and reports its unacknowledged jobs as undeliverable.
     pub fn close(&mut self, now: Timestamp, stream: StreamId) {
         let Some(closed) = self.open.remove(&stream) else {
             return;
@@ -203,7 +210,8 @@ impl Streams {
         }
     }
 
-    /// Takes another part of each limit, since the number of replicas has changed.
+    /// Sets this replica's share of each concurrency limit, after the number of replicas has
+    /// changed.
     pub fn set_share(&mut self, now: Timestamp, share: Partition) {
         self.share = share;
         for consumer in self.gates.keys().cloned().collect::<Vec<_>>() {
@@ -211,7 +219,9 @@ impl Streams {
         }
     }
 
-    /// Sends what waits at gates and may pass, and gives up what has no stream any more.
+    /// Sends the waiting jobs of `consumer` (an app or actor type), as far as the concurrency
+    /// limits now allow. If `consumer` has no stream left, reports its waiting jobs as
+    /// undeliverable.
     fn send_waiting(&mut self, now: Timestamp, consumer: &str) {
         while let Some(gates) = self.gates.get_mut(consumer) {
             if self.routes.contains_key(consumer) {
@@ -260,7 +270,8 @@ impl Streams {
         });
     }
 
-    /// Passes on the figures of the gates, and forgets gates that nobody needs.
+    /// Moves the concurrency metrics of `consumer` (an actor type) to the outputs. Also removes the
+    /// state of that actor type's concurrency limits if they are unused.
     fn report(&mut self, consumer: &str) {
         if let Some(gates) = self.gates.get_mut(consumer) {
             let metrics = std::mem::take(&mut gates.metrics);

@@ -1,4 +1,4 @@
-//! The storage that the jobs of each namespace use.
+//! Tracks the storage that the jobs of each namespace use.
 //!
 //! Every replica watches all jobs, so each one computes the usage without asking the others.
 
@@ -10,14 +10,15 @@ use std::{
 
 /// The size above which a job is large, in bytes.
 ///
-/// Large jobs have a separate, smaller quota, because they allow a few requests to occupy a lot of
+/// Large jobs have a separate, smaller quota. Without that quota, a few requests could use a lot of
 /// memory in etcd and in the scheduler.
 pub const LARGE_JOB: usize = 64 * 1024;
 
 /// The stored bytes per namespace. All job names are composed names.
 #[derive(Debug, Default)]
 pub struct Usage {
-    /// The size of each job, by the hash of its name, since there may be a million.
+    /// The size of each job, keyed by a hash of its name to save memory. There may be a million
+    /// jobs.
     jobs: HashMap<u64, u32>,
     /// The size of each large job, by name.
     large_jobs: BTreeMap<Box<str>, u64>,
@@ -81,8 +82,8 @@ impl Usage {
     /// Checks whether a job of `size` bytes fits into the quota of its namespace.
     ///
     /// # Errors
-    /// Returns the quota that the job would exceed. A job that is no larger than the version that
-    /// it replaces always fits.
+    /// Returns the quota that the job would exceed. Overwriting a job is always allowed if the new
+    /// version is no larger than the old one.
     pub fn check(&self, name: &str, size: usize, quota: Space) -> Result<(), Exceeded> {
         let old = self.jobs.get(&self.hasher.hash_one(name)).copied();
         let size = u32::try_from(size).unwrap_or(u32::MAX);

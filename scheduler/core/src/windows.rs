@@ -4,25 +4,28 @@ use std::collections::HashMap;
 
 use crate::{Trigger, name::namespace_and_target};
 
-/// One app or actor type can use this fraction of the window of its namespace. An app that stops
-/// acknowledging therefore does not block the other apps of the namespace.
+/// Divisor that gives the in-flight limit of one app or actor type. Each may use `1 /
+/// CONSUMER_SHARE` of its namespace's in-flight quota. If an app stops acknowledging jobs, the
+/// other apps in the namespace can still use the rest.
 const CONSUMER_SHARE: u64 = 4;
-/// The smallest charge for a job, in bytes. It covers the bookkeeping for one delivery.
+/// Minimum number of bytes that each job counts toward the in-flight limits. This minimum covers
+/// the bookkeeping for one delivery.
 const MIN_CHARGE: u64 = 256;
 
-/// The bytes in flight per namespace and per consumer.
+/// Tracks the unacknowledged bytes of each namespace, app and actor type. Each has a limit, called
+/// its *window*.
 ///
-/// A window admits a job unless it is already full. A job larger than the window is therefore
-/// still delivered, and a window is exceeded by at most one job.
+/// A window admits a job unless the window is already full. A job larger than the window is
+/// therefore still delivered. A window is exceeded by at most one job.
 #[derive(Debug)]
 pub(crate) struct Windows {
-    /// The size of the window of each namespace, in bytes.
+    /// Limit on the unacknowledged bytes of each namespace.
     size: u64,
     namespaces: Charges,
     consumers: Charges,
 }
 
-/// Bytes by name. Names without a charge are removed.
+/// Unacknowledged bytes by namespace, app or actor type. Entries are removed when they reach zero.
 #[derive(Debug, Default)]
 struct Charges(HashMap<String, u64>);
 
@@ -45,7 +48,8 @@ impl Windows {
         self.consumers.get(consumer) <= self.size / CONSUMER_SHARE
     }
 
-    /// Returns true if both windows of a job admit it.
+    /// Returns true if the job may be sent under the limits on unacknowledged bytes. The job's
+    /// namespace must be below its limit, and so must the job's app or actor type.
     pub(crate) fn admits(&self, trigger: &Trigger) -> bool {
         self.namespace_has_room(namespace(trigger)) && self.consumer_has_room(trigger.consumer())
     }

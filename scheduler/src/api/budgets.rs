@@ -16,43 +16,47 @@ use crate::{
 };
 
 const KIB: usize = 1024;
-/// The part of each job that does not count toward the rate limits. Reminders and workflow steps
-/// without a large payload are therefore never delayed by them.
+/// Number of bytes per job that do not count toward the rate limits. Rate limits therefore never
+/// delay reminders and workflow steps that have no large payload.
 const FREE_BYTES: usize = KIB;
-/// The longest that a request is delayed by a rate limit. It is refused beyond that.
+/// Maximum time for which a rate limit delays a request. A request that would have to wait longer
+/// is rejected.
 const MAX_DELAY: Duration = Duration::from_secs(5);
-/// The longest that a request waits for other requests of its namespace.
+/// Maximum time that a request waits behind other requests from the same namespace.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(30);
-/// The delay before a request is refused, so that a client that retries at once uses little CPU.
-const REFUSAL_DELAY: Duration = Duration::from_secs(1);
-/// The shortest time between two log lines about refusals.
+/// Delay before a rejection is returned, so that a client that retries immediately uses little CPU.
+const REJECTION_DELAY: Duration = Duration::from_secs(1);
+/// Minimum interval between log lines about rejected requests.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
-/// The number of writes that one namespace can have in etcd's queue. The writes of other
-/// namespaces wait behind at most this many.
+/// Maximum number of writes that one namespace can have in etcd's queue. This limits how long one
+/// namespace can delay the writes of other namespaces.
 const MAX_WRITES: usize = 128;
-/// The number of writes that a bulk delete counts as.
+/// Weight of one bulk delete: it counts as this many writes toward [`MAX_WRITES`].
 const BULK_WEIGHT: usize = 8;
-/// The number of lists that a namespace can have requested and not yet read.
+/// Maximum number of unfinished list requests per namespace. A request is unfinished until the
+/// client has read the response.
 const MAX_LISTS: usize = 4;
-/// The number of single jobs that a namespace can have requested and not yet read.
+/// Maximum number of unfinished get requests per namespace. A request is unfinished until the
+/// client has read the response.
 const MAX_GETS: usize = 16;
-/// The number of keys per page of a list or bulk delete, unless the range has large jobs.
+/// Number of keys per page for a list or bulk delete, unless the key range contains large jobs.
 const PAGE_KEYS: usize = 100;
-/// If the large jobs in a range exceed this number of bytes, pages have [`LARGE_PAGE_KEYS`].
+/// Threshold for the total size of the large jobs in a key range, in bytes. Above it, the page size
+/// drops to [`LARGE_PAGE_KEYS`].
 const MAX_LARGE_PAGE_BYTES: u64 = 4 * 1024 * 1024;
 const LARGE_PAGE_KEYS: usize = 2;
 
-/// A part of a budget. It is returned when this value is dropped.
+/// A reserved part of a namespace's budget. Dropping the permit releases the reservation.
 pub(super) type Permit = Share<String>;
 
-/// The budgets of all namespaces on this replica.
+/// The quotas and rate limits that this replica enforces for each namespace.
 #[derive(Debug)]
 pub(crate) struct Budgets {
     limits: Limits,
     usage: Arc<Mutex<Usage>>,
     hosts: Hosts,
     pod_events: PodEvents,
-    /// The earliest time at which another refusal is logged.
+    /// The earliest time at which the next rejected request may be logged.
     next_log: Mutex<Instant>,
     write_rate: Rate,
     read_rate: Rate,
@@ -70,9 +74,9 @@ struct Rate {
     limiter: Mutex<RateLimiter>,
 }
 
-/// The reason why a request is refused.
+/// The error for a request that exceeds a namespace limit.
 #[derive(Debug)]
-pub(super) struct Refusal(Status);
+pub(super) struct Rejection(Status);
 
 // === impl Budgets ===
 
@@ -99,8 +103,9 @@ impl Budgets {
         }
     }
 
-    /// Waits until a job of `size` bytes with this composed name can be written.
-    pub(super) async fn schedule(&self, name: &str, size: usize) -> Result<Permit, Refusal> {
+    /// Waits until the namespace may write a job of `size` bytes. `name` is the job's composed
+    /// name.
+    pub(super) async fn schedule(&self, name: &str, size: usize) -> Result<Permit, Rejection> {
         self.check_space(name, size)?;
         let charged = size.saturating_sub(FREE_BYTES);
         if charged > 0 {
@@ -113,17 +118,17 @@ impl Budgets {
     }
 
     /// Waits until a job can be deleted. No quota or rate limit applies to deletes.
-    pub(super) async fn delete(&self, namespace: &str) -> Result<Permit, Refusal> {
+    pub(super) async fn delete(&self, namespace: &str) -> Result<Permit, Rejection> {
         queue(&self.writes, namespace, 1).await
     }
 
     /// Waits until a range of jobs can be deleted.
-    pub(super) async fn delete_all(&self, namespace: &str) -> Result<Permit, Refusal> {
+    pub(super) async fn delete_all(&self, namespace: &str) -> Result<Permit, Rejection> {
         queue(&self.writes, namespace, BULK_WEIGHT).await
     }
 
     /// Waits until a job can be read. The permits must be held until the response is sent.
-    pub(super) async fn get(&self, name: &str) -> Result<[Permit; 2], Refusal> {
+    pub(super) async fn get(&self, name: &str) -> Result<[Permit; 2], Rejection> {
         let charged = self.usage.lock().size(name).saturating_sub(FREE_BYTES);
         if charged > 0 {
             self.throttle(&self.read_rate, namespace(name), charged)
@@ -135,23 +140,26 @@ impl Budgets {
         ])
     }
 
-    /// Waits until a list can be started. The permit must be held until the response is sent.
-    pub(super) async fn list(&self, namespace: &str) -> Result<Permit, Refusal> {
+    /// Waits until the namespace may start a list request. The permit must be held until the
+    /// response is sent.
+    pub(super) async fn list(&self, namespace: &str) -> Result<Permit, Rejection> {
         let permit = queue(&self.lists, namespace, 1).await?;
-        // A page is charged after it is read, so the debt must be checked before the first one.
+        // A page is charged only after it is read, so check the rate limit before the first page.
         self.throttle(&self.read_rate, namespace, 0).await?;
         Ok(permit)
     }
 
-    /// Charges one page to a list. The permit must be held until the response is sent.
-    pub(super) async fn page(&self, namespace: &str, bytes: usize) -> Result<Permit, Refusal> {
-        // A list must not wait for memory while it holds some: two lists could block each other.
+    /// Charges one page of a list response to the namespace. The permit must be held until the
+    /// response is sent.
+    pub(super) async fn page(&self, namespace: &str, bytes: usize) -> Result<Permit, Rejection> {
+        // A list request must not wait for more memory while it holds some, or two requests could
+        // deadlock.
         let permit = self
             .response_kib
             .try_take_many(namespace.to_owned(), bytes / KIB);
         self.throttle(&self.read_rate, namespace, bytes).await?;
         permit.ok_or_else(|| {
-            Refusal::quota(namespace, "namespace-response-quota", self.limits.responses)
+            Rejection::quota(namespace, "namespace-response-quota", self.limits.responses)
         })
     }
 
@@ -160,7 +168,8 @@ impl Budgets {
         self.usage.lock().job_count()
     }
 
-    /// Returns the number of keys per page that keeps the pages of a range below about 10 MiB.
+    /// Returns the number of jobs per page for reading the jobs with this prefix. The number keeps
+    /// each page below about 10 MiB.
     pub(super) fn page_keys(&self, prefix: &str) -> usize {
         if self.usage.lock().large_bytes(prefix) > MAX_LARGE_PAGE_BYTES {
             LARGE_PAGE_KEYS
@@ -169,10 +178,11 @@ impl Budgets {
         }
     }
 
-    /// Reports a refusal and returns the status for the client, after [`REFUSAL_DELAY`].
-    pub(super) async fn refuse(&self, Refusal(status): Refusal) -> Status {
+    /// Logs and publishes a rejection, waits for [`REJECTION_DELAY`], and returns the status for
+    /// the client.
+    pub(super) async fn reject(&self, Rejection(status): Rejection) -> Status {
         events::namespace_limit_reached(&self.pod_events, status.message(), self.may_log());
-        sleep(REFUSAL_DELAY).await;
+        sleep(REJECTION_DELAY).await;
         status
     }
 
@@ -185,21 +195,21 @@ impl Budgets {
         is_due
     }
 
-    fn check_space(&self, name: &str, size: usize) -> Result<(), Refusal> {
+    fn check_space(&self, name: &str, size: usize) -> Result<(), Rejection> {
         let quota = self.limits.space;
         let checked = self.usage.lock().check(name, size, quota);
         checked.map_err(|exceeded| match exceeded {
             Exceeded::Total => {
-                Refusal::quota(namespace(name), "namespace-space-quota", quota.total)
+                Rejection::quota(namespace(name), "namespace-space-quota", quota.total)
             }
             Exceeded::Large => {
-                Refusal::quota(namespace(name), "namespace-large-job-quota", quota.large)
+                Rejection::quota(namespace(name), "namespace-large-job-quota", quota.large)
             }
         })
     }
 
-    async fn throttle(&self, rate: &Rate, namespace: &str, bytes: usize) -> Result<(), Refusal> {
-        // daprd spreads its calls evenly, so each replica enforces an equal part of the rate.
+    async fn throttle(&self, rate: &Rate, namespace: &str, bytes: usize) -> Result<(), Rejection> {
+        // daprd spreads its calls evenly, so each replica enforces an equal share of the rate.
         let replicas = self.hosts.borrow().as_ref().map_or(1, Vec::len).max(1);
         let delay = rate.reserve(namespace, bytes.saturating_mul(replicas))?;
         if !delay.is_zero() {
@@ -221,44 +231,47 @@ impl Rate {
         }
     }
 
-    /// Charges `bytes`, and returns how long the request must wait.
-    fn reserve(&self, namespace: &str, bytes: usize) -> Result<Duration, Refusal> {
+    /// Charges `bytes` to the namespace and returns how long the request must wait.
+    fn reserve(&self, namespace: &str, bytes: usize) -> Result<Duration, Rejection> {
         let (mut limiter, now) = (self.limiter.lock(), self.epoch.elapsed());
         let delay = limiter.delay(namespace, now);
         if delay > MAX_DELAY {
-            return Err(Refusal::rate(namespace, self.flag, self.bytes_per_second));
+            return Err(Rejection::rate(namespace, self.flag, self.bytes_per_second));
         }
         limiter.charge(namespace, bytes as u64, self.bytes_per_second, now);
         Ok(delay)
     }
 }
 
-// === impl Refusal ===
+// === impl Rejection ===
 
-impl Refusal {
+impl Rejection {
     fn quota(namespace: &str, flag: &str, limit: u64) -> Self {
-        Self(Status::resource_exhausted(reached(namespace, flag, limit)))
+        Self(Status::resource_exhausted(limit_message(
+            namespace, flag, limit,
+        )))
     }
 
-    /// daprd retries the reminders of a workflow after `UNAVAILABLE`, but not after
-    /// `RESOURCE_EXHAUSTED` (`pkg/actors/targets/workflow/common/retry.go`).
+    /// Creates the rejection for an exceeded rate limit. It has the code `UNAVAILABLE`, because
+    /// daprd retries workflow reminders after that code but not after `RESOURCE_EXHAUSTED`
+    /// (`pkg/actors/targets/workflow/common/retry.go`).
     fn rate(namespace: &str, flag: &str, limit: u64) -> Self {
-        Self(Status::unavailable(reached(namespace, flag, limit)))
+        Self(Status::unavailable(limit_message(namespace, flag, limit)))
     }
 }
 
-fn reached(namespace: &str, flag: &str, limit: u64) -> String {
+fn limit_message(namespace: &str, flag: &str, limit: u64) -> String {
     let limit = quantity(limit);
     format!(
-        "request refused: namespace {namespace} has reached the scheduler's limit --{flag}={limit}"
+        "request rejected: namespace {namespace} has reached the scheduler's limit --{flag}={limit}"
     )
 }
 
-async fn queue(quota: &Quota<String>, namespace: &str, weight: usize) -> Result<Permit, Refusal> {
+async fn queue(quota: &Quota<String>, namespace: &str, weight: usize) -> Result<Permit, Rejection> {
     let permit = timeout(QUEUE_TIMEOUT, quota.take_many(namespace.to_owned(), weight)).await;
     permit.map_err(|_| {
-        Refusal(Status::unavailable(format!(
-            "request refused: namespace {namespace} has too many requests in progress, or its \
+        Rejection(Status::unavailable(format!(
+            "request rejected: namespace {namespace} has too many requests in progress, or its \
              sidecars do not read their responses"
         )))
     })
@@ -278,7 +291,8 @@ mod tests {
 
     const MIB: usize = 1024 * KIB;
 
-    /// The default budgets of one of three replicas with mTLS.
+    /// Returns the default budgets of one replica, in a cluster that has three replicas and uses
+    /// mTLS.
     fn budgets() -> Budgets {
         let flags: Flags = trilby_config::args::parse_from(["scheduler".into()]).unwrap();
         let (_, hosts) = watch::channel(Some(vec![String::new(); 3]));
@@ -300,12 +314,16 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_namespace_over_its_rate_delays_neither_small_jobs_nor_other_namespaces() {
+    async fn rate_limit_delays_neither_small_jobs_nor_other_namespaces() {
         let budgets = budgets();
         let flood = (0..100).map(|_| budgets.schedule("app||evil||a||job", 3 * MIB));
         let mut flood = futures::future::join_all(flood).await;
-        let Refusal(status) = flood.pop().unwrap().unwrap_err();
-        assert_eq!(status.code(), Code::Unavailable, "workflows retry");
+        let Rejection(status) = flood.pop().unwrap().unwrap_err();
+        assert_eq!(
+            status.code(),
+            Code::Unavailable,
+            "workflows retry only on UNAVAILABLE"
+        );
         assert!(status.message().ends_with("--namespace-write-rate=2Mi"));
 
         let start = Instant::now();
@@ -316,11 +334,15 @@ mod tests {
         for _ in 0..100_000 {
             budgets.schedule("app||evil||a||step", KIB).await.unwrap();
         }
-        assert_eq!(Instant::now(), start, "on the paused clock");
+        assert_eq!(
+            Instant::now(),
+            start,
+            "no time should pass on the paused clock"
+        );
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_namespace_over_its_read_rate_starts_no_list() {
+    async fn rejects_list_when_namespace_exceeds_read_rate() {
         let budgets = budgets();
         budgets.read_rate.reserve("evil", 1000 * MIB).unwrap();
         budgets.list("evil").await.unwrap_err();
@@ -328,10 +350,10 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn unread_lists_hold_no_more_than_the_response_quota() {
+    async fn unread_list_responses_are_limited_by_the_response_quota() {
         let budgets = budgets();
         let unread = budgets.page("evil", 30 * MIB).await.unwrap();
-        let Refusal(status) = budgets.page("evil", 3 * MIB).await.unwrap_err();
+        let Rejection(status) = budgets.page("evil", 3 * MIB).await.unwrap_err();
         assert!(
             status
                 .message()

@@ -1,4 +1,4 @@
-//! Who calls, and what of: sidecars speak for their own app alone.
+//! Authenticates callers and authorizes their requests. A sidecar may act only for its own app.
 
 use tonic::{Extensions, Status};
 use trilby_identity_core::{SpiffeId, Workload};
@@ -6,24 +6,25 @@ use trilby_net::Peer;
 use trilby_proto::scheduler::v1::{JobMetadata, job_target_metadata::Type};
 use trilby_scheduler_core::Subscription;
 
-/// What the actor types of workflows begin with, before `<namespace>.<app ID>.`.
-const INTERNAL: &str = "dapr.internal.";
+/// Prefix of the names of workflow actor types. Each name continues with `<namespace>.<app ID>.`.
+const INTERNAL_ACTOR_PREFIX: &str = "dapr.internal.";
 
-/// A caller, as its certificate says.
+/// The identity of a caller, taken from its client certificate.
 #[derive(Clone, Debug)]
 pub(super) enum Caller {
-    /// There are no certificates, and it is believed.
+    /// mTLS is disabled, so the namespace and app ID in the request are trusted.
     Plain,
-    /// Its certificate is of no app.
+    /// The caller's certificate does not identify an app.
     Unknown,
-    /// An app. Its trust domain is not compared.
+    /// An authenticated app. Its trust domain is not checked.
     App(Workload),
 }
 
 // === impl Caller ===
 
 impl Caller {
-    /// The caller of a request with these extensions, to a server that asks for certificates or not.
+    /// Identifies the caller from a request's extensions. `has_tls` is true if the server requires
+    /// client certificates.
     pub(super) fn of(extensions: &Extensions, has_tls: bool) -> Self {
         if !has_tls {
             return Self::Plain;
@@ -32,7 +33,7 @@ impl Caller {
         id.and_then(workload).map_or(Self::Unknown, Self::App)
     }
 
-    /// Refuses who speaks for another app. Codes and texts are those of Dapr.
+    /// Rejects a caller that acts for another app. Status codes and messages match Dapr's.
     fn authorize(&self, namespace: &str, app_id: &str) -> Result<(), Status> {
         if namespace.is_empty() || app_id.is_empty() {
             return Err(Status::invalid_argument(
@@ -49,23 +50,32 @@ impl Caller {
         }
     }
 
-    /// The same for a job, and refuses reminders of another app's workflows. An activity may tell a
-    /// workflow of another app its result, once.
+    /// Authorizes a request for a job. Rejects a caller that acts for another app or accesses the
+    /// workflow reminders of another app.
+    ///
+    /// As an exception, a workflow activity may create a reminder that reports the activity's
+    /// result to another app's workflow. `new_name` is the job name, and is set only if the request
+    /// creates a job without overwriting.
     pub(super) fn authorize_job(
         &self,
         metadata: &JobMetadata,
-        new: Option<&str>,
+        new_name: Option<&str>,
     ) -> Result<(), Status> {
         let JobMetadata {
             namespace, app_id, ..
         } = metadata;
         self.authorize(namespace, app_id)?;
-        let target = metadata.target.as_ref().and_then(|it| it.r#type.as_ref());
+        let target = metadata
+            .target
+            .as_ref()
+            .and_then(|target| target.r#type.as_ref());
         let Some(Type::Actor(actor)) = target else {
             return Ok(());
         };
-        let is_result = new.is_some_and(|name| name.starts_with("activity-result-"))
-            && actor.r#type.starts_with(&format!("{INTERNAL}{namespace}."))
+        let is_result = new_name.is_some_and(|name| name.starts_with("activity-result-"))
+            && actor
+                .r#type
+                .starts_with(&format!("{INTERNAL_ACTOR_PREFIX}{namespace}."))
             && actor.r#type.ends_with(".workflow")
             && !actor.r#type.contains('|');
         if is_result {
@@ -75,16 +85,18 @@ impl Caller {
         }
     }
 
-    /// The same for a stream, which may neither take nor limit the reminders of another app's workflows.
+    /// Authorizes a job stream. The stream must be for the caller's own app. It must not subscribe
+    /// to another app's workflow reminders or set concurrency limits on them.
     pub(super) fn authorize_stream(&self, stream: &Subscription) -> Result<(), Status> {
         self.authorize(&stream.namespace, &stream.app_id)?;
-        let limited = stream.limits.iter().map(|it| &it.actor_type);
+        let limited = stream.limits.iter().map(|limit| &limit.actor_type);
         let mut types = stream.actor_types.iter().chain(limited);
-        types.try_for_each(|it| self.authorize_actor_type(it))
+        types.try_for_each(|actor_type| self.authorize_actor_type(actor_type))
     }
 
     fn authorize_actor_type(&self, actor_type: &str) -> Result<(), Status> {
-        let (Self::App(own), Some(owner)) = (self, actor_type.strip_prefix(INTERNAL)) else {
+        let (Self::App(own), Some(owner)) = (self, actor_type.strip_prefix(INTERNAL_ACTOR_PREFIX))
+        else {
             return Ok(());
         };
         let (namespace, app_id) = (&own.namespace, &own.app_id);
@@ -122,14 +134,14 @@ mod tests {
     #[case(Caller::Unknown, "default", "app", Some(Code::Unauthenticated))]
     #[case(app(), "other", "app", Some(Code::PermissionDenied))]
     #[case(app(), "default", "b", Some(Code::PermissionDenied))]
-    fn apps_speak_for_themselves(
+    fn authorizes_callers_only_for_their_own_app(
         #[case] caller: Caller,
         #[case] namespace: &str,
         #[case] app_id: &str,
-        #[case] refused: Option<Code>,
+        #[case] expected_code: Option<Code>,
     ) {
-        let answer = caller.authorize(namespace, app_id);
-        assert_eq!(answer.err().map(|status| status.code()), refused);
+        let result = caller.authorize(namespace, app_id);
+        assert_eq!(result.err().map(|status| status.code()), expected_code);
     }
 
     #[rstest]
@@ -149,9 +161,9 @@ mod tests {
         Some("activity-result-1"),
         false
     )]
-    fn workflows_are_their_apps_own(
+    fn restricts_workflow_reminders_to_the_owning_app(
         #[case] actor_type: &str,
-        #[case] new: Option<&str>,
+        #[case] new_name: Option<&str>,
         #[case] is_allowed: bool,
     ) {
         let actor = TargetActorReminder {
@@ -166,6 +178,6 @@ mod tests {
             }),
             ..JobMetadata::default()
         };
-        assert_eq!(app().authorize_job(&metadata, new).is_ok(), is_allowed);
+        assert_eq!(app().authorize_job(&metadata, new_name).is_ok(), is_allowed);
     }
 }

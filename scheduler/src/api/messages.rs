@@ -1,4 +1,5 @@
-//! Between what sidecars send and what is stored. Both have messages of their own for the same data.
+//! Converts between the gRPC messages of sidecars and the stored records. The two use separate
+//! protobuf types for the same data.
 
 use prost::{DecodeError, Message};
 use prost_types::Any;
@@ -15,17 +16,18 @@ use trilby_scheduler_core::{
     streams::{Limit, TargetType},
 };
 
-/// The same data as another message with the same field numbers.
+/// Converts a message to another protobuf type that has the same field numbers.
 pub(super) fn convert<M: Message + Default>(message: &impl Message) -> Result<M, DecodeError> {
     M::decode(&*message.encode_to_vec())
 }
 
-/// An error that Dapr's scheduler has no code for. daprd makes an HTTP 500 of it.
+/// Returns an `UNKNOWN` status, which daprd maps to HTTP 500. Use this status for errors that have
+/// no specific code in Dapr's scheduler.
 pub(super) fn unknown(error: impl Into<BoxError>) -> Status {
     Status::unknown(error.into().to_string())
 }
 
-/// What a job is delivered as.
+/// Returns the job's target type (app job or actor reminder), if it has one.
 pub(super) fn target(metadata: &JobMetadata) -> Option<TargetType> {
     match metadata.target.as_ref()?.r#type.as_ref()? {
         Type::Job(_) => Some(TargetType::Job),
@@ -33,7 +35,7 @@ pub(super) fn target(metadata: &JobMetadata) -> Option<TargetType> {
     }
 }
 
-/// A job to be stored.
+/// Converts a job from a request into the spec that is stored.
 pub(super) fn spec(job: Job, metadata: &record::JobMetadata) -> Result<Spec, Status> {
     let policy = job.failure_policy.as_ref().map(convert).transpose();
     Ok(Spec {
@@ -47,7 +49,7 @@ pub(super) fn spec(job: Job, metadata: &record::JobMetadata) -> Result<Spec, Sta
     })
 }
 
-/// A stored job, as it was scheduled.
+/// Converts a stored spec back into the job that the client scheduled.
 pub(super) fn job(spec: Spec) -> Result<Job, DecodeError> {
     let policy = spec.failure_policy.as_ref().map(convert).transpose()?;
     Ok(Job {
@@ -60,7 +62,7 @@ pub(super) fn job(spec: Spec) -> Result<Job, DecodeError> {
     })
 }
 
-/// A stored job with its plain name.
+/// Decodes a stored job for a list response. The result has the job name that the client chose.
 pub(super) fn named_job(composed: &str, value: &[u8]) -> Result<NamedJob, JobError> {
     let spec = record::Job::decode(value)?.spec.unwrap_or_default();
     let metadata = spec.metadata.clone().unwrap_or_default();
@@ -72,7 +74,7 @@ pub(super) fn named_job(composed: &str, value: &[u8]) -> Result<NamedJob, JobErr
     })
 }
 
-/// A due job for a sidecar.
+/// Builds the message that delivers a due job to a sidecar.
 pub(super) fn delivery(id: u64, delivery: Delivery) -> Result<WatchJobsResponse, DecodeError> {
     Ok(WatchJobsResponse {
         name: delivery.name,
@@ -82,7 +84,7 @@ pub(super) fn delivery(id: u64, delivery: Delivery) -> Result<WatchJobsResponse,
     })
 }
 
-/// What a sidecar takes.
+/// Converts the first request of a `WatchJobs` stream into the sidecar's subscription.
 pub(super) fn subscription(initial: WatchJobsRequestInitial) -> Subscription {
     let accept = initial.accept_job_types().map(|target| match target {
         JobTargetType::Job => TargetType::Job,

@@ -1,5 +1,7 @@
-//! The rpcs of sidecars. Codes and texts are those of Dapr's `pkg/scheduler/server`, since daprd tells
-//! apart by them what can be tried again.
+//! The gRPC API that sidecars call.
+//!
+//! Status codes and messages match Dapr's `pkg/scheduler/server`, because daprd uses the codes and
+//! messages to decide which errors to retry.
 
 mod budgets;
 mod caller;
@@ -31,7 +33,7 @@ use trilby_scheduler_core::{
 };
 
 use self::{
-    budgets::Refusal,
+    budgets::Rejection,
     caller::Caller,
     messages::{convert, job, named_job, spec, target, unknown},
     watch_jobs::Watcher,
@@ -46,11 +48,11 @@ use crate::{
 
 pub(crate) use self::budgets::Budgets;
 
-/// A replica that has been without the others for so long sends sidecars to them. When all start,
-/// or one takes over, they agree sooner.
+/// How long a replica waits for a quorum before it redirects sidecars to other replicas. Reaching a
+/// quorum at startup or after a failover normally takes less time.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The service.
+/// Implementation of the `Scheduler` gRPC service.
 #[derive(Clone, Debug)]
 pub(crate) struct Api {
     store: JobStore,
@@ -60,16 +62,16 @@ pub(crate) struct Api {
     watcher: Watcher,
 }
 
-/// Why a request failed.
+/// The reason why a request failed.
 #[derive(Debug)]
 enum Failure {
-    Refused(Refusal),
+    Rejected(Rejection),
     Status(Status),
 }
 
-impl From<Refusal> for Failure {
-    fn from(refusal: Refusal) -> Self {
-        Self::Refused(refusal)
+impl From<Rejection> for Failure {
+    fn from(rejection: Rejection) -> Self {
+        Self::Rejected(rejection)
     }
 }
 
@@ -79,12 +81,13 @@ impl From<Status> for Failure {
     }
 }
 
-type Answer<T> = Result<Response<T>, Status>;
+type RpcResult<T> = Result<Response<T>, Status>;
 
 // === impl Api ===
 
 impl Api {
-    /// Calls wait until there are `hosts`. With TLS, callers are known by their certificates.
+    /// Creates the service. Calls wait until `hosts` has a list of replicas. If `has_tls` is true,
+    /// callers are authenticated by their client certificates.
     pub(crate) fn new(
         store: JobStore,
         budgets: Budgets,
@@ -103,20 +106,23 @@ impl Api {
         }
     }
 
-    /// Waits until the replicas agree. Sidecars ask another replica after `CANCELLED`, and only then.
+    /// Waits until the replicas have a quorum. Fails with `CANCELLED`, because only that status
+    /// code makes sidecars try another replica.
     async fn ready(&self) -> Result<(), Status> {
         let mut hosts = self.hosts.clone();
         let ready = next_hosts(&mut hosts, None);
         match self.watcher.stopping.run_until_cancelled(ready).await {
             Some(Some(_)) => Ok(()),
-            Some(None) => Err(Status::cancelled("this replica can't reach the others")),
+            Some(None) => Err(Status::cancelled(
+                "this replica cannot reach the other replicas",
+            )),
             None => Err(Status::cancelled("server is closing")),
         }
     }
 
-    /// Runs a delete, even if this replica is not a member: a full store can keep replicas from
-    /// joining, and deletes are the way out. If etcd does not respond either, this fails like
-    /// [`Self::ready`].
+    /// Runs a delete request, even if this replica has not joined the other replicas. A full store
+    /// can prevent replicas from joining, and only deletes can free space. If the replica has not
+    /// joined and etcd does not respond, this method fails like [`Self::ready`].
     async fn unless_isolated(
         &self,
         delete: impl Future<Output = Result<(), Failure>>,
@@ -138,30 +144,31 @@ impl Api {
         }
     }
 
-    /// Runs a request. Its memory is released before the delay of a refusal begins.
+    /// Runs a request and converts any failure to a status. If a namespace limit rejects the
+    /// request, the response is delayed. The request's memory is released before that delay.
     async fn within_budget<T>(
         &self,
         request: impl Future<Output = Result<T, Failure>>,
     ) -> Result<T, Status> {
-        let refusal = match request.await {
+        let rejection = match request.await {
             Ok(response) => return Ok(response),
             Err(Failure::Status(status)) => return Err(status),
-            Err(Failure::Refused(refusal)) => refusal,
+            Err(Failure::Rejected(rejection)) => rejection,
         };
-        Err(self.budgets.refuse(refusal).await)
+        Err(self.budgets.reject(rejection).await)
     }
 
     fn authorize<T>(
         &self,
         request: &Request<T>,
         metadata: Option<&JobMetadata>,
-        new: Option<&str>,
+        new_name: Option<&str>,
     ) -> Result<record::JobMetadata, Status> {
         let caller = Caller::of(request.extensions(), self.has_tls);
-        let unnamed = JobMetadata::default();
-        let metadata = metadata.unwrap_or(&unnamed);
-        let authorized = caller.authorize_job(metadata, new);
-        authorized.inspect_err(|_| self.watcher.metrics.error(SidecarError::Authorisation))?;
+        let empty = JobMetadata::default();
+        let metadata = metadata.unwrap_or(&empty);
+        let authorized = caller.authorize_job(metadata, new_name);
+        authorized.inspect_err(|_| self.watcher.metrics.error(SidecarError::Authorization))?;
         convert(metadata).map_err(unknown)
     }
 
@@ -171,9 +178,10 @@ impl Api {
         metadata: &record::JobMetadata,
     ) -> Result<(), Failure> {
         let composed = name::compose(metadata, &request.name).map_err(unknown)?;
-        let asked = request.job.ok_or_else(|| unknown("job is required"))?;
+        let requested = request.job.ok_or_else(|| unknown("job is required"))?;
         let now = Timestamp::now();
-        let job = record::Job::new(spec(asked, metadata)?, now, rand::random()).map_err(unknown)?;
+        let job =
+            record::Job::new(spec(requested, metadata)?, now, rand::random()).map_err(unknown)?;
         let commit = if may_share_revision(&job, now, self.budgets.stored_jobs()) {
             Commit::Grouped
         } else {
@@ -222,7 +230,7 @@ impl Api {
         Ok(holding(ListJobsResponse { jobs }, permits))
     }
 
-    /// Deletes all jobs whose composed names have a prefix.
+    /// Deletes all jobs whose composed names start with `prefix`.
     async fn delete_all(&self, namespace: &str, prefix: &str) -> Result<(), Status> {
         name::validate_prefix(prefix).map_err(unknown)?;
         self.unless_isolated(async {
@@ -238,15 +246,17 @@ impl Api {
     }
 }
 
-/// Whether an ID stands for all that begin with it. Not an app's where apps are authenticated: `shop` would
-/// delete the jobs of `shop-admin`, as it does with Dapr's scheduler.
+/// Returns true if the ID in the request is to be matched as a prefix.
+///
+/// With mTLS, an app ID is never matched as a prefix. Otherwise the app `shop` could delete the
+/// jobs of `shop-admin`. Dapr's scheduler allows such a delete.
 fn is_prefix(request: &DeleteByMetadataRequest, has_tls: bool) -> bool {
     let is_app = request.metadata.as_ref().and_then(target) == Some(TargetType::Job);
     request.id_prefix_match() && !(is_app && has_tls)
 }
 
-/// How Dapr's scheduler words the refusal of a bulk delete.
-fn refusal(status: &Status) -> Status {
+/// Rewords the authorization error of a bulk delete to match Dapr's scheduler.
+fn bulk_delete_error(status: &Status) -> Status {
     let (code, text) = (status.code(), status.message());
     let text = format!("failed to parse metadata: rpc error: code = {code:?} desc = {text}");
     Status::new(code, text)
@@ -260,7 +270,7 @@ impl Scheduler for Api {
     async fn schedule_job(
         &self,
         request: Request<ScheduleJobRequest>,
-    ) -> Answer<ScheduleJobResponse> {
+    ) -> RpcResult<ScheduleJobResponse> {
         self.ready().await?;
         let ScheduleJobRequest {
             metadata,
@@ -269,8 +279,8 @@ impl Scheduler for Api {
             ..
         } = request.get_ref();
         let target = metadata.as_ref().and_then(target);
-        let new = Some(&**name).filter(|_| !overwrite);
-        let metadata = self.authorize(&request, metadata.as_ref(), new)?;
+        let new_name = Some(&**name).filter(|_| !overwrite);
+        let metadata = self.authorize(&request, metadata.as_ref(), new_name)?;
         let stored = self
             .within_budget(self.schedule(request.into_inner(), &metadata))
             .await;
@@ -278,7 +288,7 @@ impl Scheduler for Api {
         stored.map(|()| Response::new(ScheduleJobResponse {}))
     }
 
-    async fn get_job(&self, request: Request<GetJobRequest>) -> Answer<GetJobResponse> {
+    async fn get_job(&self, request: Request<GetJobRequest>) -> RpcResult<GetJobResponse> {
         self.ready().await?;
         let GetJobRequest { metadata, name } = request.get_ref();
         let metadata = self.authorize(&request, metadata.as_ref(), None)?;
@@ -286,7 +296,7 @@ impl Scheduler for Api {
         self.within_budget(self.get(&composed, name)).await
     }
 
-    async fn delete_job(&self, request: Request<DeleteJobRequest>) -> Answer<DeleteJobResponse> {
+    async fn delete_job(&self, request: Request<DeleteJobRequest>) -> RpcResult<DeleteJobResponse> {
         let DeleteJobRequest { metadata, name } = request.get_ref();
         let target = metadata.as_ref().and_then(target);
         let metadata = self.authorize(&request, metadata.as_ref(), None)?;
@@ -300,7 +310,7 @@ impl Scheduler for Api {
         Ok(Response::new(DeleteJobResponse {}))
     }
 
-    async fn list_jobs(&self, request: Request<ListJobsRequest>) -> Answer<ListJobsResponse> {
+    async fn list_jobs(&self, request: Request<ListJobsRequest>) -> RpcResult<ListJobsResponse> {
         self.ready().await?;
         let metadata = self.authorize(&request, request.get_ref().metadata.as_ref(), None)?;
         let prefix = name::selection(&metadata, false).map_err(unknown)?;
@@ -311,9 +321,9 @@ impl Scheduler for Api {
     async fn delete_by_metadata(
         &self,
         request: Request<DeleteByMetadataRequest>,
-    ) -> Answer<DeleteByMetadataResponse> {
+    ) -> RpcResult<DeleteByMetadataResponse> {
         let metadata = self.authorize(&request, request.get_ref().metadata.as_ref(), None);
-        let metadata = metadata.map_err(|status| refusal(&status))?;
+        let metadata = metadata.map_err(|status| bulk_delete_error(&status))?;
         let by_prefix = is_prefix(request.get_ref(), self.has_tls);
         let prefix = name::selection(&metadata, by_prefix).map_err(unknown)?;
         self.delete_all(&metadata.namespace, &prefix).await?;
@@ -323,9 +333,9 @@ impl Scheduler for Api {
     async fn delete_by_name_prefix(
         &self,
         request: Request<DeleteByNamePrefixRequest>,
-    ) -> Answer<DeleteByNamePrefixResponse> {
+    ) -> RpcResult<DeleteByNamePrefixResponse> {
         let metadata = self.authorize(&request, request.get_ref().metadata.as_ref(), None);
-        let metadata = metadata.map_err(|status| refusal(&status))?;
+        let metadata = metadata.map_err(|status| bulk_delete_error(&status))?;
         let prefix = name::selection(&metadata, false).map_err(unknown)?;
         self.delete_all(
             &metadata.namespace,
@@ -338,15 +348,19 @@ impl Scheduler for Api {
     async fn watch_jobs(
         &self,
         request: Request<Streaming<WatchJobsRequest>>,
-    ) -> Answer<Self::WatchJobsStream> {
+    ) -> RpcResult<Self::WatchJobsStream> {
         let caller = Caller::of(request.extensions(), self.has_tls);
         let jobs = self.watcher.clone().watch(caller, request.into_inner());
         Ok(Response::new(jobs.boxed()))
     }
 
-    /// A sidecar takes each list but the first for a reason to connect anew, so only other ones are sent.
-    /// It then picks any replica, and this one only ends the stream if it has no list to give.
-    async fn watch_hosts(&self, _: Request<WatchHostsRequest>) -> Answer<Self::WatchHostsStream> {
+    /// Streams the list of replica addresses. The list is sent again only if it has changed,
+    /// because each new list makes the sidecar reconnect. This replica closes the stream only if it
+    /// has no list to send, because the sidecar may then reconnect to any replica.
+    async fn watch_hosts(
+        &self,
+        _: Request<WatchHostsRequest>,
+    ) -> RpcResult<Self::WatchHostsStream> {
         let mut hosts = self.hosts.clone();
         let lists = stream! {
             let mut sent = None;
@@ -359,7 +373,8 @@ impl Scheduler for Api {
     }
 }
 
-/// The next list other than the one that was sent; none if the replicas don't agree in time.
+/// Waits for a list of replicas that differs from `sent`. Returns `None` if the replicas do not
+/// reach a quorum in time.
 async fn next_hosts(hosts: &mut Hosts, sent: Option<&Vec<String>>) -> Option<Vec<String>> {
     loop {
         let agreed = timeout(QUORUM_TIMEOUT, hosts.wait_for(Option::is_some));

@@ -1,4 +1,4 @@
-//! No rpc does anything for who speaks for another app.
+//! Tests of the gRPC API, mainly that every RPC rejects a caller that acts for another app.
 
 use bytes::{BufMut, BytesMut};
 use rstest::rstest;
@@ -24,9 +24,9 @@ use crate::{
     writer::Writer,
 };
 
-const OWN: &str = "spiffe://elsewhere/ns/default/app";
+const CALLER_ID: &str = "spiffe://elsewhere/ns/default/app";
 
-/// The request of each rpc, for a job of this app.
+/// Returns an encoded request for `rpc` that names the given namespace and app ID.
 fn request(rpc: &str, namespace: String, app_id: String) -> Vec<u8> {
     let initial = WatchJobsRequestInitial {
         namespace: namespace.clone(),
@@ -72,7 +72,7 @@ fn request(rpc: &str, namespace: String, app_id: String) -> Vec<u8> {
     }
 }
 
-/// A scheduler whose etcd does not answer.
+/// Returns an API whose etcd is unreachable.
 fn api(hosts: &watch::Sender<Option<Vec<String>>>) -> Api {
     let metrics = Metrics::default();
     let (_dispatcher, events, _writes) = Dispatcher::new(0, metrics.clone(), PodEvents::default());
@@ -99,7 +99,7 @@ fn api(hosts: &watch::Sender<Option<Vec<String>>>) -> Api {
     )
 }
 
-/// The status of a call by a client with this SPIFFE ID.
+/// Calls `rpc` as a client with the given SPIFFE ID and returns the response status.
 async fn call(rpc: &str, id: Option<&str>, message: &[u8]) -> Status {
     let hosts = watch::Sender::new(Some(Vec::new()));
     let api = api(&hosts);
@@ -124,7 +124,7 @@ async fn call(rpc: &str, id: Option<&str>, message: &[u8]) -> Status {
 
 #[rstest]
 #[tokio::test]
-async fn who_speaks_for_another_app_is_refused(
+async fn rejects_caller_that_acts_for_another_app(
     #[values(
         "ScheduleJob",
         "GetJob",
@@ -138,21 +138,21 @@ async fn who_speaks_for_another_app_is_refused(
 ) {
     for (id, namespace, app_id, code, text) in [
         (
-            Some(OWN),
+            Some(CALLER_ID),
             "default",
             "b",
             Code::PermissionDenied,
             "identity does not match request",
         ),
         (
-            Some(OWN),
+            Some(CALLER_ID),
             "b",
             "app",
             Code::PermissionDenied,
             "identity does not match request",
         ),
         (
-            Some(OWN),
+            Some(CALLER_ID),
             "",
             "app",
             Code::InvalidArgument,
@@ -173,17 +173,17 @@ async fn who_speaks_for_another_app_is_refused(
 }
 
 #[rstest]
-#[case::takes("dapr.internal.default.shop.workflow", "cart")]
+#[case::subscribes("dapr.internal.default.shop.workflow", "cart")]
 #[case::limits("cart", "dapr.internal.default.shop.workflow")]
 #[tokio::test]
-async fn no_stream_is_for_the_workflows_of_another_app(
-    #[case] taken: String,
+async fn rejects_stream_for_the_workflows_of_another_app(
+    #[case] subscribed: String,
     #[case] limited: String,
 ) {
     let initial = WatchJobsRequestInitial {
         namespace: "default".into(),
         app_id: "app".into(),
-        actor_types: vec![taken],
+        actor_types: vec![subscribed],
         concurrency_limits: vec![ConcurrencyLimit {
             target: Some(Target::Actor(ConcurrencyLimitActor { r#type: limited })),
             ..Default::default()
@@ -193,7 +193,7 @@ async fn no_stream_is_for_the_workflows_of_another_app(
     let request = WatchJobsRequest {
         watch_job_request_type: Some(WatchJobRequestType::Initial(initial)),
     };
-    let status = call("WatchJobs", Some(OWN), &request.encode_to_vec()).await;
+    let status = call("WatchJobs", Some(CALLER_ID), &request.encode_to_vec()).await;
     assert_eq!(status.code(), Code::PermissionDenied);
 }
 
@@ -201,7 +201,7 @@ async fn no_stream_is_for_the_workflows_of_another_app(
 #[case(Type::Job(TargetJob {}), true, false)]
 #[case(Type::Job(TargetJob {}), false, true)]
 #[case(Type::Actor(TargetActorReminder::default()), true, true)]
-fn an_authenticated_app_id_is_no_prefix(
+fn authenticated_app_id_is_not_matched_as_a_prefix(
     #[case] target: Type,
     #[case] has_tls: bool,
     #[case] expected: bool,
@@ -219,7 +219,7 @@ fn an_authenticated_app_id_is_no_prefix(
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_replica_without_the_others_sends_sidecars_to_them() {
+async fn replica_without_quorum_sends_sidecars_to_other_replicas() {
     let hosts = watch::Sender::new(Some(vec!["a:50006".to_owned()]));
     let api = api(&hosts);
     let watched = api.watch_hosts(Request::new(WatchHostsRequest {})).await;
@@ -228,14 +228,14 @@ async fn a_replica_without_the_others_sends_sidecars_to_them() {
     assert_eq!(first.hosts[0].address, "a:50006");
     hosts.send_replace(None);
     assert!(lists.next().await.is_none());
-    let refused = api
+    let result = api
         .list_jobs(Request::new(ListJobsRequest::default()))
         .await;
-    assert_eq!(refused.unwrap_err().code(), Code::Cancelled);
+    assert_eq!(result.unwrap_err().code(), Code::Cancelled);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_namespace_that_has_taken_its_space_gets_no_more() {
+async fn rejects_job_that_exceeds_the_namespace_space_quota() {
     let hosts = watch::Sender::new(Some(Vec::new()));
     let data = Some(prost_types::Any {
         value: vec![0; 1024],
@@ -258,12 +258,12 @@ async fn a_namespace_that_has_taken_its_space_gets_no_more() {
         }),
         ..Default::default()
     });
-    let peer = Peer::new(([127, 0, 0, 1], 1).into(), Some(OWN.parse().unwrap()));
+    let peer = Peer::new(([127, 0, 0, 1], 1).into(), Some(CALLER_ID.parse().unwrap()));
     request.extensions_mut().insert(peer);
-    let refused = api(&hosts).schedule_job(request).await.unwrap_err();
-    assert_eq!(refused.code(), Code::ResourceExhausted);
+    let status = api(&hosts).schedule_job(request).await.unwrap_err();
+    assert_eq!(status.code(), Code::ResourceExhausted);
     assert!(
-        refused.message().ends_with("--namespace-space-quota=1Ki"),
-        "{refused}"
+        status.message().ends_with("--namespace-space-quota=1Ki"),
+        "{status}"
     );
 }

@@ -1,4 +1,4 @@
-//! The stream on which a sidecar gets due jobs and says how they went.
+//! The `WatchJobs` stream, on which a sidecar receives due jobs and reports their results.
 
 use async_stream::try_stream;
 use futures::Stream;
@@ -22,12 +22,13 @@ use crate::{
 };
 
 const KIB: usize = 1024;
-/// What the streams of a namespace may say that they take, all of them together, in KiB.
+/// Maximum combined size of the subscriptions of all streams in one namespace, in KiB.
 const MAX_SUBSCRIPTIONS_KIB: usize = 32 * KIB;
-/// What an actor type or a limit takes beside its name.
+/// Memory overhead of each actor type or concurrency limit, in bytes. The name is counted
+/// separately.
 const ENTRY_BYTES: usize = 128;
 
-/// What a stream needs of the process.
+/// State shared by all `WatchJobs` streams.
 #[derive(Clone, Debug)]
 pub(super) struct Watcher {
     events: Events,
@@ -48,7 +49,8 @@ impl Watcher {
         }
     }
 
-    /// The jobs for a sidecar that begins to say what it takes.
+    /// Reads a sidecar's subscription from its first request and returns the stream of its due
+    /// jobs.
     pub(super) fn watch(
         self,
         caller: Caller,
@@ -65,7 +67,7 @@ impl Watcher {
         }
     }
 
-    /// The next job; meanwhile it hears how others went.
+    /// Waits for the next due job, and processes the sidecar's acknowledgments in the meantime.
     async fn next(
         &self,
         jobs: &mut JobStream,
@@ -94,7 +96,7 @@ impl Watcher {
         let first = requests
             .message()
             .await?
-            .and_then(|it| it.watch_job_request_type);
+            .and_then(|request| request.watch_job_request_type);
         let Some(WatchJobRequestType::Initial(initial)) = first else {
             return Err(unknown("initial request is required on stream connection"));
         };
@@ -102,12 +104,13 @@ impl Watcher {
         let size = (initial.encoded_len() + entries * ENTRY_BYTES).div_ceil(KIB);
         let subscription = subscription(initial);
         let authorized = caller.authorize_stream(&subscription);
-        authorized.inspect_err(|_| self.metrics.error(SidecarError::Authorisation))?;
+        authorized.inspect_err(|_| self.metrics.error(SidecarError::Authorization))?;
         let namespace = subscription.namespace.clone();
         let share = self.subscriptions.try_take_many(namespace, size);
         let share = share.ok_or_else(|| {
             Status::resource_exhausted(format!(
-                "the streams of namespace {} name more than {} MiB of actor types",
+                "the actor types that sidecars in namespace {} subscribe to exceed the limit of \
+                 {} MiB",
                 subscription.namespace,
                 MAX_SUBSCRIPTIONS_KIB / KIB
             ))
@@ -121,13 +124,13 @@ async fn acknowledge(jobs: &JobStream, request: Option<WatchJobsRequest>) -> Res
         return Err(Status::cancelled("context canceled"));
     };
     let Some(WatchJobRequestType::Result(result)) = request.watch_job_request_type else {
-        return Err(unknown("expected the result of a job"));
+        return Err(unknown("expected a job result"));
     };
     let WatchJobsRequestResult { id, status } = result;
     let outcome = match WatchJobsRequestResultStatus::try_from(status) {
         Ok(WatchJobsRequestResultStatus::Success) => Outcome::Success,
         Ok(WatchJobsRequestResultStatus::Failed) => Outcome::Failed,
-        Err(_) => return Err(unknown(format!("unknown result of a job: {status}"))),
+        Err(_) => return Err(unknown(format!("unknown job result status: {status}"))),
     };
     jobs.acknowledge(id, outcome).await;
     Ok(())

@@ -1,4 +1,5 @@
-//! What the scheduler's flags mean to etcd. Its names are those of 3.5, which 3.6 knows too.
+//! Translates the scheduler's flags into etcd's command line. Uses the flag names of etcd 3.5,
+//! which etcd 3.6 also accepts.
 
 use std::{net::IpAddr, path::Path};
 
@@ -7,23 +8,23 @@ use http::{Uri, uri::InvalidUri};
 use super::socket;
 use crate::flags::{EtcdFlags, Flags};
 
-/// Why etcd can't be started from these flags.
+/// An error in `--etcd-initial-cluster` that prevents etcd from starting.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub(crate) enum ClusterError {
     /// An entry has no `=`.
-    #[error("--etcd-initial-cluster: {0:?} is not like id=http://host:port")]
+    #[error("--etcd-initial-cluster: {0:?} does not have the format id=http://host:port")]
     Entry(String),
-    /// A URL is none.
-    #[error("--etcd-initial-cluster: {url:?} is not a URL")]
+    /// The URL of an entry is invalid.
+    #[error("--etcd-initial-cluster: {url:?} is not a valid URL")]
     Url {
-        /// The text.
+        /// The invalid URL.
         url: String,
-        /// What is wrong with it.
+        /// The parse error.
         #[source]
         source: InvalidUri,
     },
-    /// This replica is not listed.
+    /// No entry has this replica's ID.
     #[error("--etcd-initial-cluster must have an entry for --id={0}")]
     Missing(String),
 }
@@ -33,13 +34,14 @@ pub(crate) enum ClusterError {
 pub(crate) struct Peer {
     /// The replica's `--id`, which is also the name of its etcd member.
     pub(crate) name: String,
-    /// The peer URL of its etcd, without a trailing slash.
+    /// The peer URL of the replica's etcd member, without a trailing slash.
     pub(crate) url: String,
-    /// The host of that URL.
+    /// The host part of the peer URL.
     pub(crate) host: String,
 }
 
-/// The command line of this replica's etcd. `identity` is where its certificate is, if there is one.
+/// Returns the command-line arguments for this replica's etcd. `identity` is the directory that
+/// holds the peer certificate, if mTLS is enabled.
 pub(super) fn arguments(
     flags: &Flags,
     data: &Path,
@@ -51,7 +53,7 @@ pub(super) fn arguments(
     let (_, own) = own.ok_or_else(|| ClusterError::Missing(flags.id.clone()))?;
     let client = client_url(etcd);
     let socket = etcd.etcd_client_socket.as_deref().map(socket::url);
-    // A quota beyond what etcd can count is its default, as in Dapr.
+    // As in Dapr, a quota that overflows etcd's integer type selects etcd's default quota.
     let quota = etcd.etcd_space_quota.units().unwrap_or_default();
     let mut arguments = vec![
         format!("--name={}", flags.id),
@@ -109,7 +111,7 @@ pub(super) fn arguments(
 /// Returns this replica's entry of `--etcd-initial-cluster`, and the other entries.
 ///
 /// # Errors
-/// If an entry is invalid, or this replica has none.
+/// Returns an error if an entry is invalid or this replica has no entry.
 pub(crate) fn peers(flags: &Flags) -> Result<(Peer, Vec<Peer>), ClusterError> {
     let entries = parse(&flags.etcd.etcd_initial_cluster)?.into_iter();
     let peers = entries.map(|(name, url)| Peer {
@@ -123,7 +125,9 @@ pub(crate) fn peers(flags: &Flags) -> Result<(Peer, Vec<Peer>), ClusterError> {
     Ok((own, others))
 }
 
-/// Replicas show each other their certificates, and nobody else of the trust domain may be one.
+/// Returns the flags that enable mTLS between etcd members. etcd then accepts only certificates
+/// that were issued for the peers' host names. This prevents other workloads in the trust domain
+/// from acting as etcd members.
 fn peer_tls(identity: &Path, peers: &[(&str, Uri)]) -> [String; 5] {
     let file = |flag: &str, name: &str| format!("--peer-{flag}={}", identity.join(name).display());
     let hosts = peers.iter().filter_map(|(_, url)| url.host());
@@ -151,11 +155,17 @@ fn parse(cluster: &[String]) -> Result<Vec<(&str, Uri)>, ClusterError> {
     entries.collect()
 }
 
-/// etcd listens on addresses, not on names.
-fn peer_listener(own: &Uri, all: bool) -> String {
+/// Returns the URL on which etcd listens for peers. The URL covers all interfaces if
+/// `all_interfaces` is set. It also does so for any host name other than `localhost`, because etcd
+/// cannot bind to a host name.
+fn peer_listener(own: &Uri, all_interfaces: bool) -> String {
     let host = own.host().unwrap_or_default();
     let is_address = host == "localhost" || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
-    let host = if all || !is_address { "0.0.0.0" } else { host };
+    let host = if all_interfaces || !is_address {
+        "0.0.0.0"
+    } else {
+        host
+    };
     let (scheme, port) = (own.scheme_str(), own.port_u16());
     format!(
         "{}://{host}:{}",
@@ -168,7 +178,7 @@ fn without_slash(url: &Uri) -> String {
     url.to_string().trim_end_matches('/').to_owned()
 }
 
-/// Where etcd listens for clients: always without TLS, as in Dapr.
+/// Returns etcd's client URL. As in Dapr, it never uses TLS.
 pub(super) fn client_url(flags: &EtcdFlags) -> String {
     let host = Some(&*flags.etcd_client_listen_address).filter(|host| !host.is_empty());
     format!(
@@ -177,7 +187,7 @@ pub(super) fn client_url(flags: &EtcdFlags) -> String {
     )
 }
 
-/// Returns where this process connects to its etcd: the URL of a Unix socket, or host:port.
+/// Returns the address at which this process connects to its etcd: a Unix socket URL or host:port.
 pub(super) fn own_address(flags: &EtcdFlags) -> String {
     if let Some(path) = &flags.etcd_client_socket {
         return socket::url(path);
@@ -207,16 +217,17 @@ mod tests {
 
     const CLUSTER: &str = "--etcd-initial-cluster=a=https://a.svc:2380,b=https://b.svc:2380";
 
-    fn of(args: &[&str], identity: Option<&Path>) -> Result<Vec<String>, ClusterError> {
+    fn etcd_arguments(args: &[&str], identity: Option<&Path>) -> Result<Vec<String>, ClusterError> {
         let args = ["scheduler"].iter().chain(args).map(Into::into);
         let flags: Flags = trilby_config::args::parse_from(args).unwrap();
         arguments(&flags, Path::new("/data"), identity)
     }
 
     #[test]
-    fn a_replica_listens_for_the_others_and_knows_them() {
+    fn configures_peer_listener_and_cluster_members() {
         let identity = Some(Path::new("/tls"));
-        let arguments = of(&["--id=b", CLUSTER, "--etcd-space-quota=16Mi"], identity).unwrap();
+        let arguments =
+            etcd_arguments(&["--id=b", CLUSTER, "--etcd-space-quota=16Mi"], identity).unwrap();
         for expected in [
             "--name=b",
             "--initial-cluster=a=https://a.svc:2380,b=https://b.svc:2380",
@@ -227,7 +238,7 @@ mod tests {
             "--peer-key-file=/tls/key.pem",
         ] {
             assert!(
-                arguments.iter().any(|it| it == expected),
+                arguments.iter().any(|argument| argument == expected),
                 "{expected}: {arguments:?}"
             );
         }
@@ -239,16 +250,16 @@ mod tests {
     #[case("http://[::1]:1", false, "http://[::1]:1")]
     #[case("http://127.0.0.1:1", true, "http://0.0.0.0:1")]
     #[case("http://name:1", false, "http://0.0.0.0:1")]
-    fn names_are_not_listened_on(#[case] own: &str, #[case] all: bool, #[case] listener: &str) {
+    fn never_listens_on_a_host_name(#[case] own: &str, #[case] all: bool, #[case] listener: &str) {
         assert_eq!(peer_listener(&own.parse().unwrap(), all), listener);
     }
 
     #[rstest]
     #[case(&["--id=c", CLUSTER], "must have an entry for --id=c")]
-    #[case(&["--etcd-initial-cluster=a"], "is not like id=http://host:port")]
-    #[case(&["--etcd-initial-cluster=a= "], "is not a URL")]
-    fn refuses_clusters_without_this_replica(#[case] args: &[&str], #[case] text: &str) {
-        let error = of(args, None).unwrap_err().to_string();
+    #[case(&["--etcd-initial-cluster=a"], "does not have the format id=http://host:port")]
+    #[case(&["--etcd-initial-cluster=a= "], "is not a valid URL")]
+    fn rejects_invalid_initial_cluster(#[case] args: &[&str], #[case] text: &str) {
+        let error = etcd_arguments(args, None).unwrap_err().to_string();
         assert!(error.contains(text), "{error}");
     }
 }

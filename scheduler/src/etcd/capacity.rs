@@ -1,4 +1,4 @@
-//! Admission of new jobs to the etcd member that this replica runs.
+//! Admission control that rejects new jobs when this replica's etcd member is nearly full.
 
 use std::{path::PathBuf, sync::Arc};
 
@@ -11,16 +11,17 @@ use trilby_scheduler_core::maintenance::{Estimate, Limits, Sample, padding};
 use super::Client;
 use crate::flags::EtcdFlags;
 
-/// The quota that etcd applies if it is given none, in bytes (`DefaultQuotaBytes`).
+/// The quota that etcd applies if none is configured, in bytes (`DefaultQuotaBytes`).
 const DEFAULT_QUOTA: u64 = 2 * 1024 * 1024 * 1024;
 
-/// Tracks how full the member is. Clones share their state.
+/// Tracks how full the local etcd member is. Clones share their state.
 #[derive(Clone, Debug)]
 pub(crate) struct Capacity {
     etcd: Client,
     data_dir: PathBuf,
     state: Arc<Mutex<State>>,
-    /// The start of the last measurement on behalf of a refused job. Locked while it runs.
+    /// Start time of the last extra measurement. A new job triggers an extra measurement when the
+    /// store appears full. The mutex is held while the measurement runs.
     remeasured: Arc<tokio::sync::Mutex<Instant>>,
     padding: mpsc::Sender<()>,
 }
@@ -34,7 +35,8 @@ struct State {
 // === impl Capacity ===
 
 impl Capacity {
-    /// `padding` receives one message for each empty entry to append to the Raft log.
+    /// Creates the capacity tracker. The tracker requests empty Raft log entries through `padding`,
+    /// with one message per entry.
     pub(super) fn new(etcd: Client, flags: &EtcdFlags, padding: mpsc::Sender<()>) -> Self {
         let quota = flags.etcd_space_quota.units().filter(|quota| *quota > 0);
         let limits = Limits {
@@ -51,11 +53,11 @@ impl Capacity {
         }
     }
 
-    /// Accounts for a job of `bytes` that is about to be written. Waits while the padding of the
-    /// Raft log lags behind the writes.
+    /// Records that a job of size `bytes` is about to be written. For a large job, also requests
+    /// empty Raft log entries as padding. Waits if too many of those entries are still pending.
     ///
     /// # Errors
-    /// `RESOURCE_EXHAUSTED` if the member has reached its soft limit.
+    /// Returns `RESOURCE_EXHAUSTED` if the member has reached its soft limit.
     pub(crate) async fn admit(&self, bytes: usize) -> Result<(), Status> {
         if self.is_full() {
             self.remeasure().await;
@@ -71,20 +73,21 @@ impl Capacity {
         Ok(())
     }
 
-    /// Describes the full store. It starts with etcd's own error text, which clients match on.
+    /// Returns the error message for a full store. The message starts with etcd's own error text,
+    /// because clients look for that text.
     pub(super) fn explanation(&self) -> String {
         let limit = self.state.lock().limits.soft_limit() / (1024 * 1024);
         format!(
-            "etcdserver: mvcc: database space exceeded: the scheduler refuses new jobs above \
+            "etcdserver: mvcc: database space exceeded: the scheduler rejects new jobs above \
              {limit} MiB, which is the lower of 80% of --etcd-space-quota and 40% of the volume; \
              delete jobs, or increase the quota or the volume"
         )
     }
 
-    /// Measures the member and its volume.
+    /// Measures the size of the member's database and of its volume.
     ///
     /// # Errors
-    /// If the member does not respond.
+    /// Returns an error if the member does not respond.
     pub(super) async fn measure(&self) -> Result<(Sample, Limits), Status> {
         let status = self.etcd.maintenance().status(StatusRequest {}).await?;
         let status = status.into_inner();
@@ -108,7 +111,8 @@ impl Capacity {
         state.estimate.used() >= state.limits.soft_limit()
     }
 
-    /// Notices at once that space was freed. Concurrent callers share one measurement.
+    /// Measures the member immediately to detect freed space. Concurrent callers share one
+    /// measurement.
     async fn remeasure(&self) {
         let called = Instant::now();
         let mut started = self.remeasured.lock().await;

@@ -1,4 +1,4 @@
-//! The operations on etcd that jobs and replicas need.
+//! An etcd client with the operations needed to store jobs and coordinate replicas.
 
 use std::{
     error::Error as _,
@@ -31,29 +31,33 @@ use super::{
     request::{creation, end, is_created},
 };
 
-/// Until etcd begins to answer. It gives up by itself after 7 s without a quorum.
+/// Timeout for etcd to start responding. Without a quorum, etcd itself times out after 7 s.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
-/// Until a transaction is done, at the first attempt; each waits twice as long as the one before. One that
-/// is on its way to a leader that dies is lost, and etcd says so after 7 s; the next attempt finds the new
-/// leader.
+/// Timeout for the first attempt of a transaction. It doubles with each retry, up to
+/// [`REQUEST_TIMEOUT`].
+///
+/// A transaction is lost if the leader fails while the transaction is in flight. etcd reports the
+/// loss only after 7 s. An earlier retry reaches the new leader sooner.
 const FIRST_TRANSACTION_TIMEOUT: Duration = Duration::from_secs(2);
-/// The number of times that the fence can stop a transaction before it fails.
+/// Maximum number of attempts for a transaction that keeps failing because the fence key was
+/// modified. Replicas modify the fence key to invalidate abandoned writes.
 const MAX_FENCED_ATTEMPTS: usize = 20;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// A connection is dead if a ping has no answer. etcd allows one every 5 s.
+/// Interval between keepalive pings, which detect dead connections. etcd allows one ping every 5 s.
 const PING_INTERVAL: Duration = Duration::from_secs(10);
 const PING_TIMEOUT: Duration = Duration::from_secs(5);
-/// Between the attempts at what etcd can't do just now.
+/// Minimum and maximum backoff between retries after a transient error.
 const RETRY_INTERVALS: [Duration; 2] = [Duration::from_millis(100), Duration::from_secs(5)];
-/// The largest response to a read or a transaction, in bytes. A page that is larger is split.
-const MAX_RESPONSE: usize = 64 * 1024 * 1024;
+/// Maximum size of the response to a read or a transaction, in bytes. If a page of keys exceeds
+/// this size, it is read in smaller pages.
+const MAX_RESPONSE_BYTES: usize = 64 * 1024 * 1024;
 /// A key that does not exist. Reading it returns only the current revision.
 const REVISION_KEY: &str = "trilby/revision";
 
-/// A client of one etcd cluster. Clones share its connections.
+/// A client for one etcd cluster. Clones share their connections.
 ///
-/// What fails because of a connection, a restart or an election is tried again for as long as the
-/// caller waits.
+/// A request is retried if it fails because of a lost connection, a restart or a leader election.
+/// Retries continue until the caller cancels the request.
 #[derive(Clone, Debug)]
 pub(crate) struct Client {
     pub(super) channel: Authenticated,
@@ -66,11 +70,11 @@ pub(crate) struct Client {
 // === impl Client ===
 
 impl Client {
-    /// A client of the replicas of etcd at these URLs, with `tls` for those that are https; connects when
-    /// it is used.
+    /// Creates a client for the etcd members at `endpoints`. `tls` applies to https URLs. The
+    /// client connects on first use.
     ///
     /// # Errors
-    /// If one is no URL, or a certificate can't be used.
+    /// Returns an error if an endpoint is not a valid URL or a certificate is invalid.
     pub(crate) fn new(
         endpoints: &[String],
         credentials: Credentials,
@@ -90,10 +94,10 @@ impl Client {
         })
     }
 
-    /// Creates a client of a store in this process, which also serves gRPC at `address`.
+    /// Creates a client for the in-process store, which also serves gRPC at `address`.
     ///
     /// # Errors
-    /// If the address is not a valid URL.
+    /// Returns an error if `address` is not a valid URL.
     pub(crate) fn in_process(
         store: Handle,
         address: String,
@@ -104,10 +108,10 @@ impl Client {
         })
     }
 
-    /// The value of a key.
+    /// Returns a key with its value, or `None` if the key does not exist.
     ///
     /// # Errors
-    /// As etcd says.
+    /// Returns an error if etcd rejects the request.
     pub(crate) async fn get(&self, key: String) -> Result<Option<KeyValue>, Status> {
         let request = RangeRequest {
             key: key.into(),
@@ -116,10 +120,12 @@ impl Client {
         Ok(self.range(request).await?.kvs.pop())
     }
 
-    /// Writes a key unless it exists. It goes with its lease; 0 for none. Returns whether it did.
+    /// Writes a key unless it exists, and returns true if it was written. The key is deleted when
+    /// `lease` expires. A `lease` of 0 means no lease.
     ///
     /// # Errors
-    /// As etcd says.
+    /// Returns an error if etcd rejects the write, for example because etcd is full. Returns
+    /// `UNAVAILABLE` if every attempt fails because the fence key was modified.
     pub(crate) async fn create(
         &self,
         key: String,
@@ -134,10 +140,10 @@ impl Client {
         Ok(is_created(response, &value))
     }
 
-    /// Does all of this at once.
+    /// Applies all operations atomically in one transaction.
     ///
     /// # Errors
-    /// As etcd says.
+    /// Returns an error if etcd rejects the transaction.
     pub(crate) async fn apply(&self, operations: Vec<RequestOp>) -> Result<(), Status> {
         let success = operations;
         let transaction = TxnRequest {
@@ -150,7 +156,7 @@ impl Client {
     /// Returns the current revision, confirmed by a quorum.
     ///
     /// # Errors
-    /// If etcd rejects the request.
+    /// Returns an error if etcd rejects the request.
     pub(crate) async fn revision(&self) -> Result<i64, Status> {
         let response = self.range(RangeRequest {
             key: REVISION_KEY.into(),
@@ -164,11 +170,11 @@ impl Client {
         self.last_seen_revision.load(Ordering::Relaxed)
     }
 
-    /// Returns all keys with a prefix and the revision at which they were read, in one request.
-    /// Use [`super::Pages`] for keys whose number is not known to be small.
+    /// Reads all keys with a prefix in one request. Returns the keys and the revision at which they
+    /// were read. Use [`super::Pages`] if the number of keys may be large.
     ///
     /// # Errors
-    /// If etcd rejects the request.
+    /// Returns an error if etcd rejects the request.
     pub(crate) async fn snapshot(&self, prefix: &str) -> Result<(Vec<KeyValue>, i64), Status> {
         let response = self.range(RangeRequest {
             key: prefix.to_owned().into(),
@@ -182,7 +188,7 @@ impl Client {
     /// Returns the keys from `first` to `last`, both inclusive.
     ///
     /// # Errors
-    /// If etcd rejects the request.
+    /// Returns an error if etcd rejects the request.
     pub(crate) async fn between(&self, first: String, last: &str) -> Result<Vec<KeyValue>, Status> {
         let request = RangeRequest {
             key: first.into(),
@@ -192,22 +198,25 @@ impl Client {
         Ok(self.range(request).await?.kvs)
     }
 
-    /// Executes a transaction. It can be applied more than once, so it must be idempotent.
+    /// Executes a transaction. The transaction must be idempotent, because a retry can apply it
+    /// again.
     ///
     /// # Errors
-    /// If etcd rejects the transaction.
+    /// Returns an error if etcd rejects the transaction.
     pub(crate) async fn transact(&self, transaction: TxnRequest) -> Result<TxnResponse, Status> {
         self.send(|_| transaction.clone()).await
     }
 
-    /// Executes a transaction such that no attempt is applied after this call has returned `Ok`.
-    /// `transaction` is called for each attempt.
+    /// Executes a transaction and guarantees that no attempt is applied after this call has
+    /// returned `Ok`. `transaction` is called once per attempt.
     ///
-    /// `is_in_doubt` is set if an attempt gets no response, in which case it may have been applied. If it
-    /// is set already, this call also invalidates the attempts of earlier calls.
+    /// Sets `is_in_doubt` if an attempt gets no response, because etcd may have applied that
+    /// attempt. If `is_in_doubt` is already set, this call also invalidates the attempts of earlier
+    /// calls.
     ///
     /// # Errors
-    /// If etcd rejects the transaction, and `UNAVAILABLE` if the fence keeps stopping it.
+    /// Returns an error if etcd rejects the transaction. Returns `UNAVAILABLE` if every attempt
+    /// fails because the fence key was modified.
     pub(crate) async fn transact_fenced(
         &self,
         mut transaction: impl FnMut() -> TxnRequest,
@@ -231,7 +240,9 @@ impl Client {
         Err(Status::unavailable("etcd is recovering from timeouts"))
     }
 
-    /// Sends attempts until one gets a response. `attempt` receives whether it is a resend.
+    /// Sends a transaction repeatedly until etcd responds. The closure `attempt` builds the
+    /// transaction each time. Its argument is false for the first attempt and true for later
+    /// attempts.
     async fn send(
         &self,
         mut attempt: impl FnMut(bool) -> TxnRequest,
@@ -277,7 +288,7 @@ impl Client {
     }
 
     pub(super) fn kv(&self) -> KvClient<Authenticated> {
-        KvClient::new(self.channel.clone()).max_decoding_message_size(MAX_RESPONSE)
+        KvClient::new(self.channel.clone()).max_decoding_message_size(MAX_RESPONSE_BYTES)
     }
 
     pub(super) async fn retry<T, F>(&self, mut call: impl FnMut() -> F) -> Result<T, Status>
@@ -287,12 +298,12 @@ impl Client {
         let mut backoff = Backoff::new(RETRY_INTERVALS[0], RETRY_INTERVALS[1]);
         loop {
             match call().await {
-                Ok(answer) => return Ok(answer.into_inner()),
-                Err(status) if self.credentials.are_refused(&status) => {
+                Ok(response) => return Ok(response.into_inner()),
+                Err(status) if self.credentials.are_rejected(&status) => {
                     self.credentials.renew(&self.channel).await?;
                 }
                 Err(status) if is_transient(&status) => {
-                    tracing::debug!(%status, "etcd could not answer; trying again");
+                    tracing::debug!(%status, "etcd request failed; retrying");
                 }
                 Err(status) => return Err(status),
             }
@@ -301,7 +312,8 @@ impl Client {
     }
 }
 
-/// Whether the same may succeed later. What etcd did not say itself has a cause on the way to it.
+/// Returns true if the failed request can be retried. Transport errors are recognized by the source
+/// error that their status contains.
 fn is_transient(status: &Status) -> bool {
     let codes = [Code::Unavailable, Code::Cancelled, Code::DeadlineExceeded];
     codes.contains(&status.code())
@@ -343,34 +355,34 @@ mod tests {
 
     use super::*;
 
-    /// Loses the first transaction, as with a leader that dies.
+    /// A fake etcd that never responds to the first transaction, as if the leader had failed.
     #[derive(Default)]
     struct Election(AtomicU32);
 
-    type Answer<T> = Result<Response<T>, Status>;
+    type RpcResult<T> = Result<Response<T>, Status>;
 
     #[tonic::async_trait]
     impl Kv for Election {
-        async fn range(&self, _: Request<RangeRequest>) -> Answer<RangeResponse> {
+        async fn range(&self, _: Request<RangeRequest>) -> RpcResult<RangeResponse> {
             Err(Status::unimplemented("only transactions"))
         }
 
-        async fn put(&self, _: Request<PutRequest>) -> Answer<PutResponse> {
+        async fn put(&self, _: Request<PutRequest>) -> RpcResult<PutResponse> {
             Err(Status::unimplemented("only transactions"))
         }
 
         async fn delete_range(
             &self,
             _: Request<DeleteRangeRequest>,
-        ) -> Answer<DeleteRangeResponse> {
+        ) -> RpcResult<DeleteRangeResponse> {
             Err(Status::unimplemented("only transactions"))
         }
 
-        async fn compact(&self, _: Request<CompactionRequest>) -> Answer<CompactionResponse> {
+        async fn compact(&self, _: Request<CompactionRequest>) -> RpcResult<CompactionResponse> {
             Err(Status::unimplemented("only transactions"))
         }
 
-        async fn txn(&self, _: Request<TxnRequest>) -> Answer<TxnResponse> {
+        async fn txn(&self, _: Request<TxnRequest>) -> RpcResult<TxnResponse> {
             if self.0.fetch_add(1, Ordering::Relaxed) == 0 {
                 std::future::pending::<()>().await;
             }
@@ -379,7 +391,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_transaction_that_an_election_lost_is_tried_again_before_etcd_says_so() {
+    async fn retries_lost_transaction_before_etcd_times_out() {
         let listener = Listener::bind(&[([127, 0, 0, 1], 0).into()], None).await;
         let listener = listener.unwrap();
         let address = listener.address().unwrap().to_string();
@@ -387,14 +399,14 @@ mod tests {
             .add_service(KvServer::new(Election::default()))
             .serve_with_incoming(listener.incoming());
         let client = Client::new(&[address], Credentials::default(), None).unwrap();
-        let begun = Instant::now();
+        let start = Instant::now();
         tokio::select! {
-            ended = server => ended.unwrap(),
+            result = server => result.unwrap(),
             done = client.apply(Vec::new()) => done.unwrap(),
         }
         assert!(
-            begun.elapsed() < Duration::from_secs(7),
-            "of the paused clock"
+            start.elapsed() < Duration::from_secs(7),
+            "the retry should happen within 7 s on the paused clock"
         );
     }
 }

@@ -1,4 +1,5 @@
-//! User and password of an etcd that wants them, and the token that it gives for them.
+//! Authentication to an external etcd. The client sends a username and password, and receives a
+//! token.
 
 use std::sync::Arc;
 
@@ -11,13 +12,13 @@ use tonic::{
 };
 use trilby_proto::etcd::{AuthenticateRequest, auth_client::AuthClient};
 
-/// What etcd says if it wants no credentials.
+/// The error message that etcd returns if authentication is disabled.
 const NOT_ENABLED: &str = "etcdserver: authentication is not enabled";
 
-/// A channel whose requests carry the token.
+/// A gRPC channel that adds the auth token to each request.
 pub(super) type Authenticated = InterceptedService<Channel, Credentials>;
 
-/// Adds the token to each request. Clones share it.
+/// An interceptor that adds etcd's auth token to each request. Clones share the token.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Credentials {
     user: Option<Arc<AuthenticateRequest>>,
@@ -27,7 +28,7 @@ pub(crate) struct Credentials {
 // === impl Credentials ===
 
 impl Credentials {
-    /// None if there is no user.
+    /// Creates credentials for a user. An empty `name` disables authentication.
     pub(crate) fn new(name: &str, password: &str) -> Self {
         let user = AuthenticateRequest {
             name: name.to_owned(),
@@ -39,25 +40,26 @@ impl Credentials {
         }
     }
 
-    /// Whether a new token may help: the old one ends after some minutes, or with etcd.
-    pub(super) fn are_refused(&self, status: &Status) -> bool {
-        let is_refused = status.code() == Code::Unauthenticated
-            // Without a token at all.
+    /// Returns true if `status` is an authentication error that a new token may fix. A token
+    /// expires after a few minutes or when etcd restarts.
+    pub(super) fn are_rejected(&self, status: &Status) -> bool {
+        let is_rejected = status.code() == Code::Unauthenticated
+            // etcd returns this error if the request has no token.
             || status.message() == "etcdserver: user name is empty";
-        self.user.is_some() && is_refused
+        self.user.is_some() && is_rejected
     }
 
-    /// Gets a token.
+    /// Authenticates with etcd and stores the new token.
     ///
     /// # Errors
-    /// If the password is wrong, or nobody answers.
+    /// Returns an error if the credentials are wrong or etcd is unreachable.
     pub(super) async fn renew(&self, channel: &Authenticated) -> Result<(), Status> {
         let Some(user) = &self.user else {
             return Ok(());
         };
         let mut client = AuthClient::new(channel.clone());
         let token = match client.authenticate(AuthenticateRequest::clone(user)).await {
-            Ok(answer) => answer.into_inner().token.parse().ok(),
+            Ok(response) => response.into_inner().token.parse().ok(),
             Err(status) if status.message() == NOT_ENABLED => None,
             Err(status) => return Err(status),
         };

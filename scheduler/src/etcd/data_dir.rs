@@ -1,4 +1,4 @@
-//! Where etcd's data is, as Dapr has it.
+//! Manages etcd's data directory, using the same layout as Dapr.
 
 use std::{
     fs::{self, DirBuilder, File},
@@ -9,14 +9,17 @@ use std::{
 
 use crate::flags::Flags;
 
-/// Says that the data is of Dapr 1.15 or later. Older data can't be used, and has no such file.
+/// Marker file that identifies data from Dapr 1.15 or later. Older data has no marker and cannot be
+/// used.
 const MARKER: &str = "dapr-scheduler-existing-cluster";
-/// The version of what is stored.
+/// Name of etcd's data directory. The name includes the version of the storage layout.
 const LAYOUT: &str = "dapr-0.1";
-/// Beside it, the directory of `--etcd-in-process`.
+/// Name of the directory for `--etcd-in-process`. This directory is a sibling of etcd's data
+/// directory.
 pub(crate) const STORE: &str = "store";
 
-/// The directory of this replica's data; the chart has a volume for each.
+/// Returns the data directory of this replica's etcd. In Kubernetes, the chart gives each replica
+/// its own volume, so the path does not include the replica's ID.
 pub(crate) fn path(flags: &Flags) -> PathBuf {
     let root = &flags.etcd.etcd_data_dir;
     if flags.is_in_kubernetes() {
@@ -26,15 +29,15 @@ pub(crate) fn path(flags: &Flags) -> PathBuf {
     root.join(replica).join(LAYOUT)
 }
 
-/// Creates the directory, and drops what an older release left there.
+/// Creates the data directory, and deletes any data from a Dapr release before 1.15.
 ///
 /// # Errors
-/// If the disk can't be written.
+/// Returns an error if the directory or the marker file cannot be written.
 pub(super) fn prepare(root: &Path, data: &Path) -> io::Result<()> {
     let marker = root.join(MARKER);
     let is_current = marker.try_exists()?;
     if !is_current && data.try_exists()? {
-        tracing::warn!(path = %data.display(), "deleting the data of a release before 1.15");
+        tracing::warn!(path = %data.display(), "deleting incompatible data from a Dapr release before 1.15");
         fs::remove_dir_all(data)?;
     }
     DirBuilder::new().recursive(true).mode(0o700).create(data)?;
@@ -44,7 +47,8 @@ pub(super) fn prepare(root: &Path, data: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Returns the size of the copy that etcd writes while it defragments, or 0 if there is none.
+/// Returns the size of the temporary database copy, in bytes, or 0 if there is no copy. etcd writes
+/// this copy while it defragments.
 ///
 /// The copy is `member/snap/db.tmp.*` (`defrag` in `server/mvcc/backend/backend.go`).
 pub(super) fn defragmented_bytes(data: &Path) -> u64 {
@@ -57,10 +61,11 @@ pub(super) fn defragmented_bytes(data: &Path) -> u64 {
         .sum()
 }
 
-/// Puts the data of a member aside that is in no cluster: it is of no use to etcd any more.
+/// Renames the data directory of an etcd member that no longer belongs to a cluster. etcd cannot
+/// use that data again. If a renamed directory from an earlier call exists, it is deleted first.
 ///
 /// # Errors
-/// If the disk can't be written.
+/// Returns an error if the directory cannot be renamed or old files cannot be removed.
 pub(super) fn set_aside(data: &Path) -> io::Result<()> {
     let aside = data.with_file_name(format!("{LAYOUT}-removed"));
     if aside.try_exists()? {
@@ -70,25 +75,27 @@ pub(super) fn set_aside(data: &Path) -> io::Result<()> {
     unmark_new(data)
 }
 
-/// Remembers that the data is of a new cluster, one that has never had a quorum, with these members.
+/// Records that the data belongs to a new cluster with these members. A cluster is new until it has
+/// its first quorum.
 ///
 /// # Errors
-/// If the disk can't be written.
+/// Returns an error if the marker file cannot be written.
 pub(super) fn mark_new(data: &Path, members: &str) -> io::Result<()> {
     fs::write(new_mark(data), members)
 }
 
-/// Whether the data is of a new cluster with other members. etcd derives the cluster's ID from them, so after a
-/// mistake in that list it would never talk to the others.
-pub(super) fn is_of_other_members(data: &Path, members: &str) -> bool {
+/// Returns true if the data belongs to a new cluster whose member list differs from `members`. etcd
+/// derives the cluster ID from the member list. A member that started with a wrong list has a wrong
+/// cluster ID, and can never connect to the others.
+pub(super) fn has_different_members(data: &Path, members: &str) -> bool {
     let marked = fs::read_to_string(new_mark(data)).unwrap_or_default();
     !marked.is_empty() && marked != members
 }
 
-/// The cluster has had a quorum.
+/// Records that the cluster has had a quorum and is no longer new.
 ///
 /// # Errors
-/// If the disk can't be written.
+/// Returns an error if the marker file cannot be removed.
 pub(super) fn unmark_new(data: &Path) -> io::Result<()> {
     let removed = fs::remove_file(new_mark(data));
     removed.or_else(|error| match error.kind() {
@@ -101,18 +108,20 @@ fn new_mark(data: &Path) -> PathBuf {
     data.with_file_name(format!("{LAYOUT}-new"))
 }
 
-/// Whether nothing was ever decided here: there is no data, or its cluster has never had a quorum.
+/// Returns true if nothing was ever committed to this data directory. Either the directory has no
+/// data, or its etcd cluster has never had a quorum.
 ///
 /// # Errors
-/// If the disk can't be read.
+/// Returns an error if the directory cannot be read.
 pub(crate) fn is_new(data: &Path) -> io::Result<bool> {
     Ok(is_empty(data)? || new_mark(data).try_exists()?)
 }
 
-/// Whether there is no data; etcd keeps its log from its first moment on.
+/// Returns true if the directory has no etcd data. etcd creates its write-ahead log as soon as it
+/// first starts.
 ///
 /// # Errors
-/// If the disk can't be read.
+/// Returns an error if the directory cannot be read.
 pub(super) fn is_empty(data: &Path) -> io::Result<bool> {
     Ok(!data.join("member/wal").try_exists()?)
 }
@@ -128,17 +137,17 @@ mod tests {
         prepare(root.path(), &data).unwrap();
         assert!(is_new(&data).unwrap());
         mark_new(&data, "a,b,x").unwrap();
-        assert!(is_of_other_members(&data, "a,b,c") && !is_of_other_members(&data, "a,b,x"));
+        assert!(has_different_members(&data, "a,b,c") && !has_different_members(&data, "a,b,x"));
         fs::create_dir_all(data.join("member/wal")).unwrap();
         assert!(is_new(&data).unwrap());
         for _ in 0..2 {
             unmark_new(&data).unwrap();
-            assert!(!is_new(&data).unwrap() && !is_of_other_members(&data, "a,b,c"));
+            assert!(!is_new(&data).unwrap() && !has_different_members(&data, "a,b,c"));
         }
     }
 
     #[test]
-    fn only_data_of_older_releases_is_dropped() {
+    fn deletes_only_data_from_older_releases() {
         let root = tempfile::tempdir().unwrap();
         let data = root.path().join("default-a").join(LAYOUT);
         let file = data.join("member");

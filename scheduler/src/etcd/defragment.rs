@@ -1,4 +1,4 @@
-//! Returns the free pages of etcd's database file to the file system.
+//! Defragments etcd's database file, which releases its free pages to the file system.
 //!
 //! A member serves no requests while it defragments, so members take turns under a lock.
 
@@ -14,16 +14,18 @@ use trilby_proto::etcd::{
 use super::{Client, Lease};
 
 const LOCK: &str = "trilby/defragmentation";
-/// The longest time for which a member waits for the lock, defragments and holds the lock.
+/// Maximum total time for acquiring the lock and defragmenting.
 const TIMEOUT: Duration = Duration::from_mins(15);
 
-/// Defragments the local member, unless another member is doing so.
+/// Defragments the local etcd member, unless another member is being defragmented.
 ///
-/// With `has_alarm` the lock is skipped. etcd grants no lease for it then, and the cluster accepts
-/// no jobs until every member is below its quota.
+/// If `has_alarm` is set, the member defragments without taking the lock. The lock needs a lease,
+/// and etcd grants no leases during a `NOSPACE` alarm. The cluster also accepts no jobs until every
+/// member is below its quota.
 ///
 /// # Errors
-/// If etcd has no quorum for the lock, or if the defragmentation fails, for example on a full disk.
+/// Returns an error if etcd has no quorum to grant the lock, or if the defragmentation fails, for
+/// example because the volume is full.
 pub(super) async fn defragment(etcd: &Client, has_alarm: bool) -> Result<(), Status> {
     let attempt = async {
         if has_alarm {
@@ -46,13 +48,14 @@ pub(super) async fn defragment(etcd: &Client, has_alarm: bool) -> Result<(), Sta
 async fn rewrite(etcd: &Client) -> Result<(), Status> {
     tracing::info!("defragmenting etcd");
     match etcd.maintenance().defragment(DefragmentRequest {}).await {
-        // etcd continues after the request times out, and responds again when it is done.
+        // etcd keeps defragmenting after the request times out, and responds again when it is done.
         Err(error) if error.code() == Code::Cancelled => status(etcd).await.map(drop),
         result => result.map(drop),
     }
 }
 
-/// A leader that defragments cannot renew the leases of any replica.
+/// Transfers Raft leadership to another etcd member if the local member is the leader. A leader
+/// cannot renew the replicas' leases while it defragments.
 async fn resign_leadership(etcd: &Client) -> Result<(), Status> {
     let status = status(etcd).await?;
     let own = status.header.unwrap_or_default().member_id;

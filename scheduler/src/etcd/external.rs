@@ -1,4 +1,4 @@
-//! The way to an etcd that others run.
+//! Connects to an external etcd cluster that the scheduler does not manage.
 
 use std::{fs, path::PathBuf};
 
@@ -8,10 +8,11 @@ use tonic::transport::{Certificate, ClientTlsConfig, Identity};
 use super::{Client, Credentials};
 use crate::flags::EtcdFlags;
 
-/// A client of the etcd that the flags name.
+/// Creates a client for the external etcd at `--etcd-client-endpoints`.
 ///
 /// # Errors
-/// If a URL is none, or a file can't be read.
+/// Returns an error if an endpoint is not a valid URL, the TLS flags are incomplete, or a
+/// certificate or key file cannot be read.
 pub(crate) fn external(flags: &EtcdFlags) -> Result<Client> {
     let (user, password) = (&flags.etcd_client_username, &flags.etcd_client_password);
     let credentials = Credentials::new(user, password);
@@ -20,27 +21,35 @@ pub(crate) fn external(flags: &EtcdFlags) -> Result<Client> {
         credentials,
         tls(flags)?.as_ref(),
     );
-    client.context("--etcd-client-endpoints")
+    client.context("invalid --etcd-client-endpoints or etcd TLS configuration")
 }
 
-/// What https URLs need. Dapr's scheduler has nothing like it.
+/// Returns the TLS configuration for https endpoints, if a CA file is set. Dapr's scheduler has no
+/// such option.
 fn tls(flags: &EtcdFlags) -> Result<Option<ClientTlsConfig>> {
     let Some(ca) = read(flags.etcd_client_ca_file.as_ref())? else {
         let is_https = |url: &String| url.starts_with("https://");
         let needs_ca = flags.etcd_client_endpoints.iter().any(is_https);
-        ensure!(!needs_ca, "https URLs of etcd need --etcd-client-ca-file");
+        ensure!(
+            !needs_ca,
+            "--etcd-client-ca-file is required for https etcd endpoints"
+        );
         return Ok(None);
     };
     let tls = ClientTlsConfig::new().ca_certificate(Certificate::from_pem(ca));
-    let own = (&flags.etcd_client_cert_file, &flags.etcd_client_key_file);
-    match (read(own.0.as_ref())?, read(own.1.as_ref())?) {
+    let files = (&flags.etcd_client_cert_file, &flags.etcd_client_key_file);
+    match (read(files.0.as_ref())?, read(files.1.as_ref())?) {
         (None, None) => Ok(Some(tls)),
         (Some(chain), Some(key)) => Ok(Some(tls.identity(Identity::from_pem(chain, key)))),
-        _ => anyhow::bail!("--etcd-client-cert-file and --etcd-client-key-file go together"),
+        _ => {
+            anyhow::bail!("--etcd-client-cert-file and --etcd-client-key-file must be set together")
+        }
     }
 }
 
 fn read(file: Option<&PathBuf>) -> Result<Option<Vec<u8>>> {
-    let read = |file: &PathBuf| fs::read(file).with_context(|| format!("read {}", file.display()));
+    let read = |file: &PathBuf| {
+        fs::read(file).with_context(|| format!("failed to read {}", file.display()))
+    };
     file.map(read).transpose()
 }

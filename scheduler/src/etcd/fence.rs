@@ -1,9 +1,12 @@
-//! Keeps etcd from applying an attempt that its sender has given up.
+//! Prevents etcd from applying a write attempt that its sender has abandoned.
 //!
-//! A proposal can wait in a TCP connection for as long as a partition lasts. A deleted key has no
-//! revision, so no condition on the key itself stops such a proposal from creating a job again
-//! that has finished or was deleted. Every write of a job therefore also requires that the fence
-//! key is unmodified. A resend and a change of replicas modify it.
+//! A Raft proposal can wait in a TCP connection for as long as a network partition lasts. The late
+//! proposal could then recreate a job that has since finished or been deleted. No condition on the
+//! job's key can prevent this, because a deleted key has no revision.
+//!
+//! Every job write therefore also requires that one special key, the *fence* key, is unmodified.
+//! Modifying that key is called *raising* the fence. The fence is raised on every resend and
+//! whenever the set of replicas changes.
 
 use trilby_proto::etcd::{Compare, RequestOp, TxnRequest, TxnResponse, response_op::Response};
 
@@ -11,21 +14,24 @@ use super::request::{get, put_despite_alarm, unmodified_since};
 
 const KEY: &str = "trilby/fence";
 
-/// Returns the operation that invalidates all fenced attempts that were sent before it.
+/// Returns an operation that modifies the fence key. Job writes require that key to be unmodified,
+/// so the operation invalidates all earlier write attempts.
 pub(crate) fn raise() -> RequestOp {
     put_despite_alarm(KEY, "", 0)
 }
 
-/// Returns the condition that the fence was not raised after `revision`.
+/// Returns the condition that the fence key was not modified after `revision`.
 pub(crate) fn not_raised_since(revision: i64) -> Compare {
     unmodified_since(KEY, revision)
 }
 
-/// The information that is needed to interpret the response to one attempt.
+/// The state of one attempt of a transaction that is conditional on the fence key. The state is
+/// needed to interpret etcd's response.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Attempt {
     revision: i64,
-    /// The number of operations in each branch of the original transaction.
+    /// The number of operations in the success and failure branches, without the operations on the
+    /// fence key.
     success: usize,
     failure: usize,
 }
@@ -33,7 +39,8 @@ pub(super) struct Attempt {
 // === impl Attempt ===
 
 impl Attempt {
-    /// Makes a transaction fail if the fence was raised after `revision`.
+    /// Changes a transaction so that it fails if the fence key was modified after `revision`. If
+    /// `is_resend` is set, the transaction also modifies the fence key.
     pub(super) fn new(transaction: &mut TxnRequest, revision: i64, is_resend: bool) -> Self {
         let attempt = Self {
             revision,
@@ -49,7 +56,8 @@ impl Attempt {
         attempt
     }
 
-    /// Returns the response to the original transaction, or `None` if the fence stopped it.
+    /// Returns the response without the operations on the fence key. Returns `None` if the
+    /// transaction failed because the fence key was modified.
     pub(super) fn response(self, mut response: TxnResponse) -> Option<TxnResponse> {
         if response.succeeded {
             response.responses.truncate(self.success);
@@ -107,7 +115,7 @@ mod tests {
                 success: vec![raise()],
                 ..TxnRequest::default()
             };
-            // The client does not see the revision of a raw call.
+            // A raw call bypasses the client's revision tracking, like a write by another replica.
             etcd.kv().txn(raise).await.unwrap();
             assert!(etcd.create("job".into(), "a".into(), 0).await.unwrap());
             assert!(!etcd.create("job".into(), "b".into(), 0).await.unwrap());

@@ -1,4 +1,4 @@
-//! The store of a scheduler that is alone: in this process, behind the API of an etcd.
+//! Runs the in-process store of a single-replica scheduler and serves it through etcd's API.
 
 use std::{convert::Infallible, future::pending, io};
 
@@ -12,12 +12,12 @@ use trilby_scheduler_store::{ServeError, Store, serve, serve_unix};
 use super::{Client, data_dir, socket};
 use crate::flags::{EtcdFlags, Flags};
 
-/// An open store.
+/// An open in-process store and the listener for its API.
 #[derive(Debug)]
 pub(crate) struct InProcess {
     store: Store,
     listener: ApiListener,
-    /// host:port, or the URL of a Unix socket.
+    /// The API's address: host:port or the URL of a Unix socket.
     address: String,
 }
 
@@ -30,24 +30,26 @@ enum ApiListener {
 // === impl InProcess ===
 
 impl InProcess {
-    /// Opens the store that the flags mean.
+    /// Opens the store in the configured data directory and binds its listener.
     ///
     /// # Errors
-    /// If it can't be opened, or there are jobs of an etcd instead.
+    /// Returns an error if the store cannot be opened, the listener cannot be bound, or the data
+    /// directory holds etcd data instead.
     pub(crate) async fn open(flags: &Flags) -> Result<Self> {
         let etcd = data_dir::path(flags);
         let directory = etcd.with_file_name(data_dir::STORE);
         let is_free = directory
             .try_exists()
-            .and_then(|is_there| Ok(is_there || data_dir::is_empty(&etcd)?));
+            .and_then(|exists| Ok(exists || data_dir::is_empty(&etcd)?));
         ensure!(
-            is_free.with_context(|| format!("read {}", directory.display()))?,
-            "the jobs in {} are those of an etcd: start once without --etcd-in-process for `dapr \
-             scheduler export`, remove that directory, and import them here",
+            is_free.with_context(|| format!("failed to read {}", directory.display()))?,
+            "{} contains jobs stored by etcd: start once without --etcd-in-process and run `dapr \
+             scheduler export`, then remove that directory, restart with --etcd-in-process and \
+             import the jobs",
             etcd.display()
         );
         let quota = flags.etcd.etcd_space_quota.units().unwrap_or(i64::MAX);
-        // The store's lock comes first, so that a second process cannot replace the socket.
+        // Lock the store before listening, so that a second process cannot replace the socket.
         let store = Store::open(&directory, quota.unsigned_abs())?;
         let (listener, address) = listen(&flags.etcd).await?;
         Ok(Self {
@@ -57,10 +59,10 @@ impl InProcess {
         })
     }
 
-    /// A client of it.
+    /// Returns a client for the store.
     ///
     /// # Errors
-    /// If its address is not a valid URL.
+    /// Returns an error if the listener's address is not a valid URL.
     pub(crate) fn client(&self) -> Result<Client> {
         Ok(Client::in_process(
             self.store.handle(),
@@ -68,10 +70,11 @@ impl InProcess {
         )?)
     }
 
-    /// Serves it until `stopping`. `ready` is met while it has space for new jobs.
+    /// Serves the store until `stopping` is canceled. Reports `ready` as healthy while the store
+    /// has space for new jobs.
     ///
     /// # Errors
-    /// If the disk fails.
+    /// Returns an error if a disk operation or the API server fails.
     pub(crate) async fn run(
         self,
         ready: Target,
@@ -91,7 +94,7 @@ impl InProcess {
     }
 }
 
-/// Returns the listener that the flags select, and its address.
+/// Binds the Unix socket or TCP port that the flags select. Returns the listener and its address.
 async fn listen(flags: &EtcdFlags) -> Result<(ApiListener, String)> {
     let Some(path) = &flags.etcd_client_socket else {
         let listener = listen_tcp(flags).await?;
@@ -99,25 +102,28 @@ async fn listen(flags: &EtcdFlags) -> Result<(ApiListener, String)> {
         return Ok((ApiListener::Tcp(listener), address));
     };
     let listener = socket::prepare(path).and_then(|()| UnixListener::bind(path));
-    let listener = listener.with_context(|| format!("listen on {}", path.display()))?;
+    let listener = listener.with_context(|| format!("failed to listen on {}", path.display()))?;
     Ok((ApiListener::Unix(listener), socket::url(path)))
 }
 
-/// Listens where `dapr scheduler` looks for etcd. If somebody else is there, all but that command works.
+/// Listens on the port where the `dapr scheduler` command expects etcd. If that port is in use,
+/// listens on a random port instead. Everything except the `dapr scheduler` command still works in
+/// that case.
 async fn listen_tcp(flags: &EtcdFlags) -> Result<Listener> {
     let (host, port) = (&flags.etcd_client_listen_address, flags.etcd_client_port);
     match Listener::bind(&trilby_config::listen::addresses(host, port)?, None).await {
         Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
             tracing::warn!(
                 port,
-                "`dapr scheduler` can't show the jobs: its port is taken, as `ss -ltnp` shows"
+                "the etcd client port is already in use, so `dapr scheduler` cannot show the \
+                 jobs; run `ss -ltnp` to find the process that uses the port"
             );
             let any = trilby_config::listen::addresses(host, 0)?;
             Listener::bind(&any, None).await
         }
         bound => bound,
     }
-    .with_context(|| format!("listen on port {port} for `dapr scheduler`"))
+    .with_context(|| format!("failed to listen on port {port} for `dapr scheduler`"))
 }
 
 async fn report(mut is_full: watch::Receiver<bool>, ready: Target) -> Infallible {
@@ -125,7 +131,7 @@ async fn report(mut is_full: watch::Receiver<bool>, ready: Target) -> Infallible
         let full = *is_full.borrow_and_update();
         ready.set(!full);
         if full {
-            tracing::error!("there is no space for new jobs");
+            tracing::error!("the store is full; rejecting new jobs");
         }
         if is_full.changed().await.is_err() {
             return pending().await;

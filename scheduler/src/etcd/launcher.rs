@@ -1,8 +1,9 @@
-//! A process that becomes etcd, and ends with the one that started it.
+//! Starts etcd so that it is killed when the scheduler exits.
 //!
-//! An etcd that outlived a killed scheduler would keep ports and data from the next one. The kernel ends
-//! a process with its parent if it has asked for that itself; so this program starts itself, asks, and
-//! then becomes etcd.
+//! If etcd outlived a killed scheduler, the next scheduler could not use etcd's ports and data
+//! directory. The kernel can kill a child process when its parent exits, but the child itself must
+//! request this. The scheduler therefore runs its own binary as a launcher, which sets the
+//! parent-death signal and then executes etcd.
 
 use std::{
     ffi::OsString,
@@ -14,10 +15,11 @@ use std::{
 
 use rustix::process::{Signal, getppid, set_parent_process_death_signal};
 
-/// Before the parent's process ID, the path of etcd and its arguments.
+/// The first command-line argument, which makes the scheduler binary act as etcd's launcher. The
+/// remaining arguments are the parent's process ID, the path of etcd and etcd's arguments.
 const LAUNCH: &str = "launch-etcd";
 
-/// The command that runs a program for as long as this process.
+/// Returns a command that runs `program`. The kernel kills the program when this process exits.
 pub(super) fn command(program: &Path) -> Command {
     let mut command = Command::new("/proc/self/exe");
     command
@@ -27,17 +29,19 @@ pub(super) fn command(program: &Path) -> Command {
     command
 }
 
-/// Becomes etcd if the command line, without the program's name, asks for it. Returns the error if that
-/// fails.
+/// Replaces this process with etcd if `args` is a launcher command line. `args` excludes the
+/// program name.
+///
+/// Returns `None` for any other command line, or the error if etcd cannot be executed.
 pub fn launch(mut args: impl Iterator<Item = OsString>) -> Option<io::Error> {
-    let (word, parent, program) = (args.next()?, args.next()?, args.next()?);
-    (word == LAUNCH).then(|| {
-        let died = || io::Error::other("the scheduler ended before etcd began");
+    let (first, parent, program) = (args.next()?, args.next()?, args.next()?);
+    (first == LAUNCH).then(|| {
+        let died = || io::Error::other("the scheduler exited before etcd started");
         if let Err(error) = set_parent_process_death_signal(Some(Signal::KILL)) {
             return error.into();
         }
-        let now = getppid().map(|id| id.as_raw_nonzero().to_string());
-        if now.is_none_or(|now| parent != *now) {
+        let current_parent = getppid().map(|id| id.as_raw_nonzero().to_string());
+        if current_parent.is_none_or(|current_parent| parent != *current_parent) {
             return died();
         }
         Command::new(program).args(args).exec()

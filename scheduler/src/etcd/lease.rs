@@ -1,4 +1,5 @@
-//! The lease that says that a replica lives: what is attached to it goes when the replica does.
+//! etcd leases, which show that a replica is alive. When the replica stops renewing its lease, etcd
+//! deletes the keys that are attached to the lease.
 
 use std::{pin::pin, time::Duration};
 
@@ -12,13 +13,14 @@ use trilby_proto::etcd::{
 
 use super::{Client, credentials::Authenticated};
 
-/// If a replica dies without a word, its jobs wait this long for another. Dapr has 20 s.
+/// Time to live of a lease. If a replica crashes, its jobs wait this long before another replica
+/// takes over. Dapr uses 20 s.
 const TTL: Duration = Duration::from_secs(10);
-/// After a renewal that failed: the next one has to come while the lease lasts.
+/// Delay before a failed renewal is retried. The retry must happen before the lease expires.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 const REVOKE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A lease of etcd.
+/// An etcd lease.
 #[derive(Debug)]
 pub(crate) struct Lease {
     client: LeaseClient<Authenticated>,
@@ -28,10 +30,10 @@ pub(crate) struct Lease {
 // === impl Lease ===
 
 impl Lease {
-    /// A new one; waits until etcd has a quorum.
+    /// Creates a lease. Waits until etcd has a quorum.
     ///
     /// # Errors
-    /// As etcd says.
+    /// Returns an error if etcd rejects the request, for example during a `NOSPACE` alarm.
     pub(crate) async fn grant(etcd: &Client) -> Result<Self, Status> {
         let client = LeaseClient::new(etcd.channel.clone());
         let request = LeaseGrantRequest {
@@ -49,11 +51,11 @@ impl Lease {
         })
     }
 
-    /// Runs `work` with the ID of a new lease, renews the lease meanwhile, and then revokes it.
-    /// The work continues if the lease is lost.
+    /// Runs `work` with the ID of a new lease. Renews the lease while the work runs and revokes it
+    /// afterward. The work continues if the lease is lost.
     ///
     /// # Errors
-    /// If etcd refuses to grant a lease, for example under its `NOSPACE` alarm.
+    /// Returns an error if etcd does not grant a lease, for example during a `NOSPACE` alarm.
     pub(crate) async fn scope<F: Future>(
         etcd: &Client,
         work: impl FnOnce(i64) -> F,
@@ -68,7 +70,7 @@ impl Lease {
         Ok(output)
     }
 
-    /// The one that a key goes with.
+    /// Returns the lease that `key` is attached to.
     pub(crate) fn of(etcd: &Client, key: &KeyValue) -> Self {
         Self {
             client: LeaseClient::new(etcd.channel.clone()),
@@ -76,27 +78,28 @@ impl Lease {
         }
     }
 
-    /// What keys name it by.
+    /// Returns the lease ID, which is used to attach keys to the lease.
     pub(crate) fn id(&self) -> i64 {
         self.id
     }
 
-    /// Keeps it alive until it is lost: revoked by others, or without an answer for its whole time. Tells
-    /// `renewed` each time how long it lasts.
+    /// Keeps renewing the lease, and returns when the lease is lost. The lease is lost if it is
+    /// revoked or no renewal succeeds within its TTL. Calls `renewed` with the remaining lifetime
+    /// after each renewal.
     pub(crate) async fn lost(&self, renewed: impl Fn(Duration)) {
-        let mut end = Instant::now() + TTL;
-        while Instant::now() < end {
-            let asked = Instant::now();
+        let mut expiry = Instant::now() + TTL;
+        while Instant::now() < expiry {
+            let sent_at = Instant::now();
             match timeout(TTL / 3, self.renew()).await {
                 Ok(Ok(true)) => {
-                    end = asked + TTL;
-                    renewed(end.saturating_duration_since(Instant::now()));
+                    expiry = sent_at + TTL;
+                    renewed(expiry.saturating_duration_since(Instant::now()));
                     sleep(TTL / 3).await;
                     continue;
                 }
                 Ok(Ok(false)) => return,
-                Ok(Err(status)) => tracing::warn!(%status, "the lease was not renewed"),
-                Err(_) => tracing::warn!("the lease was not renewed in time"),
+                Ok(Err(status)) => tracing::warn!(%status, "failed to renew etcd lease"),
+                Err(_) => tracing::warn!("failed to renew etcd lease: request timed out"),
             }
             sleep(RETRY_INTERVAL).await;
         }
@@ -105,16 +108,16 @@ impl Lease {
     async fn renew(&self) -> Result<bool, Status> {
         let request = stream::iter([LeaseKeepAliveRequest { id: self.id }]);
         let mut client = self.client.clone();
-        let mut answers = client.lease_keep_alive(request).await?.into_inner();
-        let answer = answers.message().await?;
-        Ok(answer.is_some_and(|answer| answer.ttl > 0))
+        let mut responses = client.lease_keep_alive(request).await?.into_inner();
+        let response = responses.message().await?;
+        Ok(response.is_some_and(|response| response.ttl > 0))
     }
 
-    /// Ends it, so that others need not wait for that.
+    /// Revokes the lease, so that other replicas do not have to wait for it to expire.
     pub(crate) async fn revoke(mut self) {
         let revoked = self.client.lease_revoke(LeaseRevokeRequest { id: self.id });
         if !matches!(timeout(REVOKE_TIMEOUT, revoked).await, Ok(Ok(_))) {
-            tracing::warn!("the lease was not revoked; it ends by itself within {TTL:?}");
+            tracing::warn!("failed to revoke etcd lease; it will expire within {TTL:?}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Keeps the disk and the memory of this replica's etcd member bounded.
+//! Limits the disk and memory usage of this replica's etcd member.
 
 use std::{convert::Infallible, future::pending, time::Duration};
 
@@ -17,17 +17,19 @@ use super::{
 };
 use crate::{events, flags::EtcdFlags};
 
-/// The time between two measurements.
+/// Interval between measurements of the member's size.
 const INTERVAL: Duration = Duration::from_secs(2);
-/// The additional pause after a failure. A failed defragmentation also pauses the member.
+/// Additional delay after a failure. Retries are spaced out because even a failed defragmentation
+/// pauses the member.
 const RETRY_INTERVAL: Duration = Duration::from_secs(8);
-/// The most empty Raft log entries that can be pending: those of one job of 4 MiB.
+/// Maximum number of empty Raft log entries that may wait to be appended. One job of 4 MiB needs
+/// this many entries as padding.
 const MAX_PADDING: usize = 512;
 /// The number of empty entries that are appended concurrently, so that they share an fsync.
 const PADDING_CONCURRENCY: usize = 64;
 /// A key that does not exist. Deleting it appends a log entry and creates no revision.
 const PADDING_KEY: &str = "trilby/padding";
-/// A key that is written while the store is full.
+/// A key that is written periodically while the store is full. The write forces etcd to commit.
 const HEARTBEAT_KEY: &str = "trilby/maintenance";
 
 /// The task that compacts and defragments the member and disarms its alarm.
@@ -42,7 +44,7 @@ pub(crate) struct Maintenance {
 
 /// The state of the maintenance loop.
 #[derive(Debug)]
-struct Caretaker {
+struct MaintenanceLoop {
     etcd: Client,
     capacity: Capacity,
     has_space: Target,
@@ -54,7 +56,8 @@ struct Caretaker {
 // === impl Maintenance ===
 
 impl Maintenance {
-    /// `has_space` is met while the member accepts new jobs.
+    /// Creates the maintenance task. The task reports `has_space` as healthy while the member
+    /// accepts new jobs.
     pub(crate) fn new(
         etcd: Client,
         flags: &EtcdFlags,
@@ -72,13 +75,13 @@ impl Maintenance {
         }
     }
 
-    /// Returns the handle through which new jobs are admitted.
+    /// Returns the handle that checks whether the member has space for a new job.
     pub(crate) fn capacity(&self) -> Capacity {
         self.capacity.clone()
     }
 
     pub(crate) async fn run(self) -> Infallible {
-        let caretaker = Caretaker {
+        let maintenance_loop = MaintenanceLoop {
             etcd: self.etcd.clone(),
             capacity: self.capacity,
             has_space: self.has_space,
@@ -87,15 +90,15 @@ impl Maintenance {
             is_full: false,
         };
         tokio::select! {
-            never = caretaker.run() => never,
+            never = maintenance_loop.run() => never,
             never = pad_log(&self.etcd, self.padding) => never,
         }
     }
 }
 
-// === impl Caretaker ===
+// === impl MaintenanceLoop ===
 
-impl Caretaker {
+impl MaintenanceLoop {
     async fn run(mut self) -> Infallible {
         loop {
             sleep(INTERVAL).await;
@@ -107,7 +110,7 @@ impl Caretaker {
     }
 
     async fn maintain(&mut self) -> Result<(), Status> {
-        // The supervisor of the etcd process reports a member that does not respond.
+        // The supervisor of the etcd process already reports an unresponsive member.
         let Ok((sample, limits)) = self.capacity.measure().await else {
             return Ok(());
         };
@@ -139,8 +142,9 @@ impl Caretaker {
         }
     }
 
-    /// Returns when the compaction has finished, so that compactions cannot pile up in etcd.
-    /// A request that is repeated after a timeout waits for the first one.
+    /// Compacts etcd's history up to `revision`. Waits until the compaction has finished, so that
+    /// compactions cannot pile up in etcd. If the request times out, the retry waits for the
+    /// original compaction.
     async fn compact(&self, revision: i64) -> Result<(), Status> {
         let request = CompactionRequest {
             revision,
@@ -154,7 +158,8 @@ impl Caretaker {
         }
     }
 
-    /// A member that is still above its quota raises its alarm again on the next write.
+    /// Disarms all `NOSPACE` alarms. A member that is still above its quota raises its alarm again
+    /// on the next write.
     async fn disarm(&self) -> Result<(), Status> {
         let mut client = self.etcd.maintenance();
         let alarms = client.alarm(AlarmRequest::default()).await?.into_inner();
@@ -172,7 +177,8 @@ impl Caretaker {
     }
 }
 
-/// Appends one empty Raft log entry per message. See [`trilby_scheduler_core::maintenance::padding`].
+/// Appends one empty Raft log entry for each message received on `padding`. See
+/// [`trilby_scheduler_core::maintenance::padding`].
 async fn pad_log(etcd: &Client, mut padding: mpsc::Receiver<()>) -> Infallible {
     let entries = stream::poll_fn(|context| padding.poll_recv(context));
     let append = |()| async {

@@ -1,4 +1,4 @@
-//! Reads and changes the member list of etcd's cluster.
+//! Reads and changes the member list of the etcd cluster.
 
 use std::time::Duration;
 
@@ -15,13 +15,13 @@ use super::{Client, credentials::Authenticated, request::end};
 
 /// The timeout of each request. Without a quorum, etcd does not respond.
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// The interval at which a starting member is asked whether it votes.
+/// Polling interval while waiting for a starting etcd member to become a voter.
 const VOTER_POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// The action of all Events about members.
+/// The `action` field of all Kubernetes Events about etcd members.
 const ACTION: &str = "Scale";
 
-/// The members of the cluster, accessed through the local etcd. Changes are logged and published as
-/// Events.
+/// A handle that reads and changes the etcd cluster's member list through the local etcd. Changes
+/// are logged and published as Kubernetes Events.
 ///
 /// No request is retried. All requests fail while the local etcd is down or is a learner.
 #[derive(Clone, Debug)]
@@ -30,14 +30,16 @@ pub(crate) struct Members {
     events: PodEvents,
 }
 
-/// What the cluster must do before a replica without data starts its etcd.
+/// The change to etcd's member list that lets a replica without data start its etcd.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Admission {
-    /// Nothing: the cluster has a member at this URL that has never started.
+    /// No change is needed. The cluster already has a member at this URL, and that member has never
+    /// started.
     Expected,
     /// Add a learner.
     Add,
-    /// Remove the member with this index, which has lost its data or has moved, and add a learner.
+    /// Remove the member with this index and add a learner. The old member has lost its data or has
+    /// moved.
     Replace(usize),
 }
 
@@ -49,24 +51,25 @@ impl Members {
         Self { etcd, events }
     }
 
-    /// Returns the members that the local etcd knows of. This needs no quorum and can be stale.
+    /// Returns the members known to the local etcd. This needs no quorum, so the result can be
+    /// stale.
     pub(crate) async fn list(&self) -> Result<Vec<Member>, Status> {
         self.read(false).await
     }
 
-    /// Returns the member ID of the leader that the local etcd knows of, if any.
+    /// Returns the member ID of the leader, if the local etcd knows one.
     pub(crate) async fn leader(&self) -> Option<u64> {
         let status = self
             .etcd
             .maintenance()
-            .status(within(StatusRequest {}))
+            .status(with_timeout(StatusRequest {}))
             .await;
         Some(status.ok()?.get_ref().leader).filter(|id| *id != 0)
     }
 
     /// Returns the IDs of the replicas that currently take part in firing jobs.
     pub(crate) async fn active_replicas(&self) -> Result<Vec<String>, Status> {
-        let request = within(RangeRequest {
+        let request = with_timeout(RangeRequest {
             key: LEADERSHIP.into(),
             range_end: end(LEADERSHIP),
             keys_only: true,
@@ -80,14 +83,15 @@ impl Members {
         Ok(ids.map(|id| String::from_utf8_lossy(id).into()).collect())
     }
 
-    /// Prepares the cluster for a replica without data, and returns the value of
-    /// `--initial-cluster` for its etcd as `name=URL` entries.
+    /// Prepares the cluster for a joining replica that has no data. Returns the `name=URL` entries
+    /// for the `--initial-cluster` flag of that replica's etcd.
     ///
-    /// The replica is added as a learner, so the quorum does not depend on whether it starts.
+    /// The replica is added as a learner, so the quorum does not depend on whether the replica
+    /// starts.
     ///
     /// # Errors
-    /// If there is no quorum, if another learner is still catching up, or if a voting member has
-    /// been unreachable during the last 5 s.
+    /// Returns an error if there is no quorum, another learner is still catching up, or a voting
+    /// member has been unreachable during the last 5 s.
     pub(crate) async fn admit(&self, name: &str, url: &str) -> Result<Vec<String>, Status> {
         let mut members = self.read(true).await?;
         let admission = admission(&members, name, url);
@@ -104,21 +108,21 @@ impl Members {
     /// Makes a learner a voting member.
     ///
     /// # Errors
-    /// If the learner has not caught up with the leader, or there is no quorum.
+    /// Returns an error if the learner has not caught up with the leader or there is no quorum.
     pub(crate) async fn promote(&self, learner: &Member) -> Result<(), Status> {
-        let request = within(MemberPromoteRequest { id: learner.id });
+        let request = with_timeout(MemberPromoteRequest { id: learner.id });
         self.cluster().member_promote(request).await?;
         let note = format!("promoted etcd learner {} to a voter", label(learner));
         self.report("EtcdMemberPromoted", note);
         Ok(())
     }
 
-    /// Removes a member. `why` is the cause, for the log and the Event.
+    /// Removes a member. `why` is the cause to include in the log line and the Event.
     ///
     /// # Errors
-    /// If there is no quorum, or the remaining members would have none.
+    /// Returns an error if there is no quorum or the remaining members would not have one.
     pub(crate) async fn remove(&self, member: &Member, why: &str) -> Result<(), Status> {
-        let request = within(MemberRemoveRequest { id: member.id });
+        let request = with_timeout(MemberRemoveRequest { id: member.id });
         self.cluster().member_remove(request).await?;
         let note = format!("removed etcd member {}: {why}", label(member));
         self.report("EtcdMemberRemoved", note);
@@ -126,7 +130,7 @@ impl Members {
     }
 
     async fn add_learner(&self, name: &str, url: &str) -> Result<Vec<Member>, Status> {
-        let request = within(MemberAddRequest {
+        let request = with_timeout(MemberAddRequest {
             peer_ur_ls: vec![url.to_owned()],
             is_learner: true,
         });
@@ -136,7 +140,7 @@ impl Members {
     }
 
     async fn read(&self, linearizable: bool) -> Result<Vec<Member>, Status> {
-        let request = within(MemberListRequest { linearizable });
+        let request = with_timeout(MemberListRequest { linearizable });
         let listed = self.cluster().member_list(request).await?;
         Ok(listed.into_inner().members)
     }
@@ -151,17 +155,21 @@ impl Members {
     }
 }
 
-/// Logs and publishes that a change of members has failed or is overdue.
+/// Logs a warning and publishes an Event about a membership change that failed or is overdue.
 pub(crate) fn report_failure(events: &PodEvents, note: String) {
     tracing::warn!("{note}");
     events.warning(ACTION, "EtcdMemberChangeFailed", note);
 }
 
-/// Waits until the local etcd is a voting member. A learner cannot serve jobs, and a rolling update
-/// must not count it towards the quorum. Another replica removes a learner that does not catch up.
+/// Waits until the local etcd is a voting member rather than a learner. A learner cannot serve
+/// jobs, and a rolling update must not count a learner toward the quorum. If the local etcd does
+/// not catch up with the leader, another replica removes it from the cluster.
 pub(super) async fn wait_until_voter(etcd: &Client) {
     loop {
-        let status = etcd.maintenance().status(within(StatusRequest {})).await;
+        let status = etcd
+            .maintenance()
+            .status(with_timeout(StatusRequest {}))
+            .await;
         if status.is_ok_and(|status| !status.get_ref().is_learner) {
             return;
         }
@@ -177,7 +185,8 @@ pub(crate) fn label(member: &Member) -> String {
     member.name.clone()
 }
 
-/// Returns true if the member has run. Each member publishes its client URLs when it starts.
+/// Returns true if the etcd member has started at least once. This is detected from its client
+/// URLs, which a member publishes when it starts.
 pub(crate) fn has_started(member: &Member) -> bool {
     !member.client_ur_ls.is_empty()
 }
@@ -187,7 +196,7 @@ pub(crate) fn is_at(member: &Member, url: &str) -> bool {
     member.peer_ur_ls.iter().any(|own| own == url)
 }
 
-fn within<T>(message: T) -> Request<T> {
+fn with_timeout<T>(message: T) -> Request<T> {
     let mut request = Request::new(message);
     request.set_timeout(TIMEOUT);
     request
@@ -202,8 +211,9 @@ fn admission(members: &[Member], name: &str, url: &str) -> Admission {
     }
 }
 
-/// etcd refuses to join unless its list has exactly the URLs of the cluster's members. Only its own
-/// name matters; the others have to be distinct.
+/// Returns the `--initial-cluster` entries for a joining member. etcd joins only if the list has
+/// exactly the URLs of the cluster's members. The joining member's name must be correct. The other
+/// names only have to be distinct.
 fn initial_cluster(members: &[Member], name: &str, url: &str) -> Vec<String> {
     let entries = members.iter().flat_map(|member| {
         let name = if is_at(member, url) {

@@ -1,4 +1,5 @@
-//! etcd: a client of it, the one that each replica starts for itself, and what stands in for it.
+//! The etcd client, the etcd process that each replica runs, and the in-process store that can
+//! replace etcd.
 
 mod arguments;
 mod capacity;
@@ -35,7 +36,7 @@ pub(crate) use pages::{Page, Pages};
 pub(crate) use server::{Server, half_of_cores};
 pub(crate) use watch::Watch;
 
-/// Runs a test with a client of an empty in-process store.
+/// Runs a test with a client for an empty in-process store.
 #[cfg(test)]
 pub(crate) async fn with_test_store(test: impl AsyncFnOnce(Client)) {
     let directory = tempfile::tempdir().unwrap();

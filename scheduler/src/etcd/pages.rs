@@ -1,4 +1,4 @@
-//! Reads all keys with a prefix, one page at a time.
+//! Reads all keys that have a given prefix, one page at a time.
 
 use bytes::Bytes;
 use tonic::{Code, Status};
@@ -7,31 +7,31 @@ use trilby_scheduler_core::pagination::{PageSummary, Paginator};
 
 use super::Client;
 
-/// A paginated read.
+/// A paginated read of all keys with a prefix.
 ///
-/// Each page is read at the revision that is current at that time, so a compaction cannot
-/// interrupt the read. A key that exists throughout is returned exactly once.
+/// Each page is read at the latest revision, so a compaction cannot interrupt the read. A key that
+/// exists during the whole read is returned exactly once.
 #[derive(Debug)]
 pub(crate) struct Pages {
     etcd: Client,
     paginator: Paginator,
 }
 
-/// Consecutive keys with their values.
+/// One page of consecutive keys with their values.
 #[derive(Debug)]
 pub(crate) struct Page {
-    /// In ascending order; may be empty.
+    /// The keys in ascending order. May be empty.
     pub(crate) keys: Vec<KeyValue>,
     /// The revision at which the page was read.
     pub(crate) revision: i64,
-    /// This page and the earlier ones cover all keys before this key.
+    /// The exclusive end of the key range covered by this page and all earlier pages.
     pub(crate) end: Bytes,
 }
 
 // === impl Pages ===
 
 impl Pages {
-    /// Starts to read the keys with a prefix, at most `max_keys` per page.
+    /// Starts reading the keys with a prefix, at most `max_keys` per page.
     pub(crate) fn new(etcd: &Client, prefix: &str, max_keys: usize) -> Self {
         Self {
             etcd: etcd.clone(),
@@ -42,7 +42,8 @@ impl Pages {
     /// Returns the next page, or `None` after the last one. There is always a first page.
     ///
     /// # Errors
-    /// If etcd rejects the request, or if a single value exceeds the message size limit.
+    /// Returns an error if etcd rejects the request or a single value exceeds the message size
+    /// limit.
     pub(crate) async fn next(&mut self) -> Result<Option<Page>, Status> {
         while let Some(request) = self.paginator.request() {
             let end = Bytes::from(request.end);
@@ -79,7 +80,8 @@ impl Pages {
     }
 }
 
-/// tonic reports its own size limit as `OUT_OF_RANGE`, and etcd as `RESOURCE_EXHAUSTED`.
+/// Returns true if a response exceeded a message size limit. tonic reports its limit as
+/// `OUT_OF_RANGE`, and etcd reports its limit as `RESOURCE_EXHAUSTED`.
 fn is_too_large(status: &Status) -> bool {
     matches!(status.code(), Code::OutOfRange | Code::ResourceExhausted)
 }

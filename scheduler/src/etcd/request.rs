@@ -1,4 +1,4 @@
-//! The parts of etcd's transactions.
+//! Builds the conditions and operations of etcd transactions, and reads their responses.
 
 use bytes::Bytes;
 use trilby_proto::etcd::{
@@ -10,9 +10,10 @@ use trilby_proto::etcd::{
 };
 use trilby_scheduler_core::pagination::prefix_end;
 
-/// What a key must be like for a transaction to happen.
-pub(crate) fn expect(key: impl Into<Bytes>, is: TargetUnion) -> Compare {
-    let target = match is {
+/// Returns the condition that a property of a key, such as its value or revision, equals
+/// `expected`.
+pub(crate) fn expect(key: impl Into<Bytes>, expected: TargetUnion) -> Compare {
+    let target = match expected {
         TargetUnion::Version(_) => CompareTarget::Version,
         TargetUnion::CreateRevision(_) => CompareTarget::Create,
         TargetUnion::ModRevision(_) => CompareTarget::Mod,
@@ -22,7 +23,7 @@ pub(crate) fn expect(key: impl Into<Bytes>, is: TargetUnion) -> Compare {
     Compare {
         key: key.into(),
         target: target.into(),
-        target_union: Some(is),
+        target_union: Some(expected),
         ..Compare::default()
     }
 }
@@ -35,8 +36,9 @@ pub(crate) fn unmodified_since(key: impl Into<Bytes>, revision: i64) -> Compare 
     }
 }
 
-/// Writes a key even under the `NOSPACE` alarm. etcd applies its quota only to the puts at the top
-/// level of a transaction (`costTxn` in `server/etcdserver/quota.go`).
+/// Returns an operation that writes a key even during a `NOSPACE` alarm. The write is nested,
+/// because etcd applies its quota only to the top-level puts of a transaction (`costTxn` in
+/// `server/etcdserver/quota.go`).
 pub(crate) fn put_despite_alarm(
     key: impl Into<Bytes>,
     value: impl Into<Bytes>,
@@ -48,13 +50,14 @@ pub(crate) fn put_despite_alarm(
     })
 }
 
-/// Writes a key. It goes with its lease; 0 for none.
+/// Returns an operation that writes a key. The key is deleted when `lease` expires. A `lease` of 0
+/// means no lease.
 pub(crate) fn put(key: impl Into<Bytes>, value: impl Into<Bytes>, lease: i64) -> RequestOp {
     let (key, value) = (key.into(), value.into());
     operation(Request::RequestPut(PutRequest { key, value, lease }))
 }
 
-/// Deletes a key, if it exists.
+/// Returns an operation that deletes a key if it exists.
 pub(crate) fn delete(key: impl Into<Bytes>) -> RequestOp {
     operation(Request::RequestDeleteRange(DeleteRangeRequest {
         key: key.into(),
@@ -62,7 +65,7 @@ pub(crate) fn delete(key: impl Into<Bytes>) -> RequestOp {
     }))
 }
 
-/// Reads a key.
+/// Returns an operation that reads a key.
 pub(crate) fn get(key: impl Into<Bytes>) -> RequestOp {
     operation(Request::RequestRange(RangeRequest {
         key: key.into(),
@@ -70,7 +73,7 @@ pub(crate) fn get(key: impl Into<Bytes>) -> RequestOp {
     }))
 }
 
-/// A transaction within another.
+/// Wraps a transaction as an operation of another transaction.
 pub(crate) fn nested(transaction: TxnRequest) -> RequestOp {
     operation(Request::RequestTxn(transaction))
 }
@@ -81,13 +84,13 @@ fn operation(request: Request) -> RequestOp {
     }
 }
 
-/// Returns true if a transaction writes a key when its conditions hold.
+/// Returns true if the success branch of a transaction writes a key.
 pub(crate) fn has_put(transaction: &TxnRequest) -> bool {
     let mut operations = transaction.success.iter();
     operations.any(|operation| matches!(operation.request, Some(Request::RequestPut(_))))
 }
 
-/// Returns a transaction that writes a key unless it exists. A `lease` of 0 means none.
+/// Returns a transaction that writes a key unless it exists. A `lease` of 0 means no lease.
 pub(crate) fn creation(key: Bytes, value: Bytes, lease: i64) -> TxnRequest {
     TxnRequest {
         compare: vec![expect(key.clone(), TargetUnion::CreateRevision(0))],
@@ -96,17 +99,19 @@ pub(crate) fn creation(key: Bytes, value: Bytes, lease: i64) -> TxnRequest {
     }
 }
 
-/// Returns true if a [`creation`] wrote `value`, possibly in an attempt whose response was lost.
+/// Returns true if a [`creation`] transaction wrote `value`. The write may have come from an
+/// earlier attempt whose response was lost.
 pub(crate) fn is_created(response: TxnResponse, value: &[u8]) -> bool {
     response.succeeded || first_key(response).is_some_and(|found| found.value == value)
 }
 
-/// Returns the first key after all keys with a prefix.
+/// Returns the exclusive end of the range of keys that start with `prefix`.
 pub(crate) fn end(prefix: &str) -> Bytes {
     prefix_end(prefix.as_bytes()).into()
 }
 
-/// Returns the key that the first operation of a transaction read, if it is a read and found one.
+/// Returns the key read by the first operation of a transaction. Returns `None` if that operation
+/// is not a read or found no key.
 pub(crate) fn first_key(response: TxnResponse) -> Option<KeyValue> {
     match response.responses.into_iter().next()?.response? {
         Response::ResponseRange(range) => range.kvs.into_iter().next(),

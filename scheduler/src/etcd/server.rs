@@ -1,4 +1,4 @@
-//! The etcd that this replica starts, and starts again when it ends.
+//! Runs this replica's etcd process and restarts it when it exits.
 
 use std::{
     convert::Infallible,
@@ -30,65 +30,74 @@ use crate::{
     replicas::{Scaler, Topology},
 };
 
-/// Beside this program first: the process may have no `PATH`. The first of these is of the package `trilby-etcd`.
+/// Paths to try if the etcd binary is not in the scheduler's own directory. `PATH` is not used
+/// because it may be unset. The `trilby-etcd` package installs etcd at the first path.
 const PATHS: [&str; 3] = [
     "/usr/lib/trilby/etcd",
     "/usr/local/bin/etcd",
     "/usr/bin/etcd",
 ];
-/// Between two starts, as Dapr has it.
+/// Minimum and maximum backoff between restarts of etcd. The values match Dapr's.
 const RESTART_INTERVALS: [Duration; 2] = [Duration::from_millis(500), Duration::from_secs(10)];
-/// Between two looks at whether it answers, after its start and later.
+/// Interval between status checks while etcd is starting.
 const START_INTERVAL: Duration = Duration::from_millis(50);
+/// Interval between status checks once etcd has responded.
 const CHECK_INTERVAL: Duration = Duration::from_secs(3);
-/// It answers without a quorum too, but not while it defragments.
+/// How long etcd may be unresponsive before it is considered hung. etcd responds to status requests
+/// even without a quorum. It does not respond while it defragments.
 const LIVENESS_TIMEOUT: Duration = Duration::from_mins(1);
-/// How long a shutdown waits to learn whether the member was removed.
+/// How long a shutdown waits to learn whether the local etcd member was removed from the cluster.
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long it may take to end, before it is killed.
+/// How long etcd may take to exit after SIGTERM before it is killed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Why etcd can't be started.
+/// An error that prevents etcd from starting.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub(crate) enum ServerError {
-    /// There is no program.
-    #[error("etcd was not found beside {own}, nor as {PATHS:?}; the package trilby-etcd has it")]
+    /// The etcd binary was not found.
+    #[error(
+        "failed to find the etcd binary next to {own} or at {PATHS:?}; install the trilby-etcd \
+         package"
+    )]
     Missing {
-        /// The directory of this program.
+        /// The path of the scheduler's binary.
         own: String,
     },
-    /// The flags make no cluster.
+    /// `--etcd-initial-cluster` is invalid.
     #[error(transparent)]
     Cluster(#[from] ClusterError),
-    /// Nobody can connect to its address.
-    #[error("the address of etcd")]
+    /// etcd's client address is not a valid endpoint.
+    #[error("invalid etcd client address")]
     Address(#[from] tonic::transport::Error),
 }
 
-/// An etcd, and how to start it.
+/// The configuration and supervisor of this replica's etcd process.
 #[derive(Debug)]
 pub(crate) struct Server {
     program: PathBuf,
     arguments: Vec<String>,
-    /// As `--etcd-initial-cluster` has them.
+    /// The comma-separated entries of `--etcd-initial-cluster`.
     members: String,
     root: PathBuf,
     data: PathBuf,
     address: String,
     socket: Option<PathBuf>,
     client: Client,
-    /// Without TLS anybody could ask the others to forget a member.
+    /// The configured set of replicas, or `None` if mTLS is disabled. Changing the etcd members
+    /// requires mTLS, because any client could otherwise ask the replicas to remove a member.
     topology: Option<Topology>,
 }
 
 // === impl Server ===
 
 impl Server {
-    /// The one that these flags mean; with a `topology`, replicas use mTLS.
+    /// Creates the supervisor from the flags, without starting etcd. If `topology` is set, the etcd
+    /// members use mTLS.
     ///
     /// # Errors
-    /// If there is no etcd on this machine, or the flags make no cluster.
+    /// Returns an error if the etcd binary is not found, or if `--etcd-initial-cluster` or the
+    /// client address is invalid.
     pub(crate) fn new(flags: &Flags, topology: Option<Topology>) -> Result<Self, ServerError> {
         let data = data_dir::path(flags);
         let address = own_address(&flags.etcd);
@@ -106,19 +115,20 @@ impl Server {
         })
     }
 
-    /// A client of it.
+    /// Returns a client for this etcd.
     pub(crate) fn client(&self) -> Client {
         self.client.clone()
     }
 
-    /// Returns its address: host:port, or the URL of a Unix socket.
+    /// Returns etcd's client address: host:port or the URL of a Unix socket.
     pub(crate) fn address(&self) -> String {
         self.address.clone()
     }
 
-    /// Runs it until `stopping`; if it ends before, it is started again. `ready` is met while it answers
-    /// and has space, with or without a quorum.
-    /// After a scale-down it keeps running beyond `stopping`, until the surplus members are removed.
+    /// Runs etcd until `stopping` is canceled, and restarts it if it exits earlier. After a
+    /// scale-down, etcd keeps running beyond `stopping` until the surplus members are removed.
+    ///
+    /// Reports `ready` as healthy while etcd responds and has no alarm, even if etcd has no quorum.
     pub(crate) async fn run(
         self,
         ready: Target,
@@ -142,15 +152,15 @@ impl Server {
     async fn supervise(&self, ready: Target, pod_events: PodEvents, stopping: CancellationToken) {
         let mut backoff = Backoff::new(RESTART_INTERVALS[0], RESTART_INTERVALS[1]);
         while !stopping.is_cancelled() {
-            let ended = self.run_once(&ready, &mut backoff, &stopping).await;
+            let exit = self.run_once(&ready, &mut backoff, &stopping).await;
             ready.unready();
             if stopping.is_cancelled() {
                 return;
             }
-            let (wait, ended) = (backoff.next_wait(), describe(ended));
+            let (wait, exit) = (backoff.next_wait(), describe(exit));
             // Dapr's integration suite looks for this line.
-            tracing::error!("Scheduler server failed, recreating in {wait:?}: {ended}");
-            events::etcd_restarted(&pod_events, &ended);
+            tracing::error!("Scheduler server failed, recreating in {wait:?}: {exit}");
+            events::etcd_restarted(&pod_events, &exit);
             stopping.run_until_cancelled(sleep(wait)).await;
         }
     }
@@ -161,11 +171,12 @@ impl Server {
         backoff: &mut Backoff,
         stopping: &CancellationToken,
     ) -> io::Result<ExitStatus> {
-        if data_dir::is_of_other_members(&self.data, &self.members)
+        if data_dir::has_different_members(&self.data, &self.members)
             && !data_dir::is_empty(&self.data)?
         {
             tracing::warn!(
-                "the list of members has changed before any quorum; the data is put aside"
+                "the etcd member list changed before the cluster had its first quorum; moving the \
+                 data directory aside"
             );
             data_dir::set_aside(&self.data)?;
         }
@@ -185,15 +196,16 @@ impl Server {
             self.report(ready, backoff).await
         };
         tokio::select! {
-            ended = child.wait() => return self.ended(ended?),
-            Err(failed) = reporting => return Err(failed),
+            status = child.wait() => return self.handle_exit(status?),
+            Err(error) = reporting => return Err(error),
             () = stopping.cancelled() => {}
         }
         self.shut_down(child).await
     }
 
-    /// Stops etcd. A member that was removed during the drain may not have exited yet, and its data
-    /// must not be used by a later scale-up.
+    /// Stops etcd, which may still be running even if its member was removed from the cluster. If a
+    /// scale-down has removed the member, also renames the data directory. This prevents a later
+    /// scale-up from using the old data.
     async fn shut_down(&self, mut child: Child) -> io::Result<ExitStatus> {
         let Some(topology) = &self.topology else {
             return stop(child).await;
@@ -212,8 +224,10 @@ impl Server {
         Ok(status)
     }
 
-    /// etcd ends by itself without an error for one reason: the others have removed it.
-    fn ended(&self, status: ExitStatus) -> io::Result<ExitStatus> {
+    /// Renames the data directory if etcd exited successfully, so that the data is not used again.
+    /// Unless etcd received a signal, a successful exit means that the other members removed it
+    /// from the cluster.
+    fn handle_exit(&self, status: ExitStatus) -> io::Result<ExitStatus> {
         if status.success() {
             self.set_removed_data_aside()?;
         }
@@ -221,17 +235,20 @@ impl Server {
     }
 
     fn set_removed_data_aside(&self) -> io::Result<()> {
-        tracing::warn!("the other members have removed this one; its data is put aside");
+        tracing::warn!(
+            "this etcd member was removed from the cluster; moving its data directory aside"
+        );
         data_dir::set_aside(&self.data)
     }
 
-    /// Returns the members of the cluster to join, if the others have data and this replica has none.
+    /// Returns the members of the cluster to join, if other replicas have data and this replica has
+    /// none.
     async fn existing_members(&self, is_empty: bool) -> Option<Vec<String>> {
         self.topology.as_ref().filter(|_| is_empty)?.join().await
     }
 
     fn start(&self, existing: Option<Vec<String>>) -> io::Result<Child> {
-        // Of a repeated flag, etcd uses the last value.
+        // If a flag is repeated, etcd uses the last value.
         let joining = existing.map(|members| {
             let members = format!("--initial-cluster={}", members.join(","));
             [members, "--initial-cluster-state=existing".to_owned()]
@@ -240,7 +257,7 @@ impl Server {
         command
             .args(&self.arguments)
             .args(joining.into_iter().flatten())
-            // Variables are flags to etcd.
+            // etcd would read environment variables as flags.
             .env_clear()
             // By default the heap grows to twice the live data, which includes the Raft log.
             .env("GOGC", "30")
@@ -251,14 +268,16 @@ impl Server {
         command.spawn()
     }
 
-    /// Says whether it answers and has no alarm. Once it answers, there has been a quorum, and the next start
-    /// may come soon again. Ends if the disk can't be written, or it hangs.
+    /// Reports `ready` as healthy while etcd responds and has no alarm. After the first response,
+    /// records that the cluster has had a quorum. Each healthy response resets the restart backoff.
+    ///
+    /// Never returns `Ok`. Fails if the data directory cannot be written or etcd hangs.
     async fn report(&self, ready: &Target, backoff: &mut Backoff) -> io::Result<Infallible> {
         let mut status = self.status(ready, START_INTERVAL).await;
         data_dir::unmark_new(&self.data)?;
         loop {
-            if let Some(alarm) = status.errors.iter().find(|it| it.contains("alarm:")) {
-                tracing::error!(alarm, "etcd takes no new jobs");
+            if let Some(alarm) = status.errors.iter().find(|error| error.contains("alarm:")) {
+                tracing::error!(alarm, "etcd has an active alarm and rejects new jobs");
                 ready.unready();
             } else {
                 ready.ready();
@@ -269,8 +288,9 @@ impl Server {
         }
     }
 
-    /// Waits for a status. A member that is defragmenting gets more time while its copy grows,
-    /// because a restart would only begin the same defragmentation again.
+    /// Waits for etcd's status, and fails if etcd hangs. During a defragmentation, the wait is
+    /// extended as long as the database copy keeps growing. Restarting etcd would only begin the
+    /// same defragmentation again.
     async fn status_unless_hung(&self, ready: &Target) -> io::Result<StatusResponse> {
         let mut copied = 0;
         loop {
@@ -280,13 +300,13 @@ impl Server {
             }
             let before = std::mem::replace(&mut copied, data_dir::defragmented_bytes(&self.data));
             if copied <= before {
-                let hung = format!("it did not answer for {LIVENESS_TIMEOUT:?}, and was killed");
+                let hung = format!("killed after not responding for {LIVENESS_TIMEOUT:?}");
                 return Err(io::Error::other(hung));
             }
         }
     }
 
-    /// Asks until it answers.
+    /// Polls etcd's status until etcd responds. Reports `ready` as unhealthy after each failure.
     async fn status(&self, ready: &Target, interval: Duration) -> StatusResponse {
         loop {
             match self.client.maintenance().status(StatusRequest {}).await {
@@ -298,7 +318,7 @@ impl Server {
     }
 }
 
-/// Returns the number of cores for etcd, and for the scheduler that runs it.
+/// Returns half the number of CPU cores. etcd and the scheduler each use this many cores.
 ///
 /// The two processes share one container. If each used all cores, much of their CPU time would go
 /// into waking idle threads (docs/adr/0018).
@@ -317,23 +337,23 @@ fn program() -> Result<PathBuf, ServerError> {
         })
 }
 
-/// Asks it to end, so that it leaves its cluster in order.
+/// Sends SIGTERM so that etcd shuts down gracefully, and kills it after [`STOP_TIMEOUT`].
 async fn stop(mut child: Child) -> io::Result<ExitStatus> {
     let id = child.id().and_then(|id| Pid::from_raw(id.cast_signed()));
     if let Some(id) = id {
         kill_process(id, Signal::TERM)?;
     }
-    if let Ok(ended) = timeout(STOP_TIMEOUT, child.wait()).await {
-        return ended;
+    if let Ok(exit) = timeout(STOP_TIMEOUT, child.wait()).await {
+        return exit;
     }
-    tracing::warn!("etcd did not end in time, and is killed");
+    tracing::warn!("etcd did not exit in time; killing it");
     child.kill().await?;
     child.wait().await
 }
 
-fn describe(ended: io::Result<ExitStatus>) -> String {
-    match ended {
-        Ok(status) => format!("etcd ended with {status}"),
+fn describe(exit: io::Result<ExitStatus>) -> String {
+    match exit {
+        Ok(status) => format!("etcd exited with {status}"),
         Err(error) => format!("etcd failed: {error}"),
     }
 }

@@ -12,22 +12,24 @@ use std::{
 
 use anyhow::{Result, ensure};
 
-/// The scheme by which etcd and tonic recognize the URL of a socket.
+/// The URL scheme that etcd and tonic use for Unix sockets.
 pub(super) const SCHEME: &str = "unix://";
-/// Bytes. `sockaddr_un` holds 108, including the terminating zero.
-const MAX_PATH: usize = 107;
+/// Maximum length of a socket path, in bytes. `sockaddr_un` holds 108 bytes, including the
+/// terminating zero.
+const MAX_PATH_BYTES: usize = 107;
 
 /// Parses the path of the socket and makes it absolute.
 ///
 /// # Errors
-/// If the path is too long for a socket, or etcd would not read it literally in a list of URLs.
+/// Returns an error if the path is too long for a socket or contains a character that has a special
+/// meaning in etcd's list of URLs.
 pub(crate) fn parse(text: &str) -> Result<PathBuf> {
     let path = std::path::absolute(text)?;
     let text = path.to_string_lossy();
     ensure!(
-        text.len() <= MAX_PATH && !text.contains([',', '%', '#', '?']),
-        "the path of a Unix socket must have at most {MAX_PATH} bytes and none of , % # ?; \
-         choose another directory"
+        text.len() <= MAX_PATH_BYTES && !text.contains([',', '%', '#', '?']),
+        "a Unix socket path must be at most {MAX_PATH_BYTES} bytes long and must not contain any \
+         of , % # ?; choose another directory"
     );
     Ok(path)
 }
@@ -41,7 +43,7 @@ pub(super) fn url(path: &Path) -> String {
 /// process left behind.
 ///
 /// # Errors
-/// If the directory cannot be created, or other users have access to it.
+/// Returns an error if the directory cannot be created or other users have access to it.
 pub(super) fn prepare(path: &Path) -> io::Result<()> {
     let directory = path.parent().ok_or(io::ErrorKind::InvalidInput)?;
     DirBuilder::new()

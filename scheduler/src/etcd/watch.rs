@@ -12,12 +12,14 @@ use trilby_proto::etcd::{
 
 use super::{Client, request::end};
 
-/// One response contains all changes of a revision, so its size has no useful limit.
-const MAX_RESPONSE: usize = i32::MAX as usize;
-/// No further responses are added to a batch that has this many changes.
-const BATCH: usize = 100;
+/// Maximum size of a watch response, in bytes. It is effectively unlimited, because one response
+/// contains all changes of a revision.
+const MAX_RESPONSE_BYTES: usize = i32::MAX as usize;
+/// Target number of changes per batch. A batch can be larger, because a watch response is never
+/// split between batches.
+const BATCH_SIZE: usize = 100;
 
-/// An open watch. Each method fails when the connection is lost or the revision is compacted.
+/// An open etcd watch. Its methods fail if the connection is lost or the revision is compacted.
 pub(crate) struct Watch {
     etcd: Client,
     responses: BoxStream<'static, Result<WatchResponse, Status>>,
@@ -26,7 +28,8 @@ pub(crate) struct Watch {
 // === impl Watch ===
 
 impl Watch {
-    /// Watches the keys with a prefix, starting after a revision.
+    /// Watches the keys that start with `prefix`. The watch reports only changes that are newer
+    /// than revision `after`.
     pub(crate) async fn open(etcd: &Client, prefix: &str, after: i64) -> Result<Self, Status> {
         let create = WatchCreateRequest {
             key: prefix.to_owned().into(),
@@ -43,7 +46,8 @@ impl Watch {
         Ok(Self { etcd, responses })
     }
 
-    /// Waits for at least one change, and returns it with those that have already arrived.
+    /// Waits for at least one change, and returns it together with other changes that have already
+    /// arrived.
     pub(crate) async fn next(&mut self) -> Result<Vec<Event>, Status> {
         let mut changes = self.receive().await?;
         changes.append(&mut self.ready()?);
@@ -53,7 +57,7 @@ impl Watch {
     /// Returns a batch of the changes that have already arrived, without waiting.
     pub(crate) fn ready(&mut self) -> Result<Vec<Event>, Status> {
         let mut changes = Vec::new();
-        while changes.len() < BATCH
+        while changes.len() < BATCH_SIZE
             && let Some(received) = self.receive().now_or_never()
         {
             changes.append(&mut received?);
@@ -89,7 +93,8 @@ async fn open_stream(
     let (open, closed) = oneshot::channel::<Infallible>();
     let until_closed = stream::once(closed).filter_map(async |_| None);
     let requests = stream::iter([WatchRequest { request_union }]).chain(until_closed);
-    let mut client = WatchClient::new(etcd.channel.clone()).max_decoding_message_size(MAX_RESPONSE);
+    let mut client =
+        WatchClient::new(etcd.channel.clone()).max_decoding_message_size(MAX_RESPONSE_BYTES);
     let responses = client.watch(requests).await?.into_inner();
     let keep_open = move |_: &_| {
         let _ = &open;

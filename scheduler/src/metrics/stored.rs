@@ -1,4 +1,4 @@
-//! Gauges of the jobs that this replica owns, which Dapr's scheduler does not have.
+//! Gauges for the jobs that this replica owns. Dapr's scheduler does not have these metrics.
 
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
@@ -10,14 +10,15 @@ use trilby_scheduler_core::{
     streams::TargetType,
 };
 
-/// Apps and actor types of a namespace that have series of their own; apps invent actor types.
+/// Maximum number of apps and actor types per namespace that get their own series. The limit is
+/// needed because apps can create any number of actor types.
 const MAX_TARGETS: usize = 200;
-/// The same of all namespaces together.
+/// Maximum number of apps and actor types that get their own series, across all namespaces.
 const MAX_SERIES: usize = 5_000;
-/// The target of all further ones.
+/// The value of the `target` label for the apps and actor types that do not get their own series.
 const OTHERS: &str = "_other";
 
-/// The last count; clones show the same.
+/// A collector of the most recent job counts. Clones share their values.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct StoredJobs(Arc<Mutex<BTreeMap<Labels, Summary>>>);
 
@@ -26,10 +27,10 @@ type Labels = Vec<(&'static str, String)>;
 // === impl StoredJobs ===
 
 impl StoredJobs {
-    /// Replaces the last count.
+    /// Replaces the job counts with new summaries, keyed by consumer (an app or actor type).
     pub(crate) fn set(&self, summaries: BTreeMap<&str, Summary>) {
         let (mut series, mut targets) = (BTreeMap::new(), BTreeMap::<&str, usize>::new());
-        // Backwards, so that apps come before actor types.
+        // Iterate in reverse, so that apps get their own series before actor types do.
         for (consumer, summary) in summaries.into_iter().rev() {
             let (namespace, target) = namespace_and_target(consumer);
             let count = targets.entry(namespace).or_default();
@@ -41,7 +42,7 @@ impl StoredJobs {
                 ("target", target.to_owned()),
                 ("type", type_name(Some(TargetType::of(consumer))).to_owned()),
             ];
-            let known = series.entry(labels).and_modify(|it| add(it, &summary));
+            let known = series.entry(labels).and_modify(|sum| add(sum, &summary));
             known.or_insert(summary);
         }
         *self.0.lock() = series;
@@ -51,7 +52,10 @@ impl StoredJobs {
 impl Collector for StoredJobs {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let series = self.0.lock();
-        let (name, help) = ("trilby_scheduler_jobs", "Jobs that this replica owns");
+        let (name, help) = (
+            "trilby_scheduler_jobs",
+            "Number of jobs that this replica owns",
+        );
         let mut gauges = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
         for (labels, summary) in series.iter() {
             for (state, jobs) in &summary.jobs {
@@ -63,7 +67,7 @@ impl Collector for StoredJobs {
         }
         let (name, help) = (
             "trilby_scheduler_next_due_timestamp",
-            "When the first is due",
+            "Earliest due time of the jobs that this replica owns, in Unix seconds",
         );
         let mut gauges = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
         for (labels, summary) in series.iter() {
@@ -82,7 +86,7 @@ fn add(sum: &mut Summary, summary: &Summary) {
     }
 }
 
-/// The label `type` of all metrics.
+/// Returns the value of the `type` label, which all metrics share.
 pub(super) fn type_name(target: Option<TargetType>) -> &'static str {
     match target {
         Some(TargetType::Job) => "job",
@@ -107,9 +111,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_namespace_with_many_actor_types_takes_no_series_from_others() {
+    fn many_actor_types_in_one_namespace_do_not_displace_other_namespaces() {
         let mut consumers = vec!["app||shop||cart||".to_owned()];
-        consumers.extend((0..MAX_TARGETS + 3).map(|it| format!("actorreminder||bank||{it}||")));
+        consumers
+            .extend((0..MAX_TARGETS + 3).map(|index| format!("actorreminder||bank||{index}||")));
         let summary = Summary {
             jobs: [(JobState::Overdue, 2)].into(),
             due: jiff::Timestamp::UNIX_EPOCH,
@@ -119,7 +124,7 @@ mod tests {
         stored.set(
             consumers
                 .iter()
-                .map(|it| (&**it, summary.clone()))
+                .map(|consumer| (&**consumer, summary.clone()))
                 .collect(),
         );
         registry.register_collector(Box::new(stored));

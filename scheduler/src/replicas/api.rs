@@ -1,4 +1,4 @@
-//! The RPCs between replicas.
+//! The gRPC API that scheduler replicas call on each other.
 
 use std::path::PathBuf;
 
@@ -27,7 +27,7 @@ pub(crate) struct ReplicasApi {
 // === impl ReplicasApi ===
 
 impl ReplicasApi {
-    /// Returns the service of the replica that runs this etcd.
+    /// Creates the gRPC service. `etcd` is the client for this replica's etcd member.
     pub(crate) fn server(etcd: Client, topology: Topology, flags: &Flags) -> ReplicasServer<Self> {
         ReplicasServer::new(Self {
             members: Members::new(etcd, topology.events.clone()),
@@ -36,8 +36,9 @@ impl ReplicasApi {
         })
     }
 
-    /// Returns the name of the joining replica if it is meant to be a member. A replica that was
-    /// removed on purpose is refused, so that it cannot join again while it still runs.
+    /// Returns the name of the joining replica if that replica should be an etcd member. Otherwise
+    /// rejects the request. This prevents a deliberately removed replica from rejoining while it is
+    /// still running.
     async fn desired_name(&self, request: &JoinRequest) -> Result<String, Status> {
         let url = &request.peer_url;
         let listed = self.topology.peers().find(|peer| peer.url == *url);
@@ -65,7 +66,7 @@ impl Replicas for ReplicasApi {
         let members = if is_existing {
             let name = self.desired_name(request.get_ref()).await?;
             let admitted = self.members.admit(&name, &request.get_ref().peer_url);
-            admitted.await.map_err(|status| not_now(&status))?
+            admitted.await.map_err(|status| admission_error(&status))?
         } else {
             self.topology.entries()
         };
@@ -89,12 +90,13 @@ fn authorize<T>(identity: &Identity, request: &Request<T>) -> Result<(), Status>
     let own = identity.current();
     let caller = request.extensions().get::<Peer>().and_then(Peer::spiffe_id);
     let is_replica = own.is_some_and(|own| caller == Some(own.spiffe_id()));
-    let refused = || Status::permission_denied("only replicas of the scheduler may join");
-    is_replica.then_some(()).ok_or_else(refused)
+    let denied = || Status::permission_denied("only scheduler replicas may join");
+    is_replica.then_some(()).ok_or_else(denied)
 }
 
-/// Replaces etcd's code: replicas of earlier releases read `UNAVAILABLE` as "may have no data".
-fn not_now(status: &Status) -> Status {
+/// Converts an etcd error to `FAILED_PRECONDITION`. `UNAVAILABLE` is avoided, because callers that
+/// run an earlier release would conclude that this replica may have no data.
+fn admission_error(status: &Status) -> Status {
     Status::failed_precondition(format!(
         "etcd cannot add a member now: {}",
         status.message()

@@ -10,21 +10,23 @@ use trilby_runtime::Backoff;
 use super::Topology;
 use crate::etcd::{Peer, report_failure};
 
-/// Longer than the other replica's requests to the API server and to its etcd.
+/// Timeout for a join request. The other replica calls the Kubernetes API server and its own etcd
+/// before it answers. This timeout is therefore longer than the timeouts of those calls.
 const TIMEOUT: Duration = Duration::from_secs(20);
-/// The shortest and longest interval between rounds of requests.
+/// Minimum and maximum backoff before the join request is sent to the other replicas again.
 const RETRY_INTERVALS: [Duration; 2] = [Duration::from_millis(200), Duration::from_secs(2)];
 /// How long a replica waits for the others before it reports a failure.
-const PATIENCE: Duration = Duration::from_mins(2);
+const REPORT_FAILURE_AFTER: Duration = Duration::from_mins(2);
 
-/// The meaning of one replica's response.
+/// The conclusion drawn from another replica's response to a join request.
 #[derive(Debug, PartialEq, Eq)]
 enum Verdict {
-    /// The cluster has data and expects this replica. Holds its members as `name=URL` entries.
+    /// The cluster has data and expects this replica. The value lists the cluster's members as
+    /// `name=URL` entries.
     Join(Vec<String>),
-    /// The replica has no data either, and would create the same cluster.
+    /// The other replica has no data either, and would create the same cluster.
     Create,
-    /// No decision is possible, for this reason.
+    /// No decision is possible yet. Holds the reason.
     Wait(String),
 }
 
@@ -34,8 +36,8 @@ impl Topology {
     /// Returns the members of the existing cluster as `name=URL` entries, or `None` if this replica
     /// is to create a new cluster with the others.
     ///
-    /// Waits without a deadline. A cluster is created only if every other replica has no data,
-    /// because an unreachable one may hold all jobs.
+    /// Waits without a deadline, because an unreachable replica may hold all jobs. A cluster is
+    /// created only if all other replicas confirm that they have no data.
     pub(crate) async fn join(&self) -> Option<Vec<String>> {
         let mut backoff = Backoff::new(RETRY_INTERVALS[0], RETRY_INTERVALS[1]);
         let (mut reported, mut logged) = (Instant::now(), String::new());
@@ -45,7 +47,7 @@ impl Topology {
                 Verdict::Create => return None,
                 Verdict::Wait(reasons) => reasons,
             };
-            if reported.elapsed() > PATIENCE {
+            if reported.elapsed() > REPORT_FAILURE_AFTER {
                 let note = format!("failed to join the etcd cluster; retrying: {reasons}");
                 report_failure(&self.events, note);
                 reported = Instant::now();
@@ -57,7 +59,8 @@ impl Topology {
         }
     }
 
-    /// Asks one replica at a time, because etcd drops concurrent changes of its members.
+    /// Sends a join request to one replica at a time, because etcd drops concurrent membership
+    /// changes.
     async fn ask_all(&self) -> Verdict {
         let mut reasons = Vec::new();
         for peer in &self.others {
@@ -85,7 +88,9 @@ impl Topology {
     }
 }
 
-/// `configured` is this replica's own list. It stands in where an earlier release sends none.
+/// Interprets the response to a join request. `configured` is this replica's own list of etcd
+/// members. That list is the fallback if the responding replica runs an earlier release and returns
+/// no list.
 fn verdict(response: Result<JoinResponse, Status>, configured: Vec<String>) -> Verdict {
     match response {
         Ok(response) => match (response.is_existing, response.members) {
@@ -97,7 +102,7 @@ fn verdict(response: Result<JoinResponse, Status>, configured: Vec<String>) -> V
                 members.join(",")
             )),
         },
-        // Dapr's scheduler has no such RPC. Its etcd refuses a member that has run before.
+        // Dapr's scheduler does not have this RPC. Its etcd rejects a member that has run before.
         Err(status) if status.code() == Code::Unimplemented => Verdict::Create,
         Err(status) => Verdict::Wait(status.message().to_owned()),
     }
@@ -136,7 +141,7 @@ mod tests {
     #[case::unreachable(Code::Unavailable, Verdict::Wait(String::new()))]
     #[case::no_quorum(Code::FailedPrecondition, Verdict::Wait(String::new()))]
     #[case::dapr(Code::Unimplemented, Verdict::Create)]
-    fn a_replica_that_may_have_data_is_waited_for(#[case] code: Code, #[case] expected: Verdict) {
+    fn waits_for_replica_that_may_have_data(#[case] code: Code, #[case] expected: Verdict) {
         assert_eq!(verdict(Err(Status::new(code, "")), list("a")), expected);
     }
 }

@@ -1,7 +1,7 @@
-//! Promotes learners and removes surplus members.
+//! Promotes etcd learners and removes surplus members.
 //!
-//! Every replica runs this loop. etcd applies one change at a time and refuses a change that would
-//! cost the quorum, so the replicas need no further coordination.
+//! Every replica runs this loop. etcd applies one change at a time and rejects a change that would
+//! break the quorum, so the replicas need no further coordination.
 
 use std::{convert::Infallible, time::Duration};
 
@@ -16,21 +16,23 @@ use trilby_runtime::chain;
 use super::{Topology, stateful_set::StatefulSet};
 use crate::etcd::{Client, Members, Peer, has_started, is_at, label, report_failure};
 
-/// The interval between checks of the members.
+/// Interval between checks of etcd's member list.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// The interval between checks of whether a terminating replica may stop its etcd.
+/// How often a terminating replica checks whether it may stop its etcd.
 const DRAIN_INTERVAL: Duration = Duration::from_millis(250);
-/// How long a terminating replica waits for surplus members to be removed. The process has 20 s to
-/// stop, and up to 6 s pass before this wait.
+/// How long a terminating replica waits for surplus etcd members to be removed. The wait starts at
+/// most 6 s into the shutdown, and the whole shutdown may take at most 20 s.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a learner may take to catch up. etcd allows one learner, so it blocks all other joins.
+/// How long a learner may take to catch up. etcd allows only one learner at a time, so a stuck
+/// learner blocks all other joins.
 const LEARNER_TIMEOUT: Duration = Duration::from_mins(5);
-/// How long removals may fail before that is reported. etcd refuses them for 5 s after a restart.
-const PATIENCE: Duration = Duration::from_mins(1);
+/// How long member removals may fail before the failure is reported. etcd rejects removals for 5 s
+/// after a restart.
+const REPORT_FAILURE_AFTER: Duration = Duration::from_mins(1);
 /// The timeout of a request to another replica.
 const PEER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Moves etcd's member list towards the desired replicas.
+/// Reconciles etcd's member list with the desired replicas.
 #[derive(Debug)]
 pub(crate) struct Scaler {
     topology: Topology,
@@ -40,13 +42,13 @@ pub(crate) struct Scaler {
 // === impl Scaler ===
 
 impl Scaler {
-    /// Returns the scaler of the replica that runs this etcd.
+    /// Creates the scaler. `etcd` is the client for this replica's etcd member.
     pub(crate) fn new(etcd: Client, topology: Topology) -> Self {
         let members = Members::new(etcd, topology.events.clone());
         Self { topology, members }
     }
 
-    /// Runs until `stopping`, and then until the local etcd can stop without costing the quorum.
+    /// Runs until `stopping` is canceled and the local etcd can stop without breaking the quorum.
     pub(crate) async fn run(&self, stopping: &CancellationToken) {
         let drained = async {
             stopping.cancelled().await;
@@ -68,16 +70,20 @@ impl Scaler {
             self.promote(&members, &mut learner_seen).await;
             match self.shrink(&members).await {
                 Ok(()) => last_success = Instant::now(),
-                Err(error) if last_success.elapsed() > PATIENCE => {
+                Err(error) if last_success.elapsed() > REPORT_FAILURE_AFTER => {
                     report_failure(&self.topology.events, chain(&*error));
                     last_success = Instant::now();
                 }
-                Err(error) => tracing::debug!(error = chain(&*error), "retrying"),
+                Err(error) => tracing::debug!(
+                    error = chain(&*error),
+                    "failed to remove surplus etcd members; retrying"
+                ),
             }
         }
     }
 
-    /// `seen` holds the ID of the current learner and when this replica first saw it.
+    /// Promotes the current etcd learner if it is ready, or removes it after [`LEARNER_TIMEOUT`].
+    /// `seen` holds the learner's ID and the time at which this replica first saw the learner.
     async fn promote(&self, members: &[Member], seen: &mut Option<(u64, Instant)>) {
         let Some(learner) = members.iter().find(|member| member.is_learner) else {
             return;
@@ -94,8 +100,8 @@ impl Scaler {
         }
     }
 
-    /// Returns true if the learner is meant to be a member and is running. etcd checks only that it
-    /// has caught up, and a voter that is down can cost the quorum.
+    /// Returns true if the learner is running and belongs to a desired replica. etcd itself checks
+    /// only that the learner has caught up. Promoting a learner that is down can break the quorum.
     async fn may_vote(&self, learner: &Member) -> bool {
         has_started(learner) && self.is_desired(learner).await && self.responds(learner).await
     }
@@ -113,16 +119,16 @@ impl Scaler {
         self.topology.peers().any(|peer| is_member_of(member, peer))
     }
 
-    /// Tries every surplus member, because etcd may refuse to remove a running member before one
-    /// that is down.
+    /// Removes the surplus members, and continues if a removal fails. etcd may refuse to remove a
+    /// running member until a stopped member has been removed.
     async fn shrink(&self, members: &[Member]) -> Result<()> {
         let mut surplus = match &self.topology.stateful_set {
             Some(stateful_set) => self.scaled_away(stateful_set, members).await?,
             None => self.unlisted(members).await?,
         };
         if surplus.len() > 1 {
-            // The leader goes last. A request that is sent during the election after its removal is
-            // lost and times out, which takes half of `DRAIN_TIMEOUT`.
+            // Remove the leader last. A request sent during the election that follows its removal
+            // is lost and times out, which takes half of `DRAIN_TIMEOUT`.
             let leader = self.members.leader().await;
             surplus.sort_by_key(|member| Some(member.id) == leader);
         }
@@ -135,9 +141,11 @@ impl Scaler {
         result
     }
 
-    /// Returns the members whose pods are scaled away and have handed over their jobs. A pod needs
-    /// its etcd for that handover. A surplus replica removes no member, so that the last remaining
-    /// member is never one that is down.
+    /// Returns the etcd members that can be removed after a scale-down. A member qualifies once its
+    /// surplus pod has handed over its jobs, because the pod needs etcd for the handover.
+    ///
+    /// Returns no members if this replica is itself surplus. This rule ensures that the last
+    /// remaining member is running.
     async fn scaled_away<'m>(
         &self,
         stateful_set: &StatefulSet,
@@ -160,14 +168,18 @@ impl Scaler {
         Ok(idle)
     }
 
-    /// Returns the members that are not configured, if all configured replicas have the same list.
-    /// While the lists differ, this replica's list may be the outdated one.
+    /// Returns the etcd members that are not in `--etcd-initial-cluster`. This replica's list may
+    /// be outdated, so the result is empty unless all configured replicas have the same list.
     ///
     /// # Errors
-    /// If a majority of the members is unlisted and running. A list with one entry always agrees
-    /// with itself, so only this shows that it is outdated.
+    /// Returns an error if a majority of the members are running but are not in the list. This
+    /// check detects an outdated list that has a single entry. Such a list names no other replica,
+    /// so it cannot be compared with other lists.
     async fn unlisted<'m>(&self, members: &'m [Member]) -> Result<Vec<&'m Member>> {
-        let unlisted: Vec<_> = members.iter().filter(|it| !self.is_listed(it)).collect();
+        let unlisted: Vec<_> = members
+            .iter()
+            .filter(|member| !self.is_listed(member))
+            .collect();
         if unlisted.is_empty() {
             return Ok(unlisted);
         }
@@ -209,8 +221,9 @@ impl Scaler {
         Some(listed.await.ok()?.ok()?.into_inner().peers)
     }
 
-    /// Keeps the local etcd running until no surplus member is left. On a scale-down, Kubernetes
-    /// terminates all surplus pods and one remaining pod at once, which is a majority.
+    /// Keeps the local etcd running until no surplus etcd member is left. On a scale-down,
+    /// Kubernetes terminates all surplus pods at once, and restarts one of the other pods at the
+    /// same time. Together, these pods are a majority of the etcd members.
     async fn drain(&self, stateful_set: &StatefulSet) {
         let drained = timeout(DRAIN_TIMEOUT, async {
             while self.may_have_surplus(stateful_set).await {
@@ -225,7 +238,7 @@ impl Scaler {
     }
 
     async fn may_have_surplus(&self, stateful_set: &StatefulSet) -> bool {
-        // An etcd that is down, has been removed or is a learner does not count for the quorum.
+        // An etcd that is down, has been removed or is a learner does not count toward the quorum.
         let members = self.members.list().await.unwrap_or_default();
         if members.len() <= 1 {
             return false;
@@ -233,7 +246,7 @@ impl Scaler {
         match stateful_set.desired_pods().await {
             Ok(Some(pods)) => members.iter().any(|member| pods.is_surplus(&member.name)),
             Ok(None) => false,
-            // `helm uninstall` deletes the permission too.
+            // `helm uninstall` also deletes the RBAC permission to read the StatefulSet.
             Err(error) => !matches!(
                 error.downcast_ref(),
                 Some(kube::Error::Api(status)) if [401, 403].contains(&status.code)

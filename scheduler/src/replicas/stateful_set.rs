@@ -18,7 +18,7 @@ pub(super) struct StatefulSet {
     name: String,
 }
 
-/// The pods that a StatefulSet is meant to have.
+/// The pods that a StatefulSet should have according to its replica count.
 #[derive(Debug)]
 pub(super) struct DesiredPods {
     prefix: String,
@@ -28,7 +28,7 @@ pub(super) struct DesiredPods {
 // === impl StatefulSet ===
 
 impl StatefulSet {
-    /// Refers to the StatefulSet with this name in the namespace of the control plane.
+    /// Creates a handle for the StatefulSet with this name in the control plane's namespace.
     pub(super) fn new(client: &Client, name: &str) -> Self {
         Self {
             api: Api::namespaced(client.clone(), &Flags::namespace()),
@@ -36,11 +36,12 @@ impl StatefulSet {
         }
     }
 
-    /// Returns the desired pods. Returns `None` if the StatefulSet is deleted or scaled to zero:
-    /// the members then stay as they are, so that the volumes can be used again.
+    /// Returns the desired pods, or `None` if the StatefulSet is deleted or scaled to zero. In
+    /// those two cases, the caller leaves the etcd members unchanged, so that the volumes can be
+    /// reused.
     ///
     /// # Errors
-    /// If the API server refuses the request or does not respond within 3 s.
+    /// Returns an error if the API server rejects the request or does not respond within 3 s.
     pub(super) async fn desired_pods(&self) -> Result<Option<DesiredPods>> {
         let found = async { anyhow::Ok(timeout(TIMEOUT, self.api.get_opt(&self.name)).await??) };
         let found = found.await;
@@ -59,12 +60,13 @@ impl DesiredPods {
         (count > 0 && !is_deleted).then_some(Self { prefix, count })
     }
 
-    /// Returns true if the pod with this name is meant to run.
+    /// Returns true if the pod with this name should be running.
     pub(super) fn contains(&self, name: &str) -> bool {
         self.ordinal(name).is_some_and(|index| index < self.count)
     }
 
-    /// Returns true if the pod with this name belongs to the StatefulSet and is scaled away.
+    /// Returns true if the pod with this name belongs to the StatefulSet but is beyond its replica
+    /// count.
     pub(super) fn is_surplus(&self, name: &str) -> bool {
         self.ordinal(name).is_some_and(|index| index >= self.count)
     }

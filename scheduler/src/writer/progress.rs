@@ -13,7 +13,8 @@ use crate::{
     jobs::stored_counter,
 };
 
-/// Returns an operation that has no effect if the job or its counter has been modified.
+/// Returns the operation that stores a job's progress. The operation has no effect if the job or
+/// its counter has been modified in the meantime.
 pub(super) fn operation(write: &Write) -> RequestOp {
     let name = &write.version.name;
     let (job, counter_key) = (format!("{JOBS}{name}"), format!("{COUNTERS}{name}"));

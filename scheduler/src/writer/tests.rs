@@ -13,7 +13,7 @@ use crate::{
     metrics::Metrics,
 };
 
-/// One replica with group commit enabled.
+/// The job store of one replica, with group commit enabled.
 pub(crate) struct Fixture {
     pub(crate) store: JobStore,
     pub(crate) group_commit: GroupCommit,
@@ -38,7 +38,7 @@ impl Fixture {
         }
     }
 
-    /// Creates jobs concurrently, and returns for each whether it was stored.
+    /// Creates jobs concurrently, and returns whether each job was stored.
     pub(crate) async fn create(&self, names: &[&str]) -> Vec<bool> {
         let create = async |(index, name): (u8, &&str)| {
             self.store
@@ -73,7 +73,7 @@ async fn concurrent_writes_share_a_transaction_and_keep_their_own_results() {
 }
 
 #[tokio::test]
-async fn a_write_whose_client_has_given_up_is_not_sent() {
+async fn canceled_write_is_not_sent() {
     with_test_store(async |etcd| {
         let replica = Fixture::start(&etcd).await;
         let abandoned = replica
@@ -106,7 +106,7 @@ async fn disabling_gives_each_job_its_own_revision_even_if_another_replica_lags(
 }
 
 #[tokio::test]
-async fn a_decision_from_before_a_change_of_replicas_does_not_enable_group_commit() {
+async fn group_commit_is_not_enabled_if_replicas_changed_since_the_decision() {
     with_test_store(async |etcd| {
         let group_commit = GroupCommit::new(etcd.clone(), PodEvents::default());
         let revision = etcd.revision().await.unwrap();

@@ -1,7 +1,7 @@
-//! How many jobs are stored a second, by 1, 16 and 128 callers: of an etcd, or of a scheduler that stands in
-//! for one.
+//! Measures job writes per second with 1, 16 and 128 concurrent clients. The target is either etcd
+//! or a scheduler that serves the etcd API.
 //!
-//!     cargo run -p scheduler-store --example writes -- http://127.0.0.1:2379
+//!     cargo run -p trilby-scheduler-store --example writes -- http://127.0.0.1:2379
 
 use std::{env, error::Error, time::Duration};
 
@@ -10,30 +10,32 @@ use tokio::time::Instant;
 use tonic::{Status, transport::Channel};
 use trilby_proto::etcd::{PutRequest, kv_client::KvClient};
 
-const TIME: Duration = Duration::from_secs(5);
-/// Of a job with little data.
-const VALUE: usize = 300;
+const DURATION: Duration = Duration::from_secs(5);
+/// Size of a job with a small payload, in bytes.
+const VALUE_BYTES: usize = 300;
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn Error>> {
-    let url = env::args().nth(1).ok_or("which etcd? give its URL")?;
+    let url = env::args()
+        .nth(1)
+        .ok_or("missing argument: the URL of the etcd endpoint")?;
     let client = KvClient::connect(url).await?;
     for callers in [1, 16, 128] {
         let (start, all) = (Instant::now(), 0..callers);
         let stored = try_join_all(all.map(|caller| store(client.clone(), caller))).await?;
         let rate = f64::from(stored.iter().sum::<u32>()) / start.elapsed().as_secs_f64();
-        println!("{callers:>4} callers: {rate:.0} writes a second");
+        println!("{callers:>4} clients: {rate:.0} writes per second");
     }
     Ok(())
 }
 
-/// Stores one job after another, and returns how many.
+/// Stores jobs sequentially for [`DURATION`], and returns the number of jobs stored.
 async fn store(mut client: KvClient<Channel>, caller: u32) -> Result<u32, Status> {
     let (start, mut stored) = (Instant::now(), 0);
-    while start.elapsed() < TIME {
+    while start.elapsed() < DURATION {
         let put = PutRequest {
             key: format!("bench/{caller}-{stored}").into(),
-            value: vec![0; VALUE].into(),
+            value: vec![0; VALUE_BYTES].into(),
             lease: 0,
         };
         client.put(put).await?;

@@ -1,65 +1,71 @@
-//! What is refused, and why the store can't be used.
+//! Errors for opening the store, serving it, and individual requests.
 
 use std::{io, path::PathBuf};
 
 use tonic::{Code, Status};
 
-/// Why the store can't be opened.
+/// The reason why the store cannot be opened.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum OpenError {
-    /// There is one writer alone.
-    #[error("another process uses the jobs in {0}: end it, or choose another directory")]
-    Locked(PathBuf),
-    /// Nothing was changed.
+    /// Another process has the file open. The store allows only one writer.
     #[error(
-        "the jobs in {path} are of a newer release: their format is {found}, and this release knows \
-         {known}; use the newer one"
+        "the job store {0} is in use by another process: stop that process or choose another \
+         directory"
+    )]
+    Locked(PathBuf),
+    /// A newer release wrote the file in an unsupported format. The file was not modified.
+    #[error(
+        "the job store {path} was written by a newer release: its format is {found}, but this \
+         release supports up to {known}; use the newer release"
     )]
     Newer {
-        /// The file.
+        /// Path of the store's file.
         path: PathBuf,
-        /// Its format.
+        /// The format version of the file.
         found: i64,
         /// The newest format that this release reads.
         known: i64,
     },
-    /// The directory can't be made or written.
-    #[error("open {path}, which the user of this process must be able to write to")]
+    /// The directory cannot be created or written to.
+    #[error("failed to open {path}, which must be writable by the user of this process")]
     Directory {
-        /// The directory.
+        /// Path of the store's directory.
         path: PathBuf,
-        /// What the system says.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// The file can't be read or written, or is damaged.
+    /// The file cannot be read or written, or is corrupt.
     #[error(
-        "read the jobs in {path}; if it is damaged, put a copy in its place, or remove it with all jobs"
+        "failed to read the job store {path}; if it is corrupt, restore it from a backup, or \
+         delete it and lose all jobs"
     )]
     Storage {
-        /// The file.
+        /// Path of the store's file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// The underlying database error.
         source: redb::Error,
     },
 }
 
-/// Why the store ended. What was acknowledged is there when it is opened again.
+/// The reason why the store stopped serving. Acknowledged writes are still present when the store
+/// is reopened.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ServeError {
-    /// The file can't be read or written any more.
-    #[error("store jobs")]
+    /// The file can no longer be read or written.
+    #[error("failed to store jobs")]
     Storage(#[from] redb::Error),
-    /// The thread that writes is gone.
+    /// The writer thread panicked.
     #[error("the thread that stores jobs panicked")]
     Panicked,
-    /// The server failed.
-    #[error("serve etcd's API")]
+    /// The gRPC server failed.
+    #[error("failed to serve the etcd API")]
     Server(#[from] tonic::transport::Error),
 }
 
-/// Why a request fails. The texts are etcd's: its clients tell errors apart by them.
+/// The reason why a request failed. The `etcdserver:` texts must match etcd's exactly, because etcd
+/// clients identify errors by their text.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
     #[error("etcdserver: key is not provided")]
@@ -84,10 +90,10 @@ pub(crate) enum Error {
     TooManyRequests,
     #[error("etcdserver: server stopped")]
     Stopped,
-    /// Not of etcd.
-    #[error("this store does not know {0}; use an etcd for that")]
-    Unknown(&'static str),
-    /// The store ends with it.
+    /// The request uses an etcd feature that this store does not implement. etcd has no such error.
+    #[error("this store does not support {0}; use etcd instead")]
+    Unsupported(&'static str),
+    /// The file cannot be read or written. The store shuts down after this error.
     #[error("the store failed: {0}")]
     Storage(redb::Error),
 }
@@ -108,7 +114,7 @@ impl From<Error> for Status {
             Error::NoSpace | Error::TooManyRequests => Code::ResourceExhausted,
             Error::LeaseNotFound => Code::NotFound,
             Error::LeaseExists => Code::FailedPrecondition,
-            Error::Unknown(_) => Code::Unimplemented,
+            Error::Unsupported(_) => Code::Unimplemented,
             Error::Stopped | Error::Storage(_) => Code::Unavailable,
         };
         Self::new(code, error.to_string())

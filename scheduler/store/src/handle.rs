@@ -4,16 +4,29 @@ use futures::{StreamExt, stream::BoxStream};
 use tonic::Status;
 use trilby_proto::etcd::{TxnRequest, TxnResponse, WatchCreateRequest, WatchResponse};
 
-use crate::{store::Requests, watch::responses};
+use crate::{
+    store::{Requests, Store},
+    watch::responses,
+};
 
-/// Executes the two requests that every job needs. The responses are those of the gRPC API.
+/// A handle that runs transactions and watches without gRPC. It offers these two kinds of request
+/// because every job needs them. The responses are the same as those of the gRPC API.
 #[derive(Clone, Debug)]
-pub struct Handle(pub(crate) Requests);
+pub struct Handle(Requests);
+
+// === impl Store ===
+
+impl Store {
+    /// Returns a handle for clients in this process. It works until [`serve`](crate::serve) returns.
+    pub fn handle(&self) -> Handle {
+        Handle(self.requests.clone())
+    }
+}
 
 // === impl Handle ===
 
 impl Handle {
-    /// Executes a transaction, and returns when it is on the disk.
+    /// Executes a transaction, and returns after it is persisted to disk.
     ///
     /// # Errors
     /// Returns etcd's status if the transaction is invalid or the store is full, and `UNAVAILABLE`

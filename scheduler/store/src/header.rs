@@ -1,14 +1,14 @@
-//! The header of answers: who answers, and at which revision.
+//! The response header, which contains the member ID and the revision.
 
 use trilby_proto::etcd::ResponseHeader;
 
-/// There is one member, who leads.
-pub(crate) const MEMBER: u64 = 1;
+/// ID of the store's only member, which is always the leader.
+pub(crate) const MEMBER_ID: u64 = 1;
 
-/// What each answer begins with.
+/// Returns the response header for `revision`.
 pub(crate) fn header(revision: i64) -> ResponseHeader {
     ResponseHeader {
-        member_id: MEMBER,
+        member_id: MEMBER_ID,
         revision,
         ..ResponseHeader::default()
     }

@@ -1,4 +1,4 @@
-//! Recent changes, for watches and for lists that take several requests.
+//! The history of recent changes. It is used by watches and by paginated reads.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -7,26 +7,30 @@ use trilby_proto::etcd::{Event, KeyValue};
 
 use crate::error::Error;
 
-/// The budget for events, in bytes. A watch that is further behind is canceled.
+/// Maximum total size of the events in the history, in bytes. A watch is canceled if it needs older
+/// events.
 const MAX_EVENT_BYTES: usize = 16 * 1024 * 1024;
-/// The most that one revision counts towards [`MAX_EVENT_BYTES`]. A bulk delete of any size therefore
-/// reaches the watches, and the history holds at most two such revisions.
+/// Maximum number of bytes that one revision counts toward [`MAX_EVENT_BYTES`], even if the
+/// revision is larger. This cap lets watches receive a bulk delete of any size. The history holds
+/// at most two revisions that reach the cap.
 const MAX_REVISION_BYTES: usize = MAX_EVENT_BYTES / 2;
-/// The budget for previous values, in bytes. It is separate, so that deleting large values cancels no
-/// watch, and a steady stream of events does not fail lists.
+/// Maximum total size of the keys' previous values in the history, in bytes. This limit is separate
+/// from [`MAX_EVENT_BYTES`]. Deleting large values therefore cancels no watch, and a steady stream
+/// of events does not make paginated reads fail.
 const MAX_PREVIOUS_BYTES: usize = 16 * 1024 * 1024;
 /// The memory that an event takes in addition to its key and value, in bytes.
 const OVERHEAD: usize = 256;
 
-/// Changes in the order of their revisions. The last ones may not be committed yet, or never be.
+/// Recent changes, ordered by revision. The newest changes may be uncommitted and can be reverted.
 #[derive(Debug)]
 pub(crate) struct History {
     revisions: VecDeque<Revision>,
     event_bytes: usize,
     previous_bytes: usize,
-    /// The first revision whose events are all here.
+    /// The oldest revision whose events are all retained.
     oldest: i64,
-    /// The first revision whose events all have their previous values. Not less than `oldest`.
+    /// The oldest revision whose events all still include the previous values of their keys. Never
+    /// less than `oldest`.
     oldest_with_previous: i64,
 }
 
@@ -35,14 +39,14 @@ pub(crate) struct History {
 struct Revision {
     number: i64,
     events: Vec<Event>,
-    /// Its share of [`MAX_EVENT_BYTES`].
+    /// Bytes that this revision counts toward [`MAX_EVENT_BYTES`].
     bytes: usize,
 }
 
 // === impl History ===
 
 impl History {
-    /// Creates a history without any change up to this revision.
+    /// Creates an empty history that starts after `revision`.
     pub(crate) fn after(revision: i64) -> Self {
         Self {
             revisions: VecDeque::new(),
@@ -53,7 +57,8 @@ impl History {
         }
     }
 
-    /// Adds an event of the latest or the next revision, and drops what exceeds the budgets.
+    /// Adds an event, which must belong to the latest revision or the next one. Drops old data if
+    /// the history exceeds its size limits.
     pub(crate) fn push(&mut self, mut event: Event) {
         let number = event.kv.as_ref().map_or(0, |kv| kv.mod_revision);
         if number < self.oldest_with_previous {
@@ -76,7 +81,7 @@ impl History {
         }
     }
 
-    /// Forgets the changes up to and including this revision.
+    /// Discards the changes up to and including revision `up_to`.
     pub(crate) fn forget(&mut self, up_to: i64) {
         while let Some(revision) = self.revisions.pop_front_if(|first| first.number <= up_to) {
             self.release(revision);
@@ -85,7 +90,7 @@ impl History {
         self.oldest_with_previous = self.oldest_with_previous.max(self.oldest);
     }
 
-    /// Removes the changes after this revision, because they were not committed.
+    /// Removes the uncommitted changes, which are those after revision `committed`.
     pub(crate) fn revert(&mut self, committed: i64) {
         while let Some(revision) = self.revisions.pop_back_if(|last| last.number > committed) {
             self.release(revision);
@@ -94,11 +99,12 @@ impl History {
         self.oldest_with_previous = self.oldest_with_previous.min(committed + 1);
     }
 
-    /// Returns the events from one revision to another, both included. They are only certain to have their
-    /// previous values if `needs_previous` is set.
+    /// Returns the events of the revisions `from..=to`. The events are guaranteed to have their
+    /// previous values only if `needs_previous` is set.
     ///
     /// # Errors
-    /// Returns the first revision that is available, if that is after `from`.
+    /// Fails if the history no longer reaches back to `from`. The error is the oldest available
+    /// revision.
     pub(crate) fn between(
         &self,
         from: i64,
@@ -118,10 +124,12 @@ impl History {
         Ok(revisions.flat_map(|revision| &revision.events))
     }
 
-    /// Returns the values at `revision` of the keys that have changed since, up to `now`.
+    /// Finds the keys that changed between `revision` and `now`, and returns the values that they
+    /// had at `revision`.
     ///
     /// # Errors
-    /// If the revision is in the future, or the previous values since then were dropped.
+    /// Fails if `revision` is in the future, or if the history has dropped the required previous
+    /// values.
     pub(crate) fn at(
         &self,
         revision: i64,
@@ -170,7 +178,8 @@ impl Revision {
         }
     }
 
-    /// Returns the number of bytes that were dropped.
+    /// Drops the previous values from this revision's events, and returns the number of dropped
+    /// bytes.
     fn drop_previous_values(&mut self) -> usize {
         let previous = self.events.iter_mut().map(|event| event.prev_kv.take());
         previous.map(|kv| size(kv.as_ref())).sum()
@@ -209,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn forgets_and_says_so() {
+    fn reports_discarded_revisions_as_compacted() {
         let mut history = History::after(1);
         (2..6).for_each(|revision| history.push(change(revision, 0, 0)));
         history.revert(4);
@@ -239,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn one_revision_of_any_size_is_kept_with_its_neighbours() {
+    fn one_revision_of_any_size_is_kept_with_its_neighbors() {
         let (mut history, bulk) = (History::after(1), 2 * MAX_EVENT_BYTES / OVERHEAD);
         history.push(change(2, 0, 0));
         (0..bulk).for_each(|_| history.push(change(3, 0, 0)));

@@ -1,4 +1,4 @@
-//! The keys as they are in the file, and how they are read.
+//! The table that stores the keys, and the functions that read it.
 
 use std::{
     collections::BTreeMap,
@@ -14,12 +14,13 @@ use trilby_proto::etcd::{
 
 use crate::error::Error;
 
-/// Revision of creation, revision, version and lease of a key, and its value.
+/// The stored data of a key: create revision, modification revision, version, lease ID and value.
 pub(crate) type Record = (i64, i64, i64, i64, &'static [u8]);
 
 pub(crate) const KEYS: TableDefinition<&[u8], Record> = TableDefinition::new("keys");
 
-/// The bytes that a key takes in addition to its name and value: four numbers and two offsets.
+/// Storage overhead of each key, in bytes: four numbers and two offsets. The key's name and value
+/// are counted separately.
 const OVERHEAD: usize = 40;
 
 /// Returns the bytes that a key takes in the file, without the unused part of its page.
@@ -36,7 +37,8 @@ pub(crate) fn total_size(
     Ok(sizes.sum::<Result<_, _>>()?)
 }
 
-/// Keys from one to another, as etcd has it: with no end the one key, with an end of `\0` all from it on.
+/// Converts an etcd key range to bounds. An empty `end` selects only `key`. An `end` of `\0`
+/// selects `key` and all later keys.
 pub(crate) fn bounds<'k>(key: &'k [u8], end: &'k [u8]) -> (Bound<&'k [u8]>, Bound<&'k [u8]>) {
     let end = match end {
         [] => Bound::Included(key),
@@ -46,12 +48,12 @@ pub(crate) fn bounds<'k>(key: &'k [u8], end: &'k [u8]) -> (Bound<&'k [u8]>, Boun
     (Bound::Included(key), end)
 }
 
-/// Whether a key is within them.
+/// Returns true if `key` is within the bounds.
 pub(crate) fn contain((start, end): (Bound<&[u8]>, Bound<&[u8]>), key: &[u8]) -> bool {
     RangeBounds::<&[u8]>::contains(&(start, end), &key)
 }
 
-/// A key, if it is there.
+/// Returns a key with its value and metadata, or `None` if it does not exist.
 pub(crate) fn get(
     keys: &impl ReadableTable<&'static [u8], Record>,
     key: &Bytes,
@@ -60,7 +62,8 @@ pub(crate) fn get(
     Ok(found.map(|found| key_value(key.clone(), found.value())))
 }
 
-/// The keys of a range; those of `changed` are taken from there.
+/// Returns the keys in a range. The entries of `changed` override the table. Callers use `changed`
+/// to read at an older revision.
 pub(crate) fn range(
     keys: &impl ReadableTable<&'static [u8], Record>,
     request: &RangeRequest,
@@ -68,7 +71,9 @@ pub(crate) fn range(
 ) -> Result<RangeResponse, Error> {
     let is_by_key = request.sort_target() == SortTarget::Key;
     if !is_by_key || request.sort_order() == SortOrder::Descend {
-        return Err(Error::Unknown("an order but that of keys"));
+        return Err(Error::Unsupported(
+            "any sort order other than ascending by key",
+        ));
     }
     let limit = usize::try_from(request.limit).unwrap_or_default();
     let limit = if limit == 0 { usize::MAX } else { limit };

@@ -1,7 +1,7 @@
-//! Leases: keys that go unless somebody keeps them.
+//! Leases. The keys attached to a lease are deleted unless a client keeps renewing the lease.
 //!
-//! They last as long as the process. Whoever had one before it can't have lived on, since the scheduler is
-//! within the same process; so their keys go when the store is opened.
+//! Leases are kept only in memory. The scheduler runs in the same process as the store, so no lease
+//! holder survives a restart. All leased keys are therefore deleted when the store is opened.
 
 use std::{
     collections::HashMap,
@@ -10,62 +10,66 @@ use std::{
 
 use crate::error::Error;
 
-/// A scheduler has one.
-const MOST: usize = 1024;
-/// In seconds, as in etcd.
-const LONGEST: i64 = 9_000_000_000;
+/// Maximum number of leases. A scheduler needs only one.
+const MAX_LEASES: usize = 1024;
+/// Maximum TTL of a lease, in seconds. etcd has the same limit.
+const MAX_TTL_SECONDS: i64 = 9_000_000_000;
 
-/// By ID: how many seconds each lasts after a renewal, and its end.
+/// The TTL in seconds and the expiration time of each lease, by lease ID.
 #[derive(Debug, Default)]
 pub(crate) struct Leases(HashMap<i64, (i64, Instant)>);
 
 // === impl Leases ===
 
 impl Leases {
-    /// A new one that lasts for so many seconds, at least one; returns how many.
+    /// Grants a lease, and returns its TTL in seconds. A `ttl` below 1 is raised to 1.
     ///
     /// # Errors
-    /// If there is one with this ID, if there are too many, or for a time of centuries.
+    /// Fails if the ID is in use, there are too many leases, or `ttl` exceeds [`MAX_TTL_SECONDS`].
     pub(crate) fn grant(&mut self, id: i64, ttl: i64, now: Instant) -> Result<i64, Error> {
         if self.0.contains_key(&id) {
             return Err(Error::LeaseExists);
         }
-        if ttl > LONGEST {
+        if ttl > MAX_TTL_SECONDS {
             return Err(Error::LeaseTooLong);
         }
-        if self.0.len() == MOST {
+        if self.0.len() == MAX_LEASES {
             return Err(Error::TooManyRequests);
         }
         let ttl = ttl.max(1);
-        self.0.insert(id, (ttl, end(now, ttl)));
+        self.0.insert(id, (ttl, expiration(now, ttl)));
         Ok(ttl)
     }
 
-    /// Has it last for its whole time again, and says how many seconds that are; nothing if it has ended.
+    /// Renews a lease for its full TTL. Returns the TTL in seconds, or `None` if the lease does not
+    /// exist.
     pub(crate) fn renew(&mut self, id: i64, now: Instant) -> Option<i64> {
-        let (ttl, end) = self.0.get_mut(&id)?;
-        *end = self::end(now, *ttl);
+        let (ttl, expiration) = self.0.get_mut(&id)?;
+        *expiration = self::expiration(now, *ttl);
         Some(*ttl)
     }
 
-    /// Whether keys may go with it.
+    /// Returns true if the lease exists, so that keys can be attached to it.
     pub(crate) fn contains(&self, id: i64) -> bool {
         self.0.contains_key(&id)
     }
 
-    /// Ends it. Returns whether there was one.
+    /// Removes a lease. Returns true if it existed.
     pub(crate) fn remove(&mut self, id: i64) -> bool {
         self.0.remove(&id).is_some()
     }
 
-    /// Those that nobody has kept.
+    /// Returns the IDs of the leases that have expired at `now`.
     pub(crate) fn expired(&self, now: Instant) -> Vec<i64> {
-        let expired = self.0.iter().filter(|(_, (_, end))| *end <= now);
+        let expired = self
+            .0
+            .iter()
+            .filter(|(_, (_, expiration))| *expiration <= now);
         expired.map(|(id, _)| *id).collect()
     }
 }
 
-fn end(now: Instant, ttl: i64) -> Instant {
+fn expiration(now: Instant, ttl: i64) -> Instant {
     now + Duration::from_secs(ttl.unsigned_abs())
 }
 
@@ -74,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn last_as_long_as_they_are_renewed() {
+    fn leases_expire_unless_renewed() {
         let (mut leases, start) = (Leases::default(), Instant::now());
         let at = |seconds| start + Duration::from_secs(seconds);
         leases.grant(1, 10, start).unwrap();

@@ -1,15 +1,15 @@
-//! Jobs of a scheduler that is alone, in a file, behind the part of etcd's v3 API that the scheduler and
-//! the `dapr` command use.
+//! A file-backed job store for a single-replica scheduler. It implements the subset of the etcd v3
+//! API that the scheduler and the `dapr` CLI use.
 //!
 //! ```text
-//!  scheduler, dapr ── rpcs ──► [api] ── writes ──► [writer] ── groups ──► [transaction] ──► file
+//!  scheduler, dapr ── RPCs ──► [api] ── writes ──► [writer] ── groups ──► [transaction] ──► file
 //!                               │ ▲                                            │            │
 //!                               │ └──── watches ◄──────── [history] ◄──────────┘            │
 //!                               └────── reads ◄─────────────────────────────────────────────┘
 //! ```
 //!
-//! Keys, values, revisions and errors are those of etcd, so the scheduler needs no second way to store jobs.
-//! What is answered is on the disk.
+//! Keys, values, revisions and errors behave as in etcd, so the scheduler needs no second storage
+//! implementation. A write is acknowledged only after it is persisted to disk.
 
 mod api;
 mod error;

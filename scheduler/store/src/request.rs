@@ -1,25 +1,26 @@
-//! What is refused without a look at the keys, as in etcd's `v3rpc/key.go`.
+//! Request validation that needs no access to the stored keys, as in etcd's `v3rpc/key.go`.
 
 use trilby_proto::etcd::{RequestOp, TxnRequest, request_op::Request};
 
 use crate::error::Error;
 
-/// Operations and comparisons on one level, as etcd has it by default; those of levels below count too.
+/// Maximum number of comparisons in a transaction, and maximum number of operations in each branch.
+/// This is etcd's default. Nested transactions count toward the limit of their parent.
 const MAX_OPERATIONS: usize = 128;
 
-/// Refuses what needs no look at the keys.
+/// Rejects a transaction that has too many operations, an empty key or an unsupported operation.
 pub(crate) fn check(request: &TxnRequest) -> Result<(), Error> {
     check_operations(request, MAX_OPERATIONS)
 }
 
-fn check_operations(request: &TxnRequest, most: usize) -> Result<(), Error> {
+fn check_operations(request: &TxnRequest, limit: usize) -> Result<(), Error> {
     let TxnRequest {
         compare,
         success,
         failure,
     } = request;
     let count = compare.len().max(success.len()).max(failure.len());
-    let left = most.checked_sub(count).ok_or(Error::TooManyOperations)?;
+    let left = limit.checked_sub(count).ok_or(Error::TooManyOperations)?;
     if compare.iter().any(|compare| compare.key.is_empty()) {
         return Err(Error::EmptyKey);
     }
@@ -32,7 +33,7 @@ fn check_operations(request: &TxnRequest, most: usize) -> Result<(), Error> {
             Some(Request::RequestRange(range)) => &range.key,
             Some(Request::RequestPut(put)) => &put.key,
             Some(Request::RequestDeleteRange(delete)) => &delete.key,
-            None => return Err(Error::Unknown("this operation")),
+            None => return Err(Error::Unsupported("this operation")),
         };
         if key.is_empty() {
             return Err(Error::EmptyKey);
@@ -41,15 +42,17 @@ fn check_operations(request: &TxnRequest, most: usize) -> Result<(), Error> {
     Ok(())
 }
 
-/// Whether it takes space for good. As in etcd, transactions within it don't count: by them the scheduler
-/// stores how far jobs have come, which goes on when there is no space for more of them. Nor do keys with a
-/// lease: without them a scheduler could not start.
+/// Returns true if the request must be rejected while the store is full.
+///
+/// As in etcd, puts in nested transactions are exempt. The scheduler uses nested puts to store the
+/// progress of existing jobs, even in a full store. Puts with a lease are also exempt, because a
+/// scheduler needs them to start.
 pub(crate) fn takes_space(request: &TxnRequest) -> bool {
     let mut operations = request.success.iter().chain(&request.failure);
-    operations.any(|it| matches!(&it.request, Some(Request::RequestPut(put)) if put.lease == 0))
+    operations.any(|op| matches!(&op.request, Some(Request::RequestPut(put)) if put.lease == 0))
 }
 
-/// A transaction that does this alone.
+/// Wraps one operation in an unconditional transaction.
 pub(crate) fn single(request: Request) -> TxnRequest {
     let request = Some(request);
     TxnRequest {

@@ -1,4 +1,4 @@
-//! The server, and what has to be done from time to time.
+//! The gRPC server and the periodic maintenance tasks.
 
 use std::{convert::Infallible, io, time::Duration};
 
@@ -25,31 +25,36 @@ use crate::{
     store::{Requests, Store},
 };
 
-/// Of one address under way; more wait.
+/// Maximum number of calls in flight per client address. Further calls wait.
 const MAX_CALLS: usize = 10_000;
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
-/// A job has 4 MiB at most.
-const MAX_REQUEST: usize = 8 * 1024 * 1024;
-/// What a client may send ahead on one call, and on a connection.
+/// Maximum size of a `KV` request, in bytes. A job is at most 4 MiB.
+const MAX_REQUEST_BYTES: usize = 8 * 1024 * 1024;
+/// HTTP/2 flow control window of one stream, in bytes.
 const STREAM_WINDOW: u32 = 256 * 1024;
+/// HTTP/2 flow control window of one connection, in bytes.
 const CONNECTION_WINDOW: u32 = 1024 * 1024;
-/// A client that does not read would otherwise delay the end.
+/// Maximum time to wait for open calls on shutdown. Without this limit, a client that stops reading
+/// would block the shutdown.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
-/// Between two looks at leases and at the space that is left.
+/// Interval between checks for expired leases and free space.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// The minimum time for which changes are kept, unless there are too many.
+/// Minimum time for which the history keeps a change, unless the history exceeds its size limit.
 const HISTORY_INTERVAL: Duration = Duration::from_mins(1);
-/// The pause between two defragmentations of a full store from which keys are being deleted. Requests wait
-/// while one runs.
+/// Pause between two defragmentations while the store is full and keys are being deleted. Requests
+/// are blocked during a defragmentation.
 const DEFRAGMENT_PAUSE: Duration = Duration::from_secs(10);
-/// The additional pause if no key was deleted. Pages that copy-on-write has freed may still be reclaimed.
+/// Additional pause between defragmentations if no key was deleted. Even without deletions,
+/// defragmenting can reclaim the pages that copy-on-write updates have freed.
 const IDLE_DEFRAGMENT_PAUSE: Duration = Duration::from_secs(50);
 
-/// Serves etcd's API until `stopping`: keys, watches, leases and maintenance. Whoever is connected may read
-/// and write all, so `listener` should be on loopback.
+/// Serves the etcd `KV`, `Watch`, `Lease` and `Maintenance` services until `stopping` is canceled.
+///
+/// Every client can read and write all keys, so `listener` should be bound to a loopback address.
 ///
 /// # Errors
-/// If the file can't be read or written any more.
+/// Fails if the store's file can no longer be read or written, if the writer thread panics, or if
+/// the gRPC server fails.
 pub async fn serve(
     store: Store,
     listener: Listener,
@@ -58,11 +63,12 @@ pub async fn serve(
     serve_incoming(store, listener.incoming(), stopping).await
 }
 
-/// Serves etcd's API on a Unix socket until `stopping`. File permissions are the only access
-/// control.
+/// Serves the etcd API on a Unix socket until `stopping` is canceled. File permissions are the only
+/// access control.
 ///
 /// # Errors
-/// If the store's file can no longer be read or written.
+/// Fails if the store's file can no longer be read or written, if the writer thread panics, or if
+/// the gRPC server fails.
 pub async fn serve_unix(
     store: Store,
     listener: UnixListener,
@@ -89,7 +95,7 @@ async fn serve_incoming<Io: AsyncRead + AsyncWrite + Connected + Unpin + Send + 
         requests: requests.clone(),
         stopping: stopping.clone(),
     };
-    let kv = KvServer::new(api.clone()).max_decoding_message_size(MAX_REQUEST);
+    let kv = KvServer::new(api.clone()).max_decoding_message_size(MAX_REQUEST_BYTES);
     let server = trilby_net::grpc(CallLimit::new(MAX_CALLS, CALL_TIMEOUT))
         .initial_stream_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW)
@@ -103,8 +109,8 @@ async fn serve_incoming<Io: AsyncRead + AsyncWrite + Connected + Unpin + Send + 
         stopping.cancelled().await;
         sleep(DRAIN_TIMEOUT).await;
     };
-    let ended = tokio::select! {
-        ended = server => ended.map_err(ServeError::from),
+    let result = tokio::select! {
+        result = server => result.map_err(ServeError::from),
         failed = failed => Err(failed.map_or(ServeError::Panicked, ServeError::Storage)),
         () = drain_timeout => Ok(()),
         never = maintain(&requests) => match never {},
@@ -112,27 +118,27 @@ async fn serve_incoming<Io: AsyncRead + AsyncWrite + Connected + Unpin + Send + 
     };
     let closed = spawn_blocking(move || requests.shared.close()).await;
     closed.map_err(|error| redb::Error::Io(error.into()))?;
-    ended
+    result
 }
 
 async fn maintain(requests: &Requests) -> Infallible {
     let shared = &requests.shared;
-    let (mut tidied, mut old) = (Instant::now(), *shared.revision.borrow());
+    let (mut last_pruned, mut old) = (Instant::now(), *shared.revision.borrow());
     loop {
         sleep(INTERVAL).await;
         requests.expire().await;
         shared.space.reserve();
         shared.report_space();
-        if tidied.elapsed() < HISTORY_INTERVAL {
+        if last_pruned.elapsed() < HISTORY_INTERVAL {
             continue;
         }
         shared.history.lock().forget(old);
-        (tidied, old) = (Instant::now(), *shared.revision.borrow());
+        (last_pruned, old) = (Instant::now(), *shared.revision.borrow());
     }
 }
 
-/// Defragments the file while the store is full, so that deleting keys ends that state. Returns only if the
-/// file can no longer be written.
+/// Defragments the file while the store is full, so that deleting keys frees disk space. Returns
+/// only if the file can no longer be written.
 async fn reclaim_space(requests: &Requests) -> ServeError {
     let (space, mut due) = (&requests.shared.space, Instant::now());
     loop {

@@ -1,4 +1,4 @@
-//! The open file, and what else the writer and readers share.
+//! The open database and the other state that the writer and the readers share.
 
 use std::{collections::BTreeMap, mem, sync::Arc};
 
@@ -16,18 +16,19 @@ use crate::{
     space::Space,
 };
 
-/// By name: the format, and the revision of the last change.
-pub(crate) const NUMBERS: TableDefinition<&str, i64> = TableDefinition::new("numbers");
+/// Table of store metadata: `format` (the file format version) and `revision` (the latest
+/// revision).
+pub(crate) const METADATA: TableDefinition<&str, i64> = TableDefinition::new("numbers");
 
-/// What the writer and readers use.
+/// The state that the writer thread and the readers share.
 #[derive(Debug)]
 pub(crate) struct Shared {
-    /// None once it is closed.
+    /// The database, or `None` after the store is closed.
     database: RwLock<Option<Database>>,
     pub(crate) space: Arc<Space>,
     pub(crate) history: Mutex<History>,
     pub(crate) leases: Mutex<Leases>,
-    /// Of the last change that is stored.
+    /// The latest committed revision.
     pub(crate) revision: watch::Sender<i64>,
     pub(crate) is_full: watch::Sender<bool>,
 }
@@ -46,15 +47,16 @@ impl Shared {
         }
     }
 
-    /// Reads keys. Waits for the disk.
+    /// Reads a range of keys. Blocks on disk I/O.
     ///
     /// # Errors
-    /// If the revision is unknown, or the store has ended.
+    /// Fails if the revision is compacted or in the future, the sort order is unsupported, the
+    /// store is closed, or the file cannot be read.
     pub(crate) fn range(&self, request: &RangeRequest) -> Result<RangeResponse, Error> {
         let database = self.database()?;
         let reading = database.begin_read()?;
-        let numbers = reading.open_table(NUMBERS)?;
-        let now = numbers.get("revision")?.map_or(0, |it| it.value());
+        let numbers = reading.open_table(METADATA)?;
+        let now = numbers.get("revision")?.map_or(0, |entry| entry.value());
         let changed = if request.revision > 0 {
             self.history.lock().at(request.revision, now)?
         } else {
@@ -66,10 +68,11 @@ impl Shared {
         })
     }
 
-    /// Gives the disk back what deleted keys took. Nobody is answered meanwhile.
+    /// Releases the space of deleted keys to the file system. All reads and writes are blocked in
+    /// the meantime.
     ///
     /// # Errors
-    /// If the store has ended.
+    /// Fails if the store is closed or the file cannot be rewritten.
     pub(crate) fn defragment(&self) -> Result<(), Error> {
         let mut database = self.database.write();
         let database = database.as_mut().ok_or(Error::Stopped)?;
@@ -78,27 +81,27 @@ impl Shared {
         Ok(())
     }
 
-    /// Tells whoever wants to know whether there is space for new jobs.
+    /// Notifies subscribers if the store has become full or is no longer full.
     pub(crate) fn report_space(&self) {
         let is_full = self.space.is_full();
         self.is_full
             .send_if_modified(|before| mem::replace(before, is_full) != is_full);
     }
 
-    /// What an answer begins with that reads no keys.
+    /// Returns a header with the latest revision, for responses that read no keys.
     pub(crate) fn header(&self) -> ResponseHeader {
         header(*self.revision.borrow())
     }
 
-    /// Leaves the file in order; all that comes later is refused.
+    /// Closes the file cleanly. Later reads and writes fail with [`Error::Stopped`].
     pub(crate) fn close(&self) {
         self.database.write().take();
     }
 
-    /// To read and write.
+    /// Returns the database, for reading or writing.
     ///
     /// # Errors
-    /// If it is closed.
+    /// Fails if the store is closed.
     pub(crate) fn database(&self) -> Result<MappedRwLockReadGuard<'_, Database>, Error> {
         let database = RwLockReadGuard::try_map(self.database.read(), Option::as_ref);
         database.map_err(|_| Error::Stopped)

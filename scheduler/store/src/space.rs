@@ -1,4 +1,4 @@
-//! The file, and space that is kept for the time when the disk is full.
+//! Disk space accounting, and a reserve that keeps the store writable when the disk is full.
 
 use std::{
     fs::{File, OpenOptions},
@@ -18,18 +18,20 @@ use rustix::{
     io::Errno,
 };
 
-/// More than the transactions that are stored together take, however many of them come.
+/// Size of the reserve file, in bytes. The reserve is larger than the space that any group of
+/// transactions needs.
 const RESERVE: u64 = 32 * 1024 * 1024;
-/// What is given up at once. Others may take what is left of it.
+/// Number of bytes to release from the reserve file at a time. The amount is small, because other
+/// processes can take the released space.
 const STEP: u64 = 1024 * 1024;
 /// The unit of `st_blocks`, in bytes.
 const BLOCK: u64 = 512;
 
-/// How much there is for new jobs.
+/// Tracks whether there is disk space for new jobs.
 #[derive(Debug)]
 pub(crate) struct Space {
     reserve: File,
-    /// The file of the jobs.
+    /// Path of the store's file.
     path: PathBuf,
     quota: u64,
     /// The size of all keys, in bytes.
@@ -38,7 +40,7 @@ pub(crate) struct Space {
     has_deletions: AtomicBool,
 }
 
-/// The file as redb sees it: its disk is never full before the reserve is used up.
+/// A redb storage backend that releases reserved space when a write finds the disk full.
 #[derive(Debug)]
 pub(crate) struct Disk<B = FileBackend> {
     file: B,
@@ -48,15 +50,18 @@ pub(crate) struct Disk<B = FileBackend> {
 // === impl Space ===
 
 impl Space {
-    /// Whether what is there needs all that is left.
+    /// Returns true if there is no space for new jobs. This is the case if the reserve file is
+    /// below its full size, or if the store's file exceeds the quota. The remaining space is then
+    /// kept for existing jobs.
     pub(crate) fn is_full(&self) -> bool {
         self.reserved() < RESERVE || self.size() > self.quota
     }
 
     /// Returns the disk space that the file takes, in bytes.
     ///
-    /// That is less than its length: redb extends the file in large steps, which are sparse at first. By
-    /// its length, a store that has just recovered would be full again after one write.
+    /// The result can be less than the file's length, because redb extends the file in large steps
+    /// that are initially sparse. Measured by length, a store could be full again only one write
+    /// after it has freed space.
     pub(crate) fn size(&self) -> u64 {
         let file = self.path.metadata();
         file.map_or(0, |file| file.len().min(file.blocks() * BLOCK))
@@ -83,18 +88,18 @@ impl Space {
         self.has_deletions.store(false, Relaxed);
     }
 
-    /// Takes from the disk what the reserve lacks, if there is so much.
+    /// Refills the reserve if the disk has enough free space.
     pub(crate) fn reserve(&self) {
         if self.reserved() == RESERVE {
             return;
         }
         let reserved = match fallocate(&self.reserve, FallocateFlags::empty(), 0, RESERVE) {
-            // Where space can't be reserved, a full disk ends the store.
+            // This file system cannot preallocate space, so a full disk stops the store.
             Err(Errno::OPNOTSUPP) => self.reserve.set_len(RESERVE),
             reserved => reserved.map_err(Into::into),
         };
         if let Err(error) = reserved {
-            tracing::debug!(%error, "no space is reserved");
+            tracing::debug!(%error, "failed to reserve disk space");
         }
     }
 
@@ -102,7 +107,7 @@ impl Space {
         self.reserve.metadata().map_or(0, |file| file.len())
     }
 
-    /// Gives some of the reserve back. Returns whether there was any.
+    /// Releases [`STEP`] bytes of the reserve. Returns true if any space was released.
     fn release(&self) -> bool {
         let left = self.reserved().checked_sub(STEP);
         left.is_some_and(|left| self.reserve.set_len(left).is_ok())
@@ -112,10 +117,12 @@ impl Space {
 // === impl Disk ===
 
 impl Disk {
-    /// The file, made if it is missing. Nothing new is stored once it takes more than `quota` bytes.
+    /// Opens the file, and creates it if it is missing. New jobs are rejected once the file uses
+    /// more than `quota` bytes.
     pub(crate) fn open(path: &Path, quota: u64) -> io::Result<Self> {
         let file = create(path)?;
-        // After a failed fsync, the page cache may hold data that is not on the disk. Recovery must not see it.
+        // After a failed fsync, the page cache may hold data that is not on disk. Recovery must not
+        // see that data.
         #[cfg(target_os = "linux")]
         rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed)?;
         let space = Space {
@@ -149,8 +156,11 @@ impl<B: StorageBackend> StorageBackend for Disk<B> {
         self.file.set_len(len)
     }
 
-    /// Never retries. The kernel reports a write-back error once and may discard the pages, so a second call
-    /// can succeed without having written them. redb refuses all further I/O, and the store terminates.
+    /// Flushes the file to disk, and never retries.
+    ///
+    /// The kernel reports a write-back error only once and may then discard the pages. A second
+    /// call could therefore succeed without writing those pages. After an error, redb rejects all
+    /// further I/O and the store shuts down.
     fn sync_data(&self) -> Result<(), BackendError> {
         self.file.sync_data().inspect_err(|error| {
             if is_no_space(error) {
@@ -182,7 +192,8 @@ impl<B: StorageBackend> StorageBackend for Disk<B> {
     }
 }
 
-/// Jobs hold data of applications, which is for nobody else.
+/// Opens or creates a file. A new file is accessible only to its owner, because jobs contain
+/// application data.
 fn create(path: &Path) -> io::Result<File> {
     let mut options = OpenOptions::new();
     options.read(true).write(true).create(true).truncate(false);
@@ -199,9 +210,10 @@ mod tests {
     use redb::{Builder, Database, backends::InMemoryBackend};
 
     use super::*;
-    use crate::shared::NUMBERS;
+    use crate::shared::METADATA;
 
-    /// A file on which the next write or fsync fails with ENOSPC once its flag is set.
+    /// A file that simulates a full disk. After its flag is set, the next write or `fsync` fails
+    /// with `ENOSPC`.
     #[derive(Debug, Default)]
     struct FaultyFile {
         memory: InMemoryBackend,
@@ -246,7 +258,7 @@ mod tests {
 
     fn commit(database: &Database) -> Result<(), redb::Error> {
         let writing = database.begin_write()?;
-        writing.open_table(NUMBERS)?.insert("revision", 1)?;
+        writing.open_table(METADATA)?.insert("revision", 1)?;
         Ok(writing.commit()?)
     }
 
@@ -268,8 +280,14 @@ mod tests {
         assert_eq!(space.reserved(), RESERVE - STEP);
 
         faults.sync.store(true, Relaxed);
-        assert!(commit(&database).is_err(), "the commit was acknowledged");
-        assert!(commit(&database).is_err(), "a later commit builds on it");
+        assert!(
+            commit(&database).is_err(),
+            "the commit was acknowledged despite a failed fsync"
+        );
+        assert!(
+            commit(&database).is_err(),
+            "a commit succeeded after a failed fsync"
+        );
         assert_eq!(space.reserved(), RESERVE - 2 * STEP);
     }
 }

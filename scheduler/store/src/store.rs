@@ -1,4 +1,4 @@
-//! The store: one file, one thread that writes to it, and readers beside that.
+//! The store: one file, one writer thread, and concurrent readers.
 
 use std::{
     fs::{self, DirBuilder, File},
@@ -19,39 +19,42 @@ use trilby_proto::etcd::{TxnRequest, TxnResponse};
 
 use crate::{
     error::{Error, OpenError},
-    handle::Handle,
     keys::{self, KEYS},
     request::{check, takes_space},
-    shared::{NUMBERS, Shared},
+    shared::{METADATA, Shared},
     space::{Disk, Space},
     transaction::{LEASED, Work},
     writer::{Command, Writer},
 };
 
 const FILE: &str = "jobs.redb";
-/// Of the file's layout. A release that changes it reads the one before, too.
+/// Version of the file format. A release that changes the format must still read the previous
+/// version.
 const FORMAT: i64 = 1;
-/// Pages that are kept in memory; the kernel keeps the others.
-const CACHE: usize = 8 * 1024 * 1024;
-/// Requests that wait to be written; more wait to get there.
+/// Size of redb's page cache, in bytes. The kernel caches the remaining pages.
+const CACHE_BYTES: usize = 8 * 1024 * 1024;
+/// Capacity of the writer's queue, in requests. Further requests wait for a free slot.
 const MAX_WAITING: usize = 1024;
-/// Jobs in a file, for [`serve`](crate::serve). One process can have it open.
+/// An open job store, to be passed to [`serve`](crate::serve). Only one process can open it at a
+/// time.
 #[derive(Debug)]
 pub struct Store {
     pub(crate) requests: Requests,
-    /// What ended the writer.
+    /// Receives the storage error that stopped the writer thread.
     pub(crate) failed: oneshot::Receiver<redb::Error>,
 }
 
-/// The way to the store for one or many.
+/// A cloneable handle that submits requests to the store.
 #[derive(Clone, Debug)]
 pub(crate) struct Requests {
     pub(crate) shared: Arc<Shared>,
     commands: mpsc::Sender<Command>,
 }
 
-/// Makes the file unless it is there, under another name at first: redb can't open one whose making
-/// was interrupted.
+/// Creates the store's file if it does not exist.
+///
+/// The file is created under a temporary name and then renamed, because redb cannot open a file
+/// whose creation was interrupted.
 fn create(directory: &Path) -> io::Result<()> {
     let (path, lock) = (directory.join(FILE), File::open(directory)?);
     if path.exists() {
@@ -62,8 +65,8 @@ fn create(directory: &Path) -> io::Result<()> {
     if new.exists() {
         fs::remove_file(&new)?;
     }
-    let made = Builder::new().create_with_backend(Disk::open(&new, u64::MAX)?);
-    made.map_err(io::Error::other)?;
+    let created = Builder::new().create_with_backend(Disk::open(&new, u64::MAX)?);
+    created.map_err(io::Error::other)?;
     if !path.exists() {
         fs::rename(new, path)?;
     }
@@ -73,27 +76,28 @@ fn create(directory: &Path) -> io::Result<()> {
 // === impl Store ===
 
 impl Store {
-    /// Opens the store in this directory, which is made if it is missing. No new jobs are taken once its
-    /// file takes more than `quota` bytes of the disk.
+    /// Opens the store in `directory`, and creates the directory if it is missing. New jobs are
+    /// rejected once the file uses more than `quota` bytes of disk space.
     ///
     /// # Errors
-    /// If another process has it open, a newer release has written it, or it can't be read or written.
+    /// Fails if another process has the store open, if a newer release wrote it, or if it cannot be
+    /// read or written.
     pub fn open(directory: &Path, quota: u64) -> Result<Self, OpenError> {
         let path = directory.join(FILE);
         let mut builder = DirBuilder::new();
-        let made = builder.recursive(true).mode(0o700).create(directory);
-        let made = made.and_then(|()| create(directory));
-        let disk = made.and_then(|()| Disk::open(&path, quota));
+        let created = builder.recursive(true).mode(0o700).create(directory);
+        let created = created.and_then(|()| create(directory));
+        let disk = created.and_then(|()| Disk::open(&path, quota));
         let disk = disk.map_err(|source| OpenError::Directory {
             path: directory.to_owned(),
             source,
         })?;
         let space = disk.space();
         let opened = Builder::new()
-            .set_cache_size(CACHE)
+            .set_cache_size(CACHE_BYTES)
             .create_with_backend(disk)
             .map_err(redb::Error::from)
-            .and_then(|database| Ok((begin(&database, &space)?, database)));
+            .and_then(|database| Ok((initialize(&database, &space)?, database)));
         match opened {
             Ok((Ok(revision), database)) => {
                 space.reserve();
@@ -109,14 +113,10 @@ impl Store {
         }
     }
 
-    /// Whether new jobs are refused because there is no space for them. What is stored goes on.
+    /// Returns a receiver whose value is true while new jobs are rejected for lack of space.
+    /// Existing jobs keep running in that state.
     pub fn is_full(&self) -> watch::Receiver<bool> {
         self.requests.shared.is_full.subscribe()
-    }
-
-    /// Returns a handle for clients in this process. It works until [`serve`](crate::serve) returns.
-    pub fn handle(&self) -> Handle {
-        Handle(self.requests.clone())
     }
 
     fn start(database: Database, space: Arc<Space>, revision: i64) -> Self {
@@ -126,7 +126,7 @@ impl Store {
         let writer = Writer::new(Arc::clone(&shared), queue);
         thread::spawn(move || {
             if let Error::Storage(error) = writer.run() {
-                // Nobody may wait for it any more.
+                // The receiver may already have been dropped.
                 let _ = fail.send(error);
             }
         });
@@ -137,18 +137,20 @@ impl Store {
     }
 }
 
-/// The revision from which it goes on, or the format if that is unknown. Nobody can have a lease yet, so
-/// keys that went with one go now.
-fn begin(database: &Database, space: &Space) -> Result<Result<i64, i64>, redb::Error> {
+/// Initializes the tables and deletes all leased keys, because leases do not survive a restart.
+///
+/// The inner result is `Ok` with the current revision. If the file's format is unsupported, it is
+/// `Err` with the format version.
+fn initialize(database: &Database, space: &Space) -> Result<Result<i64, i64>, redb::Error> {
     let writing = database.begin_write()?;
     let revision = {
-        let mut numbers = writing.open_table(NUMBERS)?;
-        let format = numbers.get("format")?.map_or(FORMAT, |it| it.value());
+        let mut numbers = writing.open_table(METADATA)?;
+        let format = numbers.get("format")?.map_or(FORMAT, |entry| entry.value());
         if format > FORMAT {
             return Ok(Err(format));
         }
-        // As in an etcd without any key.
-        let revision = numbers.get("revision")?.map_or(1, |it| it.value());
+        // An empty etcd also starts at revision 1.
+        let revision = numbers.get("revision")?.map_or(1, |entry| entry.value());
         let (mut keys, mut leased) = (writing.open_table(KEYS)?, writing.open_table(LEASED)?);
         let revision = revision + i64::from(!leased.is_empty()?);
         for entry in leased.iter()? {
@@ -172,10 +174,11 @@ fn begin(database: &Database, space: &Space) -> Result<Result<i64, i64>, redb::E
 // === impl Requests ===
 
 impl Requests {
-    /// Does what is asked, and returns once it is stored.
+    /// Executes a transaction, and returns after it is persisted to disk.
     ///
     /// # Errors
-    /// If it is refused, or the store has ended; then it may be stored or not.
+    /// Fails if the transaction is invalid, or if the store is full or has stopped. If the store
+    /// has stopped, the transaction may or may not have been persisted.
     pub(crate) async fn transact(&self, request: TxnRequest) -> Result<TxnResponse, Error> {
         check(&request)?;
         if takes_space(&request) && self.shared.space.is_full() {
@@ -184,12 +187,12 @@ impl Requests {
         self.write(Work::Transact(request)).await
     }
 
-    /// Ends a lease, and deletes its keys.
+    /// Revokes a lease and deletes its keys.
     ///
     /// # Errors
-    /// If there is none, or the store has ended.
+    /// Fails if the lease does not exist or the store has stopped.
     pub(crate) async fn revoke(&self, lease: i64) -> Result<TxnResponse, Error> {
-        // First, so that no more keys go with it.
+        // Remove the lease first, so that no more keys can be attached to it.
         if !self.shared.leases.lock().remove(lease) {
             return Err(Error::LeaseNotFound);
         }
@@ -197,16 +200,17 @@ impl Requests {
     }
 
     async fn write(&self, work: Work) -> Result<TxnResponse, Error> {
-        let (reply, answer) = oneshot::channel();
+        let (reply, response) = oneshot::channel();
         let sent = self.commands.send(Command { work, reply }).await;
         sent.map_err(|_| Error::Stopped)?;
-        answer.await.map_err(|_| Error::Stopped)?
+        response.await.map_err(|_| Error::Stopped)?
     }
 
-    /// Does what waits for the disk.
+    /// Runs `read` on a thread that may block on disk I/O.
     ///
     /// # Errors
-    /// As it says, or if the store has ended.
+    /// Returns the error of `read`, or [`Error::Stopped`] if the blocking task panicked or was
+    /// canceled.
     pub(crate) async fn read<T: Send + 'static>(
         &self,
         read: impl FnOnce(&Shared) -> Result<T, Error> + Send + 'static,
@@ -216,13 +220,13 @@ impl Requests {
         done.map_err(|_| Error::Stopped)?
     }
 
-    /// Ends the leases that nobody has kept.
+    /// Revokes all expired leases.
     pub(crate) async fn expire(&self) {
         let expired = self.shared.leases.lock().expired(Instant::now());
         for lease in expired {
-            tracing::info!(lease, "a lease has ended");
+            tracing::info!(lease, "lease expired");
             if let Err(error) = self.revoke(lease).await {
-                tracing::warn!(%error, lease, "the keys of a lease are still there");
+                tracing::warn!(%error, lease, "failed to delete keys of expired lease");
             }
         }
     }

@@ -1,4 +1,4 @@
-//! What transactions do to the keys. The rules are those of etcd's `apply.go`.
+//! Applies transactions to the keys, following the rules in etcd's `apply.go`.
 
 use std::collections::{BTreeMap, HashSet, VecDeque};
 
@@ -22,10 +22,11 @@ use crate::{
     leases::Leases,
 };
 
-/// Which keys may go with a lease: some have been written again without it.
+/// Table that maps each lease to the keys that were attached to it. An entry is stale if its key
+/// was later written again without that lease.
 pub(crate) const LEASED: TableDefinition<(i64, &[u8]), ()> = TableDefinition::new("leased");
 
-/// What is to be written.
+/// A request for the writer thread.
 #[derive(Debug)]
 pub(crate) enum Work {
     Transact(TxnRequest),
@@ -33,17 +34,17 @@ pub(crate) enum Work {
     Revoke(i64),
 }
 
-/// Transactions that are stored together.
+/// A group of etcd transactions that are applied in one redb write transaction.
 pub(crate) struct Transactions<'t> {
     keys: Table<'t, &'static [u8], Record>,
     leased: Table<'t, (i64, &'static [u8]), ()>,
     leases: &'t Mutex<Leases>,
     history: &'t Mutex<History>,
-    /// Of the last change.
+    /// The revision of the latest change.
     pub(crate) revision: i64,
     /// The change in the size of all keys, in bytes.
     pub(crate) growth: i64,
-    /// By the transaction that is under way.
+    /// The keys that the current etcd transaction has written.
     written: HashSet<Bytes>,
 }
 
@@ -67,16 +68,17 @@ impl<'t> Transactions<'t> {
         })
     }
 
-    /// Does what is asked; all its changes have one revision.
+    /// Applies one request. All of its changes get the same revision.
     ///
     /// # Errors
-    /// If it is refused. It may be done in part by then, so nothing of all this may be stored.
-    pub(crate) fn answer(&mut self, work: &Work) -> Result<TxnResponse, Error> {
-        let answer = match work {
+    /// Fails if the request is rejected or the file cannot be accessed. The request may be
+    /// partially applied, so the caller must not commit the redb transaction.
+    pub(crate) fn apply(&mut self, work: &Work) -> Result<TxnResponse, Error> {
+        let response = match work {
             Work::Transact(request) => {
-                let mut ways = VecDeque::new();
-                self.decide(request, &mut ways)?;
-                self.run(request, &mut ways)?
+                let mut branches = VecDeque::new();
+                self.decide(request, &mut branches)?;
+                self.run(request, &mut branches)?
             }
             Work::Revoke(lease) => self.revoke(*lease)?,
         };
@@ -86,11 +88,11 @@ impl<'t> Transactions<'t> {
         }
         Ok(TxnResponse {
             header: Some(header(self.revision)),
-            ..answer
+            ..response
         })
     }
 
-    /// Deletes the keys that go with a lease.
+    /// Deletes the keys that are attached to a lease.
     fn revoke(&mut self, lease: i64) -> Result<TxnResponse, Error> {
         let all = (lease, &b""[..])..(lease.saturating_add(1), &b""[..]);
         let mut keys = Vec::new();
@@ -107,16 +109,17 @@ impl<'t> Transactions<'t> {
         Ok(TxnResponse::default())
     }
 
-    /// Which way a transaction goes, and those within it: all comparisons come before all changes.
-    fn decide(&self, request: &TxnRequest, ways: &mut VecDeque<bool>) -> Result<(), Error> {
+    /// Evaluates the comparisons of a transaction and its nested transactions, and appends the
+    /// results to `branches`. All comparisons are evaluated before any change is applied.
+    fn decide(&self, request: &TxnRequest, branches: &mut VecDeque<bool>) -> Result<(), Error> {
         let mut succeeded = true;
         for compare in &request.compare {
             succeeded = succeeded && holds(compare, keys::get(&self.keys, &compare.key)?);
         }
-        ways.push_back(succeeded);
+        branches.push_back(succeeded);
         for operation in operations(request, succeeded) {
             if let Request::RequestTxn(nested) = operation {
-                self.decide(nested, ways)?;
+                self.decide(nested, branches)?;
             }
         }
         Ok(())
@@ -125,10 +128,11 @@ impl<'t> Transactions<'t> {
     fn run(
         &mut self,
         request: &TxnRequest,
-        ways: &mut VecDeque<bool>,
+        branches: &mut VecDeque<bool>,
     ) -> Result<TxnResponse, Error> {
-        let succeeded = ways.pop_front() == Some(true);
-        let responses = operations(request, succeeded).map(|it| self.operate(it, ways));
+        let succeeded = branches.pop_front() == Some(true);
+        let responses =
+            operations(request, succeeded).map(|operation| self.operate(operation, branches));
         Ok(TxnResponse {
             header: None,
             succeeded,
@@ -139,7 +143,7 @@ impl<'t> Transactions<'t> {
     fn operate(
         &mut self,
         operation: &Request,
-        ways: &mut VecDeque<bool>,
+        branches: &mut VecDeque<bool>,
     ) -> Result<ResponseOp, Error> {
         let response = match operation {
             Request::RequestRange(range) => Response::ResponseRange(self.range(range)?),
@@ -147,7 +151,7 @@ impl<'t> Transactions<'t> {
             Request::RequestDeleteRange(delete) => {
                 Response::ResponseDeleteRange(self.delete(delete)?)
             }
-            Request::RequestTxn(nested) => Response::ResponseTxn(self.run(nested, ways)?),
+            Request::RequestTxn(nested) => Response::ResponseTxn(self.run(nested, branches)?),
         };
         let response = Some(response);
         Ok(ResponseOp { response })
@@ -155,7 +159,7 @@ impl<'t> Transactions<'t> {
 
     fn range(&self, range: &RangeRequest) -> Result<RangeResponse, Error> {
         if range.revision > 0 {
-            return Err(Error::Unknown("old revisions within transactions"));
+            return Err(Error::Unsupported("reading old revisions in a transaction"));
         }
         keys::range(&self.keys, range, BTreeMap::new())
     }
@@ -171,9 +175,11 @@ impl<'t> Transactions<'t> {
         let previous = keys::get(&self.keys, &put.key)?;
         let kv = KeyValue {
             key: put.key.clone(),
-            create_revision: previous.as_ref().map_or(revision, |it| it.create_revision),
+            create_revision: previous
+                .as_ref()
+                .map_or(revision, |old| old.create_revision),
             mod_revision: revision,
-            version: previous.as_ref().map_or(1, |it| it.version + 1),
+            version: previous.as_ref().map_or(1, |old| old.version + 1),
             value: put.value.clone(),
             lease: put.lease,
         };
@@ -224,7 +230,8 @@ impl<'t> Transactions<'t> {
         self.changed(EventType::Delete, deleted, Some(previous))
     }
 
-    /// A key has one value at each revision.
+    /// Records a change in the history. Fails if the transaction has already written the key,
+    /// because a key has only one value per revision.
     fn changed(
         &mut self,
         kind: EventType,
@@ -258,15 +265,15 @@ fn operations(request: &TxnRequest, succeeded: bool) -> impl Iterator<Item = &Re
 }
 
 fn holds(compare: &Compare, found: Option<KeyValue>) -> bool {
-    let is_there = found.is_some();
+    let exists = found.is_some();
     let found = found.unwrap_or_default();
     let order = match &compare.target_union {
         Some(TargetUnion::Version(version)) => found.version.cmp(version),
         Some(TargetUnion::CreateRevision(revision)) => found.create_revision.cmp(revision),
         Some(TargetUnion::ModRevision(revision)) => found.mod_revision.cmp(revision),
         Some(TargetUnion::Lease(lease)) => found.lease.cmp(lease),
-        Some(TargetUnion::Value(value)) if is_there => found.value.cmp(value),
-        // A key that is not there has no value, not even an empty one.
+        Some(TargetUnion::Value(value)) if exists => found.value.cmp(value),
+        // A missing key has no value, not even an empty one.
         Some(TargetUnion::Value(_)) | None => return false,
     };
     match compare.result() {

@@ -1,4 +1,5 @@
-//! Watches: each reads the history from where it is, so a slow one costs no memory.
+//! Watches. Each watch reads the shared history from its own position, so a slow watch needs no
+//! buffer.
 
 use std::sync::Arc;
 
@@ -13,7 +14,8 @@ use crate::{
     shared::Shared,
 };
 
-/// Returns the confirmation of a watch, followed by its changes until it falls behind the history.
+/// Returns the responses of a watch: first a confirmation, then the changes. The stream ends if the
+/// history no longer has the events that the watch needs.
 pub(crate) fn responses(
     shared: Arc<Shared>,
     mut watch: WatchCreateRequest,
@@ -42,9 +44,10 @@ pub(crate) fn responses(
     }
 }
 
-/// What is new up to `now`; `watch` then begins after that. It is over if some is gone already.
+/// Returns the watched events up to revision `now`, and advances `watch` past them. Returns a
+/// cancellation if the history no longer has all of those events.
 fn changes(watch: &mut WatchCreateRequest, history: &History, now: i64) -> WatchResponse {
-    let mut answer = WatchResponse {
+    let mut response = WatchResponse {
         header: Some(header(now)),
         ..WatchResponse::default()
     };
@@ -53,16 +56,19 @@ fn changes(watch: &mut WatchCreateRequest, history: &History, now: i64) -> Watch
             let bounds = bounds(&watch.key, &watch.range_end);
             let key = |event: &Event| event.kv.as_ref().map(|kv| kv.key.clone());
             let is_watched = |event: &&Event| key(event).is_some_and(|key| contain(bounds, &key));
-            answer.events = changes.filter(is_watched).cloned().collect();
+            response.events = changes.filter(is_watched).cloned().collect();
             if !watch.prev_kv {
-                answer.events.iter_mut().for_each(|it| it.prev_kv = None);
+                response
+                    .events
+                    .iter_mut()
+                    .for_each(|event| event.prev_kv = None);
             }
             watch.start_revision = watch.start_revision.max(now + 1);
         }
         Err(oldest) => {
-            answer.canceled = true;
-            answer.compact_revision = oldest;
+            response.canceled = true;
+            response.compact_revision = oldest;
         }
     }
-    answer
+    response
 }

@@ -1,4 +1,4 @@
-//! Writes for all callers: what comes while the disk is busy is stored together.
+//! The writer thread. Requests that arrive during a commit are stored together in the next commit.
 
 use std::sync::Arc;
 
@@ -8,12 +8,13 @@ use trilby_proto::etcd::TxnResponse;
 
 use crate::{
     error::Error,
-    shared::{NUMBERS, Shared},
+    shared::{METADATA, Shared},
     transaction::{Transactions, Work},
 };
 
-/// Requests that are stored together, in bytes; the last one may be larger.
-const GROUP: usize = 4 * 1024 * 1024;
+/// Total size at which a group of requests is complete and ready to commit, in bytes. The last
+/// request can take the group above this size.
+const MAX_GROUP_BYTES: usize = 4 * 1024 * 1024;
 
 #[derive(Debug)]
 pub(crate) struct Command {
@@ -21,13 +22,13 @@ pub(crate) struct Command {
     pub(crate) reply: oneshot::Sender<Result<TxnResponse, Error>>,
 }
 
-/// The thread that writes.
+/// The state of the thread that performs all writes.
 pub(crate) struct Writer {
     shared: Arc<Shared>,
     queue: mpsc::Receiver<Command>,
 }
 
-/// What came of a group: an answer for each, or the one that is refused.
+/// The result of a group: one response per request, or the index and error of a rejected request.
 type Outcome = Result<Vec<TxnResponse>, (usize, Error)>;
 
 // === impl Writer ===
@@ -37,7 +38,7 @@ impl Writer {
         Self { shared, queue }
     }
 
-    /// Returns why it ended.
+    /// Processes requests until the store stops, and returns the reason for stopping.
     pub(crate) fn run(mut self) -> Error {
         while let Some(group) = self.next_group() {
             if let Err(error) = self.store(group) {
@@ -50,7 +51,7 @@ impl Writer {
     fn next_group(&mut self) -> Option<Vec<Command>> {
         let first = self.queue.blocking_recv()?;
         let (mut bytes, mut group) = (size(&first), vec![first]);
-        while bytes < GROUP
+        while bytes < MAX_GROUP_BYTES
             && let Ok(next) = self.queue.try_recv()
         {
             bytes += size(&next);
@@ -59,19 +60,20 @@ impl Writer {
         Some(group)
     }
 
-    /// Whoever is refused is told so, and the others are stored without them.
+    /// Commits a group of requests and replies to each caller. If a request is rejected, its caller
+    /// receives the error. The group is then retried without that request.
     fn store(&self, mut group: Vec<Command>) -> Result<(), Error> {
         loop {
             match self.commit(&group)? {
-                Ok(answers) => {
-                    for (command, answer) in group.into_iter().zip(answers) {
-                        // Who asked may have gone.
-                        let _ = command.reply.send(Ok(answer));
+                Ok(responses) => {
+                    for (command, response) in group.into_iter().zip(responses) {
+                        // The caller may have stopped waiting.
+                        let _ = command.reply.send(Ok(response));
                     }
                     return Ok(());
                 }
-                Err((at, refusal)) => {
-                    let _ = group.remove(at).reply.send(Err(refusal));
+                Err((at, error)) => {
+                    let _ = group.remove(at).reply.send(Err(error));
                 }
             }
         }
@@ -87,26 +89,26 @@ impl Writer {
         let (database, before) = (self.shared.database()?, *revision.borrow());
         let writing = database.begin_write()?;
         let mut transactions = Transactions::new(&writing, leases, history, before)?;
-        let mut answers = Vec::with_capacity(group.len());
+        let mut responses = Vec::with_capacity(group.len());
         for (at, command) in group.iter().enumerate() {
-            match transactions.answer(&command.work) {
-                Ok(answer) => answers.push(answer),
+            match transactions.apply(&command.work) {
+                Ok(response) => responses.push(response),
                 Err(error @ Error::Storage(_)) => return Err(error),
-                Err(refusal) => {
+                Err(error) => {
                     history.lock().revert(before);
-                    return Ok(Err((at, refusal)));
+                    return Ok(Err((at, error)));
                 }
             }
         }
         let (after, growth) = (transactions.revision, transactions.growth);
         drop(transactions);
         if after > before {
-            writing.open_table(NUMBERS)?.insert("revision", after)?;
+            writing.open_table(METADATA)?.insert("revision", after)?;
             writing.commit()?;
             self.shared.space.record(growth);
             revision.send_replace(after);
         }
-        Ok(Ok(answers))
+        Ok(Ok(responses))
     }
 }
 

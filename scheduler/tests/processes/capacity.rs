@@ -1,4 +1,4 @@
-//! A store that fills up with jobs or with their history.
+//! Tests of a store that fills up with jobs or with old revisions.
 
 use std::time::Duration;
 
@@ -26,9 +26,9 @@ async fn a_full_store_fires_jobs_after_a_restart_and_recovers_after_deletes(
     let [mut replica] = Replica::cluster(flags);
     let mut client = replica.client().await;
     client.schedule_job(frequent()).await.unwrap();
-    replica.answers(200).await;
+    replica.wait_for_health(200).await;
     fill(&mut client).await;
-    replica.answers(503).await;
+    replica.wait_for_health(503).await;
     assert_fires(&replica).await;
 
     replica.restart();
@@ -36,7 +36,8 @@ async fn a_full_store_fires_jobs_after_a_restart_and_recovers_after_deletes(
     assert_recovers_after_deletes(&replica).await;
 }
 
-/// A lowered quota raises etcd's alarm, which the soft limit otherwise prevents.
+/// Checks that etcd accepts deletes during a `NOSPACE` alarm and then recovers. The scheduler's
+/// soft limit normally prevents the alarm, so the test lowers the quota to trigger the alarm.
 #[tokio::test]
 async fn an_etcd_with_an_alarm_accepts_deletes_and_recovers() {
     let [mut replica] = Replica::cluster(&["--etcd-space-quota=32Mi"]);
@@ -49,12 +50,12 @@ async fn an_etcd_with_an_alarm_accepts_deletes_and_recovers() {
 }
 
 #[tokio::test]
-async fn a_full_etcd_takes_jobs_again_with_a_larger_quota() {
+async fn full_etcd_accepts_jobs_again_with_a_larger_quota() {
     let [mut replica] = Replica::cluster(&["--etcd-space-quota=16Mi"]);
     fill(&mut replica.client().await).await;
-    replica.answers(503).await;
+    replica.wait_for_health(503).await;
     replica.restart_with("--etcd-space-quota=64Mi");
-    replica.answers(200).await;
+    replica.wait_for_health(200).await;
     let mut client = replica.client().await;
     client.schedule_job(later("after")).await.unwrap();
 }
@@ -70,7 +71,8 @@ async fn overwritten_versions_do_not_fill_the_store() {
     }
 }
 
-/// Together the jobs exceed the largest response that the scheduler accepts from etcd.
+/// Checks that many large jobs are loaded after a restart. Their total size exceeds the largest
+/// response that the scheduler accepts from etcd.
 #[tokio::test]
 async fn many_large_jobs_are_loaded_after_a_restart() {
     let [mut replica] = Replica::cluster(&[]);
@@ -101,9 +103,9 @@ fn large(name: &str) -> ScheduleJobRequest {
     request
 }
 
-/// Schedules large jobs until one is refused.
+/// Schedules large jobs until one is rejected.
 async fn fill(client: &mut Client) {
-    let refused = async {
+    let rejected = async {
         for number in 0.. {
             if let Err(status) = client.schedule_job(large(&format!("large-{number}"))).await {
                 return status;
@@ -111,10 +113,12 @@ async fn fill(client: &mut Client) {
         }
         unreachable!()
     };
-    let refused = timeout(DEADLINE, refused).await.expect("a full store");
+    let rejected = timeout(DEADLINE, rejected)
+        .await
+        .expect("the store should fill up");
     assert!(
-        refused.message().contains("database space exceeded"),
-        "{refused}"
+        rejected.message().contains("database space exceeded"),
+        "{rejected}"
     );
 }
 
@@ -133,7 +137,7 @@ async fn assert_recovers_after_deletes(replica: &Replica) {
     };
     client.delete_by_name_prefix(request).await.unwrap();
     schedule_once_there_is_space(&mut client, large("after")).await;
-    replica.answers(200).await;
+    replica.wait_for_health(200).await;
 }
 
 async fn schedule_once_there_is_space(client: &mut Client, request: ScheduleJobRequest) {
@@ -144,5 +148,7 @@ async fn schedule_once_there_is_space(client: &mut Client, request: ScheduleJobR
             sleep(Duration::from_millis(200)).await;
         }
     };
-    timeout(DEADLINE, accepted).await.expect("free space");
+    timeout(DEADLINE, accepted)
+        .await
+        .expect("the store should accept the job once space is freed");
 }

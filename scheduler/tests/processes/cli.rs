@@ -1,4 +1,4 @@
-//! `dapr scheduler` and a scheduler that keeps the jobs itself.
+//! Tests the `dapr scheduler` command against a scheduler with the in-process store.
 
 use std::{
     fs,
@@ -15,14 +15,15 @@ use crate::{
     sidecar::later,
 };
 
-/// The command asks port 2379 of localhost and no other. It finds this address there, which is another
-/// in each process: a process ID has 22 bits.
+/// Returns the loopback address that the `dapr` command sees as `localhost`. The command connects
+/// only to `localhost:2379`, so each test process needs its own address. The address is derived
+/// from the process ID, which has at most 22 bits.
 fn localhost() -> Ipv4Addr {
     Ipv4Addr::from_bits(Ipv4Addr::new(127, 64, 0, 0).to_bits() | process::id())
 }
 
 #[tokio::test]
-async fn the_dapr_command_finds_deletes_and_moves_jobs() {
+async fn dapr_cli_lists_deletes_exports_and_imports_jobs() {
     let address = format!("--etcd-client-listen-address={}", localhost());
     let [replica] = Replica::cluster(&["--etcd-in-process", &address, "--etcd-client-port=2379"]);
     let mut client = replica.client().await;
@@ -45,8 +46,8 @@ async fn the_dapr_command_finds_deletes_and_moves_jobs() {
     assert_eq!(listed(), [true, true]);
 }
 
-/// What `dapr scheduler` prints.
-fn dapr(folder: &TempDir, words: &[&str]) -> String {
+/// Runs `dapr scheduler` with the given arguments and returns its standard output.
+fn dapr(folder: &TempDir, args: &[&str]) -> String {
     let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let tools = Tools::ensure(&workspace, &[Group::Cli], Progress).unwrap();
     fs::write(
@@ -54,18 +55,19 @@ fn dapr(folder: &TempDir, words: &[&str]) -> String {
         format!("{} localhost", localhost()),
     )
     .unwrap();
-    // By itself it waits for a server without end.
+    // Without a timeout, the command would wait for a server forever.
     let mut command = Command::new("timeout");
     command
         .args(["--verbose", &DEADLINE.as_secs().to_string(), "unshare"])
         .args(["--map-root-user", "--mount", "sh", "-c"])
         .arg("mount --bind hosts /etc/hosts && exec \"$0\" scheduler \"$@\"")
         .arg(tools.path("dapr"))
-        .args(words)
+        .args(args)
         .current_dir(folder)
         .env("HOME", folder.path());
     let output = command.output().unwrap();
-    let [printed, errors] = [output.stdout, output.stderr].map(|it| String::from_utf8(it).unwrap());
-    assert!(output.status.success(), "{words:?}: {printed}{errors}");
+    let [printed, errors] =
+        [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
+    assert!(output.status.success(), "{args:?}: {printed}{errors}");
     printed
 }

@@ -1,4 +1,4 @@
-//! Access to the store's unauthenticated API by other local processes.
+//! Tests of how other local processes can access the store's unauthenticated API.
 
 use std::net::TcpStream;
 
@@ -14,7 +14,7 @@ use crate::{
 async fn etcd_has_no_json_gateway() {
     let [port] = free_ports().unwrap();
     let [replica] = Replica::cluster(&[&format!("--etcd-client-port={port}")]);
-    replica.answers(200).await;
+    replica.wait_for_health(200).await;
     let response = http(port, "POST /v3/kv/range", r#"{"key":"AA=="}"#).await;
     let response = response.unwrap();
     assert!(response.starts_with("HTTP/1.1 404 "), "{response}");

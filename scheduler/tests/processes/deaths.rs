@@ -1,4 +1,4 @@
-//! Replicas that are killed and frozen under load.
+//! Kills and freezes replicas under load, and checks that no job is lost or delivered early.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -21,14 +21,14 @@ use crate::{
     sidecar::{Jobs, job},
 };
 
-/// How often something happens to a replica, unless `TRILBY_DEATHS` says otherwise.
+/// Number of times a replica is killed or frozen. `TRILBY_DEATHS` overrides it.
 const DEATHS: u32 = 3;
-/// Between two jobs.
+/// Interval between scheduled jobs.
 const INTERVAL: Duration = Duration::from_millis(20);
-/// A sidecar asks again after it.
+/// Timeout for a call, after which a sidecar would retry.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What became of the jobs.
+/// Records which jobs were accepted and delivered.
 #[derive(Default)]
 struct Outcome {
     due: BTreeMap<String, Instant>,
@@ -61,7 +61,8 @@ impl Outcome {
     }
 }
 
-/// A job every [`INTERVAL`] that is due within two seconds, by any replica that takes it.
+/// Schedules one job every [`INTERVAL`]. Each job is due within two seconds. Sends the requests to
+/// the replicas in turn.
 async fn schedule(replicas: Vec<Endpoint>, outcome: Arc<Mutex<Outcome>>) {
     for number in 0_usize.. {
         let (name, delay) = (format!("job-{number}"), random_range(0..2000));
@@ -77,7 +78,7 @@ async fn schedule(replicas: Vec<Endpoint>, outcome: Arc<Mutex<Outcome>>) {
     }
 }
 
-/// Takes jobs from a replica, whenever it is there.
+/// Receives and acknowledges jobs from a replica, and reconnects whenever the stream fails.
 async fn consume(replica: Endpoint, outcome: Arc<Mutex<Outcome>>) {
     loop {
         let mut client = SchedulerClient::new(replica.connect_lazy());
@@ -91,7 +92,8 @@ async fn consume(replica: Endpoint, outcome: Arc<Mutex<Outcome>>) {
     }
 }
 
-/// Kills a replica, or freezes it, perhaps for longer than its lease lasts; one at a time, since two of three have to run.
+/// Kills or freezes a replica, possibly for longer than its lease TTL. Then waits for the replica
+/// to rejoin, because two of the three replicas must always be running.
 async fn disturb(replica: &mut Replica) {
     if random_range(0..2) == 0 {
         replica.kill();
@@ -102,13 +104,13 @@ async fn disturb(replica: &mut Replica) {
         sleep(Duration::from_millis(random_range(0..12_000))).await;
         drop(freeze);
     }
-    replica.lists(3).await;
+    replica.wait_for_hosts(3).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_job_is_lost_or_early_when_replicas_die() {
     let mut replicas: [Replica; 3] = Replica::cluster(&[]);
-    replicas[0].lists(3).await;
+    replicas[0].wait_for_hosts(3).await;
     let outcome = Arc::<Mutex<Outcome>>::default();
     let endpoints: Vec<_> = replicas.iter().map(Replica::endpoint).collect();
     let mut sidecars = JoinSet::new();
@@ -140,6 +142,6 @@ async fn no_job_is_lost_or_early_when_replicas_die() {
         "{deaths} deaths, {accepted} jobs accepted, {missing} lost, {} early, {twice} more than once, longest gap {gap:?}",
         early.len()
     );
-    assert!(in_time.is_ok(), "{missing} jobs are lost");
+    assert!(in_time.is_ok(), "{missing} jobs were lost");
     assert!(early.is_empty(), "{early:?}");
 }

@@ -1,4 +1,4 @@
-//! A scheduler that keeps the jobs itself, killed while it takes more of them.
+//! Tests that kill a scheduler while it is accepting jobs. The scheduler uses the in-process store.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -17,12 +17,13 @@ const KILLS: u32 = 10;
 const CALLERS: u32 = 16;
 
 #[tokio::test]
-async fn what_was_acknowledged_is_there_after_each_kill() {
+async fn acknowledged_jobs_survive_each_kill() {
     let [mut replica] = Replica::cluster(&["--etcd-in-process"]);
     let mut acknowledged = BTreeSet::new();
     for kill in 0..KILLS {
         let client = replica.client().await;
-        let callers = (0..CALLERS).map(|it| schedule(client.clone(), format!("{kill}-{it}")));
+        let callers =
+            (0..CALLERS).map(|caller| schedule(client.clone(), format!("{kill}-{caller}")));
         let killed = async {
             sleep(Duration::from_millis(random_range(100..500))).await;
             replica.kill();
@@ -42,7 +43,8 @@ async fn what_was_acknowledged_is_there_after_each_kill() {
     assert!(!acknowledged.is_empty());
 }
 
-/// Schedules one job after another until nobody answers; returns those that were acknowledged.
+/// Schedules jobs one after another until a request fails. Returns the names of the acknowledged
+/// jobs.
 async fn schedule(mut client: SchedulerClient<Channel>, prefix: String) -> Vec<String> {
     let mut acknowledged = Vec::new();
     loop {

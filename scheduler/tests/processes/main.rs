@@ -1,10 +1,11 @@
-//! The scheduler with its etcd, as sidecars meet it: jobs come, whatever is killed.
+//! Integration tests that run real scheduler and etcd processes and call them as a sidecar would.
+//! They check that jobs are delivered even when processes are killed.
 
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
     clippy::panic,
-    reason = "a test may fail loudly"
+    reason = "tests may panic on failure"
 )]
 
 mod capacity;
@@ -32,7 +33,7 @@ use sidecar::{Jobs, job, later, metadata};
 #[case::etcd(&[])]
 #[case::in_process(&["--etcd-in-process"])]
 #[tokio::test]
-async fn a_job_is_stored_delivered_and_gone(#[case] flags: &[&str]) {
+async fn stores_delivers_and_deletes_jobs(#[case] flags: &[&str]) {
     let [replica] = Replica::cluster(flags);
     let mut client = replica.client().await;
     let mut later = job("later");
@@ -56,24 +57,24 @@ async fn a_job_is_stored_delivered_and_gone(#[case] flags: &[&str]) {
     let list = ListJobsRequest {
         metadata: Some(metadata("app")),
     };
-    let left = async {
+    let remaining = async {
         loop {
-            let left = client
+            let remaining = client
                 .list_jobs(list.clone())
                 .await
                 .unwrap()
                 .into_inner()
                 .jobs;
-            if left.len() == 1 {
-                return left;
+            if remaining.len() == 1 {
+                return remaining;
             }
             sleep(Duration::from_millis(5)).await;
         }
     };
-    let left = timeout(DEADLINE, left)
+    let remaining = timeout(DEADLINE, remaining)
         .await
-        .expect("what is done is deleted");
-    assert_eq!(left[0].name, "later");
+        .expect("the completed job should be deleted");
+    assert_eq!(remaining[0].name, "later");
     let delete = DeleteJobRequest {
         name: "later".into(),
         metadata: Some(metadata("app")),
@@ -94,7 +95,7 @@ async fn a_job_is_stored_delivered_and_gone(#[case] flags: &[&str]) {
 #[case::etcd(&[])]
 #[case::in_process(&["--etcd-in-process"])]
 #[tokio::test]
-async fn jobs_survive_the_death_of_the_process(#[case] flags: &[&str]) {
+async fn jobs_survive_a_process_crash(#[case] flags: &[&str]) {
     let [mut replica] = Replica::cluster(flags);
     replica
         .client()
@@ -102,7 +103,7 @@ async fn jobs_survive_the_death_of_the_process(#[case] flags: &[&str]) {
         .schedule_job(job("kept"))
         .await
         .unwrap();
-    // The new process needs the ports and the data of the old etcd.
+    // The new process needs the old etcd to release its ports and data directory.
     replica.restart();
     assert_eq!(Jobs::open(&replica).await.succeed().await, "kept");
 }
@@ -111,26 +112,26 @@ async fn jobs_survive_the_death_of_the_process(#[case] flags: &[&str]) {
 #[case::etcd(&[])]
 #[case::in_process(&["--etcd-in-process"])]
 #[tokio::test]
-async fn of_jobs_that_come_at_once_each_name_is_accepted_once(#[case] flags: &[&str]) {
+async fn concurrent_requests_create_each_job_name_once(#[case] flags: &[&str]) {
     let [replica] = Replica::cluster(flags);
     let client = replica.client().await;
     let calls = (0..300).map(async |call| {
-        let answer = client
+        let result = client
             .clone()
             .schedule_job(later(&(call / 3).to_string()))
             .await;
-        answer.map(|_| call / 3).map_err(|status| status.code())
+        result.map(|_| call / 3).map_err(|status| status.code())
     });
-    let mut answers = futures::future::join_all(calls).await;
-    answers.retain(|answer| *answer != Err(Code::AlreadyExists));
-    assert_eq!(answers, (0..100).map(Ok).collect::<Vec<_>>());
+    let mut results = futures::future::join_all(calls).await;
+    results.retain(|result| *result != Err(Code::AlreadyExists));
+    assert_eq!(results, (0..100).map(Ok).collect::<Vec<_>>());
 }
 
 #[tokio::test]
-async fn replicas_share_the_jobs_and_take_over() {
+async fn replicas_share_jobs_and_take_over_from_a_dead_replica() {
     let mut replicas: [Replica; 3] = Replica::cluster(&[]);
     for replica in &replicas {
-        replica.lists(3).await;
+        replica.wait_for_hosts(3).await;
     }
     let names: BTreeSet<String> = (0..30).map(|number| format!("job-{number}")).collect();
     for name in &names {
@@ -153,28 +154,30 @@ async fn replicas_share_the_jobs_and_take_over() {
     };
     timeout(DEADLINE, all)
         .await
-        .expect("all jobs, with those of the dead replica");
-    replicas[1].lists(2).await;
+        .expect("all jobs should be delivered, including those of the dead replica");
+    replicas[1].wait_for_hosts(2).await;
 }
 
-/// In daprd all calls wait for one that can't connect.
+/// Checks that a replica redirects sidecars to the other replicas after it has left the cluster.
+/// The replica must keep its port open, because one call that cannot connect blocks all other calls
+/// in daprd.
 #[tokio::test]
 async fn a_replica_that_has_left_sends_sidecars_to_the_others() {
     let replicas: [Replica; 3] = Replica::cluster(&["--shutdown-delay-duration=15s"]);
     for replica in &replicas {
-        replica.lists(3).await;
+        replica.wait_for_hosts(3).await;
     }
     let mut client = replicas[0].client().await;
     replicas[0].terminate();
-    replicas[0].answers(503).await;
+    replicas[0].wait_for_health(503).await;
     client.schedule_job(job("taken")).await.unwrap();
-    // Ends the delay before it leaves.
+    // A second SIGTERM skips the rest of the shutdown delay, so the replica leaves.
     replicas[0].terminate();
-    replicas[0].lists(2).await;
-    let refused = client.schedule_job(job("refused")).await.unwrap_err();
+    replicas[0].wait_for_hosts(2).await;
+    let status = client.schedule_job(job("refused")).await.unwrap_err();
     assert_eq!(
-        refused.code(),
+        status.code(),
         Code::Cancelled,
-        "daprd asks another replica"
+        "daprd tries another replica only after CANCELLED"
     );
 }

@@ -1,4 +1,4 @@
-//! From the file of a scheduler that was alone to an etcd.
+//! Tests the migration of jobs from the in-process store to etcd.
 
 use std::time::Duration;
 
@@ -12,27 +12,28 @@ use crate::{
     sidecar::{job, later, metadata},
 };
 
-/// More than a page.
+/// Number of jobs to migrate. It exceeds the migration's page size.
 const JOBS: usize = 1100;
 
 #[tokio::test]
 async fn migration_neither_replaces_newer_jobs_nor_restores_deleted_ones() {
-    let ([mut alone], [mut replica]) = (
+    let ([mut source], [mut replica]) = (
         Replica::cluster(&["--etcd-in-process"]),
         Replica::cluster(&[]),
     );
-    tokio::join!(alone.lists(1), replica.lists(1));
-    let client = alone.client().await;
-    let all = (0..JOBS).map(async |it| client.clone().schedule_job(later(&it.to_string())).await);
+    tokio::join!(source.wait_for_hosts(1), replica.wait_for_hosts(1));
+    let client = source.client().await;
+    let all =
+        (0..JOBS).map(async |index| client.clone().schedule_job(later(&index.to_string())).await);
     try_join_all(all).await.unwrap();
-    alone.kill();
+    source.kill();
     replica.client().await.schedule_job(job("0")).await.unwrap();
 
-    let store = alone.data_dir().join("default-scheduler-0/store");
+    let store = source.data_dir().join("default-scheduler-0/store");
     assert!(store.exists());
     replica.restart_with(&format!(
         "--etcd-migrate-from={}",
-        alone.data_dir().display()
+        source.data_dir().display()
     ));
     // This name sorts last, so the job has not been moved yet.
     let delete = DeleteJobRequest {
@@ -50,7 +51,7 @@ async fn migration_neither_replaces_newer_jobs_nor_restores_deleted_ones() {
     };
     timeout(DEADLINE, moved).await.unwrap();
 
-    replica.lists(1).await;
+    replica.wait_for_hosts(1).await;
     let (mut client, metadata) = (replica.client().await, Some(metadata("app")));
     let newer = GetJobRequest {
         name: "0".into(),

@@ -1,4 +1,4 @@
-//! Schedulers as processes of their own, each with its etcd.
+//! Runs scheduler replicas as child processes, each with its own etcd.
 
 use std::{
     fs, iter,
@@ -18,10 +18,10 @@ use tonic::transport::{Channel, Endpoint};
 use trilby_cluster::{Group, Progress, Tools, free_ports, output};
 use trilby_proto::scheduler::v1::{WatchHostsRequest, scheduler_client::SchedulerClient};
 
-/// Longer than any of this takes on a machine under load.
+/// Timeout for every wait in these tests. It is long enough for a heavily loaded host.
 pub(crate) const DEADLINE: Duration = Duration::from_mins(1);
 
-/// A scheduler, or how to start it again.
+/// A scheduler process and the configuration needed to restart it.
 pub(crate) struct Replica {
     folder: TempDir,
     flags: Vec<String>,
@@ -33,25 +33,27 @@ pub(crate) struct Replica {
 }
 
 impl Replica {
-    /// Replicas that know each other, with more flags.
-    pub(crate) fn cluster<const N: usize>(more: &[&str]) -> [Self; N] {
+    /// Starts a cluster of `N` replicas, passing `extra_flags` to each.
+    pub(crate) fn cluster<const N: usize>(extra_flags: &[&str]) -> [Self; N] {
         let peers: [u16; N] = free_ports().unwrap();
         let cluster = peers.iter().enumerate();
-        let cluster = cluster.map(|(at, port)| format!("scheduler-{at}=http://127.0.0.1:{port}"));
+        let cluster =
+            cluster.map(|(index, port)| format!("scheduler-{index}=http://127.0.0.1:{port}"));
         let cluster = cluster.collect::<Vec<_>>().join(",");
-        std::array::from_fn(|at| {
-            let mut flags = vec![format!("--id=scheduler-{at}")];
+        std::array::from_fn(|index| {
+            let mut flags = vec![format!("--id=scheduler-{index}")];
             flags.push(format!("--etcd-initial-cluster={cluster}"));
-            flags.extend(more.iter().map(ToString::to_string));
+            flags.extend(extra_flags.iter().map(ToString::to_string));
             Self::with(flags, &[])
         })
     }
 
-    /// Starts a replica with these flags and variables. The flags override the default ports.
+    /// Starts a replica with these flags and environment variables. The flags override the default
+    /// ports.
     pub(crate) fn with(given: Vec<String>, environment: &[(&str, &str)]) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let [port, healthz, metrics, client] = free_ports().unwrap();
-        // The process looks for etcd beside itself.
+        // The scheduler looks for the etcd binary in its own directory.
         copy(
             &[env!("CARGO_BIN_EXE_scheduler").into(), etcd()],
             folder.path(),
@@ -79,7 +81,8 @@ impl Replica {
         replica
     }
 
-    /// Kills it if it runs, without a word to its etcd, and starts it.
+    /// Starts the scheduler. If it is already running, kills it first, without a graceful shutdown
+    /// of its etcd.
     pub(crate) fn restart(&mut self) {
         self.kill();
         let mut command = Command::new(self.folder.path().join("scheduler"));
@@ -92,10 +95,11 @@ impl Replica {
         self.child = Some(command.spawn().unwrap());
     }
 
-    /// The same with another flag, which counts instead of an earlier one.
+    /// Restarts the scheduler with an additional flag, which replaces any earlier flag of the same
+    /// name.
     pub(crate) fn restart_with(&mut self, flag: &str) {
         let (name, _) = flag.split_once('=').unwrap();
-        self.flags.retain(|it| !it.starts_with(name));
+        self.flags.retain(|existing| !existing.starts_with(name));
         self.flags.push(flag.to_owned());
         self.restart();
     }
@@ -112,13 +116,13 @@ impl Replica {
         self.child.as_mut().unwrap().try_wait().unwrap().is_some()
     }
 
-    /// Asks it to stop.
+    /// Sends SIGTERM to the scheduler.
     pub(crate) fn terminate(&self) {
         let id = self.child.as_ref().unwrap().id().cast_signed();
         kill_process(Pid::from_raw(id).unwrap(), Signal::TERM).unwrap();
     }
 
-    /// Stops it and its etcd where they are, until what this returns is dropped.
+    /// Suspends the scheduler and its etcd with SIGSTOP until the returned guard is dropped.
     pub(crate) fn freeze(&self) -> Frozen {
         let id = self.child.as_ref().unwrap().id();
         let threads = fs::read_dir(format!("/proc/{id}/task")).unwrap();
@@ -133,17 +137,17 @@ impl Replica {
         frozen
     }
 
-    /// Its `--etcd-data-dir`.
+    /// Returns the replica's `--etcd-data-dir`.
     pub(crate) fn data_dir(&self) -> PathBuf {
         self.folder.path().join("data")
     }
 
-    /// Where it serves.
+    /// Returns the endpoint of the replica's gRPC server.
     pub(crate) fn endpoint(&self) -> Endpoint {
         Endpoint::from_shared(format!("http://127.0.0.1:{}", self.port)).unwrap()
     }
 
-    /// A client, when it serves.
+    /// Waits until the replica accepts connections, and returns a client for it.
     pub(crate) async fn client(&self) -> SchedulerClient<Channel> {
         let endpoint = self.endpoint();
         let until = Instant::now() + DEADLINE;
@@ -156,38 +160,38 @@ impl Replica {
         }
     }
 
-    /// Waits until `/healthz` answers with this status.
-    pub(crate) async fn answers(&self, status: u16) {
-        let wanted = format!("HTTP/1.1 {status} ");
-        let answers = async {
+    /// Waits until `/healthz` responds with this HTTP status.
+    pub(crate) async fn wait_for_health(&self, status: u16) {
+        let expected = format!("HTTP/1.1 {status} ");
+        let poll = async {
             while !self
                 .health()
                 .await
-                .is_ok_and(|answer| answer.starts_with(&wanted))
+                .is_ok_and(|response| response.starts_with(&expected))
             {
                 sleep(Duration::from_millis(20)).await;
             }
         };
-        timeout(DEADLINE, answers)
+        timeout(DEADLINE, poll)
             .await
-            .expect("this status in time");
+            .expect("/healthz should return the expected status in time");
     }
 
     async fn health(&self) -> std::io::Result<String> {
         http(self.healthz, "GET /healthz", "").await
     }
 
-    /// Returns the HTTP response of its metrics endpoint.
+    /// Returns the HTTP response from the replica's metrics endpoint.
     pub(crate) async fn metrics(&self) -> String {
         http(self.metrics, "GET /metrics", "").await.unwrap()
     }
 
-    /// Waits until it lists so many replicas.
-    pub(crate) async fn lists(&self, count: usize) {
+    /// Waits until the replica advertises exactly `count` replicas through `WatchHosts`.
+    pub(crate) async fn wait_for_hosts(&self, count: usize) {
         let mut client = self.client().await;
         let listed = async {
             loop {
-                // It ends a stream if it has no list for long.
+                // The replica closes the stream if it has no quorum for too long.
                 let lists = client.watch_hosts(WatchHostsRequest {}).await;
                 let mut lists = lists.unwrap().into_inner();
                 while let Some(list) = lists.message().await.unwrap() {
@@ -197,11 +201,13 @@ impl Replica {
                 }
             }
         };
-        timeout(DEADLINE, listed).await.expect("a list in time");
+        timeout(DEADLINE, listed)
+            .await
+            .expect("the replica should advertise the expected number of hosts in time");
     }
 }
 
-/// Processes that are stopped, and go on when this is dropped.
+/// Holds suspended processes, and resumes them when it is dropped.
 pub(crate) struct Frozen(Vec<Pid>);
 
 impl Frozen {
@@ -238,15 +244,18 @@ pub(crate) async fn http(port: u16, request: &str, body: &str) -> std::io::Resul
     Ok(response)
 }
 
-/// Built once, if it is not there.
+/// Returns the path of the etcd binary, and builds the binary if it is missing.
 fn etcd() -> PathBuf {
     let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let tools = Tools::ensure(&workspace, &[Group::Etcd], Progress).unwrap();
     tools.path("scheduler/etcd")
 }
 
-/// A hard link would fail a `tar` that reads the original meanwhile. And what this process writes
-/// can't be executed while a child of another thread still has it open.
+/// Copies binaries by running `cp`.
+///
+/// A hard link is not used, because creating one would break a concurrent `tar` of the source file.
+/// This process does not write the copies itself, because a child forked by another thread could
+/// inherit the open file. A file cannot be executed while it is open for writing.
 fn copy(programs: &[PathBuf], folder: &Path) {
     output(Command::new("cp").args(programs).arg(folder)).unwrap();
 }

@@ -1,4 +1,4 @@
-//! The state in which a replica leaves its etcd for Dapr's scheduler.
+//! Tests that a replica leaves its etcd data in a state that Dapr's scheduler can use.
 
 use std::collections::HashSet;
 
@@ -16,7 +16,8 @@ use crate::{
 
 const BURST: usize = 200;
 
-/// Returns the number of distinct revisions of the jobs in the etcd at this port.
+/// Counts the distinct revisions among the stored jobs. Reads the jobs from the etcd that listens
+/// on `port`.
 async fn revisions(port: u16) -> usize {
     let endpoint = Endpoint::from_shared(format!("http://127.0.0.1:{port}")).unwrap();
     let request = RangeRequest {
@@ -46,7 +47,7 @@ async fn the_last_replica_gives_each_job_its_own_revision_before_it_exits() {
     };
     timeout(DEADLINE, shared)
         .await
-        .expect("jobs share a revision");
+        .expect("some jobs should share a revision");
 
     replica.terminate();
     let exited = async {
@@ -54,9 +55,11 @@ async fn the_last_replica_gives_each_job_its_own_revision_before_it_exits() {
             sleep(Duration::from_millis(20)).await;
         }
     };
-    timeout(DEADLINE, exited).await.expect("the replica exits");
+    timeout(DEADLINE, exited)
+        .await
+        .expect("the replica should exit");
 
     replica.restart();
-    replica.lists(1).await;
+    replica.wait_for_hosts(1).await;
     assert_eq!(revisions(port).await, stored);
 }

@@ -1,4 +1,5 @@
-//! Replicas with mTLS and real etcds that are added and removed while jobs are stored.
+//! Tests that add and remove replicas while jobs are being stored. The tests use mTLS and real etcd
+//! processes.
 
 use std::{fs, net::IpAddr, ops::Range, sync::Arc, time::Duration};
 
@@ -20,20 +21,22 @@ use crate::{
     sidecar::{Jobs, job, later, metadata},
 };
 
-const MAX: usize = 5;
-/// Leaves the replicas time for a wrong change of the members.
+const MAX_REPLICAS: usize = 5;
+/// How long a test waits to confirm that the member list does not change. The replicas check the
+/// list several times in this period.
 const SEVERAL_CHECKS: Duration = Duration::from_secs(4);
 const STATEFUL_SETS: &str = "/apis/apps/v1/namespaces/default/statefulsets";
 
-/// Up to five replicas. All have the same gRPC port, so replica N listens on `127.0.0.N+1`.
+/// A test cluster of up to five replicas. All replicas use the same gRPC port, so each needs its
+/// own address: replica N listens on `127.0.0.N+1`.
 struct Deployment {
-    replicas: [Option<Replica>; MAX],
+    replicas: [Option<Replica>; MAX_REPLICAS],
     authority: Arc<Authority>,
     /// The flags that all replicas share.
     flags: Vec<String>,
     port: u16,
-    peer_ports: [u16; MAX],
-    client_ports: [u16; MAX],
+    peer_ports: [u16; MAX_REPLICAS],
+    client_ports: [u16; MAX_REPLICAS],
     folder: TempDir,
     /// The number of acknowledged jobs.
     stored: usize,
@@ -43,7 +46,7 @@ fn host(index: usize) -> IpAddr {
     [127, 0, 0, u8::try_from(index).unwrap() + 1].into()
 }
 
-async fn eventually<T>(what: &str, mut check: impl AsyncFnMut() -> Option<T>) -> T {
+async fn eventually<T>(condition: &str, mut check: impl AsyncFnMut() -> Option<T>) -> T {
     let checked = timeout(DEADLINE, async {
         loop {
             match check().await {
@@ -52,13 +55,13 @@ async fn eventually<T>(what: &str, mut check: impl AsyncFnMut() -> Option<T>) ->
             }
         }
     });
-    checked.await.expect(what)
+    checked.await.expect(condition)
 }
 
 impl Deployment {
     async fn new() -> Self {
         trilby_identity::install_crypto_provider();
-        let authority = Arc::new(Authority::new().with_addresses((0..MAX).map(host)));
+        let authority = Arc::new(Authority::new().with_addresses((0..MAX_REPLICAS).map(host)));
         let (id, life) = (spiffe_id("dapr-sentry"), Duration::from_hours(1));
         let sentry = Sentry::start(Arc::clone(&authority), &id, life, 0).await;
         let folder = tempfile::tempdir().unwrap();
@@ -82,7 +85,7 @@ impl Deployment {
         }
     }
 
-    /// Makes the replicas pods of the StatefulSet `scheduler`.
+    /// Configures the replicas to run as pods of the StatefulSet `scheduler`.
     async fn in_kubernetes(mut self, api: &ApiServer) -> Self {
         let kubeconfig = self.folder.path().join("kubeconfig");
         fs::write(&kubeconfig, api.kubeconfig(api.listen().await)).unwrap();
@@ -95,13 +98,14 @@ impl Deployment {
         self
     }
 
-    /// Starts or restarts a replica with a list of `count` peers. It keeps its data.
+    /// Starts or restarts a replica with a list of `count` peers. A restarted replica keeps its
+    /// data.
     fn start(&mut self, index: usize, count: usize) {
-        let entry = |at| {
+        let entry = |peer| {
             format!(
-                "scheduler-{at}=https://{}:{}",
-                host(at),
-                self.peer_ports[at]
+                "scheduler-{peer}=https://{}:{}",
+                host(peer),
+                self.peer_ports[peer]
             )
         };
         let peers: Vec<_> = (0..count).map(entry).collect();
@@ -143,12 +147,13 @@ impl Deployment {
         }
     }
 
-    /// Restarts these replicas one at a time with a list of `count` peers, highest first.
+    /// Restarts these replicas one at a time, starting with the highest index. Each replica gets a
+    /// list of `count` peers.
     async fn roll(&mut self, indexes: Range<usize>, count: usize) {
         for index in indexes.rev() {
             self.stop(index..index + 1).await;
             self.start(index, count);
-            self.replica(index).answers(200).await;
+            self.replica(index).wait_for_health(200).await;
         }
     }
 
@@ -156,11 +161,11 @@ impl Deployment {
     async fn add(&mut self, indexes: Range<usize>, count: usize) {
         indexes.clone().for_each(|index| self.start(index, count));
         for index in indexes {
-            self.replica(index).answers(200).await;
+            self.replica(index).wait_for_health(200).await;
         }
     }
 
-    /// Returns etcd's members, according to the first replica.
+    /// Returns the etcd members as reported by the first replica.
     async fn members(&self) -> Vec<Member> {
         let url = format!("http://localhost:{}", self.client_ports[0]);
         let list = async || {
@@ -195,8 +200,8 @@ impl Deployment {
         eventually("the replica listens", connect).await
     }
 
-    /// Checks that exactly the first `count` replicas vote, and that the last of them accepts a
-    /// job and has all earlier ones.
+    /// Checks that exactly the first `count` replicas are voting members. Also checks that the last
+    /// of these replicas accepts a job and lists all earlier jobs.
     async fn check(&mut self, count: usize) {
         let names = (0..count).map(|index| format!("scheduler-{index}"));
         assert_eq!(self.voters().await, names.collect::<Vec<_>>());
@@ -234,9 +239,9 @@ fn scale(api: &ApiServer, replicas: usize) {
     api.put(STATEFUL_SETS, object);
 }
 
-/// Follows the order of Kubernetes for a StatefulSet with parallel pod management. New pods must
-/// be ready before an old pod gets the new list. Surplus pods terminate together with the first
-/// pod of the rolling update.
+/// Checks that a StatefulSet scales from one replica to five and back. The steps follow the order
+/// that Kubernetes uses with parallel pod management. New pods must be ready before an old pod gets
+/// the new peer list. Surplus pods terminate together with the first pod of the rolling update.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_stateful_set_scales_from_one_to_five_replicas_and_back() {
     let api = ApiServer::new();
@@ -282,7 +287,8 @@ async fn a_stateful_set_scales_from_one_to_five_replicas_and_back() {
     assert_eq!(reasons.map(count), [4, 4, 4]);
 }
 
-/// Follows the procedure of `docs/guides/self-hosted.md`.
+/// Checks that a self-hosted cluster scales from one replica to five and back. The test follows the
+/// procedure in `docs/guides/self-hosted.md`.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_list_of_peers_scales_from_one_to_five_replicas_and_back() {
     let mut hosts = Deployment::new().await;
@@ -312,7 +318,8 @@ async fn empty_replicas_wait_for_the_one_that_has_the_jobs() {
         hosts.start(index, 3);
         hosts.connect(index).await;
     }
-    // Leaves the two time to create a cluster of their own, which would lack the job.
+    // Give the two empty replicas time to wrongly create their own cluster, which would lack the
+    // job.
     sleep(Duration::from_secs(4)).await;
     hosts.add(0..1, 3).await;
     hosts.wait_for_voters(3).await;
@@ -347,7 +354,7 @@ async fn a_learner_is_promoted_only_while_its_replica_responds() {
     scale(&api, 1);
     pods.add(0..1, 1).await;
     pods.start(1, 2);
-    // Its etcd catches up, but the first replica cannot reach its gRPC port.
+    // The learner's etcd catches up, but the first replica cannot reach the learner's gRPC port.
     pods.replica(1).restart_with("--listen-address=127.0.0.9");
     scale(&api, 2);
     let has_started = async || {
@@ -364,17 +371,17 @@ async fn a_learner_is_promoted_only_while_its_replica_responds() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_outdated_list_with_one_entry_removes_no_running_majority() {
+async fn outdated_single_entry_peer_list_does_not_remove_a_running_majority() {
     let mut hosts = Deployment::new().await;
     hosts.add(0..3, 3).await;
     hosts.roll(0..1, 1).await;
-    // etcd itself refuses removals for 5 s after a restart.
+    // etcd itself rejects removals for 5 s after a restart.
     sleep(Duration::from_secs(5) + SEVERAL_CHECKS).await;
     hosts.check(3).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_app_cannot_call_the_rpcs_of_replicas() {
+async fn rejects_app_calls_to_the_replicas_api() {
     let mut hosts = Deployment::new().await;
     hosts.start(0, 1);
     let mut client = ReplicasClient::new(hosts.connect(0).await);

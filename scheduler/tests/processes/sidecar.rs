@@ -1,4 +1,4 @@
-//! What a sidecar does: it schedules, and takes jobs.
+//! A minimal sidecar for tests, which schedules and receives jobs.
 
 use prost_types::Any;
 use tokio::{sync::mpsc, time::timeout};
@@ -29,7 +29,7 @@ pub(crate) fn metadata(app_id: &str) -> JobMetadata {
     }
 }
 
-/// A job of `app` that is due now, once.
+/// Returns a request to schedule a one-time job for the app `app`. The job is due immediately.
 pub(crate) fn job(name: &str) -> ScheduleJobRequest {
     ScheduleJobRequest {
         name: name.into(),
@@ -46,7 +46,7 @@ pub(crate) fn job(name: &str) -> ScheduleJobRequest {
     }
 }
 
-/// A job of `app` that is due tomorrow.
+/// Returns a request to schedule a one-time job for the app `app`. The job is due in 24 hours.
 pub(crate) fn later(name: &str) -> ScheduleJobRequest {
     let mut later = job(name);
     if let Some(job) = &mut later.job {
@@ -83,18 +83,18 @@ impl Jobs {
         Ok(Self { requests, jobs })
     }
 
-    /// None when the stream ends.
+    /// Returns the next job, or `None` if the stream has been closed.
     pub(crate) async fn try_next(&mut self) -> Result<Option<WatchJobsResponse>, Status> {
         self.jobs.message().await
     }
 
     pub(crate) async fn next(&mut self) -> Result<WatchJobsResponse, Status> {
         let job = timeout(DEADLINE, self.try_next()).await;
-        job.expect("a job in time")
-            .map(|job| job.expect("a stream ends with a status"))
+        job.expect("a job should arrive in time")
+            .map(|job| job.expect("the stream should close only with an error status"))
     }
 
-    /// Takes the next job and says that it went well; its name.
+    /// Receives the next job, acknowledges it as successful, and returns its name.
     pub(crate) async fn succeed(&mut self) -> String {
         let job = self.next().await.unwrap();
         self.acknowledge(job.id).await;
@@ -109,7 +109,7 @@ impl Jobs {
         let request = WatchJobsRequest {
             watch_job_request_type: Some(result),
         };
-        // It fails with the stream, of which the next job tells.
+        // Sending fails only if the stream has failed, which the next read reports.
         let _ = self.requests.send(request).await;
     }
 }

@@ -1,4 +1,4 @@
-//! The certificate authority as a value: trust anchors, issuer chain and issuer key that fit.
+//! The trust bundle: the trust anchors, issuer chain and issuer key that make up the CA.
 
 use std::fmt;
 
@@ -10,14 +10,14 @@ use zeroize::Zeroizing;
 
 use crate::{Error, Result, key::PrivateKey, pem, x509::chain};
 
-/// The three texts that a bundle is kept as, all PEM.
+/// The three PEM documents of a trust bundle as they are stored, not yet validated.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Parts {
-    /// One or more roots.
+    /// One or more root certificates.
     #[serde(with = "text")]
     pub anchors: Vec<u8>,
-    /// The issuer's certificate and what lies between it and a root.
+    /// The issuer certificate, followed by any intermediate certificates up to a root.
     #[serde(with = "text")]
     pub issuer_chain: Vec<u8>,
     /// The issuer's private key.
@@ -25,15 +25,16 @@ pub struct Parts {
     pub issuer_key: Zeroizing<Vec<u8>>,
 }
 
-/// Trust anchors, issuer chain and issuer key, checked against each other.
+/// A validated trust bundle: trust anchors, an issuer chain and an issuer key that match each
+/// other.
 ///
-/// The checks are those of Dapr's `pkg/sentry/server/ca/bundle`, made stricter where peers would
-/// refuse the chain anyway.
+/// Validation follows Dapr's `pkg/sentry/server/ca/bundle`, but is stricter. It also rejects some
+/// certificate chains that TLS peers would not accept.
 #[derive(Debug)]
 pub struct Bundle {
     pub(crate) chain: Vec<CertificateDer<'static>>,
     pub(crate) key: PrivateKey,
-    /// Subject of the issuer, byte by byte.
+    /// Subject of the issuer certificate, as raw DER.
     pub(crate) issuer_name: Vec<u8>,
     pub(crate) issuer_key_id: Option<Vec<u8>>,
     pub(crate) issuer_not_before: Timestamp,
@@ -45,11 +46,11 @@ pub struct Bundle {
 // === impl Parts ===
 
 impl Parts {
-    /// Trust anchors and issuer chain.
+    /// Parses the trust anchors and the issuer chain, and returns them in that order.
     pub(crate) fn certificates(&self) -> Result<[Vec<CertificateDer<'static>>; 2]> {
         let read = |text, what: &str| {
             let certificates = pem::certificates(text);
-            certificates.map_err(|error| error.during(format!("read the {what}")))
+            certificates.map_err(|error| error.during(format!("failed to read the {what}")))
         };
         Ok([
             read(&self.anchors, "trust anchors")?,
@@ -57,7 +58,8 @@ impl Parts {
         ])
     }
 
-    /// As it is once it was written as text: comments may be of any encoding.
+    /// Returns a copy with invalid UTF-8 replaced. Serialization makes the same replacements.
+    /// Invalid UTF-8 can occur because comments in PEM files can use any encoding.
     pub(crate) fn as_text(&self) -> Self {
         let text = |bytes| String::from_utf8_lossy(bytes).into_owned().into_bytes();
         Self {
@@ -93,14 +95,15 @@ mod text {
 // === impl Bundle ===
 
 impl Bundle {
-    /// Reads a bundle and checks that its parts fit together and are valid now.
+    /// Parses a trust bundle and validates that its parts match and are valid at `now`.
     ///
     /// # Errors
-    /// Says which part is wrong.
+    /// Fails if a part is malformed, the chain has no valid path to a trust anchor, or the issuer
+    /// key cannot sign for the issuer certificate. The error names the invalid part.
     pub fn load(parts: &Parts, now: Timestamp) -> Result<Self> {
         let [anchors, chain] = parts.certificates()?;
         let key = PrivateKey::from_pem(&parts.issuer_key);
-        let key = key.map_err(|error| error.during("read the issuer key"))?;
+        let key = key.map_err(|error| error.during("failed to read the issuer key"))?;
         let (roots, parsed) = (check_anchors(&anchors)?, check_order(&chain)?);
         let path_end = chain::path_end(&parsed, &roots, now);
         let path_not_after = path_end
@@ -121,18 +124,18 @@ impl Bundle {
         })
     }
 
-    /// The trust anchors as PEM, in their order, without any text between them.
+    /// Returns the trust anchors as PEM, in their original order and without comments.
     pub fn anchors_pem(&self) -> &str {
         &self.anchors_pem
     }
 
-    /// When the issuer's certificate ends.
+    /// Returns the expiry time of the issuer certificate.
     pub fn issuer_not_after(&self) -> Timestamp {
         self.issuer_not_after
     }
 
-    /// When the path from the issuer to the longest-lived root ends: nothing signed by this
-    /// bundle is accepted any longer then.
+    /// Returns the time at which the last certificate path from the issuer to a root certificate
+    /// expires. After that time, peers reject every certificate signed with this bundle.
     pub fn path_not_after(&self) -> Timestamp {
         self.path_not_after
     }
@@ -151,20 +154,21 @@ fn check_anchors<'a>(anchors: &'a [CertificateDer<'_>]) -> Result<Vec<X509Certif
     for (number, anchor) in (1..).zip(&parsed) {
         chain::link(anchor, anchor).map_err(|error| {
             error.during(format!(
-                "trust anchor {number} is not a self-signed certificate authority"
+                "trust anchor {number} is not a self-signed CA certificate"
             ))
         })?;
     }
     Ok(parsed)
 }
 
-/// Peers never get the root in a chain, so a closing self-signed certificate is left out.
+/// Parses the issuer chain and checks that each certificate is signed by the next one. A trailing
+/// self-signed certificate is dropped, because the root is never sent to peers.
 fn check_order<'a>(chain: &'a [CertificateDer<'_>]) -> Result<Vec<X509Certificate<'a>>> {
     let mut parsed = parse_all("issuer chain", chain)?;
     for (number, pair) in (1..).zip(parsed.windows(2)) {
         if let [certificate, issuer] = pair {
             chain::link(issuer, certificate).map_err(|error| {
-                let text = "of the issuer chain was not signed by the next one";
+                let text = "of the issuer chain is not signed by the next certificate";
                 error.during(format!("certificate {number} {text}"))
             })?;
         }
@@ -179,12 +183,12 @@ fn check_issuer(issuer: &X509Certificate<'_>, key: &PrivateKey) -> Result<()> {
     let may_sign = chain::key_usage(issuer).is_none_or(KeyUsage::key_cert_sign);
     if !issuer.is_ca() || !may_sign {
         return Err(Error::Text(
-            "the issuer certificate may not sign certificates",
+            "the issuer certificate is not allowed to sign certificates",
         ));
     }
-    let fits = *issuer.public_key().subject_public_key.data == *key.public_key_bits();
-    fits.then_some(()).ok_or(Error::Text(
-        "the issuer key does not belong to the issuer certificate",
+    let key_matches = *issuer.public_key().subject_public_key.data == *key.public_key_bits();
+    key_matches.then_some(()).ok_or(Error::Text(
+        "the issuer key does not match the issuer certificate",
     ))
 }
 
@@ -199,14 +203,15 @@ mod tests {
     use crate::x509::{extension, template::Template};
     use crate::{key, random::Counter, request::PublicKey};
 
-    /// `DC=corp,DC=<last>`, as directories name their authorities.
+    /// Returns the distinguished name `DC=corp,DC=<last>`. Directory services use names of this
+    /// form for their CAs.
     fn directory_name(last: &str) -> Vec<u8> {
         let component: &[u64] = &[0, 9, 2342, 19_200_300, 100, 1, 25];
         let part = |text: &str| (component, primitive(TAG_IA5STRING, text.as_bytes()));
         der::name(&[part("corp"), part(last)])
     }
 
-    fn authority(subject: &[u8], seed: u8, issuer: &[u8], signer: u8) -> Vec<u8> {
+    fn ca_certificate(subject: &[u8], seed: u8, issuer: &[u8], signer: u8) -> Vec<u8> {
         let key = |seed| PrivateKey::ed25519(&[seed; 32]).unwrap();
         let template = Template {
             serial: [seed; 16],
@@ -217,7 +222,7 @@ mod tests {
             public_key: &key(seed).public_key_info(),
             extensions: vec![
                 extension::key_usage(&[extension::KeyUsage::KeyCertSign]),
-                extension::authority(),
+                extension::ca_constraints(),
             ],
         };
         pem::encode_certificates(&[template.sign(&key(signer)).unwrap()]).into()
@@ -228,8 +233,8 @@ mod tests {
         let root_name = directory_name("root");
         let name = der::sequence(&[&primitive(TAG_IA5STRING, b"not a set of attributes")]);
         let parts = Parts {
-            anchors: authority(&root_name, 1, &root_name, 1),
-            issuer_chain: authority(&name, 2, &root_name, 1),
+            anchors: ca_certificate(&root_name, 1, &root_name, 1),
+            issuer_chain: ca_certificate(&name, 2, &root_name, 1),
             issuer_key: key::ed25519_pem(&[2; 32]),
         };
         let error = Bundle::load(&parts, Timestamp::UNIX_EPOCH).unwrap_err();
@@ -237,11 +242,11 @@ mod tests {
     }
 
     #[test]
-    fn keeps_a_name_that_repeats_its_parts() {
+    fn preserves_issuer_name_with_repeated_attributes() {
         let (root_name, name) = (directory_name("root"), directory_name("issuer"));
         let parts = Parts {
-            anchors: authority(&root_name, 1, &root_name, 1),
-            issuer_chain: authority(&name, 2, &root_name, 1),
+            anchors: ca_certificate(&root_name, 1, &root_name, 1),
+            issuer_chain: ca_certificate(&name, 2, &root_name, 1),
             issuer_key: key::ed25519_pem(&[2; 32]),
         };
         let now = "2026-01-01T00:00:00Z".parse().unwrap();
@@ -263,6 +268,9 @@ mod tests {
         let extensions = leaf.extensions().iter();
         let oids = extensions.map(|extension| extension.oid.to_id_string());
         let expected = ["2.5.29.15", "2.5.29.37", "2.5.29.17"];
-        assert!(oids.eq(expected), "no key id to refer to");
+        assert!(
+            oids.eq(expected),
+            "expected no authority key ID, because the issuer has no key ID"
+        );
     }
 }

@@ -1,4 +1,4 @@
-//! The certificate authority in use, how others are made, and what decisions about them depend on.
+//! The active CA, the settings for generating new CAs, and the inputs of reconciliation.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -7,59 +7,64 @@ use crate::reconcile::names::Names;
 use crate::rotation::{ExpiryStage, KnownRoots, State};
 use crate::{Result, generate::Profile, jwt, random::Random};
 
-/// How authorities and tokens are made and replaced.
+/// Settings for generating and rotating the CA, and for issuing JWTs.
 #[derive(Debug, Clone)]
 pub struct CaConfig {
-    /// Where the parts are stored.
+    /// File paths or Secret keys under which the CA is stored.
     pub names: Names,
-    /// What new authorities are like.
+    /// Parameters of newly generated CAs.
     pub profile: Profile,
-    /// Whether authorities that sentry made are replaced by age.
+    /// If true, a CA that sentry generated is rotated automatically when its age reaches
+    /// `rotation_interval`.
     pub rotates_by_age: bool,
-    /// How long an authority signs before the next takes over; never longer than two thirds of
-    /// its issuer's life.
+    /// How long a CA signs certificates before it is rotated. Rotation happens earlier if two
+    /// thirds of the issuer certificate's lifetime have passed.
     pub rotation_interval: SignedDuration,
-    /// How long workload certificates live: so long an authority's root is needed after its
-    /// last signature.
+    /// Lifetime of workload certificates. A CA's root certificate must stay trusted for this long
+    /// after the CA signs its last certificate.
     pub workload_ttl: SignedDuration,
-    /// How tokens are made, if they are.
+    /// Options for issuing JWT SVIDs, or `None` if they are disabled.
     pub tokens: Option<jwt::Options>,
-    /// Name of the key of tokens; checked even if none are made.
+    /// ID of the JWT signing key. Sentry checks this ID against the stored JWKS even if JWT SVIDs
+    /// are disabled.
     pub key_id: Option<String>,
 }
 
-/// What people ask for, by annotations of the Secret.
+/// Actions that an administrator requested by annotating the trust bundle Secret.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RotationRequest {
-    /// `trilby.dev/rotate`: a text that was not there before asks for a rotation now.
+    /// Value of `trilby.dev/rotate`. Each new value requests an immediate rotation.
     pub rotate: Option<String>,
-    /// `trilby.dev/forget-roots`: the bundle counts as it stands, earlier roots are given up.
+    /// True if `trilby.dev/forget-roots` is set. Sentry then accepts the stored bundle unchanged
+    /// and drops the root certificates of earlier CAs.
     pub forget: bool,
 }
 
-/// What a plan depends on besides what was read.
+/// Inputs of reconciliation other than the contents of the store.
 #[derive(Clone, Copy)]
 pub struct Inputs<'a> {
-    /// How authorities are made.
+    /// Settings for generating and rotating the CA.
     pub config: &'a CaConfig,
-    /// What this process signs with, if it does already.
+    /// The CA that this process currently signs with, or `None` at startup.
     pub in_use: Option<&'a Ca>,
-    /// Whether to take steps of a rotation; without, only one that can't wait is done.
+    /// If true, all rotation steps that are due are performed. If false, the CA is rotated only if
+    /// its rotation is overdue.
     pub rotates: bool,
-    /// The roots of each running sidecar; `None` as long as they are not known.
+    /// The sets of root certificates that running sidecars trust, or `None` until the pods have
+    /// been listed.
     pub known: Option<&'a [KnownRoots]>,
-    /// The present.
+    /// The current time.
     pub now: Timestamp,
-    /// For new keys.
+    /// Source of randomness for new keys and serial numbers.
     pub random: &'a dyn Random,
 }
 
-/// A certificate authority in use.
+/// The active CA, with the JWT signer and the rotation state that belong to it.
 #[derive(Debug)]
 pub struct Ca {
-    /// Signs certificates.
+    /// Trust bundle that signs workload certificates.
     pub bundle: Bundle,
-    /// Signs tokens, if they are made.
+    /// Signer of JWT SVIDs, or `None` if they are disabled.
     pub tokens: Option<jwt::Signer>,
     pub(crate) parts: Parts,
     pub(crate) state: Option<State>,
@@ -71,26 +76,27 @@ pub struct Ca {
 impl Inputs<'_> {
     pub(crate) fn generate(&self) -> Result<Parts> {
         let parts = self.config.profile.generate(self.now, self.random);
-        parts.map_err(|error| error.during("the certificates of a new CA could not be made"))
+        parts.map_err(|error| error.during("failed to generate the certificates of a new CA"))
     }
 }
 
 // === impl Ca ===
 
 impl Ca {
-    /// The roots that a sidecar learns which starts now.
+    /// Returns the root certificates that a newly started sidecar receives.
     pub fn roots(&self) -> KnownRoots {
         KnownRoots::from_pem(self.bundle.anchors_pem())
     }
 
-    /// Whether it signs and publishes what the other does.
+    /// Returns true if both CAs have the same trust bundle, JWT signing key and JWKS.
     pub fn is_same(&self, other: &Self) -> bool {
         let tokens = |ca: &Self| ca.tokens.as_ref().map(|signer| signer.parts.clone());
         self.parts == other.parts && tokens(self) == tokens(other)
     }
 
-    /// What is remembered of it, at least that it was in use.
-    pub(crate) fn memory(&self) -> State {
+    /// Returns a copy of the in-memory rotation state. In the copy, the last known bundle (`kept`)
+    /// is the bundle of this CA.
+    pub(crate) fn remembered_state(&self) -> State {
         let mut state = self.state.clone().unwrap_or_default();
         state.kept = Some(self.parts.as_text());
         state

@@ -1,15 +1,19 @@
-//! Host names in certificates: only the services that the API server or etcd calls have any.
+//! DNS names in certificates. A service gets DNS names only if the API server or etcd connects to
+//! it.
 
-/// The largest `dapr_scheduler.replicaCount` of the chart. Every certificate of a scheduler has the
-/// names of all possible pods, so that running etcds accept the pods of a scale-up.
+/// Maximum value of `dapr_scheduler.replicaCount` in the Helm chart. Every scheduler certificate
+/// lists the DNS names for this many pods. Running etcd members can therefore verify the pods that
+/// a scale-up adds.
 const MAX_SCHEDULERS: u8 = 5;
 
-/// The host names of the service `app_id` of the control plane in `namespace`, whose own
-/// namespace is `own_namespace`; none for every other workload. Schedulers outside of a cluster are at
-/// `schedulers` besides.
+/// Returns the DNS names for the certificate of `app_id` in `namespace`.
 ///
-/// `domain` is the cluster's DNS domain. The scheduler refuses to start without these very
-/// names (Dapr: `pkg/sentry/server/server.go`).
+/// Only the injector, the operator and the scheduler get DNS names. They must run in the control
+/// plane's namespace (`own_namespace`). `schedulers` holds the host names of schedulers outside
+/// Kubernetes, which are added to the scheduler's certificate.
+///
+/// `domain` is the cluster's DNS domain. The scheduler does not start without these exact names
+/// (Dapr: `pkg/sentry/server/server.go`).
 pub fn names(
     app_id: &str,
     namespace: &str,
@@ -42,7 +46,7 @@ mod tests {
     #[rstest]
     #[case::injector("dapr-injector", "ns", &["dapr-sidecar-injector.ns.svc"])]
     #[case::operator("dapr-operator", "ns", &["dapr-webhook.ns.svc"])]
-    #[case::elsewhere("dapr-operator", "other", &[])]
+    #[case::other_namespace("dapr-operator", "other", &[])]
     #[case::placement("dapr-placement", "ns", &[])]
     #[case::app("myapp", "ns", &[])]
     #[case::scheduler("dapr-scheduler", "ns", &[
@@ -53,7 +57,7 @@ mod tests {
         "dapr-scheduler-server-4.dapr-scheduler-server.ns.svc.cluster.local",
         "10.0.0.1",
     ])]
-    fn gives_names_to_three_services(
+    fn only_injector_operator_and_scheduler_get_dns_names(
         #[case] app_id: &str,
         #[case] namespace: &str,
         #[case] expected: &[&str],

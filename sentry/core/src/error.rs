@@ -1,4 +1,4 @@
-//! What can be wrong with what sentry is given.
+//! Errors for invalid trust bundles, settings and signing requests.
 
 use aws_lc_rs::error::Unspecified;
 use jiff::Timestamp;
@@ -6,79 +6,81 @@ use rustls_pki_types::pem;
 use trilby_config::duration::DurationError;
 use trilby_identity_core::{SpiffeIdError, WorkloadError};
 
-/// The result of most functions here.
+/// Result type of this crate, with [`Error`] as the default error.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
-/// What can be wrong with what sentry is given. Refusals have the texts of Dapr's sentry, since
-/// their callers see them and match on them.
+/// An invalid trust bundle, setting or signing request.
+///
+/// When a request is rejected, the error message is the same as in Dapr's sentry. Clients depend on
+/// the message text.
 #[derive(Debug, thiserror::Error)]
-#[expect(missing_docs, reason = "the texts say it")]
+#[expect(missing_docs, reason = "the error messages describe the variants")]
 #[non_exhaustive]
 pub enum Error {
-    /// What was being done, and why that failed.
+    /// A description of the operation that failed, and the underlying error.
     #[error("{0}")]
     While(String, #[source] Box<Self>),
-    /// What is wrong, where nothing more is to be said.
+    /// A fixed message without further details.
     #[error("{0}")]
     Text(&'static str),
-    /// The same, and what somebody else said of it.
+    /// A fixed message, followed by details such as the error from a parser or the API server.
     #[error("{0}: {1}")]
     Detail(&'static str, String),
-    #[error("the cryptographic library failed")]
+    #[error("cryptographic operation failed")]
     Library(#[from] Unspecified),
 
     // Certificates and keys
-    #[error("the PEM text is malformed")]
+    #[error("the PEM data is malformed")]
     Pem(#[source] pem::Error),
-    #[error("the PEM text holds no private key")]
+    #[error("the PEM data contains no private key")]
     NoPrivateKey(#[source] pem::Error),
-    #[error("the private key is of an unsupported kind, or damaged")]
+    #[error("the private key is corrupt or of an unsupported type")]
     PrivateKey(#[source] rcgen::Error),
-    #[error("the private key could not sign")]
+    #[error("failed to sign with the private key")]
     Sign(#[source] rcgen::Error),
-    #[error("a certificate's time is out of range")]
+    #[error("the validity period of a certificate is out of range")]
     Time(#[source] jiff::Error),
-    #[error("a certificate can't express the time {0}")]
+    #[error("the time {0} cannot be encoded in a certificate")]
     Year(Timestamp),
 
-    // The certificate authority
+    // The CA and its trust bundle
     #[error("certificate {0} of the {1} is not an X.509 certificate")]
     NoX509(usize, &'static str),
-    #[error("a certificate of its path is expired or not yet valid")]
+    #[error("a certificate in the path is expired or not yet valid")]
     Expired,
     #[error("the issuer certificate or its root expired at {0}")]
     IssuerExpired(Timestamp),
-    #[error("the trust bundle is incomplete: {0} missing; put back what is missing")]
+    #[error("the trust bundle is incomplete: {0} missing; restore the missing data")]
     Incomplete(String),
     #[error(
-        "Secret dapr-trust-bundle is empty, but ConfigMap dapr-trust-bundle holds a root certificate that \
-         sidecars may trust: restore the Secret, or, to start over with a new CA, annotate it with \
-         trilby.dev/forget-roots=true"
+        "Secret dapr-trust-bundle is empty, but ConfigMap dapr-trust-bundle contains a root \
+         certificate that sidecars may still trust. Restore the Secret, or annotate it with \
+         trilby.dev/forget-roots=true to start over with a new CA"
     )]
     LostSecret,
-    #[error("what is remembered of rotations could not be written")]
+    #[error("failed to serialize the CA rotation state")]
     State(#[source] serde_json::Error),
 
     // JWT SVIDs
-    #[error("{0} is missing; put it back")]
+    #[error("{0} is missing although a JWKS exists; restore the JWT signing key")]
     NoJwtKey(String),
-    #[error("\"{0}\" is not a signature algorithm for JWTs; use one of {1}")]
+    #[error("\"{0}\" is not a supported JWT signature algorithm; use one of {1}")]
     JwtAlgorithm(String, String),
-    #[error("the JWT signing key is not a private key in PEM")]
+    #[error("the JWT signing key is not a private key in PEM format")]
     JwtKey(#[source] pem::Error),
-    #[error("the JWT signing key is of the kind {0}, which can't sign with {1}")]
+    #[error("the JWT signing key has type {0}, which cannot sign with {1}")]
     JwtKeyUse(&'static str, &'static str),
     #[error("the JWKS is malformed")]
     KeySet(#[source] serde_json::Error),
-    #[error("the JWKS holds no key with the ID \"{0}\"")]
+    #[error("the JWKS contains no key with the ID \"{0}\"")]
     NoKeyId(String),
-    #[error("the key \"{0}\" of the JWKS is not that of the JWT signing key")]
+    #[error("key \"{0}\" in the JWKS does not match the JWT signing key")]
     OtherKey(String),
 
     // Settings
     #[error("error parsing {0} duration")]
     Duration(&'static str, #[source] DurationError),
-    #[error("option {0} of the jwks token validator")]
+    #[error("invalid option {0} of the jwks token validator")]
     ValidatorOption(&'static str, #[source] DurationError),
     #[error(
         "invalid token validator: the built-in 'kubernetes' and 'insecure' validators cannot be configured \
@@ -87,17 +89,17 @@ pub enum Error {
     BuiltInValidator,
     #[error("invalid token validator name: '{0}'; supported values: 'jwks'")]
     ValidatorName(String),
-    #[error("the path prefix \"{0}\" must begin with a slash and hold no ? and #")]
+    #[error("the path prefix \"{0}\" must start with a slash and must not contain ? or #")]
     PathPrefix(String),
 
-    // Requests and tokens of callers
+    // Signing requests and client tokens
     #[error(transparent)]
     TrustDomain(#[from] SpiffeIdError),
     #[error("failed to parse trust domain \"{0}\"")]
     ConfiguredTrustDomain(String, #[source] SpiffeIdError),
     #[error("failed to construct SPIFFE ID for requestor")]
     SpiffeId(#[from] WorkloadError),
-    #[error("the text is not a JSON Web Key Set")]
+    #[error("the data is not a valid JSON Web Key Set")]
     NoKeySet(#[source] serde_json::Error),
     #[error(
         "token validation failed: could not verify message using any of the signatures or keys"
@@ -120,13 +122,12 @@ pub enum Error {
 // === impl Error ===
 
 impl Error {
-    /// The same, with what was being done.
-    pub(crate) fn during(self, what: impl Into<String>) -> Self {
-        Self::While(what.into(), Box::new(self))
+    /// Wraps this error with a description of the operation that failed.
+    pub(crate) fn during(self, context: impl Into<String>) -> Self {
+        Self::While(context.into(), Box::new(self))
     }
 
-    /// Whether only the time is wrong: the certificates fit, but one of them has ended or not
-    /// begun.
+    /// Returns true if the cause is a certificate that is expired or not yet valid.
     pub(crate) fn is_expired(&self) -> bool {
         match self {
             Self::While(_, source) => source.is_expired(),

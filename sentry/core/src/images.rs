@@ -1,13 +1,13 @@
-//! The extension that names the container images of a workload.
+//! The X.509 extension that lists the container images of a workload.
 
 use serde::Serialize;
 
 use crate::x509::extension;
 
-/// Dapr's extension for container images (Dapr: `pkg/sentry/server/ca`).
+/// OID of Dapr's container image extension (Dapr: `pkg/sentry/server/ca`).
 pub const OID: &[u64] = &[1, 3, 6, 1, 4, 1, 57683, 100, 1];
 
-/// An image that a container of the workload's pod runs.
+/// The image of one container in the workload's pod.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Image {
     role: &'static str,
@@ -22,8 +22,8 @@ pub struct Image {
 // === impl Image ===
 
 impl Image {
-    /// The image of a container: its name as in the pod's spec, and `image_id` as in the pod's
-    /// status, empty before the container has run.
+    /// Creates the entry for a container. `image` comes from the pod's spec. `image_id` comes from
+    /// the pod's status and is empty until the container has started.
     pub fn new(container: &str, image: &str, image_id: &str) -> Self {
         Self {
             role: if container == "daprd" { "daprd" } else { "app" },
@@ -34,7 +34,8 @@ impl Image {
     }
 }
 
-/// Container runtimes write `repository@sha256:..`, some only `sha256:..`.
+/// Extracts the digest from an image ID. Container runtimes report either `repository@sha256:..` or
+/// only `sha256:..`.
 fn digest(image_id: &str) -> &str {
     match image_id.rsplit_once('@') {
         Some((_, digest)) => digest,
@@ -43,13 +44,14 @@ fn digest(image_id: &str) -> &str {
     }
 }
 
-/// The extension, or none if no image is known.
+/// Encodes the container image extension. Returns `None` if `images` is empty.
 pub(crate) fn extension(images: &[Image]) -> Option<Vec<u8>> {
     let json = serde_json::to_string(images).ok()?;
     (!images.is_empty()).then(|| extension::octets(OID, escape(&json).as_bytes()))
 }
 
-/// Go's encoder escapes these three inside strings, and they can't stand anywhere else.
+/// Escapes `<`, `>` and `&` as Go's JSON encoder does. A plain replacement is safe, because JSON
+/// only allows these characters inside strings.
 fn escape(json: &str) -> String {
     let json = json.replace('<', "\\u003c").replace('>', "\\u003e");
     json.replace('&', "\\u0026")
@@ -60,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn writes_the_keys_in_the_order_that_clients_compare() {
+    fn serializes_keys_in_the_order_that_clients_expect() {
         let daprd = Image::new("daprd", "daprio/daprd:1.18.2", "x@sha256:1");
         let json = escape(&serde_json::to_string(&[daprd, Image::new("app", "a&b", "")]).unwrap());
         let expected = r#"[{"role":"daprd","containerName":"daprd","image":"daprio/daprd:1.18.2","digest":"sha256:1"},{"role":"app","containerName":"app","image":"a\u0026b"}]"#;

@@ -1,4 +1,4 @@
-//! The certificate of a workload.
+//! Issues workload certificates.
 
 use jiff::Timestamp;
 use rustls_pki_types::CertificateDer;
@@ -11,47 +11,50 @@ use crate::x509::extension::{self, KeyUsage};
 use crate::x509::template::{self, Template};
 use crate::{Error, Result, bundle::Bundle, pem, random::Random, request::PublicKey};
 
-/// Certificates live as long at least, whatever the Configuration says: a sidecar that starts asks
-/// for one, and needs the time to use it.
+/// Minimum certificate lifetime, even if the Configuration sets a shorter one. A starting sidecar
+/// needs enough time to use its certificate before the certificate expires.
 const MIN_TTL: GoDuration = GoDuration::from_secs(10);
 
-/// How long certificates are valid, from the Configuration.
+/// Validity period of workload certificates, as set in the Configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Validity {
-    /// From now to the end; less than 10 s counts as 10 s.
+    /// Time from issuance until expiry. Values below 10 s are raised to 10 s.
     pub ttl: GoDuration,
-    /// From the beginning to now; at most a third of what is left of the certificate's life.
+    /// Allowed clock skew. Certificates are backdated by this duration. The backdating is capped at
+    /// a third of a certificate's remaining lifetime.
     pub skew: GoDuration,
 }
 
-/// What a certificate is to say.
+/// The contents of a certificate to issue.
 #[derive(Clone, Copy, Debug)]
 pub struct CertificateSpec<'a> {
-    /// The key of the workload.
+    /// Public key of the workload.
     pub public_key: &'a PublicKey,
-    /// Who the workload is.
+    /// Identity of the workload, from which the SPIFFE ID is derived.
     pub workload: &'a Workload,
-    /// Host names and addresses, for the services that answer to any (see [`crate::dns`]).
+    /// DNS names and IP addresses to include. Only some control plane services have any (see
+    /// [`crate::dns`]).
     pub dns: &'a [String],
-    /// Images that the workload runs, if known.
+    /// Container images of the workload, or empty if they are unknown.
     pub images: &'a [Image],
 }
 
-/// A certificate and the chain to a root, without the root.
+/// An issued workload certificate with its issuer chain, excluding the root.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Issued {
-    /// The workload's certificate first, each signed by the next.
+    /// The certificate chain, starting with the workload certificate. Each certificate is signed by
+    /// the next one.
     pub chain: Vec<CertificateDer<'static>>,
-    /// Begin of the workload's certificate, in whole seconds.
+    /// Start of the workload certificate's validity, truncated to whole seconds.
     pub not_before: Timestamp,
-    /// End of the workload's certificate, in whole seconds.
+    /// Expiry time of the workload certificate, truncated to whole seconds.
     pub not_after: Timestamp,
 }
 
 // === impl Issued ===
 
 impl Issued {
-    /// The chain as PEM.
+    /// Returns the certificate chain as PEM.
     pub fn pem(&self) -> String {
         pem::encode_certificates(&self.chain)
     }
@@ -60,13 +63,14 @@ impl Issued {
 // === impl Bundle ===
 
 impl Bundle {
-    /// Issues a certificate.
+    /// Issues a workload certificate.
     ///
-    /// It never outlives the issuer or the issuer's root: a sidecar would hold a certificate that
-    /// its peers refuse, and would renew it too late.
+    /// The certificate never expires later than the issuer certificate or its root certificate.
+    /// Otherwise a sidecar would renew too late and keep using a certificate that its peers reject.
     ///
     /// # Errors
-    /// If the workload has no SPIFFE ID, the issuer has ended, or the signature fails.
+    /// Fails if the workload has no valid SPIFFE ID, the issuer or its root has expired, or signing
+    /// fails.
     pub fn issue(
         &self,
         spec: &CertificateSpec<'_>,
@@ -114,14 +118,16 @@ impl Bundle {
 // === impl Validity ===
 
 impl Validity {
-    /// Clients renew at half of the validity, the back-dated part included. That part is a third of
-    /// what is left at most: else the half could lie in the past, and they would ask without a
-    /// pause.
+    /// Returns `not_before` and `not_after` for a certificate that must expire by `end`.
+    ///
+    /// Clients renew halfway through the validity period, including the backdated part. Backdating
+    /// is therefore capped at a third of the remaining lifetime. Otherwise the halfway point could
+    /// be in the past, and clients would renew in a tight loop.
     fn period(self, now: Timestamp, end: Timestamp) -> Result<(Timestamp, Timestamp)> {
         let ttl = self.ttl.as_nanos().max(MIN_TTL.as_nanos());
         let not_after = template::shifted(now, ttl)?.min(end);
-        let left = i64::try_from(not_after.duration_since(now).as_nanos()).unwrap_or(i64::MAX);
-        let skew = self.skew.as_nanos().clamp(0, left / 3);
+        let remaining = i64::try_from(not_after.duration_since(now).as_nanos()).unwrap_or(i64::MAX);
+        let skew = self.skew.as_nanos().clamp(0, remaining / 3);
         Ok((template::shifted(now, -skew)?, not_after))
     }
 }

@@ -1,4 +1,4 @@
-//! Where the key set of the JWKS method comes from, and how long a fetched one is kept.
+//! Options of the JWKS validator: the location of the key set, and how long the key set is cached.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -10,38 +10,42 @@ use crate::{Error, Result};
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 const DEFAULT_REFRESH: Duration = Duration::from_mins(10);
 
-/// Values up to these are taken for mistakes, as Dapr takes them.
+/// Lower limits for the request timeout and the refresh interval. As in Dapr, a value at or below
+/// its limit is replaced by the default.
 const MIN_TIMEOUT: Duration = Duration::from_millis(1);
 const MIN_REFRESH: Duration = Duration::from_secs(1);
 
-/// A server that wants its keys kept longer must not keep a withdrawn one alive for ever.
+/// Maximum time for which a key set is cached, even if the server requests a longer time. The limit
+/// ensures that a revoked key is eventually dropped.
 const MAX_REFRESH: Duration = Duration::from_hours(24);
 
-/// Options of the JWKS method.
+/// Options of the JWKS token validator.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeySource {
-    /// A URL, a file, or the key set itself.
+    /// Location of the key set: a URL, a file path, or the inline key set itself.
     pub source: String,
-    /// Roots that replace the system's for the URL: PEM, or a file of it; may be empty.
+    /// CA certificates to trust when fetching the URL, as inline PEM or a file path. These
+    /// certificates are used instead of the system's root certificates. If this field is empty, the
+    /// system's root certificates are used.
     pub ca_certificate: String,
-    /// A fetched key set is kept at least as long.
+    /// Minimum time for which a fetched key set is cached.
     pub min_refresh: Duration,
-    /// A request takes no longer.
+    /// Timeout for fetching the key set.
     pub timeout: Duration,
 }
 
 // === impl KeySource ===
 
 impl KeySource {
-    /// Reads the options, by their names in lower case; unknown ones are ignored.
+    /// Parses the validator options, whose keys must be lowercase. Unknown options are ignored.
     ///
     /// # Errors
-    /// If a duration is none.
+    /// Fails if `minRefreshInterval` or `requestTimeout` is not a valid duration.
     pub fn read(options: &BTreeMap<String, String>) -> Result<Self> {
         let text = |name: &str| options.get(name).cloned().unwrap_or_default();
-        let duration = |name: &'static str, least, default| {
+        let duration = |name: &'static str, min, default| {
             let found = duration(&text(&name.to_ascii_lowercase()));
-            let found = found.map(|found| found.filter(|found| *found > least).unwrap_or(default));
+            let found = found.map(|found| found.filter(|found| *found > min).unwrap_or(default));
             found.map_err(|error| Error::ValidatorOption(name, error))
         };
         Ok(Self {
@@ -52,15 +56,15 @@ impl KeySource {
         })
     }
 
-    /// Whether the source is an address to fetch from.
+    /// Returns true if the source is an HTTP or HTTPS URL.
     pub fn is_url(&self) -> bool {
         let mut schemes = ["https://", "http://"].into_iter();
         schemes.any(|scheme| self.source.starts_with(scheme))
     }
 
-    /// How long a fetched key set is kept: as its server says, but never shorter than
-    /// configured, nor longer than a day.
-    pub fn kept_for(
+    /// Returns how long to cache a fetched key set. The `Cache-Control` or `Expires` header sets
+    /// the time, capped at one day. The result is never less than `min_refresh`.
+    pub fn cache_duration(
         &self,
         cache_control: Option<&str>,
         expires: Option<&str>,
@@ -73,7 +77,8 @@ impl KeySource {
     }
 }
 
-/// A number without a unit counts seconds. Negative ones are none.
+/// Parses a Go duration, or a plain number of seconds. Returns `None` for an empty or negative
+/// value.
 fn duration(text: &str) -> Result<Option<Duration>, DurationError> {
     if text.is_empty() {
         return Ok(None);
@@ -105,15 +110,15 @@ mod tests {
     use super::*;
 
     fn read(options: &[(&str, &str)]) -> Result<KeySource> {
-        let own = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
-        KeySource::read(&options.iter().map(own).collect())
+        let to_owned = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
+        KeySource::read(&options.iter().map(to_owned).collect())
     }
 
     #[rstest]
     #[case::none("", 30_000, 600)]
     #[case::go("2m", 120_000, 120)]
     #[case::seconds("45", 45_000, 45)]
-    #[case::mistaken("1ms", 30_000, 600)]
+    #[case::below_minimum("1ms", 30_000, 600)]
     #[case::negative("-5m", 30_000, 600)]
     fn reads_durations(#[case] text: &str, #[case] timeout_ms: u64, #[case] refresh: u64) {
         let options = read(&[("requesttimeout", text), ("minrefreshinterval", text)]).unwrap();
@@ -122,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn names_the_option_that_is_wrong_and_knows_a_url() {
+    fn names_invalid_option_and_detects_urls() {
         let error = read(&[("minrefreshinterval", "often")]).unwrap_err();
         assert!(error.to_string().contains("minRefreshInterval"), "{error}");
         let is_url = |source| read(&[("source", source)]).unwrap().is_url();
@@ -141,14 +146,16 @@ mod tests {
     #[case::date(Some("no-cache"), Some("Thu, 01 Jan 2026 01:00:00 GMT"), 3600)]
     #[case::past(None, Some("Thu, 01 Jan 2025 01:00:00 GMT"), 600)]
     #[case::garbage(Some("max-age=x"), Some("tomorrow"), 600)]
-    #[case::endless(Some("max-age=18446744073709551615"), None, 86_400)]
-    fn keeps_as_long_as_the_server_says(
+    #[case::huge_max_age(Some("max-age=18446744073709551615"), None, 86_400)]
+    fn cache_duration_follows_response_headers(
         #[case] cache_control: Option<&str>,
         #[case] expires: Option<&str>,
         #[case] seconds: u64,
     ) {
         let now = "2026-01-01T00:00:00Z".parse().unwrap();
-        let kept = read(&[]).unwrap().kept_for(cache_control, expires, now);
-        assert_eq!(kept, Duration::from_secs(seconds));
+        let cached_for = read(&[])
+            .unwrap()
+            .cache_duration(cache_control, expires, now);
+        assert_eq!(cached_for, Duration::from_secs(seconds));
     }
 }

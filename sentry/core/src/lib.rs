@@ -1,15 +1,16 @@
-//! What sentry decides: from a signing request, an identity and a time to a certificate.
+//! The logic of sentry, Dapr's certificate authority (CA): it authenticates callers, issues
+//! certificates and rotates the CA.
 //!
 //! ```text
 //!  Configuration --> Settings --------------------------------+
 //!  Secret, ConfigMap, files --> reconcile --> Plan: Ca -------+--> issue --> leaf + chain
-//!                                             to write, Events|
-//!  request --> validator (facts of the cluster) --> Grant ----+
+//!                                             writes, Events  |
+//!  request --> validator (with cluster lookups) --> Grant ----+
 //!          \-> PublicKey -------------------------------------+
 //! ```
 //!
-//! Nothing here reads a clock, a file or the network: the time and the source of randomness are
-//! arguments.
+//! This crate does no I/O. The current time and the random source are passed as arguments. The
+//! `trilby-sentry` crate accesses the clock, files and network.
 
 pub mod bundle;
 mod ca;

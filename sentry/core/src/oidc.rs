@@ -1,6 +1,7 @@
-//! What the OIDC server answers, and to whom.
+//! Request handling of the OIDC server.
 //!
-//! Only so much of `OpenID` Connect that others can verify JWT SVIDs: discovery and the key set.
+//! The server implements only the parts of `OpenID` Connect that are needed to verify JWT SVIDs:
+//! the discovery document and the JWKS.
 
 use serde::Serialize;
 
@@ -9,33 +10,35 @@ use crate::{Error, Result, jwt::Algorithm};
 const KEY_SET: &str = "/jwks.json";
 const DISCOVERY: &str = "/.well-known/openid-configuration";
 
-/// What was configured.
+/// Configuration of the OIDC server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Oidc {
-    /// Claim `iss` of the tokens; made from the request if none or empty.
+    /// The `iss` claim of issued tokens. If it is `None` or empty, the discovery document derives
+    /// the issuer from the request's host.
     pub issuer: Option<String>,
-    /// Where the key set is published, if not here.
+    /// URL of the JWKS, if it is published somewhere other than this server.
     pub key_set_uri: Option<String>,
-    /// In front of both paths: empty, or with a slash at its begin and none at its end.
+    /// Path prefix of both endpoints. It is either empty, or starts with a slash and has no
+    /// trailing slash.
     pub prefix: String,
-    /// Hosts that are answered for; all if empty.
+    /// Hosts for which requests are accepted. An empty list accepts all hosts.
     pub allowed_hosts: Vec<String>,
-    /// Algorithm of the tokens.
+    /// Signature algorithm of issued tokens.
     pub algorithm: Algorithm,
-    /// Whether the server speaks TLS.
+    /// True if the OIDC server uses TLS.
     pub tls: bool,
 }
 
-/// What of a request counts.
+/// The parts of an HTTP request that determine the OIDC server's response.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Request<'a> {
-    /// The host, with its port.
+    /// Value of the `Host` header, including any port.
     pub host: &'a str,
-    /// Header `X-Forwarded-Host`; an empty one is none.
+    /// Value of the `X-Forwarded-Host` header. An empty value is treated as absent.
     pub forwarded: Option<&'a str>,
-    /// The path.
+    /// Path of the request URL.
     pub path: &'a str,
-    /// Whether the method is GET.
+    /// True if the request method is GET.
     pub is_get: bool,
 }
 
@@ -47,22 +50,23 @@ impl Request<'_> {
     }
 }
 
-/// What to answer.
+/// The response that the OIDC server should send.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Response {
-    /// There is nothing.
+    /// The path is not an OIDC endpoint.
     NotFound,
-    /// Not for this host.
+    /// The requested host is not allowed.
     Forbidden,
-    /// Not by this method.
+    /// The request method is not GET.
     MethodNotAllowed,
-    /// The key set.
+    /// Serve the JWKS.
     KeySet,
-    /// The discovery document, JSON.
+    /// Serve this discovery document, encoded as JSON.
     Discovery(String),
 }
 
-/// Members as `OpenID` Connect Discovery 1.0 section 3 names them, in Dapr's order.
+/// The discovery document (`OpenID` Connect Discovery 1.0, section 3). The fields have the same
+/// order as in Dapr.
 #[derive(Serialize)]
 struct Document<'a> {
     issuer: &'a str,
@@ -74,15 +78,15 @@ struct Document<'a> {
     claims_supported: [&'static str; 7],
 }
 
-/// Reads a path that stands in front of others; a slash at its end, or nothing but one, is left
-/// out.
+/// Parses a path prefix and removes one trailing slash, so `/` becomes the empty prefix.
 ///
 /// # Errors
-/// If no path begins with it.
+/// Fails if a non-empty prefix does not start with a slash. Also fails if the prefix contains `?`
+/// or `#`.
 pub fn prefix(text: &str) -> Result<String> {
     let prefix = text.strip_suffix('/').unwrap_or(text);
-    let begins = prefix.is_empty() || prefix.starts_with('/');
-    let prefix = Some(prefix).filter(|prefix| begins && !prefix.contains(['?', '#']));
+    let is_absolute = prefix.is_empty() || prefix.starts_with('/');
+    let prefix = Some(prefix).filter(|prefix| is_absolute && !prefix.contains(['?', '#']));
     let prefix = prefix.map(str::to_owned);
     prefix.ok_or_else(|| Error::PathPrefix(text.to_owned()))
 }
@@ -90,7 +94,7 @@ pub fn prefix(text: &str) -> Result<String> {
 // === impl Oidc ===
 
 impl Oidc {
-    /// Decides about a request.
+    /// Returns the response for `request`.
     pub fn respond(&self, request: &Request<'_>) -> Response {
         let endpoint = request.path.strip_prefix(&*self.prefix);
         let (Some(KEY_SET | DISCOVERY), allowed) = (endpoint, self.allows(request)) else {
@@ -104,7 +108,8 @@ impl Oidc {
         }
     }
 
-    /// The header, if there is one, counts instead of the host: a proxy in front sets it.
+    /// Returns true if the request's host is allowed. `X-Forwarded-Host`, which a reverse proxy
+    /// sets, takes precedence over `Host`.
     fn allows(&self, request: &Request<'_>) -> bool {
         let host = request.forwarded().unwrap_or(request.host);
         let mut allowed = self.allowed_hosts.iter();
@@ -120,23 +125,25 @@ impl Oidc {
     fn document(&self, request: &Request<'_>) -> String {
         let issuer = self.issuer.clone().filter(|issuer| !issuer.is_empty());
         let issuer = issuer.unwrap_or_else(|| self.origin(request));
-        let here = || format!("{}{}{KEY_SET}", origin_of(&issuer), self.prefix);
+        let default_jwks_uri = || format!("{}{}{KEY_SET}", origin_of(&issuer), self.prefix);
         let document = Document {
             issuer: &issuer,
-            jwks_uri: &self.key_set_uri.clone().unwrap_or_else(here),
+            jwks_uri: &self.key_set_uri.clone().unwrap_or_else(default_jwks_uri),
             response_types_supported: ["id_token"],
             subject_types_supported: ["public"],
             id_token_signing_alg_values_supported: [self.algorithm.to_string()],
             scopes_supported: ["openid"],
             claims_supported: ["sub", "iss", "aud", "exp", "iat", "nbf", "use"],
         };
-        // A struct of texts has no way to fail.
+        // Serializing a struct of strings cannot fail.
         serde_json::to_string(&document).unwrap_or_default() + "\n"
     }
 
-    /// Where the caller finds this server. A forwarded host is believed only if a list names
-    /// the hosts that it may be: otherwise any caller could put its own address into a document
-    /// that caches keep for others (CWE-346).
+    /// Returns the URL origin (scheme, host and port) that the client uses to reach this server.
+    ///
+    /// `X-Forwarded-Host` is only trusted if an explicit list of allowed hosts is configured.
+    /// Otherwise any client could inject its own address into the discovery document. Caches would
+    /// then serve that document to other clients (CWE-346).
     fn origin(&self, request: &Request<'_>) -> String {
         let scheme = if self.tls { "https" } else { "http" };
         let listed = !self.allowed_hosts.is_empty() && !self.allows_all();
@@ -145,7 +152,7 @@ impl Oidc {
     }
 }
 
-/// A URL up to the end of its authority.
+/// Returns the scheme, host and port of `url`.
 fn origin_of(url: &str) -> &str {
     let begin = url.find("://").map_or(0, |at| at + 3);
     let rest = url.get(begin..).unwrap_or_default();
@@ -153,7 +160,8 @@ fn origin_of(url: &str) -> &str {
     url.get(..begin + end).unwrap_or(url)
 }
 
-/// IPv6 addresses have colons too, but within brackets.
+/// Strips the port from `host`. Stripping the port also removes the brackets around an IPv6
+/// address.
 fn without_port(host: &str) -> &str {
     match host.rsplit_once(':') {
         Some((name, port)) if port.bytes().all(|byte| byte.is_ascii_digit()) => {
@@ -194,7 +202,7 @@ mod tests {
         }
     }
 
-    fn found(oidc: &Oidc, request: &Request<'_>) -> Value {
+    fn discovery_document(oidc: &Oidc, request: &Request<'_>) -> Value {
         match oidc.respond(request) {
             Response::Discovery(text) => serde_json::from_str(&text).unwrap(),
             other => unreachable!("{other:?}"),
@@ -202,8 +210,8 @@ mod tests {
     }
 
     #[test]
-    fn describes_the_tokens() {
-        let answer = oidc("", &[]).respond(&get(DISCOVERY, "a:1", None));
+    fn serves_discovery_document() {
+        let response = oidc("", &[]).respond(&get(DISCOVERY, "a:1", None));
         let expected = concat!(
             r#"{"issuer":"https://a:1","jwks_uri":"https://a:1/jwks.json","#,
             r#""response_types_supported":["id_token"],"subject_types_supported":["public"],"#,
@@ -211,16 +219,16 @@ mod tests {
             r#""claims_supported":["sub","iss","aud","exp","iat","nbf","use"]}"#,
             "\n"
         );
-        assert_eq!(answer, Response::Discovery(expected.to_owned()));
+        assert_eq!(response, Response::Discovery(expected.to_owned()));
     }
 
     #[rstest]
-    #[case::own("", "", "", "https://a https://a/jwks.json")]
+    #[case::defaults("", "", "", "https://a https://a/jwks.json")]
     #[case::prefix("", "", "/auth/", "https://a https://a/auth/jwks.json")]
-    #[case::given("https://i:9/x", "", "/x", "https://i:9/x https://i:9/x/jwks.json")]
+    #[case::configured_issuer("https://i:9/x", "", "/x", "https://i:9/x https://i:9/x/jwks.json")]
     #[case::path("https://i/x/y", "", "", "https://i/x/y https://i/jwks.json")]
-    #[case::elsewhere("https://i", "https://k/keys", "", "https://i https://k/keys")]
-    fn says_where_it_is(
+    #[case::external_jwks("https://i", "https://k/keys", "", "https://i https://k/keys")]
+    fn advertises_issuer_and_jwks_uri(
         #[case] issuer: &str,
         #[case] key_set_uri: &str,
         #[case] prefix: &str,
@@ -230,18 +238,18 @@ mod tests {
         oidc.issuer = Some(issuer.to_owned());
         oidc.key_set_uri = Some(key_set_uri.to_owned()).filter(|uri| !uri.is_empty());
         let path = format!("{}{DISCOVERY}", prefix.trim_end_matches('/'));
-        let found = found(&oidc, &get(&path, "a", None));
+        let found = discovery_document(&oidc, &get(&path, "a", None));
         let found = ["issuer", "jwks_uri"].map(|name| found[name].as_str().unwrap());
         assert_eq!(found.join(" "), expected);
     }
 
     #[rstest]
-    #[case::nobody_forwards(&[], None, "a")]
-    #[case::anybody_forwards(&[], Some("evil"), "a")]
+    #[case::not_forwarded(&[], None, "a")]
+    #[case::no_allowed_hosts(&[], Some("evil"), "a")]
     #[case::wildcard(&["*"], Some("evil"), "a")]
     #[case::wildcard_and_name(&["b", "*"], Some("b"), "a")]
     #[case::listed(&["b"], Some("b:8"), "b:8")]
-    fn believes_only_listed_proxies(
+    fn trusts_forwarded_host_only_if_listed(
         #[case] allowed: &[&str],
         #[case] forwarded: Option<&str>,
         #[case] expected: &str,
@@ -249,7 +257,7 @@ mod tests {
         for (tls, scheme) in [(true, "https"), (false, "http")] {
             let mut oidc = oidc("", allowed);
             oidc.tls = tls;
-            let found = found(&oidc, &get(DISCOVERY, "a", forwarded));
+            let found = discovery_document(&oidc, &get(DISCOVERY, "a", forwarded));
             assert_eq!(found["issuer"], format!("{scheme}://{expected}"));
         }
     }
@@ -262,11 +270,11 @@ mod tests {
     #[case::other("c", None, false)]
     #[case::capital("A", None, false)]
     #[case::suffix("x.a", None, false)]
-    #[case::six("[::1]:9080", None, true)]
+    #[case::ipv6("[::1]:9080", None, true)]
     #[case::good_header("c", Some("a"), true)]
     #[case::bad_header("a", Some("c"), false)]
     #[case::empty_header("a", Some(""), true)]
-    fn answers_for_listed_hosts(
+    fn serves_only_allowed_hosts(
         #[case] host: &str,
         #[case] forwarded: Option<&str>,
         #[case] allowed: bool,
@@ -281,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn has_nothing_else() {
+    fn other_paths_are_not_found() {
         for path in [
             "/",
             "",
@@ -296,9 +304,9 @@ mod tests {
     }
 
     #[test]
-    fn reads_prefixes() {
-        let read = |text| prefix(text).unwrap_or("refused".to_owned());
+    fn parses_path_prefixes() {
+        let read = |text| prefix(text).unwrap_or("rejected".to_owned());
         let read = ["", "/", "/a/", "auth", "/a?b", "/a#b"].map(read);
-        assert_eq!(read, ["", "", "/a", "refused", "refused", "refused"]);
+        assert_eq!(read, ["", "", "/a", "rejected", "rejected", "rejected"]);
     }
 }

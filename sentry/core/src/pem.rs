@@ -1,30 +1,29 @@
-//! PEM in and out.
+//! PEM encoding and decoding.
 
 use ::pem::{EncodeConfig, LineEnding, Pem};
 use rustls_pki_types::{CertificateDer, pem::PemObject};
 
 use crate::{Error, Result};
 
-/// All certificates of a PEM text, in order; text between them and blocks of other types are
-/// skipped.
+/// Parses all certificates in `pem`, in order. Comments and blocks of other types are skipped.
 ///
 /// # Errors
-/// If a block is malformed, or if no certificate is found.
+/// Fails if a block is malformed or no certificate is found.
 pub fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>> {
     let found = CertificateDer::pem_slice_iter(pem).collect::<Result<Vec<_>, _>>();
     let found = found.map_err(Error::Pem)?;
     Some(found)
         .filter(|found| !found.is_empty())
-        .ok_or(Error::Text("the PEM text holds no certificate"))
+        .ok_or(Error::Text("the PEM data contains no certificate"))
 }
 
-/// The certificates as PEM, one after the other.
+/// Encodes the certificates as concatenated PEM blocks.
 pub fn encode_certificates(certificates: &[CertificateDer<'_>]) -> String {
     let blocks = certificates.iter().map(|der| encode("CERTIFICATE", der));
     blocks.collect()
 }
 
-/// One PEM block, in lines of 64 characters as RFC 7468 wants.
+/// Encodes one PEM block, with lines of 64 characters as RFC 7468 requires.
 pub fn encode(label: &str, der: &[u8]) -> String {
     let config = EncodeConfig::new().set_line_ending(LineEnding::LF);
     ::pem::encode_config(&Pem::new(label, der), config)

@@ -1,39 +1,39 @@
-//! Where what must be unpredictable comes from.
+//! The random source for keys, serial numbers and token IDs.
 
 use zeroize::Zeroizing;
 
 use crate::Result;
 
-/// A secure source of randomness.
+/// A cryptographically secure random source.
 pub trait Random {
-    /// Fills the bytes.
+    /// Fills `bytes` with random data.
     ///
     /// # Errors
-    /// If there is no randomness.
+    /// Fails if the random source is unavailable.
     fn fill(&self, bytes: &mut [u8]) -> Result<()>;
 
-    /// A new RSA key of 2048 bits as PKCS#8 in DER; takes some 100 ms of CPU.
+    /// Generates a 2048-bit RSA key as PKCS#8 DER. This takes about 100 ms of CPU time.
     ///
     /// # Errors
-    /// If there is no randomness.
+    /// Fails if the random source is unavailable.
     fn rsa_key(&self) -> Result<Zeroizing<Vec<u8>>>;
 }
 
 impl dyn Random + '_ {
-    /// The serial number of a certificate, or the id of a token.
+    /// Returns 16 random bytes for a certificate serial number or a token ID.
     pub(crate) fn serial(&self) -> Result<[u8; 16]> {
         let mut serial = [0; 16];
         self.fill(&mut serial).map(|()| serial)
     }
 
-    /// The seed of a private key, wiped when dropped.
+    /// Returns a random seed for a private key. The seed is zeroized on drop.
     pub(crate) fn seed(&self) -> Result<Zeroizing<[u8; 32]>> {
         let mut seed = Zeroizing::new([0; 32]);
         self.fill(seed.as_mut()).map(|()| seed)
     }
 }
 
-/// Others each time, and the same in each run.
+/// A deterministic random source for tests. It fills each buffer from a counter.
 #[cfg(test)]
 #[derive(Default)]
 pub(crate) struct Counter(std::cell::Cell<u64>);

@@ -1,7 +1,7 @@
-//! The PKCS#10 signing request of a workload.
+//! The PKCS#10 certificate signing request (CSR) of a workload.
 //!
-//! Only the public key counts. Subject, names and extensions asked for are discarded, so that a
-//! caller can never choose what its certificate says.
+//! Only the public key is used. The requested subject, names and extensions are discarded, so a
+//! caller can never choose the contents of its certificate.
 
 use rustls_pki_types::pem::{SectionKind, from_buf};
 use x509_parser::{certification_request::X509CertificationRequest, prelude::FromDer as _};
@@ -9,19 +9,20 @@ use x509_parser::{certification_request::X509CertificationRequest, prelude::From
 use crate::x509::signature;
 use crate::{Error, Result};
 
-/// A public key whose owner has proved to hold the private half.
+/// A public key whose owner has proved possession of the private key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PublicKey(Vec<u8>);
 
 // === impl PublicKey ===
 
 impl PublicKey {
-    /// Takes the key of a request in PEM, of type `CERTIFICATE REQUEST` or, as daprd before 1.12
-    /// wrote it, `CERTIFICATE`. What follows the first block is ignored.
+    /// Extracts the public key from a PEM-encoded CSR. The block type is `CERTIFICATE REQUEST`, or
+    /// `CERTIFICATE` for daprd before 1.12. Data after the first block is ignored.
     ///
     /// # Errors
-    /// If there is no such block, or the request is malformed or not signed by its own key. The texts are those of
-    /// Dapr\'s `pkg/sentry/server`, which clients match on.
+    /// Fails if there is no such block, the CSR is malformed, or the CSR is not signed with its own
+    /// key. The messages are the same as in Dapr's `pkg/sentry/server`, because clients depend on
+    /// the message text.
     pub fn from_request(pem: &[u8]) -> Result<Self> {
         let Ok(Some((SectionKind::Csr | SectionKind::Certificate, der))) = from_buf(&mut &*pem)
         else {
@@ -46,7 +47,7 @@ impl PublicKey {
         Ok(Self(info.subject_pki.raw.to_vec()))
     }
 
-    /// The key with its algorithm, as DER.
+    /// Returns the key as a DER-encoded `SubjectPublicKeyInfo`.
     pub fn der(&self) -> &[u8] {
         &self.0
     }

@@ -1,9 +1,9 @@
-//! When workloads may be restarted: `Sat,Sun 02:00-04:30`, in UTC.
+//! Time windows in which sentry may restart workloads, such as `Sat,Sun 02:00-04:30` (UTC).
 
 use jiff::{Timestamp, civil::Time, fmt::strtime, tz::TimeZone};
 
-/// Whether the window is open now; `None` if the text is neither `always` nor `02:00-04:30` nor
-/// `Sat,Sun 22:00-03:00`.
+/// Returns whether `now` is inside `window`, or `None` if `window` is invalid. Valid forms are
+/// `always`, `02:00-04:30` and `Sat,Sun 22:00-03:00`.
 pub fn is_open(window: &str, now: Timestamp) -> Option<bool> {
     let window = window.trim();
     if window.eq_ignore_ascii_case("always") {
@@ -12,7 +12,7 @@ pub fn is_open(window: &str, now: Timestamp) -> Option<bool> {
     let (days, times) = window.rsplit_once(' ').unwrap_or(("", window));
     let (from, to) = times.split_once('-')?;
     let from: Time = from.parse().ok()?;
-    // On the next day if it is not after `from`.
+    // If `to` is not after `from`, the window closes on the next day.
     let to: Time = to.replace("24:00", "00:00").parse().ok()?;
     let days = days.split(',').map(str::trim).filter(|day| !day.is_empty());
     let days = days.map(|day| strtime::parse("%a", day).ok()?.weekday());
@@ -36,7 +36,7 @@ mod tests {
     #[rstest]
     #[case::always("always", "2026-01-01T12:00:00Z", Some(true))]
     #[case::inside("02:00-04:30", "2026-01-01T04:29:59Z", Some(true))]
-    #[case::over("02:00-04:30", "2026-01-01T04:30:00Z", Some(false))]
+    #[case::after("02:00-04:30", "2026-01-01T04:30:00Z", Some(false))]
     #[case::before("02:00-24:00", "2026-01-01T01:59:00Z", Some(false))]
     #[case::saturday("Sat,Sun 22:00-03:00", "2026-01-03T23:00:00Z", Some(true))]
     #[case::after_midnight("Sat, sun 22:00-03:00", "2026-01-05T02:00:00Z", Some(true))]
@@ -47,7 +47,7 @@ mod tests {
     #[case::hour("25:00-26:00", "2026-01-01T12:00:00Z", None)]
     #[case::day("Someday 01:00-02:00", "2026-01-01T12:00:00Z", None)]
     #[case::half("01:00", "2026-01-01T12:00:00Z", None)]
-    fn opens(#[case] window: &str, #[case] now: &str, #[case] open: Option<bool>) {
+    fn evaluates_window(#[case] window: &str, #[case] now: &str, #[case] open: Option<bool>) {
         assert_eq!(is_open(window, now.parse().unwrap()), open);
     }
 }

@@ -1,4 +1,4 @@
-//! What the Configuration tells sentry.
+//! Sentry's settings from the Dapr Configuration.
 
 use std::collections::BTreeMap;
 
@@ -11,44 +11,46 @@ use crate::{Error, Result, issue::Validity, key_source::KeySource};
 const DEFAULT_TTL: GoDuration = GoDuration::from_secs(24 * 3600);
 const DEFAULT_SKEW: GoDuration = GoDuration::from_secs(15 * 60);
 
-/// Where sentry runs.
+/// The environment that sentry runs in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
-    /// On files, for processes of one machine.
+    /// Self-hosted mode, in which the CA is stored in local files.
     Standalone,
-    /// In a cluster.
+    /// Kubernetes mode, in which the CA is stored in a Secret.
     Kubernetes,
 }
 
-/// A way in which callers prove who they are.
+/// A method of authenticating callers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Method {
-    /// Not at all.
+    /// No authentication: callers get the identity that they claim.
     Insecure,
-    /// By a service account token.
+    /// Authentication with a Kubernetes service account token.
     Kubernetes,
-    /// By a JWT of a known key set.
+    /// Authentication with a JWT that is signed by a key in the configured JWKS.
     Jwks,
 }
 
-/// What the Configuration tells sentry.
+/// Sentry's settings from the Dapr Configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
-    /// Of workload certificates.
+    /// Validity period of workload certificates.
     pub validity: Validity,
-    /// What callers that name no method get; `None` if they must name one.
+    /// Default authentication method, used if a request does not specify a method. If `None`, every
+    /// request must specify a method.
     pub default_method: Option<Method>,
-    /// Where the JWKS method finds its keys, if it is asked for.
+    /// Options of the JWKS validator, or `None` if it is not configured.
     pub jwks: Option<KeySource>,
 }
 
 // === impl Settings ===
 
 impl Settings {
-    /// Reads the part of a Configuration that concerns sentry.
+    /// Reads sentry's settings from `spec.mtls` of a Configuration.
     ///
     /// # Errors
-    /// Names the field that is wrong, in the words of Dapr.
+    /// Fails if a duration or a token validator is invalid. The error message names the field and
+    /// has the same wording as in Dapr.
     pub fn read(configuration: &Configuration, mode: Mode) -> Result<Self> {
         let spec = configuration.spec.as_ref();
         let mtls = spec.and_then(|spec| spec.mtls.clone());
@@ -72,7 +74,7 @@ impl Settings {
         })
     }
 
-    /// Whether callers may use the method.
+    /// Returns true if callers may authenticate with `method`.
     pub fn allows(&self, method: Method) -> bool {
         match method {
             Method::Insecure | Method::Kubernetes => self.default_method == Some(method),
@@ -81,7 +83,8 @@ impl Settings {
     }
 }
 
-/// The options of the last entry count, as later entries replace earlier ones of the same name.
+/// Returns the options of the JWKS validator. If the validator is listed more than once, the last
+/// entry wins.
 fn jwks(entries: &[TokenValidator]) -> Result<Option<KeySource>> {
     let mut found = None;
     for entry in entries {
@@ -98,7 +101,7 @@ fn jwks(entries: &[TokenValidator]) -> Result<Option<KeySource>> {
     Ok(found)
 }
 
-/// Values are as text, keys in lower case.
+/// Converts validator options to a map with lowercase keys and string values.
 fn options(value: Option<&Value>) -> BTreeMap<String, String> {
     let text = |value: &Value| match value {
         Value::String(text) => text.clone(),
@@ -135,7 +138,7 @@ mod tests {
     #[case::jwks(json!([{"name": "JWKS"}]), Mode::Standalone, None, [false, false, true])]
     #[case::cluster(json!(null), Mode::Kubernetes, Some(Method::Kubernetes), [false, true, false])]
     #[case::both(json!([{"name": "jwks"}]), Mode::Kubernetes, Some(Method::Kubernetes), [false, true, true])]
-    fn chooses_methods(
+    fn selects_authentication_methods(
         #[case] validators: Value,
         #[case] mode: Mode,
         #[case] default: Option<Method>,
@@ -152,7 +155,7 @@ mod tests {
     #[case::skew(json!({"allowedClockSkew": "x"}), "AllowedClockSkew")]
     #[case::built_in(json!({"tokenValidators": [{"name": "Insecure"}]}), "built-in")]
     #[case::unknown(json!({"tokenValidators": [{"name": "unknown"}]}), "'unknown'")]
-    fn refuses_by_name(#[case] mtls: Value, #[case] text: &str) {
+    fn error_names_the_invalid_field(#[case] mtls: Value, #[case] text: &str) {
         let error = read(&mtls, Mode::Kubernetes).unwrap_err();
         assert!(format!("{error:#}").contains(text), "{error}");
     }

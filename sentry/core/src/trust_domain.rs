@@ -1,12 +1,14 @@
-//! Trust domains as callers write them.
+//! Parses trust domains from requests, flags and Configurations.
 
 use trilby_identity_core::{SpiffeIdError, TrustDomain};
 
-/// Reads a trust domain, also from a whole SPIFFE ID; capital letters are refused as Dapr's
-/// SPIFFE library does, rather than folded, so that one domain has one spelling.
+/// Parses a trust domain from its name or from a full SPIFFE ID.
+///
+/// Like Dapr's SPIFFE library, this function rejects uppercase letters and does not convert them.
+/// Each trust domain therefore has exactly one spelling.
 ///
 /// # Errors
-/// If the text is empty or has characters that no trust domain has.
+/// Fails if `text` is empty or contains characters that are invalid in a trust domain.
 pub fn parse(text: &str) -> Result<TrustDomain, SpiffeIdError> {
     let domain = TrustDomain::new(text)?;
     let name = text.strip_prefix("spiffe://").unwrap_or(text);
@@ -16,11 +18,10 @@ pub fn parse(text: &str) -> Result<TrustDomain, SpiffeIdError> {
     }
 }
 
-/// Reads a trust domain; an empty one means `public`, where workloads live that ask for nothing
-/// else.
+/// Parses a trust domain. An empty string means `public`, the default trust domain of workloads.
 ///
 /// # Errors
-/// As [`parse`].
+/// Fails if `text` contains characters that are invalid in a trust domain.
 pub fn parse_or_public(text: &str) -> Result<TrustDomain, SpiffeIdError> {
     parse(if text.is_empty() { "public" } else { text })
 }
@@ -36,13 +37,13 @@ mod tests {
     #[case::underscore("a_b-c.1", "a_b-c.1")]
     #[case::id("spiffe://cluster.local/ns/a/b", "cluster.local")]
     #[case::empty("", "public")]
-    #[case::capital("Cluster.local", "refused")]
-    #[case::space("a b", "refused")]
-    #[case::slash("a/b", "refused")]
-    #[case::scheme("https://a", "refused")]
-    fn reads(#[case] text: &str, #[case] expected: &str) {
+    #[case::capital("Cluster.local", "rejected")]
+    #[case::space("a b", "rejected")]
+    #[case::slash("a/b", "rejected")]
+    #[case::scheme("https://a", "rejected")]
+    fn parses_trust_domains(#[case] text: &str, #[case] expected: &str) {
         let domain = parse_or_public(text);
-        let domain = domain.as_ref().map_or("refused", TrustDomain::as_str);
+        let domain = domain.as_ref().map_or("rejected", TrustDomain::as_str);
         assert_eq!(domain, expected);
     }
 }

@@ -1,4 +1,4 @@
-//! What flags mean together.
+//! Tests for combinations of flags.
 
 use super::*;
 
@@ -8,7 +8,7 @@ fn flags(args: &str) -> Flags {
 }
 
 #[test]
-fn takes_what_the_harness_passes() {
+fn accepts_flags_of_dapr_integration_harness() {
     let flags = flags(
         "-log-level=info -port=1 -issuer-ca-filename=ca.crt -issuer-certificate-filename=issuer.crt \
          -issuer-key-filename=issuer.key -metrics-port=2 -metrics-listen-address=127.0.0.1 \
@@ -24,10 +24,10 @@ fn takes_what_the_harness_passes() {
 }
 
 #[test]
-fn takes_absolute_names_as_they_are() {
-    let own = flags("--issuer-key-filename /keys/tls.key");
-    assert_eq!(own.files().issuer_key, "/keys/tls.key");
-    assert_eq!(own.keys().unwrap().issuer_key, "tls.key");
+fn uses_absolute_paths_unchanged() {
+    let absolute = flags("--issuer-key-filename /keys/tls.key");
+    assert_eq!(absolute.files().issuer_key, "/keys/tls.key");
+    assert_eq!(absolute.keys().unwrap().issuer_key, "tls.key");
     let flags = flags("-jwt-key-filename=/keys/k -jwks-filename=other.json");
     let files = flags.files();
     assert_eq!(files.jwt_key, "/keys/k");
@@ -37,7 +37,7 @@ fn takes_absolute_names_as_they_are() {
 }
 
 #[test]
-fn tells_no_issuer_from_an_empty_one() {
+fn distinguishes_missing_from_empty_jwt_issuer() {
     let options = |args: &str| flags(args).tokens(GoDuration::default());
     let none = options("-jwt-enabled").unwrap();
     assert_eq!(none.issuer, None);
@@ -48,7 +48,7 @@ fn tells_no_issuer_from_an_empty_one() {
 }
 
 #[test]
-fn serves_oidc_only_with_tokens() {
+fn serves_oidc_only_with_jwt_enabled() {
     let oidc = |more: &str| flags(&format!("-oidc-enabled {more}")).oidc();
     let files = "-oidc-server-tls-cert-file=c -oidc-server-tls-key-file=k";
     assert!(oidc(files).unwrap().is_none());
@@ -56,17 +56,20 @@ fn serves_oidc_only_with_tokens() {
     assert!(oidc(&format!("{plain} {files}")).unwrap().unwrap().tls);
     assert!(!oidc(plain).unwrap().unwrap().tls);
     let prefix = oidc("-jwt-enabled -oidc-path-prefix=auth");
-    assert_eq!(prefix.unwrap_err().to_string(), "--oidc-path-prefix");
+    assert_eq!(
+        prefix.unwrap_err().to_string(),
+        "invalid --oidc-path-prefix"
+    );
 }
 
 #[test]
-fn refuses_what_does_not_fit() {
-    let refused = |args: &str| flags(args).check().unwrap_err().to_string();
-    let oidc = refused("-oidc-enabled");
-    assert!(oidc.contains("are needed for OIDC over TLS"), "{oidc}");
-    let half = refused("-oidc-server-tls-key-file=x");
+fn rejects_invalid_flag_combinations() {
+    let error_for = |args: &str| flags(args).check().unwrap_err().to_string();
+    let oidc = error_for("-oidc-enabled");
+    assert!(oidc.contains("are required for OIDC over TLS"), "{oidc}");
+    let half = error_for("-oidc-server-tls-key-file=x");
     assert!(half.ends_with("must be given together"), "{half}");
-    assert!(refused("-jwt-issuer=").contains("needs --jwt-enabled"));
+    assert!(error_for("-jwt-issuer=").contains("requires --jwt-enabled"));
     let mode = flags("-mode=docker").mode().unwrap_err().to_string();
     assert!(mode.contains("not \"docker\""), "{mode}");
     let plain = flags("-oidc-enabled -oidc-server-tls-enabled=false");
@@ -74,8 +77,8 @@ fn refuses_what_does_not_fit() {
 }
 
 #[test]
-fn wants_a_root_to_outlive_its_turn() {
-    for (lifetime, interval, fits) in [
+fn limits_rotation_interval_to_half_of_root_lifetime() {
+    for (lifetime, interval, is_valid) in [
         ("8760h", "2920h", true),
         ("30m", "10m", true),
         ("20m", "10m", true),
@@ -85,7 +88,7 @@ fn wants_a_root_to_outlive_its_turn() {
     ] {
         let args = format!("-root-lifetime={lifetime} -root-rotation-interval={interval}");
         let checked = flags(&format!("{args} -root-rotation=false")).check();
-        assert_eq!(checked.is_ok(), fits, "{args}");
+        assert_eq!(checked.is_ok(), is_valid, "{args}");
     }
     flags("").check().unwrap();
 }

@@ -1,4 +1,4 @@
-//! A key set from a server.
+//! Fetches a JWKS over HTTP or HTTPS.
 
 use std::time::Duration;
 
@@ -10,13 +10,13 @@ use tokio::time::timeout;
 use trilby_net::{HttpsClient, https_client, read_body};
 use trilby_sentry_core::{key_source::KeySource, validator::jwks::KeySet};
 
-/// Largest key set, in bytes; real ones have a few kilobytes.
-const MAX_BODY: usize = 1 << 20;
+/// Maximum size of a JWKS response, in bytes. Typical key sets are a few kilobytes.
+const MAX_BODY_BYTES: usize = 1 << 20;
 
-/// How often a server may send to another address.
+/// Maximum number of HTTP redirects to follow.
 const MAX_REDIRECTS: usize = 10;
 
-/// Fetches a key set.
+/// HTTP client that fetches the JWKS from the configured URL.
 #[derive(Debug)]
 pub(super) struct Fetcher {
     pub(super) options: KeySource,
@@ -24,26 +24,26 @@ pub(super) struct Fetcher {
     client: HttpsClient,
 }
 
-/// A key set, and how long it is kept.
+/// A fetched key set and the time for which to cache it.
 type Fetched = (KeySet, Duration);
 
 // === impl Fetcher ===
 
 impl Fetcher {
-    /// Fetches for the first time.
+    /// Creates the fetcher and fetches the initial key set.
     pub(super) async fn open(options: KeySource) -> Result<(Self, Fetched)> {
         let ca = ca_certificate(&options.ca_certificate).await?;
-        let server = Self {
+        let fetcher = Self {
             address: options.source.parse()?,
             options,
-            client: https_client(ca.as_deref()).context("read the CA certificates")?,
+            client: https_client(ca.as_deref()).context("failed to load the CA certificates")?,
         };
-        let fetched = server.fetch().await?;
-        Ok((server, fetched))
+        let initial = fetcher.fetch().await?;
+        Ok((fetcher, initial))
     }
 
     pub(super) async fn fetch(&self) -> Result<Fetched> {
-        let fetching = || format!("fetch the key set {}", self.options.source);
+        let fetching = || format!("failed to fetch the JWKS from {}", self.options.source);
         let limit = self.options.timeout;
         let response = timeout(limit, self.request()).await;
         let response = response.with_context(|| format!("no response within {limit:?}"));
@@ -51,8 +51,8 @@ impl Fetcher {
         let header = |name: HeaderName| text(response.headers(), &name);
         let (cache_control, expires) = (header(CACHE_CONTROL), header(EXPIRES));
         let (now, keys) = (trilby_runtime::now(), KeySet::parse(response.body()));
-        let kept = self.options.kept_for(cache_control, expires, now);
-        Ok((keys.with_context(fetching)?, kept))
+        let ttl = self.options.cache_duration(cache_control, expires, now);
+        Ok((keys.with_context(fetching)?, ttl))
     }
 
     async fn request(&self) -> Result<Response<Bytes>> {
@@ -60,18 +60,18 @@ impl Fetcher {
         for _ in 0..=MAX_REDIRECTS {
             let response = self.client.get(address.clone()).await?;
             if response.status() == StatusCode::OK {
-                return read_body(response, MAX_BODY)
+                return read_body(response, MAX_BODY_BYTES)
                     .await
                     .map_err(Error::from_boxed);
             }
             let status = response.status();
-            ensure!(status.is_redirection(), "status {status}");
+            ensure!(status.is_redirection(), "unexpected HTTP status {status}");
             let location = text(response.headers(), &LOCATION);
             let next = location.and_then(|to| redirected(&address, to));
-            address = next.context("redirected to nowhere")?;
+            address = next.context("the redirect has no valid Location header")?;
             let is_tls = |uri: &Uri| uri.scheme() == Some(&Scheme::HTTPS);
             let is_safe = is_tls(&address) || !is_tls(&self.address);
-            ensure!(is_safe, "redirected to plain HTTP");
+            ensure!(is_safe, "rejected a redirect from HTTPS to plain HTTP");
         }
         bail!("redirected more than {MAX_REDIRECTS} times")
     }
@@ -81,7 +81,7 @@ fn text<'h>(headers: &'h HeaderMap, name: &HeaderName) -> Option<&'h str> {
     headers.get(name).and_then(|value| value.to_str().ok())
 }
 
-/// A location is a whole address, or a path of the same server.
+/// Resolves a `Location` header, which is either an absolute URL or a path on the same server.
 fn redirected(from: &Uri, to: &str) -> Option<Uri> {
     let mut parts = to.parse::<Uri>().ok()?.into_parts();
     if parts.scheme.is_none() {
@@ -91,11 +91,12 @@ fn redirected(from: &Uri, to: &str) -> Option<Uri> {
     Uri::from_parts(parts).ok()
 }
 
-/// The option is the PEM itself, the path of a file, or empty.
+/// Loads the `caCertificate` option, which is inline PEM or a file path. Returns `None` if the
+/// option is empty.
 async fn ca_certificate(option: &str) -> Result<Option<Vec<u8>>> {
     if option.is_empty() || option.contains("-----BEGIN") {
         return Ok((!option.is_empty()).then(|| option.into()));
     }
     let read = tokio::fs::read(option).await.map(Some);
-    read.with_context(|| format!("read the CA certificate {option}"))
+    read.with_context(|| format!("failed to read the CA certificate {option}"))
 }

@@ -1,4 +1,4 @@
-//! The validator that believes the tokens of a known key set, and where that set comes from.
+//! The JWKS validator, and the loading and refreshing of its key set.
 
 mod fetch;
 
@@ -20,27 +20,27 @@ use trilby_sentry_core::{
 
 use fetch::Fetcher;
 
-/// How often a file is looked at.
+/// Interval at which a JWKS file is checked for changes.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The validator that believes the tokens of a known key set. A set that can't be renewed goes on
-/// being used.
+/// Authenticates callers with JWTs signed by a trusted key set. If a refresh fails, the previous
+/// key set stays in use.
 #[derive(Clone, Debug)]
 pub struct Jwks {
     sentry: SpiffeId,
     keys: Arc<ArcSwap<KeySet>>,
 }
 
-/// Keeps the key set of a [`Jwks`] fresh.
+/// Background task that reloads the key set of a [`Jwks`] validator.
 #[derive(Debug)]
 pub struct Refresher {
     keys: Arc<ArcSwap<KeySet>>,
-    source: Source,
+    source: KeySetLoader,
 }
 
 #[derive(Debug)]
-enum Source {
-    /// With the time until the next request.
+enum KeySetLoader {
+    /// A remote key set, with the delay until the next fetch.
     Url(Box<Fetcher>, Duration),
     File(PathBuf, FileWatch),
     Inline,
@@ -49,29 +49,33 @@ enum Source {
 // === impl Jwks ===
 
 impl Jwks {
-    /// Loads the key set for the sentry of this ID.
+    /// Loads the initial key set. `sentry` is the SPIFFE ID that tokens must have as an audience.
     ///
     /// # Errors
-    /// If there is none: sentry must not start and refuse everybody.
+    /// Fails if the key set cannot be loaded. Sentry must not start in that case, because it would
+    /// reject every token.
     pub async fn open(options: KeySource, sentry: SpiffeId) -> Result<(Self, Refresher)> {
         let path = PathBuf::from(&options.source);
         let (keys, source) = if options.source.is_empty() {
             bail!("option source of the jwks token validator is empty")
         } else if options.is_url() {
             if options.source.starts_with("http://") {
-                tracing::warn!("the key set of the jwks token validator is fetched without TLS");
+                tracing::warn!(
+                    "the jwks token validator fetches its key set over plain HTTP; use an https \
+                     URL"
+                );
             }
-            let (server, (keys, kept)) = Fetcher::open(options).await?;
-            (keys, Source::Url(Box::new(server), kept))
+            let (fetcher, (keys, ttl)) = Fetcher::open(options).await?;
+            (keys, KeySetLoader::Url(Box::new(fetcher), ttl))
         } else if path.is_file() {
             let watch = FileWatch::new([path.clone()]).await;
-            (read(&path).await?, Source::File(path, watch))
+            (read(&path).await?, KeySetLoader::File(path, watch))
         } else {
             let keys = KeySet::inline(&options.source).context(
-                "option source of the jwks token validator must be a URL, a file or a key set \
-                 (JSON, or base64 of it)",
+                "option source of the jwks token validator must be a URL, a file path or an \
+                 inline key set (JSON or base64-encoded JSON)",
             )?;
-            (keys, Source::Inline)
+            (keys, KeySetLoader::Inline)
         };
         let keys = Arc::new(ArcSwap::from_pointee(keys));
         let refresher = Refresher {
@@ -81,10 +85,11 @@ impl Jwks {
         Ok((Self { sentry, keys }, refresher))
     }
 
-    /// What a caller is granted.
+    /// Authenticates a caller by its JWT. Returns the certificate attributes that the caller is
+    /// granted.
     ///
     /// # Errors
-    /// Why it gets nothing.
+    /// Fails if the request is malformed, or the token is missing, invalid or revoked.
     pub fn validate(&self, caller: &SigningCaller<'_>, token: &str) -> Result<Grant> {
         let (keys, now) = (self.keys.load(), trilby_runtime::now());
         Ok(jwks::validate(caller, token, &keys, &self.sentry, now)?)
@@ -92,7 +97,7 @@ impl Jwks {
 }
 
 async fn read(path: &Path) -> Result<KeySet> {
-    let reading = || format!("read the key set {}", path.display());
+    let reading = || format!("failed to read the JWKS file {}", path.display());
     let json = trilby_runtime::monitored(tokio::fs::read(path))
         .await
         .with_context(reading)?;
@@ -102,24 +107,27 @@ async fn read(path: &Path) -> Result<KeySet> {
 // === impl Refresher ===
 
 impl Refresher {
-    /// Renews the key set, for ever. Failures are logged and tried again.
+    /// Refreshes the key set until the task is cancelled. Failures are logged and retried.
     pub async fn run(mut self) {
         loop {
             match self.source.next().await {
                 Ok(keys) => self.keys.store(Arc::new(keys)),
                 Err(error) => {
                     let error = chain(&*error);
-                    tracing::warn!(error, "the key set could not be renewed; using the old one");
+                    tracing::warn!(
+                        error,
+                        "failed to refresh the JWKS; keeping the previous keys"
+                    );
                 }
             }
         }
     }
 }
 
-// === impl Source ===
+// === impl KeySetLoader ===
 
-impl Source {
-    /// Waits until the key set is due and gives the next one.
+impl KeySetLoader {
+    /// Waits until the file changes or the cached key set expires, then loads the key set again.
     async fn next(&mut self) -> Result<KeySet> {
         match self {
             Self::Inline => std::future::pending().await,
@@ -129,12 +137,12 @@ impl Source {
                 }
                 read(path).await
             }
-            Self::Url(server, wait) => {
+            Self::Url(fetcher, wait) => {
                 sleep(*wait).await;
-                let fetched = server.fetch().await;
-                let kept = fetched.as_ref().map(|(_, kept)| *kept);
-                *wait = kept.unwrap_or(server.options.min_refresh);
-                fetched.map(|(keys, _)| keys)
+                let result = fetcher.fetch().await;
+                let ttl = result.as_ref().map(|(_, ttl)| *ttl);
+                *wait = ttl.unwrap_or(fetcher.options.min_refresh);
+                result.map(|(keys, _)| keys)
             }
         }
     }

@@ -1,7 +1,8 @@
-//! Tells of pods that will outlive the last root they know.
+//! Reports pods whose sidecars trust only root certificates that are about to expire.
 //!
-//! Their pods get a condition, and an Event, when that root has 60, 30 and 7 days left. Several
-//! replicas may do this at once: the condition is written for the version of the pod that was read.
+//! Each such pod gets a condition and an Event 60, 30 and 7 days before its last root certificate
+//! expires. Several sentry replicas can safely report at the same time, because each write uses the
+//! pod's `resourceVersion` as a precondition.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -19,10 +20,11 @@ use super::pods::{CONDITION, Pods, Sidecar};
 use super::restart;
 use crate::{authority::Authority, metrics::Metrics};
 
-/// How often pods are looked over.
+/// Interval between checks of all pods.
 const POLL_INTERVAL: Duration = Duration::from_mins(1);
 
-/// Tells of pods that will outlive the last root they know.
+/// Reports pods whose trust anchors are about to expire. Also restarts the workloads of these pods
+/// if restarts are allowed.
 pub struct TrustAnchorMonitor {
     client: Client,
     pods: Arc<Pods>,
@@ -34,7 +36,7 @@ pub struct TrustAnchorMonitor {
 // === impl TrustAnchorMonitor ===
 
 impl TrustAnchorMonitor {
-    /// Watches over these pods.
+    /// Creates a monitor for the sidecars in `pods`.
     pub fn new(
         client: Client,
         pods: Arc<Pods>,
@@ -50,7 +52,7 @@ impl TrustAnchorMonitor {
         }
     }
 
-    /// Polls, for ever.
+    /// Checks all pods periodically until the task is cancelled.
     pub async fn run(self) {
         self.pods.synced().await;
         let mut ticks = interval(POLL_INTERVAL);
@@ -61,23 +63,25 @@ impl TrustAnchorMonitor {
         }
     }
 
-    /// Looks at all pods once.
+    /// Checks all pods once: updates metrics, sets conditions and restarts workloads.
     pub async fn poll(&self, now: Timestamp) {
         let bundle = self.authority.current().roots();
         let stage = |sidecar: &Sidecar| sidecar.roots.within(&bundle).expiry(now);
         let sidecars = self.pods.sidecars(|sidecar| stage(sidecar).is_some());
-        for one in ExpiryStage::ALL {
-            let near = sidecars.iter().filter(|it| stage(it) == Some(one));
-            self.metrics.sidecars(one, near.count());
+        for level in ExpiryStage::ALL {
+            let expiring = sidecars
+                .iter()
+                .filter(|sidecar| stage(sidecar) == Some(level));
+            self.metrics.sidecars(level, expiring.count());
         }
         let mut owners = BTreeSet::new();
         for sidecar in &sidecars {
-            let end = sidecar.roots.within(&bundle).end();
+            let end = sidecar.roots.within(&bundle).not_after();
             if let Some(stage) = stage(sidecar) {
                 self.notify(sidecar, end, stage, now).await;
             }
-            // Only where a new pod would last longer than this one.
-            owners.extend(sidecar.owner.clone().filter(|_| end < bundle.end()));
+            // Restart only if a new pod would receive a root that expires later.
+            owners.extend(sidecar.owner.clone().filter(|_| end < bundle.not_after()));
         }
         if let Some(root) = bundle.last_fingerprint() {
             let (client, root) = (&self.client, root.to_string());
@@ -96,8 +100,9 @@ impl TrustAnchorMonitor {
             return;
         }
         let note = end.map_or_else(
-            || "this sidecar trusts only removed CA certificates; restart the pod".to_owned(),
-            |end| format!("the CA certificates of this sidecar expire at {end}; restart the pod"),
+            || "none of the root certificates that this sidecar trusts is still in the trust \
+                 bundle; restart the pod".to_owned(),
+            |end| format!("the root certificates that this sidecar trusts expire at {end}; restart the pod"),
         );
         let condition = json!({
             "type": CONDITION,
@@ -108,15 +113,15 @@ impl TrustAnchorMonitor {
         });
         if let Err(error) = self.set_condition(&sidecar.pod, &condition).await {
             let error = trilby_runtime::chain(&error);
-            tracing::warn!(error, pod = ?sidecar.pod.name, "a condition could not be written");
+            tracing::warn!(error, pod = ?sidecar.pod.name, "failed to set pod condition");
         } else {
             let (events, reason) = (&self.events, Reason::TrustAnchorsExpiring.name());
             events.warn(&sidecar.pod, "Poll", reason, &note).await;
         }
     }
 
-    /// The version of the pod goes along: another replica that was first makes this one fail,
-    /// and so there is one Event.
+    /// Sets `condition` on the pod, with the pod's `resourceVersion` as a precondition. The patch
+    /// fails if another replica wrote first. Only one replica therefore publishes the Event.
     async fn set_condition(
         &self,
         pod: &ObjectReference,

@@ -1,5 +1,5 @@
-//! The validator that asks the API server whose token it was given, and what else sentry does in a
-//! cluster.
+//! The Kubernetes validator and sentry's other Kubernetes-only tasks. The validator authenticates
+//! service account tokens with the API server.
 
 mod expiry;
 mod pods;
@@ -16,7 +16,7 @@ use tokio::time::timeout;
 use trilby_config::name::is_subdomain;
 use trilby_crds::configuration::Configuration;
 use trilby_identity_core::{SpiffeId, TrustDomain};
-use trilby_net::{Quota, Source};
+use trilby_net::{Quota, SourceAddress};
 use trilby_sentry_core::validator::{
     Grant, SigningCaller,
     kubernetes::{self, ControlPlane, LEGACY_AUDIENCE, ServiceAccount, TrustDomainSource},
@@ -25,22 +25,23 @@ use trilby_sentry_core::validator::{
 pub use expiry::TrustAnchorMonitor;
 pub(crate) use pods::dependent_pod;
 pub use pods::{Namespaces, Pods};
-pub(crate) use reachable::follow_api_server;
+pub(crate) use reachable::monitor_api_server;
 pub(crate) use wait::until_ready;
 
-/// Tokens that the API server reviews at once for one address, behind which may be the sidecars of
-/// a whole node. Anybody may bring any token, and a flood from one address must hold up no other.
-const MAX_REVIEWS: usize = 4;
+/// Maximum number of concurrent `TokenReview` requests per client address. The limit prevents a
+/// flood of requests from one address from delaying other clients. It applies per address because
+/// clients are not authenticated yet. All sidecars of a node may share one address.
+const MAX_CONCURRENT_REVIEWS: usize = 4;
 
-/// How long a caller waits until others of its address had their tokens reviewed.
+/// Maximum time that a request waits for a free `TokenReview` slot for its client address.
 const REVIEW_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The validator that asks the API server whose token it was given, anew for each call: a token
-/// ends with its pod.
+/// Authenticates callers by sending their service account token to the API server. Results are not
+/// cached, because a token becomes invalid when its pod is deleted.
 #[derive(Clone)]
 pub struct Kubernetes {
     client: Client,
-    reviews: Quota<Source>,
+    reviews: Quota<SourceAddress>,
     pods: Arc<Pods>,
     own: ControlPlane,
     audiences: Vec<String>,
@@ -49,21 +50,23 @@ pub struct Kubernetes {
 // === impl Kubernetes ===
 
 impl Kubernetes {
-    /// A validator for the sentry of this ID.
+    /// Creates a validator that accepts tokens for the audience `sentry` or the legacy audience.
     pub fn new(client: Client, pods: Arc<Pods>, own: ControlPlane, sentry: &SpiffeId) -> Self {
         Self {
             client,
-            reviews: Quota::new(MAX_REVIEWS),
+            reviews: Quota::new(MAX_CONCURRENT_REVIEWS),
             pods,
             own,
             audiences: vec![LEGACY_AUDIENCE.to_owned(), sentry.to_string()],
         }
     }
 
-    /// What a caller at this address is granted.
+    /// Authenticates a caller that connects from `source`. Returns the certificate attributes that
+    /// the caller is granted.
     ///
     /// # Errors
-    /// Why it gets nothing.
+    /// Fails if the request or token is invalid, the claimed identity does not match the pod, or a
+    /// request to the API server fails.
     pub async fn validate(
         &self,
         caller: &SigningCaller<'_>,
@@ -78,17 +81,18 @@ impl Kubernetes {
         let trust_domain = match kubernetes::authorize(caller, &account, &pod, &self.own)? {
             TrustDomainSource::Known(trust_domain) => trust_domain,
             TrustDomainSource::Configuration(name) => {
-                self.configured(caller.namespace, &name).await?
+                self.configured_trust_domain(caller.namespace, &name)
+                    .await?
             }
         };
         Ok(pod.grant(trust_domain))
     }
 
     async fn review(&self, token: &str, source: IpAddr) -> Result<ServiceAccount> {
-        let share = timeout(REVIEW_TIMEOUT, self.reviews.take(source.into())).await;
-        let _share = share
+        let permit = timeout(REVIEW_TIMEOUT, self.reviews.take(source.into())).await;
+        let _permit = permit
             .ok()
-            .context("token review failed: too many tokens from this address at once")?;
+            .context("token review failed: too many concurrent requests from this address")?;
         let review = TokenReview {
             spec: TokenReviewSpec {
                 token: Some(token.to_owned()),
@@ -103,19 +107,21 @@ impl Kubernetes {
         Ok(kubernetes::service_account(&status)?)
     }
 
-    /// Read anew for each call: few apps name a Configuration with a trust domain, and a
-    /// change of it must count at once.
-    async fn configured(&self, namespace: &str, name: &str) -> Result<TrustDomain> {
-        // It goes into a path as it is, and whoever makes pods chooses it.
+    /// Reads the trust domain from an app's Configuration. The result is not cached, because few
+    /// apps set a trust domain and a change must take effect immediately.
+    async fn configured_trust_domain(&self, namespace: &str, name: &str) -> Result<TrustDomain> {
+        // The name comes from an untrusted pod annotation and goes into the URL path unescaped.
         ensure!(is_subdomain(name), "failed to get configuration");
         let configurations = Api::<Configuration>::namespaced(self.client.clone(), namespace);
         let found = configurations.get(name).await.map_err(|error| {
             let error = trilby_runtime::chain(&error);
-            tracing::warn!(error, "Configuration {namespace}/{name} could not be read");
+            tracing::warn!(error, namespace, name, "failed to get Configuration");
             anyhow!("failed to get configuration")
         })?;
         let access = found.spec.and_then(|spec| spec.access_control);
-        let name = access.and_then(|it| it.trust_domain).unwrap_or_default();
+        let name = access
+            .and_then(|access| access.trust_domain)
+            .unwrap_or_default();
         Ok(kubernetes::configured_trust_domain(&name)?)
     }
 }

@@ -1,5 +1,5 @@
-//! The pods of the cluster that have a sidecar, as far as they matter for identities and for the
-//! life of roots.
+//! A cache of the pods that have a sidecar. It keeps only the fields that are needed for
+//! authentication and CA rotation.
 
 use std::{collections::HashMap, pin::pin, sync::Arc};
 
@@ -19,86 +19,93 @@ use trilby_sentry_core::{
 
 use super::restart::Owner;
 
-/// The condition of pods whose last known root ends soon.
+/// Type of the pod condition that reports that all root certificates of the pod's sidecar expire
+/// soon.
 pub(super) const CONDITION: &str = "trilby.dev/TrustAnchorsExpiring";
 
-/// What the injector labels the pods with that it gave a sidecar. Others that ask for an identity
-/// are few, and read one by one: so a watch needs not bring every pod of the cluster.
-const INJECTED: &str = "dapr.io/sidecar-injected";
+/// Label that the injector sets on pods with a sidecar. Only these pods are watched. The few other
+/// pods that request a certificate are fetched individually.
+const INJECTED_LABEL: &str = "dapr.io/sidecar-injected";
 
-/// The services of the control plane, which are ready only with a certificate.
-const SERVICES: &str = "app in (dapr-operator,dapr-placement-server,dapr-scheduler-server,\
+/// Label selector for the pods of the control plane services. These pods become ready only after
+/// they have a certificate.
+const SERVICES_SELECTOR: &str = "app in (dapr-operator,dapr-placement-server,dapr-scheduler-server,\
     dapr-sentry,dapr-sidecar-injector)";
 
-/// Which namespaces matter to a sentry.
+/// The namespaces that sentry works with.
 #[derive(Clone, Debug)]
 pub struct Namespaces {
-    /// Its own, which the sidecars of its control plane know.
+    /// The namespace that sentry runs in. Sidecars are configured with this namespace as their
+    /// control plane namespace.
     pub own: String,
-    /// The one whose pods it may see, if it is not all.
+    /// The only namespace in which pods are watched, or `None` for all namespaces.
     pub watched: Option<String>,
 }
 
-/// A running sidecar that was given roots.
+/// A running sidecar and the root certificates that it was started with.
 #[derive(Clone, Debug)]
 pub(super) struct Sidecar {
-    /// Its pod, in the version that was read: so that of several replicas one writes to it.
+    /// Reference to the sidecar's pod. It includes the `resourceVersion`, so that only one replica
+    /// succeeds in updating the pod.
     pub(super) pod: ObjectReference,
-    /// What made its pod.
+    /// The controller that owns the pod, if any.
     pub(super) owner: Option<Owner>,
-    /// The reason that its pod's condition gives already.
+    /// Reason of the pod's existing [`CONDITION`], if it has one.
     pub(super) notified: Option<String>,
-    /// The roots it was given.
+    /// The root certificates that the sidecar was started with.
     pub(super) roots: Arc<KnownRoots>,
 }
 
-/// The pods of the cluster that have a sidecar, kept by a watch. A pod that the watch has not
-/// brought yet is read directly, so that a sidecar which starts at once is not refused.
+/// A watch-based cache of the pods that have a sidecar. A sidecar can call sentry before its pod is
+/// in the cache. In that case, the pod is fetched from the API server.
 pub struct Pods {
     client: Client,
     namespaces: Namespaces,
-    known: RwLock<HashMap<Key, Known>>,
-    /// Pods share the few texts there are.
+    known: RwLock<HashMap<Key, CachedPod>>,
+    /// A cache of parsed root certificates, keyed by their PEM text. Most pods share one of a few
+    /// distinct values.
     roots: RwLock<HashMap<String, Arc<KnownRoots>>>,
     synced: watch::Sender<bool>,
 }
 
-/// Namespace and name.
+/// Namespace and name of a pod.
 type Key = (String, String);
-type Known = (Pod, Option<Sidecar>);
+type CachedPod = (Pod, Option<Sidecar>);
 
-/// A pod whose sidecar trusts a root that has not ended, if there is one, and if the control plane
-/// still runs by the authority before.
+/// Returns the name of a pod that still depends on a lost CA, if there is one. A pod counts if its
+/// sidecar trusts an unexpired root and at least one control plane service is ready.
 ///
-/// Anybody can make a pod that looks like one with a sidecar, so that alone proves nothing. Where
-/// no service is ready, as at an install, there is also nothing to protect: the key of the old root
-/// is lost, and its sidecars are told to restart.
+/// Finding such a sidecar is not enough, because any user can create a pod that appears to have a
+/// sidecar. If no service is ready, for example during an install, there is no working control
+/// plane to protect. In that case, the old CA's key stays lost, and sentry reports that the pods
+/// that trust the old CA need a restart.
 pub(crate) async fn dependent_pod(
     client: Client,
     namespaces: &Namespaces,
     now: Timestamp,
 ) -> Result<Option<String>, kube::Error> {
     let services = Api::namespaced(client.clone(), &namespaces.own);
-    if find(services, SERVICES, is_ready).await?.is_none() {
+    if find(services, SERVICES_SELECTOR, is_ready).await?.is_none() {
         return Ok(None);
     }
     let trusts = |pod: &PodObject| {
-        let end = roots(pod, &namespaces.own).and_then(|text| KnownRoots::from_pem(text).end());
+        let end =
+            roots(pod, &namespaces.own).and_then(|text| KnownRoots::from_pem(text).not_after());
         end.is_some_and(|end| end > now)
     };
     let pods = scoped_api(client, namespaces.watched.as_deref());
-    find(pods, INJECTED, trusts).await
+    find(pods, INJECTED_LABEL, trusts).await
 }
 
-/// The first pod of the selected ones for which this holds, by namespace and name.
+/// Returns `namespace/name` of the first pod that matches both `selector` and `predicate`.
 async fn find(
     pods: Api<PodObject>,
     selector: &str,
-    holds: impl Fn(&PodObject) -> bool,
+    predicate: impl Fn(&PodObject) -> bool,
 ) -> Result<Option<String>, kube::Error> {
     let mut pods = pin!(list(pods, ListParams::default().labels(selector)));
     while let Some(pod) = pods.try_next().await? {
-        if holds(&pod) {
+        if predicate(&pod) {
             let (namespace, name) = key(&pod);
             return Ok(Some(format!("{namespace}/{name}")));
         }
@@ -115,14 +122,16 @@ fn conditions(pod: &PodObject) -> impl Iterator<Item = &PodCondition> {
     status.flat_map(|status| status.conditions.iter().flatten())
 }
 
-/// Whether it serves, and goes on doing so.
+/// Returns true if the pod is ready and not being deleted.
 fn is_ready(pod: &PodObject) -> bool {
-    let is_ready = |one: &PodCondition| one.type_ == "Ready" && one.status == "True";
+    let is_ready =
+        |condition: &PodCondition| condition.type_ == "Ready" && condition.status == "True";
     pod.metadata.deletion_timestamp.is_none() && conditions(pod).any(is_ready)
 }
 
-/// The roots that its sidecar was given, as long as it runs, by the control plane of this
-/// namespace: others have roots of their own.
+/// Returns the trust anchors of the pod's sidecar as PEM. Returns `None` if the pod has terminated.
+/// Also returns `None` if the pod uses a control plane outside the namespace `own`, because that
+/// control plane has different roots.
 fn roots<'p>(pod: &'p PodObject, own: &str) -> Option<&'p str> {
     let status = pod.status.as_ref();
     let phase = status.and_then(|status| status.phase.as_deref());
@@ -157,14 +166,19 @@ fn identity(object: &PodObject) -> Pod {
     pod
 }
 
-/// Native sidecars first, then the ordinary containers, each in the order of the spec.
+/// Returns the pod's container images: first the native sidecars, then the regular containers. Each
+/// group is in the order of the pod spec.
 fn images(pod: &PodObject) -> Vec<Image> {
     let (Some(spec), status) = (&pod.spec, pod.status.as_ref()) else {
         return Vec::new();
     };
-    let first = status.and_then(|status| status.init_container_statuses.as_ref());
-    let others = status.and_then(|status| status.container_statuses.as_ref());
-    let statuses: Vec<_> = first.into_iter().chain(others).flatten().collect();
+    let init_statuses = status.and_then(|status| status.init_container_statuses.as_ref());
+    let main_statuses = status.and_then(|status| status.container_statuses.as_ref());
+    let statuses: Vec<_> = init_statuses
+        .into_iter()
+        .chain(main_statuses)
+        .flatten()
+        .collect();
     let image = |container: &Container| {
         let status = statuses.iter().find(|status| status.name == container.name);
         let id = status.map_or("", |status| &status.image_id);
@@ -172,14 +186,15 @@ fn images(pod: &PodObject) -> Vec<Image> {
         Image::new(&container.name, reference, id)
     };
     let sidecars = spec.init_containers.iter().flatten();
-    let sidecars = sidecars.filter(|one| one.restart_policy.as_deref() == Some("Always"));
+    let sidecars =
+        sidecars.filter(|container| container.restart_policy.as_deref() == Some("Always"));
     sidecars.chain(&spec.containers).map(image).collect()
 }
 
 // === impl Pods ===
 
 impl Pods {
-    /// No pods yet; [`Pods::run`] brings them.
+    /// Creates an empty cache, which [`Pods::run`] fills.
     pub fn new(client: Client, namespaces: Namespaces) -> Self {
         Self {
             client,
@@ -190,41 +205,44 @@ impl Pods {
         }
     }
 
-    /// Follows the pods, for ever.
+    /// Watches pods and updates the cache until the task is cancelled.
     pub async fn run(self: Arc<Self>) {
         let api = scoped_api::<PodObject>(self.client.clone(), self.namespaces.watched.as_deref());
         let pods = Arc::clone(&self);
         let reduce = move |pod| Some(pods.reduce(&pod));
-        let params = ListParams::default().labels(INJECTED);
+        let params = ListParams::default().labels(INJECTED_LABEL);
         let mut events = pin!(watch_reduced(api, "Pod", params, reduce));
         while let Some(event) = events.next().await {
             self.handle_event(event);
         }
     }
 
-    /// Ends when the first list of pods is in.
+    /// Waits until the initial list of pods has been received.
     pub async fn synced(&self) {
-        // The sender lives in self, so waiting can't fail.
+        // `self` owns the sender, so waiting cannot fail.
         let _ = self.synced.subscribe().wait_for(|synced| *synced).await;
     }
 
-    /// The pod of this name that the token was made for. Waits for the first list of pods.
+    /// Returns the pod `name` in the service account's namespace. First waits for the initial list
+    /// of pods. Fetches the pod from the API server if the pod is not cached, or if the cached UID
+    /// differs from the UID in the token.
     pub(super) async fn find(&self, account: &ServiceAccount, name: &str) -> Option<Pod> {
         self.synced().await;
         let key = (account.namespace.clone(), name.to_owned());
         let known = self.known.read().get(&key).map(|(pod, _)| pod.clone());
-        if let Some(pod) = known.filter(|pod| pod.is_of(account)) {
+        if let Some(pod) = known.filter(|pod| pod.matches_token(account)) {
             return Some(pod);
         }
         let pods = Api::namespaced(self.client.clone(), &account.namespace);
         let found = pods.get(name).await.inspect_err(|error| {
             let (error, namespace) = (chain(error), &key.0);
-            tracing::warn!(error, "cannot read pod {namespace}/{name}");
+            tracing::warn!(error, namespace, name, "failed to get pod");
         });
         found.ok().map(|pod| identity(&pod))
     }
 
-    /// The different sets of roots that running sidecars know, once all are known.
+    /// Returns the distinct sets of roots that running sidecars trust, or `None` until the pods
+    /// have been listed.
     pub(crate) fn roots(&self) -> Option<Vec<KnownRoots>> {
         let mut roots = self.roots.write();
         roots.retain(|_, roots| Arc::strong_count(roots) > 1);
@@ -232,14 +250,17 @@ impl Pods {
         self.synced.borrow().then(known)
     }
 
-    /// The running sidecars for which this holds.
-    pub(super) fn sidecars(&self, holds: impl Fn(&Sidecar) -> bool) -> Vec<Sidecar> {
+    /// Returns the running sidecars that match `predicate`.
+    pub(super) fn sidecars(&self, predicate: impl Fn(&Sidecar) -> bool) -> Vec<Sidecar> {
         let known = self.known.read();
         let sidecars = known.values().filter_map(|(_, sidecar)| sidecar.as_ref());
-        sidecars.filter(|sidecar| holds(sidecar)).cloned().collect()
+        sidecars
+            .filter(|sidecar| predicate(sidecar))
+            .cloned()
+            .collect()
     }
 
-    fn handle_event(&self, event: Event<(Key, Known)>) {
+    fn handle_event(&self, event: Event<(Key, CachedPod)>) {
         match event {
             Event::Reset(pods) => {
                 *self.known.write() = pods.into_iter().collect();
@@ -250,8 +271,8 @@ impl Pods {
         }
     }
 
-    /// What is kept of a pod.
-    fn reduce(&self, object: &PodObject) -> (Key, Known) {
+    /// Reduces a pod to its cache key and cache entry.
+    fn reduce(&self, object: &PodObject) -> (Key, CachedPod) {
         let roots = roots(object, &self.namespaces.own).map(|text| self.intern(text));
         let sidecar = roots.map(|roots| {
             let (metadata, mut pod) = (&object.metadata, object.object_ref(&()));

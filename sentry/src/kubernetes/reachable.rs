@@ -1,4 +1,4 @@
-//! Whether the API server answers.
+//! Ties sentry's readiness to whether the API server is reachable.
 
 use std::time::Duration;
 
@@ -6,19 +6,21 @@ use kube::Client;
 use tokio::time::{sleep, timeout};
 use trilby_runtime::{Target, chain};
 
-/// Between two questions while it answers, and while it does not.
+/// Intervals between probes. The first applies while the API server is reachable, and the second
+/// while it is unreachable.
 const INTERVALS: [Duration; 2] = [Duration::from_secs(10), Duration::from_secs(2)];
-/// An answer that is later than this is of no use to sidecars either.
+/// Timeout of a probe. If the API server takes longer to respond, it is also too slow for sidecars.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Keeps sentry ready for as long as the API server answers. Without it each token is refused, and
-/// other replicas may still have a way to it.
-pub(crate) async fn follow_api_server(client: Client, target: Target) {
+/// Reports sentry as ready only while the API server is reachable. Without the API server, this
+/// replica rejects every service account token. Other replicas may still reach the API server and
+/// can serve the requests.
+pub(crate) async fn monitor_api_server(client: Client, target: Target) {
     let mut was_reachable = true;
     loop {
         let error = match timeout(TIMEOUT, client.apiserver_version()).await {
             Ok(Ok(_)) => None,
-            Ok(Err(kube::Error::Api(refusal))) if refusal.code < 500 => None,
+            Ok(Err(kube::Error::Api(status))) if status.code < 500 => None,
             Ok(Err(error)) => Some(chain(&error)),
             Err(error) => Some(chain(&error)),
         };
@@ -27,10 +29,10 @@ pub(crate) async fn follow_api_server(client: Client, target: Target) {
         if let Some(error) = error.filter(|_| was_reachable) {
             tracing::warn!(
                 error,
-                "the API server does not answer: no certificates are issued until it does"
+                "failed to reach the API server; no certificates are issued until it is reachable"
             );
         } else if is_reachable && !was_reachable {
-            tracing::info!("the API server answers again");
+            tracing::info!("the API server is reachable again");
         }
         was_reachable = is_reachable;
         sleep(INTERVALS[usize::from(!is_reachable)]).await;
@@ -43,26 +45,26 @@ mod tests {
     use std::sync::atomic::{AtomicBool, Ordering};
 
     use serde_json::json;
-    use trilby_k8s::testing::answers;
+    use trilby_k8s::testing::scripted_api;
     use trilby_runtime::Health;
 
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn is_ready_while_the_api_server_answers() {
+    async fn is_ready_only_while_api_server_is_reachable() {
         let is_down = Arc::new(AtomicBool::new(false));
         let down = Arc::clone(&is_down);
         let version = json!({"major": "1", "minor": "34", "gitVersion": "v1.34.0", "gitCommit": "",
             "gitTreeState": "", "buildDate": "", "goVersion": "", "compiler": "", "platform": ""});
-        let refusal = json!({"kind": "Status", "message": "no etcd", "code": 500});
-        let api = answers(move |_, _| {
+        let failure = json!({"kind": "Status", "message": "no etcd", "code": 500});
+        let api = scripted_api(move |_, _| {
             if down.load(Ordering::SeqCst) {
-                return (500, refusal.clone());
+                return (500, failure.clone());
             }
             (200, version.clone())
         });
         let health = Health::default();
-        let following = follow_api_server(api.client(), health.target("api-server"));
+        let monitor = monitor_api_server(api.client(), health.target("api-server"));
         let seen = async {
             for expected in [true, false, true] {
                 is_down.store(!expected, Ordering::SeqCst);
@@ -71,7 +73,7 @@ mod tests {
             }
         };
         tokio::select! {
-            () = following => unreachable!("it goes on for ever"),
+            () = monitor => unreachable!("the probe loop never returns"),
             () = seen => {}
         }
     }

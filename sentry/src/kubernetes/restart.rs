@@ -1,5 +1,6 @@
-//! Restarts workloads whose sidecars will outlive their roots, as `kubectl rollout restart` does,
-//! where the annotation `trilby.dev/restart-window` of the namespace says when.
+//! Restarts a workload if its sidecars trust only root certificates that expire soon. The restart
+//! works like `kubectl rollout restart`. The Namespace annotation `trilby.dev/restart-window` sets
+//! the time window in which restarts are allowed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,18 +13,20 @@ use trilby_k8s::{Events, is_forbidden};
 use trilby_runtime::chain;
 use trilby_sentry_core::restart_window;
 
-/// On a Namespace: when workloads may be restarted.
+/// Namespace annotation that sets the time window in which workloads may be restarted.
 const WINDOW: &str = "trilby.dev/restart-window";
-/// On the template of pods: the root for which they were restarted. Several replicas write the
-/// same.
+/// Pod template annotation that triggers a restart. Its value is the fingerprint of the root
+/// certificate that the restart should deliver to the sidecars. All sentry replicas write the same
+/// value, so the workload restarts only once.
 const ROOT: &str = "trilby.dev/trust-anchors";
-/// Kinds that replace their pods when the template changes.
+/// Workload kinds that replace their pods when the pod template changes.
 const KINDS: [&str; 3] = ["Deployment", "StatefulSet", "DaemonSet"];
 
-/// What made a pod: namespace, kind and name.
+/// Namespace, kind and name of a pod's controller.
 pub(super) type Owner = (String, String, String);
 
-/// Restarts them for this root, unless that was done.
+/// Restarts each workload in `owners` if `now` is within the restart window of the workload's
+/// namespace. Skips workloads that were already restarted to pick up the root certificate `root`.
 pub(super) async fn restart(
     client: &Client,
     events: &Events,
@@ -41,7 +44,7 @@ pub(super) async fn restart(
             && let Err(error) = restart_one(client, events, [&namespace, &kind, &name], root).await
         {
             let error = chain(&error);
-            tracing::warn!(error, "{kind} {namespace}/{name} could not be restarted");
+            tracing::warn!(error, kind, namespace, name, "failed to restart workload");
         }
     }
 }
@@ -50,27 +53,27 @@ async fn is_open(client: &Client, namespace: &str, now: Timestamp) -> bool {
     let namespaces = Api::<Namespace>::all(client.clone());
     let window = match namespaces.get_metadata(namespace).await {
         Ok(found) => found.annotations().get(WINDOW).cloned(),
-        // The right to restart workloads is one that sentry need not have.
+        // The RBAC permissions for restarting workloads are optional.
         Err(error) if is_forbidden(&error) => None,
         Err(error) => {
             let error = chain(&error);
-            tracing::warn!(error, "Namespace {namespace} could not be read");
+            tracing::warn!(error, namespace, "failed to get Namespace");
             None
         }
     };
     window.is_some_and(|window| {
         restart_window::is_open(&window, now).unwrap_or_else(|| {
             tracing::warn!(
-                "{WINDOW} of Namespace {namespace} is ignored: \"{window}\" is not valid; write \
-                 \"always\", \"02:00-04:30\" or \"Sat,Sun 22:00-03:00\" (UTC)"
+                "ignoring invalid {WINDOW} \"{window}\" on Namespace {namespace}; use a value \
+                 such as \"always\", \"02:00-04:30\" or \"Sat,Sun 22:00-03:00\" (UTC)"
             );
             false
         })
     })
 }
 
-/// Marks the template of the workload, whose controller then replaces the pods in the way that the
-/// workload states.
+/// Annotates the workload's pod template. The workload's controller then replaces the pods
+/// according to the update strategy.
 async fn restart_one(
     client: &Client,
     events: &Events,
@@ -103,7 +106,9 @@ async fn restart_one(
     let params = PatchParams::default();
     workloads.patch(&name, &params, &patch).await?;
     let (about, reason) = (found.object_ref(&resource), "RestartedForTrustAnchors");
-    let note = format!("restarted within {WINDOW}: the CA certificates of its sidecars expire");
+    let note = format!(
+        "restarted during {WINDOW} because the root certificates of its sidecars expire soon"
+    );
     tracing::info!("{kind} {namespace}/{name}: {note}");
     events.inform(&about, "Restart", reason, &note).await;
     Ok(())

@@ -1,6 +1,8 @@
-//! Waits for what a cluster lacks, and says on sentry's own pod what that is.
+//! Retries startup steps that depend on cluster resources, and reports failures as Events on
+//! sentry's own pod.
 //!
-//! Ending would be no help: somebody has to put it there, and looks at the pod that isn't ready.
+//! Sentry does not exit on these failures, because a restart would not fix the resource. An
+//! administrator has to fix it, and can find the cause by inspecting the unready pod.
 
 use std::time::Duration;
 
@@ -13,15 +15,17 @@ use trilby_runtime::Backoff;
 const MIN_WAIT: Duration = Duration::from_millis(250);
 const MAX_WAIT: Duration = Duration::from_secs(10);
 
-/// Tries until it works. What fails twice for the same reason becomes an Event of sentry's pod in
-/// `namespace`; what is there a moment later, as at an install, does not.
+/// Retries `attempt` with backoff until it succeeds.
+///
+/// If `attempt` fails twice in a row with the same error, an Event is published on sentry's pod in
+/// `namespace`. Brief failures are normal during an install and produce no Event.
 pub(crate) async fn until_ready<T, F: Future<Output = Result<T>>>(
     client: &Client,
     namespace: &str,
     attempt: impl Fn() -> F,
 ) -> T {
     let mut backoff = Backoff::new(MIN_WAIT, MAX_WAIT);
-    let (mut last, mut is_told) = (String::new(), false);
+    let (mut last, mut is_reported) = (String::new(), false);
     loop {
         let reason = match attempt().await {
             Ok(done) => return done,
@@ -29,15 +33,16 @@ pub(crate) async fn until_ready<T, F: Future<Output = Result<T>>>(
         };
         if reason != last {
             tracing::warn!("sentry is not ready yet: {reason}");
-            (last, is_told) = (reason, false);
-        } else if !is_told {
-            is_told = notify(client, namespace, &last).await.unwrap_or(false);
+            (last, is_reported) = (reason, false);
+        } else if !is_reported {
+            is_reported = notify(client, namespace, &last).await.unwrap_or(false);
         }
         backoff.wait().await;
     }
 }
 
-/// `None` where there is no such pod, as in a process outside of the cluster.
+/// Publishes a Warning Event on sentry's own pod. Returns `None` if the pod cannot be read, for
+/// example when sentry runs outside the cluster.
 async fn notify(client: &Client, namespace: &str, reason: &str) -> Option<bool> {
     let pods = Api::<Pod>::namespaced(client.clone(), namespace);
     let own = rustix::system::uname();
@@ -53,14 +58,14 @@ mod tests {
 
     use anyhow::ensure;
     use serde_json::json;
-    use trilby_k8s::testing::answers;
+    use trilby_k8s::testing::scripted_api;
 
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn says_on_its_pod_what_it_waits_for() {
+    async fn reports_repeated_failure_as_event_on_own_pod() {
         let pod = json!({"metadata": {"name": "dapr-sentry-1", "uid": "u"}});
-        let api = answers(move |_, _| (200, pod.clone()));
+        let api = scripted_api(move |_, _| (200, pod.clone()));
         let attempts = AtomicU32::default();
         let attempt = || async {
             let attempt = attempts.fetch_add(1, Ordering::SeqCst);

@@ -1,4 +1,4 @@
-//! Where the certificate authority is kept.
+//! Storage backends for the CA.
 
 mod files;
 mod secret;
@@ -13,16 +13,16 @@ use trilby_sentry_core::{
 
 pub use secret::Secret;
 
-/// A place that holds an authority.
+/// The storage backend of the CA.
 pub enum Store {
-    /// Files of this machine, with these paths.
+    /// Local files at the given paths.
     Files(Names),
     /// A Secret, with a public copy of the trust anchors in a `ConfigMap`.
     Secret(Secret),
 }
 
-/// The objects of a cluster as they were read: by them a write tells whether they changed
-/// meanwhile.
+/// The Secret and `ConfigMap` as they were read, or `None` if the CA is stored in files. The
+/// resource versions of the two objects are used to detect concurrent changes when writing.
 pub(crate) type Objects = Option<Box<(SecretObject, ConfigMap)>>;
 
 // === impl Store ===
@@ -38,17 +38,17 @@ impl Store {
         }
     }
 
-    /// Writes what a plan wants, or nothing, if somebody else wrote since the objects were read:
-    /// then it says false.
-    pub(crate) async fn write(&self, plan: &Plan, read: Objects) -> Result<bool> {
-        match (self, read) {
-            (Self::Secret(secret), Some(read)) => secret.write(plan, *read).await,
+    /// Writes the changes in `plan`. Returns false and writes nothing if the Secret has changed
+    /// since it was read.
+    pub(crate) async fn write(&self, plan: &Plan, objects: Objects) -> Result<bool> {
+        match (self, objects) {
+            (Self::Secret(secret), Some(objects)) => secret.write(plan, *objects).await,
             _ => files::write(&plan.store).map(|()| true),
         }
     }
 
-    /// A pod whose sidecar trusts a root that has not ended, if there is one, and if services of
-    /// the control plane run by that root too.
+    /// Returns the name of a pod whose sidecar trusts an unexpired root. Returns `None` if no
+    /// control plane service is ready, or if the store uses files.
     pub(crate) async fn dependent_pod(&self, now: Timestamp) -> Result<Option<String>> {
         match self {
             Self::Files(_) => Ok(None),
@@ -56,7 +56,8 @@ impl Store {
         }
     }
 
-    /// Tells those who look at the objects. Failing at that is no reason to stop signing.
+    /// Publishes a Kubernetes Event if the store is a Secret. A failure is only logged, so that
+    /// sentry keeps signing.
     pub(crate) async fn notify(&self, event: &BundleEvent) {
         if let Self::Secret(secret) = self {
             secret.notify(event).await;

@@ -1,7 +1,7 @@
-//! The certificate authority in a Secret, the truth, with a public copy of its trust anchors in a
-//! `ConfigMap`.
+//! Stores the CA in a Secret, which is the source of truth. A `ConfigMap` holds a public copy of
+//! the trust anchors.
 //!
-//! The chart makes both. One that was deleted meanwhile is made again.
+//! The Helm chart creates both objects. Sentry recreates either one if it is deleted.
 
 use std::{collections::BTreeMap, fmt::Debug};
 
@@ -21,16 +21,17 @@ use trilby_sentry_core::{
 use super::Objects;
 use crate::kubernetes::{Namespaces, dependent_pod};
 
-/// Name of both objects.
+/// Name of both the Secret and the `ConfigMap`.
 const NAME: &str = "dapr-trust-bundle";
-/// How often a `ConfigMap` is written that others write too; the next minute compares again.
+/// Maximum number of attempts to write the `ConfigMap` when updates conflict. If all attempts fail,
+/// the next reconciliation tries again a minute later.
 const MAX_ATTEMPTS: u8 = 5;
-/// Asks for a rotation, with a text that was not there before.
+/// Secret annotation that requests a rotation each time its value changes.
 const ROTATE: &str = "trilby.dev/rotate";
-/// Gives up the roots of earlier authorities.
+/// Secret annotation that makes sentry drop the roots of earlier CAs.
 const FORGET_ROOTS: &str = "trilby.dev/forget-roots";
 
-/// The certificate authority in the Secret of sentry's own namespace.
+/// Stores the CA in the `dapr-trust-bundle` Secret in sentry's namespace.
 pub struct Secret {
     client: Client,
     namespaces: Namespaces,
@@ -40,7 +41,7 @@ pub struct Secret {
 // === impl Secret ===
 
 impl Secret {
-    /// In sentry's own namespace.
+    /// Creates a store for the Secret in `namespaces.own`.
     pub fn new(client: Client, namespaces: Namespaces) -> Self {
         Self {
             events: Events::new(client.clone(), "dapr-sentry"),
@@ -57,10 +58,10 @@ impl Secret {
             rotate: annotation(ROTATE),
             forget: annotation(FORGET_ROOTS).is_some_and(|text| trilby_config::truthy(&text)),
         };
-        let texts = secret.data.iter().flatten();
-        let texts = texts.map(|(name, ByteString(text))| (name.clone(), text.clone().into()));
+        let entries = secret.data.iter().flatten();
+        let entries = entries.map(|(name, ByteString(text))| (name.clone(), text.clone().into()));
         let observed = Observed {
-            store: texts.collect(),
+            store: entries.collect(),
             cluster: Some(ObservedCluster {
                 config_map: config_map.data.clone().unwrap_or_default(),
                 request,
@@ -96,17 +97,18 @@ impl Secret {
 
     pub(super) async fn dependent_pod(&self, now: Timestamp) -> Result<Option<String>> {
         let found = dependent_pod(self.client.clone(), &self.namespaces, now).await;
-        found.context("list the pods that have a sidecar")
+        found.context("failed to list pods with a sidecar")
     }
 
-    /// The Event is about the copy: everybody may see that one. It names the object by its UID too,
-    /// by which tools look for it.
+    /// Publishes `event` as a Kubernetes Event about the `ConfigMap`. More users have access to the
+    /// `ConfigMap` than to the Secret. Fetches the `ConfigMap` first to get its UID, because tools
+    /// look up Events by UID.
     pub(super) async fn notify(&self, event: &BundleEvent) {
         let about = match self.get::<ConfigMap>().await {
             Ok(config_map) => config_map.object_ref(&()),
             Err(error) => {
                 let (error, reason) = (chain(&*error), event.reason);
-                return tracing::warn!(error, reason, "an Event could not be written");
+                return tracing::warn!(error, reason, "failed to publish Event");
             }
         };
         let (events, reason, note) = (&self.events, event.reason, &event.note);
@@ -117,8 +119,9 @@ impl Secret {
         }
     }
 
-    /// An empty one if there is none, with what the chart gives it: whoever removes the release
-    /// leaves the bundle.
+    /// Fetches the trust bundle object of kind `K`. If the object does not exist, returns an empty
+    /// one with the Helm chart's label. The empty object also has the annotation that prevents
+    /// `helm uninstall` from deleting it.
     async fn get<K>(&self) -> Result<K>
     where
         K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
@@ -126,7 +129,7 @@ impl Secret {
     {
         let api = Api::<K>::namespaced(self.client.clone(), &self.namespaces.own);
         let found = api.get_opt(NAME).await;
-        let found = found.with_context(|| self.doing::<K>("get"))?;
+        let found = found.with_context(|| self.error_context::<K>("get"))?;
         let mut object = found.unwrap_or_default();
         let metadata = object.meta_mut();
         metadata.namespace = Some(self.namespaces.own.clone());
@@ -139,8 +142,8 @@ impl Secret {
         Ok(object)
     }
 
-    /// Replaces the version that was read, so that of several replicas one wins; makes the object
-    /// if none was. False if somebody else was first.
+    /// Updates the object with optimistic concurrency, or creates it if it did not exist. Returns
+    /// false if another writer, such as another replica, changed it first.
     async fn put<K>(&self, object: &K) -> Result<bool>
     where
         K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
@@ -155,11 +158,15 @@ impl Secret {
         match written {
             Ok(_) => Ok(true),
             Err(error) if is_conflict(&error) => Ok(false),
-            Err(error) => Err(error).with_context(|| self.doing::<K>("update")),
+            Err(error) => Err(error).with_context(|| self.error_context::<K>("update")),
         }
     }
 
-    fn doing<K: Resource<DynamicType = ()>>(&self, verb: &str) -> String {
-        format!("{verb} {} {}/{NAME}", K::kind(&()), self.namespaces.own)
+    fn error_context<K: Resource<DynamicType = ()>>(&self, verb: &str) -> String {
+        format!(
+            "failed to {verb} {} {}/{NAME}",
+            K::kind(&()),
+            self.namespaces.own
+        )
     }
 }

@@ -1,4 +1,4 @@
-//! Where the authority comes from and where it goes.
+//! Tests for loading, storing and rotating the CA.
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,17 +13,20 @@ use trilby_sentry_core::{Bundle, Parts};
 use crate::cluster::{Cluster, KEYS, anchors, config, open_files, supplied};
 
 #[tokio::test]
-async fn fills_an_empty_secret_and_its_copy() {
+async fn initializes_empty_secret_and_config_map() {
     let cluster = Cluster::new(None);
     let authority = cluster.open().await.unwrap();
     assert_eq!(cluster.written(), ["secrets", "configmaps"]);
     assert_eq!(cluster.parts().anchors, anchors(&authority));
     assert_eq!(cluster.published().as_bytes(), anchors(&authority));
     assert!(cluster.config_map()["data"].get("issuer.key").is_none());
-    assert!(cluster.reasons().is_empty(), "to fill it is no repair");
+    assert!(
+        cluster.reasons().is_empty(),
+        "initialization must not publish Events"
+    );
 }
 
-/// A pod with a sidecar that trusts another root, or one that somebody made to look like that.
+/// Returns a pod whose sidecar trusts an unrelated root. Any user could create such a pod.
 fn dependent_pod(control_plane: Option<&str>) -> Value {
     let roots = String::from_utf8(supplied(0).anchors).unwrap();
     json!({
@@ -35,7 +38,8 @@ fn dependent_pod(control_plane: Option<&str>) -> Value {
     })
 }
 
-/// A cluster without a bundle, where a service of the control plane is ready or not.
+/// Returns a cluster that contains an empty Secret, the given `pod` and a control plane pod.
+/// `ready` is the status of the control plane pod's `Ready` condition.
 fn emptied(ready: &str, pod: Value) -> Cluster {
     let cluster = Cluster::new(None);
     let service = json!({
@@ -48,15 +52,18 @@ fn emptied(ready: &str, pod: Value) -> Cluster {
     cluster
 }
 
-/// As at an install after a removal, bundle included; or where somebody wants to hold up others.
+/// Checks that an app pod does not block an install while no control plane service is ready. Such a
+/// pod can be left over when Dapr is reinstalled after the trust bundle was deleted. A user could
+/// also create such a pod to block the install.
 #[tokio::test]
-async fn no_pod_of_an_app_keeps_an_install_from_starting() {
+async fn app_pod_alone_does_not_block_install() {
     emptied("False", dependent_pod(None)).open().await.unwrap();
 }
 
-/// As after a Helm release that left out the certificates of the one before.
+/// Checks that sentry does not generate a new CA while the control plane and a sidecar still use a
+/// lost CA. A CA is lost if a Helm release omits the certificates of the previous release.
 #[tokio::test]
-async fn makes_no_root_while_the_control_plane_and_a_sidecar_run_by_another() {
+async fn does_not_generate_ca_while_control_plane_and_sidecar_use_lost_one() {
     let cluster = emptied("True", dependent_pod(None));
     let error = cluster.open().await.err().unwrap().to_string();
     assert!(error.contains("the sidecar of pod shop/cart"), "{error}");
@@ -64,12 +71,12 @@ async fn makes_no_root_while_the_control_plane_and_a_sidecar_run_by_another() {
     assert!(cluster.writes().is_empty());
     cluster.annotate("trilby.dev/forget-roots", "true");
     cluster.open().await.unwrap();
-    let of_another = emptied("True", dependent_pod(Some("dapr-canary")));
-    of_another.open().await.unwrap();
+    let other_control_plane = emptied("True", dependent_pod(Some("dapr-canary")));
+    other_control_plane.open().await.unwrap();
 }
 
 #[tokio::test]
-async fn repairs_the_copy_and_leaves_all_else_alone() {
+async fn repairs_config_map_and_preserves_other_data() {
     let parts = supplied(0);
     for copy in ["something else", "", " "] {
         let cluster = Cluster::new(Some(&parts));
@@ -80,7 +87,7 @@ async fn repairs_the_copy_and_leaves_all_else_alone() {
         assert_eq!(event["reason"], "TrustBundleRepaired");
         assert_eq!(event["metadata"]["namespace"], "dapr-system");
         let note = event["note"].as_str().unwrap();
-        assert!(note.contains("ca.crt differed"), "{note}");
+        assert!(note.contains("overwrote ca.crt in ConfigMap"), "{note}");
         assert_eq!(cluster.published().as_bytes(), parts.anchors);
         assert_eq!(anchors(&authority), parts.anchors);
         let config_map = cluster.config_map();
@@ -90,12 +97,12 @@ async fn repairs_the_copy_and_leaves_all_else_alone() {
 }
 
 #[tokio::test]
-async fn takes_the_bundle_of_the_replica_that_wrote_first() {
+async fn uses_bundle_of_replica_that_wrote_first() {
     let (cluster, parts) = (Cluster::new(None), supplied(0));
-    let (other, is_over) = (Cluster::new(Some(&parts)).secret(), AtomicBool::default());
+    let (other, has_written) = (Cluster::new(Some(&parts)).secret(), AtomicBool::default());
     let server = cluster.server.clone();
     cluster.server.react(move |request| {
-        if request.method == "PUT" && !is_over.swap(true, Ordering::SeqCst) {
+        if request.method == "PUT" && !has_written.swap(true, Ordering::SeqCst) {
             server.put("/api/v1/namespaces/dapr-system/secrets", other.clone());
         }
         None
@@ -106,7 +113,7 @@ async fn takes_the_bundle_of_the_replica_that_wrote_first() {
 }
 
 #[tokio::test]
-async fn restores_what_was_emptied_or_deleted_while_in_use() {
+async fn restores_emptied_or_deleted_bundle() {
     let parts = supplied(0);
     for deleted in [false, true] {
         let cluster = Cluster::new(Some(&parts));
@@ -125,7 +132,7 @@ async fn restores_what_was_emptied_or_deleted_while_in_use() {
 }
 
 #[tokio::test]
-async fn goes_on_with_its_bundle_when_the_secret_turns_to_garbage() {
+async fn keeps_active_bundle_when_secret_is_corrupt() {
     let (parts, next) = (supplied(0), supplied(0));
     let cluster = Cluster::new(Some(&parts));
     let authority = cluster.open().await.unwrap();
@@ -138,11 +145,11 @@ async fn goes_on_with_its_bundle_when_the_secret_turns_to_garbage() {
 }
 
 #[tokio::test]
-async fn takes_over_from_the_original() {
+async fn adopts_and_rotates_ca_generated_by_dapr() {
     let parts = supplied(0);
     let cluster = Cluster::new(Some(&parts));
     let authority = cluster.open().await.unwrap();
-    assert_eq!(cluster.parts(), parts, "to start changes nothing");
+    assert_eq!(cluster.parts(), parts, "startup must not change the bundle");
     assert!(authority.rotate(None).await.unwrap());
     assert_eq!(cluster.parts().issuer_key, parts.issuer_key);
     cluster.annotate("trilby.dev/rotate", "today");
@@ -155,9 +162,12 @@ async fn takes_over_from_the_original() {
     };
     Bundle::load(&original, Timestamp::now()).unwrap();
     assert_eq!(cluster.published().as_bytes(), next.anchors);
-    let told = "TrustBundleRepaired RootPublished RootActivated RootPublished";
-    assert_eq!(cluster.reasons(), told);
-    assert!(!authority.rotate(None).await.unwrap(), "it was done once");
+    let expected = "TrustBundleRepaired RootPublished RootActivated RootPublished";
+    assert_eq!(cluster.reasons(), expected);
+    assert!(
+        !authority.rotate(None).await.unwrap(),
+        "the request must be handled only once"
+    );
 }
 
 #[tokio::test]
@@ -179,7 +189,7 @@ async fn replicas_agree_on_one_rotation() {
 }
 
 #[tokio::test]
-async fn keeps_private_files() {
+async fn stores_ca_in_owner_only_files() {
     let folder = TempDir::new().unwrap();
     let first = open_files(&folder, config()).await.unwrap().current();
     for name in KEYS {

@@ -1,4 +1,4 @@
-//! What sentry reads and writes: an API server in memory, or files.
+//! Test fixtures for sentry's stores: an in-memory API server and temporary files.
 
 use std::sync::Mutex;
 
@@ -24,7 +24,7 @@ const SECRETS: &str = "/api/v1/namespaces/dapr-system/secrets";
 const CONFIG_MAPS: &str = "/api/v1/namespaces/dapr-system/configmaps";
 const NAME: &str = "dapr-trust-bundle";
 
-/// The three keys of a bundle.
+/// Secret keys of the three parts of a trust bundle.
 pub(crate) const KEYS: [&str; 3] = ["ca.crt", "issuer.crt", "issuer.key"];
 
 pub(crate) fn config() -> CaConfig {
@@ -58,14 +58,14 @@ pub(crate) fn profile(namespace: &str) -> Profile {
     }
 }
 
-/// An authority that was made so many days ago, for a year.
+/// Returns a CA with a one-year lifetime that was generated `days` days ago.
 pub(crate) fn supplied(days: i64) -> Parts {
     let made = Timestamp::now() - SignedDuration::from_hours(24 * days);
     let parts = profile("dapr-system").generate(made, &SystemRandom);
     parts.unwrap()
 }
 
-/// The roots that are in use.
+/// Returns the trust anchors of the active CA as PEM.
 pub(crate) fn anchors(authority: &Authority) -> Vec<u8> {
     authority.current().bundle.anchors_pem().into()
 }
@@ -83,16 +83,17 @@ pub(crate) async fn open_files(folder: &TempDir, mut config: CaConfig) -> Result
     Authority::open(store, config, Metrics::default()).await
 }
 
-/// A Secret, a `ConfigMap`, and whatever a test puts beside them.
+/// An in-memory API server with the trust bundle Secret and `ConfigMap`.
 pub(crate) struct Cluster {
     pub(crate) server: ApiServer,
-    /// One connection for all.
+    /// The client that all replicas in a test share.
     pub(crate) client: Client,
     requests: Mutex<Vec<Request>>,
 }
 
 impl Cluster {
-    /// With the objects as the chart makes them, and this bundle in the Secret, if any.
+    /// Creates the Secret and `ConfigMap` as the Helm chart does. If `parts` is given, it is stored
+    /// in the Secret.
     pub(crate) fn new(parts: Option<&Parts>) -> Self {
         let server = ApiServer::new();
         let cluster = Self {
@@ -105,7 +106,7 @@ impl Cluster {
         cluster
     }
 
-    /// Writes the Secret as a whole, as tools do that know nothing of rotations.
+    /// Replaces the whole Secret, like a tool that is unaware of the rotation state.
     pub(crate) fn replace(&self, parts: Option<&Parts>) {
         let mut secret =
             json!({"metadata": {"name": NAME}, "data": {"other": ByteString(b"kept".into())}});
@@ -118,7 +119,7 @@ impl Cluster {
         self.server.put(SECRETS, secret);
     }
 
-    /// Writes the `ConfigMap` as a whole.
+    /// Replaces the whole `ConfigMap`.
     pub(crate) fn publish(&self, anchors: &str) {
         let data = match anchors {
             "" => Value::Null,
@@ -151,7 +152,7 @@ impl Cluster {
     pub(crate) fn edit(&self, change: impl FnOnce(&mut Value)) {
         let mut secret = self.secret();
         change(&mut secret);
-        // As an API server has it.
+        // Drop null values, as a real API server does.
         let data = secret["data"].as_object_mut();
         data.unwrap().retain(|_, text| !text.is_null());
         self.server.put(SECRETS, secret);
@@ -181,7 +182,7 @@ impl Cluster {
         Authority::open(store, config, Metrics::default()).await
     }
 
-    /// What was asked that changes something, from the start.
+    /// Returns all write requests since the cluster was created.
     pub(crate) fn writes(&self) -> Vec<Request> {
         let mut writes = self.requests.lock().unwrap();
         let new = self.server.take_requests().into_iter();
@@ -189,7 +190,7 @@ impl Cluster {
         writes.clone()
     }
 
-    /// Kinds of the objects that were written, without Events.
+    /// Returns the resource name of each write to a Secret or `ConfigMap`.
     pub(crate) fn written(&self) -> Vec<String> {
         let writes = self.writes();
         let paths = writes.iter().map(|request| &request.path);
@@ -198,7 +199,7 @@ impl Cluster {
         kinds.map(str::to_owned).collect()
     }
 
-    /// The Events about objects of this namespace.
+    /// Returns the Events about objects in `namespace`.
     pub(crate) fn events(&self, namespace: &str) -> Vec<Value> {
         let mut writes = self.writes();
         writes.retain(|request| request.path.ends_with("/events"));
@@ -207,7 +208,7 @@ impl Cluster {
         events.filter(about).collect()
     }
 
-    /// One after the other.
+    /// Returns the reasons of the Events in `dapr-system`, in order and separated by spaces.
     pub(crate) fn reasons(&self) -> String {
         let events = self.events("dapr-system").into_iter();
         let reasons = events.map(|event| event["reason"].as_str().unwrap().to_owned());

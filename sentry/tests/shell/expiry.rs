@@ -1,4 +1,4 @@
-//! Pods that will outlive the last root they know.
+//! Tests for reporting and restarting pods whose trust anchors are about to expire.
 
 use std::{sync::Arc, time::Duration};
 
@@ -16,7 +16,7 @@ use crate::cluster::{Cluster, config, namespaces, supplied};
 const PODS: &str = "/api/v1/namespaces/shop/pods";
 const DEPLOYMENTS: &str = "/apis/apps/v1/namespaces/shop/deployments";
 
-/// An authority that ends in so many days.
+/// Returns a CA that expires in `days` days.
 fn authority(days: i64) -> Parts {
     supplied(365 - days)
 }
@@ -25,7 +25,8 @@ fn owned_by(kind: &str, name: &str) -> Value {
     json!([{"kind": kind, "name": name, "controller": true, "apiVersion": "apps/v1", "uid": "u"}])
 }
 
-/// A pod of a Deployment, whose sidecar was given these roots, and what it says of them already.
+/// Returns a pod that belongs to a Deployment and has a sidecar that trusts `roots`. `notified` is
+/// the reason of the pod's existing expiry condition, if any.
 fn pod(roots: &Parts, notified: Option<&str>) -> Value {
     let roots = String::from_utf8(roots.anchors.clone()).unwrap();
     let condition = |reason| json!({"type": "trilby.dev/TrustAnchorsExpiring", "reason": reason});
@@ -56,8 +57,8 @@ fn cluster(bundle: &Parts, pod: &Value, window: Option<&str>) -> Cluster {
     cluster
 }
 
-/// Polls once, with or without a root that lasts longer. `meanwhile` happens after the pods were
-/// read. Returns the patches.
+/// Runs the monitor once and returns the PATCH requests that it sent. If `rotates` is true, sentry
+/// first publishes a longer-lived root. `meanwhile` runs after the pods have been listed.
 async fn poll(cluster: &Cluster, rotates: bool, meanwhile: impl FnOnce()) -> Vec<Request> {
     let mut config = config();
     config.rotates_by_age = rotates;
@@ -73,7 +74,7 @@ async fn poll(cluster: &Cluster, rotates: bool, meanwhile: impl FnOnce()) -> Vec
         monitor.poll(Timestamp::now()).await;
     });
     tokio::select! {
-        () = watched => unreachable!("the watch never ends"),
+        () = watched => unreachable!("the pod watch never returns"),
         done = tokio::time::timeout(Duration::from_secs(10), polled) => done.unwrap(),
     }
     let mut patches = cluster.writes();
@@ -81,7 +82,7 @@ async fn poll(cluster: &Cluster, rotates: bool, meanwhile: impl FnOnce()) -> Vec
     patches
 }
 
-/// What Events are about, and their reasons.
+/// Returns the object kind and reason of each Event in the `shop` namespace.
 fn events(cluster: &Cluster) -> Vec<String> {
     let text = |event: &Value| format!("{} {}", event["regarding"]["kind"], event["reason"]);
     let events = cluster.events("shop");
@@ -108,14 +109,14 @@ async fn sets_a_condition_and_writes_one_event() {
 }
 
 #[tokio::test]
-async fn leaves_pods_alone_that_are_told_or_fine() {
-    let (ending, fine) = (authority(29), authority(200));
-    let mut over = pod(&ending, None);
-    over["status"]["phase"] = json!("Succeeded");
+async fn skips_notified_healthy_and_terminated_pods() {
+    let (expiring, healthy) = (authority(29), authority(200));
+    let mut terminated = pod(&expiring, None);
+    terminated["status"]["phase"] = json!("Succeeded");
     for (bundle, pod) in [
-        (&ending, &pod(&ending, Some("Within30Days"))),
-        (&fine, &pod(&fine, None)),
-        (&ending, &over),
+        (&expiring, &pod(&expiring, Some("Within30Days"))),
+        (&healthy, &pod(&healthy, None)),
+        (&expiring, &terminated),
     ] {
         let cluster = cluster(bundle, pod, Some("always"));
         assert!(poll(&cluster, false, || ()).await.is_empty() && events(&cluster).is_empty());
@@ -123,7 +124,7 @@ async fn leaves_pods_alone_that_are_told_or_fine() {
 }
 
 #[tokio::test]
-async fn leaves_the_event_to_the_replica_that_was_first() {
+async fn publishes_no_event_if_another_replica_set_the_condition() {
     let bundle = authority(29);
     let cluster = cluster(&bundle, &pod(&bundle, None), None);
     let other = || _ = cluster.server.put(PODS, pod(&bundle, Some("Within30Days")));
@@ -132,26 +133,31 @@ async fn leaves_the_event_to_the_replica_that_was_first() {
 }
 
 #[tokio::test]
-async fn restarts_where_the_namespace_allows_it() {
+async fn restarts_workload_once_within_restart_window() {
     let bundle = authority(29);
-    let told = pod(&bundle, Some("Within30Days"));
+    let notified = pod(&bundle, Some("Within30Days"));
     let (wrong, always) = (Some("sometimes"), Some("always"));
     for (window, rotates) in [(None, true), (wrong, true), (always, false)] {
-        let patches = poll(&cluster(&bundle, &told, window), rotates, || ()).await;
+        let patches = poll(&cluster(&bundle, &notified, window), rotates, || ()).await;
         assert!(patches.is_empty(), "{window:?} {rotates}: {patches:?}");
     }
-    let cluster = cluster(&bundle, &told, Some("always"));
+    let cluster = cluster(&bundle, &notified, Some("always"));
     for _ in 0..2 {
         let patches = poll(&cluster, true, || ()).await;
-        assert_eq!(patches.len(), 1, "once is enough: {patches:?}");
+        assert_eq!(
+            patches.len(),
+            1,
+            "expected exactly one restart: {patches:?}"
+        );
         assert_eq!(patches[0].path, format!("{DEPLOYMENTS}/cart"));
         assert_eq!(events(&cluster), ["Deployment RestartedForTrustAnchors"]);
     }
 }
 
-/// A pod whose roots have all left the bundle verifies nobody.
+/// Checks that a pod is reported if its sidecar trusts none of the root certificates in the bundle.
+/// Such a sidecar cannot verify any peer.
 #[tokio::test]
-async fn tells_of_pods_that_know_no_root_of_the_bundle() {
+async fn reports_pods_that_trust_no_root_in_the_bundle() {
     let (bundle, other) = (authority(300), authority(300));
     let cluster = cluster(&bundle, &pod(&other, None), Some("always"));
     let patches = poll(&cluster, false, || ()).await;

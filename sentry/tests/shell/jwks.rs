@@ -1,4 +1,4 @@
-//! Where the key set comes from: a server, a file, the Configuration.
+//! Tests for loading the JWKS from a URL, a file or the Configuration.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -17,7 +17,7 @@ use trilby_sentry_core::{Random as _, key, key_source::KeySource, validator::Sig
 
 const SENTRY: &str = "spiffe://localhost/ns/default/dapr-sentry";
 
-/// An issuer of tokens and its key set.
+/// A valid token and the key set of its issuer.
 struct Issuer {
     token: String,
     set: String,
@@ -42,11 +42,17 @@ fn issuer() -> Issuer {
 
 fn options(source: &str, ca_certificate: &str) -> KeySource {
     let options = [("source", source), ("cacertificate", ca_certificate)];
-    let own = |(name, value): (&str, &str)| (name.to_owned(), value.to_owned());
-    KeySource::read(&options.into_iter().map(own).collect::<BTreeMap<_, _>>()).unwrap()
+    let to_owned = |(name, value): (&str, &str)| (name.to_owned(), value.to_owned());
+    KeySource::read(
+        &options
+            .into_iter()
+            .map(to_owned)
+            .collect::<BTreeMap<_, _>>(),
+    )
+    .unwrap()
 }
 
-fn ask(jwks: &Jwks, token: &str) -> Result<()> {
+fn authenticate(jwks: &Jwks, token: &str) -> Result<()> {
     let caller = SigningCaller {
         app_id: "myapp",
         namespace: "default",
@@ -61,8 +67,8 @@ async fn open(options: KeySource) -> Result<Jwks> {
     opened.map(|(jwks, _)| jwks)
 }
 
-/// The same, kept fresh.
-async fn followed(options: KeySource) -> Jwks {
+/// Opens a JWKS validator and spawns its refresher.
+async fn open_with_refresh(options: KeySource) -> Jwks {
     let opened = Jwks::open(options, SpiffeId::new(SENTRY).unwrap()).await;
     let (jwks, refresher) = opened.unwrap();
     tokio::spawn(refresher.run());
@@ -71,7 +77,7 @@ async fn followed(options: KeySource) -> Jwks {
 
 async fn until_accepted(jwks: &Jwks, token: &str) {
     let accepted = async {
-        while ask(jwks, token).is_err() {
+        while authenticate(jwks, token).is_err() {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
@@ -80,7 +86,7 @@ async fn until_accepted(jwks: &Jwks, token: &str) {
         .unwrap();
 }
 
-/// Serves on a free port of `localhost`; with TLS if a configuration is given.
+/// Serves `routes` on a free port of `localhost`, over TLS if `tls` is given. Returns the port.
 async fn serve(routes: Router, tls: Option<Arc<ServerConfig>>) -> u16 {
     let listener = Listener::bind(&["127.0.0.1:0".parse().unwrap()], tls).await;
     let listener = listener.unwrap();
@@ -90,7 +96,8 @@ async fn serve(routes: Router, tls: Option<Arc<ServerConfig>>) -> u16 {
     port
 }
 
-/// A certificate of `localhost` under a root of its own, which comes as PEM.
+/// Returns a TLS server configuration for `localhost` and a root certificate as PEM. The root
+/// certificate is newly generated and signs the server's certificate.
 fn certificate() -> (Arc<ServerConfig>, String) {
     let mut params = CertificateParams::default();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -114,19 +121,19 @@ fn routes(set: &str) -> Router {
 }
 
 #[tokio::test]
-async fn believes_the_set_of_the_configuration_and_no_other() {
+async fn trusts_only_the_inline_key_set() {
     let (own, other) = (issuer(), issuer());
     let jwks = open(options(&own.set, "")).await.unwrap();
-    ask(&jwks, &own.token).unwrap();
-    let refusal = ask(&jwks, &other.token).unwrap_err();
-    assert!(refusal.to_string().contains("could not verify message"));
-    let refused = async |source| open(options(source, "")).await.unwrap_err().to_string();
-    assert!(refused("").await.ends_with("is empty"));
-    assert!(refused("/no/such/file").await.contains("must be a URL"));
+    authenticate(&jwks, &own.token).unwrap();
+    let error = authenticate(&jwks, &other.token).unwrap_err();
+    assert!(error.to_string().contains("could not verify message"));
+    let open_error = async |source| open(options(source, "")).await.unwrap_err().to_string();
+    assert!(open_error("").await.ends_with("is empty"));
+    assert!(open_error("/no/such/file").await.contains("must be a URL"));
 }
 
 #[tokio::test]
-async fn fetches_from_servers_it_can_trust() {
+async fn fetches_only_from_trusted_servers() {
     trilby_identity::install_crypto_provider();
     let (issuer, (tls, root)) = (issuer(), certificate());
     let port = serve(routes(&issuer.set), Some(tls)).await;
@@ -140,7 +147,7 @@ async fn fetches_from_servers_it_can_trust() {
         ("/keys", file.to_str().unwrap()),
     ] {
         let jwks = open(options(&url(path), ca)).await.unwrap();
-        ask(&jwks, &issuer.token).unwrap();
+        authenticate(&jwks, &issuer.token).unwrap();
     }
     let (_, foreign) = certificate();
     for (path, ca) in [
@@ -151,13 +158,13 @@ async fn fetches_from_servers_it_can_trust() {
         ("/lost", &root),
         ("/round", &root),
     ] {
-        let answer = open(options(&url(path), ca)).await;
-        assert!(answer.is_err(), "{path}");
+        let result = open(options(&url(path), ca)).await;
+        assert!(result.is_err(), "{path}");
     }
 }
 
 #[tokio::test]
-async fn gives_up_on_a_silent_server() {
+async fn times_out_on_unresponsive_server() {
     let silent = Router::new().route("/", get(std::future::pending::<()>));
     let port = serve(silent, None).await;
     let mut options = options(&format!("http://localhost:{port}/"), "");
@@ -167,31 +174,31 @@ async fn gives_up_on_a_silent_server() {
 }
 
 #[tokio::test]
-async fn follows_a_file_and_outlives_its_errors() {
+async fn reloads_file_and_keeps_keys_when_it_is_invalid() {
     let (old, new, folder) = (issuer(), issuer(), TempDir::new().unwrap());
     let file = folder.path().join("keys.json");
     std::fs::write(&file, &old.set).unwrap();
-    let jwks = followed(options(file.to_str().unwrap(), "")).await;
-    ask(&jwks, &old.token).unwrap();
+    let jwks = open_with_refresh(options(file.to_str().unwrap(), "")).await;
+    authenticate(&jwks, &old.token).unwrap();
     std::fs::write(&file, "garbage").unwrap();
     tokio::time::sleep(Duration::from_millis(1500)).await;
-    ask(&jwks, &old.token).unwrap();
+    authenticate(&jwks, &old.token).unwrap();
     std::fs::write(&file, &new.set).unwrap();
     until_accepted(&jwks, &new.token).await;
-    assert!(ask(&jwks, &old.token).is_err());
+    assert!(authenticate(&jwks, &old.token).is_err());
 }
 
 #[tokio::test]
-async fn renews_a_fetched_set() {
+async fn refreshes_fetched_key_set() {
     let (old, new) = (issuer(), issuer());
     let served = Arc::new(arc_swap::ArcSwap::from_pointee(old.set.clone()));
-    let answer = Arc::clone(&served);
-    let routes = Router::new().route("/", get(async move || answer.load().to_string()));
+    let body = Arc::clone(&served);
+    let routes = Router::new().route("/", get(async move || body.load().to_string()));
     let port = serve(routes, None).await;
     let mut options = options(&format!("http://localhost:{port}/"), "");
     options.min_refresh = Duration::from_millis(30);
-    let jwks = followed(options).await;
-    ask(&jwks, &old.token).unwrap();
+    let jwks = open_with_refresh(options).await;
+    authenticate(&jwks, &old.token).unwrap();
     served.store(Arc::new(new.set.clone()));
     until_accepted(&jwks, &new.token).await;
 }

@@ -1,4 +1,4 @@
-//! The kubernetes validator against an API server in memory.
+//! Tests for the Kubernetes validator against an in-memory API server.
 
 use std::{net::IpAddr, sync::Arc, time::Duration};
 
@@ -27,12 +27,13 @@ fn pod(configuration: &str) -> Value {
     })
 }
 
-/// A cluster with this pod, if any, which reviews tokens so.
+/// Returns an API server that responds to every `TokenReview` with the status `review`. If `pod` is
+/// given, the server contains that pod.
 fn cluster(pod: Option<Value>, review: &Value) -> ApiServer {
     let (server, review) = (ApiServer::new(), review.clone());
     server.react(move |request| {
-        let answer = Reaction::Answer(201, json!({"status": review}));
-        is_review(request).then_some(answer)
+        let response = Reaction::Respond(201, json!({"status": review}));
+        is_review(request).then_some(response)
     });
     pod.map(|pod| server.put(PODS, pod));
     for (namespace, domain) in [("shop", "corp"), ("bank", "bank")] {
@@ -57,8 +58,12 @@ fn reviews(server: &ApiServer) -> Vec<Request> {
     requests.filter(is_review).collect()
 }
 
-/// All of them ask at once: app ID, namespace, token, address.
-async fn ask_all(server: &ApiServer, calls: &[(&str, &str, &str, u8)]) -> Vec<Result<Grant>> {
+/// Validates all `calls` concurrently. Each call is an app ID, a namespace, a token and the last
+/// octet of the client address.
+async fn authenticate_all(
+    server: &ApiServer,
+    calls: &[(&str, &str, &str, u8)],
+) -> Vec<Result<Grant>> {
     let pods = Arc::new(Pods::new(server.client(), namespaces()));
     let own = ControlPlane {
         namespace: "dapr-system".to_owned(),
@@ -66,7 +71,7 @@ async fn ask_all(server: &ApiServer, calls: &[(&str, &str, &str, u8)]) -> Vec<Re
     };
     let id = SpiffeId::new(SENTRY).unwrap();
     let validator = &Kubernetes::new(server.client(), Arc::clone(&pods), own, &id);
-    let answers = calls
+    let results = calls
         .iter()
         .map(async |(app_id, namespace, token, address)| {
             let caller = SigningCaller {
@@ -79,26 +84,31 @@ async fn ask_all(server: &ApiServer, calls: &[(&str, &str, &str, u8)]) -> Vec<Re
             validator.validate(&caller, token, source).await
         });
     tokio::select! {
-        () = pods.run() => unreachable!("the watch never ends"),
-        answers = tokio::time::timeout(Duration::from_secs(100), join_all(answers)) => answers.unwrap(),
+        () = pods.run() => unreachable!("the pod watch never returns"),
+        results = tokio::time::timeout(Duration::from_secs(100), join_all(results)) => results.unwrap(),
     }
 }
 
-async fn ask(server: &ApiServer, app_id: &str, namespace: &str, token: &str) -> Result<Grant> {
-    ask_all(server, &[(app_id, namespace, token, 1)])
+async fn authenticate(
+    server: &ApiServer,
+    app_id: &str,
+    namespace: &str,
+    token: &str,
+) -> Result<Grant> {
+    authenticate_all(server, &[(app_id, namespace, token, 1)])
         .await
         .remove(0)
 }
 
-fn assert_refused(answer: Result<Grant>, expected: &str) {
-    let refused = answer.unwrap_err().to_string();
-    assert!(refused.starts_with(expected), "{refused}");
+fn assert_rejected(result: Result<Grant>, expected: &str) {
+    let error = result.unwrap_err().to_string();
+    assert!(error.starts_with(expected), "{error}");
 }
 
 #[tokio::test]
-async fn grants_what_pod_and_configuration_say() {
+async fn grants_identity_from_pod_and_configuration() {
     let server = cluster(Some(pod("appconfig")), &accepted());
-    let grant = ask(&server, "cart", "shop", TOKEN).await.unwrap();
+    let grant = authenticate(&server, "cart", "shop", TOKEN).await.unwrap();
     assert_eq!(grant.trust_domain.as_str(), "corp");
     let expected = json!([
         {"role": "daprd", "containerName": "daprd", "image": "d", "digest": "sha256:1"},
@@ -111,20 +121,27 @@ async fn grants_what_pod_and_configuration_say() {
 }
 
 #[tokio::test]
-async fn refuses_other_ids_and_namespaces() {
+async fn rejects_mismatched_app_id_and_namespace() {
     let server = cluster(Some(pod("appconfig")), &accepted());
     for (app_id, namespace, expected) in [
         ("other", "shop", "app-id mismatch"),
         ("cart", "else", "namespace mismatch"),
         ("a.b", "shop", "invalid request"),
     ] {
-        assert_refused(ask(&server, app_id, namespace, TOKEN).await, expected);
+        assert_rejected(
+            authenticate(&server, app_id, namespace, TOKEN).await,
+            expected,
+        );
     }
-    assert_eq!(reviews(&server).len(), 2, "a flawed call costs nothing");
+    assert_eq!(
+        reviews(&server).len(),
+        2,
+        "a malformed request must not cause a TokenReview"
+    );
 }
 
 #[tokio::test]
-async fn a_token_that_cannot_pass_costs_the_api_server_nothing() {
+async fn rejects_invalid_tokens_without_token_review() {
     let server = cluster(Some(pod("appconfig")), &accepted());
     for token in [
         "garbage",
@@ -132,60 +149,61 @@ async fn a_token_that_cannot_pass_costs_the_api_server_nothing() {
         r#"{"kubernetes.io":{"pod":{"name":"pod-1"}},"exp":1500000000}"#,
         r#"{"kubernetes.io":{"pod":{"name":"../../../secrets"}}}"#,
     ] {
-        assert!(ask(&server, "cart", "shop", token).await.is_err());
+        assert!(authenticate(&server, "cart", "shop", token).await.is_err());
     }
     assert!(reviews(&server).is_empty());
 }
 
-/// Whoever makes a pod chooses what its annotations say; that is no path into another namespace.
+/// Checks that a pod is rejected if its Configuration does not exist. Pod annotations are
+/// untrusted, so a Configuration name must not allow path traversal into another namespace.
 #[tokio::test]
-async fn refuses_a_pod_whose_configuration_is_missing() {
+async fn rejects_pod_whose_configuration_is_missing() {
     for name in ["lost", "../../bank/configurations/appconfig"] {
         let server = cluster(Some(pod(name)), &accepted());
-        let refused = ask(&server, "cart", "shop", TOKEN).await;
-        assert_refused(refused, "failed to get configuration");
+        let result = authenticate(&server, "cart", "shop", TOKEN).await;
+        assert_rejected(result, "failed to get configuration");
         let requests = server.take_requests();
         assert!(requests.iter().all(|request| !request.path.contains("..")));
     }
 }
 
 #[tokio::test]
-async fn reads_a_pod_that_the_watch_does_not_bring() {
+async fn fetches_pod_that_is_not_watched() {
     let (mut pod, server) = (pod("appconfig"), cluster(None, &accepted()));
-    let missing = ask(&server, "cart", "shop", TOKEN).await;
-    assert_refused(missing, "failed to get pod of identity");
+    let missing = authenticate(&server, "cart", "shop", TOKEN).await;
+    assert_rejected(missing, "failed to get pod of identity");
     pod["metadata"]["labels"] = json!(null);
     server.put(PODS, pod);
-    ask(&server, "cart", "shop", TOKEN).await.unwrap();
+    authenticate(&server, "cart", "shop", TOKEN).await.unwrap();
 }
 
 #[tokio::test]
-async fn refuses_when_the_api_server_does() {
+async fn rejects_request_when_token_review_fails() {
     let server = cluster(None, &json!({"authenticated": false}));
-    let unknown = ask(&server, "cart", "shop", TOKEN).await;
-    assert_refused(unknown, "authentication failed");
+    let unknown = authenticate(&server, "cart", "shop", TOKEN).await;
+    assert_rejected(unknown, "authentication failed");
     server.react(|request| {
-        let refused = Reaction::Refuse {
+        let forbidden = Reaction::Reject {
             code: 403,
             retry_after: None,
         };
-        is_review(request).then_some(refused)
+        is_review(request).then_some(forbidden)
     });
-    let refused = ask(&server, "cart", "shop", TOKEN).await;
-    assert_refused(refused, "token review failed");
+    let result = authenticate(&server, "cart", "shop", TOKEN).await;
+    assert_rejected(result, "token review failed");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_flood_from_one_address_holds_up_no_other() {
+async fn flood_from_one_address_does_not_delay_others() {
     let server = cluster(Some(pod("appconfig")), &accepted());
-    // Each review takes longer than a caller waits for its turn.
+    // Each review takes longer than the timeout for getting a review slot.
     server.react(|request| is_review(request).then_some(Reaction::Delay(Duration::from_secs(40))));
     let mut calls = [("cart", "shop", TOKEN, 1); 6];
     calls[5].3 = 2;
-    let answers = ask_all(&server, &calls).await;
-    let busy = answers.into_iter().map(|answer| {
-        let refused = answer.err().map(|error| error.to_string());
-        refused.is_some_and(|text| text.contains("too many tokens"))
+    let results = authenticate_all(&server, &calls).await;
+    let busy = results.into_iter().map(|result| {
+        let message = result.err().map(|error| error.to_string());
+        message.is_some_and(|text| text.contains("too many concurrent requests"))
     });
     let busy: Vec<_> = busy.collect();
     assert_eq!(busy, [false, false, false, false, true, false]);

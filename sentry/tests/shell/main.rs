@@ -1,9 +1,9 @@
-//! Sentry's shell, in memory and over loopback.
+//! Tests of sentry's I/O layer, using an in-memory API server and loopback connections.
 
-#![expect(clippy::unwrap_used, reason = "a test may fail loudly")]
+#![expect(clippy::unwrap_used, reason = "tests may panic")]
 #![expect(
     clippy::disallowed_methods,
-    reason = "spawned tasks end with the test's runtime"
+    reason = "spawned tasks are dropped with the test's runtime"
 )]
 
 mod authority;

@@ -1,4 +1,4 @@
-//! The OIDC server, in memory and over loopback.
+//! Tests for the OIDC server, in memory and over loopback.
 
 use std::{path::Path, sync::Arc, time::Duration};
 
@@ -37,7 +37,7 @@ async fn authority(folder: &TempDir) -> Arc<Authority> {
     Arc::new(open_files(folder, with_tokens()).await.unwrap())
 }
 
-async fn ask(routes: &Router, method: Method, path: &str, host: &str) -> Response {
+async fn send(routes: &Router, method: Method, path: &str, host: &str) -> Response {
     let request = Request::builder().method(method).uri(path);
     let request = request.header("host", host);
     let request = request.body(Body::empty()).unwrap();
@@ -57,10 +57,10 @@ async fn publishes_discovery_and_keys() {
     let authority = authority(&folder).await;
     let routes = routes(oidc(), Arc::clone(&authority));
     let found = "/auth/.well-known/openid-configuration";
-    let found = json(ask(&routes, Method::GET, found, "localhost:9080").await).await;
+    let found = json(send(&routes, Method::GET, found, "localhost:9080").await).await;
     assert_eq!(found["issuer"], "http://localhost:9080");
     assert_eq!(found["jwks_uri"], "http://localhost:9080/auth/jwks.json");
-    let set = json(ask(&routes, Method::GET, "/auth/jwks.json", "localhost").await).await;
+    let set = json(send(&routes, Method::GET, "/auth/jwks.json", "localhost").await).await;
     let ca = authority.current();
     let expected: Value = serde_json::from_str(ca.tokens.as_ref().unwrap().key_set()).unwrap();
     assert_eq!(set, expected);
@@ -68,12 +68,12 @@ async fn publishes_discovery_and_keys() {
 }
 
 #[tokio::test]
-async fn refuses_what_it_must() {
+async fn rejects_other_methods_paths_and_hosts() {
     let folder = TempDir::new().unwrap();
     let routes = routes(oidc(), authority(&folder).await);
     let status = async |method: &str, path, host| {
         let method = method.parse().unwrap();
-        ask(&routes, method, path, host).await.status().as_u16()
+        send(&routes, method, path, host).await.status().as_u16()
     };
     let path = "/auth/jwks.json";
     for method in ["HEAD", "POST", "PUT", "DELETE", "PATCH"] {
@@ -92,8 +92,8 @@ fn write_certificate(folder: &Path) -> Vec<u8> {
     own.cert.der().to_vec()
 }
 
-/// The certificate that is shown, if anybody listens.
-async fn shown(port: u16, known: &[u8]) -> Option<bool> {
+/// Returns whether the server presents the certificate `known`, or `None` if the port is closed.
+async fn presents_certificate(port: u16, known: &[u8]) -> Option<bool> {
     let mut roots = rustls::RootCertStore::empty();
     roots.add(known.to_vec().into()).unwrap();
     let config = rustls::ClientConfig::builder()
@@ -105,9 +105,9 @@ async fn shown(port: u16, known: &[u8]) -> Option<bool> {
     Some(connector.connect(name, stream).await.is_ok())
 }
 
-async fn until(port: u16, known: &[u8]) {
+async fn wait_for_certificate(port: u16, known: &[u8]) {
     let seen = async {
-        while shown(port, known).await != Some(true) {
+        while presents_certificate(port, known).await != Some(true) {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
@@ -129,7 +129,7 @@ async fn server(folder: &TempDir, port: u16) -> Server {
 }
 
 #[tokio::test]
-async fn waits_for_its_certificate_and_follows_it() {
+async fn waits_for_certificate_and_reloads_it() {
     trilby_identity::install_crypto_provider();
     let (folder, port, health) = (TempDir::new().unwrap(), free_port(), Health::default());
     let (target, stopping) = (health.target("oidc-server"), CancellationToken::new());
@@ -137,16 +137,16 @@ async fn waits_for_its_certificate_and_follows_it() {
     tokio::time::sleep(Duration::from_millis(50)).await;
     assert!(!health.is_healthy());
     let first = write_certificate(folder.path());
-    until(port, &first).await;
+    wait_for_certificate(port, &first).await;
     assert!(health.is_healthy());
     let second = write_certificate(folder.path());
-    until(port, &second).await;
+    wait_for_certificate(port, &second).await;
     stopping.cancel();
     running.await.unwrap().unwrap();
 }
 
 #[tokio::test]
-async fn ends_if_its_certificate_is_wrong_or_its_port_is_taken() {
+async fn fails_if_certificate_is_invalid_or_port_is_in_use() {
     let (folder, health) = (TempDir::new().unwrap(), Health::default());
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let port = taken.local_addr().unwrap().port();
@@ -156,9 +156,9 @@ async fn ends_if_its_certificate_is_wrong_or_its_port_is_taken() {
     let run = |server: Server| server.run(health.target("oidc-server"), CancellationToken::new());
     let mut server = server(&folder, port).await;
     server.certificate = None;
-    let refused = run(server).await.unwrap_err().to_string();
-    assert!(refused.starts_with("listen for OIDC on"), "{refused}");
+    let error = run(server).await.unwrap_err().to_string();
+    assert!(error.starts_with("failed to listen for OIDC on"), "{error}");
     let server = self::server(&folder, free_port()).await;
-    let refused = run(server).await.unwrap_err().to_string();
-    assert_eq!(refused, "prepare TLS for OIDC");
+    let error = run(server).await.unwrap_err().to_string();
+    assert_eq!(error, "failed to load the OIDC server's TLS certificate");
 }

@@ -1,4 +1,4 @@
-//! Codes and texts of `SignCertificate`.
+//! Tests for the responses, status codes and error messages of `SignCertificate`.
 
 use std::sync::Arc;
 
@@ -49,7 +49,7 @@ pub(crate) fn request(kind: &'static rcgen::SignatureAlgorithm) -> SignCertifica
     }
 }
 
-async fn ask(
+async fn send(
     default: Option<Method>,
     change: impl FnOnce(&mut SignCertificateRequest),
 ) -> Result<SignCertificateResponse, Status> {
@@ -57,35 +57,35 @@ async fn ask(
     let mut request = request(&rcgen::PKCS_RSA_SHA256);
     change(&mut request);
     let signer = signer(&folder, default, config()).await;
-    let answer = signer.sign_certificate(Request::new(request)).await;
-    answer.map(tonic::Response::into_inner)
+    let response = signer.sign_certificate(Request::new(request)).await;
+    response.map(tonic::Response::into_inner)
 }
 
 #[tokio::test]
-async fn answers_with_chain_anchors_and_end() {
-    for (wanted, granted) in [("", "public"), ("corp", "corp")] {
-        let answer = ask(Some(Method::Insecure), |request| {
-            request.token_validator = i32::from(!wanted.is_empty());
-            request.trust_domain = wanted.to_owned();
+async fn returns_chain_trust_anchors_and_expiry() {
+    for (requested, granted) in [("", "public"), ("corp", "corp")] {
+        let response = send(Some(Method::Insecure), |request| {
+            request.token_validator = i32::from(!requested.is_empty());
+            request.trust_domain = requested.to_owned();
         });
-        let answer = answer.await.unwrap();
-        let chain = pem::certificates(&answer.workload_certificate).unwrap();
+        let response = response.await.unwrap();
+        let chain = pem::certificates(&response.workload_certificate).unwrap();
         assert_eq!(chain.len(), 2);
         let id = trilby_identity_core::svid::peer_id(&chain[0]).unwrap();
         let expected = format!("spiffe://{granted}/ns/default/myapp");
         assert_eq!(id.to_string(), expected);
-        let [anchors] = &answer.trust_chain_certificates[..] else {
-            unreachable!("one text of all");
+        let [anchors] = &response.trust_chain_certificates[..] else {
+            unreachable!("expected all trust anchors in a single PEM entry");
         };
         assert_eq!(pem::certificates(anchors).unwrap().len(), 1);
         let (_, end) = trilby_identity_core::svid::validity(&chain[0]).unwrap();
-        assert_eq!(answer.valid_until.unwrap().seconds, end);
-        assert!(answer.jwt.is_none() && answer.per_audience_jwts.is_empty());
+        assert_eq!(response.valid_until.unwrap().seconds, end);
+        assert!(response.jwt.is_none() && response.per_audience_jwts.is_empty());
     }
 }
 
 #[tokio::test]
-async fn refuses_with_the_codes_that_clients_know() {
+async fn rejects_requests_with_dapr_status_codes() {
     use Code::{Internal as Failed, InvalidArgument as Invalid, PermissionDenied as Denied};
     type Change = fn(&mut SignCertificateRequest);
     let long = "app ID must be 64 characters or less";
@@ -112,11 +112,11 @@ async fn refuses_with_the_codes_that_clients_know() {
         }),
     ];
     for (code, text, change) in cases {
-        let status = ask(Some(Method::Insecure), change).await.unwrap_err();
+        let status = send(Some(Method::Insecure), change).await.unwrap_err();
         assert_eq!(status.code(), code, "{status}");
         assert!(status.message().contains(text), "{status}");
     }
-    let status = ask(None, |request| request.certificate_signing_request.clear()).await;
+    let status = send(None, |request| request.certificate_signing_request.clear()).await;
     let status = status.unwrap_err();
     assert_eq!(status.code(), Invalid);
     let text = "a validator name must be specified in this environment";
@@ -143,35 +143,35 @@ fn claims(token: &str) -> Value {
 }
 
 #[tokio::test]
-async fn answers_with_a_token_for_all_audiences_and_one_for_each_but_not_endlessly_many() {
+async fn issues_combined_and_per_audience_jwts_and_limits_audiences() {
     let folder = TempDir::new().unwrap();
     let signer = signer(&folder, Some(Method::Insecure), with_tokens()).await;
-    let mut asked = request(&rcgen::PKCS_ED25519);
-    asked.jwt_audiences = vec!["a".to_owned(), "b".to_owned()];
-    let answer = signer.sign_certificate(Request::new(asked.clone())).await;
-    let answer = answer.unwrap().into_inner();
-    let all = claims(&answer.jwt.unwrap());
+    let mut call = request(&rcgen::PKCS_ED25519);
+    call.jwt_audiences = vec!["a".to_owned(), "b".to_owned()];
+    let response = signer.sign_certificate(Request::new(call.clone())).await;
+    let response = response.unwrap().into_inner();
+    let all = claims(&response.jwt.unwrap());
     assert_eq!(all["aud"], json!(["public", "a", "b"]));
     assert_eq!(all["sub"], "spiffe://public/ns/default/myapp");
     assert_eq!(all["iss"], "https://issuer");
-    assert_eq!(answer.per_audience_jwts.len(), 3);
-    for (audience, token) in &answer.per_audience_jwts {
+    assert_eq!(response.per_audience_jwts.len(), 3);
+    for (audience, token) in &response.per_audience_jwts {
         let one = claims(token);
         assert_eq!(one["aud"], json!([audience]));
         assert_ne!(one["jti"], all["jti"]);
     }
-    asked.jwt_audiences = vec!["a".to_owned(); 101];
-    let status = signer.sign_certificate(Request::new(asked)).await;
+    call.jwt_audiences = vec!["a".to_owned(); 101];
+    let status = signer.sign_certificate(Request::new(call)).await;
     assert_eq!(status.unwrap_err().code(), Code::InvalidArgument);
 }
 
 proptest! {
     #![proptest_config(ProptestConfig { cases: 400, ..ProptestConfig::default() })]
 
-    /// Calls damaged on the wire: an answer, or a refusal that clients know; never a panic, and
-    /// never a failure of sentry's own.
+    /// Checks that a corrupted request yields either a certificate or a status code that clients
+    /// expect. The request must never cause a panic or an unexpected internal error.
     #[test]
-    fn answers_whatever_comes_over_the_wire(
+    fn handles_corrupted_requests(
         places in proptest::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..6),
         cut in proptest::option::of(any::<prop::sample::Index>()),
         validator in -1..5_i32,
@@ -194,17 +194,17 @@ proptest! {
         let Ok(call) = SignCertificateRequest::decode(bytes.as_slice()) else {
             return Ok(());
         };
-        let answered = SIGNER.with(|(runtime, signer)| {
+        let result = SIGNER.with(|(runtime, signer)| {
             runtime.block_on(signer.sign_certificate(Request::new(call.clone())))
         });
-        match answered.map_err(|status| status.code()) {
-            Ok(answer) => {
-                let chain = pem::certificates(&answer.into_inner().workload_certificate).unwrap();
+        match result.map_err(|status| status.code()) {
+            Ok(response) => {
+                let chain = pem::certificates(&response.into_inner().workload_certificate).unwrap();
                 let id = trilby_identity_core::svid::peer_id(&chain[0]).unwrap();
                 let path = format!("/ns/{}/{}", call.namespace, call.id);
                 prop_assert!(id.to_string().ends_with(&path));
             }
-            // What makes no SPIFFE ID fails where it is signed, as in the original.
+            // As in Dapr, an invalid SPIFFE ID is only detected during signing.
             Err(Code::Internal) => {
                 prop_assert!(trilby_identity_core::Workload::new(
                     TrustDomain::new("corp").unwrap(), &*call.namespace, &*call.id,

@@ -1,4 +1,4 @@
-//! A client of the control plane gets its identity from sentry over loopback and TLS.
+//! Tests that a control plane service can get its certificate from sentry over TLS.
 
 use std::{sync::Arc, time::Duration};
 
@@ -16,7 +16,7 @@ use crate::cluster::{config, profile};
 use crate::server::signer;
 
 #[tokio::test]
-async fn gives_clients_their_identity() {
+async fn issues_certificates_to_control_plane_clients() {
     for (key, app_id) in [
         (KeyKind::Ed25519, "dapr-placement"),
         (KeyKind::Rsa2048, "dapr-operator"),
@@ -48,9 +48,9 @@ async fn gives_clients_their_identity() {
             .add_service(CaServer::new(signer))
             .serve_with_incoming(listener.incoming());
         tokio::select! {
-            _ = serving => unreachable!("the server ended"),
-            () = cert.run() => unreachable!("the renewal ended"),
-            () = provider.run(stopping) => unreachable!("the provider ended"),
+            _ = serving => unreachable!("the server exited"),
+            () = cert.run() => unreachable!("the renewal task exited"),
+            () = provider.run(stopping) => unreachable!("the provider exited"),
             ready = tokio::time::timeout(Duration::from_secs(20), identity.ready()) => ready.unwrap(),
         }
         let svid = identity.current().unwrap();

@@ -1,4 +1,4 @@
-//! Which objects need to be applied, and which may go.
+//! Decides which Kubernetes objects of a shared instance to apply and which to delete.
 
 use std::collections::BTreeMap;
 
@@ -8,8 +8,8 @@ use super::kind::ObjectKind;
 use super::objects::DesiredObject;
 use super::observed::{ObjectKey, ObservedObject};
 
-/// What was applied last of one instance. An object that still is as it was applied is not applied
-/// again.
+/// Cache of the objects that were last applied for one shared instance. The controller uses the
+/// cache to avoid applying unchanged objects again.
 #[derive(Debug, Default)]
 pub struct AppliedObjects(BTreeMap<ObjectKey, Applied>);
 
@@ -20,23 +20,25 @@ struct Applied {
     fields: Option<Value>,
 }
 
-/// One thing to do about an object.
+/// The action to take for one Kubernetes object of a shared instance.
 #[derive(Debug, PartialEq)]
 pub enum Step {
-    /// Make it so.
+    /// Create or update the object with server-side apply.
     Apply {
-        /// The object.
-        wanted: DesiredObject,
-        /// Whether it is known to be the instance's; else it has to be looked at first.
-        known: bool,
+        /// The object to apply.
+        desired: DesiredObject,
+        /// True if the object is known to belong to the shared instance. If false, the caller must
+        /// check the owner before it applies the object.
+        is_owned: bool,
     },
-    /// It is in the way, and someone else's.
+    /// The object cannot be applied, because its name is taken by an object that the shared
+    /// instance does not own.
     Blocked(ObjectKey),
-    /// It is not wanted any more.
+    /// Delete an object that the shared instance no longer needs.
     Delete {
-        /// Which.
+        /// Kind and name of the object to delete.
         key: ObjectKey,
-        /// Its identity.
+        /// UID of the object to delete.
         uid: Box<str>,
     },
 }
@@ -44,68 +46,72 @@ pub enum Step {
 // === impl AppliedObjects ===
 
 impl AppliedObjects {
-    /// What to do about the objects of an instance with the identity `owner`.
+    /// Returns the actions that turn the `observed` objects into the `desired` objects. `owner` is
+    /// the UID of the `SharedInstance`.
     pub fn steps(
         &self,
         owner: &str,
-        wanted: Vec<DesiredObject>,
+        desired: Vec<DesiredObject>,
         observed: &BTreeMap<ObjectKey, ObservedObject>,
     ) -> Vec<Step> {
-        let mut steps = superfluous(owner, &wanted, observed);
-        for wanted in wanted {
-            match observed.get(&wanted.key) {
+        let mut steps = delete_steps(owner, &desired, observed);
+        for desired in desired {
+            match observed.get(&desired.key) {
                 Some(object) if object.owner.as_deref() != Some(owner) => {
-                    steps.push(Step::Blocked(wanted.key));
+                    steps.push(Step::Blocked(desired.key));
                 }
-                Some(object) if self.holds(&wanted, object) => {}
+                Some(object) if self.is_up_to_date(&desired, object) => {}
                 object => {
-                    let known = object.is_some();
-                    steps.push(Step::Apply { wanted, known });
+                    let is_owned = object.is_some();
+                    steps.push(Step::Apply { desired, is_owned });
                 }
             }
         }
         steps
     }
 
-    /// Remembers what was applied, and what the API server made of it.
-    pub fn insert(&mut self, wanted: DesiredObject, became: ObservedObject) {
+    /// Records an applied object together with the state that the API server returned for it.
+    pub fn insert(&mut self, desired: DesiredObject, result: ObservedObject) {
         let entry = Applied {
-            body: wanted.body,
-            uid: became.uid,
-            fields: became.fields,
+            body: desired.body,
+            uid: result.uid,
+            fields: result.fields,
         };
-        self.0.insert(wanted.key, entry);
+        self.0.insert(desired.key, entry);
     }
 
-    /// Fields that others took, or removed, are no longer among ours.
-    fn holds(&self, wanted: &DesiredObject, object: &ObservedObject) -> bool {
-        self.0.get(&wanted.key).is_some_and(|applied| {
-            applied.body == wanted.body
+    /// Returns true if the object is unchanged since it was last applied. The object counts as
+    /// changed if another field manager has taken over or removed one of Trilby's managed fields.
+    fn is_up_to_date(&self, desired: &DesiredObject, object: &ObservedObject) -> bool {
+        self.0.get(&desired.key).is_some_and(|applied| {
+            applied.body == desired.body
                 && applied.uid == object.uid
                 && applied.fields == object.fields
         })
     }
 }
 
-/// What the instance has and does not need. Instances of the former strategy go only when there are
-/// some of the present one.
-fn superfluous(
+/// Returns a delete action for each object that the shared instance owns but no longer needs. The
+/// Secret is never deleted. After a strategy change, the old Deployment or DaemonSet is kept until
+/// its replacement has a ready pod.
+fn delete_steps(
     owner: &str,
-    wanted: &[DesiredObject],
+    desired: &[DesiredObject],
     observed: &BTreeMap<ObjectKey, ObservedObject>,
 ) -> Vec<Step> {
-    let is_wanted = |key: &ObjectKey| wanted.iter().any(|wanted| wanted.key == *key);
+    let is_desired = |key: &ObjectKey| desired.iter().any(|desired| desired.key == *key);
     let serves = |(key, object): (&ObjectKey, &ObservedObject)| {
-        key.kind.is_workload() && is_wanted(key) && object.counts.ready > 0
+        key.kind.is_workload() && is_desired(key) && object.counts.ready > 0
     };
     let replaced = observed.iter().any(serves);
-    let may_go = |key: &ObjectKey| {
-        !is_wanted(key) && key.kind != ObjectKind::Secret && (replaced || !key.kind.is_workload())
+    let can_delete = |key: &ObjectKey| {
+        !is_desired(key) && key.kind != ObjectKind::Secret && (replaced || !key.kind.is_workload())
     };
-    let ours = observed
+    let own_objects = observed
         .iter()
         .filter(|(_, object)| object.owner.as_deref() == Some(owner));
-    ours.filter(|(key, _)| may_go(key))
+    own_objects
+        .filter(|(key, _)| can_delete(key))
         .map(|(key, object)| Step::Delete {
             key: key.clone(),
             uid: object.uid.clone(),

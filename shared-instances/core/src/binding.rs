@@ -1,4 +1,4 @@
-//! Workloads that use Dapr, reduced to what an instance needs to know.
+//! Parses workloads that use Dapr, keeping only the fields that a shared instance depends on.
 
 use std::collections::BTreeMap;
 
@@ -14,9 +14,9 @@ use trilby_model::{
 
 use super::function;
 use super::kind::BoundKind;
-use super::pods::Pods;
+use super::pods::PodSettings;
 
-/// Which workload.
+/// Identifies a workload by kind, namespace and name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct BindingKey {
     pub(super) kind: BoundKind,
@@ -24,50 +24,53 @@ pub(super) struct BindingKey {
     pub(super) name: Box<str>,
 }
 
-/// A workload that uses Dapr.
+/// A workload that uses Dapr, reduced to the fields that a shared instance depends on.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Binding {
     pub(super) key: BindingKey,
     pub(super) uid: Box<str>,
     pub(super) created: Timestamp,
-    /// Empty if it doesn't say.
+    /// The workload's app ID, or an empty string if it has none.
     pub(super) app_id: Box<str>,
-    /// The mode as its template says it, if it does.
+    /// The mode (sidecar or shared) that the pod template selects, if any.
     pub(super) mode: Option<Box<str>>,
-    /// The settings of daprd: all annotations of Dapr that say more than that it is wanted, and
-    /// ours about its ports.
+    /// The annotations that configure daprd. These are `trilby.dev/api-tls-secret` and the
+    /// `dapr.io/` annotations. `dapr.io/enabled` and `dapr.io/app-id` are excluded.
     pub(super) settings: BTreeMap<String, String>,
-    /// The service account of its pods.
+    /// Service account of the workload's pods.
     pub(super) account: Box<str>,
-    /// What else its pods have that holds for daprd.
-    pub(super) pods: Pods,
+    /// Scheduling and image pull settings that the shared instance inherits from the workload.
+    pub(super) pods: PodSettings,
 }
 
-/// The part of an object that is read here. An object that has it otherwise is none of ours.
+/// Deserializes only the metadata of an object. Objects with malformed metadata are ignored.
 #[derive(Deserialize)]
-struct Head {
+struct MetadataOnly {
     metadata: ObjectMeta,
 }
 
-/// The account of pods that name none.
-const ACCOUNT: &str = "default";
-const PREFIX: &str = "dapr.io/";
+/// Service account of pods that do not specify one.
+const DEFAULT_ACCOUNT: &str = "default";
+const DAPR_PREFIX: &str = "dapr.io/";
 
 // === impl Binding ===
 
 impl Binding {
-    /// Reads a workload; none if it does not use Dapr, is over or leaving, is an instance itself,
-    /// or was made by a workload that is read.
+    /// Parses a workload from its JSON representation.
+    ///
+    /// Returns `None` if the workload does not use Dapr, has finished, or is terminating. Also
+    /// returns `None` if the workload is itself a shared instance, or if another tracked workload
+    /// controls it.
     pub(super) fn read(kind: BoundKind, workload: &Value) -> Option<Self> {
         let function = (kind == BoundKind::Function).then(|| function::workload(workload));
         let workload = function.as_ref().unwrap_or(workload);
-        let metadata = Head::deserialize(workload).ok()?.metadata;
+        let metadata = MetadataOnly::deserialize(workload).ok()?.metadata;
         let template = kind.template(workload);
-        let annotations = texts(&template["metadata"]["annotations"]);
+        let annotations = string_map(&template["metadata"]["annotations"]);
         let labels = &template["metadata"]["labels"];
         let opt_in = opt_in(&annotations, |label| labels[label].is_string())?;
         let is_instance = labels[INSTANCE].is_string();
-        if is_instance || is_over(kind, workload) || is_leaving(&metadata) {
+        if is_instance || is_finished(kind, workload) || is_terminating_or_owned(&metadata) {
             return None;
         }
         let key = key(kind, &metadata)?;
@@ -83,27 +86,28 @@ impl Binding {
             mode: opt_in.mode.map(Into::into),
             account: account
                 .filter(|name| !name.is_empty())
-                .unwrap_or(ACCOUNT)
+                .unwrap_or(DEFAULT_ACCOUNT)
                 .into(),
-            pods: Pods::read(&template["spec"]),
+            pods: PodSettings::read(&template["spec"]),
             settings: settings(&annotations),
             key,
         })
     }
 
-    /// It, as the subject of an Event.
+    /// Returns a reference to the workload for use in an Event.
     pub(super) fn reference(&self) -> ObjectReference {
         let kind = self.key.kind.resource_type();
         kind.object_ref(&self.key.namespace, &self.key.name, &self.uid)
     }
 
-    /// `Kind/name`.
+    /// Returns the workload's display name in the form `Kind/name`.
     pub(super) fn label(&self) -> String {
         format!("{}/{}", self.key.kind.resource_type().kind, self.key.name)
     }
 
-    /// Older ones first; the same for every reader.
-    pub(super) fn seniority(&self) -> (Timestamp, &str) {
+    /// Returns a key that sorts workloads oldest first. The UID breaks ties, so the order is
+    /// deterministic.
+    pub(super) fn oldest_first_key(&self) -> (Timestamp, &str) {
         (self.created, &self.uid)
     }
 }
@@ -116,20 +120,22 @@ fn key(kind: BoundKind, metadata: &ObjectMeta) -> Option<BindingKey> {
     })
 }
 
-fn texts(map: &Value) -> BTreeMap<String, String> {
+fn string_map(map: &Value) -> BTreeMap<String, String> {
     BTreeMap::deserialize(map).unwrap_or_default()
 }
 
 fn settings(annotations: &BTreeMap<String, String>) -> BTreeMap<String, String> {
-    let is_daprs = |key: &str| key.starts_with(PREFIX) && key != ENABLED && key != APP_ID;
-    let is_setting = |key: &str| is_daprs(key) || key == API_TLS_SECRET;
+    let is_dapr_setting =
+        |key: &str| key.starts_with(DAPR_PREFIX) && key != ENABLED && key != APP_ID;
+    let is_setting = |key: &str| is_dapr_setting(key) || key == API_TLS_SECRET;
     let settings = annotations.iter().filter(|(key, _)| is_setting(key));
     settings
         .map(|(key, value)| (key.clone(), value.clone()))
         .collect()
 }
 
-/// The app ID of a function of `OpenFunction`, by the context in one of its containers.
+/// Returns the app ID of an `OpenFunction` function. The ID is derived from the function's context,
+/// which is stored in an environment variable of a container.
 fn app_id_of_function(template: &Value, namespace: &str) -> Option<String> {
     let containers = template["spec"]["containers"].as_array()?;
     let variables = containers
@@ -145,29 +151,31 @@ fn app_id_of_function(template: &Value, namespace: &str) -> Option<String> {
     contexts.find_map(|context| function_app_id(context["value"].as_str()?, namespace))
 }
 
-/// A Job that ended has no pods any more that could ask for anything.
-fn is_over(kind: BoundKind, workload: &Value) -> bool {
+/// Returns true if the workload is a Job that completed or failed. Such a Job has no running pods
+/// that could use a shared instance.
+fn is_finished(kind: BoundKind, workload: &Value) -> bool {
     let conditions = workload["status"]["conditions"].as_array();
-    let ended = |condition: &Value| {
+    let is_terminal = |condition: &Value| {
         condition["status"] == "True"
             && matches!(condition["type"].as_str(), Some("Complete" | "Failed"))
     };
-    kind == BoundKind::Job && conditions.is_some_and(|all| all.iter().any(ended))
+    kind == BoundKind::Job && conditions.is_some_and(|all| all.iter().any(is_terminal))
 }
 
-/// Also what is left to the workload that made it.
-fn is_leaving(metadata: &ObjectMeta) -> bool {
+/// Returns true if the workload is being deleted, or if a parent workload controls it. Trilby
+/// tracks such a parent instead of the child.
+fn is_terminating_or_owned(metadata: &ObjectMeta) -> bool {
     if metadata.deletion_timestamp.is_some() {
         return true;
     }
     let owners = metadata.owner_references.iter().flatten();
-    let mut makers = owners.filter(|owner| owner.controller == Some(true));
-    makers.any(|maker| {
-        let group = maker
+    let mut controllers = owners.filter(|owner| owner.controller == Some(true));
+    controllers.any(|controller| {
+        let group = controller
             .api_version
             .split_once('/')
             .map_or("", |(group, _)| group);
-        BoundKind::is_followed(group, &maker.kind)
+        BoundKind::is_tracked_owner(group, &controller.kind)
     })
 }
 

@@ -1,4 +1,5 @@
-//! Conflicts between workloads and instances of one app ID, and the Events about them.
+//! Detects conflicts between the workloads and `SharedInstance`s of an app ID, and creates the
+//! Events that report them.
 
 use kube_core::Resource as _;
 use trilby_crds::shared_instance::SharedInstance;
@@ -12,11 +13,12 @@ use super::status_inputs::Conflict;
 // === impl App ===
 
 impl App<'_> {
-    /// Sidecars and an instance with the same app ID, which both would register.
+    /// Reports a conflict if sidecars and a shared instance use the same app ID. The sidecars and
+    /// the instance would all register under that ID.
     pub(super) fn app_id_conflict(&self, decision: &mut Decision) -> Option<Conflict> {
-        let by_person = self.instances.iter().any(|instance| !is_managed(instance));
+        let has_user_instance = self.instances.iter().any(|instance| !is_managed(instance));
         let sidecar = self.sidecars.first()?;
-        if self.shared.is_empty() && !by_person {
+        if self.shared.is_empty() && !has_user_instance {
             return None;
         }
         let other = self.shared.first().map_or_else(
@@ -24,9 +26,9 @@ impl App<'_> {
             |(workload, _)| workload.label(),
         );
         let message = format!(
-            "app ID {} is that of sidecars ({}) and of a shared instance ({other}) at once, so the \
-             instance is left as it is: give one of them another dapr.io/app-id, or set \
-             trilby.dev/mode to the same on both",
+            "app ID {} is used by both sidecars ({}) and a shared instance ({other}), so the \
+             shared instance is not updated; change dapr.io/app-id on one of them, or set the \
+             same trilby.dev/mode on both",
             self.key.app_id,
             sidecar.label(),
         );
@@ -49,20 +51,23 @@ impl App<'_> {
         Some(conflict)
     }
 
-    /// Workloads with different settings for the instance: those of the oldest are used.
+    /// Reports a conflict if workloads request different settings for the same shared instance. The
+    /// settings of the oldest workload apply.
     pub(super) fn settings_conflict(&self, decision: &mut Decision) -> Option<Conflict> {
         let (oldest, mode) = self.shared.first()?;
-        let differs =
-            |(other, its): &&(&Binding, Mode)| its != mode || other.settings != oldest.settings;
+        let differs = |(other, other_mode): &&(&Binding, Mode)| {
+            other_mode != mode || other.settings != oldest.settings
+        };
         let mut first = None;
-        for (other, its) in self.shared.iter().filter(differs) {
+        for (other, other_mode) in self.shared.iter().filter(differs) {
             let message = format!(
-                "{} and {} share app ID {} and differ in {}: those of {}, the older one, are in \
-                 effect; make them equal, or give one of them another dapr.io/app-id",
+                "{} and {} share app ID {} but have different values for {}, so the settings of \
+                 the older workload, {}, apply; use the same values on both, or change \
+                 dapr.io/app-id on one of them",
                 oldest.label(),
                 other.label(),
                 self.key.app_id,
-                differences((oldest, *mode), (other, *its)),
+                differences((oldest, *mode), (other, *other_mode)),
                 oldest.label(),
             );
             decision.notice(other.reference(), "SettingsConflict", message.clone());
@@ -71,8 +76,9 @@ impl App<'_> {
         first
     }
 
-    /// Of several instances for one app ID the oldest is used.
-    pub(super) fn refuse(
+    /// Rejects the `SharedInstance`s in `others` as duplicates of `instance`. They all have the
+    /// same app ID, and `instance` is the oldest.
+    pub(super) fn reject_duplicates(
         &self,
         instance: &SharedInstance,
         others: &[&SharedInstance],
@@ -81,8 +87,8 @@ impl App<'_> {
         let name = instance.metadata.name.as_deref().unwrap_or_default();
         for other in others {
             let message = format!(
-                "SharedInstance {name} has app ID {} already, and is older: delete one of them, or \
-                 make this one for another appId",
+                "the older SharedInstance {name} already uses app ID {}; delete one of the two, \
+                 or recreate this one with a different appId",
                 self.key.app_id,
             );
             let conflict = Conflict::new("AppIdTaken", message);
@@ -91,17 +97,19 @@ impl App<'_> {
                 conflict.reason,
                 conflict.message.clone(),
             );
-            decision.actions.extend(conflict.refusal(other, self.now));
+            decision
+                .actions
+                .extend(conflict.rejection_status(other, self.now));
         }
     }
 }
 
-/// The names of what two workloads say differently.
-fn differences((one, its): (&Binding, Mode), (other, others): (&Binding, Mode)) -> String {
-    let keys = one.settings.keys().chain(other.settings.keys());
-    let differs = |key: &&String| one.settings.get(*key) != other.settings.get(*key);
+/// Returns the names of the annotations that differ between two workloads, separated by commas.
+fn differences((first, mode): (&Binding, Mode), (other, other_mode): (&Binding, Mode)) -> String {
+    let keys = first.settings.keys().chain(other.settings.keys());
+    let differs = |key: &&String| first.settings.get(*key) != other.settings.get(*key);
     let mut names: Vec<&str> = keys.filter(differs).map(String::as_str).collect();
-    if its != others {
+    if mode != other_mode {
         names.push(MODE);
     }
     names.sort_unstable();

@@ -1,4 +1,4 @@
-//! What to do about the instance of an app.
+//! Decides whether to create, update or delete the shared instance of an app.
 
 use k8s_openapi::api::core::v1::ObjectReference;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ManagedFieldsEntry, ObjectMeta};
@@ -14,86 +14,88 @@ use super::instance::{idle_after, is_managed};
 use super::objects::TemplateInputs;
 use super::observed::AppKey;
 use super::plan::Plan;
-use super::pods::Pods;
+use super::pods::PodSettings;
 use super::registry::Registry;
 use super::status_inputs::{Conflict, StatusInputs};
 use super::{FIELD_MANAGER, MANAGED_BY, MANAGER};
 
-/// What to do about the instance of an app.
+/// The actions and Events that reconcile the shared instance of an app.
 #[derive(Debug, Default)]
 pub struct Decision {
-    /// In this order.
+    /// The actions to run, in order.
     pub actions: Vec<Action>,
-    /// What people have to know.
+    /// Warning Events to publish.
     pub notices: Vec<Notice>,
-    /// How long until time alone changes the decision.
-    pub again: Option<SignedDuration>,
-    /// What the pods of the instance depend on beside its plan.
+    /// Delay after which the app must be reconciled again, even if no object changes.
+    pub requeue_after: Option<SignedDuration>,
+    /// The cluster state that is needed, in addition to the [`Plan`], to build the shared
+    /// instance's objects.
     pub inputs: TemplateInputs,
 }
 
-/// One thing to do.
+/// A change to make in the cluster for one app.
 #[derive(Debug)]
 pub enum Action {
-    /// Create this `SharedInstance`; if someone else was faster, theirs is it.
+    /// Create this `SharedInstance`. If one with the same name already exists, keep the existing
+    /// one.
     Create(Box<SharedInstance>),
-    /// Change the strategy of the `SharedInstance`, if nobody else set it.
+    /// Set `spec.strategy` of the `SharedInstance`, unless another field manager owns that field.
     SetStrategy {
-        /// Its name.
+        /// Name of the `SharedInstance`.
         name: String,
-        /// Its strategy.
+        /// The strategy to set.
         strategy: Strategy,
     },
-    /// Make the objects of the instance what they should be, then write its status.
+    /// Apply the Kubernetes objects of the shared instance, then update its status.
     Apply(Box<Plan>),
-    /// Change these Services, if they are still there.
+    /// Patch Services so that they route to the app's sidecars. Missing Services are skipped.
     HandOver(Vec<ServicePatch>),
-    /// Only write the status.
+    /// Update the status of the `SharedInstance` without changing its objects.
     UpdateStatus {
         /// Name of the `SharedInstance`.
         name: String,
-        /// Its status.
+        /// The status to write.
         status: Box<SharedInstanceStatus>,
     },
-    /// Delete the `SharedInstance`, if it is still as it was.
+    /// Delete the `SharedInstance`, unless it has changed since it was observed.
     Delete {
-        /// Its name.
+        /// Name of the `SharedInstance`.
         name: String,
-        /// Its identity.
+        /// UID that the `SharedInstance` must still have.
         uid: String,
-        /// Its version.
+        /// Resource version that the `SharedInstance` must still have.
         version: Option<String>,
     },
 }
 
-/// An Event to be written.
+/// A Warning Event to publish.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Notice {
-    /// What it is about.
+    /// The object that the Event refers to.
     pub regarding: ObjectReference,
-    /// Why, in one word.
+    /// Machine-readable reason of the Event, such as `SettingsConflict`.
     pub reason: &'static str,
-    /// Why, and what to do about it.
+    /// Message that describes the problem and how to fix it.
     pub note: String,
 }
 
-/// An app in one look.
+/// Snapshot of the workloads and `SharedInstance`s of one app.
 pub(super) struct App<'a> {
     pub(super) registry: &'a Registry,
     pub(super) key: &'a AppKey,
     pub(super) now: Timestamp,
-    /// Those that want to share, oldest first, with the mode of each.
+    /// Workloads that request a shared instance, oldest first, each with its mode.
     pub(super) shared: Vec<(&'a Binding, Mode)>,
     pub(super) sidecars: Vec<&'a Binding>,
-    pub(super) unknown: Vec<(&'a Binding, ModeError)>,
-    /// Oldest first.
+    pub(super) unknown_mode: Vec<(&'a Binding, ModeError)>,
+    /// The app's `SharedInstance`s, oldest first.
     pub(super) instances: Vec<&'a SharedInstance>,
 }
 
 // === impl Registry ===
 
 impl Registry {
-    /// What to do about the instance of an app.
+    /// Decides how to reconcile the shared instance of an app.
     pub fn decide(&self, key: &AppKey, now: Timestamp) -> Decision {
         let mut app = App {
             registry: self,
@@ -101,14 +103,14 @@ impl Registry {
             now,
             shared: Vec::new(),
             sidecars: Vec::new(),
-            unknown: Vec::new(),
+            unknown_mode: Vec::new(),
             instances: self.instances(key),
         };
         for workload in self.workloads(key) {
             match self.modes.of(&key.namespace, workload.mode.as_deref()) {
                 Ok(Mode::Sidecar) => app.sidecars.push(workload),
                 Ok(mode) => app.shared.push((workload, mode)),
-                Err(error) => app.unknown.push((workload, error)),
+                Err(error) => app.unknown_mode.push((workload, error)),
             }
         }
         app.decide()
@@ -120,7 +122,7 @@ impl Registry {
 impl App<'_> {
     fn decide(&self) -> Decision {
         let mut decision = Decision::default();
-        for (workload, error) in &self.unknown {
+        for (workload, error) in &self.unknown_mode {
             decision.notice(workload.reference(), "UnknownMode", error.to_string());
         }
         let names = match Names::of(&self.key.app_id) {
@@ -137,8 +139,8 @@ impl App<'_> {
         match self.instances.as_slice() {
             [] if app_id_conflict.is_none() => self.create(&mut decision),
             [] => {}
-            // What it should be depends on what can't be read.
-            [instance, ..] if self.registry.misses_workloads_of(instance) => {}
+            // The desired state depends on workloads that cannot be listed, so change nothing.
+            [instance, ..] if self.registry.has_unlisted_workloads(instance) => {}
             [instance, others @ ..] => {
                 let conflict = app_id_conflict.clone().or(settings_conflict);
                 self.reconcile(
@@ -148,7 +150,7 @@ impl App<'_> {
                     app_id_conflict.is_some(),
                     &mut decision,
                 );
-                self.refuse(instance, others, &mut decision);
+                self.reject_duplicates(instance, others, &mut decision);
             }
         }
         decision
@@ -156,7 +158,7 @@ impl App<'_> {
 
     fn create(&self, decision: &mut Decision) {
         if let Some((_, mode)) = self.shared.first() {
-            let instance = made_for(self.key, *mode);
+            let instance = new_managed_instance(self.key, *mode);
             decision.actions.push(Action::Create(Box::new(instance)));
         }
     }
@@ -178,15 +180,15 @@ impl App<'_> {
         }
         self.set_strategy(instance, frozen, decision);
         let plan = self.plan(instance, names, conflict, idle_since);
-        // Without workloads nobody says what the settings are, so an instance that was made for
-        // workloads stays as they left it.
+        // The settings come from the workloads. If a managed instance has no workloads left, its
+        // objects keep their last settings.
         let orphaned = is_managed(instance) && self.shared.is_empty();
         if !frozen && !orphaned {
             decision.inputs = self.registry.template_inputs(self.key, &plan);
             decision.actions.push(Action::Apply(Box::new(plan)));
             return;
         }
-        if orphaned && idle_since.is_some() && self.is_followed() {
+        if orphaned && idle_since.is_some() && self.has_switched_to_sidecars() {
             let patches = hand_over(self.registry, self.key, &plan);
             decision.actions.push(Action::HandOver(patches));
         }
@@ -202,8 +204,8 @@ impl App<'_> {
     ) -> Plan {
         let workloads = || self.shared.iter().map(|(workload, _)| *workload);
         let settings = workloads().next().map(|oldest| oldest.settings.clone());
-        let like = Pods::of(workloads().map(|workload| &workload.pods));
-        let plan = Plan::new(self.key, names, instance, settings).like(like);
+        let pod_settings = PodSettings::of(workloads().map(|workload| &workload.pods));
+        let plan = Plan::new(self.key, names, instance, settings).with_pod_settings(pod_settings);
         let pods = self.registry.pods(self.key);
         let (kind, name) = (plan.workload_kind(), plan.names.instance());
         let inputs = StatusInputs {
@@ -219,34 +221,38 @@ impl App<'_> {
             counts: self.registry.counts(self.key, kind, &name),
             previous: instance.status.clone().unwrap_or_default(),
         };
-        plan.with(inputs)
+        plan.with_status_inputs(inputs)
     }
 
-    /// Since when nothing uses an instance. A pod that is leaving gets no calls any more, but it may
-    /// still make some, for which there has to be an instance if there are no sidecars.
+    /// Returns the time at which the shared instance became idle, or `None` if it is in use.
+    ///
+    /// A terminating pod receives no more requests but may still send some. Such a pod therefore
+    /// counts as using the instance, unless the app has switched to sidecars.
     fn idle_since(&self, instance: &SharedInstance) -> Option<Timestamp> {
         let pods = self.registry.pods(self.key);
-        let mut left = pods
+        let mut active_pods = pods
             .iter()
-            .filter(|pod| !pod.is_leaving || !self.is_followed());
-        let idle = self.shared.is_empty() && left.next().is_none();
+            .filter(|pod| !pod.is_terminating || !self.has_switched_to_sidecars());
+        let idle = self.shared.is_empty() && active_pods.next().is_none();
         let status = instance.status.as_ref();
         let began = status.and_then(|status| status.idle_since.as_ref());
         idle.then(|| began.map_or(self.now, |time| time.0))
     }
 
-    /// Whether the app has sidecars in the place of an instance.
-    fn is_followed(&self) -> bool {
+    /// Returns true if some of the app's workloads use sidecars and no workload requests a shared
+    /// instance.
+    fn has_switched_to_sidecars(&self) -> bool {
         self.shared.is_empty() && !self.sidecars.is_empty()
     }
 
-    /// An instance that was made for annotations follows them.
+    /// Sets the instance's strategy to match the mode of the oldest workload. Applies only to an
+    /// instance that was created from workload annotations.
     fn set_strategy(&self, instance: &SharedInstance, frozen: bool, decision: &mut Decision) {
         let Some((_, mode)) = self.shared.first().filter(|_| !frozen) else {
             return;
         };
-        let present = instance.spec.as_ref().and_then(|spec| spec.strategy);
-        if is_managed(instance) && present.unwrap_or_default() != strategy(*mode) {
+        let current = instance.spec.as_ref().and_then(|spec| spec.strategy);
+        if is_managed(instance) && current.unwrap_or_default() != strategy(*mode) {
             decision.actions.push(Action::SetStrategy {
                 name: instance.metadata.name.clone().unwrap_or_default(),
                 strategy: strategy(*mode),
@@ -254,7 +260,9 @@ impl App<'_> {
         }
     }
 
-    /// Deletes an idle instance whose time has come. Whether it has.
+    /// Deletes the instance if it has been idle for too long: adds a delete action and returns
+    /// true. If the idle timeout is still running, schedules a reconciliation for the time when it
+    /// expires.
     fn delete_idle(
         &self,
         instance: &SharedInstance,
@@ -264,14 +272,14 @@ impl App<'_> {
         let Some(since) = idle_since else {
             return false;
         };
-        let stays = if self.is_followed() {
+        let timeout = if self.has_switched_to_sidecars() {
             ADDRESS_CACHE_TIME
         } else {
             idle_after(instance)
         };
-        let left = stays - self.now.duration_since(since);
-        if left.is_positive() {
-            decision.again = Some(left);
+        let remaining = timeout - self.now.duration_since(since);
+        if remaining.is_positive() {
+            decision.requeue_after = Some(remaining);
             return false;
         }
         let metadata = &instance.metadata;
@@ -300,12 +308,14 @@ impl Decision {
     }
 }
 
-/// Whether nobody but us set the strategy of a `SharedInstance`.
-pub fn strategy_is_ours(entries: &[ManagedFieldsEntry]) -> bool {
-    let of_others = |entry: &&ManagedFieldsEntry| entry.manager.as_deref() != Some(FIELD_MANAGER);
+/// Returns true if no field manager other than Trilby owns `spec.strategy`. `entries` are the
+/// `managedFields` of a `SharedInstance`.
+pub fn may_set_strategy(entries: &[ManagedFieldsEntry]) -> bool {
+    let is_other_manager =
+        |entry: &&ManagedFieldsEntry| entry.manager.as_deref() != Some(FIELD_MANAGER);
     let mut fields = entries
         .iter()
-        .filter(of_others)
+        .filter(is_other_manager)
         .filter_map(|entry| entry.fields_v1.as_ref());
     !fields.any(|fields| !fields.0["f:spec"]["f:strategy"].is_null())
 }
@@ -317,7 +327,7 @@ const fn strategy(mode: Mode) -> Strategy {
     }
 }
 
-fn made_for(key: &AppKey, mode: Mode) -> SharedInstance {
+fn new_managed_instance(key: &AppKey, mode: Mode) -> SharedInstance {
     SharedInstance {
         metadata: ObjectMeta {
             name: Some(key.app_id.to_string()),

@@ -1,20 +1,29 @@
-//! Which input bindings of an app give each of its instances its own copy of an event.
+//! Determines which input bindings of an app are exclusive. The events of an exclusive binding are
+//! delivered by only one pod.
 //!
-//! Of those, one instance delivers and the others answer theirs (`proxy-core`). Of a source that
-//! hands each event to one reader nothing may be answered that was not delivered, so such a binding
-//! is never exclusive, whoever asks for it.
+//! Some input bindings, such as cron, send a copy of each event to every pod of a shared instance.
+//! If such a binding is exclusive, one pod delivers the event to the app. The other pods only
+//! acknowledge their copies (see `trilby-proxy-core`).
+//!
+//! Other bindings send each event to a single reader. An event would be lost if that reader
+//! acknowledged it without delivering it. These bindings are therefore never exclusive, regardless
+//! of the user's settings.
 
 use std::collections::BTreeMap;
 
 use serde_json::Value;
 use trilby_model::is_in_scope;
 
-/// Each daprd has a clock, or a watch, of its own (Dapr: `components-contrib/bindings`).
-const TO_EACH: [&str; 3] = ["cron", "kubernetes", "rethinkdb.statechange"];
+/// Binding types that send every event to every daprd, because each daprd runs its own timer or
+/// watch (Dapr: `components-contrib/bindings`).
+const BROADCAST_TYPES: [&str; 3] = ["cron", "kubernetes", "rethinkdb.statechange"];
 
-/// Readers share what there is: queues, consumer groups, one URL that events are posted to. What
-/// is in neither list depends on its settings, as `mqtt3` does, or is not Dapr's.
-const TO_ONE: [&str; 15] = [
+/// Binding types that send each event to only one reader, through a queue, a consumer group or a
+/// single webhook URL.
+///
+/// Some types are in neither this list nor [`BROADCAST_TYPES`]. Either such a type is not built
+/// into Dapr, or its behavior depends on its settings (for example, `mqtt3`).
+const SINGLE_READER_TYPES: [&str; 15] = [
     "alicloud.dingtalk.webhook",
     "dingtalk.webhook",
     "aws.kinesis",
@@ -32,30 +41,31 @@ const TO_ONE: [&str; 15] = [
     "zeebe.jobworker",
 ];
 
-/// An input binding, or a Component that might be one.
+/// A binding Component, which may or may not be an input binding.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Component {
     name: Box<str>,
-    /// Without `bindings.`.
+    /// The Component's type without the `bindings.` prefix.
     type_: Box<str>,
     route: Box<str>,
-    /// The apps that may see it; all if there are none.
+    /// App IDs that may use the Component. An empty list allows all apps.
     scopes: Vec<Box<str>>,
 }
 
-/// The exclusive bindings of an app.
+/// The exclusive input bindings of an app. Only one pod of the shared instance delivers the events
+/// of these bindings.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ExclusiveBindings {
-    /// The route of each, by its name.
+    /// Maps the name of each exclusive binding to its route.
     pub routes: BTreeMap<String, String>,
-    /// What was asked for and can't be.
+    /// One warning for each binding that was requested as exclusive but cannot be exclusive.
     pub warnings: Vec<String>,
 }
 
 // === impl Component ===
 
 impl Component {
-    /// Reads a Component; none if it is no binding.
+    /// Parses a Component. Returns `None` if it is not a binding.
     pub(super) fn read(object: &Value) -> Option<Self> {
         let (name, spec) = (object["metadata"]["name"].as_str()?, &object["spec"]);
         let scopes = object["scopes"].as_array().into_iter().flatten();
@@ -71,38 +81,41 @@ impl Component {
 // === impl ExclusiveBindings ===
 
 impl ExclusiveBindings {
-    /// Those among the Components that an app may see: the ones that `asked` names, and those that
-    /// are exclusive by nature.
+    /// Selects the exclusive bindings from the Components that are in scope for the app. A binding
+    /// is selected if it is listed in `requested`, or if its type is always exclusive.
     pub(super) fn of<'a>(
         components: impl Iterator<Item = &'a Component>,
         app_id: &str,
-        asked: &[String],
+        requested: &[String],
     ) -> Self {
         let mut all = Self::default();
-        for component in components.filter(|one| is_in_scope(&one.scopes, app_id)) {
-            all.add(component, asked);
+        for component in components.filter(|component| is_in_scope(&component.scopes, app_id)) {
+            all.add(component, requested);
         }
         all
     }
 
-    fn add(&mut self, component: &Component, asked: &[String]) {
+    fn add(&mut self, component: &Component, requested: &[String]) {
         let (name, type_) = (&component.name, &component.type_);
-        let is_asked = asked.iter().any(|one| **one == **name);
-        if is_asked && TO_ONE.contains(&&**type_) {
+        let is_requested = requested
+            .iter()
+            .any(|requested_name| **requested_name == **name);
+        if is_requested && SINGLE_READER_TYPES.contains(&&**type_) {
             self.warnings.push(format!(
-                "exclusiveBindings: binding \"{name}\" of type bindings.{type_} hands each event to \
-                 one instance already, so an instance that leaves it to another would lose it: \
-                 remove \"{name}\""
+                "exclusiveBindings: binding \"{name}\" of type bindings.{type_} already sends \
+                 each event to only one pod, so making it exclusive would lose events; remove \
+                 \"{name}\" from the list"
             ));
-        } else if is_asked || TO_EACH.contains(&&**type_) {
+        } else if is_requested || BROADCAST_TYPES.contains(&&**type_) {
             let route = component.route.to_string();
             self.routes.insert(name.to_string(), route);
         }
     }
 }
 
-/// Where daprd posts events (Dapr: `pkg/runtime/processor/binding/binding.go`). A route from a
-/// Secret can't be read here; nobody keeps one there.
+/// Returns the route to which daprd posts the binding's events (Dapr:
+/// `pkg/runtime/processor/binding/binding.go`). This function cannot read a route that is stored in
+/// a Secret, but such routes are rare.
 fn route<'a>(name: &'a str, spec: &'a Value) -> &'a str {
     let mut items = spec["metadata"].as_array().into_iter().flatten();
     let route = items.find(|item| item["name"] == "route");
@@ -127,44 +140,47 @@ mod tests {
         Component::read(&object)
     }
 
-    fn names(components: &[Option<Component>], asked: &[&str]) -> (Vec<String>, usize) {
-        let asked: Vec<String> = asked.iter().map(ToString::to_string).collect();
-        let all = ExclusiveBindings::of(components.iter().flatten(), "checkout", &asked);
+    fn names(components: &[Option<Component>], requested: &[&str]) -> (Vec<String>, usize) {
+        let requested: Vec<String> = requested.iter().map(ToString::to_string).collect();
+        let all = ExclusiveBindings::of(components.iter().flatten(), "checkout", &requested);
         (all.routes.into_keys().collect(), all.warnings.len())
     }
 
     #[rstest]
-    #[case::clock("bindings.cron", false, true, 0)]
-    #[case::watch("bindings.kubernetes", false, true, 0)]
-    #[case::depends("bindings.mqtt3", false, false, 0)]
-    #[case::depends_and_asked("bindings.mqtt3", true, true, 0)]
-    #[case::nobody_knows("bindings.ours", true, true, 0)]
+    #[case::cron("bindings.cron", false, true, 0)]
+    #[case::kubernetes_watch("bindings.kubernetes", false, true, 0)]
+    #[case::depends_on_settings("bindings.mqtt3", false, false, 0)]
+    #[case::depends_on_settings_and_requested("bindings.mqtt3", true, true, 0)]
+    #[case::unknown_type("bindings.custom", true, true, 0)]
     #[case::queue("bindings.kafka", false, false, 0)]
-    #[case::queue_asked("bindings.kafka", true, false, 1)]
-    #[case::no_binding("pubsub.in-memory", true, false, 0)]
-    fn only_copies_are_exclusive(
+    #[case::queue_requested("bindings.kafka", true, false, 1)]
+    #[case::not_a_binding("pubsub.in-memory", true, false, 0)]
+    fn selects_exclusive_bindings_by_type_and_request(
         #[case] type_: &str,
-        #[case] asked: bool,
+        #[case] requested: bool,
         #[case] expected: bool,
         #[case] warnings: usize,
     ) {
-        let asked = if asked { &["tick"][..] } else { &[] };
-        let (names, said) = names(&[component("tick", type_, &json!({}))], asked);
+        let requested = if requested { &["tick"][..] } else { &[] };
+        let (names, warning_count) = names(&[component("tick", type_, &json!({}))], requested);
         assert_eq!(
-            (names.contains(&"tick".to_owned()), said),
+            (names.contains(&"tick".to_owned()), warning_count),
             (expected, warnings)
         );
     }
 
     #[test]
-    fn scopes_count() {
+    fn ignores_bindings_scoped_to_other_apps() {
         let scoped = |name, scope| component(name, "bindings.cron", &json!({"scopes": [scope]}));
-        let all = [scoped("ours", "checkout"), scoped("theirs", "cart")];
-        assert_eq!(names(&all, &[]), (vec!["ours".to_owned()], 0));
+        let all = [
+            scoped("in-scope", "checkout"),
+            scoped("out-of-scope", "cart"),
+        ];
+        assert_eq!(names(&all, &[]), (vec!["in-scope".to_owned()], 0));
     }
 
     #[test]
-    fn a_route_may_have_another_name() {
+    fn route_metadata_overrides_binding_name() {
         let route = json!({"spec": {"type": "bindings.cron", "metadata": [
             {"name": "schedule", "value": "@daily"}, {"name": "route", "value": "/jobs/daily"},
         ]}});

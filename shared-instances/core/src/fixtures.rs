@@ -1,4 +1,4 @@
-//! What tests of instances are about: the app `checkout` in the namespace `shop`.
+//! Test fixtures for the app `checkout` in the namespace `shop`.
 
 use k8s_openapi::api::core::v1::PodTemplateSpec;
 use k8s_openapi::jiff::Timestamp;
@@ -10,7 +10,7 @@ use super::binding::Binding;
 use super::item::Item;
 use super::kind::BoundKind;
 use super::object_name::ObjectName;
-use super::{Action, AppKey, Apps, Decision, Plan, Registry, Source};
+use super::{Action, AppKey, Apps, Decision, Plan, Registry, WatchedKind};
 
 // === impl Registry ===
 
@@ -25,14 +25,14 @@ impl Registry {
 
     pub(super) fn apply_instance(&mut self, instance: SharedInstance) -> Apps {
         let name = instance.metadata.name.clone().unwrap();
-        let name = ObjectName::new(Source::Instances, "shop", &name);
+        let name = ObjectName::new(WatchedKind::Instances, "shop", &name);
         self.insert(name, Item::Instance(Box::new(instance)))
     }
 }
 
 fn name(workload: &Binding) -> ObjectName {
     let key = &workload.key;
-    ObjectName::new(Source::Workloads(key.kind), &key.namespace, &key.name)
+    ObjectName::new(WatchedKind::Workloads(key.kind), &key.namespace, &key.name)
 }
 
 /// The image of the proxy.
@@ -46,7 +46,8 @@ pub(super) fn key() -> AppKey {
     AppKey::new("shop", "checkout")
 }
 
-/// A workload of that age in seconds, with further annotations.
+/// Returns a workload that is `age` seconds old and has `annotations` in addition to the basic Dapr
+/// annotations.
 pub(super) fn workload(kind: BoundKind, name: &str, age: i64, annotations: &Value) -> Binding {
     let mut all = json!({"dapr.io/enabled": "true", "dapr.io/app-id": "checkout"});
     for (key, value) in annotations.as_object().unwrap() {
@@ -67,13 +68,13 @@ pub(super) fn workload(kind: BoundKind, name: &str, age: i64, annotations: &Valu
     Binding::read(kind, &object).unwrap()
 }
 
-/// A Deployment with port 8080 that asks for replicas.
+/// Returns a Deployment with app port 8080 in `shared-deployment` mode.
 pub(super) fn shared(name: &str, age: i64) -> Binding {
     let annotations = json!({"trilby.dev/mode": "shared-deployment", "dapr.io/app-port": "8080"});
     workload(BoundKind::Deployment, name, age, &annotations)
 }
 
-/// An instance named like the app; fields are merged over those of the object.
+/// Returns a `SharedInstance` named `checkout` with the given spec.
 pub(super) fn instance(spec: &Value) -> SharedInstance {
     named("checkout", spec)
 }
@@ -89,7 +90,7 @@ pub(super) fn named(name: &str, spec: &Value) -> SharedInstance {
     serde_json::from_value(object).unwrap()
 }
 
-/// One that was made for annotations.
+/// Returns a `SharedInstance` that is labeled as created from workload annotations.
 pub(super) fn managed(spec: &Value) -> SharedInstance {
     let mut instance = instance(spec);
     let label = (super::MANAGED_BY.to_owned(), super::MANAGER.to_owned());
@@ -97,7 +98,7 @@ pub(super) fn managed(spec: &Value) -> SharedInstance {
     instance
 }
 
-/// The plan for an instance with one workload.
+/// Returns the plan for a shared instance with the given spec and one bound workload.
 pub(super) fn plan(spec: &Value) -> Plan {
     let mut registry = Registry::default();
     registry.apply_workload(shared("web", 10));
@@ -116,7 +117,7 @@ pub(super) fn planned(decision: Decision) -> Plan {
     plans.next().unwrap()
 }
 
-/// The pods of a plan, as the builder of daprd has them.
+/// Uses `trilby-sidecar` to build the pod template for a plan.
 pub(super) fn template(plan: &Plan) -> PodTemplateSpec {
     let env = |name: &str| match name {
         "NAMESPACE" => Some("dapr-system".to_owned()),

@@ -1,9 +1,13 @@
-//! Functions of `OpenFunction` (there: `apis/core/v1beta2`), as the workloads they become.
+//! Converts an `OpenFunction` Function into an equivalent workload (`OpenFunction`:
+//! `apis/core/v1beta2`).
 //!
-//! A Function makes another workload with each revision, so an instance follows the Function. What
-//! it asks for is what its pods will: `OpenFunction` writes the annotations of the serving on them,
-//! and says itself whether they get a sidecar. One that shares its daprd in `OpenFunction`'s way was
-//! there before us, or the injector would have written `trilby.dev/mode`; it has its proxy.
+//! A Function creates a new workload for each revision, so the shared instance tracks the Function
+//! itself. The conversion predicts the annotations of the Function's pods. `OpenFunction` copies
+//! `spec.serving.annotations` to the pods and sets `dapr.io/enabled` itself.
+//!
+//! A Function in `OpenFunction`'s standalone mode keeps using `OpenFunction`'s own Dapr proxy. Such
+//! a Function must have been created before Trilby was installed, because the injector sets
+//! `trilby.dev/mode` on newer Functions.
 
 use serde_json::{Map, Value, json};
 use trilby_model::{
@@ -11,10 +15,10 @@ use trilby_model::{
     shared::{Mode, SERVICE_MODE, SERVING, wants_dapr},
 };
 
-/// Where a function serves if nobody says.
-const PORT: u64 = 8080;
+/// Port on which a function listens if its HTTP trigger does not specify one.
+const DEFAULT_PORT: u64 = 8080;
 
-/// The Function as a workload with a template of its pods.
+/// Converts a Function into a workload object with a pod template.
 pub(super) fn workload(function: &Value) -> Value {
     let (metadata, serving) = (&function["metadata"], &function["spec"]["serving"]);
     let mut labels = object(&serving["labels"]);
@@ -46,10 +50,10 @@ fn annotations(metadata: &Value, serving: &Value) -> Map<String, Value> {
     let port = serving
         .pointer("/triggers/http/port")
         .and_then(Value::as_u64);
-    // As the proxies of OpenFunction have them.
+    // These defaults match those of OpenFunction's own Dapr proxy.
     let defaults = [
         (APP_ID, format!("{}-{}", text("name"), text("namespace"))),
-        ("dapr.io/app-port", port.unwrap_or(PORT).to_string()),
+        ("dapr.io/app-port", port.unwrap_or(DEFAULT_PORT).to_string()),
         ("dapr.io/app-protocol", "grpc".to_owned()),
         ("dapr.io/log-as-json", "true".to_owned()),
     ];
@@ -86,19 +90,16 @@ mod tests {
     const SHARED: &str = "shared-deployment";
 
     #[rstest]
-    #[case::standalone_has_its_proxy(json!({ENABLE: "true"}), None)]
-    #[case::ours(json!({ENABLE: "true", SERVICE_MODE: "none", MODE: SHARED}), Some(SHARED))]
+    #[case::standalone_uses_openfunction_proxy(json!({ENABLE: "true"}), None)]
+    #[case::shared_instance(json!({ENABLE: "true", SERVICE_MODE: "none", MODE: SHARED}), Some(SHARED))]
     #[case::sidecar(json!({SERVICE_MODE: "sidecar"}), Some("sidecar"))]
-    #[case::off(json!({ENABLE: "false", SERVICE_MODE: "sidecar"}), None)]
-    #[case::another_word_is_on(json!({ENABLE: "no", SERVICE_MODE: "sidecar"}), Some("sidecar"))]
-    #[case::the_last_word_is_not_the_functions(json!({ENABLED: "true"}), None)]
-    fn a_function_asks_for_what_its_pods_will(
-        #[case] annotations: Value,
-        #[case] mode: Option<&str>,
-    ) {
+    #[case::disabled(json!({ENABLE: "false", SERVICE_MODE: "sidecar"}), None)]
+    #[case::any_value_but_false_enables_dapr(json!({ENABLE: "no", SERVICE_MODE: "sidecar"}), Some("sidecar"))]
+    #[case::dapr_enabled_annotation_is_overridden(json!({ENABLED: "true"}), None)]
+    fn function_has_same_mode_as_its_pods(#[case] annotations: Value, #[case] mode: Option<&str>) {
         let triggers = json!({"dapr": [{"name": "queue"}]});
         let binding = read(&json!({"annotations": annotations, "triggers": triggers}));
-        assert_eq!(binding.and_then(|it| it.mode).as_deref(), mode);
+        assert_eq!(binding.and_then(|binding| binding.mode).as_deref(), mode);
     }
 
     #[rstest]
@@ -107,7 +108,7 @@ mod tests {
     #[case(json!({"triggers": {"inputs": [{"dapr": {"name": "a"}}]}}), true)]
     #[case(json!({"outputs": [{"dapr": {"name": "a"}}]}), true)]
     #[case(json!({"states": {"store": {}}}), true)]
-    fn without_a_word_dapr_is_for_functions_that_use_it(
+    fn enables_dapr_by_default_if_function_uses_it(
         #[case] mut serving: Value,
         #[case] expected: bool,
     ) {
@@ -116,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn a_function_is_an_app_with_settings_and_secrets() {
+    fn reads_app_id_settings_and_pull_secrets_from_function() {
         let template =
             json!({"serviceAccountName": "clerk", "imagePullSecrets": [{"name": "own"}]});
         let annotations = json!({MODE: SHARED, "dapr.io/log-as-json": "false"});

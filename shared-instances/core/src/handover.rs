@@ -1,10 +1,10 @@
-//! The way back to sidecars, without a lost call.
+//! Switches an app from a shared instance back to sidecars without dropping requests.
 //!
 //! ```text
-//! last bound pod leaves                                        ADDRESS_CACHE_TIME
-//!   | <app-id>-dapr leads to the sidecars: new callers go there    | the instance goes
-//!   | callers that remember the instance's address go on to it,    |
-//!   | and it calls the pods with sidecars                          |
+//! last bound pod terminates                                   ADDRESS_CACHE_TIME
+//!   | <app-id>-dapr routes new callers to the sidecars               | instance is deleted
+//!   | callers that cached the instance's address keep using it,      |
+//!   | and the instance forwards their requests to the sidecar pods   |
 //! ```
 
 use k8s_openapi::jiff::SignedDuration;
@@ -19,20 +19,22 @@ use super::observed::AppKey;
 use super::plan::Plan;
 use super::registry::Registry;
 
-/// How long callers may cache the address of an instance: daprd does for 20 s, DNS for 30
-/// (`docs/concepts/injection.md`).
+/// How long callers may keep using a cached address of a shared instance. daprd caches an address
+/// for 20 seconds, and DNS caches it for 30 seconds (`docs/concepts/injection.md`).
 pub(super) const ADDRESS_CACHE_TIME: SignedDuration = SignedDuration::from_secs(60);
 
-/// A change of a Service, as a JSON merge patch.
+/// A JSON merge patch for a Service.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ServicePatch {
-    /// Its name.
+    /// Name of the Service to patch.
     pub name: String,
-    /// The patch. It names the identity of the Service, so that no other is changed.
+    /// The patch body. It includes the Service's UID, so the patch cannot change a different
+    /// Service that has the same name.
     pub patch: Value,
 }
 
-/// What leads new callers to the sidecars of an app, and the instance to their pods.
+/// Returns the Service patches that switch an app to sidecars. One patch routes new callers to the
+/// sidecars. The other makes the shared instance forward requests to the pods that have sidecars.
 pub(super) fn hand_over(registry: &Registry, app: &AppKey, plan: &Plan) -> Vec<ServicePatch> {
     let patch = |name: String, patch: &dyn Fn(&str) -> Value| {
         let service = registry.object(app, ObjectKind::Service, &name)?;
@@ -46,8 +48,10 @@ pub(super) fn hand_over(registry: &Registry, app: &AppKey, plan: &Plan) -> Vec<S
     to_callers.into_iter().chain(to_app).collect()
 }
 
-/// Without the label it is the operator's, which has it lead to the sidecars. Where nobody takes it, it
-/// goes with the instance.
+/// Returns a patch that hands the `<app-id>-dapr` Service over to the operator.
+///
+/// The patch removes the instance label. The operator then adopts the Service and points it at the
+/// sidecars. A Service that is not adopted is garbage-collected with the `SharedInstance`.
 fn release(plan: &Plan, uid: &str) -> Value {
     let mut owner = plan.owner();
     owner.controller = None;

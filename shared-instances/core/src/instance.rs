@@ -1,15 +1,15 @@
-//! What a `SharedInstance` says of itself.
+//! Reads labels and settings of a `SharedInstance`.
 
 use k8s_openapi::jiff::SignedDuration;
 use trilby_crds::shared_instance::SharedInstance;
 
 use super::{MANAGED_BY, MANAGER};
 
-/// How long an instance that was made for annotations outlives the last of its workloads, if
-/// nobody says.
-const IDLE: SignedDuration = SignedDuration::from_mins(10);
+/// How long an idle instance is kept by default. Applies to instances that were created from
+/// workload annotations.
+const DEFAULT_IDLE_TIMEOUT: SignedDuration = SignedDuration::from_mins(10);
 
-/// Whether it was made for annotations.
+/// Returns true if Trilby created the `SharedInstance` from workload annotations.
 pub(super) fn is_managed(instance: &SharedInstance) -> bool {
     let labels = instance.metadata.labels.as_ref();
     labels
@@ -17,13 +17,14 @@ pub(super) fn is_managed(instance: &SharedInstance) -> bool {
         .is_some_and(|value| value == MANAGER)
 }
 
-/// How long it stays when nothing uses it.
+/// Returns how long the instance is kept after it becomes idle.
 pub(super) fn idle_after(instance: &SharedInstance) -> SignedDuration {
     let idle = instance.spec.as_ref().and_then(|spec| spec.idle.as_ref());
-    duration(idle.and_then(|idle| idle.after.as_deref())).unwrap_or(IDLE)
+    duration(idle.and_then(|idle| idle.after.as_deref())).unwrap_or(DEFAULT_IDLE_TIMEOUT)
 }
 
-/// A Go duration; none if it cannot be read, which the API server sees to.
+/// Parses a Go duration such as `10m`. Returns `None` if it is missing or invalid. The API server
+/// normally rejects invalid durations.
 pub(super) fn duration(text: Option<&str>) -> Option<SignedDuration> {
     let parsed: trilby_config::GoDuration = text?.parse().ok()?;
     SignedDuration::try_from(parsed.as_std()?).ok()

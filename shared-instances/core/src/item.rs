@@ -1,4 +1,4 @@
-//! Objects, reduced to what decides about instances.
+//! Reduces watched Kubernetes objects to the fields that affect shared instances.
 
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -14,14 +14,14 @@ use super::binding::Binding;
 use super::exclusive::Component;
 use super::object_name::ObjectName;
 use super::observed::{AppKey, ObservedObject};
-use super::source::Source;
+use super::source::WatchedKind;
 
-/// An object, reduced to what decides about instances.
+/// A watched Kubernetes object, reduced to the fields that affect shared instances.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Item {
     Workload(Box<Binding>),
     Instance(Box<SharedInstance>),
-    /// One that uses an instance, and is not over.
+    /// A pod that uses a shared instance and has not finished.
     Pod {
         app_id: Box<str>,
         pod: BoundPod,
@@ -31,28 +31,28 @@ pub(super) enum Item {
         app_id: Box<str>,
         observed: ObservedObject,
     },
-    /// What a namespace says about all of its pods.
+    /// The default mode and daprd settings that a namespace sets for its pods.
     Namespace {
         mode: Option<String>,
         defaults: Defaults,
     },
     Configuration {
-        /// Of what it says.
+        /// Digest of the Configuration's spec.
         digest: String,
         mtls: bool,
     },
     Component(Component),
 }
 
-/// A pod that uses an instance.
+/// A pod that uses a shared instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct BoundPod {
     pub(super) created: Timestamp,
-    /// It was deleted, and gets no calls any more.
-    pub(super) is_leaving: bool,
+    /// True if the pod is being deleted and no longer receives requests.
+    pub(super) is_terminating: bool,
 }
 
-/// A part of the endpoints of a Service.
+/// Summary of one `EndpointSlice` of a shared instance's Service.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Slice {
     app_id: Box<str>,
@@ -63,7 +63,7 @@ pub(super) struct Slice {
 // === impl Item ===
 
 impl Item {
-    /// The app that it is of; none if it concerns more than one.
+    /// Returns the app that the item belongs to, or `None` if the item can affect several apps.
     pub(super) fn app(&self, name: &ObjectName) -> Option<AppKey> {
         let app_id = match self {
             Self::Workload(workload) => &workload.app_id,
@@ -78,31 +78,31 @@ impl Item {
     }
 }
 
-/// Reads an object; none if it has nothing to do with instances, or can't be understood: one such
-/// object must not hide the others.
-pub(super) fn read(source: Source, object: &Value) -> Option<Item> {
+/// Parses a watched object. Returns `None` if the object is malformed or irrelevant to shared
+/// instances. A malformed object is not an error, because it must not block the other objects.
+pub(super) fn read(watched: WatchedKind, object: &Value) -> Option<Item> {
     let app_id = |label: &str| object["metadata"]["labels"][label].as_str().map(Box::from);
-    Some(match source {
-        Source::Workloads(kind) => Item::Workload(Box::new(Binding::read(kind, object)?)),
-        Source::Instances => Item::Instance(Box::new(instance(object)?)),
-        Source::Pods => Item::Pod {
+    Some(match watched {
+        WatchedKind::Workloads(kind) => Item::Workload(Box::new(Binding::read(kind, object)?)),
+        WatchedKind::Instances => Item::Instance(Box::new(instance(object)?)),
+        WatchedKind::Pods => Item::Pod {
             app_id: app_id(BOUND_TO)?,
             pod: pod(object)?,
         },
-        Source::EndpointSlices => Item::Slice(Slice {
+        WatchedKind::EndpointSlices => Item::Slice(Slice {
             app_id: app_id(INSTANCE)?,
             service: object["metadata"]["labels"]["kubernetes.io/service-name"]
                 .as_str()?
                 .into(),
             ready: ready_endpoints(&EndpointSlice::deserialize(object).ok()?),
         }),
-        Source::Objects(kind) => Item::Object {
+        WatchedKind::Objects(kind) => Item::Object {
             app_id: app_id(INSTANCE)?,
             observed: ObservedObject::read(kind, object)?,
         },
-        Source::Namespaces => namespace(&object["metadata"])?,
-        Source::Configurations => configuration(&object["spec"]),
-        Source::Components => Item::Component(Component::read(object)?),
+        WatchedKind::Namespaces => namespace(&object["metadata"])?,
+        WatchedKind::Configurations => configuration(&object["spec"]),
+        WatchedKind::Components => Item::Component(Component::read(object)?),
     })
 }
 
@@ -112,18 +112,19 @@ fn instance(object: &Value) -> Option<SharedInstance> {
     Some(instance)
 }
 
-/// None if it is over.
+/// Parses a pod that uses a shared instance. Returns `None` if the pod has finished or has no valid
+/// creation time.
 fn pod(pod: &Value) -> Option<BoundPod> {
-    let is_over = matches!(
+    let is_finished = matches!(
         pod["status"]["phase"].as_str(),
         Some("Succeeded" | "Failed")
     );
     let created = pod["metadata"]["creationTimestamp"].as_str()?;
     let pod = BoundPod {
         created: created.parse().ok()?,
-        is_leaving: pod["metadata"]["deletionTimestamp"].is_string(),
+        is_terminating: pod["metadata"]["deletionTimestamp"].is_string(),
     };
-    (!is_over).then_some(pod)
+    (!is_finished).then_some(pod)
 }
 
 fn ready_endpoints(slice: &EndpointSlice) -> usize {
@@ -145,7 +146,7 @@ fn namespace(metadata: &Value) -> Option<Item> {
     })
 }
 
-/// mTLS is on unless it is off.
+/// Summarizes the spec of a Configuration. mTLS is enabled unless the spec disables it.
 fn configuration(spec: &Value) -> Item {
     let digest = Sha256::digest(spec.to_string().as_bytes());
     let half = digest

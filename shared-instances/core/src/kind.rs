@@ -1,62 +1,64 @@
-//! Kinds of workloads that can be bound, and kinds of objects that an instance is made of.
+//! Lists two sets of Kubernetes kinds: the workloads that can use a shared instance, and the
+//! objects that make up a shared instance.
 
 use serde_json::Value;
 use trilby_crds::ResourceType;
 
-/// A kind of workload whose pods can use an instance.
+/// A kind of workload whose pods can use a shared instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum BoundKind {
-    /// `apps/v1`.
+    /// A Deployment (`apps/v1`).
     Deployment,
-    /// `apps/v1`.
+    /// A StatefulSet (`apps/v1`).
     StatefulSet,
-    /// `apps/v1`.
+    /// A DaemonSet (`apps/v1`).
     DaemonSet,
-    /// `apps/v1`.
+    /// A `ReplicaSet` (`apps/v1`).
     ReplicaSet,
-    /// `batch/v1`.
+    /// A Job (`batch/v1`).
     Job,
-    /// `batch/v1`.
+    /// A `CronJob` (`batch/v1`).
     CronJob,
-    /// `argoproj.io/v1alpha1`.
+    /// An Argo Rollout (`argoproj.io/v1alpha1`).
     Rollout,
-    /// `serving.knative.dev/v1`.
+    /// A Knative Service (`serving.knative.dev/v1`).
     KnativeService,
-    /// `core.openfunction.io/v1beta2`.
+    /// An `OpenFunction` Function (`core.openfunction.io/v1beta2`).
     Function,
 }
 
-/// A kind of object that an instance is made of.
+/// A kind of Kubernetes object that is created for a shared instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ObjectKind {
-    /// The account of the instances.
+    /// The service account of the shared instance's pods.
     ServiceAccount,
-    /// What the account may do.
+    /// The Role that holds the permissions of the shared instance's pods.
     Role,
-    /// Who may do it.
+    /// The binding that grants the Role to the shared instance's service account.
     RoleBinding,
-    /// Who leads.
+    /// The Lease with which the shared instance's pods elect a leader.
     Lease,
-    /// The tokens.
+    /// The Secret that holds the API token and the app token.
     Secret,
-    /// The ways to the instances, and to the app.
+    /// A Service that routes traffic to the shared instance or to the app.
     Service,
-    /// Who may connect to the instances.
+    /// The policy that restricts which clients can connect to the shared instance.
     NetworkPolicy,
-    /// How many instances a drain may stop at once.
+    /// The disruption budget. It limits how many of the shared instance's pods a node drain can
+    /// evict at a time.
     PodDisruptionBudget,
-    /// Replicas.
+    /// The Deployment that runs the shared instance as a set of replicas.
     Deployment,
-    /// One instance on each node.
+    /// The DaemonSet that runs one pod of the shared instance on each node.
     DaemonSet,
-    /// How many replicas.
+    /// The autoscaler that sets the number of replicas of the shared instance.
     HorizontalPodAutoscaler,
 }
 
 // === impl BoundKind ===
 
 impl BoundKind {
-    /// All of them.
+    /// All workload kinds that can use a shared instance.
     pub const ALL: [Self; 9] = [
         Self::Deployment,
         Self::StatefulSet,
@@ -69,7 +71,7 @@ impl BoundKind {
         Self::Function,
     ];
 
-    /// How the API server knows it.
+    /// Returns the API group, version, kind and resource name of this workload kind.
     pub const fn resource_type(self) -> ResourceType {
         match self {
             Self::Deployment => ResourceType::new("apps", "v1", "Deployment", "deployments"),
@@ -88,7 +90,7 @@ impl BoundKind {
         }
     }
 
-    /// The pod template of a workload of this kind.
+    /// Returns the pod template of a workload of this kind.
     pub(super) fn template(self, workload: &Value) -> &Value {
         match self {
             Self::CronJob => &workload["spec"]["jobTemplate"]["spec"]["template"],
@@ -96,23 +98,25 @@ impl BoundKind {
         }
     }
 
-    /// Whether what an owner of this group and kind made is followed by its owner: counting both
-    /// would let what is left of former templates disagree with the present one.
-    pub(super) fn is_followed(group: &str, kind: &str) -> bool {
-        let known =
-            |one: Self| (one.resource_type().group, one.resource_type().kind) == (group, kind);
-        let between = [
+    /// Returns true if this group and kind identify an owner that Trilby already tracks, either
+    /// directly or through the owner's parent. Trilby does not track the children of such an owner.
+    /// If it did, old revisions of a pod template would conflict with the current revision.
+    pub(super) fn is_tracked_owner(group: &str, kind: &str) -> bool {
+        let known = |bound: Self| {
+            (bound.resource_type().group, bound.resource_type().kind) == (group, kind)
+        };
+        let intermediate = [
             ("serving.knative.dev", "Revision"),
             ("core.openfunction.io", "Serving"),
         ];
-        Self::ALL.into_iter().any(known) || between.contains(&(group, kind))
+        Self::ALL.into_iter().any(known) || intermediate.contains(&(group, kind))
     }
 }
 
 // === impl ObjectKind ===
 
 impl ObjectKind {
-    /// All of them, in the order in which they are made: what pods need comes before the pods.
+    /// All object kinds in creation order. Objects that pods depend on come before the pods.
     pub const ALL: [Self; 11] = [
         Self::ServiceAccount,
         Self::Role,
@@ -127,7 +131,7 @@ impl ObjectKind {
         Self::HorizontalPodAutoscaler,
     ];
 
-    /// How the API server knows it.
+    /// Returns the API group, version, kind and resource name of this object kind.
     pub const fn resource_type(self) -> ResourceType {
         const RBAC: &str = "rbac.authorization.k8s.io";
         match self {
@@ -162,7 +166,7 @@ impl ObjectKind {
         }
     }
 
-    /// Whether instances run in it.
+    /// Returns true if objects of this kind run the shared instance's pods.
     pub(super) const fn is_workload(self) -> bool {
         matches!(self, Self::Deployment | Self::DaemonSet)
     }

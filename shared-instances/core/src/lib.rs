@@ -1,15 +1,20 @@
-//! Shared instances: which there should be, what each is made of, and what is told of it.
+//! Decides which shared instances should exist, and computes their Kubernetes objects and status.
+//!
+//! A shared instance replaces the sidecars of an app. It runs daprd in separate pods that serve all
+//! of the app's pods. App pods that use a shared instance are called bound pods. This crate holds
+//! the controller's decision logic. All I/O is in `trilby-shared-instances`.
 //!
 //! ```text
 //! workloads, namespaces, SharedInstances, pods, objects -> Registry ── decide(app) -> Decision
 //!                                                                          │
-//!   Plan ── objects(plan, template) ── steps(wanted, seen) -> apply, delete, blocked
+//!   Plan ── objects(plan, template) ── steps(desired, observed) -> apply, delete, blocked
 //!     └──── status(plan, outcome) -> the status of the SharedInstance
 //! Secret -> Tokens ── step(clock, entropy, oldest pod) -> Secret
 //! ```
 //!
-//! An instance is made for the workloads that ask for one by annotation, or by a person. What a
-//! person set is never changed; an object that is not the instance's is never touched.
+//! A `SharedInstance` is either created by a user, or created by Trilby for workloads whose
+//! annotations request one. An instance that Trilby created is called a managed instance. Trilby
+//! never changes fields that a user set, and never modifies objects that the instance does not own.
 
 mod applied;
 mod binding;
@@ -36,7 +41,7 @@ mod tokens;
 pub mod values;
 
 pub use applied::{AppliedObjects, Step};
-pub use decision::{Action, Decision, Notice, strategy_is_ours};
+pub use decision::{Action, Decision, Notice, may_set_strategy};
 pub use exclusive::ExclusiveBindings;
 pub use handover::ServicePatch;
 pub use kind::{BoundKind, ObjectKind};
@@ -44,14 +49,15 @@ pub use objects::{DesiredObject, Peers, TemplateInputs, objects, secret};
 pub use observed::{AppKey, Counts, ObjectKey, ObservedObject};
 pub use plan::Plan;
 pub use registry::{Apps, Registry, Settings};
-pub use source::Source;
+pub use source::WatchedKind;
 pub use status::Outcome;
-pub use tokens::{ENTROPY, RotationInputs, Tokens};
+pub use tokens::{ENTROPY_BYTES, RotationInputs, Tokens};
 
-/// Who we are to the API server when we apply.
+/// Field manager name under which the controller writes to the API server.
 pub const FIELD_MANAGER: &str = "trilby-shared";
 
-/// Label of the instances that were made for annotations; without it they stay.
+/// Label that marks a `SharedInstance` as created from workload annotations. Instances without this
+/// label are never deleted automatically.
 pub const MANAGED_BY: &str = "app.kubernetes.io/managed-by";
-/// Its value.
+/// Value of the [`MANAGED_BY`] label on `SharedInstance`s that Trilby created.
 pub const MANAGER: &str = "trilby";

@@ -1,14 +1,14 @@
-//! What tells one watched object from all others.
+//! The key that uniquely identifies a watched object.
 
 use serde_json::Value;
 
 use super::observed::ObjectKey;
-use super::source::Source;
+use super::source::WatchedKind;
 
-/// One object of all that are watched.
+/// Identifies a watched object by kind, namespace and name.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct ObjectName {
-    pub(super) source: Source,
+    pub(super) watched: WatchedKind,
     pub(super) namespace: Box<str>,
     pub(super) name: Box<str>,
 }
@@ -16,23 +16,23 @@ pub(super) struct ObjectName {
 // === impl ObjectName ===
 
 impl ObjectName {
-    pub(super) fn new(source: Source, namespace: &str, name: &str) -> Self {
+    pub(super) fn new(watched: WatchedKind, namespace: &str, name: &str) -> Self {
         Self {
-            source,
+            watched,
             namespace: namespace.into(),
             name: name.into(),
         }
     }
 
-    pub(super) fn of(source: Source, object: &Value) -> Option<Self> {
+    pub(super) fn of(watched: WatchedKind, object: &Value) -> Option<Self> {
         let metadata = &object["metadata"];
         let namespace = metadata["namespace"].as_str().unwrap_or_default();
-        Some(Self::new(source, namespace, metadata["name"].as_str()?))
+        Some(Self::new(watched, namespace, metadata["name"].as_str()?))
     }
 
     pub(super) fn object_key(&self) -> Option<ObjectKey> {
-        match self.source {
-            Source::Objects(kind) => Some(ObjectKey {
+        match self.watched {
+            WatchedKind::Objects(kind) => Some(ObjectKey {
                 kind,
                 name: self.name.clone(),
             }),

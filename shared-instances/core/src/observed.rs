@@ -1,4 +1,4 @@
-//! What is known of the objects of instances: of most, little more than that they are there.
+//! The observed state of a shared instance's objects. For most kinds, only metadata is kept.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::Deserialize;
@@ -8,52 +8,53 @@ use trilby_proxy_core::app_config_drift::REVISION;
 use super::FIELD_MANAGER;
 use super::kind::ObjectKind;
 
-/// One app, and so one instance at most.
+/// Identifies an app by namespace and app ID. An app has at most one shared instance.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct AppKey {
-    /// Its namespace.
+    /// Namespace of the app.
     pub namespace: Box<str>,
-    /// Its app ID; empty for workloads that have none.
+    /// The app ID, or an empty string for workloads that have none.
     pub app_id: Box<str>,
 }
 
-/// Which object of an instance.
+/// Identifies one Kubernetes object of a shared instance.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ObjectKey {
-    /// Its kind.
+    /// Kind of the object.
     pub kind: ObjectKind,
-    /// Its name.
+    /// Name of the object.
     pub name: Box<str>,
 }
 
-/// An object of an instance, as far as it matters.
+/// An existing Kubernetes object, reduced to the fields that reconciliation needs.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ObservedObject {
-    /// Its identity.
+    /// UID of the object.
     pub uid: Box<str>,
-    /// Identity of its controller.
+    /// UID of the object's controller, from its owner references.
     pub owner: Option<Box<str>>,
-    /// The fields that we applied last and that nobody took from us since.
+    /// The fields that Trilby applied and still owns, from the object's `managedFields`.
     pub fields: Option<Value>,
-    /// How many instances run in it.
+    /// Pod counts of a Deployment or DaemonSet. They are zero for other kinds.
     pub counts: Counts,
-    /// The revision of the app that instances ask for, if it is their Lease.
+    /// The revision of the app's configuration. The instance's pods write a new revision to their
+    /// Lease to request a restart. Only that Lease has this value.
     pub revision: Option<Box<str>>,
 }
 
-/// How many instances run in a workload.
+/// Pod counts of the Deployment or DaemonSet that runs a shared instance.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// How many are ready.
+    /// Number of ready pods.
     pub ready: i32,
-    /// How many there should be.
+    /// Desired number of pods.
     pub desired: i32,
 }
 
 // === impl AppKey ===
 
 impl AppKey {
-    /// The key of an app.
+    /// Creates the key for an app ID in a namespace.
     pub fn new(namespace: &str, app_id: &str) -> Self {
         Self {
             namespace: namespace.into(),
@@ -71,7 +72,7 @@ impl std::fmt::Display for AppKey {
 // === impl ObservedObject ===
 
 impl ObservedObject {
-    /// Reads an object; none if it has no identity.
+    /// Parses an object. Returns `None` if its metadata is malformed or has no UID.
     pub fn read(kind: ObjectKind, object: &Value) -> Option<Self> {
         let metadata = ObjectMeta::deserialize(&object["metadata"]).ok()?;
         Some(Self {
@@ -80,7 +81,8 @@ impl ObservedObject {
         })
     }
 
-    /// Reads the metadata of an object, whoever it belongs to.
+    /// Summarizes an object from its metadata alone, regardless of its owner. Returns `None` if the
+    /// object has no UID.
     pub fn of(metadata: &ObjectMeta) -> Option<Self> {
         let mut owners = metadata.owner_references.iter().flatten();
         let owner = owners.find(|owner| owner.controller == Some(true));
@@ -101,7 +103,7 @@ impl Counts {
         let number = |value: &Value| {
             value
                 .as_i64()
-                .and_then(|it| it.try_into().ok())
+                .and_then(|count| count.try_into().ok())
                 .unwrap_or(0)
         };
         let (spec, status) = (&object["spec"], &object["status"]);
@@ -128,11 +130,12 @@ fn revision(metadata: &ObjectMeta) -> Option<Box<str>> {
 
 fn fields(metadata: &ObjectMeta) -> Option<Value> {
     let mut entries = metadata.managed_fields.iter().flatten();
-    let ours = entries.find(|entry| {
+    let applied = entries.find(|entry| {
         entry.manager.as_deref() == Some(FIELD_MANAGER)
             && entry.operation.as_deref() == Some("Apply")
             && entry.subresource.as_deref().unwrap_or_default().is_empty()
     });
-    ours.and_then(|entry| entry.fields_v1.as_ref())
+    applied
+        .and_then(|entry| entry.fields_v1.as_ref())
         .map(|fields| fields.0.clone())
 }

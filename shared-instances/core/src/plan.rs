@@ -1,4 +1,4 @@
-//! One instance, as it is wanted.
+//! The desired state of one shared instance.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,30 +11,30 @@ use trilby_sidecar::shared::{App, Instance};
 
 use super::instance::duration;
 use super::kind::ObjectKind;
-use super::pods::Pods;
+use super::pods::PodSettings;
 use super::status_inputs::StatusInputs;
 
-/// How long until a token is followed by another, if nobody says.
-const ROTATE_AFTER: SignedDuration = SignedDuration::from_hours(30 * 24);
+/// Default interval between token rotations.
+const DEFAULT_ROTATE_AFTER: SignedDuration = SignedDuration::from_hours(30 * 24);
 const PORT: &str = "dapr.io/app-port";
 const PROTOCOL: &str = "dapr.io/app-protocol";
 
-/// One instance, as it is wanted.
+/// The desired state of one shared instance, merged from its `SharedInstance` and its workloads.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    /// Names of its objects.
+    /// Names of the shared instance's Kubernetes objects.
     pub names: Names,
-    /// Its namespace.
+    /// Namespace of the `SharedInstance`.
     pub namespace: String,
     /// Name of the `SharedInstance`.
     pub name: String,
     pub(super) uid: String,
     pub(super) generation: Option<i64>,
     pub(super) spec: SharedInstanceSpec,
-    /// Settings of daprd: those of the oldest workload, then those of the `SharedInstance`.
+    /// The daprd annotations of the oldest workload, overridden by those of the `SharedInstance`.
     pub(super) settings: BTreeMap<String, String>,
-    /// What the pods of the bound workloads have.
-    pods: Pods,
+    /// Scheduling and image pull settings, inherited from the workloads that use the instance.
+    pods: PodSettings,
     pub(super) inputs: StatusInputs,
 }
 
@@ -51,8 +51,10 @@ impl Plan {
         let mut settings = settings.unwrap_or_default();
         settings.extend(spec.annotations.clone().unwrap_or_default());
         let app = spec.app.clone().unwrap_or_default();
-        let protocol = app.protocol.map(|it| (PROTOCOL, it.as_str().to_owned()));
-        let port = app.port.map(|it| (PORT, it.to_string()));
+        let protocol = app
+            .protocol
+            .map(|protocol| (PROTOCOL, protocol.as_str().to_owned()));
+        let port = app.port.map(|port| (PORT, port.to_string()));
         let values = protocol.into_iter().chain(port);
         settings.extend(values.map(|(key, value)| (key.to_owned(), value)));
         Self {
@@ -63,20 +65,20 @@ impl Plan {
             generation: instance.metadata.generation,
             spec,
             settings,
-            pods: Pods::default(),
+            pods: PodSettings::default(),
             inputs: StatusInputs::default(),
         }
     }
 
-    pub(super) fn like(self, pods: Pods) -> Self {
+    pub(super) fn with_pod_settings(self, pods: PodSettings) -> Self {
         Self { pods, ..self }
     }
 
-    pub(super) fn with(self, inputs: StatusInputs) -> Self {
+    pub(super) fn with_status_inputs(self, inputs: StatusInputs) -> Self {
         Self { inputs, ..self }
     }
 
-    /// The instance's pods, for the builder of their template.
+    /// Returns the input that `trilby-sidecar` needs to build the shared instance's pod template.
     pub fn instance(&self, proxy_image: &str) -> Instance {
         let spec = &self.spec;
         Instance {
@@ -105,77 +107,80 @@ impl Plan {
         }
     }
 
-    /// Sidecars pull with those of the pods, too.
+    /// Returns the names of the image pull secrets. By default, the instance uses the same secrets
+    /// as the app's pods, as a sidecar would.
     fn pull_secrets(&self) -> Vec<String> {
         let values = self.spec.image_pull_secrets.as_ref();
         values.map_or_else(
             || self.pods.pull_secrets.clone(),
-            |values| values.iter().map(|one| one.name.clone()).collect(),
+            |values| values.iter().map(|secret| secret.name.clone()).collect(),
         )
     }
 
-    /// One on each node means one on each node that the app's pods may be on; replicas may be
-    /// anywhere.
+    /// Returns the node selector. By default, a DaemonSet runs on the nodes that can run the app's
+    /// pods. A Deployment can run on any node by default.
     fn node_selector(&self) -> BTreeMap<String, String> {
-        let of_pods = || match self.strategy() {
+        let inherited = || match self.strategy() {
             Strategy::DaemonSet => self.pods.node_selector.clone(),
             Strategy::Deployment => BTreeMap::new(),
         };
-        self.spec.node_selector.clone().unwrap_or_else(of_pods)
+        self.spec.node_selector.clone().unwrap_or_else(inherited)
     }
 
-    /// The service accounts of the bound workloads.
+    /// Returns the service accounts of the workloads that use the instance.
     pub fn accounts(&self) -> &BTreeSet<Box<str>> {
         &self.inputs.accounts
     }
 
-    /// The Configuration of daprd, if one is named.
+    /// Returns the name of daprd's Configuration, if `dapr.io/config` is set.
     pub fn configuration(&self) -> Option<&str> {
         let name = self.settings.get("dapr.io/config")?;
         Some(name.as_str()).filter(|name| !name.is_empty())
     }
 
-    /// What to say unless there is a Configuration of the name that is given (`found`): sentry then
-    /// refuses the instances.
-    pub fn lacks_configuration(&self, found: bool) -> Option<String> {
+    /// Returns a warning if `dapr.io/config` is set but `found` is false. Sentry rejects the
+    /// instance's pods while their Configuration is missing.
+    pub fn missing_configuration_warning(&self, found: bool) -> Option<String> {
         let name = self.configuration().filter(|_| !found)?;
         let namespace = &self.namespace;
         Some(format!(
-            "dapr.io/config: there is no Configuration \"{name}\" in namespace {namespace}, without \
-             which daprd does not start; create it, or remove the annotation"
+            "dapr.io/config: Configuration \"{name}\" does not exist in namespace {namespace}, so \
+             daprd cannot start; create it, or remove the annotation"
         ))
     }
 
-    /// Identity of the `SharedInstance`.
+    /// Returns the UID of the `SharedInstance`.
     pub fn uid(&self) -> &str {
         &self.uid
     }
 
-    /// How long until a token is followed by another.
+    /// Returns the interval between token rotations.
     pub fn rotate_after(&self) -> SignedDuration {
         let tokens = self.spec.tokens.as_ref();
-        duration(tokens.and_then(|tokens| tokens.rotate_after.as_deref())).unwrap_or(ROTATE_AFTER)
+        duration(tokens.and_then(|tokens| tokens.rotate_after.as_deref()))
+            .unwrap_or(DEFAULT_ROTATE_AFTER)
     }
 
-    /// When the oldest bound pod was made.
+    /// Returns the creation time of the oldest pod that uses the instance, or `None` if there is no
+    /// such pod.
     pub fn oldest_pod(&self) -> Option<Timestamp> {
         self.inputs.oldest_pod
     }
 
-    /// The `SharedInstance`, as the subject of an Event.
+    /// Returns a reference to the `SharedInstance` for use in an Event.
     pub fn reference(&self) -> k8s_openapi::api::core::v1::ObjectReference {
-        let mut about = SharedInstance::default().object_ref(&());
-        about.namespace = Some(self.namespace.clone());
-        about.name = Some(self.name.clone());
-        about.uid = Some(self.uid.clone());
-        about
+        let mut reference = SharedInstance::default().object_ref(&());
+        reference.namespace = Some(self.namespace.clone());
+        reference.name = Some(self.name.clone());
+        reference.uid = Some(self.uid.clone());
+        reference
     }
 
     pub(super) fn strategy(&self) -> Strategy {
         self.spec.strategy.unwrap_or_default()
     }
 
-    /// The kind of workload that the instances run in.
+    /// Returns the kind of workload that runs the shared instance's pods.
     pub(super) fn workload_kind(&self) -> ObjectKind {
         match self.strategy() {
             Strategy::Deployment => ObjectKind::Deployment,
@@ -206,7 +211,7 @@ impl Plan {
         }
     }
 
-    /// Port of the app's pods; none if daprd calls no pods.
+    /// Returns the port of the app's pods, or `None` if the app is external or has no port.
     pub(super) fn app_port(&self) -> Option<i32> {
         match self.app() {
             App::Pods(_) => self.port(PORT).filter(|port| *port > 0),
@@ -214,17 +219,18 @@ impl Plan {
         }
     }
 
-    /// Whether daprd calls an app through the proxy.
+    /// Returns true if there is an app that daprd calls through the proxy.
     pub(super) fn has_app(&self) -> bool {
         matches!(self.app(), App::Address { .. }) || self.app_port().is_some()
     }
 
-    /// The bindings that a person calls exclusive.
+    /// Returns the binding names listed in `spec.exclusiveBindings`.
     pub fn exclusive_bindings(&self) -> &[String] {
         self.spec.exclusive_bindings.as_deref().unwrap_or_default()
     }
 
-    /// Labels of the app's pods, unless they are those of bound pods.
+    /// Returns `spec.app.selector`, which selects the app's pods. `None` means that the app
+    /// consists of the pods that use the shared instance.
     pub(super) fn app_selector(&self) -> Option<&BTreeMap<String, String>> {
         self.spec
             .app
@@ -232,7 +238,8 @@ impl Plan {
             .and_then(|app: &shared_instance::App| app.selector.as_ref())
     }
 
-    /// A number that cannot be read counts as not given.
+    /// Returns the port from the annotation named `setting`. Returns `None` if the annotation is
+    /// missing or is not a number.
     pub(super) fn port(&self, setting: &str) -> Option<i32> {
         self.settings
             .get(setting)

@@ -1,4 +1,4 @@
-//! What a workload says of its pods that holds for the daprd beside them, too.
+//! The pod settings that a shared instance inherits from its workloads.
 
 use std::collections::BTreeMap;
 
@@ -6,20 +6,22 @@ use k8s_openapi::api::core::v1::Toleration;
 use serde::Deserialize;
 use serde_json::Value;
 
-/// What a sidecar has from its pod.
+/// Scheduling and image pull settings of a workload's pods. A sidecar would get these settings
+/// automatically, because it runs in the same pod.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct Pods {
-    /// Names of the Secrets that images are pulled with.
+pub(super) struct PodSettings {
+    /// Names of the image pull secrets.
     pub(super) pull_secrets: Vec<String>,
     pub(super) priority_class: Option<String>,
     pub(super) tolerations: Vec<Toleration>,
     pub(super) node_selector: BTreeMap<String, String>,
 }
 
-// === impl Pods ===
+// === impl PodSettings ===
 
-impl Pods {
-    /// Reads the spec of a template; what makes no sense is left to the API server to refuse.
+impl PodSettings {
+    /// Reads the settings from a pod spec. Malformed fields are ignored, because validation is left
+    /// to the API server.
     pub(super) fn read(spec: &Value) -> Self {
         let secrets = spec["imagePullSecrets"].as_array().into_iter().flatten();
         let names = secrets.filter_map(|secret| secret["name"].as_str());
@@ -34,7 +36,9 @@ impl Pods {
         }
     }
 
-    /// Those of the oldest workload, with the Secrets of all: any of them may be for the image.
+    /// Merges the settings of several workloads. The scheduling settings come from the oldest
+    /// workload. The pull secrets come from all workloads, because any of these secrets may be
+    /// needed to pull the instance's images.
     pub(super) fn of<'a>(oldest_first: impl Iterator<Item = &'a Self>) -> Self {
         oldest_first
             .cloned()
@@ -57,17 +61,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_oldest_decides_and_all_secrets_count() {
+    fn uses_oldest_settings_and_merges_pull_secrets() {
         let [old, new] = [
             json!({"imagePullSecrets": [{"name": "a"}], "priorityClassName": "high",
                 "tolerations": [{"key": "gpu"}], "nodeSelector": {"zone": "a"}}),
             json!({"imagePullSecrets": [{"name": "b"}, {"name": "a"}], "priorityClassName": "low"}),
         ]
-        .map(|spec| Pods::read(&spec));
-        let all = Pods::of([&old, &new].into_iter());
+        .map(|spec| PodSettings::read(&spec));
+        let all = PodSettings::of([&old, &new].into_iter());
         assert_eq!(
             all,
-            Pods {
+            PodSettings {
                 pull_secrets: vec!["a".into(), "b".into()],
                 ..old
             }
@@ -75,8 +79,8 @@ mod tests {
     }
 
     #[test]
-    fn nonsense_is_nothing() {
+    fn ignores_malformed_fields() {
         let spec = json!({"imagePullSecrets": "a", "tolerations": 1, "nodeSelector": [], "priorityClassName": null});
-        assert_eq!(Pods::read(&spec), Pods::default());
+        assert_eq!(PodSettings::read(&spec), PodSettings::default());
     }
 }

@@ -1,4 +1,4 @@
-//! All that decides about instances, by app.
+//! In-memory cache of the objects that affect shared instances, indexed by app.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,88 +15,99 @@ use super::object_name::ObjectName;
 use super::objects::{Peers, TemplateInputs};
 use super::observed::{AppKey, Counts, ObjectKey, ObservedObject};
 use super::plan::Plan;
-use super::source::Source;
+use super::source::WatchedKind;
 
-/// What holds for the whole cluster.
+/// Cluster-wide settings for shared instances.
 #[derive(Clone, Debug, Default)]
 pub struct Settings {
-    /// `trilby.dev/mode` where neither a workload nor its namespace has one.
+    /// Default `trilby.dev/mode`, used if neither the workload nor its namespace sets one.
     pub mode: Option<String>,
-    /// Version of the API server: major, minor.
+    /// Major and minor version of the Kubernetes API server.
     pub kubernetes: (u32, u32),
     /// Namespace of the control plane.
     pub namespace: String,
-    /// Name of the Configuration there that says whether daprds use mTLS.
+    /// Name of the Configuration that enables or disables mTLS. This Configuration is in the
+    /// control plane namespace.
     pub configuration: String,
-    /// Who may connect to instances beside the pods that use them; none for no policies at all.
+    /// Additional clients that may connect to a shared instance. The app's pods that use the
+    /// instance may always connect. If `None`, no network policies are created.
     pub peers: Option<Peers>,
 }
 
-/// All that decides about instances. Each change answers which apps have to be reconciled.
+/// Cache of all objects that affect shared instances. Methods that change the cached objects return
+/// the apps to reconcile.
 #[derive(Debug, Default)]
 pub struct Registry {
     settings: Settings,
     pub(super) modes: Modes,
     objects: BTreeMap<ObjectName, Item>,
     apps: BTreeMap<AppKey, BTreeSet<ObjectName>>,
-    /// What the lists that have begun had so far.
-    lists: BTreeMap<Source, BTreeSet<ObjectName>>,
-    unlisted: BTreeSet<Source>,
-    /// Those that can't be listed, and that others can do without.
-    skipped: BTreeSet<Source>,
+    /// The objects received so far, for each kind that is currently being listed.
+    lists: BTreeMap<WatchedKind, BTreeSet<ObjectName>>,
+    unlisted: BTreeSet<WatchedKind>,
+    /// Workload kinds that could not be listed. Reconciliation proceeds without them.
+    skipped: BTreeSet<WatchedKind>,
 }
 
-/// Apps that have to be reconciled.
+/// A set of apps to reconcile.
 pub type Apps = BTreeSet<AppKey>;
 
 // === impl Registry ===
 
 impl Registry {
-    /// Nothing is known yet. Nothing should be decided before all was listed: a workload that is not
-    /// known yet might use what nothing seems to use.
+    /// Creates an empty registry.
+    ///
+    /// Wait for [`Self::is_ready`] before making decisions. Until then, an instance may look idle
+    /// only because its workloads have not been listed yet.
     pub fn new(settings: Settings) -> Self {
         Self {
             modes: Modes::new(settings.mode.clone()),
             settings,
-            unlisted: Source::all().collect(),
+            unlisted: WatchedKind::all().collect(),
             ..Self::default()
         }
     }
 
-    /// Whether all was listed that can be.
+    /// Returns true if every watched kind has been listed or skipped.
     pub fn is_ready(&self) -> bool {
         self.unlisted.is_subset(&self.skipped)
     }
 
-    /// A kind can't be listed. Where it is one of workloads, the instances go on that none of them
-    /// uses: it may be of somebody else, whose conversion webhook is gone.
-    pub fn skip(&mut self, source: Source) {
-        if matches!(source, Source::Workloads(_)) && !self.is_listed(source) {
-            self.skipped.insert(source);
+    /// Records that a kind cannot be listed, so that reconciliation does not wait for that kind.
+    /// This has an effect only if the kind is a workload kind and has never been listed.
+    ///
+    /// A shared instance is still reconciled if none of its workloads are of this kind. For
+    /// example, a third-party CRD cannot be listed if its conversion webhook is missing. That
+    /// failure must not block unrelated instances.
+    pub fn skip(&mut self, watched: WatchedKind) {
+        if matches!(watched, WatchedKind::Workloads(_)) && !self.is_listed(watched) {
+            self.skipped.insert(watched);
         }
     }
 
-    /// Whether the objects of a kind were listed.
-    pub fn is_listed(&self, source: Source) -> bool {
-        !self.unlisted.contains(&source)
+    /// Returns true if the objects of a kind have been listed at least once.
+    pub fn is_listed(&self, watched: WatchedKind) -> bool {
+        !self.unlisted.contains(&watched)
     }
 
-    /// Whether anything is known of an app.
+    /// Returns true if the registry holds any object of the app.
     pub fn knows(&self, app: &AppKey) -> bool {
         self.apps.contains_key(app)
     }
 
-    /// A list begins: what it does not have is gone when it ends.
-    pub fn begin_list(&mut self, source: Source) {
-        self.lists.insert(source, BTreeSet::new());
+    /// Records that a full listing of a kind has started. When the listing ends, cached objects
+    /// that were not listed are removed.
+    pub fn begin_list(&mut self, watched: WatchedKind) {
+        self.lists.insert(watched, BTreeSet::new());
     }
 
-    /// Everything was listed.
-    pub fn end_list(&mut self, source: Source) -> Apps {
-        self.unlisted.remove(&source);
-        let skipped = self.skipped.remove(&source);
-        let listed = self.lists.remove(&source).unwrap_or_default();
-        let known = self.objects.keys().filter(|name| name.source == source);
+    /// Records that a full listing of a kind has ended, and removes the cached objects that were
+    /// not listed. Returns the apps to reconcile.
+    pub fn end_list(&mut self, watched: WatchedKind) -> Apps {
+        self.unlisted.remove(&watched);
+        let skipped = self.skipped.remove(&watched);
+        let listed = self.lists.remove(&watched).unwrap_or_default();
+        let known = self.objects.keys().filter(|name| name.watched == watched);
         let gone: Vec<_> = known
             .filter(|name| !listed.contains(name))
             .cloned()
@@ -105,38 +116,38 @@ impl Registry {
         if skipped { self.apps() } else { affected }
     }
 
-    /// Adds or replaces an object.
-    pub fn apply(&mut self, source: Source, object: &Value) -> Apps {
-        let Some(name) = ObjectName::of(source, object) else {
+    /// Adds or replaces an object, and returns the apps to reconcile.
+    pub fn apply(&mut self, watched: WatchedKind, object: &Value) -> Apps {
+        let Some(name) = ObjectName::of(watched, object) else {
             return Apps::new();
         };
-        match read(source, object) {
+        match read(watched, object) {
             Some(item) => self.insert(name, item),
-            // One that says nothing about instances, or no more.
+            // The object is not, or is no longer, relevant to shared instances.
             None => self.remove(&name),
         }
     }
 
-    /// Removes an object.
-    pub fn delete(&mut self, source: Source, object: &Value) -> Apps {
-        let name = ObjectName::of(source, object);
+    /// Removes an object, and returns the apps to reconcile.
+    pub fn delete(&mut self, watched: WatchedKind, object: &Value) -> Apps {
+        let name = ObjectName::of(watched, object);
         name.map(|name| self.remove(&name)).unwrap_or_default()
     }
 
-    /// All apps that anything is known of.
+    /// Returns all apps that have an object in the registry.
     pub fn apps(&self) -> Apps {
         self.apps.keys().cloned().collect()
     }
 
-    /// What a namespace says about daprd.
+    /// Returns the default daprd settings from the annotations of a namespace.
     pub fn defaults(&self, namespace: &str) -> Defaults {
-        match self.get(Source::Namespaces, "", namespace) {
+        match self.get(WatchedKind::Namespaces, "", namespace) {
             Some(Item::Namespace { defaults, .. }) => defaults.clone(),
             _ => Defaults::default(),
         }
     }
 
-    /// What is known of the objects of an app's instance.
+    /// Returns the observed objects of an app's shared instance.
     pub fn objects(&self, app: &AppKey) -> BTreeMap<ObjectKey, ObservedObject> {
         let objects = self.items(app).filter_map(|(name, item)| match item {
             Item::Object { observed, .. } => Some((name.object_key()?, observed.clone())),
@@ -145,21 +156,22 @@ impl Registry {
         objects.collect()
     }
 
-    /// What the pods of an instance depend on beside its plan.
+    /// Returns the cluster state that is needed, in addition to the plan, to build the instance's
+    /// objects.
     pub(super) fn template_inputs(&self, app: &AppKey, plan: &Plan) -> TemplateInputs {
         let configuration =
-            |namespace, name| match self.get(Source::Configurations, namespace, name) {
+            |namespace, name| match self.get(WatchedKind::Configurations, namespace, name) {
                 Some(Item::Configuration { digest, mtls }) => Some((digest.clone(), *mtls)),
                 _ => None,
             };
         let system = configuration(&self.settings.namespace, &self.settings.configuration);
-        let own = plan.configuration();
+        let app_configuration = plan.configuration();
         let lease = self.object(app, ObjectKind::Lease, &plan.names.instance());
         TemplateInputs {
             mtls: system.is_none_or(|(_, mtls)| mtls),
             kubernetes: self.settings.kubernetes,
             secrets: false,
-            configuration: own
+            configuration: app_configuration
                 .and_then(|name| configuration(&app.namespace, name))
                 .map(|(digest, _)| digest),
             revision: lease.and_then(|lease| lease.revision.clone()),
@@ -168,18 +180,18 @@ impl Registry {
         }
     }
 
-    /// The workloads of an app, oldest first.
+    /// Returns the workloads of an app, oldest first.
     pub(super) fn workloads(&self, app: &AppKey) -> Vec<&Binding> {
         let workloads = self.items(app).filter_map(|(_, item)| match item {
             Item::Workload(workload) => Some(&**workload),
             _ => None,
         });
         let mut workloads: Vec<_> = workloads.collect();
-        workloads.sort_by_key(|workload| workload.seniority());
+        workloads.sort_by_key(|workload| workload.oldest_first_key());
         workloads
     }
 
-    /// The `SharedInstance`s for an app, oldest first.
+    /// Returns the `SharedInstance`s of an app, oldest first.
     pub(super) fn instances(&self, app: &AppKey) -> Vec<&SharedInstance> {
         let instances = self.items(app).filter_map(|(_, item)| match item {
             Item::Instance(instance) => Some(&**instance),
@@ -194,8 +206,9 @@ impl Registry {
         instances
     }
 
-    /// Whether an instance was used by workloads of a kind that can't be listed now.
-    pub(super) fn misses_workloads_of(&self, instance: &SharedInstance) -> bool {
+    /// Returns true if the instance's `status.boundWorkloads` includes a workload whose kind cannot
+    /// currently be listed.
+    pub(super) fn has_unlisted_workloads(&self, instance: &SharedInstance) -> bool {
         let status = instance.status.as_ref();
         let bound = status.and_then(|status| status.bound_workloads.as_deref());
         let kinds = bound.unwrap_or_default().iter();
@@ -203,11 +216,11 @@ impl Registry {
         kinds.any(|kind| {
             self.skipped
                 .iter()
-                .any(|one| one.resource_type().kind == kind)
+                .any(|skipped| skipped.resource_type().kind == kind)
         })
     }
 
-    /// The pods that use an instance.
+    /// Returns the pods that are bound to the app's shared instance.
     pub(super) fn pods(&self, app: &AppKey) -> Vec<BoundPod> {
         let pods = self.items(app).filter_map(|(_, item)| match item {
             Item::Pod { pod, .. } => Some(*pod),
@@ -216,12 +229,13 @@ impl Registry {
         pods.collect()
     }
 
-    /// How many instances run in a workload; none if it is not there.
+    /// Returns the pod counts of the instance's Deployment or DaemonSet, or `None` if it does not
+    /// exist.
     pub(super) fn counts(&self, app: &AppKey, kind: ObjectKind, name: &str) -> Option<Counts> {
         Some(self.object(app, kind, name)?.counts)
     }
 
-    /// How many endpoints of a Service are ready.
+    /// Returns the number of ready endpoints of a Service.
     pub(super) fn ready(&self, app: &AppKey, service: &str) -> usize {
         let slices = self.items(app).filter_map(|(_, item)| match item {
             Item::Slice(slice) if &*slice.service == service => Some(slice.ready),
@@ -231,11 +245,11 @@ impl Registry {
     }
 
     fn exclusive(&self, app: &AppKey, plan: &Plan) -> ExclusiveBindings {
-        let first = ObjectName::new(Source::Components, &app.namespace, "");
-        let here = self.objects.range(first.clone()..).take_while(|(name, _)| {
-            name.source == first.source && name.namespace == first.namespace
+        let first = ObjectName::new(WatchedKind::Components, &app.namespace, "");
+        let in_namespace = self.objects.range(first.clone()..).take_while(|(name, _)| {
+            name.watched == first.watched && name.namespace == first.namespace
         });
-        let components = here.filter_map(|(_, item)| match item {
+        let components = in_namespace.filter_map(|(_, item)| match item {
             Item::Component(component) => Some(component),
             _ => None,
         });
@@ -248,14 +262,14 @@ impl Registry {
         kind: ObjectKind,
         name: &str,
     ) -> Option<&ObservedObject> {
-        match self.get(Source::Objects(kind), &app.namespace, name)? {
+        match self.get(WatchedKind::Objects(kind), &app.namespace, name)? {
             Item::Object { app_id, observed } if *app_id == app.app_id => Some(observed),
             _ => None,
         }
     }
 
-    fn get(&self, source: Source, namespace: &str, name: &str) -> Option<&Item> {
-        self.objects.get(&ObjectName::new(source, namespace, name))
+    fn get(&self, watched: WatchedKind, namespace: &str, name: &str) -> Option<&Item> {
+        self.objects.get(&ObjectName::new(watched, namespace, name))
     }
 
     fn items(&self, app: &AppKey) -> impl Iterator<Item = (&ObjectName, &Item)> {
@@ -264,7 +278,7 @@ impl Registry {
     }
 
     pub(super) fn insert(&mut self, name: ObjectName, item: Item) -> Apps {
-        if let Some(listed) = self.lists.get_mut(&name.source) {
+        if let Some(listed) = self.lists.get_mut(&name.watched) {
             listed.insert(name.clone());
         }
         if self.objects.get(&name) == Some(&item) {
@@ -301,13 +315,15 @@ impl Registry {
         affected
     }
 
-    /// What is of no app concerns all of its namespace, and one Configuration everybody.
+    /// Returns the apps that are affected when this item changes. An item that belongs to no app
+    /// affects all apps in its namespace. The control plane's Configuration affects all apps in the
+    /// cluster.
     fn affected(&self, name: &ObjectName, item: &Item) -> Apps {
         let settings = &self.settings;
-        let is_system = name.source == Source::Configurations
+        let is_system = name.watched == WatchedKind::Configurations
             && (&*name.namespace, &*name.name) == (&*settings.namespace, &*settings.configuration);
-        let namespace = match name.source {
-            Source::Namespaces => &name.name,
+        let namespace = match name.watched {
+            WatchedKind::Namespaces => &name.name,
             _ => &name.namespace,
         };
         match item.app(name) {

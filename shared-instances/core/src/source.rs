@@ -1,35 +1,36 @@
-//! What is watched.
+//! The kinds of Kubernetes objects that the controller watches.
 
 use trilby_crds::ResourceType;
 use trilby_model::shared::{BOUND_TO, INSTANCE};
 
 use super::kind::{BoundKind, ObjectKind};
 
-/// A kind of objects that decide about instances.
+/// A kind of Kubernetes object that the controller watches because it affects shared instances.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Source {
-    /// The `SharedInstance`s.
+pub enum WatchedKind {
+    /// `SharedInstance` resources.
     Instances,
-    /// What they say about daprd for all of their pods.
+    /// Namespaces, whose annotations set daprd defaults for their pods.
     Namespaces,
-    /// Workloads whose pods may use an instance.
+    /// Workloads whose pods may use a shared instance.
     Workloads(BoundKind),
-    /// Pods that use an instance.
+    /// Pods that are bound to a shared instance.
     Pods,
-    /// The endpoints of the apps.
+    /// `EndpointSlice`s, which show how many of an app's pods are ready.
     EndpointSlices,
-    /// What instances are made of.
+    /// Objects that the controller creates for shared instances.
     Objects(ObjectKind),
-    /// Configurations of daprd.
+    /// Dapr Configurations.
     Configurations,
-    /// Components, for the input bindings among them.
+    /// Dapr Components, which are watched to find input bindings.
     Components,
 }
 
-// === impl Source ===
+// === impl WatchedKind ===
 
-impl Source {
-    /// All of them. Secrets are read by name, so that nobody needs the right to list them.
+impl WatchedKind {
+    /// Returns all watched kinds. Secrets are not watched. The controller fetches each Secret by
+    /// name, so it needs no permission to list Secrets.
     pub fn all() -> impl Iterator<Item = Self> {
         let objects = ObjectKind::ALL.into_iter();
         let objects = objects.filter(|kind| *kind != ObjectKind::Secret);
@@ -46,7 +47,7 @@ impl Source {
         others.chain(objects.map(Self::Objects))
     }
 
-    /// How the API server knows the kind.
+    /// Returns the API group, version, kind and resource name to watch.
     pub const fn resource_type(self) -> ResourceType {
         match self {
             Self::Instances => ResourceType::new(
@@ -69,7 +70,8 @@ impl Source {
         }
     }
 
-    /// The label that objects must have to be looked at, if only some are.
+    /// Returns the label that watched objects must have, or `None` if all objects of the kind are
+    /// watched.
     pub const fn label(self) -> Option<&'static str> {
         match self {
             Self::Pods => Some(BOUND_TO),

@@ -1,4 +1,4 @@
-//! The status of an instance.
+//! Computes the status of a `SharedInstance`.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
@@ -9,27 +9,28 @@ use super::decision::Action;
 use super::plan::Plan;
 use super::status_inputs::Conflict;
 
-/// Workloads that are listed in the status.
+/// Maximum number of workloads listed in `status.boundWorkloads`.
 const MAX_WORKLOADS: usize = 100;
-/// The size limit of a condition's message in bytes (Kubernetes: `apimachinery/pkg/apis/meta/v1`).
+/// Maximum size of a condition's message, in bytes (Kubernetes: `apimachinery/pkg/apis/meta/v1`).
 const MAX_MESSAGE_BYTES: usize = 32_768;
 
 /// The result of a reconciliation.
 #[derive(Clone, Debug, Default)]
 pub struct Outcome {
-    /// Objects with these names and kinds that have another owner.
+    /// Objects that could not be applied because their names are already taken. The instance does
+    /// not own the existing objects with these names. Each entry has the form `Kind name`.
     pub blocked: Vec<String>,
-    /// Why the objects can't be as they should.
-    pub refused: Option<String>,
-    /// Settings that could not be used.
+    /// The error that prevented the objects from being built or applied, if any.
+    pub error: Option<String>,
+    /// Warnings about settings that could not be used.
     pub warnings: Vec<String>,
-    /// Where the cluster's names end, such as `cluster.local`.
+    /// The cluster's DNS domain, such as `cluster.local`.
     pub domain: String,
-    /// Whether apps reach the instances by TLS.
+    /// True if apps connect to the shared instance over TLS.
     pub tls: bool,
 }
 
-/// A condition without its times.
+/// A status condition without its transition time and observed generation.
 struct ConditionValue {
     type_: &'static str,
     status: &'static str,
@@ -40,8 +41,13 @@ struct ConditionValue {
 // === impl Conflict ===
 
 impl Conflict {
-    /// The status of an instance that is not used for its app ID.
-    pub(super) fn refusal(&self, instance: &SharedInstance, now: Timestamp) -> Option<Action> {
+    /// Returns the status update that marks a `SharedInstance` as rejected because of this
+    /// conflict. Returns `None` if the status is already up to date.
+    pub(super) fn rejection_status(
+        &self,
+        instance: &SharedInstance,
+        now: Timestamp,
+    ) -> Option<Action> {
         let previous = instance.status.clone().unwrap_or_default();
         let values = vec![
             ConditionValue::new("Ready", "False", self.reason, self.message.clone()),
@@ -63,7 +69,8 @@ impl Conflict {
 // === impl Plan ===
 
 impl Plan {
-    /// The status of an instance whose objects are left as they are.
+    /// Returns the action that updates only the instance's status. This is used when the instance's
+    /// objects are not applied. Returns `None` if the status is already up to date.
     pub(super) fn status_update(&self, now: Timestamp) -> Option<Action> {
         let status = self.status(&Outcome::default(), now);
         self.changes_status(&status).then(|| Action::UpdateStatus {
@@ -72,12 +79,12 @@ impl Plan {
         })
     }
 
-    /// Whether this status differs from the current one.
+    /// Returns true if `status` differs from the current status of the `SharedInstance`.
     pub fn changes_status(&self, status: &SharedInstanceStatus) -> bool {
         self.inputs.previous != *status
     }
 
-    /// The status of the instance.
+    /// Computes the status of the `SharedInstance` from the outcome of a reconciliation.
     pub fn status(&self, outcome: &Outcome, now: Timestamp) -> SharedInstanceStatus {
         let inputs = &self.inputs;
         let counts = inputs.counts.unwrap_or_default();
@@ -107,34 +114,36 @@ impl Plan {
     }
 
     fn ready(&self, outcome: &Outcome) -> ConditionValue {
-        let say =
+        let condition =
             |status, reason, message: String| ConditionValue::new("Ready", status, reason, message);
         let notes = outcome.warnings.join("\n");
-        match (&outcome.refused, self.inputs.counts) {
-            (Some(error), _) => say("False", "InvalidSpec", error.clone()),
+        match (&outcome.error, self.inputs.counts) {
+            (Some(error), _) => condition("False", "InvalidSpec", error.clone()),
             (None, None) if !outcome.blocked.is_empty() => {
-                let message = "nothing is created while names conflict: see Conflict";
-                say("False", "NameTaken", message.to_owned())
+                let message = "no objects are created while their names are taken; see the Conflict \
+                     condition";
+                condition("False", "NameTaken", message.to_owned())
             }
-            (None, None) => say(
+            (None, None) => condition(
                 "False",
                 "Starting",
-                "the instances are being made".to_owned(),
+                "the pods of the shared instance are being created".to_owned(),
             ),
-            (None, Some(counts)) if counts.ready > 0 => say("True", "InstancesReady", notes),
+            (None, Some(counts)) if counts.ready > 0 => condition("True", "InstancesReady", notes),
             (None, Some(counts)) if counts.desired == 0 => {
-                let remedy = "no instance is wanted: set replicas to 1 or more, or let nodes be \
-                              chosen that exist";
-                say("False", "NoInstances", remedy.to_owned())
+                let remedy = "the desired number of pods is 0; set replicas to 1 or more, or select nodes \
+                     that exist";
+                condition("False", "NoInstances", remedy.to_owned())
             }
             (None, Some(_)) => {
                 let remedy = format!(
-                    "no instance is ready yet: `kubectl get pods -l {}={}` shows how far they are",
+                    "no pod of the shared instance is ready yet; run `kubectl get pods -l {}={}` \
+                     to check their status",
                     trilby_model::shared::INSTANCE,
                     self.names.app_id(),
                 );
                 let all = outcome.warnings.iter().cloned().chain([remedy]);
-                say(
+                condition(
                     "False",
                     "InstancesNotReady",
                     all.collect::<Vec<_>>().join("\n"),
@@ -144,43 +153,49 @@ impl Plan {
     }
 
     fn app_ready(&self) -> ConditionValue {
-        let say = |status, reason, message: String| {
+        let condition = |status, reason, message: String| {
             ConditionValue::new("AppReady", status, reason, message)
         };
         match (self.app(), self.app_port(), self.inputs.endpoints) {
             (App::Address { host, port }, ..) => {
-                let message = format!("the app is at {host}:{port}, which is not watched");
-                say("Unknown", "ExternalApp", message)
+                let message = format!(
+                    "the app is at the external address {host}:{port}, so its readiness is not \
+                     monitored"
+                );
+                condition("Unknown", "ExternalApp", message)
             }
             (_, None, _) => {
-                let remedy = "daprd has no app to call: set dapr.io/app-port on the workload or \
-                              app.port here, if it should have one";
-                say("False", "NoApp", remedy.to_owned())
+                let remedy = "daprd has no app to call; if it should have one, set dapr.io/app-port on the \
+                     workload or app.port on this SharedInstance";
+                condition("False", "NoApp", remedy.to_owned())
             }
             (_, Some(port), 0) => {
                 let message = format!(
-                    "none of the app's pods is ready, so calls are held for a while and then given \
-                     back: start the app, or see that it listens on port {port} and is ready"
+                    "none of the app's pods is ready, so requests to the app wait for a limited \
+                     time and then fail; start the app, or check that it listens on port {port} \
+                     and is ready"
                 );
-                say("False", "NoReadyPod", message)
+                condition("False", "NoReadyPod", message)
             }
-            (_, Some(_), ready) => say("True", "PodsReady", format!("{ready} pods are ready")),
+            (_, Some(_), ready) => {
+                condition("True", "PodsReady", format!("{ready} pods are ready"))
+            }
         }
     }
 
     fn conflict(&self, outcome: &Outcome) -> ConditionValue {
-        let say =
+        let condition =
             |status, reason, message| ConditionValue::new("Conflict", status, reason, message);
         match (&self.inputs.conflict, outcome.blocked.as_slice()) {
-            (Some(conflict), _) => say("True", conflict.reason, conflict.message.clone()),
-            (None, []) => say("False", "NoConflict", String::new()),
+            (Some(conflict), _) => condition("True", conflict.reason, conflict.message.clone()),
+            (None, []) => condition("False", "NoConflict", String::new()),
             (None, blocked) => {
                 let message = format!(
-                    "these names are taken by objects of others, so the instance is left as it is: \
-                     {}; delete or rename them, or choose another app ID",
+                    "the shared instance is not updated because objects that it does not own use \
+                     the same names: {}; delete or rename them, or choose another app ID",
                     blocked.join(", "),
                 );
-                say("True", "NameTaken", message)
+                condition("True", "NameTaken", message)
             }
         }
     }
@@ -217,7 +232,8 @@ impl ConditionValue {
     }
 }
 
-/// A condition keeps the time of its last change.
+/// Builds the status conditions. A condition whose status has not changed keeps its last transition
+/// time.
 fn conditions(
     values: Vec<ConditionValue>,
     previous: &SharedInstanceStatus,
@@ -226,11 +242,13 @@ fn conditions(
 ) -> Vec<Condition> {
     let before = previous.conditions.as_deref().unwrap_or_default();
     let condition = |value: ConditionValue| {
-        let same = |one: &&Condition| one.type_ == value.type_ && one.status == value.status;
+        let same = |existing: &&Condition| {
+            existing.type_ == value.type_ && existing.status == value.status
+        };
         let since = before
             .iter()
             .find(same)
-            .map(|one| one.last_transition_time.clone());
+            .map(|existing| existing.last_transition_time.clone());
         Condition {
             type_: value.type_.to_owned(),
             status: value.status.to_owned(),

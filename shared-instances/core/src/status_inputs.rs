@@ -1,4 +1,4 @@
-//! What the status of an instance is made of.
+//! The observed state from which the status of a `SharedInstance` is computed.
 
 use std::collections::BTreeSet;
 
@@ -7,26 +7,27 @@ use trilby_crds::shared_instance::SharedInstanceStatus;
 
 use super::observed::Counts;
 
-/// What the status of an instance is made of, as observed before the reconciliation.
+/// Inputs for the status of a `SharedInstance`, as observed before the reconciliation.
 #[derive(Clone, Debug, Default)]
 pub(super) struct StatusInputs {
     pub(super) conflict: Option<Conflict>,
-    /// The bound workloads, as `Kind/name`.
+    /// The workloads that use the instance, each as `Kind/name`.
     pub(super) workloads: BTreeSet<String>,
-    /// Their service accounts.
+    /// Service accounts of the workloads that use the instance.
     pub(super) accounts: BTreeSet<Box<str>>,
-    /// How many pods use it.
+    /// Number of pods that are bound to the shared instance.
     pub(super) pods: usize,
     pub(super) oldest_pod: Option<Timestamp>,
     pub(super) idle_since: Option<Timestamp>,
-    /// How many of the app's pods are ready.
+    /// Number of the app's pods that are ready.
     pub(super) endpoints: usize,
-    /// None while there is no workload for instances.
+    /// Pod counts of the instance's Deployment or DaemonSet, or `None` if it does not exist yet.
     pub(super) counts: Option<Counts>,
     pub(super) previous: SharedInstanceStatus,
 }
 
-/// Why an instance is not used, or not as its workloads ask.
+/// A conflict: the reason why a shared instance is unused, or why it runs differently than its
+/// workloads requested.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Conflict {
     pub(super) reason: &'static str,

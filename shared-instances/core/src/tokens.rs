@@ -1,19 +1,24 @@
-//! The tokens between an instance and its app, and how they follow each other.
+//! Generates and rotates the tokens that authenticate requests between a shared instance and its
+//! app.
 //!
 //! ```text
-//!            added to `accepted`   becomes `token`          no pod that may hold the former is left
-//! new token ────────┬──────────────────┬─────────────────────────────────┬───────────────
-//! former                                                                 └ dropped
-//!                   └── SPREAD ────────┘
+//!            added to `accepted`      becomes `token`     no pod can still hold the old token
+//! new token ────────┬───────────────────────┬────────────────────────────┬───────────────
+//! old token                                                              └ dropped
+//!                   └── PROPAGATION_DELAY ──┘
 //! ```
 //!
-//! Kubelets bring a changed Secret to the proxies and to new pods at their leisure. So a token is
-//! accepted well before a pod gets it, and a former one is dropped only when every bound pod was
-//! made well after it was followed. A pod that lives for months holds up nothing but the removal
-//! of what it may hold.
+//! Kubelets take some time to deliver a changed Secret to the proxies and to new pods. A new token
+//! is therefore accepted well before it is issued to pods.
 //!
-//! Only the token that apps send to daprd is rotated. The token that daprd sends to the app is not,
-//! because both read a single value at startup (docs/concepts/shared-instances.md).
+//! An old token is dropped only when no pod can still hold it. Every pod that uses the instance
+//! must have been created well after the token was replaced. A long-lived pod delays the removal of
+//! only those tokens that it may hold. Rotation continues until there are `MAX_TOKENS` tokens, and
+//! then pauses.
+//!
+//! Only the token that apps send to daprd is rotated. The token that daprd sends to the app is
+//! never rotated, because daprd and the app each read a single value at startup
+//! (`docs/concepts/shared-instances.md`).
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -25,23 +30,26 @@ use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use trilby_model::shared::{ACCEPTED, APP_TOKEN, TOKEN};
 
-/// Annotation of the Secret: since when each accepted token is given to new pods, in the order of
-/// `accepted`, separated by commas; `-` for one that is not given yet, with the time it was added.
-pub(super) const TIMES: &str = "trilby.dev/token-times";
+/// Secret annotation that records when each accepted token was first issued to new pods.
+///
+/// The value is a comma-separated list of timestamps in the same order as `accepted`. A token that
+/// has not been issued yet is written as `-` followed by the time it was added.
+pub(super) const TIMES_ANNOTATION: &str = "trilby.dev/token-times";
 
-/// How long a Secret may take to reach kubelets, their pods and the proxies.
-pub(super) const SPREAD: SignedDuration = SignedDuration::from_mins(5);
+/// Assumed upper limit on how long a changed Secret takes to reach kubelets, pods and proxies.
+pub(super) const PROPAGATION_DELAY: SignedDuration = SignedDuration::from_mins(5);
 
-/// Most tokens that are accepted at once; with more, nothing new is made until one can go.
+/// Maximum number of tokens accepted at the same time. At this limit, rotation pauses until an old
+/// token can be dropped.
 const MAX_TOKENS: usize = 8;
 
-/// As many random bytes as a token is made of.
-pub const ENTROPY: usize = 32;
+/// Number of random bytes in a token.
+pub const ENTROPY_BYTES: usize = 32;
 
-/// The content of an instance's Secret. Never printed.
+/// The tokens in a shared instance's Secret. The `Debug` output omits the token values.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Tokens {
-    /// Newest first; at least one, and at least one of them is given.
+    /// The accepted API tokens, newest first. At least one of these tokens has been issued to pods.
     tokens: Vec<Token>,
     app: String,
 }
@@ -52,83 +60,85 @@ struct Token {
     state: State,
 }
 
-/// What became of a token so far.
+/// The rotation stage of a token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
-    /// Accepted since then, and not given to pods yet.
+    /// The token has been accepted since this time, but has not been issued to pods yet.
     Added(Timestamp),
-    /// Given to pods since then, or until the next one was.
-    Given(Timestamp),
+    /// The token was first issued to new pods at this time. It stays in use for new pods until a
+    /// newer token replaces it.
+    Issued(Timestamp),
 }
 
-/// What one step of rotation depends on.
+/// Inputs for one step of token rotation.
 #[derive(Clone, Copy, Debug)]
 pub struct RotationInputs {
-    /// The present.
+    /// The current time.
     pub now: Timestamp,
-    /// How long until a token is followed by another.
+    /// Interval between token rotations.
     pub rotate_after: SignedDuration,
-    /// When the oldest bound pod was made; none if there are no pods.
+    /// Creation time of the oldest pod that uses the instance, or `None` if no pod uses it.
     pub oldest_pod: Option<Timestamp>,
 }
 
 // === impl Tokens ===
 
 impl Tokens {
-    /// The first tokens of an instance.
-    pub fn new(entropy: [[u8; ENTROPY]; 2], now: Timestamp) -> Self {
+    /// Creates the initial API token and app token of a shared instance from random bytes.
+    pub fn new(entropy: [[u8; ENTROPY_BYTES]; 2], now: Timestamp) -> Self {
         let [token, app] = entropy.map(|bytes| BASE64_URL_SAFE_NO_PAD.encode(bytes));
         Self {
             tokens: vec![Token {
                 text: token,
-                state: State::Given(now),
+                state: State::Issued(now),
             }],
             app,
         }
     }
 
-    /// Reads a Secret; none if it has no token that could be given to pods. Whatever someone did
-    /// to it by hand, no token that is accepted is dropped for that: times that can't be read are
-    /// taken for the present.
+    /// Reads the tokens from a Secret. Returns `None` if the Secret has no token to issue to pods.
+    ///
+    /// Manual edits of the Secret never cause an accepted token to be dropped. Missing or invalid
+    /// timestamps are treated as `now`.
     pub fn read(secret: &Secret, now: Timestamp) -> Option<Self> {
-        let given = text(secret, TOKEN)?;
+        let issued = text(secret, TOKEN)?;
         let accepted = text(secret, ACCEPTED).unwrap_or_default();
         let annotations = secret.metadata.annotations.as_ref();
         let times = annotations
-            .and_then(|all| all.get(TIMES))
+            .and_then(|all| all.get(TIMES_ANNOTATION))
             .map_or("", String::as_str);
         let mut states = times.split(',').map(|time| state(time, now));
         let lines = accepted.lines().filter(|line| !line.is_empty());
         let tokens: Vec<Token> = lines
             .map(|line| Token {
                 text: line.to_owned(),
-                state: states.next().unwrap_or(State::Given(now)),
+                state: states.next().unwrap_or(State::Issued(now)),
             })
             .collect();
         let app = text(secret, APP_TOKEN).unwrap_or_default();
-        Some(Self { tokens, app }.reconciled(given, now))
+        Some(Self { tokens, app }.reconciled(issued, now))
     }
 
-    /// The next state: at most one token is added, given or dropped.
+    /// Advances the token rotation by one step. A step adds, issues or drops at most one API token.
     #[must_use]
-    pub fn step(mut self, entropy: [[u8; ENTROPY]; 2], at: RotationInputs) -> Self {
+    pub fn step(mut self, entropy: [[u8; ENTROPY_BYTES]; 2], inputs: RotationInputs) -> Self {
         let [token, app] = entropy.map(|bytes| BASE64_URL_SAFE_NO_PAD.encode(bytes));
         if self.app.is_empty() {
             self.app = app;
         }
-        if self.drop_last(at) {
+        if self.drop_last(inputs) {
             return self;
         }
-        let many = self.tokens.len() >= MAX_TOKENS;
+        let is_full = self.is_full();
         let Some(newest) = self.tokens.first_mut() else {
             return self;
         };
         match newest.state {
-            State::Added(since) if at.now >= later(since, SPREAD) => {
-                newest.state = State::Given(at.now);
+            State::Added(since) if inputs.now >= later(since, PROPAGATION_DELAY) => {
+                newest.state = State::Issued(inputs.now);
             }
-            State::Given(since) if !many && at.now >= later(since, at.rotate_after) => {
-                let state = State::Added(at.now);
+            State::Issued(since) if !is_full && inputs.now >= later(since, inputs.rotate_after) => {
+                let state = State::Added(inputs.now);
                 self.tokens.insert(0, Token { text: token, state });
             }
             _ => {}
@@ -136,16 +146,19 @@ impl Tokens {
         self
     }
 
-    /// When the next step may change something, as far as that is known.
+    /// Returns the time at which the next token is due to be added or issued. Returns the maximum
+    /// timestamp while rotation is paused at the token limit. The result does not cover the removal
+    /// of old tokens, which depends on the app's pods.
     pub fn due(&self, rotate_after: SignedDuration) -> Timestamp {
         match self.tokens.first().map(|newest| newest.state) {
-            Some(State::Added(since)) => later(since, SPREAD),
-            Some(State::Given(since)) => later(since, rotate_after),
+            Some(State::Added(since)) => later(since, PROPAGATION_DELAY),
+            Some(State::Issued(_)) if self.is_full() => Timestamp::MAX,
+            Some(State::Issued(since)) => later(since, rotate_after),
             None => Timestamp::MIN,
         }
     }
 
-    /// The data of the Secret.
+    /// Returns the `data` of the token Secret.
     pub fn data(&self) -> BTreeMap<String, ByteString> {
         let accepted = self
             .tokens
@@ -153,7 +166,7 @@ impl Tokens {
             .flat_map(|token| [token.text.as_str(), "\n"]);
         let accepted = accepted.collect::<String>();
         [
-            (TOKEN, self.given()),
+            (TOKEN, self.issued()),
             (ACCEPTED, &accepted),
             (APP_TOKEN, &self.app),
         ]
@@ -161,50 +174,64 @@ impl Tokens {
         .into()
     }
 
-    /// The annotation of the Secret.
+    /// Returns the value of the Secret's `trilby.dev/token-times` annotation.
     pub fn times(&self) -> String {
         let times = self.tokens.iter().map(|token| match token.state {
             State::Added(since) => format!("-{since}"),
-            State::Given(since) => since.to_string(),
+            State::Issued(since) => since.to_string(),
         });
         times.collect::<Vec<_>>().join(",")
     }
 
-    /// The token that new pods get.
-    fn given(&self) -> &str {
-        let mut given = self
-            .tokens
-            .iter()
-            .filter(|it| matches!(it.state, State::Given(_)));
-        given.next().map_or("", |token| &token.text)
+    fn is_full(&self) -> bool {
+        self.tokens.len() >= MAX_TOKENS
     }
 
-    /// Makes what is said to be given the one that is given, whatever the times say.
-    fn reconciled(mut self, given: String, now: Timestamp) -> Self {
-        if self.given() != given {
-            self.tokens.retain(|token| token.text != given);
+    /// Returns the token that is issued to new pods.
+    fn issued(&self) -> &str {
+        let mut issued = self
+            .tokens
+            .iter()
+            .filter(|token| matches!(token.state, State::Issued(_)));
+        issued.next().map_or("", |token| &token.text)
+    }
+
+    /// Records `issued` as the current token, regardless of the timestamps. Pods currently get this
+    /// token from the Secret.
+    fn reconciled(mut self, issued: String, now: Timestamp) -> Self {
+        if self.issued() != issued {
+            self.tokens.retain(|token| token.text != issued);
             for token in &mut self.tokens {
-                token.state = State::Given(now);
+                token.state = State::Issued(now);
             }
-            let state = State::Given(now);
-            self.tokens.insert(0, Token { text: given, state });
+            let state = State::Issued(now);
+            self.tokens.insert(
+                0,
+                Token {
+                    text: issued,
+                    state,
+                },
+            );
         }
         self
     }
 
-    /// A pod made before a token was given may hold the one before, as may one that was made a
-    /// little later and got an older copy of the Secret. The last of those pods must be known by
-    /// now.
-    fn drop_last(&mut self, at: RotationInputs) -> bool {
+    /// Drops the oldest token if no pod can still hold it. Returns true if the token was dropped.
+    ///
+    /// Any pod that was created before the next token was issued may hold the oldest token. Pods
+    /// created up to one propagation delay later may also hold it, because they can read a stale
+    /// copy of the Secret. The controller waits for a second propagation delay to make sure that it
+    /// has observed all of these pods.
+    fn drop_last(&mut self, inputs: RotationInputs) -> bool {
         let [.., next, _] = self.tokens.as_slice() else {
             return false;
         };
-        let State::Given(since) = next.state else {
+        let State::Issued(since) = next.state else {
             return false;
         };
-        let safe = later(since, SPREAD);
-        let unused =
-            at.now >= later(safe, SPREAD) && at.oldest_pod.is_none_or(|oldest| oldest >= safe);
+        let safe = later(since, PROPAGATION_DELAY);
+        let unused = inputs.now >= later(safe, PROPAGATION_DELAY)
+            && inputs.oldest_pod.is_none_or(|oldest| oldest >= safe);
         unused && self.tokens.pop().is_some()
     }
 }
@@ -228,11 +255,11 @@ fn text(secret: &Secret, key: &str) -> Option<String> {
 fn state(text: &str, now: Timestamp) -> State {
     match text.strip_prefix('-') {
         Some(since) => State::Added(since.parse().unwrap_or(now)),
-        None => State::Given(text.parse().unwrap_or(now)),
+        None => State::Issued(text.parse().unwrap_or(now)),
     }
 }
 
-/// The end of time, if it would be later than that.
+/// Adds a duration to a timestamp, saturating at the maximum timestamp.
 fn later(time: Timestamp, by: SignedDuration) -> Timestamp {
     time.checked_add(by).unwrap_or(Timestamp::MAX)
 }

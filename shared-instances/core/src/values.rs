@@ -1,8 +1,8 @@
-//! From the values of Dapr Shared's chart to a `SharedInstance`.
+//! Converts the values of the Dapr Shared Helm chart to a `SharedInstance`.
 //!
-//! Each value that is understood is taken out of the tree, and told of if it can't be taken over;
-//! what is left in the end is not understood (dapr-shared: `chart/dapr-shared/values.yaml`, of
-//! versions 1.12 and 1.16).
+//! The conversion removes each known value from the values tree, and records a warning if the value
+//! has no equivalent. Keys that remain at the end are unknown and cause an error. The known keys
+//! come from `chart/dapr-shared/values.yaml` in dapr-shared 1.12 and 1.16.
 
 use kube_core::Resource as _;
 use serde_json::{Map, Value, json};
@@ -11,59 +11,61 @@ use trilby_model::shared::Names;
 
 mod taken;
 
-/// A value that could not be taken over, and what to do instead.
+/// A warning about a chart value that could not be converted exactly.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Remark {
+pub struct ConversionWarning {
     /// The value's key, such as `shared.daprd.token`.
     pub key: String,
-    /// Why it was left out, and what there is instead.
+    /// Message that explains how the value was handled and what to use instead.
     pub text: String,
 }
 
-/// Values that make no `SharedInstance`.
+/// Error returned if chart values cannot be converted to a `SharedInstance`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ValuesError {
-    /// No mapping.
-    #[error("the values are no YAML mapping")]
-    Shape,
-    /// Keys that the chart does not have.
-    #[error("these keys are not known: {}; correct or remove them", .0.join(", "))]
+    /// The top level of the values file is not a mapping.
+    #[error("the values file is not a YAML mapping")]
+    NotAMapping,
+    /// The values contain keys that the chart does not define.
+    #[error("unknown keys: {}; correct or remove them", .0.join(", "))]
     Unknown(Vec<String>),
-    /// A value that the chart could not use.
+    /// A value has the wrong type or is not one of the allowed values.
     #[error("{key} is {value}, which is not {expected}")]
     Invalid {
-        /// The key.
+        /// Dotted path of the invalid value.
         key: &'static str,
-        /// Its value, as JSON.
+        /// The invalid value, as JSON.
         value: String,
-        /// What it should be.
+        /// Description of the allowed values.
         expected: &'static str,
     },
-    /// There is no app ID that can have a shared instance.
-    #[error("shared.appId can't be used: {0}")]
+    /// The app ID is missing or is not valid for a shared instance.
+    #[error("invalid shared.appId: {0}")]
     AppId(#[from] trilby_model::AppIdError),
 }
 
-/// The `SharedInstance` for the values of a release, in a namespace if it is given, and what was
-/// left out.
+/// Converts the values of a Helm release to a `SharedInstance`. Also returns warnings about values
+/// that were not converted. Sets `metadata.namespace` if `namespace` is given.
 ///
 /// # Errors
 ///
-/// If a key is not known, or a value can't be used.
+/// Returns an error if the values are not a mapping, contain an unknown key or an invalid value, or
+/// lack a valid app ID.
 pub fn convert(
     values: Value,
     namespace: Option<&str>,
-) -> Result<(Value, Vec<Remark>), ValuesError> {
+) -> Result<(Value, Vec<ConversionWarning>), ValuesError> {
     let mut values = Values::new(values)?;
     let app_id = values.text("shared.appId")?.unwrap_or_default();
     let names = Names::of(&app_id)?;
     let spec = values.spec()?;
-    values.left_out();
-    values.remark(
+    values.drop_unsupported();
+    values.warn(
         "shared.appId",
         format!(
-            "apps reach the instance at {} and {} on ports 3500 and 50001, and need its token: \
-             annotate their pods with dapr.io/enabled, dapr.io/app-id and trilby.dev/mode",
+            "apps reach the shared instance at {} and {} on ports 3500 and 50001, and need its \
+             API token; annotate their pods with dapr.io/enabled, dapr.io/app-id and \
+             trilby.dev/mode",
             names.instance(),
             names.dapr_service(),
         ),
@@ -82,13 +84,13 @@ pub fn convert(
         "metadata": metadata,
         "spec": spec,
     });
-    Ok((instance, values.remarks))
+    Ok((instance, values.warnings))
 }
 
-/// The values that were not taken yet.
+/// The chart values that have not been converted yet, and the warnings recorded so far.
 struct Values {
     tree: Value,
-    remarks: Vec<Remark>,
+    warnings: Vec<ConversionWarning>,
 }
 
 // === impl Values ===
@@ -96,21 +98,23 @@ struct Values {
 impl Values {
     fn new(tree: Value) -> Result<Self, ValuesError> {
         let tree = if tree.is_null() { json!({}) } else { tree };
-        tree.is_object().then_some(()).ok_or(ValuesError::Shape)?;
+        tree.is_object()
+            .then_some(())
+            .ok_or(ValuesError::NotAMapping)?;
         Ok(Self {
             tree,
-            remarks: Vec::new(),
+            warnings: Vec::new(),
         })
     }
 
-    /// Takes a value out; `null` counts as absent, as in charts.
+    /// Removes and returns the value at a dotted key. `null` counts as absent, as it does in Helm.
     fn take(&mut self, key: &str) -> Option<Value> {
         let (parents, last) = key.rsplit_once('.').unwrap_or(("", key));
-        let mut place = &mut self.tree;
+        let mut node = &mut self.tree;
         for part in parents.split('.').filter(|part| !part.is_empty()) {
-            place = place.get_mut(part)?;
+            node = node.get_mut(part)?;
         }
-        let value = place.as_object_mut()?.remove(last)?;
+        let value = node.as_object_mut()?.remove(last)?;
         Some(value).filter(|value| !value.is_null())
     }
 
@@ -120,7 +124,7 @@ impl Values {
             Value::Number(number) => Some(number.to_string()),
             _ => None,
         };
-        let taken = self.parsed(key, "a text", text)?;
+        let taken = self.parsed(key, "a string", text)?;
         Ok(taken.filter(|text| !text.is_empty()))
     }
 
@@ -132,7 +136,7 @@ impl Values {
     }
 
     fn number(&mut self, key: &'static str) -> Result<Option<i64>, ValuesError> {
-        self.parsed(key, "a whole number", |value| match value {
+        self.parsed(key, "an integer", |value| match value {
             Value::String(text) => text.parse().ok(),
             value => value.as_i64(),
         })
@@ -157,14 +161,14 @@ impl Values {
             .ok_or_else(|| invalid(key, &value, expected))
     }
 
-    fn remark(&mut self, key: &str, text: impl Into<String>) {
-        self.remarks.push(Remark {
+    fn warn(&mut self, key: &str, text: impl Into<String>) {
+        self.warnings.push(ConversionWarning {
             key: key.to_owned(),
             text: text.into(),
         });
     }
 
-    /// The keys that nobody took.
+    /// Returns the keys that the conversion did not consume.
     fn leftovers(&self) -> Vec<String> {
         let mut keys = Vec::new();
         collect(&self.tree, String::new(), &mut keys);

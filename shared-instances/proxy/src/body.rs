@@ -1,4 +1,4 @@
-//! Request bodies that can be sent again, and response bodies that hold a guard.
+//! Request bodies that can be sent again, and response bodies that keep a drop guard alive.
 
 use std::{
     collections::VecDeque,
@@ -16,23 +16,24 @@ use parking_lot::Mutex;
 /// The body of a response.
 pub(crate) type Body = UnsyncBoxBody<Bytes, hyper::Error>;
 
-/// A request body for several attempts. A client that fails to connect drops the request unread;
-/// then another clone still has the whole body.
+/// A request body that can be sent again in another attempt. If the HTTP client fails to connect,
+/// it drops the request without reading the body. A clone of this value then still has the whole
+/// body.
 #[derive(Clone)]
 pub(crate) enum ReplayBody {
     /// The body of a received request.
     Received(Arc<Mutex<Buffered>>),
-    /// A body of the proxy itself.
+    /// A body that the proxy generated.
     Own(Full<Bytes>),
 }
 
-/// A received body, with the part that was read but not sent.
+/// A received body, and the data that has been read from it but not yet sent.
 pub(crate) struct Buffered {
     buffer: VecDeque<Bytes>,
     body: Incoming,
 }
 
-/// A response body that holds a guard until it ends or is dropped.
+/// A response body that keeps a drop guard alive until the body ends or is dropped.
 pub(crate) struct GuardedBody<B, G> {
     body: B,
     _guard: G,
@@ -49,7 +50,7 @@ impl ReplayBody {
         Self::Received(Arc::new(Mutex::new(Buffered { buffer, body })))
     }
 
-    /// The bytes that were read but not sent.
+    /// Returns the bytes that have been read but not yet sent.
     pub(crate) fn buffered(&self) -> Vec<u8> {
         match self {
             Self::Received(received) => received.lock().buffer.iter().flatten().copied().collect(),
@@ -57,7 +58,7 @@ impl ReplayBody {
         }
     }
 
-    /// Reads the next frame into the buffer; false at the end of the body.
+    /// Reads the next frame into the buffer. Returns false if the body has no more data.
     pub(crate) async fn buffer_next(&self) -> bool {
         let Self::Received(received) = self else {
             return false;
@@ -140,7 +141,7 @@ where
     B: HttpBody<Data = Bytes, Error = hyper::Error> + Send + Unpin + 'static,
     G: Send + Unpin + 'static,
 {
-    /// `guard` is dropped with the body.
+    /// Boxes `body`, and keeps `guard` alive until the body is dropped.
     pub(crate) fn boxed(body: B, guard: G) -> Body {
         Self {
             body,

@@ -6,13 +6,13 @@ use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 use trilby_runtime::FileWatch;
 
-/// How often they are looked at.
+/// Interval at which the files are checked for changes.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The content of all, in order.
+/// Returns the contents of all files, in the order of `paths`.
 ///
 /// # Errors
-/// If any can't be read.
+/// Fails if any file cannot be read.
 pub(crate) async fn read(paths: &[PathBuf]) -> io::Result<Vec<Vec<u8>>> {
     let mut contents = Vec::with_capacity(paths.len());
     for path in paths {
@@ -21,8 +21,8 @@ pub(crate) async fn read(paths: &[PathBuf]) -> io::Result<Vec<Vec<u8>>> {
     Ok(contents)
 }
 
-/// Calls `changed` with the content of the files at first and after each change. Unreadable files are
-/// skipped.
+/// Calls `on_change` with the contents of the files, initially and after each change. If any file
+/// cannot be read, logs a warning instead.
 pub(crate) async fn follow(
     paths: Vec<PathBuf>,
     stopping: CancellationToken,
@@ -30,7 +30,7 @@ pub(crate) async fn follow(
 ) {
     let (mut watch, mut is_new) = (FileWatch::new(paths.clone()).await, true);
     let mut ticks = interval(POLL_INTERVAL);
-    // After the host was suspended, one read is enough.
+    // Do not catch up on missed ticks, for example after the host was suspended.
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     while stopping.run_until_cancelled(ticks.tick()).await.is_some() {
         if !std::mem::take(&mut is_new) && !watch.changed().await {
@@ -38,7 +38,7 @@ pub(crate) async fn follow(
         }
         match read(&paths).await {
             Ok(contents) => on_change(&contents),
-            Err(error) => tracing::warn!(%error, ?paths, "a mounted file could not be read"),
+            Err(error) => tracing::warn!(%error, ?paths, "failed to read mounted file"),
         }
     }
 }

@@ -1,125 +1,130 @@
-//! What the process is told.
+//! Command-line flags of the proxy.
 
 use std::{net::IpAddr, path::PathBuf};
 
 use clap::{Args, Parser};
 use trilby_config::GoDuration;
-use trilby_proxy_core::source::Range;
+use trilby_proxy_core::source::IpRange;
 
 use crate::{endpoints::Host, forwarder::Protocol};
 
-/// The proxy beside a shared daprd: delivers its calls to the app's pods, and guards its API
+/// Proxy for a shared daprd. It load-balances calls to the app's pods and controls access to the
+/// Dapr API
 #[derive(Clone, Debug, Parser)]
 #[command(name = "proxy", version)]
-// The common flags have a group of this name already.
+// The common flags already define a group with this name.
 #[group(skip)]
 pub struct Flags {
-    /// Towards the app.
+    /// Flags for calls from daprd to the app.
     #[command(flatten)]
     pub app: AppFlags,
-    /// Towards the apps that call daprd.
+    /// Flags for calls from apps to daprd.
     #[command(flatten)]
     pub guard: GuardFlags,
-    /// Calls that run when the process is told to stop may take so long (less than 20s)
+    /// Wait this long for calls in flight on shutdown (must be less than 20s)
     #[arg(long, default_value = "15s")]
     pub drain_timeout: GoDuration,
-    /// Ask the proxy with this process id to send its clients elsewhere, and exit; for a preStop
-    /// hook
+    /// Tell a running proxy to drain its clients, then exit. The value is that proxy's process ID
+    /// (1 if omitted). Intended for a preStop hook
     #[arg(long, num_args = 0..=1, default_missing_value = "1")]
     pub drain: Option<i32>,
-    /// Logs, health and metrics.
+    /// Flags for logging, health checks and metrics.
     #[command(flatten)]
     pub process: trilby_runtime::Flags,
 }
 
-/// Where the app is, and how calls get there.
+/// Flags that locate the app and control how calls are forwarded to it.
 #[derive(Args, Clone, Debug)]
 pub struct AppFlags {
-    /// Service of the own namespace whose pods are the app
+    /// Forward calls to the pods of this Service, which must be in --namespace
     #[arg(long, conflicts_with = "app_address")]
     pub app_service: Option<String>,
-    /// The app as host:port, resolved again and again, where it is no Service
+    /// Forward calls to this host:port instead of a Service; the host is resolved periodically
     #[arg(long)]
     pub app_address: Option<Host>,
-    /// Port of the app's pods; 0 for the one the Service says
+    /// Port of the app's pods; 0 uses the Service's target port
     #[arg(long, default_value_t = 0)]
     pub app_port: u16,
-    /// Lease of the own namespace by which instances agree on who delivers what all of them get, and
-    /// by which they say that the app has to be asked anew
+    /// Name of the instances' Lease in --namespace. Instances use the Lease to elect a leader for
+    /// exclusive bindings. They also use it to request a restart when the app's configuration
+    /// changes
     #[arg(long)]
     pub lease: Option<String>,
-    /// Revision of the app that this instance began with
+    /// Revision of the app's configuration at the time when this instance started
     #[arg(long, env = "APP_REVISION", default_value = "")]
     pub app_revision: String,
-    /// What the app speaks; for health checks
+    /// Protocol of the app, used for health checks
     #[arg(long, value_enum, default_value_t = Protocol::Http)]
     pub app_protocol: Protocol,
-    /// How often the host of --app-address is resolved
+    /// Interval between DNS lookups of --app-address
     #[arg(long, default_value = "5s")]
     pub app_resolve_interval: GoDuration,
-    /// Port that daprd takes for the app's
+    /// Port on which the proxy receives daprd's calls to the app (daprd's --app-port)
     #[arg(long, default_value_t = 3510)]
     pub forwarder_port: u16,
-    /// Address of that port
+    /// Listen address for --forwarder-port
     #[arg(long, default_value = "127.0.0.1")]
     pub forwarder_listen_address: String,
-    /// A connection to the app or to daprd may take so long
+    /// Timeout for connecting to the app or to daprd
     #[arg(long, default_value = "1s")]
     pub connect_timeout: GoDuration,
-    /// So many calls are held while the app has no ready pod
+    /// Maximum number of calls that may wait while the app has no ready pod
     #[arg(long, default_value_t = 1_000)]
     pub hold_limit: usize,
-    /// Each of them so long
+    /// Maximum time that a call waits while the app has no ready pod
     #[arg(long, default_value = "60s")]
     pub hold_timeout: GoDuration,
-    /// So long the calls that daprd makes only once: for subscriptions, bindings and settings
+    /// Maximum waiting time for the calls that daprd makes only once. These calls read the app's
+    /// subscriptions, bindings and configuration
     #[arg(long, default_value = "1h")]
     pub hold_subscriptions_timeout: GoDuration,
-    /// Calls that a nearer pod has more to do before a farther one (node, zone, elsewhere) is taken
+    /// Prefer a farther pod once every nearer pod has this many more calls in flight. From near to
+    /// far: same node, same zone, any pod
     #[arg(long, default_value_t = 8)]
     pub spill: u32,
-    /// Node of this pod
+    /// Name of the node on which this pod runs
     #[arg(long, env = "NODE_NAME")]
     pub node_name: Option<String>,
-    /// Zone of this pod; if it isn't told, that of an app's pod on the same node
+    /// Zone in which this pod runs [default: the zone of an app pod on the same node]
     #[arg(long, env = "ZONE")]
     pub zone: Option<String>,
-    /// Check the health of each of the app's pods, and answer daprd's checks here
+    /// Check the health of each app pod, and respond to daprd's health checks with the combined
+    /// result
     #[arg(long)]
     pub enable_app_health_check: bool,
-    /// Path of the health check, unless the app speaks gRPC
+    /// HTTP path of the app's health check; ignored for gRPC
     #[arg(long, default_value = "/healthz")]
     pub app_health_check_path: String,
-    /// Pause between health checks
+    /// Interval between health checks of the app's pods
     #[arg(long, default_value = "5s")]
     pub app_health_probe_interval: GoDuration,
-    /// A health check may take so long
+    /// Timeout for each health check of an app pod
     #[arg(long, default_value = "500ms")]
     pub app_health_probe_timeout: GoDuration,
-    /// Failures in a row that make a pod unhealthy
+    /// Number of consecutive failed health checks after which an app pod is unhealthy
     #[arg(long, default_value_t = 3)]
     pub app_health_threshold: u32,
-    /// Namespace of the instance and of its app
+    /// Namespace of the shared instance and its app
     #[arg(long, env = "NAMESPACE", default_value = "default")]
     pub namespace: String,
-    /// A kubeconfig, outside of a cluster
+    /// Path to a kubeconfig file, for running outside a cluster
     #[arg(long)]
     pub kubeconfig: Option<PathBuf>,
 }
 
-/// Who may call daprd.
+/// Flags that control access to daprd's API.
 #[derive(Args, Clone, Debug)]
 pub struct GuardFlags {
-    /// Address of the ports for apps; all when empty
+    /// Listen address for --http-port and --grpc-port; empty listens on all addresses
     #[arg(long, env = "POD_IP", default_value = "")]
     pub guard_listen_address: String,
-    /// Port for apps in front of daprd's HTTP API; 0 for none
+    /// Port on which apps reach daprd's HTTP API through the proxy; 0 disables it
     #[arg(long, default_value_t = 3500)]
     pub http_port: u16,
-    /// Port for apps in front of daprd's gRPC API; 0 for none
+    /// Port on which apps reach daprd's gRPC API through the proxy; 0 disables it
     #[arg(long, default_value_t = 50001)]
     pub grpc_port: u16,
-    /// Where daprd listens
+    /// IP address on which daprd listens
     #[arg(long, default_value = "127.0.0.1")]
     pub daprd_address: IpAddr,
     /// Port of daprd's HTTP API
@@ -128,34 +133,39 @@ pub struct GuardFlags {
     /// Port of daprd's gRPC API
     #[arg(long, default_value_t = 50001)]
     pub daprd_grpc_port: u16,
-    /// File of tokens that apps may show, one a line; may be given again; no check if there is none
+    /// File with the accepted API tokens, one per line. Apps must send one of these tokens. Can be
+    /// repeated [default: no token is required]
     #[arg(long)]
     pub api_token_file: Vec<PathBuf>,
-    /// A token that is no longer in the files stays good for so long
+    /// Keep accepting an API token for this long after it is removed from --api-token-file
     #[arg(long, default_value = "10m")]
     pub api_token_grace: GoDuration,
-    /// File of the token that daprd wants to see [default: what `DAPR_API_TOKEN` says, if anything]
+    /// File with the API token that the proxy sends to daprd [default: the value of
+    /// `DAPR_API_TOKEN`, if set]
     #[arg(long)]
     pub daprd_api_token_file: Option<PathBuf>,
-    /// Addresses that may connect, as 10.244.0.0/16,10.0.0.1; all if there are none
+    /// Accept connections only from these comma-separated IP addresses and CIDR ranges, such as
+    /// 10.244.0.0/16,10.0.0.1 [default: all]
     #[arg(long, value_delimiter = ',')]
-    pub allow_from: Vec<Range>,
-    /// Let the pods of --app-service connect, ready or not, and beside --allow-from nobody else
+    pub allow_from: Vec<IpRange>,
+    /// Accept connections only from the pods of --app-service (ready or not) and from the addresses
+    /// in --allow-from
     #[arg(long)]
     pub allow_from_app: bool,
-    /// Connections of one client address at once
+    /// Maximum number of open connections per client IP address
     #[arg(long, default_value_t = 500)]
     pub client_connections: u32,
-    /// Requests and streams of one client address at once
+    /// Maximum number of concurrent requests and streams per client IP address
     #[arg(long, default_value_t = 500)]
     pub client_requests: u32,
-    /// Connections are asked to end after about so long, so that clients spread; 0 for never
+    /// Close client connections gracefully after about this long, to rebalance clients across
+    /// instances; 0 disables the limit
     #[arg(long, default_value = "5m")]
     pub max_connection_age: GoDuration,
-    /// PEM file of the certificate chain; with it the ports for apps are TLS
+    /// PEM file with the certificate chain; enables TLS on --http-port and --grpc-port
     #[arg(long, requires = "tls_key_file")]
     pub tls_cert_file: Option<PathBuf>,
-    /// PEM file of its key
+    /// PEM file with the private key for --tls-cert-file
     #[arg(long, requires = "tls_cert_file")]
     pub tls_key_file: Option<PathBuf>,
 }

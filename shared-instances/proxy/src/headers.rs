@@ -1,4 +1,4 @@
-//! Headers that belong to one connection and not to the call.
+//! Handling of hop-by-hop headers, which apply to one connection and are not forwarded.
 
 use http::{
     HeaderMap, HeaderName, HeaderValue,
@@ -9,10 +9,12 @@ use trilby_proxy_core::route::TOKEN;
 const KEEP_ALIVE: HeaderName = HeaderName::from_static("keep-alive");
 const PROXY_CONNECTION: HeaderName = HeaderName::from_static("proxy-connection");
 
-/// Removes what RFC 9110, 7.6.1, says is for the next hop only. `te: trailers` stays: gRPC
-/// servers insist on it, and we do pass trailers on. So does the API token, whatever `connection`
-/// says: to clients this process and daprd are one hop. And so do codings of the body that nobody
-/// undoes here.
+/// Removes hop-by-hop headers (RFC 9110, section 7.6.1), with these exceptions:
+///
+/// - `te: trailers`, because gRPC servers require it and the proxy does forward trailers.
+/// - The API token, even if `connection` lists it, because clients see the proxy and daprd as one
+///   hop.
+/// - Transfer codings other than `chunked`, because the proxy does not decode them.
 pub(crate) fn strip(headers: &mut HeaderMap) {
     let codings = codings(headers);
     for name in named_by_connection(headers) {
@@ -35,7 +37,8 @@ pub(crate) fn strip(headers: &mut HeaderMap) {
     }
 }
 
-/// How the body is coded beside `chunked`, which hyper undoes and does again.
+/// Returns the body's transfer codings, without `chunked`. hyper handles the `chunked` coding
+/// itself.
 fn codings(headers: &HeaderMap) -> Option<HeaderValue> {
     let codings: Vec<&str> = listed(headers, &TRANSFER_ENCODING)
         .filter(|coding| !coding.is_empty() && !coding.eq_ignore_ascii_case("chunked"))
@@ -52,14 +55,15 @@ fn named_by_connection(headers: &HeaderMap) -> Vec<HeaderName> {
         .collect()
 }
 
-/// The elements of a header that is a list.
+/// Returns the elements of a comma-separated header.
 fn listed<'h>(headers: &'h HeaderMap, name: &HeaderName) -> impl Iterator<Item = &'h str> {
     let values = headers.get_all(name).iter();
     let texts = values.filter_map(|value| value.to_str().ok());
     texts.flat_map(|text| text.split(',')).map(str::trim)
 }
 
-/// Whether a request with these headers is gRPC, whose errors are trailers and not statuses.
+/// Returns true if the headers belong to a gRPC call. A gRPC call reports errors in `grpc-status`,
+/// not in the HTTP status.
 pub(crate) fn is_grpc(headers: &HeaderMap) -> bool {
     let kind = headers.get(CONTENT_TYPE);
     kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"))

@@ -1,4 +1,6 @@
-//! The proxy beside a shared daprd, in the pod of the instance.
+//! The proxy that runs next to daprd in the pod of a shared instance.
+//!
+//! A shared instance is a daprd that runs in its own pod and serves all pods of an app.
 //!
 //! ```text
 //! app pods --3500, 50001--> guard --127.0.0.1--> daprd --127.0.0.1:3510--> forwarder --> app pods
@@ -6,9 +8,12 @@
 //!                  access, limits, connection age               endpoint, held calls
 //! ```
 //!
-//! [`forwarder`] chooses an endpoint for every call of daprd's app channel, [`guard`] protects
-//! daprd's API, [`endpoints`] watches the app's endpoints, [`exclusive`] decides which instance
-//! delivers an event that all of them get. The rules are in `proxy-core`.
+//! - [`forwarder`] chooses an endpoint for each call from daprd to the app.
+//! - [`guard`] controls access to daprd's API.
+//! - [`endpoints`] discovers the app's endpoints.
+//! - [`exclusive`] decides which instance delivers an event that all instances receive.
+//!
+//! The decision logic, which performs no I/O, is in `trilby-proxy-core`.
 
 mod body;
 pub mod endpoints;

@@ -1,4 +1,4 @@
-//! The proxy beside a shared daprd.
+//! Entry point of the proxy that runs next to a shared daprd.
 
 use std::process::ExitCode;
 

@@ -1,4 +1,4 @@
-//! The metrics. Every label has a fixed set of values.
+//! Prometheus metrics of the proxy. Every label has a fixed set of values.
 
 use prometheus_client::{
     encoding::EncodeLabelSet,
@@ -6,97 +6,100 @@ use prometheus_client::{
     registry::Registry,
 };
 
-/// The two sides of daprd.
+/// The direction of a call, reported in the `side` label.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Side {
-    /// daprd calls the app.
+    /// A call from daprd to the app.
     App,
-    /// Apps call daprd.
+    /// A call from an app to daprd's API.
     Api,
 }
 
-/// The metrics; clones share them.
+/// The proxy's metrics. Clones share the same values.
 #[derive(Clone, Debug, Default)]
 pub struct Metrics {
-    requests: Family<Answered, Counter>,
-    refused: Family<Refused, Counter>,
-    in_flight: Family<OfSide, Gauge>,
-    connections: Family<OfSide, Gauge>,
-    endpoints: Family<OfState, Gauge>,
+    requests: Family<ResponseLabels, Counter>,
+    rejected: Family<RejectionLabels, Counter>,
+    in_flight: Family<SideLabels, Gauge>,
+    connections: Family<SideLabels, Gauge>,
+    endpoints: Family<StateLabels, Gauge>,
     pub(crate) pending: Gauge,
     pub(crate) held: Counter,
     pub(crate) retries: Counter,
     pub(crate) actor_moves: Counter,
     pub(crate) leading: Gauge,
-    pub(crate) left_to_leader: Counter,
+    pub(crate) deferred_to_leader: Counter,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct OfSide {
+struct SideLabels {
     side: &'static str,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct Answered {
+struct ResponseLabels {
     side: &'static str,
     protocol: &'static str,
     status: &'static str,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct Refused {
+struct RejectionLabels {
     side: &'static str,
     reason: &'static str,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct OfState {
+struct StateLabels {
     state: &'static str,
 }
 
-/// Increments a gauge until it is dropped.
+/// Keeps a gauge incremented by one until this value is dropped.
 #[derive(Debug)]
 pub(crate) struct GaugeGuard(Gauge);
 
 // === impl Metrics ===
 
 impl Metrics {
-    /// Registers the metrics; those for autoscalers are there from the first scrape on.
+    /// Registers the metrics. The metrics that autoscalers use are present from the first scrape.
     pub fn register(&self, registry: &mut Registry) {
         let name = |name: &str| format!("trilby_proxy_{name}");
-        let help = "Calls answered, by the class of the HTTP status";
+        let help = "Number of responses sent, by HTTP status class";
         registry.register(name("requests"), help, self.requests.clone());
-        let help = "Calls and connections not passed on";
-        registry.register(name("rejected"), help, self.refused.clone());
-        let help = "Calls that run";
+        let help = "Number of calls and connections that the proxy rejected or failed to forward";
+        registry.register(name("rejected"), help, self.rejected.clone());
+        let help = "Number of calls in flight";
         registry.register(name("in_flight"), help, self.in_flight.clone());
-        let help = "Open connections from clients";
+        let help = "Number of open client connections";
         registry.register(name("connections"), help, self.connections.clone());
-        let help = "Endpoints of the app";
+        let help = "Number of app endpoints, by state";
         registry.register(name("endpoints"), help, self.endpoints.clone());
-        let help = "Calls that wait until the app can take them; scale it up by this";
+        let help =
+            "Number of calls currently waiting for an app endpoint; use it to scale the app up";
         registry.register(name("pending"), help, self.pending.clone());
-        let help = "Calls that had to wait until the app could take them";
+        let help = "Number of calls that had to wait for an app endpoint";
         registry.register(name("held"), help, self.held.clone());
-        let help = "Attempts repeated because a connection could not be made";
+        let help = "Number of calls retried because the connection to an app endpoint failed";
         registry.register(name("retries"), help, self.retries.clone());
-        let help = "Actors handed over from one endpoint to another";
+        let help = "Number of actors moved from one app endpoint to another";
         registry.register(name("actor_moves"), help, self.actor_moves.clone());
-        let help = "Whether this instance delivers the events that every instance gets";
+        let help = "1 if this instance is the leader that delivers events of exclusive bindings, \
+             otherwise 0";
         registry.register(name("is_leader"), help, self.leading.clone());
-        let help = "Events answered because another instance delivers them";
+        let help =
+            "Number of events acknowledged without delivery because the leader delivers them";
         registry.register(
             name("deferred_to_leader"),
             help,
-            self.left_to_leader.clone(),
+            self.deferred_to_leader.clone(),
         );
         for side in [Side::App, Side::Api] {
             self.in_flight(side);
         }
     }
 
-    pub(crate) fn answered(&self, side: Side, protocol: &'static str, status: http::StatusCode) {
-        let labels = Answered {
+    pub(crate) fn responded(&self, side: Side, protocol: &'static str, status: http::StatusCode) {
+        let labels = ResponseLabels {
             side: side.name(),
             protocol,
             status: class(status),
@@ -104,14 +107,16 @@ impl Metrics {
         self.requests.get_or_create(&labels).inc();
     }
 
-    pub(crate) fn refused(&self, side: Side, reason: &'static str) {
+    pub(crate) fn rejected(&self, side: Side, reason: &'static str) {
         let side = side.name();
-        self.refused.get_or_create(&Refused { side, reason }).inc();
+        self.rejected
+            .get_or_create(&RejectionLabels { side, reason })
+            .inc();
     }
 
     pub(crate) fn endpoints(&self, counts: trilby_proxy_core::pool::Counts) {
         let set = |state, value: usize| {
-            let gauge = self.endpoints.get_or_create_owned(&OfState { state });
+            let gauge = self.endpoints.get_or_create_owned(&StateLabels { state });
             gauge.set(i64::try_from(value).unwrap_or(i64::MAX));
         };
         set("ready", counts.ready);
@@ -121,12 +126,12 @@ impl Metrics {
 
     pub(crate) fn in_flight(&self, side: Side) -> Gauge {
         let side = side.name();
-        self.in_flight.get_or_create_owned(&OfSide { side })
+        self.in_flight.get_or_create_owned(&SideLabels { side })
     }
 
     pub(crate) fn connections(&self, side: Side) -> Gauge {
         let side = side.name();
-        self.connections.get_or_create_owned(&OfSide { side })
+        self.connections.get_or_create_owned(&SideLabels { side })
     }
 }
 

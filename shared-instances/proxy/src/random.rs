@@ -1,8 +1,9 @@
-//! Random numbers that need not be secret.
+//! Random numbers that are not cryptographically secure.
 
 use std::hash::{BuildHasher, Hasher, RandomState};
 
-/// The standard library seeds its hash tables anew each time; that is random enough for jitter.
+/// Returns a random number that is good enough for jitter. The randomness comes from the standard
+/// library, which gives each new hasher different keys.
 pub(crate) fn number() -> u64 {
     RandomState::new().build_hasher().finish()
 }

@@ -1,4 +1,4 @@
-//! Responses of the proxy itself, over HTTP or gRPC.
+//! HTTP and gRPC responses that the proxy generates itself.
 
 use bytes::Bytes;
 use http::{
@@ -13,22 +13,22 @@ use crate::body::Body;
 const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
 const GRPC_MESSAGE: HeaderName = HeaderName::from_static("grpc-message");
 
-/// Why a request is refused.
+/// The reason why the proxy responds with an error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Refusal {
-    /// Try again later.
+pub(crate) enum Rejection {
+    /// The request cannot be served now, and the client should retry later.
     Unavailable,
-    /// The upstream closed the connection.
+    /// The upstream server (the app or daprd) closed the connection.
     Broken,
-    /// The token is missing or not valid.
+    /// The API token is missing or invalid.
     Unauthenticated,
-    /// A limit of the client is reached.
+    /// The client has reached its request limit.
     Exhausted,
 }
 
-// === impl Refusal ===
+// === impl Rejection ===
 
-impl Refusal {
+impl Rejection {
     fn http(self) -> StatusCode {
         match self {
             Self::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
@@ -38,7 +38,7 @@ impl Refusal {
         }
     }
 
-    /// The code of the gRPC specification.
+    /// Returns the gRPC status code.
     fn grpc(self) -> u16 {
         match self {
             Self::Unavailable | Self::Broken => 14,
@@ -47,7 +47,7 @@ impl Refusal {
         }
     }
 
-    /// The response to a request that was gRPC or not. `message` is plain ASCII.
+    /// Builds the error response, as gRPC if `grpc` is true. `message` must be plain ASCII.
     pub(crate) fn response(self, grpc: bool, message: &str) -> Response<Body> {
         if grpc {
             self.grpc_response(message)
@@ -83,20 +83,20 @@ impl Refusal {
     }
 }
 
-/// A status without a body.
+/// Returns a response with this status and no body.
 pub(crate) fn empty(status: StatusCode) -> Response<Body> {
     let mut response = Response::new(empty_body());
     *response.status_mut() = status;
     response
 }
 
-/// Success, as `google.protobuf.Empty` or an empty HTTP response.
+/// Returns a successful response: `google.protobuf.Empty` for gRPC, or status 204 for HTTP.
 pub(crate) fn done(grpc: bool) -> Response<Body> {
     if !grpc {
         return empty(StatusCode::NO_CONTENT);
     }
     let ok = HeaderMap::from_iter([(GRPC_STATUS, HeaderValue::from_static("0"))]);
-    // Not compressed, no bytes long.
+    // An empty gRPC message: uncompressed, with length zero.
     let message = Frame::data(Bytes::from_static(&[0; 5]));
     let frames = futures::stream::iter([Ok(message), Ok(Frame::trailers(ok))]);
     let mut response = Response::new(StreamBody::new(frames).boxed_unsync());

@@ -1,8 +1,8 @@
 //! Serves HTTP/1.1 and HTTP/2 on one port, with or without TLS, and limits the age of connections.
 //!
-//! When there are too many connections, idle ones are closed (crate `inbound`). Otherwise only those
-//! are closed that never had a request: clients keep idle connections, and their next request may
-//! be on its way.
+//! When there are too many connections, `trilby-net` closes idle ones. Otherwise an idle connection
+//! is closed only if it never carried a request. Closing a used connection is risky, because the
+//! client may already be sending its next request on that connection.
 
 use std::{
     convert::Infallible,
@@ -35,22 +35,24 @@ use crate::{
     headers, random,
 };
 
-/// The timeout of a TLS handshake.
+/// Timeout for a TLS handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Idle connections of a port; each takes some 10 KiB.
+/// Maximum number of idle connections per listener. Each uses about 10 KiB.
 pub const MAX_IDLE_CONNECTIONS: usize = 4096;
 
-/// Longer than any client keeps an idle connection.
+/// Timeout for idle connections. It is so long that clients always close an idle connection first.
 pub(crate) const IDLE_TIMEOUT: Duration = Duration::from_hours(24 * 30);
 
-/// The age limit of connections that are opened while the process drains: enough for one request.
+/// Maximum age of connections that are opened while the proxy drains. This is enough time for one
+/// request.
 const DRAIN_MAX_AGE: Duration = Duration::from_secs(1);
 
-/// Dead clients are detected after about twice this.
+/// Interval of TCP and HTTP/2 keepalive probes. Dead clients are detected after about twice this
+/// time.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_mins(1);
 
-/// Serves the requests of a port.
+/// Handles the connections and requests of a listener.
 pub(crate) trait App: Clone + Send + Sync + 'static {
     /// The state of a connection.
     type Connection: Send + Sync + 'static;
@@ -66,26 +68,27 @@ pub(crate) trait App: Clone + Send + Sync + 'static {
     ) -> impl Future<Output = Response<Body>> + Send;
 }
 
-/// When connections are closed.
+/// Settings that determine when connections are closed.
 #[derive(Clone, Debug)]
 pub struct ConnectionLifetime {
-    /// From then on clients are asked to reconnect; new connections are still served.
+    /// Canceled when the proxy starts to drain. Clients are then asked to reconnect, but new
+    /// connections are still served.
     pub draining: CancellationToken,
-    /// From then on no connection is accepted.
+    /// Canceled when the proxy stops. No new connections are accepted after that.
     pub stopping: CancellationToken,
-    /// How long running requests may take after that.
+    /// How long requests in flight may continue after `stopping` is canceled.
     pub drain_timeout: Duration,
-    /// The approximate age limit of connections; 0 for none.
+    /// Approximate maximum age of a connection. Zero means no limit.
     pub max_age: Duration,
 }
 
-/// One port.
+/// HTTP server for one listener.
 pub(crate) struct Server<A> {
     pub(crate) app: A,
     pub(crate) tls: Option<TlsAcceptor>,
     pub(crate) streams: u32,
-    /// The timeout of the first request: the client is asked to close the connection, which is
-    /// aborted after twice the time.
+    /// Timeout for the first request on a connection. When it expires, the client is asked to close
+    /// the connection. After twice this time, the connection is aborted.
     pub(crate) first_call: Duration,
     pub(crate) lifetime: ConnectionLifetime,
 }
@@ -93,9 +96,10 @@ pub(crate) struct Server<A> {
 // === impl Server ===
 
 impl<A: App> Server<A> {
-    /// Serves until `stopping`, then drains the connections until the timeout.
+    /// Serves until `stopping` is canceled, then waits up to the drain timeout for connections to
+    /// close.
     pub(crate) async fn run(self, listener: Listener) {
-        let mut listener = listener.with_times(self.first_call * 2, IDLE_TIMEOUT);
+        let mut listener = listener.with_timeouts(self.first_call * 2, IDLE_TIMEOUT);
         let (connections, server) = (TaskTracker::new(), Arc::new(self));
         let stopped = server.lifetime.stopping.clone();
         stopped
@@ -120,13 +124,13 @@ impl<A: App> Server<A> {
         }
     }
 
-    /// Closes the connection if the client is not accepted.
+    /// Starts serving a new connection, or closes it if the client is not accepted.
     fn handle_socket(self: &Arc<Self>, socket: Socket, connections: &TaskTracker) {
         let ip = source::canonical(socket.client().address().ip());
         let Some(connection) = self.app.accept(ip) else {
             return;
         };
-        // Without keep-alive, dead clients are only detected later.
+        // Ignore errors: without keepalive, it only takes longer to detect a dead client.
         let _ = rustix::net::sockopt::set_socket_keepalive(&socket, true);
         let _ = rustix::net::sockopt::set_tcp_keepidle(&socket, KEEP_ALIVE_INTERVAL);
         let server = self.clone();
@@ -140,8 +144,8 @@ impl<A: App> Server<A> {
         };
         match timeout(HANDSHAKE_TIMEOUT, tls.accept(socket)).await {
             Ok(Ok(stream)) => self.serve_http(stream, &client, connection).await,
-            Ok(Err(error)) => tracing::debug!(%error, "a handshake failed"),
-            Err(_) => tracing::debug!("a handshake took too long"),
+            Ok(Err(error)) => tracing::debug!(%error, "TLS handshake failed"),
+            Err(_) => tracing::debug!("TLS handshake timed out"),
         }
     }
 
@@ -164,8 +168,8 @@ impl<A: App> Server<A> {
         let (mut is_expired, mut is_stopping) = (false, false);
         loop {
             tokio::select! {
-                ended = &mut served => {
-                    return ended.unwrap_or_else(|error| tracing::debug!(error, "a connection broke"));
+                result = &mut served => {
+                    return result.unwrap_or_else(|error| tracing::debug!(error, "failed to serve connection"));
                 }
                 () = &mut expired, if !is_expired => {
                     is_expired = true;
@@ -181,7 +185,8 @@ impl<A: App> Server<A> {
         }
     }
 
-    /// Returns when a new connection has reached its age limit, or the timeout of its first request.
+    /// Waits until a newly opened connection reaches its maximum age, or until the timeout for its
+    /// first request expires.
     async fn expired(&self, state: &ConnectionState) {
         let mut expired = pin!(self.lifetime.expired());
         let is_young = timeout(self.first_call, &mut expired).await.is_err();
@@ -190,14 +195,14 @@ impl<A: App> Server<A> {
         }
     }
 
-    /// Adds no headers, not even `date`.
+    /// Returns a connection builder that adds no headers to responses, not even `date`.
     fn builder(&self) -> Builder<TokioExecutor> {
         let mut builder = Builder::new(TokioExecutor::new());
         builder
             .http1()
             .timer(TokioTimer::new())
             .auto_date_header(false)
-            // It would also end connections that are idle, while a request may be on its way.
+            // This timeout would also close idle connections, while a request may be in transit.
             .header_read_timeout(None);
         builder
             .http2()
@@ -214,7 +219,8 @@ impl<A: App> Server<A> {
         state: &Arc<ConnectionState>,
         mut request: Request<Incoming>,
     ) -> impl Future<Output = Response<Body>> + Send + use<A> {
-        // First, so that clients can't remove our headers by listing them in `connection`.
+        // Strip first, so that a client cannot remove the proxy's headers by listing them in
+        // `connection`.
         headers::strip(request.headers_mut());
         let http1 = request.version() != Version::HTTP_2;
         state.set_version(http1);
@@ -230,8 +236,9 @@ impl<A: App> Server<A> {
     }
 }
 
-/// The HTTP version of a connection, and whether it has reached its age limit. Over HTTP/1.1 it is
-/// then closed with a response, since a request may be on its way to an idle connection.
+/// The HTTP version of a connection, and whether the connection has reached its maximum age. An
+/// expired HTTP/1.1 connection stays open until its next response, because a request may already be
+/// in transit.
 #[derive(Debug, Default)]
 struct ConnectionState(AtomicU8);
 
@@ -251,7 +258,8 @@ impl ConnectionState {
         self.0.load(Ordering::Relaxed) & (HTTP1 | HTTP2) != 0
     }
 
-    /// True if the connection can be closed now.
+    /// Marks the connection as expired. Returns true if it can be shut down now, without waiting
+    /// for another HTTP/1.1 response.
     fn expire(&self) -> bool {
         self.0.fetch_or(EXPIRED, Ordering::Relaxed) & HTTP1 == 0
     }
@@ -264,7 +272,7 @@ impl ConnectionState {
 // === impl ConnectionLifetime ===
 
 impl ConnectionLifetime {
-    /// Connections without an age limit, which end with the process.
+    /// Returns settings without a maximum age, so that connections stay open until shutdown.
     pub fn until_stopped(stopping: CancellationToken, drain_timeout: Duration) -> Self {
         Self {
             draining: CancellationToken::new(),
@@ -274,7 +282,8 @@ impl ConnectionLifetime {
         }
     }
 
-    /// Returns when a new connection has reached its age limit.
+    /// Waits until a newly opened connection reaches its maximum age, or until the proxy starts to
+    /// drain.
     async fn expired(&self) {
         if self.draining.is_cancelled() {
             return sleep(DRAIN_MAX_AGE).await;

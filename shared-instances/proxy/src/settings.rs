@@ -1,4 +1,5 @@
-//! Converts flags to the settings of each part.
+//! Converts flags to the settings of the forwarder (calls to the app) and the guard (calls to
+//! daprd).
 
 use std::{sync::Arc, time::Duration};
 
@@ -9,17 +10,18 @@ use crate::{
     exclusive::{self, Exclusive},
     flags::{AppFlags, GuardFlags},
     forwarder::{self, Checks, Forwarder},
-    guard::{self, OwnToken, TokenFile},
+    guard::{self, DaprdToken, TokenFile},
     metrics::Metrics,
     random,
 };
 
-/// A negative duration counts as 0.
+/// Converts a duration, treating a negative value as zero.
 pub(crate) fn positive(duration: GoDuration) -> Duration {
     duration.as_std().unwrap_or_default()
 }
 
-/// A name that no other instance has, and no earlier process of this pod.
+/// Returns a unique name for this process. The name differs from those of other instances, and from
+/// those of earlier processes in this pod.
 fn unique_name() -> String {
     let system = rustix::system::uname();
     let host = system.nodename().to_string_lossy();
@@ -74,7 +76,7 @@ impl AppFlags {
         (self.app_port != 0).then_some(self.app_port)
     }
 
-    pub(crate) fn is_wanted(&self) -> bool {
+    pub(crate) fn is_configured(&self) -> bool {
         self.app_service.is_some() || self.app_address.is_some()
     }
 }
@@ -91,7 +93,7 @@ impl GuardFlags {
             sources: self.allow_from.clone(),
             app: self.allow_from_app.then(|| forwarder.clone()),
             tokens: self.tokens(),
-            own: OwnToken::default(),
+            daprd_token: DaprdToken::default(),
         }
     }
 

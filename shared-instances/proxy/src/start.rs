@@ -1,4 +1,4 @@
-//! Starts the tasks that the flags ask for.
+//! Starts the proxy's tasks according to its flags.
 
 use std::{convert::Infallible, env, io, net::SocketAddr, process::ExitCode, sync::Arc};
 
@@ -18,41 +18,42 @@ use trilby_runtime::{Process, Service};
 use crate::{
     Flags, endpoints, exclusive,
     forwarder::Forwarder,
-    guard::{Guard, OwnToken},
+    guard::{DaprdToken, Guard},
     metrics::Metrics,
     server::{ConnectionLifetime, MAX_IDLE_CONNECTIONS},
     settings::positive,
 };
 
-/// Why the proxy does not start.
+/// An error that prevents the proxy from starting.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// A listen address is not valid.
+    /// A listen address is invalid.
     #[error(transparent)]
     Address(#[from] ListenAddressError),
-    /// A port can't be opened.
-    #[error("the {port} port could not be opened at {addresses:?}")]
+    /// A listener cannot be opened.
+    #[error("failed to open the {port} listener on {addresses:?}")]
     Listen {
-        /// What it is for.
+        /// Name of the listener.
         port: &'static str,
         /// The addresses that were tried.
         addresses: Vec<SocketAddr>,
-        /// What the system says.
+        /// The underlying I/O error.
         #[source]
         source: io::Error,
     },
-    /// No API server is configured for the `EndpointSlice`s.
-    #[error("the pods of the app's Service can't be followed")]
+    /// The Kubernetes client cannot be created. The proxy needs this client to watch the
+    /// `EndpointSlice`s and the Lease.
+    #[error("failed to create the Kubernetes client")]
     Kubernetes(#[from] trilby_k8s::ClientError),
-    /// The guard has no certificate.
-    #[error("the guard's certificate could not be used")]
+    /// The TLS certificate or its key cannot be loaded.
+    #[error("failed to load the TLS certificate")]
     Certificate(#[from] FileCertificateError),
-    /// The signal of the preStop hook can't be handled.
-    #[error("the signal to drain can't be listened to")]
+    /// The handler for the preStop hook's signal cannot be installed.
+    #[error("failed to install the drain signal handler")]
     Signal(#[source] io::Error),
 }
 
-/// The parts, not yet running.
+/// A configured proxy that has not started yet.
 #[derive(Debug)]
 pub struct Proxy {
     flags: Flags,
@@ -61,18 +62,19 @@ pub struct Proxy {
     draining: CancellationToken,
 }
 
-/// Makes the proxy with this process ID drain its clients; run by a preStop hook. It is a signal, so
-/// that no other process on the pod's network can send it.
+/// Tells the proxy with the given process ID to drain its clients. A preStop hook calls this
+/// function. The request is sent as a signal, not through a port. Other processes on the pod's
+/// network therefore cannot trigger a drain.
 pub fn signal_drain(process: i32) -> ExitCode {
     let sent = Pid::from_raw(process).map(|pid| kill_process(pid, Signal::USR1));
     match sent {
         Some(Ok(())) => ExitCode::SUCCESS,
         Some(Err(error)) => {
-            eprintln!("process {process} could not be asked to drain: {error}");
+            eprintln!("failed to send the drain signal to process {process}: {error}");
             ExitCode::FAILURE
         }
         None => {
-            eprintln!("{process} is not the id of a process");
+            eprintln!("{process} is not a valid process ID");
             ExitCode::FAILURE
         }
     }
@@ -81,7 +83,7 @@ pub fn signal_drain(process: i32) -> ExitCode {
 // === impl Proxy ===
 
 impl Proxy {
-    /// Makes the parts.
+    /// Creates a proxy from its flags.
     pub fn new(flags: Flags) -> Self {
         let metrics = Metrics::default();
         Self {
@@ -92,8 +94,9 @@ impl Proxy {
         }
     }
 
-    /// The service for `process`. Beside `/healthz`, `/scale` has the figures to scale the app by, for
-    /// autoscalers that read JSON.
+    /// Returns the service description for [`trilby_runtime::run`]. The description adds a `/scale`
+    /// path to the health port. That path reports pending calls and ready endpoints as JSON, for
+    /// autoscalers.
     pub fn service(&self) -> Service {
         let forwarder = self.forwarder.clone();
         let scale = async move || {
@@ -107,10 +110,10 @@ impl Proxy {
         }
     }
 
-    /// Starts what the flags ask for.
+    /// Starts the listeners and background tasks that the flags enable.
     ///
     /// # Errors
-    /// If a port, a file or the Kubernetes API can't be used.
+    /// Fails if the Kubernetes client cannot be created, or [`Self::start_with`] fails.
     pub async fn start(self, process: Process) -> Result<(), StartError> {
         let app = &self.flags.app;
         let client = match app.app_service.as_ref().or(app.lease.as_ref()) {
@@ -120,10 +123,12 @@ impl Proxy {
         self.start_with(client, process).await
     }
 
-    /// The same with a client of the cluster, which is needed to follow a Service or a Lease.
+    /// Starts the proxy with the given Kubernetes client. The client is needed only to watch a
+    /// Service or a Lease.
     ///
     /// # Errors
-    /// If a port or a file can't be used.
+    /// Fails if a listener cannot be opened, the TLS certificate cannot be loaded, or the signal
+    /// handler cannot be installed.
     pub async fn start_with(
         self,
         client: Option<Client>,
@@ -131,7 +136,7 @@ impl Proxy {
     ) -> Result<(), StartError> {
         process.metrics(|registry| self.metrics.register(registry));
         self.handle_drain_signal(&process)?;
-        if self.flags.app.is_wanted() {
+        if self.flags.app.is_configured() {
             self.start_forwarder(client, &process)?;
         }
         self.start_guard(&process).await
@@ -200,7 +205,8 @@ impl Proxy {
             tokens.read().await;
             spawn(process, "api-tokens", tokens.follow(process.stopping()));
         }
-        self.follow_own_token(&settings.own, process).await;
+        self.follow_daprd_token(&settings.daprd_token, process)
+            .await;
         let tls = self.tls(process).await?;
         let connect = positive(self.flags.app.connect_timeout);
         let guard = Guard::new(settings, connect, self.metrics.clone());
@@ -219,14 +225,14 @@ impl Proxy {
         Ok(())
     }
 
-    async fn follow_own_token(&self, own: &OwnToken, process: &Process) {
+    async fn follow_daprd_token(&self, daprd_token: &DaprdToken, process: &Process) {
         match self.flags.guard.daprd_api_token_file.clone() {
             Some(path) => {
-                own.read(path.clone()).await;
-                let following = own.clone().follow(path, process.stopping());
+                daprd_token.read(path.clone()).await;
+                let following = daprd_token.clone().follow(path, process.stopping());
                 spawn(process, "daprd-token", following);
             }
-            None => own.set(&env::var("DAPR_API_TOKEN").unwrap_or_default()),
+            None => daprd_token.set(&env::var("DAPR_API_TOKEN").unwrap_or_default()),
         }
     }
 
@@ -251,7 +257,8 @@ impl Proxy {
         }
     }
 
-    /// At the signal, before daprd stops: the proxy is not ready, and asks clients to reconnect.
+    /// Handles the drain signal, which arrives before daprd stops. After the signal, the proxy
+    /// reports that it is not ready and asks its clients to reconnect.
     fn handle_drain_signal(&self, process: &Process) -> Result<(), StartError> {
         let mut drain = signal(SignalKind::user_defined1()).map_err(StartError::Signal)?;
         let (draining, stopping) = (self.draining.clone(), process.stopping());

@@ -16,18 +16,19 @@ use hyper_util::{
 
 use crate::{body::ReplayBody, headers};
 
-/// Shorter than the keep-alive of any common server (the shortest is 2 s), so that a call is
-/// never written to a connection that the server is about to close.
+/// Timeout for idle connections. It is below 2 s, the shortest keep-alive timeout among common
+/// servers. The proxy therefore closes an idle connection first, and never sends a call just as the
+/// server closes the connection.
 const IDLE_TIMEOUT: Duration = Duration::from_millis(1500);
 
-/// Idle connections kept for each address.
+/// Maximum number of idle connections per address.
 const MAX_IDLE_CONNECTIONS: usize = 64;
 
-/// The TCP timeout for a peer that does not respond. gRPC servers close connections with frequent
-/// HTTP/2 pings.
+/// TCP timeout for an unresponsive peer. HTTP/2 pings are not used, because gRPC servers close
+/// connections that ping frequently.
 const TCP_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Clients for both versions of HTTP; clones share connections.
+/// Clients for HTTP/1.1 and HTTP/2. Clones share their connections.
 #[derive(Clone, Debug)]
 pub(crate) struct Upstream {
     connector: HttpConnector,
@@ -38,7 +39,7 @@ pub(crate) struct Upstream {
 // === impl Upstream ===
 
 impl Upstream {
-    /// With this timeout for new connections.
+    /// Creates the clients, with `connect_timeout` for new connections.
     pub(crate) fn new(connect_timeout: Duration) -> Self {
         let mut connector = HttpConnector::new();
         connector.set_nodelay(true);
@@ -52,7 +53,8 @@ impl Upstream {
         }
     }
 
-    /// The same with its own HTTP/2 connections, so that a slow reader blocks only its own streams.
+    /// Returns a clone that has its own HTTP/2 connections. A slow reader on these connections
+    /// cannot block the streams of other clients.
     pub(crate) fn with_own_http2(&self) -> Self {
         Self {
             http2: client(self.connector.clone(), true),
@@ -60,10 +62,11 @@ impl Upstream {
         }
     }
 
-    /// Sends a request in the version of HTTP it came in.
+    /// Sends a request, using the same HTTP version as when the proxy received the request.
     ///
     /// # Errors
-    /// If there was no response. `is_connect` says whether nothing was sent.
+    /// Fails if no response was received. If the error's `is_connect` is true, the request was not
+    /// sent.
     pub(crate) async fn send(
         &self,
         to: SocketAddr,
@@ -100,20 +103,20 @@ fn request(to: SocketAddr, parts: &Parts, body: ReplayBody, http2: bool) -> Requ
     };
     *request.headers_mut() = parts.headers.clone();
     if !http2 && request.body().size_hint().exact().is_none() {
-        // Otherwise hyper sends a GET without its body, and a `content-length` that contradicts the
-        // chunks.
+        // Without this header, hyper drops the body of a GET request, and sends a `content-length`
+        // that contradicts the chunks.
         let chunked = HeaderValue::from_static("chunked");
         request.headers_mut().append(TRANSFER_ENCODING, chunked);
     }
     request
 }
 
-fn uri(to: SocketAddr, asked: &Uri) -> Uri {
+fn uri(to: SocketAddr, original: &Uri) -> Uri {
     let mut parts = http::uri::Parts::default();
     parts.scheme = Some(Scheme::HTTP);
-    // A socket address is always an authority.
+    // A socket address is always a valid URI authority.
     parts.authority = Authority::from_maybe_shared(to.to_string()).ok();
-    let path = asked.path_and_query().cloned();
+    let path = original.path_and_query().cloned();
     parts.path_and_query = path.or(Some(PathAndQuery::from_static("/")));
     Uri::from_parts(parts).unwrap_or_default()
 }

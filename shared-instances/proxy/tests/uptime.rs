@@ -1,6 +1,6 @@
-//! Sixty days of a proxy, whose certificate is replaced each day.
+//! Simulates sixty days of a running proxy whose certificate is replaced daily.
 
-#![expect(clippy::unwrap_used, reason = "a test may fail loudly")]
+#![expect(clippy::unwrap_used, reason = "tests may panic")]
 
 use std::{fs, path::Path, time::Duration};
 
@@ -12,20 +12,25 @@ use trilby_faults::{
 };
 use trilby_proxy::{Flags, Proxy};
 
-const OWN: &str = "spiffe://td/ns/shop/cart";
+const SPIFFE_ID: &str = "spiffe://td/ns/shop/cart";
 const SLICES: &str = "/apis/discovery.k8s.io/v1/namespaces/shop/endpointslices";
-/// An hour longer than until the next certificate comes.
-const LIFE: Duration = Duration::from_hours(25);
-/// After so many handshakes, two of its clients' sessions are forgotten with each new one.
+/// Certificate lifetime: one hour longer than the renewal interval.
+const CERTIFICATE_LIFETIME: Duration = Duration::from_hours(25);
+/// Number of handshakes needed to fill the TLS session cache. Once the cache is full, each
+/// handshake evicts two sessions.
 const HANDSHAKES: usize = 130;
 
 fn issue(authority: &Authority, folder: &Path) {
     let key = KeyPair::generate_for(&rcgen::PKCS_ED25519).unwrap();
-    fs::write(folder.join("tls.crt"), authority.sign(&key, OWN, LIFE)).unwrap();
+    fs::write(
+        folder.join("tls.crt"),
+        authority.sign(&key, SPIFFE_ID, CERTIFICATE_LIFETIME),
+    )
+    .unwrap();
     fs::write(folder.join("tls.key"), key.serialize_pem()).unwrap();
 }
 
-/// A Service with one pod, which is another with each release.
+/// Publishes a Service with one pod, whose address changes with each release.
 fn deploy(server: &ApiServer, release: u8) {
     let slice = json!({
         "metadata": {"name": "cart", "labels": {"kubernetes.io/service-name": "cart"}},
@@ -62,7 +67,7 @@ async fn resource_usage_is_stable_for_sixty_days() {
     let start = |process| proxy.start_with(Some(client), process);
     sixty_days(&server, service, start, async || {
         for _ in 0..std::mem::replace(&mut handshakes, 1) {
-            assert_certified(port, OWN, &authority.anchors()).await;
+            assert_certified(port, SPIFFE_ID, &authority.anchors()).await;
         }
         issue(&authority, folder.path());
         deploy(&server, releases.next().unwrap());

@@ -1,12 +1,12 @@
 use rstest::rstest;
 use serde_json::{Value, json};
-use trilby_k8s::testing::{Script, answers};
+use trilby_k8s::testing::{Script, scripted_api};
 
 use super::*;
-use crate::fixtures::{APPLY, anchored, app, job, not_found, with_instance};
+use crate::fixtures::{APPLY, app, context_with_anchors, job, not_found, with_instance};
 use crate::reconcile::{Reconciled, State, reconcile};
 
-/// An object of someone else, or of the instance.
+/// Returns an object whose controller has the UID `owner`. The instance's UID is `i`.
 fn object(owner: &str) -> Value {
     json!({"metadata": {"name": "x", "uid": "u", "ownerReferences": [
         {"apiVersion": "v1", "kind": "X", "name": "x", "uid": owner, "controller": true},
@@ -15,10 +15,16 @@ fn object(owner: &str) -> Value {
 
 async fn apply(script: &Script) -> Reconciled {
     let registry = with_instance(&json!({}), &json!({"app": {"port": 80}}));
-    reconcile(anchored(script), app(), job(&registry), State::default()).await
+    reconcile(
+        context_with_anchors(script),
+        app(),
+        job(&registry),
+        State::default(),
+    )
+    .await
 }
 
-/// The kinds that were applied, in order; the last is that of the status.
+/// Returns the kinds that were applied, in order. The last entry is the status update.
 fn applied(script: &Script) -> Vec<String> {
     let calls = script.calls().into_iter().zip(script.bodies());
     let applied = calls.filter(|(call, _)| call == APPLY);
@@ -31,13 +37,13 @@ fn conditions(script: &Script) -> Vec<(String, String)> {
     let status = script.bodies().pop().unwrap()["status"]["conditions"].clone();
     let text = |value: &Value| value.as_str().unwrap().to_owned();
     let all = status.as_array().unwrap().iter();
-    all.map(|one| (text(&one["type"]), text(&one["reason"])))
+    all.map(|condition| (text(&condition["type"]), text(&condition["reason"])))
         .collect()
 }
 
 #[tokio::test]
-async fn what_pods_need_is_there_before_the_pods() {
-    let script = answers(|method, _| match method {
+async fn applies_dependencies_before_pods() {
+    let script = scripted_api(|method, _| match method {
         "GET" => not_found(),
         _ => (200, object("i")),
     });
@@ -58,7 +64,11 @@ async fn what_pods_need_is_there_before_the_pods() {
     ];
     assert_eq!(applied(&script), expected);
     let month = Duration::from_hours(30 * 24);
-    assert_eq!(done.result.unwrap(), Some(month), "for the tokens");
+    assert_eq!(
+        done.result.unwrap(),
+        Some(month),
+        "expected a requeue for the next token rotation"
+    );
 }
 
 #[rstest]
@@ -66,24 +76,24 @@ async fn what_pods_need_is_there_before_the_pods() {
 #[case::secret("/secrets/checkout-shared-token", &["SharedInstance"])]
 #[case::account("/serviceaccounts/checkout-shared", &["Secret", "SharedInstance"])]
 #[tokio::test]
-async fn nothing_is_made_while_a_name_is_taken(
+async fn applies_no_objects_while_a_name_is_taken(
     #[case] taken: &'static str,
     #[case] expected: &[&str],
 ) {
-    let script = answers(move |method, path| match method {
+    let script = scripted_api(move |method, path| match method {
         "GET" if path.ends_with(taken) => (200, object("someone")),
         "GET" => not_found(),
         _ => (200, object("i")),
     });
     let done = apply(&script).await;
     assert_eq!(applied(&script), expected);
-    assert_eq!(done.result.unwrap(), Some(BLOCKED_WAIT));
+    assert_eq!(done.result.unwrap(), Some(BLOCKED_RETRY_INTERVAL));
     assert!(conditions(&script).contains(&("Conflict".to_owned(), "NameTaken".to_owned())));
 }
 
 #[tokio::test]
-async fn what_is_the_instances_is_applied_again() {
-    let script = answers(|method, path| match method {
+async fn reapplies_objects_that_instance_owns() {
+    let script = scripted_api(|method, path| match method {
         "GET" if path.contains("/secrets/") => not_found(),
         _ => (200, object("i")),
     });
@@ -92,13 +102,13 @@ async fn what_is_the_instances_is_applied_again() {
 }
 
 #[tokio::test]
-async fn a_refusal_is_told_and_returned() {
-    let refusal = json!({
+async fn reports_api_rejection_in_status_and_returns_it() {
+    let rejection = json!({
         "kind": "Status", "code": 422, "reason": "Invalid", "message": "affinity makes no sense",
     });
-    let script = answers(move |method, path| match (method, path) {
+    let script = scripted_api(move |method, path| match (method, path) {
         ("GET", _) => not_found(),
-        (_, path) if path.contains("/deployments/") => (422, refusal.clone()),
+        (_, path) if path.contains("/deployments/") => (422, rejection.clone()),
         _ => (200, object("i")),
     });
     let done = apply(&script).await;
@@ -106,7 +116,7 @@ async fn a_refusal_is_told_and_returned() {
     let status = script.bodies().pop().unwrap()["status"].clone();
     let message = status["conditions"][0]["message"].as_str().unwrap();
     assert!(
-        message.starts_with("could not apply Deployment checkout-shared"),
+        message.starts_with("failed to apply Deployment checkout-shared"),
         "{message}"
     );
     assert!(message.contains("affinity makes no sense"), "{message}");

@@ -1,18 +1,19 @@
 use serde_json::{Value, json};
-use trilby_k8s::testing::answers;
+use trilby_k8s::testing::scripted_api;
 use trilby_shared_instances_core::{ObjectKind, Settings};
 
 use super::*;
-use crate::fixtures::{anchored, app, not_found, with_instance};
+use crate::fixtures::{app, context_with_anchors, not_found, with_instance};
 
 fn list(items: &[Value]) -> (u16, Value) {
     let list = json!({"metadata": {"resourceVersion": "1"}, "items": items});
     (200, list)
 }
 
-/// As after the removal of whoever converted them.
+/// Checks that reconciliation continues when a third-party workload kind cannot be listed. Listing
+/// fails, for example, if the conversion webhook of the kind's CRD has been removed.
 #[tokio::test(start_paused = true)]
-async fn a_kind_of_others_that_can_not_be_listed_stops_no_instance() {
+async fn unlistable_third_party_kind_does_not_block_reconciliation() {
     let annotations = json!({
         "dapr.io/enabled": "true", "dapr.io/app-id": "checkout", "trilby.dev/mode": "shared-deployment",
     });
@@ -20,7 +21,7 @@ async fn a_kind_of_others_that_can_not_be_listed_stops_no_instance() {
         "metadata": {"name": "web", "namespace": "shop", "uid": "w"},
         "spec": {"template": {"metadata": {"annotations": annotations}}},
     });
-    let script = answers(move |method, path| match method {
+    let script = scripted_api(move |method, path| match method {
         "GET" if path.ends_with("/rollouts") => {
             let message = "conversion webhook failed";
             (
@@ -32,21 +33,27 @@ async fn a_kind_of_others_that_can_not_be_listed_stops_no_instance() {
         "GET" => list(&[]),
         _ => (201, json!({"metadata": {"name": "checkout"}})),
     });
-    let running = run(anchored(&script), Registry::new(Settings::default()), None);
-    let made = async {
+    let running = run(
+        context_with_anchors(&script),
+        Registry::new(Settings::default()),
+        None,
+    );
+    let created = async {
         while !script.calls().contains(&"POST trilby-shared".to_owned()) {
             tokio::time::sleep(Duration::from_secs(1)).await;
         }
     };
     tokio::select! {
-        () = running => unreachable!("it runs for ever"),
-        made = tokio::time::timeout(Duration::from_mins(1), made) => made.unwrap(),
+        () = running => unreachable!("the control loop never returns"),
+        created = tokio::time::timeout(Duration::from_mins(1), created) => created.unwrap(),
     }
 }
 
-/// What the API server answered is older than what was heard since.
+/// Checks that an object is not added back to the registry if it was deleted during a
+/// reconciliation. In this test, the response to the apply request describes an older state than
+/// the delete event.
 #[tokio::test]
-async fn what_was_deleted_while_it_was_applied_does_not_come_back() {
+async fn object_deleted_during_reconciliation_stays_out_of_registry() {
     let object = json!({"metadata": {
         "name": "checkout-shared", "namespace": "shop", "uid": "u",
         "labels": {"trilby.dev/instance": "checkout"},
@@ -54,14 +61,14 @@ async fn what_was_deleted_while_it_was_applied_does_not_come_back() {
             {"apiVersion": "v1", "kind": "X", "name": "x", "uid": "i", "controller": true},
         ],
     }});
-    let known = object.clone();
-    let script = answers(move |method, _| match method {
+    let response = object.clone();
+    let script = scripted_api(move |method, _| match method {
         "GET" => not_found(),
-        _ => (200, known.clone()),
+        _ => (200, response.clone()),
     });
     let registry = with_instance(&json!({}), &json!({"app": {"port": 80}}));
-    let mut controller = Controller::new(anchored(&script), registry);
-    let account = Source::Objects(ObjectKind::ServiceAccount);
+    let mut controller = Controller::new(context_with_anchors(&script), registry);
+    let account = WatchedKind::Objects(ObjectKind::ServiceAccount);
     let object: DynamicObject = serde_json::from_value(object).unwrap();
     controller.handle_event(account, Ok(Event::Apply(object.clone())));
     let reconciled = controller.start(app()).await;

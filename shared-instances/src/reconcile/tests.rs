@@ -1,9 +1,11 @@
 use rstest::rstest;
-use trilby_k8s::testing::{Script, answers};
-use trilby_shared_instances_core::{BoundKind, Registry, Source};
+use trilby_k8s::testing::{Script, scripted_api};
+use trilby_shared_instances_core::{BoundKind, Registry, WatchedKind};
 
 use super::*;
-use crate::fixtures::{APPLY, anchored, app, job, not_found, unanchored, with_instance};
+use crate::fixtures::{
+    APPLY, app, context_with_anchors, context_without_anchors, job, not_found, with_instance,
+};
 
 const MERGE: &str = "PATCH application/merge-patch+json trilby-shared";
 
@@ -16,24 +18,30 @@ fn with_workload() -> Registry {
             "trilby.dev/mode": "shared-deployment",
         }}}},
     });
-    registry.apply(Source::Workloads(BoundKind::Deployment), &object);
+    registry.apply(WatchedKind::Workloads(BoundKind::Deployment), &object);
     registry
 }
 
 async fn reconciled(
     registry: &Registry,
-    answer: impl Fn(&str, &str) -> (u16, Value) + Send + Sync + 'static,
+    respond: impl Fn(&str, &str) -> (u16, Value) + Send + Sync + 'static,
 ) -> (Script, Reconciled) {
-    let script = answers(answer);
-    let done = reconcile(unanchored(&script), app(), job(registry), State::default()).await;
+    let script = scripted_api(respond);
+    let done = reconcile(
+        context_without_anchors(&script),
+        app(),
+        job(registry),
+        State::default(),
+    )
+    .await;
     (script, done)
 }
 
 #[rstest]
-#[case::made(201)]
-#[case::someone_was_faster(409)]
+#[case::created(201)]
+#[case::already_exists(409)]
 #[tokio::test]
-async fn an_instance_is_created_and_never_written_over(#[case] code: u16) {
+async fn creates_instance_without_overwriting_existing_one(#[case] code: u16) {
     let (script, done) = reconciled(&with_workload(), move |_, path| {
         assert!(
             path.ends_with("/trilby.dev/v1alpha1/namespaces/shop/sharedinstances"),
@@ -56,36 +64,40 @@ async fn an_instance_is_created_and_never_written_over(#[case] code: u16) {
 }
 
 #[rstest]
-#[case::ours("trilby-shared", &["GET", MERGE])]
-#[case::a_persons("kubectl", &["GET"])]
+#[case::owned_by_trilby("trilby-shared", &["GET", MERGE])]
+#[case::owned_by_user("kubectl", &["GET"])]
 #[tokio::test]
-async fn only_a_strategy_of_our_own_is_changed(#[case] manager: &str, #[case] expected: &[&str]) {
+async fn changes_strategy_only_if_trilby_owns_it(#[case] manager: &str, #[case] expected: &[&str]) {
     let entries = json!([{"manager": manager, "fieldsV1": {"f:spec": {"f:strategy": {}}}}]);
     let existing = json!({"metadata": {
         "name": "checkout", "resourceVersion": "9", "managedFields": entries,
     }});
-    let script = answers(move |_, _| (200, existing.clone()));
-    let (context, mut applied, app) = (anchored(&script), AppliedObjects::default(), app());
+    let script = scripted_api(move |_, _| (200, existing.clone()));
+    let (context, mut applied, app) = (
+        context_with_anchors(&script),
+        AppliedObjects::default(),
+        app(),
+    );
     let reconciler = Reconciler {
         context: &context,
         app: &app,
         applied: &mut applied,
-        again: None,
+        requeue_after: None,
     };
     let set = reconciler.set_strategy("checkout", Strategy::DaemonSet);
     set.await.unwrap();
     assert_eq!(script.calls(), expected);
     if expected.len() > 1 {
         let patch = script.bodies().pop().unwrap();
-        let wanted = json!({
+        let expected_patch = json!({
             "metadata": {"resourceVersion": "9"}, "spec": {"strategy": "DaemonSet"},
         });
-        assert_eq!(patch, wanted);
+        assert_eq!(patch, expected_patch);
     }
 }
 
 #[tokio::test]
-async fn only_the_idle_instance_that_was_seen_is_deleted() {
+async fn deletes_idle_instance_with_uid_and_version_preconditions() {
     let labels = json!({"app.kubernetes.io/managed-by": "trilby"});
     let registry = with_instance(&labels, &json!({"idle": {"after": "0s"}}));
     let deleted = |_: &str, _: &str| (200, json!({"kind": "Status", "status": "Success"}));
@@ -97,7 +109,7 @@ async fn only_the_idle_instance_that_was_seen_is_deleted() {
 }
 
 #[tokio::test]
-async fn what_fails_is_told_in_the_status_and_tried_again() {
+async fn reports_failure_in_status_and_returns_it() {
     let registry = with_instance(&json!({}), &json!({}));
     let (script, done) = reconciled(&registry, |_, _| not_found()).await;
     assert!(matches!(done.result, Err(ReconcileError::Anchors)));
@@ -105,38 +117,39 @@ async fn what_fails_is_told_in_the_status_and_tried_again() {
     let status = script.bodies().pop().unwrap()["status"].clone();
     assert_eq!(
         status["conditions"][0]["message"],
-        "the trust anchors are not known yet"
+        "the trust anchors have not been loaded yet"
     );
 }
 
 #[rstest]
-#[case::done(200, true)]
-#[case::gone(404, true)]
-#[case::another_by_now(409, true)]
-#[case::refused(403, false)]
+#[case::patched(200, true)]
+#[case::deleted(404, true)]
+#[case::replaced(409, true)]
+#[case::forbidden(403, false)]
 #[tokio::test]
-async fn services_are_handed_over_where_they_are_still_there(
-    #[case] code: u16,
-    #[case] is_done: bool,
-) {
-    let script = answers(move |_, _| {
+async fn handover_skips_deleted_or_replaced_services(#[case] code: u16, #[case] succeeds: bool) {
+    let script = scripted_api(move |_, _| {
         (
             code,
             json!({"kind": "Status", "code": code, "metadata": {"name": "checkout-dapr"}}),
         )
     });
-    let (context, mut applied, app) = (anchored(&script), AppliedObjects::default(), app());
+    let (context, mut applied, app) = (
+        context_with_anchors(&script),
+        AppliedObjects::default(),
+        app(),
+    );
     let reconciler = Reconciler {
         context: &context,
         app: &app,
         applied: &mut applied,
-        again: None,
+        requeue_after: None,
     };
     let patch = ServicePatch {
         name: "checkout-dapr".to_owned(),
         patch: json!({"metadata": {"uid": "u"}}),
     };
     let done = reconciler.hand_over(&[patch]).await;
-    assert_eq!(done.is_ok(), is_done, "{done:?}");
+    assert_eq!(done.is_ok(), succeeds, "{done:?}");
     assert_eq!(script.calls(), [MERGE]);
 }

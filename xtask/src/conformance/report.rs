@@ -1,54 +1,58 @@
-//! What the suite's output says of each case.
+//! Parses the suite's output into a result for each test case.
 
 use std::{collections::BTreeMap, fmt};
 
-/// How a case ended, or that it did not.
+/// State of a test case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Verdict {
-    Begun,
+    Started,
     Passed,
     Failed,
 }
 
-/// Cases by name, and how they ended.
+/// Results of all test cases, by name.
 #[derive(Debug, Default)]
 pub(crate) struct Report {
     cases: BTreeMap<String, Verdict>,
 }
 
-/// The suite is one Go test; each case is a test below it, with its steps below `run`.
+/// Prefix of all test case names. The suite is a single Go test, and each case is a subtest. The
+/// steps of a case are nested subtests under `run`.
 const SUITE: &str = "Test_Integration/";
 
 // === impl Report ===
 
 impl Report {
-    /// Takes one line of output; returns the case that it ends, with its verdict.
+    /// Parses one line of output. If the line reports the end of a test case, returns the result
+    /// and name of that case.
     pub(crate) fn read(&mut self, line: &str) -> Option<String> {
-        // In the mode that tells of each end at once, Go marks its own lines with this byte.
+        // With `-test.v=test2json`, which reports each result immediately, Go prefixes its own
+        // lines with this byte.
         let line = line.trim_start_matches('\u{16}').trim_start();
         if let Some(rest) = line.strip_prefix("=== RUN ") {
             let name = case(rest.trim())?.to_owned();
-            self.cases.entry(name).or_insert(Verdict::Begun);
+            self.cases.entry(name).or_insert(Verdict::Started);
             return None;
         }
         let (word, rest) = line.strip_prefix("--- ")?.split_once(": ")?;
         let name = case(rest.split(' ').next()?)?;
-        let passed = if word == "PASS" {
+        let verdict = if word == "PASS" {
             Verdict::Passed
         } else {
             Verdict::Failed
         };
-        self.cases.insert(name.to_owned(), passed);
+        self.cases.insert(name.to_owned(), verdict);
         Some(format!("{word} {name}"))
     }
 
-    /// Cases that began and did not end: the suite ends as a whole when one of them panics.
-    pub(crate) fn unended(&self) -> Vec<String> {
-        let begun = self
+    /// Returns the test cases that started but did not finish. A panic in any case aborts the suite
+    /// and leaves all running cases unfinished.
+    pub(crate) fn unfinished(&self) -> Vec<String> {
+        let started = self
             .cases
             .iter()
-            .filter(|(_, verdict)| **verdict == Verdict::Begun);
-        begun.map(|(name, _)| name.clone()).collect()
+            .filter(|(_, verdict)| **verdict == Verdict::Started);
+        started.map(|(name, _)| name.clone()).collect()
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -65,18 +69,19 @@ impl Report {
         let mut groups = BTreeMap::<_, (usize, usize)>::new();
         for (name, verdict) in &self.cases {
             let group = name.split('/').next().unwrap_or(name);
-            let (good, bad) = groups.entry(group).or_default();
+            let (passed, failed) = groups.entry(group).or_default();
             *(if *verdict == Verdict::Passed {
-                good
+                passed
             } else {
-                bad
+                failed
             }) += 1;
         }
         groups
     }
 }
 
-/// The case's name, unless it is a step of one or the suite's own preparation.
+/// Returns the test case name for the Go test `test`. Returns `None` if `test` is the suite's setup
+/// or a step within a case.
 fn case(test: &str) -> Option<&str> {
     let name = test.strip_prefix(SUITE)?;
     let step = name == "build_binaries" || name.split('/').any(|part| part == "run");
@@ -116,15 +121,15 @@ mod tests {
 panic: runtime error";
 
     #[test]
-    fn counts_cases_by_group_and_knows_which_never_ended() {
+    fn counts_cases_by_group_and_tracks_unfinished_ones() {
         let mut report = Report::default();
-        let ended: Vec<String> = OUTPUT
+        let finished: Vec<String> = OUTPUT
             .lines()
             .filter_map(|line| report.read(line))
             .collect();
-        assert_eq!(ended, ["PASS ports/sentry", "FAIL ports/operator"]);
+        assert_eq!(finished, ["PASS ports/sentry", "FAIL ports/operator"]);
         assert_eq!(report.groups()["ports"], (1, 1));
-        assert_eq!(report.unended(), ["placement/quorum/notls"]);
+        assert_eq!(report.unfinished(), ["placement/quorum/notls"]);
         assert!(!report.is_clean());
         assert!(
             report

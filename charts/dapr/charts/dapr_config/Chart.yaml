@@ -1,6 +1,6 @@
 apiVersion: v2
 name: dapr_config
-description: The cluster's default Configuration, daprsystem
+description: The default Configuration (daprsystem) of the control plane
 type: application
 version: 1.18.2
 appVersion: 1.18.2

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: dapr_placement
-description: Tells sidecars which of them hosts which actor
+description: Distributes the actor placement table to sidecars
 type: application
 version: 1.18.2
 appVersion: 1.18.2

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: dapr_shared
-description: Runs shared instances of daprd
+description: Runs daprd instances that all pods of an app share
 type: application
 version: 1.18.2
 appVersion: 1.18.2

@@ -1,15 +1,15 @@
-//! What people do not want to hear of an object, or of a namespace.
+//! The `trilby.dev/ignore` annotation, which suppresses findings for an object or a namespace.
 
 use serde_json::Value;
 use trilby_diagnostics::Reason;
 
 use crate::finding::printable;
 
-/// Annotation with reasons, and after a colon why they don't matter:
-/// `NoSidecarResources, NoDeadLetterTopic: the broker keeps them`.
+/// Annotation that lists the finding reasons to ignore. A colon and a justification may follow the
+/// list. For example: `NoSidecarResources, NoDeadLetterTopic: the broker keeps them`.
 pub(crate) const IGNORE: &str = "trilby.dev/ignore";
 
-/// Reasons that don't matter, and why.
+/// A parsed `trilby.dev/ignore` annotation: the finding reasons to ignore, and the justification.
 #[derive(Clone, Debug)]
 pub(crate) struct Exceptions {
     pub(crate) names: Vec<Box<str>>,
@@ -19,7 +19,7 @@ pub(crate) struct Exceptions {
 // === impl Exceptions ===
 
 impl Exceptions {
-    /// What the annotation of an object says, if it has it.
+    /// Parses the ignore annotation of an object. Returns `None` if the object has none.
     pub(crate) fn read(object: &Value) -> Option<Self> {
         let text = object["metadata"]["annotations"][IGNORE].as_str()?;
         let (names, because) = text.split_once(':').unwrap_or((text, ""));
@@ -30,9 +30,11 @@ impl Exceptions {
         })
     }
 
-    /// Why something does not matter, if it is one of them.
+    /// Returns the justification if the annotation ignores the finding reason `name`.
     pub(crate) fn of(&self, name: &str) -> Option<&str> {
         let mut names = self.names.iter();
-        names.any(|it| **it == *name).then_some(&*self.because)
+        names
+            .any(|ignored| **ignored == *name)
+            .then_some(&*self.because)
     }
 }

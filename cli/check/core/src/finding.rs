@@ -1,4 +1,4 @@
-//! What was found.
+//! Findings: the problems that the checks report.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -8,52 +8,54 @@ use trilby_diagnostics::{Reason, Severity};
 
 use crate::ObjectKey;
 
-/// Findings of one reason about one object; a tenant may write thousands of mistakes into it.
-const MOST_ALIKE: usize = 10;
-/// Characters of a text that a tenant may have written.
-const LONGEST_TEXT: usize = 1000;
+/// Maximum number of findings with the same reason for one object. A tenant can put thousands of
+/// mistakes into one object.
+const MAX_SIMILAR_FINDINGS: usize = 10;
+/// Maximum length of text that may come from a tenant, in characters.
+const MAX_TEXT_CHARS: usize = 1000;
 
-/// Something that is wrong, and what to do.
+/// A problem with an object, and its remedy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Finding {
-    /// What it is called.
+    /// The type of problem.
     pub reason: Reason,
-    /// How bad it is.
+    /// The severity of the problem.
     pub severity: Severity,
-    /// What it is about.
+    /// The affected object.
     pub object: ObjectKey,
-    /// The resource of the same namespace that causes it.
+    /// The resource in the same namespace that causes the problem, if any.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub related: Option<Box<ObjectKey>>,
-    /// What is wrong, with the values that matter; in one line.
+    /// A one-line description of the problem, including the relevant values.
     pub message: String,
-    /// A command, or what to change.
+    /// A command to run or a change to make to fix the problem.
     pub remedy: Cow<'static, str>,
-    /// Where the object is written, if it came from a file.
+    /// The location of the object, if it comes from a manifest file.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub place: Option<FileLocation>,
-    /// True if the finding reveals what exists in namespaces other than that of its object.
+    /// True if the finding reveals information about namespaces other than the affected object's
+    /// namespace.
     #[serde(skip)]
     pub reveals_other_namespaces: bool,
 }
 
-/// A line of a file.
+/// The location of an object in a manifest file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct FileLocation {
-    /// The file, as it was named.
+    /// The path of the file, as given on the command line.
     pub file: String,
-    /// Where the object begins, from 1.
+    /// The line on which the object starts, counted from 1.
     pub line: usize,
 }
 
-/// Collects what is found.
+/// Collects the findings of the checks.
 #[derive(Debug, Default)]
 pub(crate) struct Findings(pub(crate) Vec<Finding>);
 
 // === impl Finding ===
 
 impl Finding {
-    /// Its object, and the related one.
+    /// Returns the affected object, followed by the related object if there is one.
     pub fn objects(&self) -> impl Iterator<Item = &ObjectKey> {
         [&self.object].into_iter().chain(self.related.as_deref())
     }
@@ -62,22 +64,28 @@ impl Finding {
 // === impl Findings ===
 
 impl Findings {
-    /// The objects of which something critical was found so far. What follows from that needs no entry of its own.
+    /// Returns the objects that already have a critical finding. Checks use this set to avoid
+    /// reporting symptoms of a known cause.
     pub(crate) fn explained(&self) -> BTreeSet<ObjectKey> {
-        let critical = self.0.iter().filter(|it| it.severity == Severity::Critical);
+        let critical = self
+            .0
+            .iter()
+            .filter(|finding| finding.severity == Severity::Critical);
         critical.flat_map(Finding::objects).cloned().collect()
     }
 
-    /// Adds a finding with the usual severity and remedy of its reason; the caller may change them.
+    /// Adds a finding with the default severity and remedy for `reason`. The caller can change the
+    /// severity and the remedy in the returned finding.
     pub(crate) fn add(
         &mut self,
         reason: Reason,
         object: &ObjectKey,
         message: impl AsRef<str>,
     ) -> &mut Finding {
-        let alike = self.0.iter().rev();
-        let alike = alike.take_while(|it| it.reason == reason && it.object == *object);
-        if alike.count() == MOST_ALIKE {
+        let similar = self.0.iter().rev();
+        let similar =
+            similar.take_while(|finding| finding.reason == reason && finding.object == *object);
+        if similar.count() == MAX_SIMILAR_FINDINGS {
             self.0.pop();
         }
         self.0.push(Finding {
@@ -95,13 +103,15 @@ impl Findings {
     }
 }
 
-/// A tenant's text in one line, without commands for terminals or changes of direction.
+/// Truncates untrusted text and makes it safe to print on one line. Control characters, line
+/// separators and bidirectional overrides become spaces.
 pub(crate) fn printable(text: &str) -> String {
-    let is_hidden = |it: char| {
-        it.is_control() || matches!(it, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+    let is_hidden = |character: char| {
+        character.is_control()
+            || matches!(character, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
     };
-    let characters = text.chars().take(LONGEST_TEXT);
+    let characters = text.chars().take(MAX_TEXT_CHARS);
     characters
-        .map(|it| if is_hidden(it) { ' ' } else { it })
+        .map(|character| if is_hidden(character) { ' ' } else { character })
         .collect()
 }

@@ -1,4 +1,4 @@
-//! Which object something is about.
+//! Keys that identify Kubernetes objects.
 
 use std::fmt;
 
@@ -6,15 +6,15 @@ use serde::Serialize;
 use serde_json::Value;
 use smol_str::SmolStr;
 
-/// Kind, namespace and name of an object.
+/// The kind, namespace and name of a Kubernetes object.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize)]
 pub struct ObjectKey {
-    /// Its kind, such as `Deployment`.
+    /// The object's kind, such as `Deployment`.
     pub kind: SmolStr,
-    /// Its namespace; empty if it is in none.
+    /// The object's namespace. Empty for a cluster-scoped object.
     #[serde(skip_serializing_if = "str::is_empty")]
     pub namespace: SmolStr,
-    /// Its name.
+    /// The object's name.
     pub name: SmolStr,
 }
 
@@ -35,7 +35,7 @@ impl fmt::Display for ObjectKey {
 // === impl ObjectKey ===
 
 impl ObjectKey {
-    /// From its parts.
+    /// Creates a key. `namespace` is empty for a cluster-scoped object.
     pub fn new(kind: &str, namespace: &str, name: &str) -> Self {
         Self {
             kind: kind.into(),
@@ -44,18 +44,19 @@ impl ObjectKey {
         }
     }
 
-    /// That of a namespace.
+    /// Returns the key of a Namespace object.
     pub fn of_namespace(name: &str) -> Self {
         Self::new("Namespace", "", name)
     }
 
-    /// That of an object, which need not say its kind.
+    /// Returns the key of a JSON object. `kind` is passed separately, because the object may have
+    /// no `kind` field.
     pub fn of(kind: &str, object: &Value) -> Self {
         let text = |field: &str| object["metadata"][field].as_str().unwrap_or_default();
         Self::new(kind, text("namespace"), text("name"))
     }
 
-    /// The command that has its pods made anew.
+    /// Returns the command that recreates the object's pods.
     pub fn restart(&self) -> String {
         match &*self.kind {
             "Deployment" | "StatefulSet" | "DaemonSet" => self.kubectl("rollout restart"),
@@ -63,7 +64,8 @@ impl ObjectKey {
         }
     }
 
-    /// The `kubectl` command that does something to it, such as `rollout restart`.
+    /// Returns a `kubectl` command for the object. `verb` is the subcommand, such as `rollout
+    /// restart`.
     pub fn kubectl(&self, verb: &str) -> String {
         let (kind, name) = (self.kind.to_lowercase(), &self.name);
         match &*self.namespace {

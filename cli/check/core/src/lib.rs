@@ -1,12 +1,13 @@
-//! What is wrong with Dapr, and what to do: from facts to findings.
+//! The checks behind `trilby check` and the console. They turn facts about a cluster into findings.
+//! A finding is a problem with an object, together with its severity and remedy.
 //!
 //! ```text
-//! objects of a cluster, or of files --> Facts --> check --> Report: findings, and what is not known
-//!                     answers of pods --^
+//! cluster objects or manifests --> Facts --> check --> Report: findings and unread sources
+//!                  pod responses --^
 //! ```
 //!
-//! What the operator says in conditions and Events comes from the same functions, with the same
-//! reasons. Nothing here reads a cluster, a file or the clock.
+//! The checks share their validation functions and finding reasons with the operator, which uses
+//! them for status conditions and Events. This crate does no I/O and does not read the clock.
 
 mod checks;
 mod exceptions;
@@ -16,7 +17,7 @@ mod key;
 mod pod_request;
 mod report;
 
-pub use facts::{Container, Facts, Pod, Service, Source, Workload};
+pub use facts::{Container, FactSource, Facts, Pod, Service, Workload};
 pub use finding::{FileLocation, Finding};
 pub use key::ObjectKey;
 pub use pod_request::{PodEndpoint, PodRequest, PodResponse};

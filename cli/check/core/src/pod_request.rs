@@ -1,44 +1,44 @@
-//! What only pods themselves can tell.
+//! Requests for data that only running pods have: sidecar metadata, metrics and logs.
 
 use crate::{ObjectKey, Pod, Service};
 
-/// Something to ask a pod.
+/// A request for data from a pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PodRequest {
-    /// Its namespace.
+    /// The pod's namespace.
     pub namespace: String,
-    /// Its name.
+    /// The pod's name.
     pub pod: String,
-    /// Its IP address; empty if it has none yet.
+    /// The pod's IP address. Empty until one is assigned.
     pub address: String,
-    /// What is asked for.
+    /// The data to request.
     pub endpoint: PodEndpoint,
 }
 
-/// What a pod is asked.
+/// The kind of data to request from a pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PodEndpoint {
-    /// What its sidecar has loaded.
+    /// The sidecar's metadata, which lists the loaded Components.
     Metadata,
-    /// Its metrics, at this port if that is not the usual one.
+    /// The pod's metrics, from the given port or else from the default port.
     Metrics(Option<u16>),
-    /// The last lines that a container wrote, each with its time.
+    /// The last log lines of the named container, with timestamps.
     Log(String),
 }
 
-/// What came of it: a text, or why there is none.
+/// The outcome of a [`PodRequest`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PodResponse {
-    /// What was asked.
+    /// The request that was sent.
     pub request: PodRequest,
-    /// What was said.
+    /// The response body, or an error message.
     pub text: Result<String, String>,
 }
 
 // === impl PodRequest ===
 
 impl PodRequest {
-    /// To this pod.
+    /// Creates a request for an endpoint of a pod.
     pub fn new(key: &ObjectKey, pod: &Pod, endpoint: PodEndpoint) -> Self {
         Self {
             namespace: key.namespace.to_string(),
@@ -48,14 +48,16 @@ impl PodRequest {
         }
     }
 
-    /// For what a sidecar has loaded.
+    /// Creates a request for the metadata of a pod's sidecar.
     pub fn metadata(key: &ObjectKey, pod: &Pod) -> Self {
         Self::new(key, pod, PodEndpoint::Metadata)
     }
 
-    /// For the metrics of a pod of this service.
+    /// Creates a request for the metrics of a pod of a control plane service.
     pub fn metrics(service: Service<'_>, key: &ObjectKey, pod: &Pod) -> Self {
-        let port = service.flag("metrics-port").and_then(|it| it.parse().ok());
+        let port = service
+            .flag("metrics-port")
+            .and_then(|port| port.parse().ok());
         Self::new(key, pod, PodEndpoint::Metrics(port))
     }
 }

@@ -1,4 +1,5 @@
-//! All findings of one cluster, with what could not be looked at.
+//! Runs the checks and builds the report, which lists the findings and the sources that could not
+//! be read.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -7,30 +8,30 @@ use jiff::Timestamp;
 use serde::Serialize;
 use trilby_diagnostics::{Reason, Severity};
 
-use crate::checks::{BY_ASKING_PODS, Rule, roots_expire, rules};
+use crate::checks::{PROBE_RULES, Rule, roots_expire, rules};
 use crate::facts::{Coverage, OPERATOR};
 use crate::finding::{Findings, printable};
-use crate::{Facts, Finding, ObjectKey, Source};
+use crate::{FactSource, Facts, Finding, ObjectKey};
 
-/// What was found out about a cluster, or about files.
+/// The result of checking a cluster or a set of manifest files.
 #[derive(Clone, Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Report {
-    /// How the cluster is called, such as by its context.
+    /// The name of the cluster, such as its kubeconfig context.
     pub name: String,
-    /// What it is.
+    /// A summary of the cluster.
     pub overview: Overview,
-    /// The worst first, then by reason and object.
+    /// The findings, sorted by descending severity, then by reason and object.
     pub findings: Vec<Finding>,
-    /// What an annotation or a flag says does not matter.
+    /// The findings that an annotation or `--ignore` suppresses.
     pub ignored: Vec<Ignored>,
-    /// What could not be looked at. That is never a sign that all is well.
+    /// The sources that could not be read. Their objects may have problems that are not reported.
     pub not_read: Vec<UnreadSource>,
-    /// What was looked for.
+    /// The types of findings that the checks looked for.
     pub checked: BTreeSet<Reason>,
 }
 
-/// A cluster in a few numbers.
+/// A summary of a cluster: versions, number of apps and certificate expiry.
 #[derive(Clone, Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Overview {
@@ -40,37 +41,41 @@ pub struct Overview {
     /// Version of the control plane.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub control_plane: Option<String>,
-    /// How many apps have a sidecar, or could have one.
+    /// The number of apps that have a sidecar or have injection enabled.
     pub apps: usize,
-    /// When the last root certificate expires.
+    /// The time at which the last root certificate expires.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub roots_expire: Option<Timestamp>,
 }
 
-/// A finding that does not matter, and why.
+/// A suppressed finding and the justification for ignoring it.
 #[derive(Clone, Debug, Serialize)]
 pub struct Ignored {
-    /// What was found.
+    /// The suppressed finding.
     #[serde(flatten)]
     pub finding: Finding,
-    /// In the words of whoever decided it; may be empty.
+    /// The justification from the annotation, which may be empty. If the `--ignore` flag suppressed
+    /// the finding, this is the text `--ignore`.
     pub because: String,
 }
 
-/// Something that could not be looked at.
+/// A source that could not be read.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct UnreadSource {
-    /// What: a kind as the API server calls it, or a file.
+    /// The plural name of a Kubernetes resource, the path of a file, or `pod endpoints`.
     pub source: String,
-    /// Why.
+    /// The error message.
     pub cause: String,
-    /// What was not looked for, or not on all objects.
+    /// The types of findings that may be missing, because their checks were skipped or did not
+    /// cover all objects.
     pub not_checked: Vec<Reason>,
 }
 
-/// Looks for all that the facts allow. What `ignore` names does not matter, unless it is critical:
-/// that can be said only at the object itself.
+/// Runs every check for which the facts are sufficient, and returns the report.
+///
+/// A finding is suppressed if its reason is in `ignore` and its severity is not critical. Only an
+/// annotation on the affected object can suppress a critical finding.
 pub fn check(name: &str, facts: &Facts, ignore: &[Reason]) -> Report {
     let mut found = Findings::default();
     let possible = || rules(facts).filter(|rule| rule.is_possible(facts));
@@ -100,17 +105,17 @@ fn order(finding: &Finding) -> impl Ord {
     (Reverse(finding.severity), finding.reason, &finding.object)
 }
 
-/// Why a finding does not matter, if somebody says so.
+/// Returns the justification if an annotation or `ignore` suppresses the finding.
 fn exception(facts: &Facts, ignore: &[Reason], finding: &Finding) -> Option<String> {
     let name = finding.reason.name();
-    let says = |key| facts.exceptions.get(key)?.of(name).map(str::to_owned);
-    let by_object = says(&finding.object);
+    let justification = |key| facts.exceptions.get(key)?.of(name).map(str::to_owned);
+    let by_object = justification(&finding.object);
     if by_object.is_some() || finding.severity == Severity::Critical {
         return by_object;
     }
     let is_named = ignore.contains(&finding.reason);
     let by_flag = is_named.then(|| "--ignore".to_owned());
-    says(&ObjectKey::of_namespace(&finding.object.namespace)).or(by_flag)
+    justification(&ObjectKey::of_namespace(&finding.object.namespace)).or(by_flag)
 }
 
 fn gaps(facts: &Facts) -> Vec<UnreadSource> {
@@ -122,7 +127,7 @@ fn gaps(facts: &Facts) -> Vec<UnreadSource> {
         Some(gap(source.resource_type().plural, cause, concerned))
     });
     let pods = facts.pods_unreachable();
-    let pods = pods.map(|cause| gap("answers of pods", cause, BY_ASKING_PODS.iter()));
+    let pods = pods.map(|cause| gap("pod endpoints", cause, PROBE_RULES.iter()));
     gaps.chain(pods).collect()
 }
 
@@ -138,9 +143,10 @@ fn gap(source: &str, cause: &str, rules: impl Iterator<Item = &'static Rule>) ->
 // === impl Rule ===
 
 impl Rule {
-    /// Whether enough is known: something of what it checks, and all that it needs.
+    /// Returns true if the rule can run. Every source in `needs` must be completely read. If
+    /// `checks` is not empty, at least one of its sources must be known.
     fn is_possible(&self, facts: &Facts) -> bool {
-        let is_known = |source: &Source| {
+        let is_known = |source: &FactSource| {
             let coverage = facts.coverage.get(source);
             matches!(coverage, Some(Coverage::Complete | Coverage::Partial))
         };
@@ -148,7 +154,7 @@ impl Rule {
         checks && self.needs.iter().all(|source| facts.is_complete(*source))
     }
 
-    fn reads(&self, source: Source) -> bool {
+    fn reads(&self, source: FactSource) -> bool {
         self.checks.contains(&source) || self.needs.contains(&source)
     }
 }
@@ -157,11 +163,11 @@ impl Rule {
 
 impl Overview {
     fn of(facts: &Facts) -> Self {
-        let mut operators = facts.services().filter(|it| it.name == OPERATOR);
+        let mut operators = facts.services().filter(|service| service.name == OPERATOR);
         let version = facts.kubernetes;
         Self {
             kubernetes: version.map(|(major, minor)| format!("{major}.{minor}")),
-            control_plane: operators.next().map(|it| printable(it.tag())),
+            control_plane: operators.next().map(|operator| printable(operator.tag())),
             apps: facts.apps().len(),
             roots_expire: roots_expire(facts),
         }
@@ -171,7 +177,7 @@ impl Overview {
 // === impl Report ===
 
 impl Report {
-    /// That of a cluster that can't be read at all.
+    /// Creates the report for a cluster that could not be read at all.
     pub fn unreachable(name: &str, cause: &str) -> Self {
         let mut found = Findings::default();
         let cluster = ObjectKey::new("Cluster", "", name);
@@ -183,21 +189,24 @@ impl Report {
         }
     }
 
-    /// Whether the cluster could not be read at all.
+    /// Returns true if the cluster could not be read at all.
     pub fn is_unreachable(&self) -> bool {
         let mut findings = self.findings.iter();
-        findings.any(|it| it.reason == Reason::ClusterUnreachable)
+        findings.any(|finding| finding.reason == Reason::ClusterUnreachable)
     }
 
-    /// Leaves out what is not about an object of a file.
+    /// Keeps only the findings about objects from manifest files.
     pub fn keep_files(&mut self) {
-        self.findings.retain(|it| it.place.is_some());
-        self.ignored.retain(|it| it.finding.place.is_some());
+        self.findings.retain(|finding| finding.place.is_some());
+        self.ignored
+            .retain(|ignored| ignored.finding.place.is_some());
     }
 
-    /// How many findings are of a severity.
+    /// Returns the number of findings with the given severity.
     pub fn count(&self, severity: Severity) -> usize {
         let findings = self.findings.iter();
-        findings.filter(|it| it.severity == severity).count()
+        findings
+            .filter(|finding| finding.severity == severity)
+            .count()
     }
 }

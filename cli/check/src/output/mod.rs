@@ -1,4 +1,4 @@
-//! Reports as people and programs want them.
+//! Writes reports as text, JSON, SARIF or `JUnit` XML.
 
 mod junit;
 mod sarif;
@@ -11,19 +11,19 @@ use trilby_check_core::{Finding, Report};
 
 use crate::flags::{Flags, Format};
 
-/// Writes all reports to standard output; colours only to a terminal.
-pub(crate) fn write(reports: &[Report], wanted: &Flags) -> io::Result<()> {
+/// Writes all reports to standard output. Colors are used only on a terminal.
+pub(crate) fn write(reports: &[Report], flags: &Flags) -> io::Result<()> {
     let mut output = anstream::stdout().lock();
-    match wanted.output {
-        Format::Text => text::write(&mut output, reports, wanted),
+    match flags.output {
+        Format::Text => text::write(&mut output, reports, flags),
         Format::Json => writeln!(output, "{:#}", json!({"reports": reports})),
-        Format::Sarif => writeln!(output, "{:#}", sarif::render(reports, wanted.shown())),
-        Format::Junit => writeln!(output, "{}", junit::render(reports, wanted).into_string()),
+        Format::Sarif => writeln!(output, "{:#}", sarif::render(reports, flags.shown())),
+        Format::Junit => writeln!(output, "{}", junit::render(reports, flags).into_string()),
     }
 }
 
-/// What is wrong, and what to do.
-fn sentence(finding: &Finding) -> String {
+/// Formats a finding as one line with its object, message and remedy.
+fn format_finding(finding: &Finding) -> String {
     let Finding {
         object,
         message,

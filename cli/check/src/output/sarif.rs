@@ -1,20 +1,20 @@
-//! SARIF 2.1.0, as code scanning reads it.
+//! SARIF 2.1.0 output, for code scanning tools.
 
 use serde_json::{Value, json};
 use trilby_check_core::{Finding, Report};
 use trilby_diagnostics::{Reason, Severity};
 
-use super::sentence;
+use super::format_finding;
 
 const SCHEMA: &str = "https://json.schemastore.org/sarif-2.1.0.json";
 
-/// One run with the findings of all reports, from a severity on.
+/// Renders all reports as one SARIF run. Omits findings below the severity `shown`.
 pub(super) fn render(reports: &[Report], shown: Severity) -> Value {
     let findings = reports.iter().flat_map(|report| &report.findings);
-    let findings = findings.filter(|it| it.severity >= shown);
+    let findings = findings.filter(|finding| finding.severity >= shown);
     let gaps = reports.iter().flat_map(|report| &report.not_read);
     let gaps = gaps.map(|gap| {
-        let text = format!("{} could not be read: {}", gap.source, gap.cause);
+        let text = format!("failed to read {}: {}", gap.source, gap.cause);
         json!({"level": "warning", "message": {"text": text}})
     });
     json!({
@@ -49,17 +49,19 @@ fn rule(reason: Reason) -> Value {
         "id": reason.name(),
         "shortDescription": {"text": reason.meaning()},
         "help": {"text": reason.remedy()},
+        "helpUri": reason.documentation_url(),
         "defaultConfiguration": {"level": level(reason.severity())},
     })
 }
 
-/// Of the characters that people have in names of files, these mean something else there.
+/// Converts a file path to a URI. Escapes the characters that are common in file names and have a
+/// special meaning in URIs.
 fn uri(file: &str) -> String {
     let file = file.trim_start_matches("./").replace('%', "%25");
     file.replace(' ', "%20").replace('#', "%23")
 }
 
-/// Without a file there is only the name of the object.
+/// Renders a finding. An object that does not come from a file has only a logical location.
 fn result(finding: &Finding) -> Value {
     let name = finding.object.to_string();
     let mut location = json!({"logicalLocations": [{"fullyQualifiedName": name}]});
@@ -72,7 +74,7 @@ fn result(finding: &Finding) -> Value {
     json!({
         "ruleId": finding.reason.name(),
         "level": level(finding.severity),
-        "message": {"text": sentence(finding)},
+        "message": {"text": format_finding(finding)},
         "locations": [location],
     })
 }

@@ -1,4 +1,5 @@
-//! Reports for people: what is wrong first, grouped by reason, short enough for a chat.
+//! Human-readable output. Findings are grouped by reason, with the most severe first. The output is
+//! short enough to paste into a chat.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -10,22 +11,22 @@ use trilby_diagnostics::{Reason, Severity};
 
 use crate::flags::Flags;
 
-/// Objects that are named for each reason; with `--all` there is no such limit.
-const OBJECTS: usize = 5;
+/// Maximum number of objects listed per reason, unless `--all` is set.
+const MAX_OBJECTS_PER_REASON: usize = 5;
 
 const BOLD: Style = Style::new().bold();
 
-/// Findings of one severity and reason, each with the name of its cluster.
+/// Findings grouped by severity and reason, each with the name of its cluster.
 type Groups<'a> = BTreeMap<(Reverse<Severity>, Reason), Vec<(&'a str, &'a Finding)>>;
 
-pub(super) fn write(out: &mut impl Write, reports: &[Report], wanted: &Flags) -> io::Result<()> {
-    if wanted.filename.is_empty() || !wanted.context.is_empty() {
+pub(super) fn write(out: &mut impl Write, reports: &[Report], flags: &Flags) -> io::Result<()> {
+    if flags.filename.is_empty() || !flags.context.is_empty() {
         table(out, reports)?;
     }
     let mut groups = Groups::new();
     for report in reports {
         let findings = report.findings.iter();
-        for finding in findings.filter(|it| it.severity >= wanted.shown()) {
+        for finding in findings.filter(|finding| finding.severity >= flags.shown()) {
             let group = groups.entry((Reverse(finding.severity), finding.reason));
             group.or_default().push((&report.name, finding));
         }
@@ -38,16 +39,17 @@ pub(super) fn write(out: &mut impl Write, reports: &[Report], wanted: &Flags) ->
             reason.name(),
             reason.meaning()
         )?;
-        objects(out, &findings, reports.len() > 1, wanted)?;
+        objects(out, &findings, reports.len() > 1, flags)?;
+        writeln!(out, "  See {}", reason.documentation_url())?;
     }
     for report in reports {
-        rest(out, report, wanted)?;
+        ignored_and_unread(out, report, flags)?;
     }
-    if wanted.namespace.is_some() && wanted.filename.is_empty() {
-        let left = "the control plane, and apps that a Resiliency names";
-        writeln!(out, "\n{BOLD}Not checked{BOLD:#} with -n: {left}")?;
+    if flags.namespace.is_some() && flags.filename.is_empty() {
+        let skipped = "the control plane, and whether the apps targeted by a Resiliency exist";
+        writeln!(out, "\n{BOLD}Not checked{BOLD:#} with -n: {skipped}")?;
     }
-    summary(out, reports, wanted)
+    summary(out, reports, flags)
 }
 
 fn color(severity: Severity) -> Style {
@@ -67,28 +69,35 @@ fn table(out: &mut impl Write, reports: &[Report]) -> io::Result<()> {
     for report in reports {
         let (name, overview) = (&report.name, &report.overview);
         let kubernetes = overview.kubernetes.as_deref().unwrap_or("-");
-        let end = overview.roots_expire.map(|it| it.strftime("%Y-%m-%d"));
-        let end = end.map_or_else(|| "-".to_owned(), |it| it.to_string());
+        let expiry_date = overview
+            .roots_expire
+            .map(|expiry| expiry.strftime("%Y-%m-%d"));
+        let expiry_date = expiry_date.map_or_else(|| "-".to_owned(), |expiry| expiry.to_string());
         let control_plane = overview.control_plane.as_deref().unwrap_or("-");
         let apps = overview.apps;
         writeln!(
             out,
-            "{name:width$}  {kubernetes:<10}  {apps:>5}  {end:<11}  {control_plane}"
+            "{name:width$}  {kubernetes:<10}  {apps:>5}  {expiry_date:<11}  {control_plane}"
         )?;
     }
     Ok(())
 }
 
-/// A remedy that is the same for all is said once.
+/// Lists the findings of one group. If all findings have the same remedy, the remedy is printed
+/// only once.
 fn objects(
     out: &mut impl Write,
     findings: &[(&str, &Finding)],
     has_clusters: bool,
-    wanted: &Flags,
+    flags: &Flags,
 ) -> io::Result<()> {
-    let limit = if wanted.all { usize::MAX } else { OBJECTS };
+    let limit = if flags.all {
+        usize::MAX
+    } else {
+        MAX_OBJECTS_PER_REASON
+    };
     let first = &findings[0].1.remedy;
-    let is_shared = findings.iter().all(|(_, it)| it.remedy == *first);
+    let is_shared = findings.iter().all(|(_, finding)| finding.remedy == *first);
     for (cluster, finding) in findings.iter().take(limit) {
         let cluster = if has_clusters {
             format!("{cluster}: ")
@@ -96,7 +105,9 @@ fn objects(
             String::new()
         };
         let place = finding.place.as_ref();
-        let place = place.map_or_else(String::new, |it| format!(" ({}:{})", it.file, it.line));
+        let place = place.map_or_else(String::new, |place| {
+            format!(" ({}:{})", place.file, place.line)
+        });
         writeln!(
             out,
             "  {cluster}{}{place}: {}",
@@ -107,7 +118,11 @@ fn objects(
         }
     }
     if findings.len() > limit {
-        writeln!(out, "  and {} more (--all)", findings.len() - limit)?;
+        writeln!(
+            out,
+            "  and {} more (use --all to list them)",
+            findings.len() - limit
+        )?;
     }
     if is_shared {
         writeln!(out, "  -> {first}")?;
@@ -115,41 +130,47 @@ fn objects(
     Ok(())
 }
 
-/// What was ignored, if that is wanted, and what could not be looked at.
-fn rest(out: &mut impl Write, report: &Report, wanted: &Flags) -> io::Result<()> {
-    for ignored in report.ignored.iter().filter(|_| wanted.all) {
+/// Lists the sources that could not be read. If `--all` is set, also lists the ignored findings.
+fn ignored_and_unread(out: &mut impl Write, report: &Report, flags: &Flags) -> io::Result<()> {
+    for ignored in report.ignored.iter().filter(|_| flags.all) {
         let (finding, because) = (&ignored.finding, &ignored.because);
         writeln!(
             out,
-            "\nIgnored: {} of {} ({because})",
+            "\nIgnored: {} for {} ({because})",
             finding.reason.name(),
             finding.object
         )?;
     }
     for gap in &report.not_read {
-        let names: Vec<&str> = gap.not_checked.iter().map(|it| it.name()).collect();
+        let names: Vec<&str> = gap.not_checked.iter().map(|reason| reason.name()).collect();
         let (source, cause, names) = (&gap.source, &gap.cause, names.join(", "));
         write!(out, "\n{BOLD}Not checked{BOLD:#}: ")?;
         if names.is_empty() {
             writeln!(out, "{source}: {cause}")?;
         } else {
             let name = &report.name;
-            writeln!(
-                out,
-                "{names}; {source} of {name} could not be read: {cause}"
-            )?;
+            writeln!(out, "{names}; failed to read {source} in {name}: {cause}")?;
         }
     }
     Ok(())
 }
 
-fn summary(out: &mut impl Write, reports: &[Report], wanted: &Flags) -> io::Result<()> {
-    let count = |severity| reports.iter().map(|it| it.count(severity)).sum::<usize>();
+fn summary(out: &mut impl Write, reports: &[Report], flags: &Flags) -> io::Result<()> {
+    let count = |severity| {
+        reports
+            .iter()
+            .map(|report| report.count(severity))
+            .sum::<usize>()
+    };
     let [critical, warning, advice] =
         [Severity::Critical, Severity::Warning, Severity::Advice].map(count);
-    let ignored: usize = reports.iter().map(|it| it.ignored.len()).sum();
-    let is_hidden = !wanted.all && advice + ignored > 0;
-    let hint = if is_hidden { " (--all shows them)" } else { "" };
+    let ignored: usize = reports.iter().map(|report| report.ignored.len()).sum();
+    let is_hidden = !flags.all && advice + ignored > 0;
+    let hint = if is_hidden {
+        " (use --all to show advice and ignored findings)"
+    } else {
+        ""
+    };
     writeln!(
         out,
         "\n{critical} critical, {warning} warning, {advice} advice, {ignored} ignored{hint}"

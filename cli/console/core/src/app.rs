@@ -1,4 +1,4 @@
-//! Apps, as pods, workloads and findings tell of them.
+//! Groups pods, workloads and findings into apps by namespace and app ID.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -13,46 +13,46 @@ use trilby_sentry_core::rotation::KnownRoots;
 use crate::View;
 use crate::content::Tone;
 
-/// What needs no escape in a path (RFC 3986).
-const PLAIN: AsciiSet = NON_ALPHANUMERIC
+/// Characters to percent-encode in a path segment: all except the unreserved ones of RFC 3986.
+const ESCAPED: AsciiSet = NON_ALPHANUMERIC
     .remove(b'-')
     .remove(b'.')
     .remove(b'_')
     .remove(b'~');
 
-/// All that has one app ID in a namespace.
+/// The workloads, pods and findings that share one app ID in one namespace.
 #[derive(Debug, Default)]
 pub(crate) struct App<'a> {
     pub(crate) workloads: BTreeSet<&'a ObjectKey>,
-    /// The names of their Configurations.
+    /// Names of the Configuration resources that the workloads refer to.
     pub(crate) configurations: Vec<&'a str>,
     pub(crate) pods: Vec<(&'a ObjectKey, &'a Pod)>,
-    /// The worst first.
+    /// The app's findings, most severe first.
     pub(crate) findings: Vec<&'a Finding>,
-    /// Whether something critical was found about a resource that it uses.
+    /// True if a resource that the app uses has a critical finding.
     has_faulty_resource: bool,
 }
 
-/// Namespace and app ID.
+/// Identifies an app by namespace and app ID.
 pub(crate) type Name<'a> = (&'a str, &'a str);
 
-/// All apps that may be seen.
+/// Returns all apps that are visible in `view`.
 pub(crate) fn all(view: View<'_>) -> BTreeMap<Name<'_>, App<'_>> {
     gather(view, |_| true)
 }
 
-/// One of them.
+/// Returns the app with this namespace and app ID, if it is visible in `view`.
 pub(crate) fn find<'a>(view: View<'a>, namespace: &str, id: &str) -> Option<App<'a>> {
     let name = (namespace, id);
-    gather(view, |it| it == name).remove(&name)
+    gather(view, |candidate| candidate == name).remove(&name)
 }
 
-fn gather(view: View<'_>, wanted: impl Fn(Name<'_>) -> bool) -> BTreeMap<Name<'_>, App<'_>> {
+fn gather(view: View<'_>, include: impl Fn(Name<'_>) -> bool) -> BTreeMap<Name<'_>, App<'_>> {
     let mut apps = BTreeMap::<_, App<'_>>::new();
     let mut names = HashMap::new();
     for (key, workload) in view.workloads() {
         let name = workload.app_id().map(|id| (&*key.namespace, id));
-        if let Some(name) = name.filter(|it| wanted(*it)) {
+        if let Some(name) = name.filter(|name| include(*name)) {
             let app = apps.entry(name).or_default();
             app.workloads.insert(key);
             app.configurations.extend(workload.configuration());
@@ -61,7 +61,7 @@ fn gather(view: View<'_>, wanted: impl Fn(Name<'_>) -> bool) -> BTreeMap<Name<'_
     }
     for (key, pod) in view.pods() {
         let name = pod.app_id.as_deref().map(|id| (&*key.namespace, id));
-        if let Some(name) = name.filter(|it| wanted(*it)) {
+        if let Some(name) = name.filter(|name| include(*name)) {
             let app = apps.entry(name).or_default();
             app.pods.push((key, pod));
             app.workloads.insert(&pod.owner);
@@ -74,44 +74,46 @@ fn gather(view: View<'_>, wanted: impl Fn(Name<'_>) -> bool) -> BTreeMap<Name<'_
     }
     for finding in view.findings() {
         let name = names.get(&finding.object);
-        if let Some(app) = name.and_then(|it| apps.get_mut(it)) {
+        if let Some(app) = name.and_then(|name| apps.get_mut(name)) {
             app.findings.push(finding);
         }
     }
     let faulty = view.faulty_resources();
     for ((namespace, id), app) in &mut apps {
-        let mut near = faulty.get(namespace).into_iter().flatten();
-        app.has_faulty_resource = near.any(|it| uses(id, &app.configurations, it));
+        let mut in_namespace = faulty.get(namespace).into_iter().flatten();
+        app.has_faulty_resource =
+            in_namespace.any(|resource| uses(id, &app.configurations, resource));
     }
     apps
 }
 
-/// Whether the sidecars of an app with these Configurations may read a resource of its namespace.
+/// Returns true if the sidecars of app `id` can load `resource`. The resource must be in the app's
+/// namespace. `configurations` names the Configurations that the app refers to.
 pub(crate) fn uses(id: &str, configurations: &[impl AsRef<str>], resource: &Resource) -> bool {
     match resource.kind() {
         Kind::Configuration => configurations
             .iter()
-            .any(|it| it.as_ref() == resource.name()),
+            .any(|name| name.as_ref() == resource.name()),
         _ => resource.is_visible_to(id),
     }
 }
 
-/// Where the page of an app is.
+/// Returns the path of an app's page, relative to the root of the console.
 pub(crate) fn path(namespace: &str, id: &str) -> String {
     format!("apps/{}/{}", segment(namespace), segment(id))
 }
 
-/// An app ID may be anything.
+/// Percent-encodes a path segment. An app ID can contain any character.
 fn segment(text: &str) -> impl std::fmt::Display {
-    utf8_percent_encode(text, &PLAIN)
+    utf8_percent_encode(text, &ESCAPED)
 }
 
 // === impl App ===
 
 impl App<'_> {
-    /// How it is, in words.
+    /// Returns the label and tone that summarize the app's health.
     pub(crate) fn state(&self) -> (&'static str, Tone) {
-        match self.findings.first().map(|it| it.severity) {
+        match self.findings.first().map(|finding| finding.severity) {
             Some(Severity::Critical) => ("Critical", Tone::Critical),
             _ if self.pods.is_empty() => ("No pods", Tone::Muted),
             _ if self.ready() < self.pods.len() => ("Not ready", Tone::Warning),
@@ -121,27 +123,30 @@ impl App<'_> {
         }
     }
 
-    /// Its workloads, for people.
+    /// Returns the kinds and names of the app's workloads as a comma-separated list.
     pub(crate) fn workload_names(&self) -> String {
         let names = self.workloads.iter();
-        let names = names.map(|it| format!("{} {}", it.kind, it.name));
+        let names = names.map(|key| format!("{} {}", key.kind, key.name));
         names.collect::<Vec<_>>().join(", ")
     }
 
-    /// How many of its pods are.
+    /// Returns the number of ready pods.
     pub(crate) fn ready(&self) -> usize {
         self.pods.iter().filter(|(_, pod)| pod.is_ready()).count()
     }
 
-    /// The versions of its sidecars.
+    /// Returns the Dapr versions of the app's sidecars.
     pub(crate) fn releases(&self) -> BTreeSet<Release> {
         let sidecars = self.pods.iter().filter_map(|(_, pod)| pod.sidecar());
-        sidecars.filter_map(|it| Release::of(&it.image)).collect()
+        sidecars
+            .filter_map(|sidecar| Release::of(&sidecar.image))
+            .collect()
     }
 
-    /// When the first of its sidecars trusts nobody any more.
+    /// Returns the earliest time at which one of the app's sidecars will trust only expired root
+    /// certificates.
     pub(crate) fn roots_expire(&self) -> Option<Timestamp> {
         let roots = self.pods.iter().filter_map(|(_, pod)| pod.roots.as_ref());
-        roots.filter_map(KnownRoots::end).min()
+        roots.filter_map(KnownRoots::not_after).min()
     }
 }

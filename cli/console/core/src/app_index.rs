@@ -1,4 +1,4 @@
-//! What lists say of each app, computed once for all pages that are open.
+//! A cache of app summaries that all open pages share.
 
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
@@ -10,11 +10,13 @@ use crate::app::{self, App, Name};
 use crate::content::{Cell, Tone};
 use crate::{View, pages};
 
-/// The apps of all namespaces. The first page that needs it fills it, so each report takes a new one.
+/// Summaries of the apps in all namespaces, computed when the first page needs them.
+///
+/// The index is never updated. Create a new one for each report.
 #[derive(Debug, Default)]
 pub struct AppIndex(OnceLock<BTreeMap<String, Vec<AppSummary>>>);
 
-/// An app without its pods and findings.
+/// A summary of an app. The summary holds no references to the app's pods and findings.
 #[derive(Debug)]
 pub(crate) struct AppSummary {
     pub(crate) id: String,
@@ -22,14 +24,16 @@ pub(crate) struct AppSummary {
     pub(crate) ready_pods: usize,
     pub(crate) releases: Vec<Release>,
     configurations: Vec<String>,
-    /// In the list of apps.
+    /// The app's row in the table on the Apps page.
     pub(crate) row: Vec<Cell>,
 }
 
 // === impl AppIndex ===
 
 impl AppIndex {
-    /// By namespace, in the order of their IDs. The view has to show all apps.
+    /// Returns the summaries by namespace, sorted by app ID.
+    ///
+    /// All apps must be visible in `view`, because the result is cached for all users.
     pub(crate) fn get(&self, view: View<'_>) -> &BTreeMap<String, Vec<AppSummary>> {
         self.0.get_or_init(|| {
             let mut namespaces = BTreeMap::<_, Vec<_>>::new();
@@ -56,7 +60,8 @@ impl AppSummary {
         }
     }
 
-    /// Whether its sidecars may read a resource of its namespace.
+    /// Returns true if the app's sidecars can load `resource`. The resource must be in the app's
+    /// namespace.
     pub(crate) fn uses(&self, resource: &Resource) -> bool {
         app::uses(&self.id, &self.configurations, resource)
     }

@@ -1,4 +1,4 @@
-//! What a page says: the same for people and for programs.
+//! The content of a page, independent of whether it is rendered as HTML or JSON.
 
 use std::fmt::Display;
 
@@ -7,20 +7,24 @@ use serde_json::{Map, Value, json};
 use trilby_check_core::Finding;
 use trilby_diagnostics::Severity;
 
-/// What a page says.
+/// The content of a page, which can be rendered as HTML or JSON.
 #[derive(Debug, Default)]
 pub struct Content {
     pub(crate) title: String,
-    /// Other pages about the same, by path and name.
+    /// Paths and labels of the related pages that are shown as tabs.
     pub(crate) tabs: Vec<(String, &'static str)>,
-    /// What stands above the parts that change.
-    pub(crate) filter: Vec<Choice>,
+    /// Fields of the filter form. The form is shown above the page's content. Live updates do not
+    /// change the form.
+    pub(crate) filter: Vec<FilterField>,
     pub(crate) parts: Vec<Part>,
+    /// If true, the page lists every affected object for each finding reason. If false, it lists
+    /// only the first few.
+    pub(crate) lists_all_objects: bool,
 }
 
-/// A field of the filter: a text, or one of some.
+/// A field of the filter form: a drop-down list if it has options, otherwise a text input.
 #[derive(Debug)]
-pub(crate) struct Choice {
+pub(crate) struct FilterField {
     pub(crate) name: String,
     pub(crate) label: String,
     pub(crate) options: Option<Vec<String>>,
@@ -28,55 +32,56 @@ pub(crate) struct Choice {
 
 #[derive(Debug)]
 pub(crate) enum Part {
-    /// Findings with their remedies, the worst first, each with the address of its object.
+    /// A list of findings, most severe first. Each finding is paired with the URL path of the page
+    /// about the affected object, if there is such a page.
     Findings(Vec<(Finding, Option<String>)>),
-    /// A few values in a line.
+    /// A row of labeled values.
     Summary(Vec<(&'static str, Cell)>),
     Table(Table),
     Note(Tone, String),
-    /// Text as it is, such as YAML.
+    /// A heading and preformatted text, such as YAML.
     Text(&'static str, String),
 }
 
-/// Rows with one cell for each column.
+/// A table in which each row has one cell per column.
 #[derive(Debug, Default)]
 pub(crate) struct Table {
     pub(crate) caption: &'static str,
     pub(crate) columns: &'static [&'static str],
     pub(crate) rows: Vec<Vec<Cell>>,
-    /// What is said if there are none.
-    pub(crate) none: &'static str,
-    pub(crate) place: Option<Pagination>,
+    /// Message that is shown if the table has no rows.
+    pub(crate) empty_text: &'static str,
+    pub(crate) pagination: Option<Pagination>,
 }
 
-/// Which part of a long table is shown.
+/// The current page, row counts and sort order of a paginated table.
 #[derive(Debug, Default)]
 pub(crate) struct Pagination {
-    /// Rows before filters.
-    pub(crate) all: usize,
-    /// Rows that pass them.
-    pub(crate) passed: usize,
-    /// From 1.
+    /// Number of rows before filtering.
+    pub(crate) total: usize,
+    /// Number of rows that match the filters.
+    pub(crate) matching: usize,
+    /// Number of the current page, starting at 1.
     pub(crate) page: usize,
     pub(crate) pages: usize,
-    /// The column by which it is sorted, with a minus for the other way round.
+    /// Key of the sort column, prefixed with `-` for descending order.
     pub(crate) sort: String,
 }
 
-/// A value, and how it is shown.
+/// A value and its formatting.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Cell {
     pub(crate) text: String,
-    /// A path of the console.
+    /// Link target, relative to the root of the console.
     pub(crate) link: Option<String>,
     pub(crate) tone: Tone,
-    /// For sorting and for programs.
+    /// Numeric value for sorting and for JSON output.
     pub(crate) number: Option<i64>,
     pub(crate) time: Option<Timestamp>,
     pub(crate) is_code: bool,
 }
 
-/// What a word means for whoever reads it.
+/// The status color of a text. The variants are ordered from most to least urgent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Tone {
     Critical,
@@ -116,12 +121,12 @@ impl Cell {
         cell
     }
 
-    /// Some time before or after another, which is now.
+    /// Creates a cell that shows `time` relative to `now`, or an empty cell for `None`.
     pub(crate) fn time(time: Option<Timestamp>, now: Timestamp) -> Self {
         let Some(time) = time else {
             return Self::default();
         };
-        let mut cell = Self::of(distance(time, now));
+        let mut cell = Self::of(relative_time(time, now));
         (cell.time, cell.number) = (Some(time), Some(time.as_second()));
         cell
     }
@@ -151,8 +156,9 @@ impl Cell {
     }
 }
 
-/// In the largest unit of which there are two, since minutes do not matter for what lasts months.
-fn distance(time: Timestamp, now: Timestamp) -> String {
+/// Formats `time` relative to `now`, such as `3 days ago`. Uses the largest time unit that gives a
+/// number of at least 2.
+fn relative_time(time: Timestamp, now: Timestamp) -> String {
     let seconds = time.duration_since(now).as_secs();
     let units = [
         ("years", 31_557_600),
@@ -171,23 +177,23 @@ fn distance(time: Timestamp, now: Timestamp) -> String {
 // === impl Table ===
 
 impl Table {
-    /// `none` is said if there are no rows.
+    /// Creates a table without pagination. `empty_text` is shown if there are no rows.
     pub(crate) fn new(
         caption: &'static str,
         columns: &'static [&'static str],
-        none: &'static str,
+        empty_text: &'static str,
         rows: impl IntoIterator<Item = Vec<Cell>>,
     ) -> Self {
         Self {
             caption,
             columns,
             rows: rows.into_iter().collect(),
-            none,
-            place: None,
+            empty_text,
+            pagination: None,
         }
     }
 
-    /// By the names of its columns.
+    /// Returns the rows as JSON objects with one field per column.
     fn to_json(&self) -> Value {
         let rows = self.rows.iter().map(|row| {
             let cells = self.columns.iter().zip(row);
@@ -198,9 +204,13 @@ impl Table {
     }
 }
 
-/// A caption or header as programs have it: `Roots expire` is `rootsExpire`.
+/// Returns the key of a caption or column header, for use in JSON, query strings and HTML IDs.
+///
+/// The key is the label in camel case, without punctuation: `Table size (bytes)` becomes
+/// `tableSizeBytes`.
 pub(crate) fn key(text: &str) -> String {
-    let mut words = text.split_whitespace().map(str::to_lowercase);
+    let words = text.split(|character: char| !character.is_alphanumeric());
+    let mut words = words.filter(|word| !word.is_empty()).map(str::to_lowercase);
     let first = words.next().unwrap_or_default();
     words.fold(first, |key, word| {
         let (head, tail) = word.split_at(word.ceil_char_boundary(1));
@@ -219,25 +229,26 @@ impl Content {
         }
     }
 
-    /// In place of a page that does not exist, or no longer does.
+    /// Returns the content for a page that does not exist or that the user cannot access.
     pub fn not_found() -> Self {
-        let text = "There is no such thing in the cluster now, or you have no right to see it.";
+        let text = "The requested object does not exist, or you do not have permission to view it.";
         Self::new(
             "Not found",
             vec![Part::Note(Tone::Warning, text.to_owned())],
         )
     }
 
-    /// In place of a page whose reader is no longer logged in.
+    /// Returns the content that replaces an open page when the user's session ends.
     pub fn logged_out() -> Self {
-        let text = "Your login has ended. Reload the page to log in again.";
+        let text = "Your session has ended. Reload the page to log in again.";
         Self::new(
             "Logged out",
             vec![Part::Note(Tone::Warning, text.to_owned())],
         )
     }
 
-    /// With a reason, if there is one, why it does not say how the cluster is now.
+    /// Adds `caveat`, if given, as a warning at the top of the page. The warning explains why the
+    /// content may be stale or incomplete.
     #[must_use]
     pub fn with_caveat(mut self, caveat: Option<String>) -> Self {
         let caveat = caveat.map(|text| Part::Note(Tone::Warning, text));
@@ -245,34 +256,36 @@ impl Content {
         self
     }
 
-    /// What it says, for programs: findings as `trilby check -o json` has them, and each table by its
-    /// caption.
+    /// Returns the content as JSON. Findings have the format of `trilby check -o json`, and each
+    /// table is stored under the key of its caption.
     pub fn to_json(&self) -> Value {
-        let mut all = Map::from_iter([("title".to_owned(), json!(self.title))]);
+        let mut object = Map::from_iter([("title".to_owned(), json!(self.title))]);
         let mut notes = Vec::new();
         for part in &self.parts {
             match part {
                 Part::Findings(findings) => {
                     let findings = findings.iter().map(|(finding, _)| finding);
-                    all.insert(
+                    object.insert(
                         "findings".to_owned(),
-                        findings.map(|it| json!(it)).collect(),
+                        findings.map(|finding| json!(finding)).collect(),
                     );
                 }
                 Part::Summary(values) => {
-                    let values = values.iter().map(|(name, it)| (key(name), it.to_json()));
-                    all.insert("summary".to_owned(), Value::Object(values.collect()));
+                    let values = values
+                        .iter()
+                        .map(|(name, cell)| (key(name), cell.to_json()));
+                    object.insert("summary".to_owned(), Value::Object(values.collect()));
                 }
                 Part::Table(table) => {
-                    all.insert(key(table.caption), table.to_json());
+                    object.insert(key(table.caption), table.to_json());
                 }
                 Part::Text(name, text) => {
-                    all.insert(key(name), json!(text));
+                    object.insert(key(name), json!(text));
                 }
                 Part::Note(_, text) => notes.push(text),
             }
         }
-        all.insert("notes".to_owned(), json!(notes));
-        all.into()
+        object.insert("notes".to_owned(), json!(notes));
+        object.into()
     }
 }

@@ -1,27 +1,29 @@
-//! Pages as HTML: they work without scripts, but for live updates.
+//! Renders pages as HTML. Everything except live updates works without JavaScript.
 
 use maud::{DOCTYPE, Markup, html};
 use trilby_check_core::Finding;
 
-use crate::content::{Cell, Choice, Content, Pagination, Part, Table, Tone, key};
+use crate::Query;
+use crate::content::{Cell, Content, FilterField, Pagination, Part, Table, Tone, key};
 use crate::page::MENU;
-use crate::{Page, Query};
 
-/// Objects that are named for each reason, unless the page is about that reason.
-const OBJECTS: usize = 5;
+/// Maximum number of objects that are listed per finding reason. The details page of a reason lists
+/// all objects.
+const MAX_OBJECTS_PER_REASON: usize = 5;
 
-/// What is around each page.
+/// The data for the layout that surrounds the content of every page.
 #[derive(Clone, Copy, Debug)]
 pub struct Frame<'a> {
-    /// The path of the page, from which links are relative: so it does not matter what a proxy puts before it.
+    /// URL path of the page. Links are relative to this path, so that they still work if a proxy
+    /// adds a path prefix.
     pub path: &'a str,
-    /// How the cluster is called.
+    /// Display name of the cluster.
     pub cluster: &'a str,
-    /// Who is logged in, if somebody had to.
-    pub person: Option<&'a str>,
+    /// Name of the logged-in user, or `None` if no user is logged in.
+    pub username: Option<&'a str>,
 }
 
-/// A whole page.
+/// Renders a complete HTML document.
 pub fn document(frame: Frame<'_>, content: &Content, query: &Query) -> String {
     let is_live = query.get("live") != "off";
     let root = frame.root();
@@ -42,22 +44,23 @@ pub fn document(frame: Frame<'_>, content: &Content, query: &Query) -> String {
     page(frame, &content.title, &updates, &body).into_string()
 }
 
-/// What changes of a page: the same as in [`document`].
+/// Renders only the part of [`document`] that is replaced during a live update.
 pub fn fragment(frame: Frame<'_>, content: &Content, query: &Query) -> String {
     parts(&frame.root(), content, query).into_string()
 }
 
-/// The page where people log in, and why their last attempt failed.
-pub fn login(frame: Frame<'_>, has_oidc: bool, refused: Option<&str>) -> String {
+/// Renders the login page. If the previous login attempt failed, the page shows the error message.
+pub fn login(frame: Frame<'_>, has_oidc: bool, error: Option<&str>) -> String {
     let body = html! {
-        @if let Some(cause) = refused { p .note .critical role="alert" { (cause) } }
+        @if let Some(cause) = error { p .note .critical role="alert" { (cause) } }
         @if has_oidc { p { a href={ (frame.root()) "oidc-login" } { "Log in with single sign-on" } } }
         form .login method="post" action={ (frame.root()) "login" } {
-            label for="token" { "Token of a service account" }
+            label for="token" { "Service account token" }
             input #token name="token" type="password" autocomplete="off" required;
             button { "Log in" }
         }
-        p { "You see what the account may see. This prints a token:" }
+        p { "The console shows only what the service account has permission to view. To create a \
+             token, run:" }
         pre { "kubectl create token ACCOUNT" }
     };
     page(frame, "Log in", &Markup::default(), &body).into_string()
@@ -66,7 +69,7 @@ pub fn login(frame: Frame<'_>, has_oidc: bool, refused: Option<&str>) -> String 
 // === impl Frame ===
 
 impl Frame<'_> {
-    /// The way up from the page.
+    /// Returns the relative URL of the console's root, such as `./../../`.
     fn root(self) -> String {
         let depth = self.path.matches('/').count().saturating_sub(1);
         format!("./{}", "../".repeat(depth))
@@ -83,12 +86,13 @@ fn page(frame: Frame<'_>, title: &str, updates: &Markup, body: &Markup) -> Marku
             head {
                 meta charset="utf-8";
                 meta name="viewport" content="width=device-width, initial-scale=1";
-                // The policy allows no styles but those of files.
+                // The Content Security Policy forbids inline styles.
                 meta name="htmx-config" content="{\"includeIndicatorCSS\":false}";
                 title { (title) " - " (frame.cluster) " - Trilby" }
                 link rel="icon" href=(asset("icon.svg"));
                 link rel="stylesheet" href=(asset("console.css"));
-                // Deferred, htmx may begin before its extension is there.
+                // These scripts are not deferred, because htmx could then start before its
+                // extension has loaded.
                 script src=(asset("htmx.min.js")) {}
                 script src=(asset("hx-sse.min.js")) {}
                 script src=(asset("console.js")) defer {}
@@ -97,14 +101,14 @@ fn page(frame: Frame<'_>, title: &str, updates: &Markup, body: &Markup) -> Marku
                 a .skip href="#main" { "Skip to content" }
                 header {
                     p .cluster { strong { (frame.cluster) } }
-                    nav aria-label="Pages" {
+                    nav aria-label="Main" {
                         @for (path, name) in MENU {
                             a href={ (root) (path) } aria-current=[(path == section).then_some("page")] { (name) }
                         }
                     }
                     (updates)
-                    @if let Some(person) = frame.person {
-                        form .person method="post" action={ (root) "logout" } { (person) " " button { "Log out" } }
+                    @if let Some(username) = frame.username {
+                        form .person method="post" action={ (root) "logout" } { (username) " " button { "Log out" } }
                     }
                 }
                 main #main { h1 { (title) } (body) }
@@ -114,25 +118,26 @@ fn page(frame: Frame<'_>, title: &str, updates: &Markup, body: &Markup) -> Marku
 }
 
 fn tabs(frame: Frame<'_>, content: &Content) -> Markup {
-    let is_here = |path: &str| frame.path.trim_start_matches('/') == path;
+    let is_current = |path: &str| frame.path.trim_start_matches('/') == path;
     html! {
-        nav .tabs aria-label="About this app" {
+        nav .tabs aria-label="App details" {
             @for (path, name) in &content.tabs {
-                a href={ (frame.root()) (path) } aria-current=[is_here(path).then_some("page")] { (name) }
+                a href={ (frame.root()) (path) } aria-current=[is_current(path).then_some("page")] { (name) }
             }
         }
     }
 }
 
-/// Sorting stays, and the place in the list does not.
-fn filter(choices: &[Choice], query: &Query) -> Markup {
+/// Renders the filter form. Submitting the form keeps the sort order and shows the first page of
+/// results.
+fn filter(fields: &[FilterField], query: &Query) -> Markup {
     html! {
         form .filter role="search" {
-            @for Choice { name, label, options } in choices {
+            @for FilterField { name, label, options } in fields {
                 label { (label) " "
                     @if let Some(options) = options {
                         select name=(name) {
-                            option value="" { "all" }
+                            option value="" { "All" }
                             @for option in options { option selected[option == query.get(name)] { (option) } }
                         }
                     } @else { input type="search" name=(name) value=(query.get(name)); }
@@ -146,8 +151,11 @@ fn filter(choices: &[Choice], query: &Query) -> Markup {
 }
 
 fn parts(root: &str, content: &Content, query: &Query) -> Markup {
-    let is_of_reason = Page::parse(&format!("/findings/{}", content.title)).is_some();
-    let limit = if is_of_reason { usize::MAX } else { OBJECTS };
+    let limit = if content.lists_all_objects {
+        usize::MAX
+    } else {
+        MAX_OBJECTS_PER_REASON
+    };
     html! {
         @for part in &content.parts {
             @match part {
@@ -159,7 +167,7 @@ fn parts(root: &str, content: &Content, query: &Query) -> Markup {
                 Part::Summary(values) => {
                     dl .summary { @for (name, cell) in values { div { dt { (name) } dd { (value(root, cell)) } } } }
                 }
-                Part::Table(it) => { (table(root, it, query)) }
+                Part::Table(data) => { (table(root, data, query)) }
                 Part::Note(tone, text) => { p .note .(class(*tone)) { (text) } }
                 Part::Text(name, text) => { h2 { (name) } pre tabindex="0" { (text) } }
             }
@@ -181,16 +189,22 @@ const fn class(tone: Tone) -> &'static str {
     }
 }
 
-/// Findings of one reason. A remedy that is the same for all is said once.
+/// Renders the findings that share one reason. If they all have the same remedy, the remedy is
+/// shown only once.
 fn finding(root: &str, group: &[(Finding, Option<String>)], limit: usize) -> Markup {
     let first = &group[0].0;
-    let is_shared = group.iter().all(|(it, _)| it.remedy == first.remedy);
+    let is_shared = group
+        .iter()
+        .all(|(finding, _)| finding.remedy == first.remedy);
     let (severity, name) = (first.severity.name(), first.reason.name());
     let page = format!("{root}findings/{name}");
     html! {
         section .finding .(severity) {
             h2 { span .severity { (severity) } " " a href=(page) { (name) } }
-            p .meaning { (prose(first.reason.meaning())) }
+            p .meaning {
+                (prose(first.reason.meaning())) ". "
+                a href=(first.reason.documentation_url()) rel="external noreferrer" { "Documentation" }
+            }
             ul {
                 @for (finding, link) in group.iter().take(limit) {
                     li {
@@ -201,13 +215,14 @@ fn finding(root: &str, group: &[(Finding, Option<String>)], limit: usize) -> Mar
                     }
                 }
             }
-            @if group.len() > limit { p { a href=(page) { "and " (group.len() - limit) " more" } } }
+            @if group.len() > limit { p { a href=(page) { "Show " (group.len() - limit) " more" } } }
             @if is_shared { p .remedy { (prose(&first.remedy)) } }
         }
     }
 }
 
-/// Text with commands between backticks, or beginning with one.
+/// Renders text and formats its commands as code. Two things count as a command: text in backticks,
+/// and a `kubectl` command at the start of the text.
 fn prose(text: &str) -> Markup {
     if let Some(command) = text.strip_prefix("kubectl ") {
         let (command, rest) = command.split_once(", ").unwrap_or((command, ""));
@@ -237,13 +252,13 @@ fn table(root: &str, table: &Table, query: &Query) -> Markup {
     let name = key(table.caption);
     html! {
         section .table {
-            h2 #(name) .hidden[table.place.is_some()] { (table.caption) }
-            @if let Some(place) = &table.place { (count(place, query)) }
-            @if table.rows.is_empty() { p .muted { (table.none) } } @else {
+            h2 #(name) .hidden[table.pagination.is_some()] { (table.caption) }
+            @if let Some(pagination) = &table.pagination { (count(pagination, query)) }
+            @if table.rows.is_empty() { p .muted { (table.empty_text) } } @else {
                 div .scroll role="region" aria-labelledby=(name) tabindex="0" {
                     table aria-labelledby=(name) {
-                        thead { tr { @for column in table.columns { (header(column, table.place.as_ref(), query)) } } }
-                        tbody { @for row in &table.rows { (line(root, &name, row)) } }
+                        thead { tr { @for column in table.columns { (header(column, table.pagination.as_ref(), query)) } } }
+                        tbody { @for row in &table.rows { (table_row(root, &name, row)) } }
                     }
                 }
             }
@@ -251,8 +266,9 @@ fn table(root: &str, table: &Table, query: &Query) -> Markup {
     }
 }
 
-/// Its name has updates find it again, with the focus that it may have.
-fn line(root: &str, table: &str, row: &[Cell]) -> Markup {
+/// Renders a table row. If the first cell is a link, the row gets a stable ID. The ID preserves the
+/// keyboard focus during live updates.
+fn table_row(root: &str, table: &str, row: &[Cell]) -> Markup {
     let link = row.first().and_then(|cell| cell.link.as_deref());
     html! {
         tr id=[link.map(|link| format!("{table}-{link}"))] {
@@ -265,13 +281,14 @@ fn line(root: &str, table: &str, row: &[Cell]) -> Markup {
     }
 }
 
-/// Of a long table each header sorts, the other way round if it did so already.
-fn header(column: &str, place: Option<&Pagination>, query: &Query) -> Markup {
-    let Some(place) = place else {
+/// Renders a column header. In a paginated table, the header is a link that sorts by the column. If
+/// the table is already sorted by this column, the link reverses the order.
+fn header(column: &str, pagination: Option<&Pagination>, query: &Query) -> Markup {
+    let Some(pagination) = pagination else {
         return html! { th scope="col" { (column) } };
     };
     let name = key(column);
-    let order = match place.sort.strip_suffix(&*name) {
+    let order = match pagination.sort.strip_suffix(&*name) {
         Some("") => Some("ascending"),
         Some("-") => Some("descending"),
         _ => None,
@@ -284,21 +301,21 @@ fn header(column: &str, place: Option<&Pagination>, query: &Query) -> Markup {
     html! { th scope="col" aria-sort=[order] { a href=(query.with("sort", &next)) { (column) } } }
 }
 
-fn count(place: &Pagination, query: &Query) -> Markup {
+fn count(pagination: &Pagination, query: &Query) -> Markup {
     let Pagination {
-        all,
-        passed,
+        total,
+        matching,
         page,
         pages,
         ..
-    } = place;
+    } = pagination;
     let at = |page: usize| query.with("page", &page.to_string());
     html! {
-        p .count role="status" { @if passed == all { (all) " in all" } @else { (passed) " of " (all) } }
+        p .count role="status" { @if matching == total { (total) " total" } @else { (matching) " of " (total) } }
         @if *pages > 1 {
-            nav .pages aria-label="Parts of the list" {
+            nav .pages aria-label="Pagination" {
                 @if *page > 1 { a href=(at(page - 1)) { "Previous" } }
-                span { "Part " (page) " of " (pages) }
+                span { "Page " (page) " of " (pages) }
                 @if page < pages { a href=(at(page + 1)) { "Next" } }
             }
         }

@@ -1,13 +1,15 @@
-//! The pages of the console: what somebody may see of facts and findings, as HTML and as JSON.
+//! Builds the pages of the web console from cluster facts and findings, as HTML and as JSON.
 //!
 //! ```text
 //! Facts, Report, Rights --> View --+
-//! address -----------------------> Page --> Content --> HTML, JSON
-//! answers of pods -----------------+
+//! URL ---------------------------> Page --> Content --> HTML, JSON
+//! pod responses -------------------+
 //! ```
 //!
-//! A page gets at nothing but through a [`View`], which leaves out what its reader has no right to.
-//! Nothing here reads a cluster or the clock.
+//! Pages access cluster data only through a [`View`], which omits everything that the user has no
+//! permission to see. A finding is a problem that `trilby check` detects.
+//!
+//! This crate performs no I/O and does not read the clock.
 
 mod app;
 mod app_index;

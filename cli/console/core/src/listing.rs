@@ -1,21 +1,21 @@
-//! Long tables: filtered, sorted and cut by the server, since no browser wants thousands of rows.
+//! Server-side filtering, sorting and pagination for tables that can have thousands of rows.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::mem;
 
 use crate::Query;
-use crate::content::{Cell, Choice, Content, Pagination, Part, Table, key};
+use crate::content::{Cell, Content, FilterField, Pagination, Part, Table, key};
 
-/// Rows of a page.
-const ROWS: usize = 100;
+/// Number of rows per page.
+const ROWS_PER_PAGE: usize = 100;
 
-/// Part of the query that is looked for in all columns.
-const TEXT: &str = "q";
-/// Part that names a column, with a minus for descending order.
+/// Name of the query parameter that holds the search text. The search covers all columns.
+const SEARCH: &str = "q";
+/// Query parameter with the key of the sort column, prefixed with `-` for descending order.
 const SORT: &str = "sort";
 
-/// A page of one table, of which `columns` can be chosen from.
+/// Builds a page with one paginated table, and a drop-down filter for each of `columns`.
 pub(crate) fn listing(title: &str, mut table: Table, columns: &[&str], query: &Query) -> Content {
     let rows = mem::take(&mut table.rows);
     listing_of(
@@ -27,7 +27,8 @@ pub(crate) fn listing(title: &str, mut table: Table, columns: &[&str], query: &Q
     )
 }
 
-/// The same with rows that are kept elsewhere: only those of the page are copied into the table.
+/// Builds a page like [`listing`], but from borrowed rows. Only the rows of the current page are
+/// copied into the table.
 pub(crate) fn listing_of(
     title: &str,
     mut table: Table,
@@ -35,16 +36,19 @@ pub(crate) fn listing_of(
     columns: &[&str],
     query: &Query,
 ) -> Content {
-    let (all, filter) = (rows.len(), choices(&table, &rows, columns));
+    let (total, filter) = (rows.len(), filter_fields(&table, &rows, columns));
     retain(&table, &mut rows, columns, query);
     sort(&table, &mut rows, query.get(SORT));
-    let pages = rows.len().div_ceil(ROWS).max(1);
+    let pages = rows.len().div_ceil(ROWS_PER_PAGE).max(1);
     let page = query.get("page").parse().unwrap_or(1).clamp(1, pages);
-    let shown = rows.iter().skip((page - 1) * ROWS).take(ROWS);
+    let shown = rows
+        .iter()
+        .skip((page - 1) * ROWS_PER_PAGE)
+        .take(ROWS_PER_PAGE);
     table.rows = shown.map(|row| row.to_vec()).collect();
-    table.place = Some(Pagination {
-        all,
-        passed: rows.len(),
+    table.pagination = Some(Pagination {
+        total,
+        matching: rows.len(),
         page,
         pages,
         sort: query.get(SORT).to_owned(),
@@ -54,35 +58,35 @@ pub(crate) fn listing_of(
     content
 }
 
-/// Of a column, by its name in queries.
+/// Returns the index of the column whose key is `name`.
 fn position(table: &Table, name: &str) -> Option<usize> {
-    table.columns.iter().position(|it| key(it) == name)
+    table.columns.iter().position(|column| key(column) == name)
 }
 
 fn retain(table: &Table, rows: &mut Vec<&[Cell]>, columns: &[&str], query: &Query) {
-    for name in columns.iter().map(|it| key(it)) {
+    for name in columns.iter().map(|column| key(column)) {
         let value = query.get(&name);
-        if let Some(at) = position(table, &name).filter(|_| !value.is_empty()) {
-            rows.retain(|row| row[at].text == value);
+        if let Some(index) = position(table, &name).filter(|_| !value.is_empty()) {
+            rows.retain(|row| row[index].text == value);
         }
     }
-    let text = query.get(TEXT).as_bytes();
+    let text = query.get(SEARCH).as_bytes();
     if !text.is_empty() {
         let has_text = |cell: &Cell| {
             cell.text
                 .as_bytes()
                 .windows(text.len())
-                .any(|it| it.eq_ignore_ascii_case(text))
+                .any(|window| window.eq_ignore_ascii_case(text))
         };
         rows.retain(|row| row.iter().any(has_text));
     }
 }
 
 fn sort(table: &Table, rows: &mut [&[Cell]], by: &str) {
-    let Some(at) = position(table, by.trim_start_matches('-')) else {
+    let Some(index) = position(table, by.trim_start_matches('-')) else {
         return;
     };
-    let order = |row: &&[Cell]| (row[at].number, row[at].text.to_lowercase());
+    let order = |row: &&[Cell]| (row[index].number, row[index].text.to_lowercase());
     if by.starts_with('-') {
         rows.sort_by_cached_key(|row| Reverse(order(row)));
     } else {
@@ -90,23 +94,24 @@ fn sort(table: &Table, rows: &mut [&[Cell]], by: &str) {
     }
 }
 
-/// A field for text, and one with the values of each column.
-fn choices(table: &Table, rows: &[&[Cell]], columns: &[&str]) -> Vec<Choice> {
-    let text = Choice {
-        name: TEXT.to_owned(),
+/// Returns the filter fields: a search box, and one drop-down list per column in `columns`. Each
+/// list offers the values in its column.
+fn filter_fields(table: &Table, rows: &[&[Cell]], columns: &[&str]) -> Vec<FilterField> {
+    let text = FilterField {
+        name: SEARCH.to_owned(),
         label: "Search".to_owned(),
         options: None,
     };
-    let of_column = columns.iter().map(|column| {
-        let at = table.columns.iter().position(|it| it == column);
-        let cells = rows.iter().filter_map(|row| row.get(at?));
-        let values: BTreeSet<&str> = cells.map(|it| it.text.as_str()).collect();
-        let values = values.into_iter().filter(|it| !it.is_empty());
-        Choice {
+    let dropdowns = columns.iter().map(|column| {
+        let index = table.columns.iter().position(|header| header == column);
+        let cells = rows.iter().filter_map(|row| row.get(index?));
+        let values: BTreeSet<&str> = cells.map(|cell| cell.text.as_str()).collect();
+        let values = values.into_iter().filter(|value| !value.is_empty());
+        FilterField {
             name: key(column),
             label: (*column).to_owned(),
             options: Some(values.map(str::to_owned).collect()),
         }
     });
-    [text].into_iter().chain(of_column).collect()
+    [text].into_iter().chain(dropdowns).collect()
 }

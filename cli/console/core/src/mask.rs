@@ -1,18 +1,19 @@
-//! Hides what may be a secret: settings of components are shown only where their name or their form
-//! says that they are none.
+//! Redacts values that may be secrets. A component setting is hidden by default. It is shown only
+//! if its name or value format is known to be harmless.
 
 use std::borrow::Cow;
 
 use serde_json::Value;
 
-/// Stands for what is hidden.
+/// Placeholder for a redacted value.
 pub(crate) const HIDDEN: &str = "(hidden)";
 
-/// The annotation that sets environment variables of the sidecar, which can have any name.
+/// The annotation that sets the sidecar's environment variables. Its value is always redacted,
+/// because any variable can hold a secret.
 const ENVIRONMENT: &str = "dapr.io/env";
 
-/// Parts of names that stand for secrets, wherever they are.
-const SECRET: [&str; 12] = [
+/// If a name contains one of these substrings, its value is treated as a secret.
+const SECRET_NAME_PARTS: [&str; 12] = [
     "password",
     "passwd",
     "pwd",
@@ -27,8 +28,9 @@ const SECRET: [&str; 12] = [
     "connectionstring",
 ];
 
-/// Ends of names of settings that say where something is, or what it is called there.
-const PLACES: [&str; 22] = [
+/// Name suffixes of the settings that hold an address or an identifier. These settings are safe to
+/// show.
+const IDENTIFIER_SUFFIXES: [&str; 22] = [
     "addr",
     "address",
     "addresses",
@@ -53,8 +55,8 @@ const PLACES: [&str; 22] = [
     "type",
 ];
 
-/// What stands before a password in an address.
-const BEFORE: [&str; 8] = [
+/// Substrings that precede a credential in a URL or connection string.
+const CREDENTIAL_MARKERS: [&str; 8] = [
     "password=",
     "pwd=",
     "key=",
@@ -65,12 +67,12 @@ const BEFORE: [&str; 8] = [
     "authorization",
 ];
 
-/// Hides what may be a secret in the specification of a resource.
+/// Redacts possible secrets in the spec of a resource.
 pub(crate) fn specification(value: &mut Value) {
     hide("", value, false);
 }
 
-/// A text that anybody may have written, such as an annotation.
+/// Redacts possible secrets in a free-form value, such as the value of the annotation `name`.
 pub(crate) fn text<'a>(name: &str, text: &'a str) -> Cow<'a, str> {
     if is_secret(name) || has_password(text) {
         HIDDEN.into()
@@ -102,25 +104,28 @@ fn is_flag(argument: &str) -> bool {
     argument.starts_with('-')
 }
 
-/// In a setting, which has a name and a value, whatever is not known to be harmless is hidden.
+/// Redacts `value` recursively. Within a setting (a name/value pair or a header), strings are
+/// redacted unless they are known to be harmless.
 fn hide(name: &str, value: &mut Value, is_setting: bool) {
     match value {
         Value::Object(fields) => {
-            let own = fields
+            let setting_name = fields
                 .get("name")
                 .and_then(Value::as_str)
                 .map(str::to_owned);
             for (field, value) in fields {
-                match (&**field, &own) {
-                    ("value", Some(own)) => hide(own, value, true),
+                match (&**field, &setting_name) {
+                    ("value", Some(setting_name)) => hide(setting_name, value, true),
                     ("value", None) => hide(name, value, true),
-                    // It says where a secret is.
+                    // A `secretKeyRef` only refers to a Secret and does not contain its value.
                     ("secretKeyRef", _) => {}
                     _ => hide(field, value, is_setting || field == "headers"),
                 }
             }
         }
-        Value::Array(items) => items.iter_mut().for_each(|it| hide(name, it, is_setting)),
+        Value::Array(items) => items
+            .iter_mut()
+            .for_each(|item| hide(name, item, is_setting)),
         Value::String(value) if is_setting && !is_harmless(name, value) => HIDDEN.clone_into(value),
         Value::String(value) => *value = text(name, value).into_owned(),
         Value::Number(_) if is_secret(name) => *value = HIDDEN.into(),
@@ -130,30 +135,36 @@ fn hide(name: &str, value: &mut Value, is_setting: bool) {
 
 fn is_secret(name: &str) -> bool {
     let name = name.to_lowercase();
-    // These name Secrets and stores, or lists of them.
+    // Fields with these suffixes hold the names of Secrets or stores, not secret values.
     let is_name = ["-secret", "secrets", "store"]
         .iter()
-        .any(|end| name.ends_with(end));
+        .any(|suffix| name.ends_with(suffix));
     name == ENVIRONMENT || (!is_name && names_secret(&name))
 }
 
 fn names_secret(name: &str) -> bool {
     let name = name.to_lowercase();
-    SECRET.iter().any(|part| name.contains(part))
+    SECRET_NAME_PARTS.iter().any(|part| name.contains(part))
 }
 
-/// Treats any `@` as the end of `user:password`, except in the digest of an image. A URL parser
-/// would miss passwords that contain `/`, and addresses without a scheme.
+/// Returns true if `text` may contain a password or another credential.
+///
+/// Any `@` is assumed to follow a `user:password` pair, unless the `@` starts an image digest. This
+/// function does not use a URL parser, which would miss passwords that contain `/` and addresses
+/// without a scheme.
 fn has_password(text: &str) -> bool {
     let text = text.to_lowercase();
     let has_user = text
         .split('@')
         .skip(1)
         .any(|rest| !rest.starts_with("sha256:"));
-    has_user || BEFORE.iter().any(|it| text.contains(it))
+    has_user
+        || CREDENTIAL_MARKERS
+            .iter()
+            .any(|marker| text.contains(marker))
 }
 
-/// Hides everything after the host of a URL, because the path or query of a webhook is often its
+/// Hides everything after the host of a URL. The path or query of a webhook URL often contains a
 /// credential. A comma-separated list of URLs without paths stays unchanged.
 fn without_url_path(text: &str) -> Cow<'_, str> {
     let mut offset = 0;
@@ -175,13 +186,16 @@ fn path_offset(url: &str) -> Option<usize> {
     Some(host + url[host..].find(['/', '?', '#'])?)
 }
 
-/// Switches, numbers, times and places.
+/// Returns true if the setting is safe to show. Empty values, booleans, short numbers and short
+/// durations are safe. A setting is also safe if its name indicates an address or an identifier.
 fn is_harmless(name: &str, text: &str) -> bool {
     let name = name.to_lowercase();
     let unit = text.trim_start_matches(|c: char| c.is_ascii_digit() || c == '.');
     let is_number = text.len() < 8 && ["", "ms", "s", "m", "h"].contains(&unit);
-    let is_place = PLACES.iter().any(|end| name.ends_with(end));
-    ["true", "false", ""].contains(&text) || is_number || is_place
+    let is_identifier = IDENTIFIER_SUFFIXES
+        .iter()
+        .any(|suffix| name.ends_with(suffix));
+    ["true", "false", ""].contains(&text) || is_number || is_identifier
 }
 
 #[cfg(test)]
@@ -207,11 +221,7 @@ mod tests {
     #[case("baseUrl", "https://api.example/", "https://api.example/")]
     #[case("hosts", "http://a:1,http://b:2", "http://a:1,http://b:2")]
     #[case("hosts", "http://a:1,http://b:2/x", "http://a:1,http://b:2/(hidden)")]
-    fn hides_only_what_can_be_a_secret(
-        #[case] name: &str,
-        #[case] value: &str,
-        #[case] shown: &str,
-    ) {
+    fn redacts_only_possible_secrets(#[case] name: &str, #[case] value: &str, #[case] shown: &str) {
         assert_eq!(text(name, value), shown);
     }
 
@@ -220,7 +230,7 @@ mod tests {
     #[case("--password -x=y --port 1", "--password (hidden) --port 1")]
     #[case("--client-secret=x", "--client-secret=(hidden)")]
     #[case("--etcd=u:p@h --etcd u:p=@h", "--etcd=(hidden) --etcd (hidden)")]
-    fn hides_the_values_of_secret_flags(#[case] given: &str, #[case] shown: &str) {
+    fn redacts_values_of_secret_flags(#[case] given: &str, #[case] shown: &str) {
         assert_eq!(arguments(given.split(' ')), shown);
     }
 }

@@ -1,4 +1,4 @@
-//! Which page an address means.
+//! Maps URL paths to pages, and dispatches to the code that builds each page.
 
 use std::borrow::Cow;
 
@@ -11,66 +11,66 @@ use crate::app::{App, Name};
 use crate::content::Part;
 use crate::{Content, Permission, PodEndpoint, PodRequest, PodResponse, Query, View, app, pages};
 
-/// Pods of an app that are asked; of more, the first ones.
-const PODS: usize = 50;
+/// Maximum number of pods of an app that are queried to build one page.
+const MAX_PODS: usize = 50;
 
-/// A page.
+/// A page of the console.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Page {
-    /// Is anything wrong?
+    /// A summary of the cluster's health, with critical and warning findings.
     Overview,
-    /// Which apps are there, and how are they?
+    /// The list of apps and their health.
     Apps,
-    /// What about this one?
+    /// One tab of an app's details, identified by namespace and app ID.
     App(Tab, String, String),
-    /// Which resources are there?
+    /// The list of Dapr resources.
     Resources,
-    /// Does this one work, and who uses it?
+    /// The details of a Dapr resource, identified by kind, namespace and name.
     Resource(Kind, String, String),
-    /// Is Dapr itself well?
+    /// The health, pods and flags of the control plane services.
     ControlPlane,
-    /// Which certificate ends when?
+    /// The root certificates and their expiry times.
     Trust,
-    /// Where do actors live?
+    /// The actor types and the apps that host them.
     Actors,
-    /// Are jobs, reminders and workflows delivered in time?
+    /// The delivery status of jobs, reminders and workflow steps.
     Jobs,
-    /// Do shared instances work?
+    /// The list of shared instances and their health.
     Shared,
-    /// What should I do?
+    /// All findings and their remedies.
     Findings,
-    /// The same of one reason.
+    /// All findings with the given reason.
     Finding(Reason),
-    /// Who is behind?
+    /// The sidecar versions in use, and the findings that affect an upgrade.
     Upgrade,
-    /// And the other clusters?
+    /// A summary of this cluster and of each cluster that sends reports to this console.
     Clusters,
 }
 
-/// A part of what there is to know of an app.
+/// A tab on the details page of an app.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tab {
-    /// What Kubernetes knows.
+    /// The app's findings, pods and settings, from the Kubernetes API.
     Summary,
-    /// What its sidecars loaded.
+    /// The resources, subscriptions and actor types that the app's sidecars have loaded.
     Runtime,
-    /// Who talks to whom.
+    /// Call counts from the metrics of the app's sidecars.
     Calls,
-    /// What its pods write.
+    /// The container logs of the app's pods.
     Logs,
 }
 
-/// The pages that each page leads to, by path.
+/// Paths and labels of the entries in the main navigation.
 pub(crate) const MENU: [(&str, &str); 11] = [
     ("", "Overview"),
     ("apps", "Apps"),
     ("resources", "Resources"),
     ("actors", "Actors"),
     ("jobs", "Jobs"),
-    ("shared", "Shared"),
+    ("shared", "Shared instances"),
     ("findings", "Findings"),
     ("control-plane", "Control plane"),
-    ("trust", "Trust"),
+    ("trust", "Certificates"),
     ("upgrade", "Upgrade"),
     ("clusters", "Clusters"),
 ];
@@ -78,7 +78,8 @@ pub(crate) const MENU: [(&str, &str); 11] = [
 // === impl Page ===
 
 impl Page {
-    /// That of a path, such as `/apps/shop/checkout`.
+    /// Returns the page for a URL path such as `/apps/shop/checkout`, or `None` if the path is
+    /// unknown.
     pub fn parse(path: &str) -> Option<Self> {
         let parts = path.strip_prefix('/')?.split('/');
         let parts = parts.map(|part| percent_decode_str(part).decode_utf8().ok());
@@ -95,7 +96,7 @@ impl Page {
             ["resources"] => Self::Resources,
             ["resources", plural, namespace, name] => {
                 let mut kinds = Kind::ALL.into_iter();
-                let kind = kinds.find(|it| it.resource_type().plural == plural)?;
+                let kind = kinds.find(|kind| kind.resource_type().plural == plural)?;
                 Self::Resource(kind, namespace.to_owned(), name.to_owned())
             }
             ["control-plane"] => Self::ControlPlane,
@@ -111,22 +112,23 @@ impl Page {
         })
     }
 
-    /// Whether pods have to be asked for what it says.
-    pub fn asks_pods(&self) -> bool {
+    /// Returns true if the page needs data from pods, such as metrics, metadata or logs.
+    pub fn queries_pods(&self) -> bool {
         match self {
             Self::App(tab, ..) => *tab != Tab::Summary,
             _ => matches!(self, Self::Actors | Self::Jobs),
         }
     }
 
-    /// What its pods have to be asked before it can be shown.
+    /// Returns the requests to send to pods. [`Self::content`] needs the responses to build the
+    /// page.
     pub fn requests(&self, view: View<'_>, query: &Query) -> Vec<PodRequest> {
         match self {
-            Self::Actors => pages::requests_on_actors(view, query),
+            Self::Actors => pages::actor_requests(view, query),
             Self::Jobs => view.metrics(view.schedulers()).collect(),
-            Self::App(tab, namespace, id) if self.asks_pods() => {
+            Self::App(tab, namespace, id) if self.queries_pods() => {
                 let app = app::find(view, namespace, id).unwrap_or_default();
-                let pods = app.pods.iter().take(PODS);
+                let pods = app.pods.iter().take(MAX_PODS);
                 pods.flat_map(|(key, pod)| tab.requests(view, key, pod))
                     .collect()
             }
@@ -134,22 +136,23 @@ impl Page {
         }
     }
 
-    /// What it says; nothing if there is no such thing, or the reader may not know of it.
+    /// Builds the content of the page. Returns `None` if the requested object does not exist or is
+    /// hidden from the user.
     pub fn content(
         &self,
         view: View<'_>,
         query: &Query,
-        answers: &[PodResponse],
+        responses: &[PodResponse],
     ) -> Option<Content> {
         Some(match self {
             Self::Overview => pages::overview(view),
             Self::Apps => pages::apps(view, query),
             Self::App(tab, namespace, id) => {
                 let app = app::find(view, namespace, id)?;
-                let parts = tab.parts(view, &app, (namespace, id), query, answers);
+                let parts = tab.parts(view, &app, (namespace, id), query, responses);
                 let content = pages::with_tabs(namespace, id, parts);
                 match tab {
-                    Tab::Logs => pages::with_filter(content, answers),
+                    Tab::Logs => pages::with_filter(content, responses),
                     _ => content,
                 }
             }
@@ -159,8 +162,8 @@ impl Page {
             }
             Self::ControlPlane => pages::control_plane(view),
             Self::Trust => pages::trust(view),
-            Self::Actors => pages::actors(view, query, answers),
-            Self::Jobs => pages::jobs(view, query, answers),
+            Self::Actors => pages::actors(view, query, responses),
+            Self::Jobs => pages::jobs(view, query, responses),
             Self::Clusters => pages::clusters(view),
             Self::Shared => pages::shared(view, query),
             Self::Findings => pages::findings(view),
@@ -179,17 +182,17 @@ impl Tab {
         app: &App<'_>,
         name: Name<'_>,
         query: &Query,
-        answers: &[PodResponse],
+        responses: &[PodResponse],
     ) -> Vec<Part> {
         match self {
             Self::Summary => pages::summary(view, name, app),
-            Self::Runtime => pages::runtime(view, name, answers),
-            Self::Calls => pages::calls(view, answers),
-            Self::Logs => pages::logs(view, name, query, answers),
+            Self::Runtime => pages::runtime(view, name, responses),
+            Self::Calls => pages::calls(view, responses),
+            Self::Logs => pages::logs(view, name, query, responses),
         }
     }
 
-    /// What a page of an app asks one of its pods.
+    /// Returns the requests that this tab sends to one of the app's pods.
     fn requests(self, view: View<'_>, key: &ObjectKey, pod: &Pod) -> Vec<PodRequest> {
         let endpoint = match self {
             Self::Summary => Vec::new(),
@@ -197,20 +200,22 @@ impl Tab {
             Self::Logs => {
                 let containers = pod.containers.iter();
                 containers
-                    .map(|it| PodEndpoint::Log(it.name.to_string()))
+                    .map(|container| PodEndpoint::Log(container.name.to_string()))
                     .collect()
             }
             _ if pod.sidecar().is_none() => Vec::new(),
             Self::Runtime => vec![PodEndpoint::Metadata],
             Self::Calls => vec![PodEndpoint::Metrics(metrics_port(view, &pod.owner))],
         };
-        let ask = |endpoint| PodRequest::new(key, pod, endpoint);
-        endpoint.into_iter().map(ask).collect()
+        let to_request = |endpoint| PodRequest::new(key, pod, endpoint);
+        endpoint.into_iter().map(to_request).collect()
     }
 }
 
 fn metrics_port(view: View<'_>, workload: &ObjectKey) -> Option<u16> {
     let settings = view.settings(workload);
-    let port = settings.iter().find(|it| it.0 == "dapr.io/metrics-port");
-    port.and_then(|it| it.1.parse().ok())
+    let port = settings
+        .iter()
+        .find(|(name, ..)| name == "dapr.io/metrics-port");
+    port.and_then(|(_, value, _)| value.parse().ok())
 }

@@ -1,15 +1,16 @@
-//! What an address says behind its path: filters, sorting and place, so that it can be sent to others.
+//! The query string of a page. It holds the filters, sort order and page number, so that users can
+//! share a link to what they see.
 
 use std::collections::BTreeMap;
 
-/// The query of an address.
+/// The parsed query string of a URL.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Query(BTreeMap<String, String>);
 
 // === impl Query ===
 
 impl Query {
-    /// Reads what stands behind the request mark; parts without a value say nothing.
+    /// Parses a query string without the leading `?`. Parameters with an empty value are ignored.
     pub fn parse(text: &str) -> Self {
         let pairs = form_urlencoded::parse(text.as_bytes()).into_owned();
         Self(pairs.filter(|(_, value)| !value.is_empty()).collect())
@@ -19,7 +20,8 @@ impl Query {
         self.0.get(name).map_or("", String::as_str)
     }
 
-    /// The address of the same page with one part changed. An empty value takes it away.
+    /// Returns the query string, including the leading `?`, with one parameter changed. An empty
+    /// `value` removes the parameter.
     pub(crate) fn with(&self, name: &str, value: &str) -> String {
         let mut parts = self.0.clone();
         parts.insert(name.to_owned(), value.to_owned());

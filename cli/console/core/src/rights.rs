@@ -1,39 +1,40 @@
-//! What somebody may see, as Kubernetes' own rights say.
+//! The Kubernetes permissions that determine what a user can see in the console.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use trilby_model::Kind;
 
-/// A right that shows something.
+/// A Kubernetes permission that makes some of the console's data visible.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Permission {
-    /// `list pods`: the namespace with its apps. Without it the namespace does not exist.
+    /// `list pods`: shows a namespace and its apps. Without this permission, the whole namespace is
+    /// hidden.
     Pods,
-    /// `get pods/log`: what they write.
+    /// `get pods/log`: shows container logs.
     Logs,
-    /// `list` of a kind of Dapr: its resources.
+    /// `list` on a Dapr resource kind: shows the resources of that kind.
     Resources(Kind),
 }
 
-/// What somebody may see, everywhere and in single namespaces.
+/// The cluster-wide and per-namespace permissions of a user.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Rights {
-    /// In all namespaces, and of the cluster itself.
+    /// Permissions that apply cluster-wide.
     pub everywhere: BTreeSet<Permission>,
-    /// In some.
+    /// Permissions that apply in individual namespaces, by namespace name.
     pub namespaces: BTreeMap<String, BTreeSet<Permission>>,
 }
 
 // === impl Permission ===
 
 impl Permission {
-    /// All of them.
+    /// Returns every permission that the console checks.
     pub fn all() -> impl Iterator<Item = Self> {
         let kinds = Kind::ALL.into_iter().map(Self::Resources);
         [Self::Pods, Self::Logs].into_iter().chain(kinds)
     }
 
-    /// Verb, group, resource and subresource, as Kubernetes asks for them.
+    /// Returns the verb, API group, resource and subresource for a `SubjectAccessReview`.
     pub const fn attributes(self) -> [&'static str; 4] {
         match self {
             Self::Pods => ["list", "", "pods", ""],
@@ -49,7 +50,7 @@ impl Permission {
 // === impl Rights ===
 
 impl Rights {
-    /// Those of somebody who may see whatever was read.
+    /// Returns rights that include every permission cluster-wide.
     pub fn all() -> Self {
         Self {
             everywhere: Permission::all().collect(),
@@ -57,33 +58,44 @@ impl Rights {
         }
     }
 
-    /// Whether it is all there is.
+    /// Returns true if the user can list pods in all namespaces.
     pub(crate) fn is_cluster_wide(&self) -> bool {
         self.everywhere.contains(&Permission::Pods)
     }
 
-    /// Which right is missing for pages to be complete, in the namespaces that may be seen.
+    /// Returns a warning that names the user's missing permissions. A warning is returned if the
+    /// user cannot see any namespace, or cannot list a resource kind in a visible namespace.
     pub fn missing(&self) -> Option<String> {
         let named = self.namespaces.keys().map(String::as_str);
-        // No namespace is called so: it stands for all that are not named.
-        let seen: Vec<_> = named
+        // The empty name is not a valid namespace. It represents all namespaces that have no entry.
+        let visible: Vec<_> = named
             .chain([""])
-            .filter(|it| self.allow(Permission::Pods, it))
+            .filter(|namespace| self.allow(Permission::Pods, namespace))
             .collect();
-        if seen.is_empty() {
-            return Some("Nothing is shown: you may not list pods in any namespace. Ask for that permission.".to_owned());
+        if visible.is_empty() {
+            return Some(
+                "You do not have permission to list pods in any namespace, so there is nothing to \
+                 display. Ask your cluster administrator for access."
+                    .to_owned(),
+            );
         }
         let lacks = |kind: &Kind| {
-            seen.iter()
-                .any(|it| !self.allow(Permission::Resources(*kind), it))
+            visible
+                .iter()
+                .any(|namespace| !self.allow(Permission::Resources(*kind), namespace))
         };
         let kinds = Kind::ALL.into_iter().filter(lacks);
-        let kinds = kinds.map(|it| it.resource_type().plural);
+        let kinds = kinds.map(|kind| kind.resource_type().plural);
         let kinds = kinds.collect::<Vec<_>>().join(", ");
-        (!kinds.is_empty()).then(|| format!("Resources and findings may be missing: you lack permission to list {kinds} of dapr.io."))
+        (!kinds.is_empty()).then(|| {
+            format!(
+                "Some resources and findings may be missing. You do not have permission to list \
+             {kinds} in API group dapr.io."
+            )
+        })
     }
 
-    /// Whether something is allowed in a namespace that may be seen.
+    /// Returns true if the user has `permission` in `namespace` and can also list pods there.
     pub(crate) fn allow(&self, permission: Permission, namespace: &str) -> bool {
         let has = |permission| {
             let here = self.namespaces.get(namespace);

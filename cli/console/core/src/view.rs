@@ -1,4 +1,5 @@
-//! What somebody sees: the one place that decides it.
+//! Filters cluster data by a user's permissions. This is the only place that decides which objects
+//! are visible.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +14,7 @@ use trilby_sentry_core::rotation::KnownRoots;
 use crate::app_index::AppSummary;
 use crate::{AppIndex, ClusterReport, ClusterReports, Permission, Rights, app};
 
-/// Facts and findings, without what somebody has no right to.
+/// The facts and findings of a cluster, filtered by the permissions of one user.
 #[derive(Clone, Copy, Debug)]
 pub struct View<'a> {
     facts: &'a Facts,
@@ -26,7 +27,7 @@ pub struct View<'a> {
 // === impl View ===
 
 impl<'a> View<'a> {
-    /// That of somebody with these rights. Report and index are those of the facts.
+    /// Creates the view of a user with `rights`. `report` and `apps` must be derived from `facts`.
     pub fn new(
         facts: &'a Facts,
         report: &'a Report,
@@ -42,14 +43,15 @@ impl<'a> View<'a> {
         }
     }
 
-    /// With what other clusters have reported.
+    /// Adds the reports that other clusters have sent.
     #[must_use]
     pub fn with_clusters(mut self, others: &'a ClusterReports) -> Self {
         self.others = Some(others);
         self
     }
 
-    /// This cluster and those that report to it; none unless all of this one may be seen.
+    /// Returns this cluster and the clusters that report to it. The list is empty unless the user
+    /// has cluster-wide access.
     pub(crate) fn clusters(self) -> Vec<(String, Option<(jiff::Timestamp, ClusterReport)>)> {
         if !self.is_cluster_wide() {
             return Vec::new();
@@ -60,14 +62,16 @@ impl<'a> View<'a> {
         all.collect()
     }
 
-    /// The schedulers, whoever looks: they are asked for the jobs of namespaces that may be seen.
+    /// Returns the schedulers regardless of the user's permissions. The Jobs page queries all
+    /// schedulers and then filters the jobs by namespace.
     pub(crate) fn schedulers(self) -> impl Iterator<Item = Service<'a>> {
         self.facts.schedulers()
     }
 
-    /// Whether an object may be seen. What is in no namespace is for those who may see all.
+    /// Returns true if the user can see the object. Cluster-scoped objects require cluster-wide
+    /// access.
     fn shows(self, key: &ObjectKey) -> bool {
-        let kind = Kind::ALL.into_iter().find(|it| it.name() == &*key.kind);
+        let kind = Kind::ALL.into_iter().find(|kind| kind.name() == &*key.kind);
         match &*key.namespace {
             "" => self.rights.is_cluster_wide(),
             namespace => self.allows(
@@ -85,12 +89,13 @@ impl<'a> View<'a> {
         self.rights.allow(permission, namespace)
     }
 
-    /// Whether all that there is may be seen.
+    /// Returns true if the user can list pods in all namespaces.
     pub(crate) fn is_cluster_wide(self) -> bool {
         self.rights.is_cluster_wide()
     }
 
-    /// Whether everything was read, and may be seen in the namespaces that are shown.
+    /// Returns true if all sources were read and the user can list every resource kind in the
+    /// visible namespaces.
     pub(crate) fn is_complete(self) -> bool {
         self.rights.missing().is_none() && self.gaps().is_empty()
     }
@@ -99,41 +104,52 @@ impl<'a> View<'a> {
         self.facts.time()
     }
 
-    /// Namespaces with their apps, as lists show them.
+    /// Returns the visible namespaces with the summaries of their apps.
     pub(crate) fn namespaces(self) -> impl Iterator<Item = (&'a str, &'a [AppSummary])> {
-        // The index is shared, so it may hold nothing that takes a further permission.
+        // All users share the index, so it must not contain data that requires more than `list
+        // pods`.
         let rights = &Rights {
             everywhere: [Permission::Pods].into(),
             ..Rights::default()
         };
         let all = self.apps.get(View { rights, ..self }).iter();
         let all = all.map(|(namespace, apps)| (&**namespace, &**apps));
-        all.filter(move |it| self.allows(Permission::Pods, it.0))
+        all.filter(move |(namespace, _)| self.allows(Permission::Pods, namespace))
     }
 
     pub(crate) fn apps(self) -> impl Iterator<Item = &'a AppSummary> {
-        self.namespaces().flat_map(|it| it.1)
+        self.namespaces().flat_map(|(_, apps)| apps)
     }
 
     pub(crate) fn pods(self) -> impl Iterator<Item = (&'a ObjectKey, &'a Pod)> {
-        self.facts.pods().filter(move |it| self.shows(it.0))
+        self.facts.pods().filter(move |(key, _)| self.shows(key))
     }
 
     pub(crate) fn workloads(self) -> impl Iterator<Item = (&'a ObjectKey, &'a Workload)> {
-        self.facts.workloads().filter(move |it| self.shows(it.0))
+        self.facts
+            .workloads()
+            .filter(move |(key, _)| self.shows(key))
     }
 
     pub(crate) fn resources(self) -> impl Iterator<Item = (&'a ObjectKey, &'a Resource)> {
-        self.facts.resources().filter(move |it| self.shows(it.0))
+        self.facts
+            .resources()
+            .filter(move |(key, _)| self.shows(key))
     }
 
-    /// Resources with a critical finding by namespace, whoever looks: for the state of apps, which does not name them.
+    /// Returns the resources that have a critical finding, by namespace. The result ignores the
+    /// user's permissions, so use it only to compute an app's health state. The health state does
+    /// not reveal resource names.
     pub(crate) fn faulty_resources(self) -> BTreeMap<&'a str, Vec<&'a Resource>> {
         let findings = self.report.findings.iter();
-        let critical = findings.take_while(|it| it.severity == Severity::Critical);
-        let critical: BTreeSet<_> = critical.map(|it| &it.object).collect();
+        let critical = findings.take_while(|finding| finding.severity == Severity::Critical);
+        let critical: BTreeSet<_> = critical.map(|finding| &finding.object).collect();
         let mut faulty = BTreeMap::<_, Vec<_>>::new();
-        for (key, resource) in self.facts.resources().filter(|it| critical.contains(it.0)) {
+        for (key, resource) in self
+            .facts
+            .resources()
+            .filter(|(key, _)| critical.contains(*key))
+        {
             faulty.entry(&*key.namespace).or_default().push(resource);
         }
         faulty
@@ -143,18 +159,20 @@ impl<'a> View<'a> {
         self,
     ) -> impl Iterator<Item = (&'a ObjectKey, &'a serde_json::Value)> {
         let all = self.facts.shared_instances();
-        all.filter(move |it| self.shows(it.0))
+        all.filter(move |(key, _)| self.shows(key))
     }
 
     pub(crate) fn services(self) -> impl Iterator<Item = Service<'a>> {
-        self.facts.services().filter(move |it| self.shows(it.key))
+        self.facts
+            .services()
+            .filter(move |service| self.shows(service.key))
     }
 
     pub(crate) fn pods_of(self, service: Service<'a>) -> Vec<(&'a ObjectKey, &'a Pod)> {
         self.facts.pods_of(service).collect()
     }
 
-    /// Requests for the metrics of all pods of these services.
+    /// Returns a metrics request for each pod of `services`.
     pub(crate) fn metrics(
         self,
         services: impl Iterator<Item = Service<'a>>,
@@ -166,57 +184,62 @@ impl<'a> View<'a> {
     }
 
     pub(crate) fn roots(self) -> impl Iterator<Item = (&'a ObjectKey, KnownRoots)> {
-        self.facts.roots().filter(move |it| self.shows(it.0))
+        self.facts.roots().filter(move |(key, _)| self.shows(key))
     }
 
     pub(crate) fn findings(self) -> impl Iterator<Item = &'a Finding> {
         let all = self.report.findings.iter();
-        all.filter(move |it| self.shows_finding(it))
+        all.filter(move |finding| self.shows_finding(finding))
     }
 
     pub(crate) fn ignored(self) -> impl Iterator<Item = &'a Ignored> {
         let all = self.report.ignored.iter();
-        all.filter(move |it| self.shows_finding(&it.finding))
+        all.filter(move |ignored| self.shows_finding(&ignored.finding))
     }
 
-    /// Where the console says more of an object.
+    /// Returns the path of the page that has details about the object, if there is one.
     pub(crate) fn link(self, key: &ObjectKey) -> Option<String> {
         let (namespace, name) = (&key.namespace, &key.name);
-        if let Some(kind) = Kind::ALL.into_iter().find(|it| it.name() == &*key.kind) {
+        if let Some(kind) = Kind::ALL.into_iter().find(|kind| kind.name() == &*key.kind) {
             let plural = kind.resource_type().plural;
             return Some(format!("resources/{plural}/{namespace}/{name}"));
         }
-        let of_app = || Some(app::path(namespace, self.facts.app_id(key)?));
+        let app_path = || Some(app::path(namespace, self.facts.app_id(key)?));
         let is_service = || {
             let mut services = self.services();
-            services.any(|it| it.key == key || self.facts.pods_of(it).any(|pod| pod.0 == key))
+            services.any(|service| {
+                service.key == key || self.facts.pods_of(service).any(|pod| pod.0 == key)
+            })
         };
-        let of_service = || is_service().then(|| "control-plane".to_owned());
-        of_app().or_else(of_service)
+        let service_path = || is_service().then(|| "control-plane".to_owned());
+        app_path().or_else(service_path)
     }
 
-    /// What could not be read. That is for everybody to know.
+    /// Returns the sources that could not be read. All users can see this list.
     pub(crate) fn gaps(self) -> &'a [UnreadSource] {
         &self.report.not_read
     }
 
-    /// An error of the API server, which may name whatever is in the cluster.
+    /// Returns the error message `text` if the user has cluster-wide access, and a placeholder
+    /// otherwise. An API server error can reveal the name of any object in the cluster.
     pub(crate) fn cause(self, text: &str) -> &str {
         if self.is_cluster_wide() {
             text
         } else {
-            "the console could not read it"
+            "error details require permission to list pods in all namespaces"
         }
     }
 
-    /// The settings of a workload's pods by annotation, each with where it comes from.
+    /// Returns the effective settings of a workload's pods. Each entry holds the annotation name,
+    /// the value and the origin of the value.
     pub(crate) fn settings(self, workload: &ObjectKey) -> Vec<(String, String, &'static str)> {
         let settings = self.facts.settings(workload).into_iter();
         let settings = settings.map(|(name, (value, source))| (name, value, source.as_str()));
         settings.collect()
     }
 
-    /// Versions of Kubernetes, which everybody may know, and of the control plane.
+    /// Returns the Kubernetes version and the control plane version. All users see the Kubernetes
+    /// version. The control plane version is `None` if the user cannot see the control plane.
     pub(crate) fn versions(self) -> [Option<&'a str>; 2] {
         let overview = &self.report.overview;
         let control_plane = self.services().next();

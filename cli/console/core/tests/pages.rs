@@ -1,9 +1,12 @@
-//! Pages as their readers get them, of a cluster in which two teams have an app each.
+//! Tests of the rendered pages. The test cluster has two teams with one app each.
 
-#![expect(clippy::unwrap_used, reason = "a test may fail loudly")]
+#![expect(clippy::unwrap_used, reason = "tests can panic")]
 
-/// The one in which the checks find nothing.
-#[expect(dead_code, reason = "checks change more of it")]
+/// The fixture of a healthy cluster, shared with the tests of `trilby-check-core`.
+#[expect(
+    dead_code,
+    reason = "only the tests of the checks use the whole fixture"
+)]
 #[path = "../../../check/core/tests/checks/cluster.rs"]
 mod cluster;
 
@@ -38,9 +41,10 @@ const PAGES: [&str; 17] = [
     "/upgrade",
 ];
 
-/// Shop has what it had, and bank an app and a component with a fault.
+/// Returns the healthy cluster plus a `bank` namespace with a crashing app. Both `shop` and `bank`
+/// get an in-memory component, which causes a finding.
 fn two_teams() -> Cluster {
-    let mut cluster = Cluster::sound();
+    let mut cluster = Cluster::healthy();
     let bank = |mut object: Value| {
         object["metadata"]["namespace"] = "bank".into();
         object
@@ -79,43 +83,46 @@ impl Console {
         }
     }
 
-    /// The page and what programs get, if there is one.
+    /// Returns the page as HTML and as JSON, or `None` if the page is not found. `respond`
+    /// simulates the responses from pods.
     fn get(
         &self,
         address: &str,
-        answer: impl Fn(&trilby_console_core::PodRequest) -> Result<String, String>,
+        respond: impl Fn(&trilby_console_core::PodRequest) -> Result<String, String>,
     ) -> Option<(String, Value)> {
         let (path, query) = address.split_once('?').unwrap_or((address, ""));
         let (page, query) = (Page::parse(path)?, Query::parse(query));
         let view = View::new(&self.facts, &self.report, &self.apps, &self.rights);
         let requests = page.requests(view, &query).into_iter();
-        let answers: Vec<PodResponse> = requests
+        let responses: Vec<PodResponse> = requests
             .map(|request| PodResponse {
-                text: answer(&request),
+                text: respond(&request),
                 request,
             })
             .collect();
-        let content = page.content(view, &query, &answers)?;
+        let content = page.content(view, &query, &responses)?;
         let frame = Frame {
             path,
             cluster: "prod",
-            person: None,
+            username: None,
         };
         let html = document(frame, &content, &query);
         assert!(
             html.contains(&fragment(frame, &content, &query)),
-            "{address} changes when it is updated"
+            "the update fragment of {address} differs from the full page"
         );
         Some((html, content.to_json()))
     }
 
-    fn silent(&self, address: &str) -> Option<(String, Value)> {
-        self.get(address, |request| Err(format!("{} is away", request.pod)))
+    fn get_with_pods_down(&self, address: &str) -> Option<(String, Value)> {
+        self.get(address, |request| {
+            Err(format!("{} is unreachable", request.pod))
+        })
     }
 }
 
-/// Everything in the namespace shop.
-fn of_shop() -> Rights {
+/// Returns rights with every permission in the `shop` namespace only.
+fn shop_rights() -> Rights {
     let namespaces = BTreeMap::from([("shop".to_owned(), Permission::all().collect())]);
     Rights {
         namespaces,
@@ -124,11 +131,11 @@ fn of_shop() -> Rights {
 }
 
 #[test]
-fn every_page_shows_the_team_its_own_and_nothing_of_others() {
-    let (all, some) = (Rights::all(), of_shop());
-    let [all, some] = [all, some].map(|rights| Console::new(&two_teams(), rights));
+fn pages_show_only_the_namespaces_of_the_user() {
+    let (all, shop_only) = (Rights::all(), shop_rights());
+    let [all, shop_only] = [all, shop_only].map(|rights| Console::new(&two_teams(), rights));
     for page in PAGES {
-        let (html, json) = some.silent(page).unwrap();
+        let (html, json) = shop_only.get_with_pods_down(page).unwrap();
         for text in [html, json.to_string()] {
             assert!(!text.contains("bank"), "{page}: {text}");
             assert!(!text.contains("dapr-system"), "{page}: {text}");
@@ -142,8 +149,8 @@ fn every_page_shows_the_team_its_own_and_nothing_of_others() {
         "/findings/InMemoryComponent",
     ] {
         assert!(
-            all.silent(page).unwrap().0.contains("bank"),
-            "{page} shows nothing to those who may see it"
+            all.get_with_pods_down(page).unwrap().0.contains("bank"),
+            "{page} must show the bank namespace to a user with full access"
         );
     }
     for page in [
@@ -152,12 +159,15 @@ fn every_page_shows_the_team_its_own_and_nothing_of_others() {
         "/resources/components/bank/bank-store",
     ] {
         assert!(
-            all.silent(page).is_some() && some.silent(page).is_none(),
+            all.get_with_pods_down(page).is_some() && shop_only.get_with_pods_down(page).is_none(),
             "{page}"
         );
     }
-    assert_eq!(some.silent("/").unwrap().1["summary"]["apps"], 1);
-    assert_eq!(all.silent("/").unwrap().1["summary"]["apps"], 2);
+    assert_eq!(
+        shop_only.get_with_pods_down("/").unwrap().1["summary"]["apps"],
+        1
+    );
+    assert_eq!(all.get_with_pods_down("/").unwrap().1["summary"]["apps"], 2);
 }
 
 #[rstest]
@@ -173,33 +183,38 @@ fn a_resiliency_does_not_reveal_the_apps_of_other_namespaces(#[case] annotations
             json!({"metadata": {"annotations": annotations}, "spec": {"targets": {"apps": apps}}});
         cluster.patch("Resiliency shop/usual", &patch);
         let console = Console::new(&cluster, rights);
-        PAGES.map(|page| console.silent(page).unwrap().1)
+        PAGES.map(|page| console.get_with_pods_down(page).unwrap().1)
     };
     let mut differs =
         |rights: Rights| pages("bank-ledger", rights.clone()) != pages("unknown", rights);
     assert!(differs(Rights::all()));
-    assert!(!differs(of_shop()));
+    assert!(!differs(shop_rights()));
 }
 
 #[test]
-fn each_right_shows_its_part() {
-    let mut rights = of_shop();
+fn each_permission_controls_its_own_data() {
+    let mut rights = shop_rights();
     rights
         .namespaces
         .insert("shop".to_owned(), [Permission::Pods].into());
     let console = Console::new(&two_teams(), rights);
-    assert!(console.silent("/apps/shop/checkout").is_some());
+    assert!(console.get_with_pods_down("/apps/shop/checkout").is_some());
     assert!(
         console
-            .silent("/resources/components/shop/broker")
+            .get_with_pods_down("/resources/components/shop/broker")
             .is_none()
     );
     let (html, _) = console
-        .get("/apps/shop/checkout/logs", |_| panic!("somebody asked"))
+        .get("/apps/shop/checkout/logs", |_| {
+            panic!("no pod must be queried")
+        })
         .unwrap();
-    assert!(html.contains("the right to get pods/log"), "{html}");
-    // Kinds without the namespace are nothing.
-    let mut rights = of_shop();
+    assert!(
+        html.contains("requires permission to get pods/log"),
+        "{html}"
+    );
+    // Permissions on resource kinds show nothing without permission to list pods in the namespace.
+    let mut rights = shop_rights();
     rights
         .namespaces
         .get_mut("shop")
@@ -207,23 +222,23 @@ fn each_right_shows_its_part() {
         .remove(&Permission::Pods);
     let console = Console::new(&two_teams(), rights);
     assert_eq!(
-        console.silent("/resources").unwrap().1["resources"],
+        console.get_with_pods_down("/resources").unwrap().1["resources"],
         json!([])
     );
 }
 
 #[test]
-fn what_is_wrong_comes_first_with_its_remedy() {
+fn most_severe_findings_are_listed_first() {
     let console = Console::new(&two_teams(), Rights::all());
-    let (html, json) = console.silent("/").unwrap();
-    let at = |text: &str| {
+    let (html, json) = console.get_with_pods_down("/").unwrap();
+    let position = |text: &str| {
         html.find(text)
             .unwrap_or_else(|| panic!("{text} is missing: {html}"))
     };
-    assert!(at("1 critical, 2 warnings") < at("the bank is closed"));
-    assert!(at("the bank is closed") < at("InMemoryComponent"));
+    assert!(position("1 critical, 2 warnings") < position("the bank is closed"));
+    assert!(position("the bank is closed") < position("InMemoryComponent"));
     assert_eq!(json["findings"][0]["reason"], "SidecarCrashing");
-    let first = console.silent("/apps").unwrap().1["apps"][0].clone();
+    let first = console.get_with_pods_down("/apps").unwrap().1["apps"][0].clone();
     assert_eq!(
         (&first["app"], &first["state"]),
         (&json!("bank-ledger"), &json!("Critical"))
@@ -238,7 +253,7 @@ fn what_is_wrong_comes_first_with_its_remedy() {
 #[case("?q=nothing", 0)]
 #[case("?state=OK&sort=-app", 1)]
 #[case("?page=99", 3)]
-fn lists_are_filtered_by_the_address(#[case] query: &str, #[case] rows: usize) {
+fn query_string_filters_lists(#[case] query: &str, #[case] rows: usize) {
     let mut cluster = two_teams();
     let template = json!({"metadata": {"annotations": {"dapr.io/enabled": "true", "dapr.io/app-id": "idle/<app>"}}, "spec": {}});
     cluster.patch(
@@ -246,14 +261,20 @@ fn lists_are_filtered_by_the_address(#[case] query: &str, #[case] rows: usize) {
         &json!({"spec": {"template": template}}),
     );
     let console = Console::new(&cluster, Rights::all());
-    let (html, json) = console.silent(&format!("/apps{query}")).unwrap();
+    let (html, json) = console
+        .get_with_pods_down(&format!("/apps{query}"))
+        .unwrap();
     assert_eq!(json["apps"].as_array().unwrap().len(), rows, "{json}");
     assert!(!html.contains("<app>"));
-    assert!(console.silent("/apps/shop/idle%2F%3Capp%3E").is_some());
+    assert!(
+        console
+            .get_with_pods_down("/apps/shop/idle%2F%3Capp%3E")
+            .is_some()
+    );
 }
 
 #[test]
-fn who_looked_first_does_not_decide_which_apps_others_see() {
+fn shared_app_index_does_not_depend_on_the_first_user() {
     let tenant = Rights {
         namespaces: [("shop".to_owned(), Permission::all().collect())].into(),
         ..Rights::default()
@@ -266,7 +287,11 @@ fn who_looked_first_does_not_decide_which_apps_others_see() {
     ] {
         console.rights = rights;
         assert_eq!(
-            console.silent("/apps").unwrap().0.contains("bank"),
+            console
+                .get_with_pods_down("/apps")
+                .unwrap()
+                .0
+                .contains("bank"),
             sees_bank
         );
     }
@@ -275,19 +300,19 @@ fn who_looked_first_does_not_decide_which_apps_others_see() {
 #[rstest]
 #[case("checkout", true)]
 #[case("another", false)]
-fn an_app_has_the_findings_of_resources_that_it_uses(#[case] scope: &str, #[case] is_shown: bool) {
+fn app_page_shows_findings_of_its_resources(#[case] scope: &str, #[case] is_shown: bool) {
     let mut cluster = two_teams();
     cluster.patch("Component shop/memory", &json!({"scopes": [scope]}));
-    let page = Console::new(&cluster, Rights::all()).silent("/apps/shop/checkout");
+    let page = Console::new(&cluster, Rights::all()).get_with_pods_down("/apps/shop/checkout");
     assert_eq!(page.unwrap().0.contains("InMemoryComponent"), is_shown);
 }
 
 #[test]
-fn an_app_is_not_ok_while_a_resource_of_it_is_critical() {
-    let mut cluster = Cluster::sound();
+fn app_state_is_warning_if_its_resource_is_critical() {
+    let mut cluster = Cluster::healthy();
     let state = |cluster: &Cluster| {
         let (_, page) = Console::new(cluster, Rights::all())
-            .silent("/apps")
+            .get_with_pods_down("/apps")
             .unwrap();
         page["apps"][0]["state"].clone()
     };
@@ -299,9 +324,10 @@ fn an_app_is_not_ok_while_a_resource_of_it_is_critical() {
     assert_eq!(state(&cluster), "Warning");
 }
 
-/// What daprd could not start it forgets.
+/// Checks that the Runtime tab also lists resources that the sidecar did not load. If a resource
+/// fails to initialize, daprd omits it from the metadata.
 #[test]
-fn resources_that_a_sidecar_did_not_load_are_named() {
+fn runtime_tab_lists_resources_that_sidecar_did_not_load() {
     let console = Console::new(&two_teams(), Rights::all());
     let metadata = json!({"components": [{"name": "kubernetes"}, {"name": "memory"}],
         "subscriptions": [{"topic": "orders", "pubsubname": "broker", "rules": [{"path": "/orders"}], "type": "DECLARATIVE"}]});
@@ -311,10 +337,10 @@ fn resources_that_a_sidecar_did_not_load_are_named() {
     let loaded = json["loadedResources"].as_array().unwrap();
     let loaded: BTreeMap<&str, &str> = loaded
         .iter()
-        .map(|it| {
+        .map(|row| {
             (
-                it["name"].as_str().unwrap(),
-                it["loadedBy"].as_str().unwrap(),
+                row["name"].as_str().unwrap(),
+                row["loadedBy"].as_str().unwrap(),
             )
         })
         .collect();
@@ -326,7 +352,7 @@ fn resources_that_a_sidecar_did_not_load_are_named() {
 }
 
 #[test]
-fn calls_name_only_apps_that_may_be_seen() {
+fn calls_tab_names_only_visible_apps() {
     let sample = |name: &str, label: &str, app: &str, value: u32| {
         format!(
             "dapr_runtime_service_invocation_{name}_total{{app_id=\"checkout\",{label}=\"{app}\",status=\"500\"}} {value}\n"
@@ -334,20 +360,23 @@ fn calls_name_only_apps_that_may_be_seen() {
     };
     let text = sample("req_sent", "dst_app_id", "bank-ledger", 7)
         + &sample("res_recv", "src_app_id", "bank-ledger", 2);
-    for (rights, name) in [(Rights::all(), "bank-ledger"), (of_shop(), "other apps")] {
+    for (rights, name) in [
+        (Rights::all(), "bank-ledger"),
+        (shop_rights(), "other apps"),
+    ] {
         let console = Console::new(&two_teams(), rights);
         let (_, json) = console
             .get("/apps/shop/checkout/calls", |_| Ok(text.clone()))
             .unwrap();
         assert_eq!(
-            json["callsTo"],
+            json["outboundCalls"],
             json!([{"app": name, "calls": 7, "failed": 2}])
         );
     }
 }
 
 #[test]
-fn an_operation_of_a_component_counts_once() {
+fn component_operation_is_counted_once() {
     let text = "dapr_component_state_count{component=\"a\"} 3\ndapr_component_state_latencies_count{component=\"a\"} 3\n";
     let console = Console::new(&two_teams(), Rights::all());
     let page = console.get("/apps/shop/checkout/calls", |_| Ok(text.to_owned()));
@@ -355,7 +384,7 @@ fn an_operation_of_a_component_counts_once() {
 }
 
 #[test]
-fn logs_of_all_containers_are_in_order_of_time() {
+fn logs_of_all_containers_are_sorted_by_time() {
     let console = Console::new(&two_teams(), Rights::all());
     let log = |request: &trilby_console_core::PodRequest| match &request.endpoint {
         trilby_console_core::PodEndpoint::Log(name) if name == "daprd" => {
@@ -365,11 +394,11 @@ fn logs_of_all_containers_are_in_order_of_time() {
     };
     let lines = |address: &str| {
         let (_, json) = console.get(address, log).unwrap();
-        let lines: Vec<String> = json["newestLines"]
+        let lines: Vec<String> = json["recentLogs"]
             .as_array()
             .unwrap()
             .iter()
-            .map(|it| it["line"].as_str().unwrap().to_owned())
+            .map(|row| row["line"].as_str().unwrap().to_owned())
             .collect();
         lines.join(" ")
     };
@@ -393,7 +422,8 @@ fn a_pod_cannot_inflate_a_page(#[case] page: &str, #[case] response: String) {
     assert!(html.len() < 100_000, "{}", html.len());
 }
 
-/// Settings in which somebody wrote a secret.
+/// Checks that no page shows a secret. Each case is a component setting that contains a plaintext
+/// secret.
 #[rstest]
 #[case::password(json!({"name": "redisPassword", "value": "s3cret"}))]
 #[case::token(json!({"name": "vaultToken", "value": "s3cret"}))]
@@ -406,7 +436,7 @@ fn a_pod_cannot_inflate_a_page(#[case] page: &str, #[case] response: String) {
 #[case::shared_key(json!({"name": "address", "value": "Endpoint=sb://x;SharedAccessKey=s3cret"}))]
 #[case::query(json!({"name": "address", "value": "https://x/?sig=s3cret"}))]
 #[case::structure(json!({"name": "x", "value": {"deep": ["s3cret"]}}))]
-fn secrets_are_shown_nowhere(#[case] entry: Value) {
+fn secrets_are_redacted_on_every_page(#[case] entry: Value) {
     let mut cluster = two_teams();
     let object = json!({
         "metadata": {"annotations": {"kubectl.kubernetes.io/last-applied-configuration": "s3cret"}},
@@ -420,13 +450,15 @@ fn secrets_are_shown_nowhere(#[case] entry: Value) {
         .into_iter()
         .chain(["/resources/httpendpoints/shop/out"])
     {
-        let (html, json) = console.silent(page).unwrap();
+        let (html, json) = console.get_with_pods_down(page).unwrap();
         assert!(
             !html.contains("s3cret") && !json.to_string().contains("s3cret"),
             "{page}: {html}"
         );
     }
-    let (html, _) = console.silent("/resources/components/shop/broker").unwrap();
+    let (html, _) = console
+        .get_with_pods_down("/resources/components/shop/broker")
+        .unwrap();
     assert!(
         html.contains("picks") && html.contains("(hidden)"),
         "{html}"
@@ -447,57 +479,59 @@ fn secrets_outside_of_components_are_hidden(
 ) {
     let mut cluster = two_teams();
     cluster.patch(object, &patch);
-    let (html, _) = Console::new(&cluster, Rights::all()).silent(page).unwrap();
+    let (html, _) = Console::new(&cluster, Rights::all())
+        .get_with_pods_down(page)
+        .unwrap();
     assert!(
         html.contains("(hidden)") && !html.contains("s3cret"),
         "{html}"
     );
 }
 
-/// So it does not matter what a proxy puts before the path.
+/// Checks that pages use relative URLs, which also work behind a proxy that adds a path prefix.
 #[test]
-fn addresses_are_relative() {
+fn urls_are_relative() {
     let console = Console::new(&two_teams(), Rights::all());
     for page in PAGES {
-        let (html, _) = console.silent(page).unwrap();
+        let (html, _) = console.get_with_pods_down(page).unwrap();
         for start in ["href=\"/", "src=\"/", "action=\"/", "connect=\"/"] {
             assert!(!html.contains(start), "{page}: {start}");
         }
     }
-    let (html, _) = console.silent("/apps/shop/checkout").unwrap();
+    let (html, _) = console.get_with_pods_down("/apps/shop/checkout").unwrap();
     assert!(html.contains("href=\"./../../trust\""), "{html}");
 }
 
 #[test]
-fn actors_are_named_with_the_apps_that_host_them() {
-    let answer = |request: &trilby_console_core::PodRequest| match &request.endpoint {
+fn actors_page_lists_types_with_their_apps() {
+    let respond = |request: &trilby_console_core::PodRequest| match &request.endpoint {
         trilby_console_core::PodEndpoint::Metadata => {
             let id = &request.namespace;
             let types = json!([{"type": format!("{id}-type"), "count": 2}]);
             Ok(json!({"id": id, "actorRuntime": {"activeActors": types}}).to_string())
         }
-        // Of each of three replicas; those that do not lead count nothing.
+        // Placement has three replicas, and only the leader reports sidecar counts.
         _ if request.pod == "placement-1" => {
             Ok("dapr_placement_runtimes_total{host_namespace=\"bank\"} 4\n".to_owned())
         }
         _ => Ok("dapr_placement_leader_status 0\n".to_owned()),
     };
     let console = Console::new(&two_teams(), Rights::all());
-    let (_, json) = console.get("/actors", answer).unwrap();
-    let names: Vec<&Value> = json["types"]
+    let (_, json) = console.get("/actors", respond).unwrap();
+    let names: Vec<&Value> = json["actorTypes"]
         .as_array()
         .unwrap()
         .iter()
-        .map(|it| &it["type"])
+        .map(|row| &row["type"])
         .collect();
     assert_eq!(names, ["bank-type", "shop-type"]);
     let placement =
-        json!([{"namespace": "bank", "sidecars": 4, "withActors": 0, "tableInBytes": 0}]);
+        json!([{"namespace": "bank", "sidecars": 4, "actorHosts": 0, "tableSizeBytes": 0}]);
     assert_eq!(json["placement"], placement);
-    let (_, json) = console.get("/actors?namespace=shop", answer).unwrap();
-    assert_eq!(json["types"][0]["type"], "shop-type");
-    let (html, _) = Console::new(&two_teams(), of_shop())
-        .get("/actors", answer)
+    let (_, json) = console.get("/actors?namespace=shop", respond).unwrap();
+    assert_eq!(json["actorTypes"][0]["type"], "shop-type");
+    let (html, _) = Console::new(&two_teams(), shop_rights())
+        .get("/actors", respond)
         .unwrap();
     assert!(
         html.contains("shop-type") && !html.contains("bank"),
@@ -506,7 +540,7 @@ fn actors_are_named_with_the_apps_that_host_them() {
 }
 
 #[test]
-fn shared_instances_say_what_is_in_their_way() {
+fn shared_instances_show_state_and_cause() {
     let mut cluster = two_teams();
     let condition = |name: &str, status: &str| json!({"type": name, "status": status, "message": format!("{name} is {status}")});
     for (name, conditions) in [
@@ -523,10 +557,17 @@ fn shared_instances_say_what_is_in_their_way() {
             &json!({"status": status}),
         );
     }
-    let (_, json) = Console::new(&cluster, of_shop()).silent("/shared").unwrap();
+    let (_, json) = Console::new(&cluster, shop_rights())
+        .get_with_pods_down("/shared")
+        .unwrap();
     let rows = json["sharedInstances"].as_array().unwrap().iter();
     let rows: Vec<_> = rows
-        .map(|it| (it["state"].as_str().unwrap(), it["cause"].as_str().unwrap()))
+        .map(|row| {
+            (
+                row["state"].as_str().unwrap(),
+                row["cause"].as_str().unwrap(),
+            )
+        })
         .collect();
     assert_eq!(
         rows,
@@ -539,7 +580,7 @@ fn shared_instances_say_what_is_in_their_way() {
 }
 
 #[test]
-fn jobs_of_all_replicas_are_added_up_and_late_ones_come_first() {
+fn jobs_are_summed_across_replicas_and_late_jobs_listed_first() {
     let metrics = r#"
 trilby_scheduler_jobs{job_namespace="bank",target="ledger",type="job",state="scheduled"} 5
 trilby_scheduler_jobs{job_namespace="shop",target="dapr.internal.shop.cart.workflow",type="actor",state="overdue"} 1
@@ -568,27 +609,32 @@ trilby_scheduler_next_due_timestamp{job_namespace="shop",target="dapr.internal.s
         "scheduled": 0, "retrying": 0, "overdue": 6, "undeliverable": 0, "nextDue": "1970-01-01T00:01:00Z"});
     let all = jobs(Rights::all());
     assert_eq!((&all[0], &all[1]["scheduled"]), (&cart, &json!(15)));
-    assert_eq!(jobs(of_shop()), json!([cart]));
+    assert_eq!(jobs(shop_rights()), json!([cart]));
 }
 
 #[test]
-fn a_missing_right_is_named_and_not_taken_for_health() {
-    let mut pods_alone = Rights::default();
-    pods_alone.everywhere.insert(Permission::Pods);
+fn missing_permission_is_reported_instead_of_healthy_state() {
+    let mut pods_only = Rights::default();
+    pods_only.everywhere.insert(Permission::Pods);
     for (rights, expected) in [
-        (Rights::default(), "may not list pods"),
-        (pods_alone, "list components"),
+        (Rights::default(), "do not have permission to list pods"),
+        (pods_only, "list components"),
     ] {
         assert!(rights.missing().unwrap().contains(expected));
-        let (html, _) = Console::new(&Cluster::sound(), rights).silent("/").unwrap();
-        assert!(!html.contains("Nothing is wrong"), "{html}");
+        let (html, _) = Console::new(&Cluster::healthy(), rights)
+            .get_with_pods_down("/")
+            .unwrap();
+        assert!(!html.contains("No issues found"), "{html}");
     }
-    assert_eq!([of_shop().missing(), Rights::all().missing()], [None, None]);
+    assert_eq!(
+        [shop_rights().missing(), Rights::all().missing()],
+        [None, None]
+    );
 }
 
 #[test]
-fn a_component_that_ends_sidecars_is_critical() {
-    let mut cluster = Cluster::sound();
+fn component_that_crashes_sidecars_is_critical() {
+    let mut cluster = Cluster::healthy();
     let message = "initialization error occurred for broker (pubsub.redis/v1): no such host";
     let status = json!({"name": "daprd", "image": "i", "imageID": "i", "ready": false, "restartCount": 3,
         "lastState": {"terminated": {"exitCode": 1, "message": message}}});
@@ -596,37 +642,41 @@ fn a_component_that_ends_sidecars_is_critical() {
         "Pod shop/checkout-5d4-x",
         &json!({"status": {"containerStatuses": [status]}}),
     );
-    let (_, json) = Console::new(&cluster, of_shop())
-        .silent("/resources?state=Critical")
+    let (_, json) = Console::new(&cluster, shop_rights())
+        .get_with_pods_down("/resources?state=Critical")
         .unwrap();
     assert_eq!(json["resources"][0]["name"], "broker");
 }
 
 #[test]
-fn the_overview_tells_of_an_app_that_is_not_ready_before_a_finding_does() {
-    let mut cluster = Cluster::sound();
-    let (html, _) = Console::new(&cluster, Rights::all()).silent("/").unwrap();
-    assert!(html.contains("Nothing is wrong"), "{html}");
+fn overview_reports_unready_app_before_it_has_a_finding() {
+    let mut cluster = Cluster::healthy();
+    let (html, _) = Console::new(&cluster, Rights::all())
+        .get_with_pods_down("/")
+        .unwrap();
+    assert!(html.contains("No issues found"), "{html}");
     let mut pod = cluster.get("Pod shop/checkout-5d4-x");
     pod["spec"]["containers"][0]["ports"] = json!([{"containerPort": 81}]);
     pod["metadata"]["annotations"]["dapr.io/app-port"] = "80".into();
     for (started, expected) in [
         (
             "2100-01-01T00:00:00Z",
-            "App shop/checkout has no ready pod.",
+            "App shop/checkout has no ready pods.",
         ),
         (
             "2000-01-01T00:00:00Z",
-            "the app at port 80, but the pod declares 81",
+            "the app on port 80, but the pod declares these ports: 81",
         ),
     ] {
         let daprd = &mut pod["status"]["containerStatuses"][0];
         daprd["ready"] = false.into();
         daprd["state"] = json!({"running": {"startedAt": started}});
         cluster.patch("Pod shop/checkout-5d4-x", &pod);
-        let (html, _) = Console::new(&cluster, Rights::all()).silent("/").unwrap();
+        let (html, _) = Console::new(&cluster, Rights::all())
+            .get_with_pods_down("/")
+            .unwrap();
         assert!(
-            html.contains(expected) && !html.contains("Nothing is wrong"),
+            html.contains(expected) && !html.contains("No issues found"),
             "{html}"
         );
     }

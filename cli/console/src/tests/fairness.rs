@@ -1,4 +1,4 @@
-//! One caller cannot take sessions, API server calls or memory from the others.
+//! Tests that one caller cannot starve others of sessions, API server calls or memory.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -11,7 +11,6 @@ use trilby_console_core::ClaimRules;
 
 use super::*;
 use crate::oidc::{Oidc, Provider};
-use crate::sessions::sha256;
 
 const ANN: (&str, &str) = ("authorization", "Bearer t");
 
@@ -60,7 +59,8 @@ fn bearer_request(path: &str, token: &str) -> Request<Body> {
     request.body(Body::empty()).unwrap()
 }
 
-/// Adds eight pods to the app `cart`. One page can read 32 MiB from them.
+/// Adds eight pods to the app `cart`. With eight pods, one page can read up to 32 MiB of pod
+/// responses.
 async fn add_pods(fixture: &Fixture) {
     for pod in 0..8 {
         let metadata = json!({"name": format!("cart-{pod}"), "labels": {"dapr.io/app-id": "cart"}});
@@ -69,7 +69,7 @@ async fn add_pods(fixture: &Fixture) {
         fixture.server.put("/api/v1/namespaces/shop/pods", pod);
     }
     let pods_are_known = async {
-        while fixture.cluster.with(|known| known.facts.pods().count()) < 8 {
+        while fixture.cluster.with(|state| state.facts.pods().count()) < 8 {
             fixture.cluster.changes().changed().await.unwrap();
         }
     };
@@ -78,7 +78,7 @@ async fn add_pods(fixture: &Fixture) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn concurrent_sessions_of_a_user_share_one_lookup_of_rights() {
+async fn concurrent_sessions_of_a_user_share_one_permission_lookup() {
     let fixture = Fixture::new().await;
     let router = routes::with_login(fixture.console);
     let open_page = async || {
@@ -94,7 +94,7 @@ async fn concurrent_sessions_of_a_user_share_one_lookup_of_rights() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_accounts_of_a_namespace_run_one_lookup_of_rights_at_a_time() {
+async fn service_accounts_of_a_namespace_run_one_permission_lookup_at_a_time() {
     let fixture = Fixture::new().await;
     fixture.server.react(|request| {
         let user = request.body["spec"]["user"].as_str().unwrap_or_default();
@@ -115,7 +115,7 @@ async fn the_accounts_of_a_namespace_run_one_lookup_of_rights_at_a_time() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_tenant_reads_the_pods_of_one_large_page_at_a_time() {
+async fn tenant_queries_pods_for_one_large_page_at_a_time() {
     let fixture = Fixture::new().await;
     add_pods(&fixture).await;
     fixture
@@ -207,7 +207,7 @@ async fn a_flood_of_invalid_tokens_does_not_block_logins(#[case] peer: &str, #[c
 }
 
 #[tokio::test]
-async fn a_flood_of_oidc_callbacks_is_rejected_for_its_source_alone() {
+async fn flood_of_oidc_callbacks_blocks_only_its_source() {
     trilby_identity::install_crypto_provider();
     // The provider accepts connections and never responds.
     let provider = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -217,9 +217,9 @@ async fn a_flood_of_oidc_callbacks_is_rejected_for_its_source_alone() {
     std::fs::write(folder.path().join("client-secret"), "secret").unwrap();
     let mut console = Fixture::new().await.console;
     console.oidc = Some(Arc::new(Provider::new(Oidc {
+        issuer: format!("https://{}", provider.local_addr().unwrap()),
+        client_id: "console".to_owned(),
         rules: ClaimRules {
-            issuer: format!("https://{}", provider.local_addr().unwrap()),
-            client_id: "console".to_owned(),
             username_claim: "sub".to_owned(),
             groups_claim: "groups".to_owned(),
             prefix: String::new(),
@@ -230,8 +230,8 @@ async fn a_flood_of_oidc_callbacks_is_rejected_for_its_source_alone() {
     })));
     let router = routes::with_login(console);
     let callback = |client| {
-        let request = Request::get(format!("/oidc-callback?code=x&state={}", sha256("v")));
-        let request = request.header("cookie", "__Host-trilby-verifier=v");
+        let request = Request::get("/oidc-callback?code=x&state=s");
+        let request = request.header("cookie", "__Host-trilby-oidc=s.n.v");
         sent_from(request.body(Body::empty()).unwrap(), client, client)
     };
     for _ in 0..40 {
@@ -246,7 +246,7 @@ async fn a_flood_of_oidc_callbacks_is_rejected_for_its_source_alone() {
             .status()
     };
     assert_eq!(status("10.0.0.66").await, StatusCode::TOO_MANY_REQUESTS);
-    // The other client gets as far as the provider, which now refuses connections.
+    // The request of the other client reaches the provider, which now refuses connections.
     let (status, ()) = tokio::join!(status("10.0.0.1"), async { drop(provider) });
     assert_eq!(status, StatusCode::UNAUTHORIZED);
 }

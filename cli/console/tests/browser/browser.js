@@ -1,4 +1,5 @@
-// Chromium, and pages that fail a test at whatever is wrong with them.
+// Launches Chromium and provides pages that fail the test on script errors, console errors and
+// cross-origin requests.
 const assert = require("node:assert/strict");
 const test = require("node:test");
 const axe = require("axe-core");
@@ -8,81 +9,82 @@ const address = process.env.CONSOLE;
 let browser;
 test.before(async () => {
   browser = await chromium.launch({ executablePath: "/usr/bin/chromium" });
-  const isReading = async () => {
-    const answer = await fetch(address, { headers: { accept: "application/json" } });
-    return (await answer.json()).notes.some((it) => it.includes("being read"));
+  const isLoading = async () => {
+    const response = await fetch(address, { headers: { accept: "application/json" } });
+    return (await response.json()).notes.some((note) => note.includes("Loading cluster data"));
   };
-  while (await isReading());
+  while (await isLoading());
 });
 test.after(() => browser.close());
 
-/** Errors in the browser's console that are no fault of a page. */
+/** Errors in the browser console that do not indicate a bug in a page. */
 const HARMLESS = [
-  // The page where people log in.
+  // The login page is served with status 401.
   "status of 401",
-  // A page is left while it asks for an update. What fails for another reason is told as "Failed to load resource", too.
+  // Logged when the test navigates away during an update request. Other failures are still
+  // detected, because they also log "Failed to load resource".
   "htmx:error: Failed to fetch",
 ];
 
-/** Runs a part of a test on a new page; the options are those of Playwright's contexts. */
+/** Runs `act` on a new page. `options` are passed to Playwright's `newContext`. */
 async function onPage(options, act) {
   const context = await browser.newContext({ ignoreHTTPSErrors: true, ...options });
-  // A busy machine is no failure.
+  // Use a long timeout, so that tests do not fail on a busy host.
   context.setDefaultTimeout(120_000);
   const page = await context.newPage();
-  const wrong = [];
-  page.on("pageerror", (error) => wrong.push(`${page.url()}: ${error}`));
-  // Whatever the policy forbids is told here, too.
-  page.on("console", (said) => {
-    const isWrong = said.type() === "error" && !HARMLESS.some((text) => said.text().includes(text));
-    if (isWrong) wrong.push(`${page.url()}: ${said.text()}`);
+  const errors = [];
+  page.on("pageerror", (error) => errors.push(`${page.url()}: ${error}`));
+  // Content Security Policy violations are also logged to the browser console.
+  page.on("console", (message) => {
+    const isError = message.type() === "error" && !HARMLESS.some((text) => message.text().includes(text));
+    if (isError) errors.push(`${page.url()}: ${message.text()}`);
   });
   page.on("request", (request) => {
     if (new URL(request.url()).origin !== new URL(page.url() === "about:blank" ? request.url() : page.url()).origin) {
-      wrong.push(`${page.url()} asks for ${request.url()}`);
+      errors.push(`${page.url()} sent a cross-origin request to ${request.url()}`);
     }
   });
   await act(page, context);
   await context.close();
-  assert.deepEqual(wrong, []);
+  assert.deepEqual(errors, []);
 }
 
-/** Clicks on a link or a button, and waits for its page: the click alone returns when that begins to load. */
+/** Clicks a link or button and waits for the next page to load. The click alone returns earlier. */
 async function follow(page, role, name) {
   await page.getByRole(role, { name, exact: true }).click();
   await page.waitForLoadState();
 }
 
-/** What pages of one kind have in common: there is one for each app, resource and finding. */
+/** Replaces the names of apps, resources and findings with `*`, so pages of one kind compare equal. */
 function kind(path) {
   return path.replace(/(apps|resources\/[^/]+)\/[^/]+\/[^/]+/, "$1/*").replace(/findings\/.+/, "findings/*");
 }
 
-/** Follows links from the first page on, and calls `see` on one page of each kind. Returns how many there are. */
-async function onEachPage(page, first, see) {
+/** Crawls the links from `first` and calls `visit` on one page of each kind. Returns the page count. */
+async function onEachPage(page, first, visit) {
   const seen = new Set([kind(first)]);
-  const ahead = [first];
-  for (const next of ahead) {
-    const answer = await page.goto(next);
-    assert.equal(answer.status(), 200, next);
-    await see(new URL(next).pathname);
-    for (const link of await page.locator("a[href]").evaluateAll((links) => links.map((it) => it.href))) {
+  const queue = [first];
+  for (const next of queue) {
+    const response = await page.goto(next);
+    assert.equal(response.status(), 200, next);
+    await visit(new URL(next).pathname);
+    for (const link of await page.locator("a[href]:not([rel~=external])").evaluateAll((links) => links.map((anchor) => anchor.href))) {
       const path = link.split(/[?#]/)[0];
       if (!seen.has(kind(path))) {
         seen.add(kind(path));
-        ahead.push(path);
+        queue.push(path);
       }
     }
   }
-  return ahead.length;
+  return queue.length;
 }
 
-/** What axe-core finds on a page as it is now. */
+/** Returns the accessibility violations that axe-core finds on the page in its current state. */
 async function violations(page, options = {}) {
-  // Its own value can't be sent back.
+  // End the script with `null`, because its own result cannot be serialized.
   await page.evaluate(`${axe.source}; null`);
-  const found = await page.evaluate((options) => window.axe.run(options).then((it) => it.violations), options);
-  return found.map((it) => `${it.id}: ${it.nodes.map((node) => node.html).join("\n")}`);
+  const found = await page.evaluate((options) => window.axe.run(options).then((results) => results.violations), options);
+  return found.map(({ id, nodes }) => `${id}: ${nodes.map((node) => node.html).join("\n")}`);
 }
 
 module.exports = { address, follow, onEachPage, onPage, violations };

@@ -1,4 +1,5 @@
-//! A cluster with four teams, some faults, and an app whose sidecar starts again and again.
+//! The cluster fixture for the browser tests: four teams, several findings, and an app whose
+//! sidecar is in a crash loop.
 
 use std::time::Duration;
 
@@ -7,30 +8,30 @@ use jiff::Timestamp;
 use rcgen::{CertificateParams, KeyPair, date_time_ymd};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
-use trilby_check_core::Source;
+use trilby_check_core::FactSource;
 use trilby_faults::{ApiServer, Reaction, Request};
 
-/// The control plane, and an app in shop.
-const SOUND: &str = include_str!("../../../check/core/tests/checks/sound.yaml");
+/// Manifests of a healthy control plane and of one app in the `shop` namespace.
+const HEALTHY: &str = include_str!("../../../check/core/tests/checks/sound.yaml");
 const RELEASES: [&str; 2] = ["1.18.9", "1.17.4"];
-/// What the replica counts that leads.
+/// Metrics of the placement leader.
 const PLACEMENT: &str = "dapr_placement_runtimes_total{host_namespace=\"bank\"} 8
 dapr_placement_actor_runtimes_total{host_namespace=\"bank\"} 3
 dapr_placement_table_size_bytes{host_namespace=\"bank\"} 1840
 ";
-/// Between two changes. No whole part of the second between two looks, which would always find the same.
-const PAUSE: Duration = Duration::from_millis(330);
-/// What three busy pods write in a minute.
-const LINES: u32 = 100_000;
+/// Interval between two changes to the cluster. The console updates every second. If one second
+/// were a multiple of this interval, the console would always see the same state.
+const CHANGE_INTERVAL: Duration = Duration::from_millis(330);
+/// Number of log lines that three busy pods write per minute.
+const LINES_PER_MINUTE: u32 = 100_000;
 
-/// Fills an API server.
+/// Adds the objects of the fixture to the API server.
 pub(crate) fn fill(server: &ApiServer) {
-    let mut authority = CertificateParams::default();
-    (authority.not_before, authority.not_after) =
-        (date_time_ymd(2026, 1, 1), date_time_ymd(2036, 1, 1));
-    let roots = authority.self_signed(&KeyPair::generate().unwrap());
+    let mut ca = CertificateParams::default();
+    (ca.not_before, ca.not_after) = (date_time_ymd(2026, 1, 1), date_time_ymd(2036, 1, 1));
+    let roots = ca.self_signed(&KeyPair::generate().unwrap());
     let roots = roots.unwrap().pem();
-    let text = SOUND.replace("@ROOTS@", &roots.replace(['\r', '\n'], "\\n"));
+    let text = HEALTHY.replace("@ROOTS@", &roots.replace(['\r', '\n'], "\\n"));
     let text = text.replace("@BUNDLE@", &STANDARD.encode(&roots));
     for object in trilby_config::yaml::documents::<Value>(&text).unwrap() {
         put(server, object);
@@ -76,7 +77,7 @@ fn faults(server: &ApiServer, roots: &str) {
         "state": {"waiting": {"reason": "CrashLoopBackOff"}},
         "lastState": {"terminated": {"exitCode": 1, "message": cause, "finishedAt": Timestamp::now()}}});
     put(server, pod);
-    // Before the crash, or its remedy would be another.
+    // The component must be older than the crash, or the finding would have a different remedy.
     let created = Timestamp::now() - Duration::from_hours(1);
     let component = |namespace: &str, name: &str, kind: &str, host: &str| {
         let settings = json!([{"name": "host", "value": host}, {"name": "password", "value": "a-secret-in-the-open"},
@@ -103,10 +104,10 @@ fn faults(server: &ApiServer, roots: &str) {
     );
 }
 
-/// Into the collection of its kind.
+/// Stores the object in the collection of its kind.
 fn put(server: &ApiServer, object: Value) {
-    let of_kind = |it: &Source| object["kind"] == it.resource_type().kind;
-    let kind = Source::all().find(of_kind).unwrap().resource_type();
+    let has_kind = |source: &FactSource| object["kind"] == source.resource_type().kind;
+    let kind = FactSource::all().find(has_kind).unwrap().resource_type();
     let (group, version, plural) = (kind.group, kind.version, kind.plural);
     let collection = match group {
         "" => format!("/api/{version}/{plural}"),
@@ -139,11 +140,12 @@ fn pod_of(namespace: &str, id: &str, number: usize, release: &str, roots: &str) 
         "status": {"phase": "Running", "podIP": "10.0.0.9", "containerStatuses": [status(id), status("daprd")]}})
 }
 
-/// Has a pod of `front` restart all the time, and an app of bank come and go, which is above it.
+/// Keeps changing the cluster. Restarts a pod of the `front` app, and creates and deletes another
+/// app in the `bank` namespace. The console lists the `bank` app above `front`.
 pub(crate) async fn change(server: ApiServer) {
     let pod = "/api/v1/namespaces/web/pods/front-5d4c8-0";
     for number in 1_u64.. {
-        sleep(PAUSE).await;
+        sleep(CHANGE_INTERVAL).await;
         let mut changed = server.get(pod).unwrap();
         changed["status"]["containerStatuses"][0]["restartCount"] = number.into();
         put(&server, changed);
@@ -155,7 +157,7 @@ pub(crate) async fn change(server: ApiServer) {
     }
 }
 
-/// Ann may see web.
+/// Authenticates every token as the user `ann`, who can see only the `web` namespace.
 fn review(request: &Request) -> Option<Reaction> {
     let spec = &request.body["spec"];
     let status = match request.path.rsplit('/').next()? {
@@ -166,32 +168,33 @@ fn review(request: &Request) -> Option<Reaction> {
         _ => return None,
     };
     let review = json!({"metadata": {}, "spec": spec, "status": status});
-    Some(Reaction::Answer(201, review))
+    Some(Reaction::Respond(201, review))
 }
 
-/// What pods say, through the API server, and who may see what.
-pub(crate) fn answer(request: &Request, begun: Instant) -> Option<Reaction> {
-    review(request).or_else(|| ask(request, begun))
+/// Responds to token and access reviews, and to requests for pod logs, metadata and metrics.
+pub(crate) fn respond(request: &Request, started: Instant) -> Option<Reaction> {
+    review(request).or_else(|| respond_as_pod(request, started))
 }
 
-fn ask(request: &Request, begun: Instant) -> Option<Reaction> {
+fn respond_as_pod(request: &Request, started: Instant) -> Option<Reaction> {
     let pod = request.path.strip_prefix("/api/v1/namespaces/")?;
     let (namespace, pod) = pod.split_once("/pods/")?;
     let (pod, rest) = pod.split_once('/')?;
     let id = pod.split('-').next()?;
     match rest {
-        "log" => Some(Reaction::Text(log(pod, begun))),
-        "proxy/v1.0/metadata" => Some(Reaction::Answer(200, metadata(namespace, id))),
+        "log" => Some(Reaction::Text(log(pod, started))),
+        "proxy/v1.0/metadata" => Some(Reaction::Respond(200, metadata(namespace, id))),
         "proxy/" if pod.starts_with("placement-0") => Some(Reaction::Text(PLACEMENT.to_owned())),
         "proxy/" => Some(Reaction::Text(metrics(id))),
         _ => None,
     }
 }
 
-/// The newest lines; those of front are very many, and each of its pods writes a third of them.
-fn log(pod: &str, begun: Instant) -> String {
-    let (now, gap) = (Timestamp::now(), Duration::from_mins(3) / LINES);
-    let last = begun.elapsed().as_nanos() / gap.as_nanos();
+/// Returns the most recent log lines of a pod. The `front` app logs at a high rate, and each of its
+/// pods writes a third of the lines.
+fn log(pod: &str, started: Instant) -> String {
+    let (now, gap) = (Timestamp::now(), Duration::from_mins(3) / LINES_PER_MINUTE);
+    let last = started.elapsed().as_nanos() / gap.as_nanos();
     let newest = if pod.starts_with("front") { 200 } else { 5 };
     let lines = (0..newest).rev().map(|back| {
         let (time, number) = (now - gap * back, last.saturating_sub(back.into()));
@@ -200,7 +203,8 @@ fn log(pod: &str, begun: Instant) -> String {
     lines.collect()
 }
 
-/// Checks find nothing in it, so the overview is the same before and after they have asked.
+/// Returns sidecar metadata that causes no findings. The Overview page therefore does not change
+/// when the checks probe the pods.
 fn metadata(namespace: &str, id: &str) -> Value {
     let component = match namespace {
         "bank" => "ledger-store",

@@ -2,7 +2,7 @@ const assert = require("node:assert/strict");
 const test = require("node:test");
 const { address, follow, onPage } = require("./browser.js");
 
-/** Waits until the pages' own stream has changed the page so often, and it was drawn. */
+/** Waits until the page has received `count` live updates and has rendered the last one. */
 async function updates(page, count) {
   await page.evaluate((count) => new Promise((resolve) => {
     let left = count;
@@ -13,29 +13,29 @@ async function updates(page, count) {
   }), count);
 }
 
-test("updates leave focus, selected text and place alone", () =>
+test("live updates preserve focus, text selection and scroll position", () =>
   onPage({ viewport: { width: 900, height: 200 } }, async (page) => {
-    // A row above what is looked at comes and goes.
+    // The fixture keeps adding and removing a row above the focused one.
     await page.goto(`${address}apps?sort=app`);
     await page.getByRole("link", { name: "invoices" }).focus();
     await page.evaluate(() => {
-      const cell = [...document.querySelectorAll("td")].find((it) => it.textContent === "Deployment front");
+      const cell = [...document.querySelectorAll("td")].find((td) => td.textContent === "Deployment front");
       getSelection().selectAllChildren(cell);
     });
-    const place = () => page.evaluate(() => document.activeElement.getBoundingClientRect().top);
-    const before = await place();
+    const position = () => page.evaluate(() => document.activeElement.getBoundingClientRect().top);
+    const before = await position();
     assert.ok(await page.evaluate(() => scrollY > 0), "the page is too short to scroll");
     for (let update = 0; update < 5; update += 1) {
       await updates(page, 1);
       const kept = await page.evaluate(() => [document.activeElement.textContent, String(getSelection())]);
       assert.deepEqual(kept, ["invoices", "Deployment front"]);
       // Browsers scroll by whole pixels.
-      const moved = Math.abs((await place()) - before);
-      assert.ok(moved < 2, `it moved by ${moved} pixels`);
+      const moved = Math.abs((await position()) - before);
+      assert.ok(moved < 2, `the focused link moved by ${moved} pixels`);
     }
   }));
 
-test("what changes is on the page without a reload", () =>
+test("changes appear without a reload", () =>
   onPage({}, async (page) => {
     await page.goto(`${address}apps/web/front`);
     const restarts = page.locator("tbody tr").first().locator("td").nth(2);
@@ -44,16 +44,16 @@ test("what changes is on the page without a reload", () =>
     assert.ok(Number(await restarts.innerText()) > before);
   }));
 
-test("no row outside a filter appears", () =>
+test("live updates do not add rows that the filter excludes", () =>
   onPage({}, async (page) => {
     await page.goto(`${address}apps`);
     await page.getByLabel("Namespace").selectOption("web");
     await follow(page, "button", "Filter");
     await page.evaluate(() => {
       window.names = new Set();
-      const note = () => document.querySelectorAll("tbody tr td:nth-child(2)").forEach((it) => names.add(it.textContent));
-      new MutationObserver(note).observe(document.body, { childList: true, subtree: true, characterData: true });
-      note();
+      const record = () => document.querySelectorAll("tbody tr td:nth-child(2)").forEach((cell) => names.add(cell.textContent));
+      new MutationObserver(record).observe(document.body, { childList: true, subtree: true, characterData: true });
+      record();
     });
     await page.waitForTimeout(10_000);
     assert.deepEqual(await page.evaluate(() => [...names]), ["web"]);

@@ -1,6 +1,6 @@
-//! The console in a real browser. What is looked for is in the files `*.test.js`.
+//! Tests the console in a real browser. The assertions are in the `*.test.js` files.
 
-#![allow(clippy::unwrap_used, reason = "a test may fail loudly")]
+#![allow(clippy::unwrap_used, reason = "tests can panic")]
 
 mod cluster;
 
@@ -22,7 +22,7 @@ use trilby_console::{ClaimRules, LocalListener, Oidc, Settings, start};
 use trilby_faults::ApiServer;
 use trilby_runtime::{BoxError, Flags, Service, supervise};
 
-/// Starts the console, which ends with the test, and says where its pages are.
+/// Starts a console that runs until the test ends, and returns its URL.
 async fn console(server: &ApiServer, certificate: Option<(PathBuf, PathBuf)>) -> String {
     let service = Service {
         name: "console",
@@ -43,25 +43,28 @@ async fn console(server: &ApiServer, certificate: Option<(PathBuf, PathBuf)>) ->
         reporter: None,
         report_tokens: None,
     };
-    let (client, (told, address)) = (server.client(), oneshot::channel());
+    let (client, (sender, address)) = (server.client(), oneshot::channel());
     spawn(async move {
-        let started = supervise(service, async move |process| {
-            told.send(start(&process, client, settings).await?).unwrap();
+        let supervised = supervise(service, async move |process| {
+            sender
+                .send(start(&process, client, settings).await?)
+                .unwrap();
             Ok::<_, BoxError>(())
         });
-        started.await.unwrap();
+        supervised.await.unwrap();
     });
     address.await.unwrap().unwrap()
 }
 
-/// The provider of `provider.js`, which has this certificate too.
+/// Returns the OIDC settings for the provider in `provider.js`. `chain` is the path of the TLS
+/// certificate, which the provider shares with the console.
 fn oidc(chain: &Path) -> Oidc {
     fs::copy(chain, chain.with_file_name("ca.crt")).unwrap();
     fs::write(chain.with_file_name("client-secret"), "a+secret:%\n").unwrap();
     Oidc {
+        issuer: "https://localhost:8444".to_owned(),
+        client_id: "console".to_owned(),
         rules: ClaimRules {
-            issuer: "https://localhost:8444".to_owned(),
-            client_id: "console".to_owned(),
             username_claim: "sub".to_owned(),
             groups_claim: "groups".to_owned(),
             prefix: String::new(),
@@ -72,17 +75,21 @@ fn oidc(chain: &Path) -> Oidc {
     }
 }
 
-#[expect(clippy::disallowed_methods, reason = "it ends with the test")]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the task stops when the test ends"
+)]
 fn spawn(task: impl Future<Output = ()> + Send + 'static) {
     tokio::spawn(task);
 }
 
-/// A certificate and its key, for console and proxy.
+/// Writes a self-signed certificate and its key, and returns the two file paths. Both the console
+/// and the proxy use this certificate.
 fn certificate(folder: &Path) -> (PathBuf, PathBuf) {
-    let own = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
+    let generated = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
     let files = (folder.join("tls.crt"), folder.join("tls.key"));
-    fs::write(&files.0, own.cert.pem()).unwrap();
-    fs::write(&files.1, own.signing_key.serialize_pem()).unwrap();
+    fs::write(&files.0, generated.cert.pem()).unwrap();
+    fs::write(&files.1, generated.signing_key.serialize_pem()).unwrap();
     files
 }
 
@@ -112,11 +119,11 @@ async fn pages(
     #[values("accessible", "live", "logs", "picture", "plain", "proxied")] tests: &'static str,
 ) {
     trilby_identity::install_crypto_provider();
-    let (server, begun, folder) = (ApiServer::new(), Instant::now(), TempDir::new().unwrap());
+    let (server, started, folder) = (ApiServer::new(), Instant::now(), TempDir::new().unwrap());
     cluster::fill(&server);
-    server.react(move |request| cluster::answer(request, begun));
+    server.react(move |request| cluster::respond(request, started));
     let files = certificate(folder.path());
-    // People log in at one port of the machine, so at one console.
+    // The login port is fixed, so only one of the concurrent tests can enable the login listener.
     let certificate = (tests == "proxied").then(|| files.clone());
     let address = console(&server, certificate).await;
     if tests == "live" {
@@ -128,6 +135,9 @@ async fn pages(
         .arg(Path::new(env!("CARGO_MANIFEST_DIR")).join(file));
     node.env("CONSOLE", address);
     node.env("CERTIFICATE", files.0).env("KEY", files.1);
-    let ended = spawn_blocking(move || node.status().unwrap()).await;
-    assert!(ended.unwrap().success(), "what failed is above");
+    let status = spawn_blocking(move || node.status().unwrap()).await;
+    assert!(
+        status.unwrap().success(),
+        "browser tests failed; see the output above"
+    );
 }

@@ -6,15 +6,16 @@ const test = require("node:test");
 const { address, onPage } = require("./browser.js");
 
 const PICTURE = join(__dirname, "../../../../docs/console.webp");
-// Of the page that the picture shows, since no two browsers draw alike.
+// The digest covers the page's HTML and CSS instead of the image, because rendering differs between
+// browsers.
 const DIGEST = join(__dirname, "../../../../docs/console.webp.sha256");
 
-test("the picture in the README shows the page as it is", () =>
+test("the screenshot in the README is up to date", () =>
   onPage({ viewport: { width: 1200, height: 760 }, deviceScaleFactor: 1.5 }, async (page, context) => {
     await page.goto(address);
     const html = await page.locator("body").evaluate((body) => {
       const copy = body.cloneNode(true);
-      copy.querySelectorAll("time").forEach((it) => it.replaceWith("time"));
+      copy.querySelectorAll("time").forEach((element) => element.replaceWith("time"));
       return copy.innerHTML;
     });
     const styles = await page.request.get(`${address}assets/console.css`);
@@ -26,5 +27,5 @@ test("the picture in the README shows the page as it is", () =>
       writeFileSync(DIGEST, `${digest}\n`);
     }
     assert.equal(readFileSync(DIGEST, "utf8").trim(), digest,
-      "UPDATE_GENERATED=1 cargo test -p trilby-console --test browser picture makes it anew");
+      "to update the screenshot, run: UPDATE_GENERATED=1 cargo test -p trilby-console --test browser picture");
   }));

@@ -2,7 +2,7 @@ const assert = require("node:assert/strict");
 const test = require("node:test");
 const { address, follow, onEachPage, onPage } = require("./browser.js");
 
-test("every page says the same without scripts", () =>
+test("every page has content without JavaScript", () =>
   onPage({ javaScriptEnabled: false }, async (page) => {
     const pages = await onEachPage(page, address, async (path) => {
       const text = await page.locator("#live").innerText();
@@ -11,7 +11,7 @@ test("every page says the same without scripts", () =>
     assert.ok(pages >= 15, `only ${pages} pages`);
   }));
 
-test("a list is filtered and sorted without scripts", () =>
+test("lists can be filtered and sorted without JavaScript", () =>
   onPage({ javaScriptEnabled: false }, async (page) => {
     await page.goto(`${address}apps`);
     await page.getByLabel("Namespace").selectOption("orders");

@@ -9,7 +9,7 @@ const { address, follow, onEachPage, onPage, violations } = require("./browser.j
 const { startProvider } = require("./provider.js");
 
 const { CERTIFICATE, KEY } = process.env;
-// One is taken away by the proxy, the other by the console.
+// The proxy strips the first prefix. It forwards the second one, which the console strips.
 const [STRIPPED, KEPT] = ["/stripped/", "/tools/dapr/"];
 let nginx;
 let folder;
@@ -39,18 +39,18 @@ test.before(async () => {
     }`);
   nginx = spawn("nginx", ["-p", folder, "-c", "nginx.conf"], { stdio: "inherit" });
   origin = `https://127.0.0.1:${port}`;
-  const isThere = () => new Promise((resolve) => {
+  const isListening = () => new Promise((resolve) => {
     const socket = connect(port, "127.0.0.1", () => resolve(socket.destroy()));
     socket.on("error", () => resolve(false));
   });
-  while (!(await isThere())) assert.equal(nginx.exitCode, null, "nginx ended");
+  while (!(await isListening())) assert.equal(nginx.exitCode, null, "nginx exited");
 });
 test.after(() => {
   nginx.kill();
   rmSync(folder, { recursive: true });
 });
 
-test("all links stay below the path of a proxy", () =>
+test("all links keep the path prefix of the proxy", () =>
   onPage({}, async (page) => {
     const pages = await onEachPage(page, origin + STRIPPED, (path) => assert.ok(path.startsWith(STRIPPED), path));
     assert.ok(pages >= 15, `only ${pages} pages`);
@@ -67,13 +67,13 @@ test("forms and updates work through a proxy", () =>
     await page.waitForFunction((line) => document.querySelector("tbody tr").innerText !== line, line);
   }));
 
-test("who logs in at an ingress sees one namespace, until they log out", () =>
+test("a user who logs in through an ingress sees only their namespace, and can log out", () =>
   onPage({}, async (page) => {
     await page.goto(`${origin}${KEPT}apps`);
     assert.deepEqual(await violations(page), []);
-    await page.getByLabel("Token").fill("of somebody in web");
+    await page.getByLabel("Token").fill("token of a user in web");
     await page.getByRole("button", { name: "Log in" }).click();
-    await page.getByText("ann").waitFor();
+    await page.locator(".person", { hasText: "ann" }).waitFor();
     const pages = await onEachPage(page, origin + KEPT, async (path) => {
       assert.ok(path.startsWith(KEPT), path);
       assert.doesNotMatch(await page.content(), /bank|orders\/|payments/);
@@ -83,13 +83,13 @@ test("who logs in at an ingress sees one namespace, until they log out", () =>
     await page.getByLabel("Token").waitFor();
   }));
 
-test("single sign-on lets in the browser that began it, once", (test) =>
+test("single sign-on succeeds once, and only in the browser that started it", (test) =>
   onPage({}, async (_, context) => {
     const first = `https://127.0.0.1:8443${KEPT}`;
     await startProvider(test, `${first}oidc-callback`);
-    // This one may leave the console, but the provider's fonts are not fetched.
+    // Use a separate page, which can navigate to the provider. Block the provider's external fonts.
     const page = await context.newPage();
-    await page.route(/fonts/, (it) => it.abort());
+    await page.route(/fonts/, (route) => route.abort());
     await page.goto(`${first}apps/web/front`);
     await page.getByRole("link", { name: "single sign-on" }).click();
     await page.locator("[name=login]").fill("ann");

@@ -1,4 +1,4 @@
-//! `~/.dapr`, where the `dapr` command keeps daprd, components and a Configuration.
+//! The `~/.dapr` directory, where the `dapr` CLI stores daprd, components and a Configuration.
 
 use std::{
     env, fs, io,
@@ -8,41 +8,45 @@ use std::{
 use anyhow::{Context, Result};
 use serde_json::{Map, Value, json};
 
-/// That folder, whether it is there or not.
+/// Path of the `.dapr` directory, which may not exist.
 #[derive(Debug)]
 pub(super) struct DaprHome(PathBuf);
 
 // === impl DaprHome ===
 
 impl DaprHome {
-    /// Where the `dapr` command looks for it.
+    /// Locates the directory as the `dapr` CLI does: in `DAPR_RUNTIME_PATH` or the home directory.
     pub(super) fn find() -> Result<Self> {
         let chosen = env::var_os("DAPR_RUNTIME_PATH").filter(|path| !path.is_empty());
-        let above = chosen.map(PathBuf::from).or_else(env::home_dir);
-        let above = above.context("there is no home folder; set HOME")?;
-        Ok(Self(above.join(".dapr")))
+        let parent = chosen.map(PathBuf::from).or_else(env::home_dir);
+        let parent = parent.context("failed to find the home directory; set HOME")?;
+        Ok(Self(parent.join(".dapr")))
     }
 
-    /// What `dapr run` lacks, each with the command that mends it; certificates only without `mtls`.
-    pub(super) fn lacks(&self, mtls: bool) -> Vec<&'static str> {
+    /// Returns a hint for each missing prerequisite of `dapr run`. Each hint includes the command
+    /// that fixes the problem. `mtls` is true if sentry is running.
+    pub(super) fn missing_prerequisites(&self, mtls: bool) -> Vec<&'static str> {
         let has_daprd = self.0.join("bin/daprd").exists();
         let needs = [
-            (has_daprd, "`dapr run` needs daprd: dapr init --slim"),
+            (has_daprd, "daprd is not installed: run `dapr init --slim`"),
             (
                 self.has_actor_store(),
-                "actors and workflows need a state store: trilby dev --components",
+                "actors and workflows need a state store: run `trilby dev --components`",
             ),
             (
-                mtls || !self.wants_certificates(),
-                "`dapr run` wants certificates, by ~/.dapr/config.yaml: trilby dev --mtls",
+                mtls || !self.enables_mtls(),
+                "~/.dapr/config.yaml enables mTLS, which needs sentry: restart with `trilby dev \
+                 --mtls`",
             ),
         ];
-        let lacking = needs.into_iter().filter(|(is_there, _)| !is_there);
-        lacking.map(|(_, remedy)| remedy).collect()
+        let missing = needs.into_iter().filter(|(is_met, _)| !is_met);
+        missing.map(|(_, remedy)| remedy).collect()
     }
 
-    /// Writes a state store for actors and workflows, and has apps find each other without multicast, which
-    /// VPNs and filters swallow. What is there stays.
+    /// Writes a state store component for actors and workflows, and configures `sqlite` name
+    /// resolution. Existing settings are kept.
+    ///
+    /// The default name resolver uses multicast traffic, which VPNs and firewalls often drop.
     pub(super) fn write_components(&self, data: &Path) -> Result<()> {
         if !self.has_actor_store() {
             let file = self.components().join("statestore.yaml");
@@ -50,20 +54,24 @@ impl DaprHome {
         }
         let file = self.0.join("config.yaml");
         let text = fs::read_to_string(&file).unwrap_or_default();
-        // What somebody wrote by hand would lose its comments.
+        // Skip a file with comments, because rewriting it would drop them.
         if text.contains("nameResolution") || text.contains('#') {
             return Ok(());
         }
-        let configuration = with_names(&text, &data.join("names.db"));
-        let configuration = configuration.with_context(|| format!("read {}", file.display()))?;
-        fs::write(&file, configuration).with_context(|| format!("write {}", file.display()))
+        let configuration = with_name_resolution(&text, &data.join("names.db"));
+        let configuration =
+            configuration.with_context(|| format!("failed to parse {}", file.display()))?;
+        fs::write(&file, configuration)
+            .with_context(|| format!("failed to write {}", file.display()))
     }
 
-    /// Without the sentry that it then asks, daprd waits and says little.
-    fn wants_certificates(&self) -> bool {
+    /// Returns true if the Configuration enables mTLS. With mTLS, daprd waits until sentry is
+    /// running, and its logs barely explain why it is waiting.
+    fn enables_mtls(&self) -> bool {
         let text = fs::read_to_string(self.0.join("config.yaml")).unwrap_or_default();
         let documents: Vec<Value> = trilby_config::yaml::documents(&text).unwrap_or_default();
-        let enabled = |it: &Value| it.pointer("/spec/mtls/enabled") == Some(&json!(true));
+        let enabled =
+            |document: &Value| document.pointer("/spec/mtls/enabled") == Some(&json!(true));
         documents.iter().any(enabled)
     }
 
@@ -85,7 +93,7 @@ fn write_new(file: &Path, component: &Value) -> Result<()> {
         let text = trilby_config::yaml::to_string(component)?;
         Ok(io::Write::write_all(&mut new, text.as_bytes())?)
     };
-    written().with_context(|| format!("write {}", file.display()))
+    written().with_context(|| format!("failed to write {}", file.display()))
 }
 
 fn state_store(file: &Path) -> Value {
@@ -104,8 +112,9 @@ fn state_store(file: &Path) -> Value {
     })
 }
 
-/// A Configuration, or a new one, by which apps find each other in a file.
-fn with_names(text: &str, file: &Path) -> Result<String> {
+/// Adds `sqlite` name resolution to the Configuration in `text`. `file` is the path of the
+/// database. Creates a Configuration if `text` is empty.
+fn with_name_resolution(text: &str, file: &Path) -> Result<String> {
     let documents: Vec<Map<String, Value>> = trilby_config::yaml::documents(text)?;
     let mut configuration = documents.into_iter().next().unwrap_or_default();
     if configuration.is_empty() {
@@ -114,7 +123,7 @@ fn with_names(text: &str, file: &Path) -> Result<String> {
         configuration.insert("metadata".into(), json!({"name": "daprConfig"}));
     }
     let spec = configuration.entry("spec").or_insert_with(|| json!({}));
-    let spec = spec.as_object_mut().context("its spec is no object")?;
+    let spec = spec.as_object_mut().context("spec is not an object")?;
     let names = json!({
         "component": "sqlite",
         "version": "v1",
@@ -128,20 +137,20 @@ fn with_names(text: &str, file: &Path) -> Result<String> {
 mod tests {
     use super::*;
 
-    /// As `dapr init --slim` writes it.
+    /// The Configuration that `dapr init --slim` writes.
     const SLIM: &str = "apiVersion: dapr.io/v1alpha1\nkind: Configuration\nmetadata:\n  name: daprConfig\nspec: {}\n";
 
     #[test]
-    fn components_are_written_once_and_then_nothing_is_lacking() {
+    fn writes_missing_components_once() {
         let folder = tempfile::tempdir().unwrap();
         let home = DaprHome(folder.path().to_owned());
-        assert_eq!(home.lacks(false).len(), 2);
+        assert_eq!(home.missing_prerequisites(false).len(), 2);
         fs::create_dir(folder.path().join("bin")).unwrap();
         for file in ["bin/daprd", "config.yaml"] {
             fs::write(folder.path().join(file), SLIM).unwrap();
         }
         home.write_components(Path::new("/data")).unwrap();
-        assert!(home.lacks(false).is_empty());
+        assert!(home.missing_prerequisites(false).is_empty());
         let read = || fs::read_to_string(folder.path().join("config.yaml")).unwrap();
         let written = read();
         assert!(
@@ -152,6 +161,9 @@ mod tests {
         assert_eq!(read(), written);
         let mtls = written.replace("spec:", "spec:\n  mtls:\n    enabled: true");
         fs::write(folder.path().join("config.yaml"), mtls).unwrap();
-        assert!(home.lacks(false)[0].contains("--mtls") && home.lacks(true).is_empty());
+        assert!(
+            home.missing_prerequisites(false)[0].contains("--mtls")
+                && home.missing_prerequisites(true).is_empty()
+        );
     }
 }

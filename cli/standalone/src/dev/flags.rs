@@ -11,32 +11,34 @@ use clap::Args;
 use super::ports::Port;
 use crate::command_lines::{Certificates, Ports, Settings};
 
-/// Who listens here alone is out of reach for other machines.
+/// Default listen address, which other hosts cannot reach.
 const LOOPBACK: &str = "localhost";
-/// The only port that `dapr scheduler` connects to.
+/// Default port of the etcd API. `dapr scheduler` cannot connect to any other port.
 const ETCD_PORT: u16 = 2379;
 
-/// What `trilby dev` may be told.
+/// Flags of `trilby dev`.
 #[derive(Args, Clone, Debug)]
 pub struct Flags {
-    /// Folder of jobs and certificates [default: ~/.local/state/trilby]
+    /// Store jobs and certificates in this directory [default: ~/.local/state/trilby]
     #[arg(long, value_name = "FOLDER")]
     data_dir: Option<PathBuf>,
-    /// Keep nothing
+    /// Store jobs and certificates in a temporary directory that is deleted on exit
     #[arg(long, conflicts_with_all = ["data_dir", "components"])]
     pub(super) ephemeral: bool,
-    /// Write to ~/.dapr what actors, workflows and calls between apps need, unless it is there
+    /// Add a file-based state store and a name resolution setting to ~/.dapr if they are missing.
+    /// Actors and workflows need the state store. Service invocation needs name resolution
     #[arg(long)]
     pub(super) components: bool,
-    /// Start sentry, too, for sidecars with certificates
+    /// Also run sentry, and require mTLS from sidecars
     #[arg(long)]
     pub(super) mtls: bool,
-    /// An address of this machine, or 0.0.0.0 for all: whoever reaches it controls actors and jobs without authentication
+    /// Listen on this address; use 0.0.0.0 for all addresses. Any client that can reach the address
+    /// can control actors and jobs without authentication
     #[arg(long, default_value = LOOPBACK, value_name = "ADDRESS")]
     pub(super) listen: String,
     #[command(flatten)]
     pub(super) ports: Ports,
-    /// Least severe level to log on standard error: debug, info, warn, error or fatal
+    /// Log messages of this level or higher to standard error: debug, info, warn, error or fatal
     #[arg(long, default_value = "warn", value_name = "LEVEL")]
     log_level: String,
 }
@@ -44,7 +46,7 @@ pub struct Flags {
 // === impl Flags ===
 
 impl Flags {
-    /// The folder of what is kept.
+    /// Returns the absolute path of the data directory.
     pub(super) fn data_dir(&self) -> Result<PathBuf> {
         if let Some(folder) = &self.data_dir {
             return Ok(std::path::absolute(folder)?);
@@ -52,20 +54,23 @@ impl Flags {
         let state = env::var_os("XDG_STATE_HOME").map(PathBuf::from);
         let state = state.filter(|state| state.is_absolute());
         let state = state.or_else(|| Some(env::home_dir()?.join(".local/state")));
-        let state = state.context("there is no home folder to keep jobs in: use --data-dir")?;
+        let state = state.context(
+            "failed to find the home directory; set --data-dir to choose where jobs are stored",
+        )?;
         Ok(state.join("trilby"))
     }
 
-    pub(super) fn is_reached_by_others(&self) -> bool {
+    pub(super) fn is_exposed(&self) -> bool {
         ![LOOPBACK, "127.0.0.1", "::1"].contains(&&*self.listen)
     }
 
-    /// Whether one that runs already can't do what is asked for.
-    pub(super) fn needs_a_start(&self) -> bool {
+    /// Returns true if the flags cannot be applied to a `trilby dev` that is already running.
+    pub(super) fn requires_restart(&self) -> bool {
         self.mtls || self.ephemeral || self.data_dir.is_some()
     }
 
-    /// All that have to be free; that of placement first. The scheduler does without etcd's.
+    /// Returns the ports that must be free. The placement port comes first. The etcd port is not
+    /// included, because the scheduler can run without that port.
     pub(super) fn needed_ports(&self) -> Vec<Port> {
         let ports = &self.ports;
         let sentry = self.mtls.then_some((ports.sentry, "--sentry-port"));

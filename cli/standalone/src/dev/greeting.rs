@@ -1,4 +1,4 @@
-//! What a person reads when all parts are ready.
+//! The summary that `trilby dev` prints once all services are ready.
 
 use std::{
     env,
@@ -10,7 +10,7 @@ use std::{
 use super::{dapr_home::DaprHome, flags::Flags};
 use crate::command_lines::trust_anchors;
 
-/// Where everything is, and what to do next.
+/// Startup summary: the address of each service, missing prerequisites and the next command to run.
 pub(super) struct Greeting {
     pub(super) flags: Flags,
     pub(super) data: PathBuf,
@@ -20,70 +20,74 @@ pub(super) struct Greeting {
 // === impl Greeting ===
 
 impl Greeting {
-    pub(super) fn print(&self, taken: Duration) {
-        // Nobody may be left to read it.
-        let _ = stdout().write_all(self.text(taken).as_bytes());
+    pub(super) fn print(&self, elapsed: Duration) {
+        // Ignore errors: standard output may already be closed.
+        let _ = stdout().write_all(self.text(elapsed).as_bytes());
     }
 
-    fn text(&self, taken: Duration) -> String {
+    fn text(&self, elapsed: Duration) -> String {
         let Flags { listen, ports, .. } = &self.flags;
-        let part = |name: &str, port: u16, note: &str| {
+        let service_line = |name: &str, port: u16, note: &str| {
             let line = format!("{name:<10} {:<17} {note}", format!("{listen}:{port}"));
             format!("{}\n", line.trim_end())
         };
-        let kept = if self.flags.ephemeral {
-            "jobs are not kept".to_owned()
+        let storage = if self.flags.ephemeral {
+            "jobs are deleted on exit".to_owned()
         } else {
-            format!("jobs are kept in {}", short(&self.data))
+            format!("jobs are stored in {}", display_path(&self.data))
         };
-        let mut text =
-            part("placement", ports.placement, "") + &part("scheduler", ports.scheduler, &kept);
+        let mut text = service_line("placement", ports.placement, "")
+            + &service_line("scheduler", ports.scheduler, &storage);
         if self.flags.mtls {
-            text += &part("sentry", ports.sentry, "");
+            text += &service_line("sentry", ports.sentry, "");
             text += &self.certificates();
         }
-        if self.flags.is_reached_by_others() {
-            text += "whoever reaches these ports controls actors and jobs without authentication\n";
+        if self.flags.is_exposed() {
+            text += "warning: any client that reaches these ports can control actors and jobs \
+                     without authentication\n";
         }
-        for remedy in self.home.lacks(self.flags.mtls) {
+        for remedy in self.home.missing_prerequisites(self.flags.mtls) {
             text += remedy;
             text += "\n";
         }
         let next = self.next();
-        text + &format!("ready in {} ms; next: {next}\n", taken.as_millis())
+        text + &format!("ready in {} ms; next: {next}\n", elapsed.as_millis())
     }
 
-    /// What daprd needs to know, in its environment and its Configuration.
+    /// Returns instructions for enabling mTLS in daprd's Configuration and environment.
     fn certificates(&self) -> String {
         let anchors = trust_anchors(&self.data);
         format!(
-            "sidecars without certificates are refused: set spec.mtls.enabled in ~/.dapr/config.yaml, and\n  \
+            "sidecars must use mTLS: set spec.mtls.enabled to true in ~/.dapr/config.yaml, and run\n  \
              export NAMESPACE=default DAPR_TRUST_ANCHORS=\"$(cat '{}')\"\n",
             anchors.display()
         )
     }
 
-    /// The command for a first app; it has to be told of ports that are not the usual ones.
+    /// Returns an example `dapr run` command, with flags for any ports that differ from the
+    /// defaults.
     fn next(&self) -> String {
         let ports = &self.flags.ports;
         let chosen = [
             ("--placement-host-address", ports.placement, 50005),
             ("--scheduler-host-address", ports.scheduler, 50006),
         ];
-        let others = chosen.into_iter().filter(|(_, port, usual)| port != usual);
+        let others = chosen
+            .into_iter()
+            .filter(|(_, port, default)| port != default);
         let others = others.map(|(flag, port, _)| format!("{flag} localhost:{port} "));
         let others: String = others.collect();
         format!("dapr run --app-id hello {others}-- ./hello")
     }
 }
 
-/// A path as people write it.
-fn short(path: &Path) -> String {
+/// Formats a path for display, abbreviating the home directory as `~`.
+fn display_path(path: &Path) -> String {
     let home = env::home_dir().unwrap_or_default();
-    let below = path
+    let relative = path
         .strip_prefix(home)
-        .map(|below| Path::new("~").join(below));
-    below
+        .map(|relative| Path::new("~").join(relative));
+    relative
         .unwrap_or_else(|_| path.to_owned())
         .display()
         .to_string()

@@ -1,4 +1,4 @@
-//! Whether ports are free, and who has them.
+//! Checks that ports are free, and identifies the processes that use them.
 
 use std::{
     fmt, fs, io,
@@ -12,18 +12,20 @@ use listeners::{Process, Protocol, get_process_by_port};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A port that is needed, and the flag by which another is chosen.
+/// A required port, and the flag that changes it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Port {
     pub(super) number: u16,
     pub(super) flag: &'static str,
 }
 
-/// Who has a port; nobody is known if it is a process of another user, such as a container.
+/// The process that uses a port, or `None` if the process cannot be identified. For example,
+/// identification fails for containers and for any other process that belongs to another user.
 pub(super) struct Holder(Option<Process>);
 
-/// Fails if one of the ports is taken, and says by whom. Returns the process ID of another `trilby dev` if
-/// it has the first one.
+/// Checks that all `ports` are free. If another `trilby dev` uses the first port, returns the ID of
+/// that process. If a port is in use for any other reason, returns an error that names the process
+/// that uses the port.
 pub(super) fn check(ports: &[Port]) -> Result<Option<u32>> {
     for (index, port) in ports.iter().enumerate() {
         match holder(port.number) {
@@ -32,12 +34,13 @@ pub(super) fn check(ports: &[Port]) -> Result<Option<u32>> {
                 return Ok(Some(process.pid));
             }
             Some(Holder(None)) if !has_listener(port.number) => bail!(
-                "port {0} is the local end of a connection, as of a daprd that waits for it. Stop your apps \
-                 and try again in a minute; `sysctl net.ipv4.ip_local_reserved_ports={0}` prevents it",
+                "port {0} is in use as the source port of a connection, for example by a daprd \
+                 that is trying to connect to it. Stop your apps and try again in a minute. To \
+                 prevent this, run `sysctl net.ipv4.ip_local_reserved_ports={0}`",
                 port.number
             ),
             Some(holder) => bail!(
-                "port {} is taken by {holder}, or choose another with {}",
+                "port {} is in use by {holder}, or choose another port with {}",
                 port.number,
                 port.flag
             ),
@@ -46,7 +49,8 @@ pub(super) fn check(ports: &[Port]) -> Result<Option<u32>> {
     Ok(None)
 }
 
-/// Who has a port on either loopback, if it is not free.
+/// Returns the process that uses `port` on the IPv4 or IPv6 loopback address, or `None` if the port
+/// is free.
 pub(super) fn holder(port: u16) -> Option<Holder> {
     let is_taken = loopbacks(port).into_iter().any(|address| {
         let bound = TcpListener::bind(address);
@@ -56,7 +60,8 @@ pub(super) fn holder(port: u16) -> Option<Holder> {
 }
 
 fn has_listener(port: u16) -> bool {
-    let connects = |it: &SocketAddr| TcpStream::connect_timeout(it, CONNECT_TIMEOUT).is_ok();
+    let connects =
+        |address: &SocketAddr| TcpStream::connect_timeout(address, CONNECT_TIMEOUT).is_ok();
     loopbacks(port).iter().any(connects)
 }
 
@@ -80,11 +85,11 @@ impl fmt::Display for Holder {
         match &self.0 {
             Some(process) if process.name != "docker-proxy" => {
                 let Process { pid, name, .. } = process;
-                write!(f, "{name}: end it with `kill {pid}`")
+                write!(f, "{name}: stop it with `kill {pid}`")
             }
             _ => f.write_str(
-                "a process of another user. If that is the container of `dapr init`, \
-                 end it with `docker stop dapr_placement dapr_scheduler`",
+                "another user's process. If that is a container started by `dapr init`, stop it \
+                 with `docker stop dapr_placement dapr_scheduler`",
             ),
         }
     }
@@ -95,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn whoever_has_a_port_is_named() {
+    fn error_names_process_that_uses_port() {
         let taken = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         let number = taken.local_addr().unwrap().port();
         let port = Port {

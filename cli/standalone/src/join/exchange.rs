@@ -1,11 +1,12 @@
-//! The key exchange of a join (ADR 16).
+//! The key exchange between a joining host and an existing host (ADR 16).
 //!
 //! ```text
 //! request:   client public key | HMAC(token, client public key)
 //! response:  server public key | AES-GCM(HKDF(token, X25519 secret, both public keys), payload)
 //! ```
 //!
-//! Both X25519 keys are ephemeral, so the token does not decrypt a recorded exchange.
+//! Both X25519 keys are ephemeral. An attacker who learns the token therefore cannot decrypt a
+//! recorded exchange.
 
 use anyhow::{Context, Result};
 use aws_lc_rs::{
@@ -23,7 +24,8 @@ use zeroize::Zeroizing;
 const TOKEN_SIZE: usize = 32;
 /// Size of an X25519 public key, in bytes.
 const PUBLIC_KEY_SIZE: usize = 32;
-/// Labels that separate the three uses of a token.
+/// Domain separation labels, one for each use of a token: the token ID, the request and the
+/// response.
 const ID_LABEL: &[u8] = b"trilby join v2 id";
 const REQUEST_LABEL: &[u8] = b"trilby join v2 request";
 const RESPONSE_LABEL: &[u8] = b"trilby join v2 response";
@@ -112,7 +114,8 @@ impl<'t> Client<'t> {
         [&self.public_key, tag.as_ref()].concat()
     }
 
-    /// Decrypts the payload. Returns `None` unless a host with the token responded to this client.
+    /// Decrypts the payload. Returns `None` unless the response is meant for this client and comes
+    /// from a host that knows the token.
     pub(super) fn finish(self, response: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
         let (server, text) = response.split_at_checked(PUBLIC_KEY_SIZE)?;
         let cipher = self
@@ -127,7 +130,8 @@ impl<'t> Client<'t> {
     }
 }
 
-/// A constant nonce is safe, because each key encrypts one message.
+/// Returns the constant AES-GCM nonce. A constant is safe, because each key encrypts only one
+/// message.
 fn nonce() -> Nonce {
     Nonce::assume_unique_for_key([0; 12])
 }

@@ -15,7 +15,7 @@ fn app(flags: &[&str]) -> Router {
     router(Arc::new(App::new(&Flags::parse_from(line))))
 }
 
-async fn ask(app: &Router, method: &str, path: &str, body: &str) -> (StatusCode, Value) {
+async fn send(app: &Router, method: &str, path: &str, body: &str) -> (StatusCode, Value) {
     let request = Request::builder().method(method).uri(path);
     let request = request
         .header("content-type", "application/json")
@@ -31,93 +31,97 @@ async fn ask(app: &Router, method: &str, path: &str, body: &str) -> (StatusCode,
 }
 
 #[tokio::test]
-async fn an_actor_counts_until_it_is_deactivated() {
+async fn actor_counts_until_deactivated() {
     let app = app(&[]);
     for expected in 1..=3 {
-        let (_, count) = ask(&app, "PUT", "/actors/counter/a/method/increment", "").await;
+        let (_, count) = send(&app, "PUT", "/actors/counter/a/method/increment", "").await;
         assert_eq!(count, expected);
     }
     assert_eq!(
-        ask(&app, "PUT", "/actors/counter/b/method/get", "").await.1,
+        send(&app, "PUT", "/actors/counter/b/method/get", "")
+            .await
+            .1,
         0
     );
-    ask(&app, "DELETE", "/actors/counter/a", "").await;
+    send(&app, "DELETE", "/actors/counter/a", "").await;
     assert_eq!(
-        ask(&app, "PUT", "/actors/counter/a/method/get", "").await.1,
+        send(&app, "PUT", "/actors/counter/a/method/get", "")
+            .await
+            .1,
         0
     );
-    let (status, _) = ask(&app, "PUT", "/actors/counter/a/method/other", "").await;
+    let (status, _) = send(&app, "PUT", "/actors/counter/a/method/other", "").await;
     assert_eq!(status, StatusCode::NOT_FOUND);
 }
 
 #[tokio::test]
-async fn jobs_and_reminders_are_kept() {
+async fn records_jobs_and_reminders() {
     let app = app(&[]);
-    ask(&app, "POST", "/job/once", "{}").await;
+    send(&app, "POST", "/job/once", "{}").await;
     let path = "/actors/counter/a/method/remind/tick";
-    let (status, _) = ask(&app, "PUT", path, "{}").await;
+    let (status, _) = send(&app, "PUT", path, "{}").await;
     assert_eq!(status, StatusCode::OK);
-    let (_, received) = ask(&app, "GET", "/received", "").await;
-    let wanted = json!([{"job": "once"}, {"actor": "a", "reminder": "tick"}]);
-    assert_eq!(received, wanted);
+    let (_, received) = send(&app, "GET", "/received", "").await;
+    let expected = json!([{"job": "once"}, {"actor": "a", "reminder": "tick"}]);
+    assert_eq!(received, expected);
 }
 
-/// An application that can't keep an event must not acknowledge it.
+/// Checks that the app acknowledges an event only after the ledger app has recorded the event.
 #[tokio::test]
-async fn an_event_is_kept_in_the_ledger_before_it_is_acknowledged() {
+async fn records_event_in_ledger_before_acknowledging() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("--ledger=http://{}", listener.local_addr().unwrap());
     let ledger = app(&[]);
     let server = axum::serve(listener, ledger.clone()).into_future();
     let app = app(&[&url]);
     let event = r#"{"data": 7}"#;
-    let (_, verdict) = tokio::select! {
-        verdict = ask(&app, "POST", "/events", event) => verdict,
-        ended = server => unreachable!("{ended:?}"),
+    let (_, response) = tokio::select! {
+        response = send(&app, "POST", "/events", event) => response,
+        exited = server => unreachable!("{exited:?}"),
     };
-    assert_eq!(verdict, json!({"status": "SUCCESS"}));
-    let (_, data) = ask(&ledger, "GET", "/received/data", "").await;
+    assert_eq!(response, json!({"status": "SUCCESS"}));
+    let (_, data) = send(&ledger, "GET", "/received/data", "").await;
     assert_eq!(data, json!([7]));
-    // The server went with the select.
-    let (_, verdict) = ask(&app, "POST", "/events", event).await;
-    assert_eq!(verdict, json!({"status": "RETRY"}));
+    // The ledger's server was dropped when `select!` finished.
+    let (_, response) = send(&app, "POST", "/events", event).await;
+    assert_eq!(response, json!({"status": "RETRY"}));
 }
 
 #[tokio::test]
-async fn actors_are_hosted_unless_told_otherwise() {
+async fn hosts_actors_by_default() {
     assert_eq!(
-        ask(&app(&[]), "GET", "/dapr/config", "").await.1,
+        send(&app(&[]), "GET", "/dapr/config", "").await.1,
         json!({"entities": ["counter"]})
     );
     let without = app(&["--host-actors=false"]);
     assert_eq!(
-        ask(&without, "GET", "/dapr/config", "").await.1,
+        send(&without, "GET", "/dapr/config", "").await.1,
         json!({"entities": []})
     );
 }
 
 #[tokio::test]
-async fn events_of_the_subscribed_topics_are_kept() {
+async fn records_events_of_subscribed_topics() {
     let app = app(&["--topics=orders,news"]);
-    let (_, subscriptions) = ask(&app, "GET", "/dapr/subscribe", "").await;
+    let (_, subscriptions) = send(&app, "GET", "/dapr/subscribe", "").await;
     assert_eq!(subscriptions[1]["topic"], "news");
     let route = subscriptions[0]["route"].as_str().unwrap();
-    let (_, answer) = ask(&app, "POST", route, r#"{"id":"1"}"#).await;
-    assert_eq!(answer, json!({"status": "SUCCESS"}));
+    let (_, response) = send(&app, "POST", route, r#"{"id":"1"}"#).await;
+    assert_eq!(response, json!({"status": "SUCCESS"}));
     assert_eq!(
-        ask(&app, "GET", "/received", "").await.1,
+        send(&app, "GET", "/received", "").await.1,
         json!([{"id": "1"}])
     );
 }
 
 #[tokio::test]
-async fn without_a_sidecar_the_gateway_is_bad() {
-    let (status, _) = ask(&app(&["--dapr-http-port=1"]), "GET", "/metadata", "").await;
+async fn returns_bad_gateway_without_sidecar() {
+    let (status, _) = send(&app(&["--dapr-http-port=1"]), "GET", "/metadata", "").await;
     assert_eq!(status, StatusCode::BAD_GATEWAY);
 }
 
 #[tokio::test]
-async fn a_load_counts_its_calls_and_tells_the_failures() {
+async fn load_counts_calls_and_reports_failures() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     let server = axum::serve(listener, app(&[])).into_future();
@@ -126,8 +130,8 @@ async fn a_load_counts_its_calls_and_tells_the_failures() {
     let app = app(&[]);
     let load = load.to_string();
     let (_, outcome) = tokio::select! {
-        outcome = ask(&app, "POST", "/load", &load) => outcome,
-        ended = server => unreachable!("{ended:?}"),
+        outcome = send(&app, "POST", "/load", &load) => outcome,
+        exited = server => unreachable!("{exited:?}"),
     };
     assert_eq!(
         (&outcome["calls"], &outcome["failed"]),
@@ -141,13 +145,13 @@ async fn a_load_counts_its_calls_and_tells_the_failures() {
     );
 }
 
-/// A sidecar that answers with what it was asked.
+/// Fake sidecar handler that returns the request's method, path and body.
 async fn echo(method: axum::http::Method, uri: axum::http::Uri, body: String) -> Json<Value> {
     Json(json!([method.as_str(), uri.path(), body]))
 }
 
 #[tokio::test]
-async fn calls_go_to_the_sidecar_s_api() {
+async fn forwards_calls_to_sidecar_api() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
     let sidecar = axum::serve(listener, Router::new().fallback(any(echo))).into_future();
@@ -201,10 +205,10 @@ async fn calls_go_to_the_sidecar_s_api() {
             ("GET", "/metadata", "", json!(["GET", "/v1.0/metadata", ""])),
         ] {
             assert_eq!(
-                ask(&app, method, path, body).await,
+                send(&app, method, path, body).await,
                 (StatusCode::OK, expected)
             );
         }
     };
-    tokio::select! { () = calls => {}, ended = sidecar => ended.unwrap() }
+    tokio::select! { () = calls => {}, exited = sidecar => exited.unwrap() }
 }

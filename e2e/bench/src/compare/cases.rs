@@ -1,4 +1,5 @@
-//! The pods to compare, and the differences that are meant to be: `cases.yaml`.
+//! Parses `cases.yaml`. The file lists the test pods and the intended differences between Trilby's
+//! and Dapr's injectors.
 
 use std::collections::BTreeMap;
 
@@ -6,20 +7,21 @@ use anyhow::{Context, Result};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-/// The whole file.
+/// The contents of `cases.yaml`.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Cases {
-    /// What is in the cluster.
+    /// Kubernetes objects to create before the comparison.
     pub(super) objects: Vec<Value>,
     groups: Vec<Group>,
     pub(super) intended: Vec<Intended>,
 }
 
-/// Pods that have most in common.
+/// A group of cases that share their settings and differ in at most one annotation.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Group {
+    /// The name of the group, which is the prefix of its case names.
     #[serde(default)]
     called: String,
     #[serde(default = "namespace")]
@@ -28,18 +30,20 @@ struct Group {
     user: Value,
     #[serde(default)]
     injector: Settings,
-    /// Those of `dapr.io/`, in all pods of the group; `null` takes one away.
+    /// Annotations for all pods of the group, without the `dapr.io/` prefix. `null` removes an
+    /// annotation.
     #[serde(default)]
     annotations: Map<String, Value>,
-    /// What differs from the usual pod, as a merge patch (RFC 7386).
+    /// A JSON merge patch (RFC 7386) that is applied to the base pod.
     #[serde(default)]
     pod: Value,
-    /// Annotations of `dapr.io/`, each value in a pod of its own; without any, one pod.
+    /// The values to test for each annotation. Keys omit the `dapr.io/` prefix. Each value gets its
+    /// own pod. If the map is empty, the group has a single pod.
     #[serde(default)]
     each: BTreeMap<String, Vec<String>>,
 }
 
-/// What both injectors are told, beside what they always are.
+/// Additional arguments and environment variables for both injectors.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(super) struct Settings {
@@ -47,7 +51,8 @@ pub(super) struct Settings {
     pub(super) environment: BTreeMap<String, String>,
 }
 
-/// One pod, and who makes it where.
+/// One test case for the injectors. It consists of a pod, the pod's namespace, the requesting user
+/// and the injector settings.
 #[derive(Clone, Debug)]
 pub(super) struct Case {
     pub(super) name: String,
@@ -57,14 +62,14 @@ pub(super) struct Case {
     pub(super) pod: Value,
 }
 
-/// A difference that is meant to be, and occurs in each of its cases.
+/// An intended difference between the injectors. It must occur in each of the listed cases.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Intended {
     pub(super) name: String,
     pub(super) reason: String,
     pub(super) cases: Vec<String>,
-    /// The only places where they may differ, with all that is below.
+    /// The only field paths at which the pods may differ. A path includes its nested fields.
     at: Vec<String>,
 }
 
@@ -80,14 +85,15 @@ fn user() -> Value {
 
 impl Cases {
     pub(super) fn read() -> Result<Self> {
-        trilby_config::yaml::from_str(include_str!("cases.yaml")).context("read cases.yaml")
+        trilby_config::yaml::from_str(include_str!("cases.yaml"))
+            .context("failed to parse cases.yaml")
     }
 
     pub(super) fn all(&self) -> Vec<Case> {
         self.groups.iter().flat_map(Group::cases).collect()
     }
 
-    /// The objects as one manifest.
+    /// Returns all Kubernetes objects as one `List` manifest.
     pub(super) fn manifest(&self) -> String {
         json!({"apiVersion": "v1", "kind": "List", "items": self.objects}).to_string()
     }
@@ -105,12 +111,12 @@ impl Group {
             .iter()
             .flat_map(|(key, values)| values.iter().map(move |value| (key, value)));
         let case = |(key, value): (&String, &String)| {
-            let of = if self.called.is_empty() {
+            let prefix = if self.called.is_empty() {
                 String::new()
             } else {
                 format!("{}: ", self.called)
             };
-            self.case(format!("{of}{key}={value:?}"), Some((key, value)))
+            self.case(format!("{prefix}{key}={value:?}"), Some((key, value)))
         };
         pairs.map(case).collect()
     }
@@ -122,7 +128,7 @@ impl Group {
             .into_iter()
             .map(|(key, value)| (format!("dapr.io/{key}"), value))
             .collect();
-        let mut pod = usual_pod();
+        let mut pod = base_pod();
         json_patch::merge(&mut pod, &json!({"metadata": {"annotations": annotations}}));
         if self.pod.is_object() {
             json_patch::merge(&mut pod, &self.pod);
@@ -137,7 +143,7 @@ impl Group {
     }
 }
 
-fn usual_pod() -> Value {
+fn base_pod() -> Value {
     json!({
         "apiVersion": "v1", "kind": "Pod",
         "metadata": {
@@ -151,13 +157,14 @@ fn usual_pod() -> Value {
 // === impl Intended ===
 
 impl Intended {
-    /// Whether a difference of `case` at this place is this one.
+    /// Returns true if this intended difference applies to the test case `case` and the field path
+    /// `at`.
     pub(super) fn covers(&self, case: &str, at: &str) -> bool {
-        let below = |place: &String| {
-            at.strip_prefix(place.as_str())
+        let is_under = |path: &String| {
+            at.strip_prefix(path.as_str())
                 .is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
         };
-        self.cases.iter().any(|name| name == case) && self.at.iter().any(below)
+        self.cases.iter().any(|name| name == case) && self.at.iter().any(is_under)
     }
 }
 
@@ -167,7 +174,7 @@ mod tests {
 
     use super::*;
 
-    /// All annotations of pods that Dapr's injector reads.
+    /// All pod annotations that Dapr's injector reads.
     const ANNOTATIONS: &str = "enabled app-id app-port app-protocol app-ssl app-channel-address \
         app-max-concurrency config log-level log-as-json enable-api-logging enable-profiling \
         enable-metrics metrics-port enable-debug debug-port grpc-port internal-grpc-port \
@@ -188,7 +195,7 @@ mod tests {
         enable-native-sidecar component-container sidecar-svc-annotations";
 
     #[test]
-    fn every_annotation_is_there_with_two_values() {
+    fn every_annotation_is_tested_with_at_least_two_values() {
         let cases = Cases::read().unwrap().all();
         for annotation in ANNOTATIONS.split_whitespace() {
             let key = format!("dapr.io/{annotation}");
@@ -201,18 +208,18 @@ mod tests {
     }
 
     #[test]
-    fn names_are_unique_and_intended_differences_have_their_cases() {
+    fn case_names_are_unique_and_intended_differences_refer_to_existing_cases() {
         let cases = Cases::read().unwrap();
         let all = cases.all();
         let names: BTreeSet<&str> = all.iter().map(|case| case.name.as_str()).collect();
         assert_eq!(names.len(), all.len());
         for case in cases.intended.iter().flat_map(|intended| &intended.cases) {
-            assert!(names.contains(case.as_str()), "no case is called {case}");
+            assert!(names.contains(case.as_str()), "case {case} does not exist");
         }
     }
 
     #[test]
-    fn a_place_covers_what_is_below() {
+    fn path_covers_its_nested_fields() {
         let intended = Intended {
             name: "n".into(),
             reason: "r".into(),

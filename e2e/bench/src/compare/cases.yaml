@@ -1,7 +1,8 @@
-# The pods that both injectors are given, and the differences that are meant to be.
+# The pods that are sent to both injectors, and the intended differences between the results.
 #
-# A group's pods are the usual pod (one container, app-id app1) with the group's annotations (of
-# dapr.io/) and merge patch, one pod for each value of `each`.
+# Each group starts from the base pod, which has one container and the app ID app1. The group adds
+# its `annotations` (keys omit the dapr.io/ prefix) and applies `pod` as a merge patch. Each value
+# in `each` produces a separate pod.
 
 objects:
   - {apiVersion: v1, kind: ServiceAccount, metadata: {name: default, namespace: default}}
@@ -61,7 +62,7 @@ objects:
     spec: {type: state.a, version: v1, metadata: []}
 
 groups:
-  # Every annotation by itself: usual values, then odd ones.
+  # Each annotation in isolation, first with typical values and then with unusual ones.
   - each:
       enabled: ["true", "True", "TRUE", "yes", "1", " true", "true ", "on", "false", ""]
       app-id: [a, "1", app-2, xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx,
@@ -133,7 +134,7 @@ groups:
       component-container: ['{"image":"i"}', bad]
       sidecar-svc-annotations: ["a=b", ""]
 
-  # The same where the pod has what the annotation leans on.
+  # Annotations that depend on another annotation or on a field of the pod.
   - called: health check on
     annotations: {enable-app-health-check: "true"}
     each:
@@ -165,7 +166,7 @@ groups:
   - called: two containers and two volumes, both kinds of mounts
     pod: *volumes
     annotations: {volume-mounts: "v:/x", volume-mounts-rw: "w:/y", unix-domain-socket-path: /u}
-  - called: declared component with a folder
+  - called: declared component with a socket folder
     pod: *volumes
     annotations: {pluggable-components: comp}
     each: {pluggable-components-sockets-folder: [/o, ""], unix-domain-socket-path: [/s, /t], env: ["DAPR_COMPONENTS_SOCKETS_FOLDER=/o"]}
@@ -174,7 +175,7 @@ groups:
     annotations: {pluggable-components: comp, enable-native-sidecar: "true"}
   - called: many variables
     annotations: {env: "A=1", env-from-secret: "B=s", api-token-secret: x, app-token-secret: y}
-  - called: many settings at once
+  - called: many settings combined
     annotations:
       app-port: "8080"
       app-protocol: grpc
@@ -197,7 +198,7 @@ groups:
     annotations: {sidecar-cpu-limit: "1", sidecar-memory-limit: 128Mi, sidecar-memory-request: 64Mi}
     each: {sidecar-cpu-request: [bad, ""]}
 
-  # Components of the namespace.
+  # Pluggable components that are declared by Components in the pod's namespace.
   - called: components
     namespace: components
     annotations: {inject-pluggable-components: "true"}
@@ -207,11 +208,11 @@ groups:
       unix-domain-socket-path: [/s]
       pluggable-components: [main]
       pluggable-components-sockets-folder: [/o, ""]
-  - called: components, and the volume is there
+  - called: components in a pod that has their volume
     namespace: components
     annotations: {inject-pluggable-components: "true"}
     pod: {spec: {volumes: [{name: q, emptyDir: {}}]}}
-  - called: components not asked for
+  - called: components not requested
     namespace: components
   - called: components in a pod without volumes
     namespace: components
@@ -219,7 +220,7 @@ groups:
   - called: components and a socket in a pod without volumes
     namespace: components
     annotations: {inject-pluggable-components: "true", unix-domain-socket-path: /s}
-  - called: components beside a native sidecar
+  - called: components with a native sidecar
     namespace: components
     annotations: {inject-pluggable-components: "true", enable-native-sidecar: "true"}
     pod: *volume
@@ -232,19 +233,19 @@ groups:
     annotations: {inject-pluggable-components: "true"}
     pod: *volume
 
-  # Pods of other shapes.
+  # Pods with different metadata and specs.
   - called: pod without labels
     pod: {metadata: {labels: null}}
   - called: pod with empty labels
     pod: {metadata: {labels: {}}}
-  - called: pod with our labels
+  - called: pod with the injector's labels
     pod: {metadata: {labels: {dapr.io/app-id: x, dapr.io/sidecar-injected: "false", dapr.io/metrics-enabled: x}}}
   - called: pod without name and app-id
     annotations: {app-id: null}
     pod: {metadata: {name: null, generateName: p-}}
   - called: pod without app-id
     annotations: {app-id: null}
-  - called: pod without app-id whose name is no label
+  - called: pod without app-id whose name is not a DNS label
     annotations: {app-id: null}
     pod: {metadata: {name: a.b}}
   - called: pod without annotations
@@ -256,24 +257,24 @@ groups:
   - called: pod with init containers, native
     annotations: {enable-native-sidecar: "true"}
     pod: *init
-  - called: native sidecar beside two containers and volumes
+  - called: native sidecar with two containers and volumes
     annotations: {enable-native-sidecar: "true", unix-domain-socket-path: /t, volume-mounts: "v:/x"}
     pod: *volumes
-  - called: daprd is there
+  - called: pod already has daprd
     pod: {spec: {containers: [{name: main, image: a}, {name: daprd, image: d}]}}
-  - called: daprd is there as init container
+  - called: pod already has daprd as an init container
     pod: {spec: {initContainers: [{name: daprd, image: d, restartPolicy: Always}]}}
-  - called: daprd is there, and the app-id is bad
+  - called: pod already has daprd, and the app-id is invalid
     annotations: {app-id: "A_B"}
     pod: {spec: {containers: [{name: daprd, image: d}]}}
-  - called: container has the variables
+  - called: container already has the variables
     pod:
       spec:
         containers:
           - {name: a, image: a, env: [{name: DAPR_HTTP_PORT, value: "1"}]}
           - {name: b, image: b, env: []}
           - {name: c, image: c, env: [{name: APP_PROTOCOL, value: x}, {name: DAPR_GRPC_PORT, value: "2"}, {name: DAPR_HTTP_PORT, value: "3"}]}
-  - called: container has the socket
+  - called: container already mounts the socket
     annotations: {unix-domain-socket-path: /s}
     pod:
       spec:
@@ -291,11 +292,11 @@ groups:
     pod: *virtual
   - called: toleration without operator
     pod: {spec: {tolerations: [{key: virtual, value: x, effect: NoSchedule}]}}
-  - called: toleration of all
+  - called: toleration of all taints
     pod: {spec: {tolerations: [{operator: Exists}]}}
-  - called: toleration for some seconds
+  - called: toleration with matching tolerationSeconds
     pod: {spec: {tolerations: [{key: timed, operator: Exists, effect: NoExecute, tolerationSeconds: 60}]}}
-  - called: toleration for other seconds
+  - called: toleration with different tolerationSeconds
     pod: {spec: {tolerations: [{key: timed, operator: Exists, effect: NoExecute, tolerationSeconds: 61}]}}
   - called: Windows
     pod: {spec: {os: {name: windows}, nodeSelector: {kubernetes.io/os: windows}}}
@@ -328,7 +329,7 @@ groups:
   - called: pod of a Job, native
     annotations: {app-id: job, enable-native-sidecar: "true"}
     pod: *job
-  - called: pod of a Job, native refused
+  - called: pod of a Job, native disabled
     annotations: {app-id: job, enable-native-sidecar: "false"}
     pod: *job
   - called: pod of a Job without app-id
@@ -344,7 +345,7 @@ groups:
         hostname: db-0
         volumes: [{name: data, persistentVolumeClaim: {claimName: data-db-0}}]
         containers: [{name: db, image: db, volumeMounts: [{name: data, mountPath: /data}]}]
-  - called: pod as the API server completes it
+  - called: pod with the API server's defaults
     annotations: {app-port: "8080", config: tracing}
     pod:
       metadata: {name: null, generateName: shop-7d9f6c5b8-, namespace: default, creationTimestamp: null}
@@ -379,24 +380,24 @@ groups:
             terminationMessagePolicy: File
             volumeMounts: [{name: kube-api-access-abcde, readOnly: true, mountPath: /var/run/secrets/kubernetes.io/serviceaccount}]
 
-  # Who asks.
-  - called: asked by the Deployment's controller
+  # Different requesting users.
+  - called: requested by the Deployment's controller
     user: {username: "system:serviceaccount:kube-system:replicaset-controller", groups: ["system:authenticated"]}
-  - called: asked by the Job's controller
+  - called: requested by the Job's controller
     user: {username: "system:serviceaccount:kube-system:job-controller", groups: ["system:authenticated"]}
-  - called: asked by an allowed account
+  - called: requested by an allowed account
     user: {username: "system:serviceaccount:team-a:deployer"}
-  - called: asked by another account
+  - called: requested by another account
     user: {username: "system:serviceaccount:team-ab:deployer"}
-  - called: asked by a kubelet
+  - called: requested by a kubelet
     user: {username: "system:node:n1", groups: ["system:nodes", "system:kubelet"]}
-  - called: asked by nobody
+  - called: requested by an empty user
     user: {}
-  - called: asked by another account with a bad app-id
+  - called: requested by another account with an invalid app-id
     user: {username: "system:serviceaccount:team-ab:deployer"}
     annotations: {app-id: "A_B"}
 
-  # Injectors that are told otherwise.
+  # Injectors with non-default settings.
   - called: native by default
     injector: {environment: {NATIVE_SIDECAR_ENABLED: "true"}}
     each: {enable-native-sidecar: ["true", "false", ""], app-port: ["80"]}
@@ -414,7 +415,7 @@ groups:
       env-from-secret: [A=s]
       pluggable-components: [main]
       sidecar-seccomp-profile-type: [RuntimeDefault]
-  - called: loose sidecars
+  - called: unrestricted sidecars
     injector:
       environment:
         SIDECAR_RUN_AS_NON_ROOT: "false"
@@ -427,7 +428,7 @@ groups:
   - called: no actors and no scheduler
     injector: {arguments: [-scheduler-enabled=false], environment: {ACTORS_ENABLED: "false"}}
     each: {app-port: ["80"], placement-host-address: ["a:1", ""], scheduler-host-address: ["a:1", ""]}
-  - called: actors and reminders elsewhere
+  - called: custom actor and reminder services
     injector:
       environment:
         ACTORS_SERVICE_NAME: own
@@ -435,7 +436,7 @@ groups:
         REMINDERS_SERVICE_NAME: rem
         REMINDERS_SERVICE_ADDRESS: "own-reminders:2"
     each: {app-port: ["80"], placement-host-address: ["a:1", ""]}
-  - called: placement elsewhere
+  - called: custom placement address
     injector:
       environment:
         ACTORS_SERVICE_NAME: placement
@@ -446,58 +447,58 @@ groups:
 
 intended:
   - name: numbers beyond 32 bits
-    reason: the original keeps their low 32 bits, so that 4294967297 becomes port 1; ours ignores them with a warning
+    reason: Dapr keeps the low 32 bits, so 4294967297 becomes port 1; Trilby ignores the value with a warning
     cases: ['app-port="4294967297"', 'metrics-port="4294967297"', 'health check on: app-health-probe-timeout="4294967297"',
             'health check on: app-health-threshold="4294967300"']
     at: [spec.containers.daprd.args, spec.containers.daprd.ports.dapr-metrics]
-  - name: spelling of quantities
-    reason: the original keeps some odd spellings as they are; ours writes the same amount in its one canonical form
+  - name: format of quantities
+    reason: Dapr preserves some unusual formats; Trilby writes the same amount in canonical form
     cases: ['sidecar-cpu-request="+1"', 'sidecar-memory-limit="1E3"', 'sidecar-memory-limit="5."', 'sidecar-memory-limit="1e+3"',
             'sidecar-memory-limit="00012"']
     at: [spec.containers.daprd.resources]
-  - name: quantities without end
-    reason: ours ends at 10^29, which no machine has either
+  - name: extremely large quantities
+    reason: Trilby supports quantities only up to 10^29, which is more than any host has
     cases: ['sidecar-memory-limit="1e400"']
     at: [spec.containers.daprd.resources.limits.memory]
-  - name: secrets without name
-    reason: ours writes the empty name, the original leaves it out; both mean the same
+  - name: Secret references without a name
+    reason: Trilby writes the empty name and Dapr omits it, which is equivalent
     cases: ['env-from-secret="A=:k"', 'env-from-secret="A= s : k ,B="']
     at: [spec.containers.daprd.env.A.valueFrom.secretKeyRef.name, spec.containers.daprd.env.B.valueFrom.secretKeyRef.name]
-  - name: tolerations for some time
-    reason: the original compares the addresses of the times, so that such tolerations are never equal; ours compares the times
-    cases: [toleration for some seconds]
+  - name: tolerations with tolerationSeconds
+    reason: Dapr compares the pointers to the durations, so such tolerations never match; Trilby compares the values
+    cases: [toleration with matching tolerationSeconds]
     at: [spec.containers.daprd.args, spec.containers.daprd.command]
   - name: the pod's containers wait for a native sidecar
-    reason: with the original they start before daprd answers, and their first calls fail
+    reason: with Dapr, the containers start before daprd responds, so their first calls fail
     cases: ['enable-native-sidecar="true"', 'enable-native-sidecar="1"', "pod with init containers, native",
-            native sidecar beside two containers and volumes, "pod with hooks and a grace period, native", "pod of a Job, native",
-            components beside a native sidecar, 'native by default: app-port="80"', 'native by default: enable-native-sidecar="true"']
+            native sidecar with two containers and volumes, "pod with hooks and a grace period, native", "pod of a Job, native",
+            components with a native sidecar, 'native by default: app-port="80"', 'native by default: enable-native-sidecar="true"']
     at: [spec.initContainers.daprd.startupProbe]
-  - name: component containers beside a native sidecar
-    reason: daprd looks for their sockets once, when it starts; the original starts them after it, and a Job never ends for them
-    cases: [components beside a native sidecar]
+  - name: component containers with a native sidecar
+    reason: daprd discovers component sockets only at startup; Dapr starts these containers after daprd, and they keep a Job from completing
+    cases: [components with a native sidecar]
     at: [spec.containers.k1, spec.containers.n2, spec.initContainers.k1, spec.initContainers.n2]
-  - name: component containers as they were written
-    reason: the original adds empty resources; ours adds nothing that the Component's author did not write
+  - name: component containers are copied unchanged
+    reason: Dapr adds an empty resources field; Trilby adds only the fields that the Component specifies
     cases: ['components: app-id="app1"', 'components: app-id="other"', 'components: app-id="third"',
             'components: pluggable-components="main"', 'components: pluggable-components-sockets-folder="/o"',
             'components: pluggable-components-sockets-folder=""', 'components: unix-domain-socket-path="/s"',
-            "components, and the volume is there", components in a pod without volumes,
+            components in a pod that has their volume, components in a pod without volumes,
             components and a socket in a pod without volumes, components that share a new volume]
     at: [spec.containers.k1.resources, spec.containers.k2.resources, spec.containers.n2.resources, spec.containers.k4-of-another.resources]
   - name: no volume is lost
-    reason: in a pod without volumes the original's volume for components takes the place of those it had just added
+    reason: in a pod without volumes, Dapr's volume for components replaces the volumes that Dapr has just added
     cases: [components and a socket in a pod without volumes]
     at: [spec.volumes]
-  - name: no volume twice
-    reason: the original adds a volume once for each component container that mounts it; the API server refuses that pod
+  - name: no duplicate volumes
+    reason: Dapr adds a volume once for each component container that mounts it, and the API server rejects that pod
     cases: [components that share a new volume]
     at: [spec.volumes]
-  - name: nothing of Linux on Windows
-    reason: the API server refuses the original's pod for its security settings of Linux
+  - name: no Linux settings on Windows
+    reason: the API server rejects Dapr's pod because of its Linux-only security settings
     cases: [Windows, Windows with certificates]
     at: [spec.containers.daprd.securityContext]
   - name: no crash
-    reason: the original breaks off at a component container that is null; ours leaves it out with a warning
+    reason: Dapr aborts the request if a component container is null; Trilby skips the container with a warning
     cases: [component that is null]
-    at: [answer]
+    at: [response]

@@ -1,50 +1,51 @@
-//! Where two JSON values differ.
+//! Finds the differences between two JSON values.
 
 use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-/// One place at which the injectors' results differ; `null` where one has nothing there.
+/// One field in which the injectors' results differ. A missing field is represented as `null`.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Difference {
-    /// Members joined by dots; an item of a list goes by its name if all items have one.
+    /// The dot-separated field path. List items are identified by name if every item has one.
     pub(super) at: String,
-    pub(super) original: Value,
-    pub(super) ours: Value,
+    pub(super) dapr: Value,
+    pub(super) trilby: Value,
 }
 
-/// All places at which the values differ.
-pub(super) fn differences(original: &Value, ours: &Value) -> Vec<Difference> {
+/// Returns all fields in which the two values differ.
+pub(super) fn differences(dapr: &Value, trilby: &Value) -> Vec<Difference> {
     let mut found = Vec::new();
-    walk("", original, ours, &mut found);
+    walk("", dapr, trilby, &mut found);
     found
 }
 
-fn walk(at: &str, original: &Value, ours: &Value, found: &mut Vec<Difference>) {
-    if original == ours {
+fn walk(at: &str, dapr: &Value, trilby: &Value, found: &mut Vec<Difference>) {
+    if dapr == trilby {
         return;
     }
-    let Some(keys) = keys(original, ours) else {
+    let Some(keys) = keys(dapr, trilby) else {
         found.push(Difference {
             at: at.to_owned(),
-            original: original.clone(),
-            ours: ours.clone(),
+            dapr: dapr.clone(),
+            trilby: trilby.clone(),
         });
         return;
     };
     for key in keys {
-        let below = if at.is_empty() {
+        let child_path = if at.is_empty() {
             key.clone()
         } else {
             format!("{at}.{key}")
         };
-        walk(&below, child(original, &key), child(ours, &key), found);
+        walk(&child_path, child(dapr, &key), child(trilby, &key), found);
     }
 }
 
-/// What leads on to the parts of both; none if they are compared as a whole.
-fn keys(original: &Value, ours: &Value) -> Option<BTreeSet<String>> {
-    match (original, ours) {
+/// Returns the keys that occur in either value: the field names of objects, or the item names of
+/// lists. Returns `None` if the values must be compared as a whole.
+fn keys(dapr: &Value, trilby: &Value) -> Option<BTreeSet<String>> {
+    match (dapr, trilby) {
         (Value::Object(a), Value::Object(b)) => Some(a.keys().chain(b.keys()).cloned().collect()),
         (Value::Array(a), Value::Array(b)) => {
             let (a, b) = (names(a)?, names(b)?);
@@ -59,24 +60,24 @@ fn keys(original: &Value, ours: &Value) -> Option<BTreeSet<String>> {
     }
 }
 
-/// The names of all items, if all have one and no two the same.
+/// Returns the names of all items, or `None` unless every item has a unique name.
 fn names(list: &[Value]) -> Option<Vec<&str>> {
     let names: Vec<&str> = list
         .iter()
         .map(|item| item["name"].as_str())
         .collect::<Option<_>>()?;
-    let different: BTreeSet<&str> = names.iter().copied().collect();
-    (different.len() == names.len()).then_some(names)
+    let unique: BTreeSet<&str> = names.iter().copied().collect();
+    (unique.len() == names.len()).then_some(names)
 }
 
 fn child<'v>(value: &'v Value, key: &str) -> &'v Value {
-    const NOTHING: &Value = &Value::Null;
+    const NULL: &Value = &Value::Null;
     match value {
         Value::Array(items) => items
             .iter()
             .find(|item| item["name"] == key)
-            .unwrap_or(NOTHING),
-        other => other.get(key).unwrap_or(NOTHING),
+            .unwrap_or(NULL),
+        other => other.get(key).unwrap_or(NULL),
     }
 }
 
@@ -88,18 +89,25 @@ mod tests {
     use super::*;
 
     #[rstest]
-    #[case::same(json!({"a": [1]}), json!({"a": [1]}), &[])]
-    #[case::member(json!({"a": {"b": 1}}), json!({"a": {"b": 2}}), &["a.b"])]
-    #[case::missing(json!({"a": {"b": 1}}), json!({"a": {}}), &["a.b"])]
-    #[case::named(json!({"c": [{"name": "x", "v": 1}, {"name": "y"}]}),
+    #[case::equal(json!({"a": [1]}), json!({"a": [1]}), &[])]
+    #[case::nested_field(json!({"a": {"b": 1}}), json!({"a": {"b": 2}}), &["a.b"])]
+    #[case::missing_field(json!({"a": {"b": 1}}), json!({"a": {}}), &["a.b"])]
+    #[case::named_items(json!({"c": [{"name": "x", "v": 1}, {"name": "y"}]}),
         json!({"c": [{"name": "x", "v": 2}]}), &["c.x.v", "c.y"])]
-    #[case::order(json!({"c": [{"name": "x"}, {"name": "y"}]}),
+    #[case::reordered_items(json!({"c": [{"name": "x"}, {"name": "y"}]}),
         json!({"c": [{"name": "y"}, {"name": "x"}]}), &["c"])]
-    #[case::twice(json!({"c": [{"name": "x"}, {"name": "x"}]}), json!({"c": [{"name": "x"}]}), &["c"])]
-    #[case::no_names(json!({"c": ["x"]}), json!({"c": ["x", "y"]}), &["c"])]
-    fn finds(#[case] original: Value, #[case] ours: Value, #[case] expected: &[&str]) {
-        let found = differences(&original, &ours);
-        let at: Vec<&str> = found.iter().map(|one| one.at.as_str()).collect();
+    #[case::duplicate_names(json!({"c": [{"name": "x"}, {"name": "x"}]}), json!({"c": [{"name": "x"}]}), &["c"])]
+    #[case::unnamed_items(json!({"c": ["x"]}), json!({"c": ["x", "y"]}), &["c"])]
+    fn finds_differing_paths(
+        #[case] dapr: Value,
+        #[case] trilby: Value,
+        #[case] expected: &[&str],
+    ) {
+        let found = differences(&dapr, &trilby);
+        let at: Vec<&str> = found
+            .iter()
+            .map(|difference| difference.at.as_str())
+            .collect();
         assert_eq!(at, expected);
     }
 }

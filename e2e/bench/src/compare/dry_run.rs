@@ -1,4 +1,4 @@
-//! Whether the API server would take a pod.
+//! Checks whether the API server accepts a pod, without creating the pod.
 
 use std::path::Path;
 
@@ -7,7 +7,7 @@ use http::{Request, header::CONTENT_TYPE};
 use kube::Client;
 use serde_json::Value;
 
-/// The API server, asked what it would do.
+/// A client that sends dry-run requests to the API server.
 pub(super) struct DryRun(Client);
 
 // === impl DryRun ===
@@ -15,11 +15,13 @@ pub(super) struct DryRun(Client);
 impl DryRun {
     pub(super) async fn new(kubeconfig: &Path) -> Result<Self> {
         let client = trilby_k8s::client(Some(kubeconfig)).await;
-        client.map(Self).context("reach the API server")
+        client
+            .map(Self)
+            .context("failed to connect to the API server")
     }
 
-    /// The API server's reason against the pod, if it has one.
-    pub(super) async fn refusal(&self, namespace: &str, pod: &Value) -> Result<Option<String>> {
+    /// Returns the API server's reason for rejecting the pod, or `None` if the pod is accepted.
+    pub(super) async fn rejection(&self, namespace: &str, pod: &Value) -> Result<Option<String>> {
         let path = format!("/api/v1/namespaces/{namespace}/pods?dryRun=All");
         let request = Request::post(path)
             .header(CONTENT_TYPE, "application/json")
@@ -27,7 +29,7 @@ impl DryRun {
         match self.0.request_text(request).await {
             Ok(_) => Ok(None),
             Err(kube::Error::Api(status)) => Ok(Some(status.message.clone())),
-            Err(error) => Err(error).context("ask the API server for a pod, without making it"),
+            Err(error) => Err(error).context("failed to create the pod in dry-run mode"),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What was found out about one pod.
+//! Compares the two injectors on one pod.
 
 use std::mem::discriminant;
 
@@ -6,116 +6,128 @@ use anyhow::Result;
 use serde_json::json;
 
 use super::{
-    Both,
+    Injectors,
     cases::Case,
     difference::{Difference, differences},
-    injector::Answer,
+    injector::ReviewResult,
 };
 
-/// Where two answers differ in kind.
-const ANSWER: &str = "answer";
+/// The field path that is reported if the injectors give different kinds of response. For example,
+/// one injector patches the pod and the other denies it.
+const RESPONSE_PATH: &str = "response";
 
-/// Differs in every pod: ours has the kubelet keep the last lines of a daprd that failed.
-const EVERYWHERE: &str = ".daprd.terminationMessagePolicy";
+/// The path suffix of a field that the comparison ignores. The two injectors differ in this field
+/// for every pod. Trilby sets the field so that the kubelet keeps the last log lines of a failed
+/// daprd.
+const IGNORED_PATH: &str = ".daprd.terminationMessagePolicy";
 
-/// All that was found out about one pod.
+/// The result of comparing the two injectors on one pod.
 #[derive(Debug)]
 pub(super) struct Finding {
     pub(super) case: String,
     pub(super) differences: Vec<Difference>,
-    /// The operations of both in their order, where only that differs.
+    /// Dapr's and Trilby's lists of patch operations. Set only if the lists differ but produce the
+    /// same pod.
     pub(super) orders: Option<[Vec<String>; 2]>,
     pub(super) validity: Validity,
-    /// What is wrong whatever the original does.
+    /// Defects in Trilby's response. A defect always fails the comparison, even if the case has an
+    /// intended difference.
     pub(super) faults: Vec<String>,
 }
 
-/// Whether the API server takes the pods as they were patched.
+/// Which of the two patched pods the API server accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Validity {
     Both,
-    OnlyOurs,
-    OnlyOriginal,
+    OnlyTrilby,
+    OnlyDapr,
     Neither,
-    /// No patch to look at from at least one.
+    /// At least one injector returned no patch, so the pods were not validated.
     Unpatched,
 }
 
 // === impl Finding ===
 
 impl Finding {
-    /// Has both look at the pod of the case.
-    pub(super) async fn of(both: &Both<'_>, case: &Case) -> Result<Self> {
-        let original = both.original.answer(case, &case.pod).await?;
-        let ours = both.ours.answer(case, &case.pod).await?;
-        let mut faults = Vec::from_iter(again(both, case, &ours, "its own").await?);
-        faults.extend(again(both, case, &original, "the original's").await?);
-        let (validity, refusal) = validity(both, case, &original, &ours).await?;
-        faults.extend(refusal);
-        let differences = compare(&original, &ours);
-        let reordered = differences.is_empty() && original.order() != ours.order();
+    /// Sends the pod of `case` to both injectors and compares their responses.
+    pub(super) async fn of(injectors: &Injectors<'_>, case: &Case) -> Result<Self> {
+        let dapr = injectors.dapr.send_review(case, &case.pod).await?;
+        let trilby = injectors.trilby.send_review(case, &case.pod).await?;
+        let mut faults = Vec::from_iter(review_again(injectors, case, &trilby, "Trilby's").await?);
+        faults.extend(review_again(injectors, case, &dapr, "Dapr's").await?);
+        let (validity, rejection) = validity(injectors, case, &dapr, &trilby).await?;
+        faults.extend(rejection);
+        let differences = compare(&dapr, &trilby);
+        let reordered = differences.is_empty() && dapr.order() != trilby.order();
         Ok(Self {
             case: case.name.clone(),
             differences,
-            orders: reordered.then(|| [original.order().to_vec(), ours.order().to_vec()]),
+            orders: reordered.then(|| [dapr.order().to_vec(), trilby.order().to_vec()]),
             validity,
             faults,
         })
     }
 }
 
-fn compare(original: &Answer, ours: &Answer) -> Vec<Difference> {
-    match (original.pod(), ours.pod()) {
-        (Some(original), Some(ours)) => {
-            let mut found = differences(original, ours);
-            found.retain(|one| !one.at.ends_with(EVERYWHERE));
+fn compare(dapr: &ReviewResult, trilby: &ReviewResult) -> Vec<Difference> {
+    match (dapr.pod(), trilby.pod()) {
+        (Some(dapr), Some(trilby)) => {
+            let mut found = differences(dapr, trilby);
+            found.retain(|difference| !difference.at.ends_with(IGNORED_PATH));
             found
         }
-        // What a denial says is each maker's own.
-        _ if discriminant(original) == discriminant(ours) => vec![],
+        // The text of a denial is not compared, because each implementation has its own wording.
+        _ if discriminant(dapr) == discriminant(trilby) => vec![],
         _ => vec![Difference {
-            at: ANSWER.into(),
-            original: json!(original.told()),
-            ours: json!(ours.told()),
+            at: RESPONSE_PATH.into(),
+            dapr: json!(dapr.describe()),
+            trilby: json!(trilby.describe()),
         }],
     }
 }
 
-/// Has ours look at a patched pod, as the API server may: it must leave it as it is.
-async fn again(
-    both: &Both<'_>,
+/// Checks that Trilby's injector allows an already patched pod and leaves it unchanged. The API
+/// server may send such a pod to the injector again. Returns a description of the defect if the
+/// check fails.
+async fn review_again(
+    injectors: &Injectors<'_>,
     case: &Case,
-    answer: &Answer,
-    whose: &str,
+    first: &ReviewResult,
+    patched_by: &str,
 ) -> Result<Option<String>> {
-    let Some(pod) = answer.pod() else {
+    let Some(pod) = first.pod() else {
         return Ok(None);
     };
-    let second = both.ours.answer(case, pod).await?;
-    let unchanged = matches!(second, Answer::Unpatched);
-    Ok((!unchanged).then(|| format!("ours reviews a pod with {whose} patch: {}", second.told())))
+    let second = injectors.trilby.send_review(case, pod).await?;
+    let unchanged = matches!(second, ReviewResult::Unpatched);
+    Ok((!unchanged).then(|| {
+        format!(
+            "Trilby's response to a pod that already has {patched_by} patch: {}",
+            second.describe()
+        )
+    }))
 }
 
-/// Also the fault, where ours is refused though the original's is taken.
+/// Validates both patched pods on the API server. Also returns a description of the defect if the
+/// API server accepts Dapr's pod but rejects Trilby's.
 async fn validity(
-    both: &Both<'_>,
+    injectors: &Injectors<'_>,
     case: &Case,
-    original: &Answer,
-    ours: &Answer,
+    dapr: &ReviewResult,
+    trilby: &ReviewResult,
 ) -> Result<(Validity, Option<String>)> {
-    let (Some(original), Some(ours)) = (original.pod(), ours.pod()) else {
+    let (Some(dapr), Some(trilby)) = (dapr.pod(), trilby.pod()) else {
         return Ok((Validity::Unpatched, None));
     };
-    let original = both.dry_run.refusal(&case.namespace, original).await?;
-    let ours = both.dry_run.refusal(&case.namespace, ours).await?;
-    Ok(match (original, ours) {
+    let dapr = injectors.dry_run.rejection(&case.namespace, dapr).await?;
+    let trilby = injectors.dry_run.rejection(&case.namespace, trilby).await?;
+    Ok(match (dapr, trilby) {
         (None, None) => (Validity::Both, None),
-        (Some(_), None) => (Validity::OnlyOurs, None),
+        (Some(_), None) => (Validity::OnlyTrilby, None),
         (Some(_), Some(_)) => (Validity::Neither, None),
         (None, Some(reason)) => {
-            let fault =
-                format!("the API server takes the original's pod and refuses ours: {reason}");
-            (Validity::OnlyOriginal, Some(fault))
+            let fault = format!("the API server accepts Dapr's pod but rejects Trilby's: {reason}");
+            (Validity::OnlyDapr, Some(fault))
         }
     })
 }

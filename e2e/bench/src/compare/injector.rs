@@ -1,4 +1,4 @@
-//! One started injector, and what it answers.
+//! Runs one injector and parses its responses to admission reviews.
 
 use anyhow::{Context, Result};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
@@ -10,13 +10,15 @@ use super::cases::{Case, Settings};
 use crate::{
     dialer::Dialer,
     running::Running,
-    service::{Maker, Service},
+    service::{Implementation, Service},
     stage::Stage,
     webhook::{Webhook, review},
 };
 
-/// Both are told this beside what the stage tells them. What only ours can do is off: what is on by
-/// itself would make every pod differ, for a reason that is written in docs/concepts/injection.md.
+/// Environment variables for both injectors, in addition to the variables that [`Stage`] sets.
+///
+/// Features that only Trilby has are disabled. With their default settings, the two injectors would
+/// patch every pod differently. docs/concepts/injection.md explains those defaults.
 const ENVIRONMENT: [(&str, &str); 6] = [
     ("KUBE_CLUSTER_DOMAIN", "cluster.local"),
     (
@@ -30,27 +32,28 @@ const ENVIRONMENT: [(&str, &str); 6] = [
     ("SIDECAR_SECCOMP_RUNTIME_DEFAULT", "false"),
 ];
 
-/// A started injector.
+/// A running injector.
 pub(super) struct Injector {
     _running: Running,
     dialer: Dialer,
 }
 
-/// What an injector makes of a pod.
+/// An injector's response to the admission review of a pod.
 #[derive(Debug)]
-pub(super) enum Answer {
-    /// Allowed, with the pod after the patch, and the patch's operations and paths in order.
+pub(super) enum ReviewResult {
+    /// The pod was allowed with a patch. `pod` is the patched pod. `order` lists the type and path
+    /// of each patch operation.
     Patched { pod: Value, order: Vec<String> },
-    /// Allowed as it is.
+    /// The pod was allowed without a patch.
     Unpatched,
-    /// Refused with this message.
+    /// The pod was denied with this message.
     Denied(String),
-    /// The connection broke off.
-    Silent,
+    /// The connection was closed without a response.
+    NoResponse,
 }
 
 #[derive(Deserialize)]
-struct Reviewed {
+struct AdmissionReview {
     response: Response,
 }
 
@@ -71,12 +74,16 @@ struct Status {
 // === impl Injector ===
 
 impl Injector {
-    pub(super) async fn start(stage: &Stage, maker: Maker, told: &Settings) -> Result<Self> {
-        let (mut launch, site) = stage.launch(Service::Injector, maker)?;
-        let always = ENVIRONMENT.map(|(name, value)| (name.to_owned(), value.to_owned()));
-        launch.environment.extend(always);
-        launch.environment.extend(told.environment.clone());
-        launch.arguments.extend(told.arguments.clone());
+    pub(super) async fn start(
+        stage: &Stage,
+        implementation: Implementation,
+        settings: &Settings,
+    ) -> Result<Self> {
+        let (mut launch, site) = stage.launch(Service::Injector, implementation)?;
+        let common = ENVIRONMENT.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        launch.environment.extend(common);
+        launch.environment.extend(settings.environment.clone());
+        launch.arguments.extend(settings.arguments.clone());
         let (running, _) = launch.start_healthy(site.healthz).await?;
         Ok(Self {
             _running: running,
@@ -84,25 +91,30 @@ impl Injector {
         })
     }
 
-    /// The answer to the review of `pod`, made as the case says. On a connection of its own, for
-    /// one that breaks off must not be the next pod's.
-    pub(super) async fn answer(&self, case: &Case, pod: &Value) -> Result<Answer> {
+    /// Sends an admission review for `pod`. The namespace and the user come from `case`.
+    ///
+    /// Each review uses a new connection, so that a broken connection does not affect the next pod.
+    pub(super) async fn send_review(&self, case: &Case, pod: &Value) -> Result<ReviewResult> {
         let mut webhook = Webhook::connect(&self.dialer).await?;
         let review = review(pod, &case.namespace, &case.user);
         match webhook.review(review).await {
-            Ok(body) => Answer::read(&body, pod)
-                .with_context(|| format!("read {}", String::from_utf8_lossy(&body))),
-            Err(error) if error.is::<hyper::Error>() => Ok(Answer::Silent),
+            Ok(body) => ReviewResult::read(&body, pod).with_context(|| {
+                format!(
+                    "failed to parse the response {}",
+                    String::from_utf8_lossy(&body)
+                )
+            }),
+            Err(error) if error.is::<hyper::Error>() => Ok(ReviewResult::NoResponse),
             Err(error) => Err(error),
         }
     }
 }
 
-// === impl Answer ===
+// === impl ReviewResult ===
 
-impl Answer {
+impl ReviewResult {
     fn read(body: &[u8], pod: &Value) -> Result<Self> {
-        let Reviewed { response } = serde_json::from_slice(body)?;
+        let AdmissionReview { response } = serde_json::from_slice(body)?;
         match response.patch {
             _ if !response.allowed => Ok(Self::Denied(response.status.message)),
             None => Ok(Self::Unpatched),
@@ -113,22 +125,22 @@ impl Answer {
     fn patched(patch: &[u8], pod: &Value) -> Result<Self> {
         let patch: Patch = serde_json::from_slice(patch)?;
         let mut pod = pod.clone();
-        json_patch::patch(&mut pod, &patch).context("apply the patch")?;
-        let order = patch.0.iter().map(described).collect();
+        json_patch::patch(&mut pod, &patch).context("failed to apply the patch")?;
+        let order = patch.0.iter().map(describe_operation).collect();
         Ok(Self::Patched { pod, order })
     }
 
-    /// In words.
-    pub(super) fn told(&self) -> String {
+    /// Returns a short description of the response, for messages.
+    pub(super) fn describe(&self) -> String {
         match self {
             Self::Patched { .. } => "patched".into(),
-            Self::Unpatched => "allowed as it is".into(),
+            Self::Unpatched => "allowed without a patch".into(),
             Self::Denied(message) => format!("denied: {message}"),
-            Self::Silent => "no answer".into(),
+            Self::NoResponse => "no response".into(),
         }
     }
 
-    /// The pod after the patch.
+    /// Returns the patched pod, or `None` if the response has no patch.
     pub(super) const fn pod(&self) -> Option<&Value> {
         match self {
             Self::Patched { pod, .. } => Some(pod),
@@ -136,7 +148,7 @@ impl Answer {
         }
     }
 
-    /// The operations in order.
+    /// Returns the patch operations in order.
     pub(super) fn order(&self) -> &[String] {
         match self {
             Self::Patched { order, .. } => order,
@@ -145,7 +157,7 @@ impl Answer {
     }
 }
 
-fn described(operation: &PatchOperation) -> String {
+fn describe_operation(operation: &PatchOperation) -> String {
     let kind = match operation {
         PatchOperation::Add(_) => "add",
         PatchOperation::Remove(_) => "remove",
@@ -163,16 +175,19 @@ mod tests {
 
     use super::*;
 
-    fn read(response: &Value) -> Answer {
+    fn read(response: &Value) -> ReviewResult {
         let review = json!({"response": response}).to_string();
-        Answer::read(review.as_bytes(), &json!({"spec": {}})).unwrap()
+        ReviewResult::read(review.as_bytes(), &json!({"spec": {}})).unwrap()
     }
 
     #[test]
-    fn reads_answers() {
-        assert!(matches!(read(&json!({"allowed": true})), Answer::Unpatched));
+    fn parses_responses() {
+        assert!(matches!(
+            read(&json!({"allowed": true})),
+            ReviewResult::Unpatched
+        ));
         let denied = read(&json!({"allowed": false, "status": {"message": "no"}}));
-        assert!(matches!(denied, Answer::Denied(message) if message == "no"));
+        assert!(matches!(denied, ReviewResult::Denied(message) if message == "no"));
         let patch = json!([{"op": "add", "path": "/spec/a", "value": 1}]).to_string();
         let patched = read(&json!({"allowed": true, "patch": STANDARD.encode(patch)}));
         assert_eq!(patched.pod(), Some(&json!({"spec": {"a": 1}})));

@@ -1,4 +1,4 @@
-//! What all findings come to.
+//! Summarizes the findings of all cases.
 
 use std::fmt::{self, Display, Formatter};
 
@@ -10,10 +10,10 @@ use super::{
     finding::{Finding, Validity},
 };
 
-/// A value is shown this far.
-const LONGEST: usize = 300;
+/// Maximum length of a printed value, in characters.
+const MAX_VALUE_LEN: usize = 300;
 
-/// All findings beside what was meant to be.
+/// The findings of all cases, together with the intended differences.
 pub(super) struct Summary<'a> {
     findings: &'a [Finding],
     intended: &'a [Intended],
@@ -26,15 +26,15 @@ impl<'a> Summary<'a> {
         Self { findings, intended }
     }
 
-    /// What must not be, one line each: differences without a reason, reasons without a
-    /// difference, and faults.
+    /// Returns one line per problem. A problem is an unintended difference between the injectors,
+    /// an intended difference that did not occur, or a defect in Trilby's response.
     pub(super) fn problems(&self) -> Vec<String> {
         let unexpected = self.findings.iter().flat_map(|finding| {
             let differences = finding
                 .differences
                 .iter()
-                .filter(|one| !self.is_intended(finding, one))
-                .map(|one| format!("{}: {}", finding.case, shown(one)));
+                .filter(|difference| !self.is_intended(finding, difference))
+                .map(|difference| format!("{}: {}", finding.case, format_difference(difference)));
             let faults = finding
                 .faults
                 .iter()
@@ -44,7 +44,7 @@ impl<'a> Summary<'a> {
         unexpected.chain(self.missed()).collect()
     }
 
-    /// Intended differences that some of their cases don't show.
+    /// Returns a message for each case in which an intended difference did not occur.
     fn missed(&self) -> impl Iterator<Item = String> {
         self.intended.iter().flat_map(|intended| {
             let missed = intended
@@ -56,66 +56,72 @@ impl<'a> Summary<'a> {
     }
 
     fn occurs(&self, intended: &Intended, case: &str) -> bool {
-        let mut of_case = self.findings.iter().filter(|finding| finding.case == case);
-        of_case.any(|finding| {
+        let mut findings = self.findings.iter().filter(|finding| finding.case == case);
+        findings.any(|finding| {
             let mut differences = finding.differences.iter();
-            differences.any(|one| intended.covers(case, &one.at))
+            differences.any(|difference| intended.covers(case, &difference.at))
         })
     }
 
     fn is_intended(&self, finding: &Finding, difference: &Difference) -> bool {
         let mut intended = self.intended.iter();
-        intended.any(|one| one.covers(&finding.case, &difference.at))
+        intended.any(|entry| entry.covers(&finding.case, &difference.at))
     }
 
-    fn count(&self, wanted: impl Fn(&Finding) -> bool) -> usize {
-        self.findings.iter().filter(|one| wanted(one)).count()
+    fn count(&self, predicate: impl Fn(&Finding) -> bool) -> usize {
+        self.findings
+            .iter()
+            .filter(|finding| predicate(finding))
+            .count()
     }
 
-    fn counts(&self, to: &mut Formatter<'_>) -> fmt::Result {
-        let mut line = |what: &str, count: usize| writeln!(to, "{what:<36} {count:>4}");
+    fn counts(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        let mut line = |label: &str, count: usize| writeln!(f, "{label:<36} {count:>4}");
         let equal = self.count(|finding| finding.differences.is_empty());
         line("pods", self.findings.len())?;
         line("  equal", equal)?;
         line(
-            "    in another order",
-            self.count(|one| one.orders.is_some()),
+            "    in a different order",
+            self.count(|finding| finding.orders.is_some()),
         )?;
         line("  different", self.findings.len() - equal)?;
         line(
             "patched by both",
-            self.count(|one| one.validity != Validity::Unpatched),
+            self.count(|finding| finding.validity != Validity::Unpatched),
         )?;
-        for (what, validity) in [
-            ("  both taken by the API server", Validity::Both),
-            ("  only ours taken", Validity::OnlyOurs),
-            ("  only the original's taken", Validity::OnlyOriginal),
-            ("  neither taken", Validity::Neither),
+        for (label, validity) in [
+            ("  both accepted by the API server", Validity::Both),
+            ("  only Trilby's accepted", Validity::OnlyTrilby),
+            ("  only Dapr's accepted", Validity::OnlyDapr),
+            ("  neither accepted", Validity::Neither),
         ] {
-            line(what, self.count(|finding| finding.validity == validity))?;
+            line(label, self.count(|finding| finding.validity == validity))?;
         }
         Ok(())
     }
 
-    fn reasons(&self, to: &mut Formatter<'_>) -> fmt::Result {
-        writeln!(to, "\nIntended differences:")?;
+    fn reasons(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        writeln!(f, "\nIntended differences:")?;
         for intended in self.intended {
             let (pods, name, reason) = (intended.cases.len(), &intended.name, &intended.reason);
-            writeln!(to, "{pods:>4} {name}: {reason}")?;
+            writeln!(f, "{pods:>4} {name}: {reason}")?;
         }
         Ok(())
     }
 
-    fn orders(&self, to: &mut Formatter<'_>) -> fmt::Result {
-        writeln!(to, "\nOperations in another order, with the same result:")?;
+    fn orders(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        writeln!(
+            f,
+            "\nOperations in a different order, with the same result:"
+        )?;
         for finding in self.findings {
             let mut pairs = finding
                 .orders
                 .iter()
-                .flat_map(|[original, ours]| original.iter().zip(ours));
-            if let Some((original, ours)) = pairs.find(|(original, ours)| original != ours) {
+                .flat_map(|[dapr, trilby]| dapr.iter().zip(trilby));
+            if let Some((dapr, trilby)) = pairs.find(|(dapr, trilby)| dapr != trilby) {
                 let case = &finding.case;
-                writeln!(to, "     {case}: original {original}, where ours {ours}")?;
+                writeln!(f, "     {case}: Dapr {dapr}, Trilby {trilby}")?;
             }
         }
         Ok(())
@@ -123,26 +129,27 @@ impl<'a> Summary<'a> {
 }
 
 impl Display for Summary<'_> {
-    fn fmt(&self, to: &mut Formatter<'_>) -> fmt::Result {
-        self.counts(to)?;
-        self.reasons(to)?;
-        self.orders(to)
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        self.counts(f)?;
+        self.reasons(f)?;
+        self.orders(f)
     }
 }
 
-fn shown(difference: &Difference) -> String {
-    let (original, ours) = trimmed(&difference.original, &difference.ours);
-    let [original, ours] = [original, ours].map(|value| {
+fn format_difference(difference: &Difference) -> String {
+    let (dapr, trilby) = trimmed(&difference.dapr, &difference.trilby);
+    let [dapr, trilby] = [dapr, trilby].map(|value| {
         let text = value.to_string();
-        text.chars().take(LONGEST).collect::<String>()
+        text.chars().take(MAX_VALUE_LEN).collect::<String>()
     });
-    format!("{}: original {original}, ours {ours}", difference.at)
+    format!("{}: Dapr {dapr}, Trilby {trilby}", difference.at)
 }
 
-/// Of two lists, what is between their equal beginnings and ends.
-fn trimmed(original: &Value, ours: &Value) -> (Value, Value) {
-    let (Value::Array(a), Value::Array(b)) = (original, ours) else {
-        return (original.clone(), ours.clone());
+/// If both values are lists, removes the leading and trailing items that they have in common.
+/// Otherwise, returns the values unchanged.
+fn trimmed(dapr: &Value, trilby: &Value) -> (Value, Value) {
+    let (Value::Array(a), Value::Array(b)) = (dapr, trilby) else {
+        return (dapr.clone(), trilby.clone());
     };
     let begin = a.iter().zip(b).take_while(|(a, b)| a == b).count();
     let (a, b) = (&a[begin..], &b[begin..]);
@@ -161,8 +168,8 @@ mod tests {
     fn finding(at: Option<&str>) -> Finding {
         let difference = |at: &str| Difference {
             at: at.into(),
-            original: json!(1),
-            ours: json!(2),
+            dapr: json!(1),
+            trilby: json!(2),
         };
         Finding {
             case: "c".into(),
@@ -175,9 +182,12 @@ mod tests {
 
     #[rstest]
     #[case::as_intended(Some("a.b"), &[])]
-    #[case::elsewhere(Some("x"), &["c: x: original 1, ours 2", "c: did not differ as intended (n)"])]
-    #[case::not_at_all(None, &["c: did not differ as intended (n)"])]
-    fn reports_what_must_not_be(#[case] at: Option<&str>, #[case] expected: &[&str]) {
+    #[case::at_another_path(Some("x"), &["c: x: Dapr 1, Trilby 2", "c: did not differ as intended (n)"])]
+    #[case::no_difference(None, &["c: did not differ as intended (n)"])]
+    fn reports_unintended_and_missing_differences(
+        #[case] at: Option<&str>,
+        #[case] expected: &[&str],
+    ) {
         let intended: Vec<Intended> =
             trilby_config::yaml::from_str("[{name: n, reason: r, cases: [c], at: [a]}]").unwrap();
         let findings = [finding(at)];
@@ -185,13 +195,16 @@ mod tests {
     }
 
     #[test]
-    fn shows_only_the_difference_of_lists() {
+    fn prints_only_the_differing_items_of_lists() {
         let difference = Difference {
             at: "args".into(),
-            original: json!(["a", "b", "c"]),
-            ours: json!(["a", "c"]),
+            dapr: json!(["a", "b", "c"]),
+            trilby: json!(["a", "c"]),
         };
-        assert_eq!(shown(&difference), "args: original [\"b\"], ours []");
+        assert_eq!(
+            format_difference(&difference),
+            "args: Dapr [\"b\"], Trilby []"
+        );
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Callers that each wait for an answer before they ask again.
+//! A closed-loop load generator: each caller waits for a response before it sends the next request.
 
 use std::time::Duration;
 
@@ -8,51 +8,53 @@ use tokio::time::Instant;
 
 use crate::{figures::Figure, usage};
 
-/// Before it is measured: caches fill, the collector of the original finds its pace.
+/// Duration of the warm-up before each measurement. The warm-up load fills caches and lets Dapr's
+/// garbage collector stabilize.
 const WARM_UP: Duration = Duration::from_secs(1);
 
-/// Someone with a connection.
+/// A client that generates load.
 pub(crate) trait Caller {
-    /// Asks once; an answer that is not the wanted one is an error.
+    /// Sends one request. Returns an error if the response is not the expected one.
     async fn call(&mut self) -> Result<()>;
 }
 
-/// What some time under load came to.
+/// The raw measurements of one load test.
 #[derive(Debug)]
 pub(super) struct Outcome {
-    pub(super) taken: Duration,
-    /// Of the called process.
+    pub(super) elapsed: Duration,
+    /// CPU time that the server process used.
     pub(super) cpu: Duration,
-    /// Of each call, sorted.
+    /// The latency of each call, in ascending order.
     pub(super) latencies: Vec<Duration>,
 }
 
-/// Lets all callers call process `pid` at the same time, for so long.
+/// Runs all callers concurrently for `time`, after a warm-up. Returns the throughput and latency of
+/// the calls, and the CPU usage of the server process `pid`.
 pub(super) async fn drive<C: Caller>(
-    what: &str,
+    name: &str,
     pid: u32,
     mut callers: Vec<C>,
     time: Duration,
 ) -> Result<Vec<Figure>> {
     call_all(&mut callers, WARM_UP).await?;
-    let (begun, before) = (Instant::now(), usage::cpu(pid)?);
+    let (started_at, before) = (Instant::now(), usage::cpu(pid)?);
     let latencies = call_all(&mut callers, time).await?;
     let outcome = Outcome {
-        taken: begun.elapsed(),
+        elapsed: started_at.elapsed(),
         cpu: usage::cpu(pid)?.saturating_sub(before),
         latencies,
     };
-    outcome.figures(&format!("{what}, {} at once", callers.len()))
+    outcome.figures(&format!("{name}, concurrency {}", callers.len()))
 }
 
-/// Lets all callers call at the same time, and returns the sorted latencies.
+/// Runs all callers concurrently for `time`, and returns the sorted latencies.
 pub(crate) async fn call_all<C: Caller>(
     callers: &mut [C],
     time: Duration,
 ) -> Result<Vec<Duration>> {
     let end = Instant::now() + time;
-    let each = try_join_all(callers.iter_mut().map(|caller| call_until(caller, end)));
-    let mut latencies = each.await?.concat();
+    let calls = try_join_all(callers.iter_mut().map(|caller| call_until(caller, end)));
+    let mut latencies = calls.await?.concat();
     latencies.sort_unstable();
     Ok(latencies)
 }
@@ -60,9 +62,9 @@ pub(crate) async fn call_all<C: Caller>(
 async fn call_until<C: Caller>(caller: &mut C, end: Instant) -> Result<Vec<Duration>> {
     let mut latencies = Vec::new();
     while Instant::now() < end {
-        let begun = Instant::now();
+        let started_at = Instant::now();
         caller.call().await?;
-        latencies.push(begun.elapsed());
+        latencies.push(started_at.elapsed());
     }
     Ok(latencies)
 }
@@ -70,17 +72,17 @@ async fn call_until<C: Caller>(caller: &mut C, end: Instant) -> Result<Vec<Durat
 // === impl Outcome ===
 
 impl Outcome {
-    pub(super) fn figures(&self, what: &str) -> Result<Vec<Figure>> {
+    pub(super) fn figures(&self, name: &str) -> Result<Vec<Figure>> {
         ensure!(
             !self.latencies.is_empty(),
-            "{what}: no call was answered in time"
+            "{name}: no call completed in time"
         );
         let rate = |time: Duration| f64::from(self.calls()) / time.as_secs_f64();
         Ok(vec![
-            Figure::new(what, "/s", rate(self.taken)),
-            Figure::new(format!("{what}, CPU per call"), "µs", 1e6 / rate(self.cpu)),
-            Figure::millis(format!("{what}, p50"), quantile(&self.latencies, 50)),
-            Figure::millis(format!("{what}, p99"), quantile(&self.latencies, 99)),
+            Figure::new(name, "/s", rate(self.elapsed)),
+            Figure::new(format!("{name}, CPU per call"), "µs", 1e6 / rate(self.cpu)),
+            Figure::millis(format!("{name}, p50"), quantile(&self.latencies, 50)),
+            Figure::millis(format!("{name}, p99"), quantile(&self.latencies, 99)),
         ])
     }
 
@@ -89,7 +91,8 @@ impl Outcome {
     }
 }
 
-/// Returns the latency that `percent` of the sorted latencies do not exceed, or zero if there is none.
+/// Returns the given percentile of the sorted latencies (nearest rank), or zero if the slice is
+/// empty.
 pub(crate) fn quantile(sorted: &[Duration], percent: usize) -> Duration {
     let rank = (sorted.len() * percent).div_ceil(100).max(1);
     sorted.get(rank - 1).copied().unwrap_or_default()
@@ -111,14 +114,14 @@ mod tests {
 
     fn outcome(calls: u64) -> Outcome {
         Outcome {
-            taken: Duration::from_secs(2),
+            elapsed: Duration::from_secs(2),
             cpu: Duration::from_millis(500),
             latencies: (1..=calls).map(Duration::from_millis).collect(),
         }
     }
 
     #[test]
-    fn figures_of_a_hundred_calls() {
+    fn computes_rate_cpu_and_percentiles() {
         let figures = outcome(100).figures("x").unwrap();
         let values: Vec<f64> = figures.iter().map(|figure| figure.value).collect();
         assert_eq!(values, [50.0, 5000.0, 50.0, 99.0]);
@@ -126,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn quantiles_of_one_call_are_that_call() {
+    fn quantiles_of_a_single_call_equal_its_latency() {
         assert_eq!(
             quantile(&outcome(1).latencies, 50),
             Duration::from_millis(1)
@@ -138,7 +141,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn callers_call_at_the_same_time_until_one_fails() {
+    async fn runs_callers_concurrently_and_fails_if_one_fails() {
         let time = Duration::from_millis(30);
         let calls = call_all(&mut [Sleeper(1), Sleeper(2)], time).await.unwrap();
         assert!(calls.is_sorted() && calls.len() > 2, "{calls:?}");

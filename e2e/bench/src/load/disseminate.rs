@@ -1,4 +1,4 @@
-//! Tables, as placement spreads them when a sidecar comes or goes.
+//! Measures how fast placement disseminates its tables when a sidecar joins or leaves.
 
 mod crowd;
 mod http2;
@@ -11,21 +11,23 @@ use std::{
 use anyhow::Result;
 use tokio::{task::LocalSet, time::sleep};
 
-use self::crowd::{Crowd, Way};
+use self::crowd::{Crowd, Transport};
 use crate::{
     dialer::Dialer,
-    figures::Figure,
-    service::{Maker, Service, Site},
+    figures::{Figure, median},
+    service::{Implementation, Service, Site},
     stage::Stage,
     usage,
 };
 
-/// Simulated sidecars, and how often one comes and goes.
+/// The size of one test: the number of simulated sidecars, and how many times an extra sidecar
+/// joins and leaves.
 #[derive(Clone, Copy)]
 struct Size {
     sidecars: usize,
-    turns: u32,
-    /// With TLS the simulation has as much to do as the server.
+    cycles: u32,
+    /// True if the sidecars use mTLS. With mTLS, the simulation does as much work as the placement
+    /// server that it measures.
     tls: bool,
 }
 
@@ -37,99 +39,115 @@ const SIZES: [Size; 6] = [
     Size::tls(500, 10),
     Size::tls(2_000, 3),
 ];
-/// The sizes of a quick run.
+/// The test sizes for `--quick`.
 const QUICK_SIZES: [Size; 1] = [Size::plain(500, 20)];
-/// Between two steps.
+/// Pause after a sidecar joins or leaves, before the next join or leave.
 const PAUSE: Duration = Duration::from_millis(20);
-/// The app that all sidecars belong to which have to prove it.
+/// The app ID of all sidecars that authenticate with mTLS.
 const APP: &str = "shop";
 
-/// The figures of all crowds, each with a placement of its own. What did not happen in time is
-/// infinite.
-pub(super) async fn run(stage: &Stage, maker: Maker, is_quick: bool) -> Result<Vec<Figure>> {
+/// Runs the test once for each cluster size, with a new placement process each time. If a table
+/// dissemination times out, the results for that size are set to infinity.
+pub(super) async fn run(
+    stage: &Stage,
+    implementation: Implementation,
+    is_quick: bool,
+) -> Result<Vec<Figure>> {
     let sizes: &[Size] = if is_quick { &QUICK_SIZES } else { &SIZES };
     let mut figures = Vec::new();
     for &size in sizes {
         let site = Site::new(&stage.folder("placement-load")?)?;
-        let program = stage.binary(Service::Placement, maker);
-        let launch = Service::Placement.launch(program, &site, size.tls.then_some(stage));
+        let program = stage.binary(Service::Placement, implementation);
+        let dependencies = size.tls.then_some(stage.dependencies());
+        let launch = Service::Placement.launch(program, &site, dependencies);
         let (running, _) = launch.start_healthy(site.healthz).await?;
-        let way = if size.tls {
-            Way::Tls(Dialer::of_app(stage, APP, "dapr-placement", site.port).await?)
+        let transport = if size.tls {
+            Transport::Tls(Dialer::for_app(stage, APP, "dapr-placement", site.port).await?)
         } else {
-            Way::Plain(site.port)
+            Transport::Plain(site.port)
         };
-        let crowd = measure(running.pid(), way, size);
-        figures.extend(LocalSet::new().run_until(crowd).await?);
-        // Thousands of connections go at once; how it ends then is not what is measured.
+        let measurement = measure(running.pid(), transport, size);
+        figures.extend(LocalSet::new().run_until(measurement).await?);
+        // Kill the process, because a graceful shutdown with thousands of closing connections is
+        // not part of the measurement.
         drop(running);
     }
     Ok(figures)
 }
 
-/// What was used since some moment.
-struct Used {
+/// Cumulative resource usage: placement's CPU time, the simulation's CPU time, and the bytes that
+/// the sidecars received.
+struct Usage {
     placement: Duration,
     simulation: Duration,
     bytes: u64,
 }
 
-async fn measure(pid: u32, way: Way, size: Size) -> Result<Vec<Figure>> {
-    let (crowd, begun) = (Crowd::of(way), Instant::now());
+async fn measure(pid: u32, transport: Transport, size: Size) -> Result<Vec<Figure>> {
+    let (crowd, started_at) = (Crowd::new(transport), Instant::now());
     (0..size.sidecars).for_each(|_| crowd.join());
-    let mut all = crowd.unlocked_above(0).await;
-    let gathered = begun.elapsed();
+    let mut in_time = crowd.unlocked_above(0).await;
+    let initial_join = started_at.elapsed();
     sleep(PAUSE).await;
-    let before = Used::now(pid, &crowd)?;
+    let before = Usage::now(pid, &crowd)?;
     let (mut joins, mut waited) = (Vec::new(), Duration::ZERO);
-    for _ in 0..size.turns {
-        for comes in [true, false] {
+    for _ in 0..size.cycles {
+        for is_join in [true, false] {
             let version = crowd.version();
-            let begun = Instant::now();
-            if comes {
+            let started_at = Instant::now();
+            if is_join {
                 crowd.join();
             } else {
                 crowd.leave();
             }
-            all = all && crowd.unlocked_above(version).await;
-            waited += begun.elapsed();
-            if comes {
-                joins.push(begun.elapsed());
+            in_time = in_time && crowd.unlocked_above(version).await;
+            waited += started_at.elapsed();
+            if is_join {
+                joins.push(started_at.elapsed());
             }
             sleep(PAUSE).await;
         }
     }
-    joins.sort_unstable();
-    let steps = 2 * size.turns;
-    let middle = joins.get(joins.len() / 2).copied().unwrap_or_default();
-    let used = Used::now(pid, &crowd)?.since(&before);
-    let each = used.bytes / u64::from(steps) / u64::try_from(size.sidecars)?;
+    let steps = 2 * size.cycles;
+    let median_join = median(joins);
+    let used = Usage::now(pid, &crowd)?.since(&before);
+    let bytes_per_sidecar = used.bytes / u64::from(steps) / u64::try_from(size.sidecars)?;
     let memory = usage::memory(pid)?.resident * 1024;
-    let told = |name: &str| format!("{size}: {name}");
+    let label = |measure: &str| format!("{size}: {measure}");
     let figures = [
-        Figure::millis(told("from none to all unlocked"), gathered),
-        Figure::millis(told("a join, until all are unlocked"), middle),
-        Figure::millis(told("CPU a step"), used.placement / steps),
         Figure::millis(
-            told("CPU of the simulation a step"),
+            label("time from start until all are unlocked"),
+            initial_join,
+        ),
+        Figure::millis(
+            label("time from one join until all are unlocked"),
+            median_join,
+        ),
+        Figure::millis(label("CPU per step"), used.placement / steps),
+        Figure::millis(
+            label("CPU of the simulation per step"),
             used.simulation / steps,
         ),
         Figure::new(
-            told("share of the simulation"),
+            label("CPU share of the simulation"),
             "%",
             share(used.simulation, waited),
         ),
-        Figure::new(told("to each a step"), "KiB", kibibytes(each)),
-        Figure::bytes(told("RSS"), memory),
-        Figure::new(told("streams lost"), "", f64::from(crowd.lost())),
+        Figure::new(
+            label("data per sidecar and step"),
+            "KiB",
+            kibibytes(bytes_per_sidecar),
+        ),
+        Figure::bytes(label("RSS"), memory),
+        Figure::new(label("streams lost"), "", f64::from(crowd.lost())),
     ];
     Ok(figures
         .into_iter()
-        .map(|figure| if all { figure } else { endless(figure) })
+        .map(|figure| if in_time { figure } else { timed_out(figure) })
         .collect())
 }
 
-/// Percent of all processors during that time.
+/// Returns `used` as a percentage of the CPU time that all cores provide during `time`.
 fn share(used: Duration, time: Duration) -> f64 {
     let processors = std::thread::available_parallelism().map_or(1, usize::from);
     let whole = time * u32::try_from(processors).unwrap_or(u32::MAX);
@@ -139,32 +157,32 @@ fn share(used: Duration, time: Duration) -> f64 {
 // === impl Size ===
 
 impl Size {
-    const fn plain(sidecars: usize, turns: u32) -> Self {
+    const fn plain(sidecars: usize, cycles: u32) -> Self {
         Self {
             sidecars,
-            turns,
+            cycles,
             tls: false,
         }
     }
 
-    const fn tls(sidecars: usize, turns: u32) -> Self {
+    const fn tls(sidecars: usize, cycles: u32) -> Self {
         Self {
             tls: true,
-            ..Self::plain(sidecars, turns)
+            ..Self::plain(sidecars, cycles)
         }
     }
 }
 
 impl fmt::Display for Size {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let how = if self.tls { ", TLS" } else { "" };
-        write!(f, "{} sidecars{how}", self.sidecars)
+        let suffix = if self.tls { ", TLS" } else { "" };
+        write!(f, "{} sidecars{suffix}", self.sidecars)
     }
 }
 
-// === impl Used ===
+// === impl Usage ===
 
-impl Used {
+impl Usage {
     fn now(placement: u32, crowd: &Crowd) -> Result<Self> {
         Ok(Self {
             placement: usage::cpu(placement)?,
@@ -182,8 +200,9 @@ impl Used {
     }
 }
 
-/// Streams lost are a count in any case.
-fn endless(figure: Figure) -> Figure {
+/// Sets a measured value to infinity to mark a timeout. The count of lost streams is returned
+/// unchanged. That count is the only value without a unit.
+fn timed_out(figure: Figure) -> Figure {
     if figure.unit.is_empty() {
         return figure;
     }
@@ -193,7 +212,7 @@ fn endless(figure: Figure) -> Figure {
     }
 }
 
-#[expect(clippy::cast_precision_loss, reason = "no size here has 53 bits")]
+#[expect(clippy::cast_precision_loss, reason = "sizes are far below 2^53 bytes")]
 fn kibibytes(bytes: u64) -> f64 {
     bytes as f64 / 1024.0
 }

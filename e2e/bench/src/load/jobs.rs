@@ -1,4 +1,5 @@
-//! Jobs, as sidecars schedule, list and take them. What etcd uses counts as the scheduler's.
+//! Load tests of the scheduler: sidecars schedule, list and receive jobs. The scheduler's resource
+//! usage includes its etcd.
 
 mod replicas;
 mod sidecar;
@@ -17,37 +18,43 @@ use crate::{
     flags::Flags,
     poll,
     running::{Launch, Running},
-    service::{Maker, Service, Site},
+    service::{Implementation, Service, Site},
     stage::Stage,
     usage,
 };
 
-/// Sidecars that schedule at once.
+/// The number of sidecars that schedule jobs concurrently. The test runs once for each number.
 const CALLERS: [usize; 3] = [1, 16, 128];
-/// Those that list all jobs of their app, and how many it has.
+/// Number of sidecars that concurrently list all jobs of their app.
 const LISTERS: usize = 4;
-const LISTED: usize = 1_000;
-/// Jobs that are due at one moment, and the sidecars that take them.
-const DUE: usize = 20_000;
+/// Number of jobs in each list response.
+const LISTED_JOBS: usize = 1_000;
+/// Number of jobs that become due at the same time.
+const DUE_JOBS: usize = 20_000;
+/// Number of sidecars that receive the due jobs.
 const CONSUMERS: usize = 100;
-/// Until that moment: longer than scheduling them takes.
-const LEAD: Duration = Duration::from_secs(40);
-/// Jobs that are only kept, and when they are due.
-const STORED: usize = 100_000;
-const LATER: Duration = Duration::from_hours(24);
-const TICK: Duration = Duration::from_millis(5);
+/// Time until the jobs become due. All jobs must be scheduled before this time has passed.
+const LEAD_TIME: Duration = Duration::from_secs(40);
+/// Number of jobs that are stored for the memory measurement.
+const STORED_JOBS: usize = 100_000;
+/// The delay until a job is due. This delay is used for jobs that must not fire during the
+/// benchmark.
+const LONG_DELAY: Duration = Duration::from_hours(24);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// The figures of a scheduler under load, and of others that are killed and filled.
+/// Measures the running scheduler under load. Unless `--quick` is set, also starts more schedulers
+/// for three further tests: restart time, memory usage with many jobs, and a cluster of three
+/// replicas.
 pub(super) async fn run(
     running: &Running,
     stage: &Stage,
-    maker: Maker,
+    implementation: Implementation,
     site: &Site,
     flags: &Flags,
 ) -> Result<Vec<Figure>> {
     let (pid, time) = (running.pid(), flags.load());
-    let dialer = Dialer::of_app(stage, APP, "dapr-scheduler", site.port).await?;
-    schedule(&dialer, LISTED, || LATER).await?;
+    let dialer = Dialer::for_app(stage, APP, "dapr-scheduler", site.port).await?;
+    schedule(&dialer, LISTED_JOBS, || LONG_DELAY).await?;
     let listers = try_join_all((0..LISTERS).map(|_| Lister::connect(&dialer))).await?;
     let mut figures = drive("lists of 1,000 jobs", pid, listers, time).await?;
     for count in CALLERS {
@@ -59,109 +66,129 @@ pub(super) async fn run(
     if flags.quick {
         return Ok(figures);
     }
-    figures.extend(due(&[(pid, dialer.clone())], DUE, CONSUMERS).await?);
-    figures.extend(killed(stage, maker, &dialer).await?);
-    figures.extend(filled(stage, maker, &dialer).await?);
-    figures.extend(replicas::run(stage, maker, &dialer).await?);
+    figures.extend(measure_delivery(&[(pid, dialer.clone())], DUE_JOBS, CONSUMERS).await?);
+    figures.extend(measure_restart(stage, implementation, &dialer).await?);
+    figures.extend(measure_memory(stage, implementation, &dialer).await?);
+    figures.extend(replicas::run(stage, implementation, &dialer).await?);
     Ok(figures)
 }
 
-/// Schedules so many jobs, each due after `delay`.
+/// Schedules `count` jobs. For each job, `delay` returns the time until the job is due.
 async fn schedule(dialer: &Dialer, count: usize, delay: impl Fn() -> Duration) -> Result<()> {
     let callers = CALLERS[2];
-    let all = (0..callers).map(async |caller| {
+    let writers = (0..callers).map(async |caller| {
         let mut sidecar = Sidecar::connect(dialer, format!("all-{caller}")).await?;
         for _ in (caller..count).step_by(callers) {
             sidecar.schedule(delay()).await?;
         }
         anyhow::Ok(())
     });
-    try_join_all(all).await.map(drop)
+    try_join_all(writers).await.map(drop)
 }
 
-/// Jobs that are due at the same moment: how late each comes. Each sidecar has a stream to each replica.
-async fn due(replicas: &[(u32, Dialer)], count: usize, sidecars: usize) -> Result<Vec<Figure>> {
+/// Schedules `count` jobs for the same due time and measures how late each job is delivered. Each
+/// sidecar has one stream to each scheduler replica.
+async fn measure_delivery(
+    replicas: &[(u32, Dialer)],
+    count: usize,
+    sidecars: usize,
+) -> Result<Vec<Figure>> {
     let streams = (0..sidecars).flat_map(|_| replicas);
     let consumers = try_join_all(streams.map(|(_, dialer)| Consumer::connect(dialer))).await?;
     let cpu = || {
         replicas
             .iter()
-            .map(|it| usage::cpu(it.0))
+            .map(|(pid, _)| usage::cpu(*pid))
             .sum::<Result<Duration>>()
     };
-    let moment = Instant::now() + LEAD;
-    let left = || moment.saturating_duration_since(Instant::now());
+    let due_at = Instant::now() + LEAD_TIME;
+    let remaining = || due_at.saturating_duration_since(Instant::now());
     let scheduled = async {
-        schedule(&replicas[0].1, count, left).await?;
+        schedule(&replicas[0].1, count, remaining).await?;
         ensure!(
-            !left().is_zero(),
-            "scheduling {count} jobs took longer than {LEAD:?}"
+            !remaining().is_zero(),
+            "scheduling {count} jobs took longer than {LEAD_TIME:?}"
         );
-        sleep_until(moment).await;
+        sleep_until(due_at).await;
         cpu()
     };
     let jobs = consumers
         .into_iter()
         .map(|consumer| consumer.jobs().boxed());
-    let taken = select_all(jobs)
+    let deliveries = select_all(jobs)
         .take(count)
-        .map_ok(|()| moment.elapsed())
+        .map_ok(|()| due_at.elapsed())
         .try_collect::<Vec<_>>();
-    let all = async { tokio::try_join!(scheduled, taken) };
-    let all = timeout(LEAD + poll::DEADLINE, all).await;
-    let (before, latencies) = all.context("jobs that were due did not all come")??;
+    let result = async { tokio::try_join!(scheduled, deliveries) };
+    let result = timeout(LEAD_TIME + poll::DEADLINE, result).await;
+    let (before, latencies) = result.context("timed out waiting for the due jobs")??;
     let outcome = Outcome {
-        taken: moment.elapsed(),
+        elapsed: due_at.elapsed(),
         cpu: cpu()?.saturating_sub(before),
         latencies,
     };
     outcome.figures(&format!(
-        "{count} jobs due at once, {sidecars} sidecars, {} replicas",
+        "{count} jobs due together, {sidecars} sidecars, {} replicas",
         replicas.len()
     ))
 }
 
-/// From a start until a job is accepted, and the same after `kill -9`.
-async fn killed(stage: &Stage, maker: Maker, dialer: &Dialer) -> Result<[Figure; 2]> {
+/// Measures how long a scheduler takes to start and accept a job. The measurement is taken twice:
+/// for the first start, and for a restart after SIGKILL.
+async fn measure_restart(
+    stage: &Stage,
+    implementation: Implementation,
+    dialer: &Dialer,
+) -> Result<[Figure; 2]> {
     let mut starts = Vec::new();
-    for what in ["start", "start after kill -9"] {
-        let (launch, site) = launch(stage, maker, "killed")?;
-        let begun = Instant::now();
+    for scenario in ["start", "start after kill -9"] {
+        let (launch, site) = launch(stage, implementation, "killed")?;
+        let started_at = Instant::now();
         let running = launch.start()?;
-        accept(&dialer.at(site.port)).await?;
+        wait_until_accepting(&dialer.at(site.port)).await?;
         starts.push(Figure::millis(
-            format!("{what}, until a job is accepted"),
-            begun.elapsed(),
+            format!("{scenario}, until a job is accepted"),
+            started_at.elapsed(),
         ));
         drop(running);
     }
-    starts.try_into().ok().context("two starts")
+    starts
+        .try_into()
+        .ok()
+        .context("expected exactly two starts")
 }
 
-/// What a hundred thousand jobs need.
-async fn filled(stage: &Stage, maker: Maker, dialer: &Dialer) -> Result<[Figure; 2]> {
-    let (launch, site) = launch(stage, maker, "filled")?;
+/// Measures the memory usage of a new scheduler after it has stored 100,000 jobs.
+async fn measure_memory(
+    stage: &Stage,
+    implementation: Implementation,
+    dialer: &Dialer,
+) -> Result<[Figure; 2]> {
+    let (launch, site) = launch(stage, implementation, "filled")?;
     let running = launch.start()?;
     let dialer = dialer.at(site.port);
-    accept(&dialer).await?;
-    schedule(&dialer, STORED, || LATER).await?;
+    wait_until_accepting(&dialer).await?;
+    schedule(&dialer, STORED_JOBS, || LONG_DELAY).await?;
     let memory = usage::memory(running.pid())?;
     Ok(Figure::memory("with 100,000 jobs", memory))
 }
 
-/// A scheduler with data of its own, which its next start finds.
-fn launch(stage: &Stage, maker: Maker, name: &str) -> Result<(Launch, Site)> {
-    let site = Site::new(&stage.folder(&format!("{name}-{}", maker.name()))?)?;
-    let program = stage.binary(Service::Scheduler, maker);
-    Ok((Service::Scheduler.launch(program, &site, Some(stage)), site))
+/// Prepares a scheduler whose data directory is derived from `name`. A later start with the same
+/// name reuses the data.
+fn launch(stage: &Stage, implementation: Implementation, name: &str) -> Result<(Launch, Site)> {
+    let site = Site::new(&stage.folder(&format!("{name}-{}", implementation.name()))?)?;
+    let program = stage.binary(Service::Scheduler, implementation);
+    let launch = Service::Scheduler.launch(program, &site, Some(stage.dependencies()));
+    Ok((launch, site))
 }
 
-async fn accept(dialer: &Dialer) -> Result<()> {
+/// Waits until the scheduler accepts a job.
+async fn wait_until_accepting(dialer: &Dialer) -> Result<()> {
     let accepted = async || {
         let Ok(mut sidecar) = Sidecar::connect(dialer, "first".into()).await else {
             return Ok(false);
         };
-        Ok(sidecar.schedule(LATER).await.is_ok())
+        Ok(sidecar.schedule(LONG_DELAY).await.is_ok())
     };
-    poll::until("the scheduler accepts a job", TICK, accepted).await
+    poll::until("the scheduler accepts a job", POLL_INTERVAL, accepted).await
 }

@@ -1,11 +1,12 @@
-//! Real daprd processes that start at the same time, each with the token of its pod.
+//! Starts real daprd processes concurrently, and waits until each one has received a certificate.
+//! Each process authenticates with the token of its own pod.
 
 use std::{fs, time::Duration};
 
 use anyhow::{Result, anyhow};
 use tokio::time::Instant;
 
-use super::token_review::{app_id, token};
+use super::sidecar_pods::{PODS, app_id, token};
 use crate::{
     figures::Figure,
     poll,
@@ -14,16 +15,15 @@ use crate::{
     stage::Stage,
 };
 
-pub(super) const PODS: usize = 50;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const MAX_METRICS_BYTES: usize = 1024 * 1024;
-/// Both implementations of sentry count their certificates in this metric.
-const SIGNED: &str = "dapr_sentry_cert_sign_success_total";
+/// The metric in which both sentry implementations count the certificates that they have issued.
+const SIGNED_METRIC: &str = "dapr_sentry_cert_sign_success_total";
 
 /// Measures the time until the sentry at `site` has issued a certificate to each daprd.
 ///
-/// daprd exits if sentry refuses its request. It is then restarted at once, without the back-off of
-/// a kubelet.
+/// daprd exits if sentry rejects its certificate request. The benchmark restarts daprd immediately,
+/// without the backoff that a kubelet applies.
 pub(super) async fn run(stage: &Stage, site: &Site) -> Result<Vec<Figure>> {
     let launches = (0..PODS).map(|number| daprd(stage, site, number));
     let launches = launches.collect::<Result<Vec<_>>>()?;
@@ -52,7 +52,8 @@ pub(super) async fn run(stage: &Stage, site: &Site) -> Result<Vec<Figure>> {
     ])
 }
 
-/// After it has its certificate, this daprd waits for an operator that does not exist.
+/// Prepares the daprd process for the pod with index `number`. After receiving its certificate,
+/// daprd keeps waiting for the operator, which is not running in this test.
 fn daprd(stage: &Stage, site: &Site, number: usize) -> Result<Launch> {
     let directory = stage.folder(&format!("pod-{number}"))?;
     let token_file = directory.join("token");
@@ -80,12 +81,13 @@ fn daprd(stage: &Stage, site: &Site, number: usize) -> Result<Launch> {
     Ok(launch)
 }
 
-/// Dapr's sentry omits the metric until it has issued a certificate.
+/// Returns the number of certificates that sentry has issued, according to its metrics. Dapr's
+/// sentry omits this metric until it has issued a certificate.
 async fn signed(site: &Site) -> Result<usize> {
     let url = format!("http://127.0.0.1:{}/metrics", site.metrics);
     let response = trilby_net::http_get(&url, MAX_METRICS_BYTES).await;
     let body = response.map_err(|error| anyhow!(error))?.into_body();
     let mut lines = str::from_utf8(&body)?.lines();
-    let count = lines.find_map(|line| line.strip_prefix(SIGNED)?.rsplit(' ').next());
+    let count = lines.find_map(|line| line.strip_prefix(SIGNED_METRIC)?.rsplit(' ').next());
     Ok(count.map(str::parse).transpose()?.unwrap_or_default())
 }

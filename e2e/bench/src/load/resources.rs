@@ -1,4 +1,5 @@
-//! Components, as sidecars list them and are told of their changes; and what a big cluster weighs.
+//! Load tests of the operator: listing Components, streaming their updates, and memory usage in a
+//! large cluster.
 
 mod crowd;
 #[cfg(test)]
@@ -21,7 +22,7 @@ use self::crowd::Crowd;
 use super::callers::{Caller, drive};
 use crate::{
     dialer::Dialer,
-    figures::Figure,
+    figures::{Figure, median},
     flags::Flags,
     service::{NAMESPACE, Site},
     stage::Stage,
@@ -29,16 +30,18 @@ use crate::{
 };
 
 const COMPONENTS: usize = 500;
-/// How many sidecars list again and again, and how many are told of changes.
+/// Number of sidecars that list Components in a loop.
 const CALLERS: usize = 16;
+/// Number of sidecars that watch for Component updates.
 const STREAMS: usize = 200;
-/// How often one Component changes, and how many change at once.
+/// Number of sequential updates of a single Component.
 const CHANGES: usize = 20;
+/// Number of Components that are updated in one burst.
 const BURST: usize = 40;
-/// Between a change and the next.
+/// Pause between two sequential updates.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// All figures of an operator that runs as process `pid`.
+/// Runs all load tests against the operator with process ID `pid`.
 pub(super) async fn run(
     pid: u32,
     stage: &Stage,
@@ -60,7 +63,7 @@ pub(super) async fn run(
     Ok(figures)
 }
 
-/// Sidecars of one app.
+/// Opens connections to the operator as sidecars of one app.
 struct Sidecars {
     dialer: Dialer,
 }
@@ -71,13 +74,13 @@ struct Lister(OperatorClient<Channel>);
 
 impl Sidecars {
     async fn prepare(stage: &Stage, site: &Site) -> Result<Self> {
-        let dialer = Dialer::of_app(stage, "shop", "dapr-operator", site.port).await?;
+        let dialer = Dialer::for_app(stage, "shop", "dapr-operator", site.port).await?;
         Ok(Self { dialer })
     }
 
     async fn connect(&self) -> Result<OperatorClient<Channel>> {
         let channel = self.dialer.channel("http://operator").await;
-        let client = OperatorClient::new(channel.context("dial the operator")?);
+        let client = OperatorClient::new(channel.context("failed to connect to the operator")?);
         Ok(client.max_decoding_message_size(usize::MAX))
     }
 }
@@ -87,37 +90,42 @@ impl Caller for Lister {
         let namespace = NAMESPACE.to_owned();
         let request = ListComponentsRequest { namespace };
         let listed = self.0.list_components(request).await;
-        let count = listed.context("list Components")?.into_inner().components;
-        anyhow::ensure!(count.len() == COMPONENTS, "{} Components", count.len());
+        let components = listed
+            .context("failed to list Components")?
+            .into_inner()
+            .components;
+        anyhow::ensure!(
+            components.len() == COMPONENTS,
+            "unexpected number of Components: {}",
+            components.len()
+        );
         Ok(())
     }
 }
 
-/// From a change at the API server until all streams were told.
+/// Measures how long a Component update takes to get from the API server to all sidecars.
 async fn changes(pid: u32, stage: &Stage, sidecars: &Sidecars) -> Result<Vec<Figure>> {
-    let mut crowd = Crowd::gather(sidecars, STREAMS).await?;
+    let mut crowd = Crowd::connect(sidecars, STREAMS).await?;
     let api = components(stage).await?;
     let (mut times, before) = (Vec::new(), usage::cpu(pid)?);
     for version in 1..=CHANGES {
-        let begun = Instant::now();
+        let started_at = Instant::now();
         change(&api, 0, version).await?;
-        crowd.told(1).await?;
-        times.push(begun.elapsed());
+        crowd.wait_for_updates(1).await?;
+        times.push(started_at.elapsed());
         tokio::time::sleep(PAUSE).await;
     }
-    times.sort_unstable();
     let cpu = usage::cpu(pid)?.saturating_sub(before) / u32::try_from(CHANGES)?;
-    let begun = Instant::now();
+    let started_at = Instant::now();
     for number in 0..BURST {
         change(&api, number, CHANGES + 1).await?;
     }
-    crowd.told(BURST).await?;
-    let burst = begun.elapsed();
-    let middle = times.get(CHANGES / 2).copied().unwrap_or_default();
+    crowd.wait_for_updates(BURST).await?;
+    let burst = started_at.elapsed();
     Ok(vec![
-        Figure::millis("a change, until the last of 200 streams has it", middle),
-        Figure::millis("the same, CPU", cpu),
-        Figure::millis("40 changes, until the last of 200 streams has them", burst),
+        Figure::millis("one update, until all 200 streams have it", median(times)),
+        Figure::millis("one update to 200 streams, CPU", cpu),
+        Figure::millis("40 updates, until all 200 streams have them", burst),
     ])
 }
 
@@ -140,7 +148,7 @@ async fn components(stage: &Stage) -> Result<Api<DynamicObject>> {
     Ok(Api::namespaced_with(client, NAMESPACE, &resource))
 }
 
-/// The way one of a real cluster looks.
+/// Returns a Component of realistic size.
 fn component(number: usize, version: usize) -> Value {
     let name = format!("component-{number}");
     let items = [

@@ -1,4 +1,4 @@
-//! Admission reviews, as an API server sends them to the injector.
+//! Load tests of the injector, with admission reviews like those that an API server sends.
 
 use std::time::Duration;
 
@@ -15,19 +15,19 @@ use crate::{
     webhook::{Webhook, review},
 };
 
-/// How many connections at once.
+/// The number of concurrent connections. The test runs once for each number.
 const CONNECTIONS: [usize; 3] = [1, 16, 64];
 
-/// Which pods are reviewed.
+/// The kind of pod in an admission review.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Pods {
-    /// They ask for a sidecar.
+enum PodKind {
+    /// Pods whose annotations request a sidecar.
     Annotated,
-    /// The others of the cluster, which an injector sees as well.
+    /// Pods without Dapr annotations. The API server also sends these pods to the injector.
     Plain,
 }
 
-/// Reviews over kept connections.
+/// Measures admission reviews over persistent connections.
 pub(super) async fn run(
     pid: u32,
     stage: &Stage,
@@ -36,39 +36,40 @@ pub(super) async fn run(
 ) -> Result<Vec<Figure>> {
     let dialer = Dialer::new(&stage.anchors(), "dapr-injector", site.port)?;
     let mut figures = Vec::new();
-    for pods in [Pods::Annotated, Pods::Plain] {
+    for kind in [PodKind::Annotated, PodKind::Plain] {
         for count in CONNECTIONS {
             let mut reviewers = Vec::new();
             for _ in 0..count {
-                reviewers.push(Reviewer::connect(&dialer, pods).await?);
+                reviewers.push(Reviewer::connect(&dialer, kind).await?);
             }
-            figures.extend(drive(pods.name(), pid, reviewers, time).await?);
+            figures.extend(drive(kind.name(), pid, reviewers, time).await?);
         }
     }
     Ok(figures)
 }
 
-/// Reviews as anybody on the pod network can send them, each of another app.
-pub(crate) async fn forge(stage: &Stage, site: &Site, count: u32) -> Result<()> {
+/// Sends `count` forged admission reviews, each with a different app ID. Any client on the pod
+/// network could send such reviews.
+pub(crate) async fn send_forged_reviews(stage: &Stage, site: &Site, count: u32) -> Result<()> {
     let dialer = Dialer::new(&stage.anchors(), "dapr-injector", site.port)?;
-    let mut reviewer = Reviewer::connect(&dialer, Pods::Annotated).await?;
+    let mut reviewer = Reviewer::connect(&dialer, PodKind::Annotated).await?;
     for number in 0..count {
-        reviewer.review = Pods::Annotated.review(&format!("app-{number:050}"));
+        reviewer.review = PodKind::Annotated.review(&format!("app-{number:050}"));
         reviewer.call().await?;
     }
     Ok(())
 }
 
-/// One connection.
+/// A client that sends admission reviews over one connection.
 struct Reviewer {
     webhook: Webhook,
-    pods: Pods,
+    kind: PodKind,
     review: Bytes,
 }
 
-// === impl Pods ===
+// === impl PodKind ===
 
-impl Pods {
+impl PodKind {
     const fn name(self) -> &'static str {
         match self {
             Self::Annotated => "annotated pods",
@@ -96,30 +97,30 @@ impl Pods {
 // === impl Reviewer ===
 
 impl Reviewer {
-    async fn connect(dialer: &Dialer, pods: Pods) -> Result<Self> {
+    async fn connect(dialer: &Dialer, kind: PodKind) -> Result<Self> {
         Ok(Self {
             webhook: Webhook::connect(dialer).await?,
-            pods,
-            review: pods.review("shop"),
+            kind,
+            review: kind.review("shop"),
         })
     }
 }
 
 impl Caller for Reviewer {
     async fn call(&mut self) -> Result<()> {
-        let answer = self.webhook.review(self.review.clone()).await?;
-        let patched = answer.windows(8).any(|part| part == b"\"patch\":");
+        let response = self.webhook.review(self.review.clone()).await?;
+        let patched = response.windows(8).any(|part| part == b"\"patch\":");
         ensure!(
-            patched == (self.pods == Pods::Annotated),
-            "a review of {} was answered with {}",
-            self.pods.name(),
-            String::from_utf8_lossy(&answer)
+            patched == (self.kind == PodKind::Annotated),
+            "unexpected response to a review of {}: {}",
+            self.kind.name(),
+            String::from_utf8_lossy(&response)
         );
         Ok(())
     }
 }
 
-/// A pod of a Deployment, of the size that pods are.
+/// Returns a realistically sized pod that belongs to a Deployment.
 fn pod(annotations: &Value) -> Value {
     let mount = json!({"name": "token", "readOnly": true,
                        "mountPath": "/var/run/secrets/kubernetes.io/serviceaccount"});

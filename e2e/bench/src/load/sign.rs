@@ -1,4 +1,4 @@
-//! Certificates, as sidecars ask sentry for them.
+//! Load tests of sentry, with certificate requests like those that sidecars send.
 
 use std::{path::Path, process::Command, time::Duration};
 
@@ -13,15 +13,16 @@ use trilby_proto::sentry::v1::{
 use super::callers::{Caller, drive};
 use crate::{dialer::Dialer, figures::Figure, service::Site};
 
-/// How many sidecars at once.
+/// Number of concurrent sidecars.
 const CALLERS: usize = 16;
-/// The arguments with which OpenSSL generates each type of key.
+/// OpenSSL arguments that generate each type of key.
 const ED25519: &[&str] = &["-newkey", "ed25519"];
 const P256: &[&str] = &["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256"];
 
-/// First over kept connections, then as a starting sidecar does: dial, sign, hang up.
+/// Measures certificate requests, first over persistent connections and then with a new connection
+/// per request. A starting sidecar always opens a new connection.
 ///
-/// Nobody proves who he is: a standalone sentry has only the validator that believes everybody.
+/// The clients are not authenticated, because a standalone sentry has only the insecure validator.
 pub(super) async fn run(pid: u32, site: &Site, time: Duration) -> Result<Vec<Figure>> {
     let dialer = Dialer::new(&site.anchors(), "dapr-sentry", site.port)?;
     let mut figures = Vec::new();
@@ -37,14 +38,14 @@ pub(super) async fn run(pid: u32, site: &Site, time: Duration) -> Result<Vec<Fig
     Ok(figures)
 }
 
-/// A sidecar that starts again and again.
+/// A simulated sidecar that opens a new connection for each request, as daprd does at startup.
 #[derive(Clone)]
 pub(super) struct Starter {
     dialer: Dialer,
     request: SignCertificateRequest,
 }
 
-/// A sidecar that keeps its connection.
+/// A simulated sidecar that reuses its connection.
 pub(super) struct Connected {
     client: CaClient<Channel>,
     request: SignCertificateRequest,
@@ -72,7 +73,7 @@ impl Starter {
     pub(super) async fn connect(&self) -> Result<Connected> {
         let channel = self.dialer.channel("http://sentry").await;
         Ok(Connected {
-            client: CaClient::new(channel.context("dial sentry")?),
+            client: CaClient::new(channel.context("failed to connect to sentry")?),
             request: self.request.clone(),
         })
     }
@@ -87,15 +88,17 @@ impl Caller for Starter {
 // === impl Connected ===
 
 impl Connected {
-    /// Asks once.
-    pub(super) async fn ask(&mut self) -> Result<()> {
-        let answer = self.client.sign_certificate(self.request.clone()).await;
-        let signed = answer.context("ask for a certificate")?.into_inner();
+    /// Requests one certificate.
+    pub(super) async fn request_certificate(&mut self) -> Result<()> {
+        let response = self.client.sign_certificate(self.request.clone()).await;
+        let signed = response
+            .context("failed to request a certificate")?
+            .into_inner();
         ensure!(
             signed
                 .workload_certificate
                 .starts_with(b"-----BEGIN CERTIFICATE-----"),
-            "sentry answered without a certificate"
+            "sentry's response contains no certificate"
         );
         Ok(())
     }
@@ -103,11 +106,12 @@ impl Connected {
 
 impl Caller for Connected {
     async fn call(&mut self) -> Result<()> {
-        self.ask().await
+        self.request_certificate().await
     }
 }
 
-/// The same key each time: making keys is the sidecars' work, not sentry's.
+/// Builds a certificate signing request with a new key. Callers reuse the request, so that the
+/// benchmark measures sentry and not key generation.
 fn request(app_id: &str, key: &[&str]) -> Result<SignCertificateRequest> {
     let mut openssl = Command::new("openssl");
     openssl

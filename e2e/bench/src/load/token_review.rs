@@ -1,4 +1,5 @@
-//! Certificates for sidecars whose tokens sentry validates with a `TokenReview`, as in a cluster.
+//! Load tests of sentry in Kubernetes mode, where it validates each sidecar's token with a
+//! `TokenReview`.
 
 use std::{fs, path::Path, time::Duration};
 
@@ -6,25 +7,34 @@ use anyhow::{Context, Result};
 use futures::future::try_join_all;
 use serde_json::{Value, json};
 
-use super::{callers::drive, new_pods, sign::Starter};
+use super::{
+    callers::drive,
+    new_pods,
+    sidecar_pods::{ACCOUNT, PODS, app_id, pod, token},
+    sign::Starter,
+};
 use crate::{
     figures::Figure,
     running::Launch,
-    service::{Maker, NAMESPACE, Service, Site, TRUST_DOMAIN},
+    service::{Implementation, NAMESPACE, Service, Site},
     stage::Stage,
 };
 
-/// The numbers of concurrent clients.
+/// The number of concurrent clients. The test runs once for each number.
 const CALLERS: [usize; 2] = [1, 16];
-const ACCOUNT: &str = "sidecar";
-const FILES: [&str; 3] = ["ca.crt", "issuer.crt", "issuer.key"];
+const CA_FILES: [&str; 3] = ["ca.crt", "issuer.crt", "issuer.key"];
 
-/// A sentry of this maker, on the stage's authority, and sidecars with a pod and a token each.
-pub(super) async fn run(stage: &Stage, maker: Maker, time: Duration) -> Result<Vec<Figure>> {
-    furnish(stage)?;
-    let name = format!("token-review-{}", maker.name());
+/// Starts a sentry and measures it under load. The sentry uses the CA of the benchmark environment
+/// `stage`. Each simulated sidecar has its own pod and token.
+pub(super) async fn run(
+    stage: &Stage,
+    implementation: Implementation,
+    time: Duration,
+) -> Result<Vec<Figure>> {
+    create_objects(stage)?;
+    let name = format!("token-review-{}", implementation.name());
     let site = Site::new(&stage.folder(&name)?)?;
-    let launch = launch(stage, maker, &site)?;
+    let launch = launch(stage, implementation, &site)?;
     let (mut running, _) = launch.start_healthy(site.healthz).await?;
     let mut figures = new_pods::run(stage, &site).await?;
     for count in CALLERS {
@@ -54,17 +64,11 @@ fn starter(stage: &Stage, site: &Site, number: usize) -> Result<Starter> {
     )
 }
 
-/// Returns the token with which the sidecar of a pod authenticates to sentry.
-pub(super) fn token(stage: &Stage, number: usize) -> Result<String> {
-    let audience = format!("spiffe://{TRUST_DOMAIN}/ns/{NAMESPACE}/dapr-sentry");
-    stage.token(ACCOUNT, &pod_name(number), &audience)
-}
-
-fn launch(stage: &Stage, maker: Maker, site: &Site) -> Result<Launch> {
-    for file in FILES {
+fn launch(stage: &Stage, implementation: Implementation, site: &Site) -> Result<Launch> {
+    for file in CA_FILES {
         fs::copy(stage.anchors().with_file_name(file), site.folder.join(file))?;
     }
-    let program = stage.binary(Service::Sentry, maker);
+    let program = stage.binary(Service::Sentry, implementation);
     let mut launch = Service::Sentry.launch(program, site, None);
     launch
         .arguments
@@ -81,23 +85,24 @@ fn launch(stage: &Stage, maker: Maker, site: &Site) -> Result<Launch> {
     Ok(launch)
 }
 
-/// The authority, and the pods with their account. Both makers' turn finds the same.
-fn furnish(stage: &Stage) -> Result<()> {
+/// Creates the trust bundle, the pods and their service account. Trilby's and Dapr's sentries use
+/// the same objects.
+fn create_objects(stage: &Stage) -> Result<()> {
     let mut objects = vec![json!({"apiVersion": "v1", "kind": "ServiceAccount",
         "metadata": {"name": ACCOUNT, "namespace": "default"}})];
-    objects.extend(authority(&stage.anchors())?);
-    objects.extend((0..new_pods::PODS).map(pod));
+    objects.extend(trust_bundle(&stage.anchors())?);
+    objects.extend((0..PODS).map(pod));
     let list = json!({"apiVersion": "v1", "kind": "List", "items": objects});
-    stage.apply("pods that ask for certificates", &list.to_string())
+    stage.apply("pods that request certificates", &list.to_string())
 }
 
-fn authority(anchors: &Path) -> Result<[Value; 2]> {
+fn trust_bundle(anchors: &Path) -> Result<[Value; 2]> {
     let read = |file: &str| {
         let path = anchors.with_file_name(file);
-        fs::read_to_string(&path).with_context(|| format!("read {}", path.display()))
+        fs::read_to_string(&path).with_context(|| format!("failed to read {}", path.display()))
     };
     let metadata = json!({"name": "dapr-trust-bundle", "namespace": NAMESPACE});
-    let [root, chain, key] = FILES.map(read);
+    let [root, chain, key] = CA_FILES.map(read);
     let root = root?;
     Ok([
         json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata,
@@ -105,21 +110,4 @@ fn authority(anchors: &Path) -> Result<[Value; 2]> {
         json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata,
             "data": {"ca.crt": root}}),
     ])
-}
-
-fn pod(number: usize) -> Value {
-    json!({"apiVersion": "v1", "kind": "Pod",
-        "metadata": {"name": pod_name(number), "namespace": "default",
-            "labels": {"dapr.io/sidecar-injected": "true"},
-            "annotations": {"dapr.io/enabled": "true", "dapr.io/app-id": app_id(number)}},
-        "spec": {"serviceAccountName": ACCOUNT, "automountServiceAccountToken": false,
-            "containers": [{"name": "app", "image": "app"}]}})
-}
-
-fn pod_name(number: usize) -> String {
-    format!("sidecar-{number}")
-}
-
-pub(super) fn app_id(number: usize) -> String {
-    format!("app-{number}")
 }

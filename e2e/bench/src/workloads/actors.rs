@@ -1,4 +1,4 @@
-//! Actor calls through one daprd while a second host joins and leaves.
+//! Measures actor calls through one daprd while a second actor host joins and leaves.
 
 use std::{cell::Cell, time::Duration};
 
@@ -10,11 +10,12 @@ use super::{CLIENTS, deployment::Deployment, sidecar::Sidecar};
 use crate::{figures::Figure, load::callers::quantile};
 
 const ACTORS: usize = 100;
-/// How often the second host joins and leaves.
+/// How many times the second actor host joins and leaves.
 const CYCLES: usize = 3;
-/// The time after each join and each leave.
-const STAY: Duration = Duration::from_millis(500);
-/// The pause between the calls of a client. A saturated host would measure its own run queue.
+/// Time to wait after each join and each leave.
+const CHURN_INTERVAL: Duration = Duration::from_millis(500);
+/// Pause between the calls of one client. Without the pause, the host would be saturated, and the
+/// latency would mostly be time spent waiting for a CPU.
 const PAUSE: Duration = Duration::from_millis(10);
 
 pub(super) async fn run(deployment: &Deployment) -> Result<Vec<Figure>> {
@@ -42,14 +43,15 @@ pub(super) async fn run(deployment: &Deployment) -> Result<Vec<Figure>> {
 async fn join_and_leave(deployment: &Deployment) -> Result<()> {
     for _ in 0..CYCLES {
         let host = deployment.add_host().await?;
-        sleep(STAY).await;
+        sleep(CHURN_INTERVAL).await;
         host.stop().await?;
-        sleep(STAY).await;
+        sleep(CHURN_INTERVAL).await;
     }
     Ok(())
 }
 
-/// Returns the latency of each call, and whether it succeeded.
+/// Calls actors until `is_done` is set. Returns the latency of each call, and whether the call
+/// succeeded.
 async fn call(sidecar: &Sidecar, client: usize, is_done: &Cell<bool>) -> Vec<(Duration, bool)> {
     let mut calls = Vec::new();
     while !is_done.get() {

@@ -1,4 +1,4 @@
-//! One placement replica and one or three scheduler replicas, without mTLS.
+//! Starts a control plane without mTLS: one placement replica and one or three scheduler replicas.
 
 use std::{fs, path::Path, time::Duration};
 
@@ -18,15 +18,15 @@ pub(super) enum ControlPlane {
     Dapr(usize),
     /// Trilby's services, with this number of scheduler replicas, each with its etcd.
     Trilby(usize),
-    /// One process, with the embedded store.
+    /// A single `trilby dev` process with the embedded store.
     TrilbyDev,
 }
 
 /// A running control plane. It is killed when this value is dropped.
 #[derive(Debug)]
-pub(super) struct Started {
+pub(super) struct RunningControlPlane {
     processes: Vec<Running>,
-    /// The arguments that connect a daprd to it.
+    /// The arguments that connect daprd to this control plane.
     pub(super) daprd_arguments: String,
 }
 
@@ -36,8 +36,13 @@ type Command = (&'static str, String);
 // === impl ControlPlane ===
 
 impl ControlPlane {
-    /// Starts the processes with their data in `directory`, and waits until they are healthy.
-    pub(super) async fn start(self, workspace: &Path, directory: &Path) -> Result<Started> {
+    /// Starts the control plane's processes and waits until they are healthy. The processes store
+    /// their data in `directory`.
+    pub(super) async fn start(
+        self,
+        workspace: &Path,
+        directory: &Path,
+    ) -> Result<RunningControlPlane> {
         let [placement, scheduler] = free_ports()?;
         let (programs, commands) = match self {
             Self::Dapr(replicas) => (
@@ -53,7 +58,7 @@ impl ControlPlane {
                 vec![dev(directory, placement, scheduler)?],
             ),
         };
-        // Trilby's scheduler looks for etcd beside itself.
+        // Trilby's scheduler looks for etcd in its own directory.
         fs::copy(
             workspace.join(".cache/bin/scheduler/etcd"),
             directory.join("etcd"),
@@ -64,7 +69,7 @@ impl ControlPlane {
         let processes = commands
             .into_iter()
             .map(|command| start(directory, command));
-        Ok(Started {
+        Ok(RunningControlPlane {
             processes: try_join_all(processes).await?,
             daprd_arguments: format!(
                 "--placement-host-address=127.0.0.1:{placement} \
@@ -93,7 +98,8 @@ fn dev(directory: &Path, placement: u16, scheduler: u16) -> Result<Command> {
     Ok(("trilby", arguments))
 }
 
-/// The first scheduler replica listens on `scheduler`. daprd learns of the others from it.
+/// Returns the commands that start placement and the scheduler replicas. `scheduler` is the port of
+/// the first scheduler replica. daprd discovers the other replicas through that replica.
 fn services(
     directory: &Path,
     placement: u16,
@@ -119,10 +125,11 @@ fn services(
     Ok(schedulers.chain([("placement", arguments)]).collect())
 }
 
-// === impl Started ===
+// === impl RunningControlPlane ===
 
-impl Started {
-    /// Returns the CPU time of all processes so far, including etcd.
+impl RunningControlPlane {
+    /// Returns the total CPU time that the control plane's processes have used so far, including
+    /// etcd.
     pub(super) fn cpu(&self) -> Result<Duration> {
         let processes = self.processes.iter();
         processes.map(|process| usage::cpu(process.pid())).sum()

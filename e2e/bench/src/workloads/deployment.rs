@@ -1,4 +1,4 @@
-//! A control plane with one app.
+//! A running control plane with one app and its sidecar.
 
 use std::{
     path::{Path, PathBuf},
@@ -9,17 +9,17 @@ use anyhow::Result;
 use tempfile::TempDir;
 
 use super::{
-    control_plane::{ControlPlane, Started},
+    control_plane::{ControlPlane, RunningControlPlane},
     sidecar::Sidecar,
-    workflows,
 };
 use crate::figures::Figure;
 
-/// The running processes. They are killed when this value is dropped, before their directory.
+/// A running control plane, app and sidecar. Dropping this value kills the processes and then
+/// removes their directory.
 #[derive(Debug)]
 pub(super) struct Deployment {
     pub(super) sidecar: Sidecar,
-    control_plane: Started,
+    control_plane: RunningControlPlane,
     workspace: PathBuf,
     directory: TempDir,
 }
@@ -27,12 +27,11 @@ pub(super) struct Deployment {
 // === impl Deployment ===
 
 impl Deployment {
-    /// Starts all processes, and waits until they have completed some workflows.
+    /// Starts all processes and waits until they are healthy.
     pub(super) async fn start(workspace: &Path, control_plane: ControlPlane) -> Result<Self> {
         let directory = tempfile::tempdir()?;
         let control_plane = control_plane.start(workspace, directory.path()).await?;
         let sidecar = Sidecar::start(workspace, directory.path(), &control_plane, true).await?;
-        workflows::warm_up(&sidecar).await?;
         Ok(Self {
             sidecar,
             control_plane,
@@ -41,7 +40,7 @@ impl Deployment {
         })
     }
 
-    /// Starts another replica of the app, which hosts actors but no workflows.
+    /// Starts another replica of the app. The new replica hosts actors but no workflows.
     pub(super) async fn add_host(&self) -> Result<Sidecar> {
         Sidecar::start(
             &self.workspace,
@@ -52,8 +51,9 @@ impl Deployment {
         .await
     }
 
-    /// Runs a load that returns how many items it has completed. Returns their rate and the CPU
-    /// time per item. `item` is a singular noun, such as `workflow`.
+    /// Runs the load generator `load`, and returns the throughput and the CPU time per operation.
+    /// `load` must return the number of operations that it completed. `item` is the operation's
+    /// name in the report, such as `workflow`.
     pub(super) async fn measure(
         &self,
         item: &str,

@@ -1,4 +1,5 @@
-//! Actor reminders that are due at once, from their registration until the app has received them.
+//! Measures how long a newly registered actor reminder takes to reach the app. All reminders are
+//! due immediately.
 
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use crate::{
 
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Registers one reminder at a time, each on another actor.
+/// A client that registers one reminder at a time, each on a different actor.
 #[derive(Clone, Copy)]
 struct Client<'s>(&'s Sidecar);
 

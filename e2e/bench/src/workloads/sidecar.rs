@@ -1,4 +1,4 @@
-//! One daprd with an in-memory state store, and the test app behind it.
+//! Runs the test app and its daprd. daprd uses an in-memory state store.
 
 use std::{cell::Cell, fs, path::Path, time::Duration};
 
@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use tonic::transport::{Channel, Endpoint};
 use trilby_cluster::free_ports;
 
-use super::control_plane::Started;
+use super::control_plane::RunningControlPlane;
 use crate::{
     poll,
     running::{Launch, Running},
@@ -30,7 +30,7 @@ spec: {type: state.in-memory, version: v1, metadata: [{name: actorStateStore, va
 ";
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
-/// The running processes. They are killed when this value is dropped.
+/// A running daprd and its app. Both are killed when this value is dropped.
 #[derive(Debug)]
 pub(super) struct Sidecar {
     daprd: Running,
@@ -49,7 +49,7 @@ impl Sidecar {
     pub(super) async fn start(
         workspace: &Path,
         directory: &Path,
-        control_plane: &Started,
+        control_plane: &RunningControlPlane,
         hosts_workflows: bool,
     ) -> Result<Self> {
         let [app_port, http_port, grpc, internal, metrics] = free_ports()?;
@@ -108,7 +108,7 @@ impl Sidecar {
         TaskHubSidecarServiceClient::new(self.grpc.clone())
     }
 
-    /// Posts JSON to a path below `/v1.0/` of daprd's HTTP API.
+    /// Posts a JSON body to daprd's HTTP API. `path` is relative to `/v1.0/`.
     pub(super) async fn post(&self, path: &str, body: &'static str) -> Result<()> {
         let path = format!("v1.0/{path}");
         self.send(Method::POST, self.http_port, &path, body)

@@ -1,4 +1,4 @@
-//! Workflows of the test app, from their start to their completion.
+//! Measures workflows of the test app, from start to completion.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use crate::{
 const WARM_UP: Duration = Duration::from_secs(1);
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Runs one workflow at a time.
+/// A client that runs one workflow at a time.
 #[derive(Clone, Copy)]
 struct Client<'s> {
     sidecar: &'s Sidecar,
@@ -23,7 +23,7 @@ struct Client<'s> {
     input: &'static str,
 }
 
-/// Waits until daprd runs workflows, and lets all processes fill their caches.
+/// Waits until daprd is able to run workflows. Then warms up the caches of all processes.
 pub(super) async fn warm_up(sidecar: &Sidecar) -> Result<()> {
     let has_completed = async || Ok(Client::trip(sidecar).call().await.is_ok());
     poll::until("a first workflow completes", RETRY_INTERVAL, has_completed).await?;
@@ -31,7 +31,8 @@ pub(super) async fn warm_up(sidecar: &Sidecar) -> Result<()> {
     Ok(())
 }
 
-/// Measures the throughput of short workflows, then the latency of a longer one that runs alone.
+/// Measures the throughput of short workflows. Then measures the latency of a longer workflow while
+/// no other workflow runs.
 pub(super) async fn run(deployment: &Deployment, duration: Duration) -> Result<Vec<Figure>> {
     let mut clients = [Client::trip(&deployment.sidecar); CLIENTS];
     let load = async { Ok(call_all(&mut clients, duration).await?.len()) };
@@ -46,7 +47,8 @@ pub(super) async fn run(deployment: &Deployment, duration: Duration) -> Result<V
 // === impl Client ===
 
 impl<'s> Client<'s> {
-    /// An activity, a timer of 0 s and another activity. This takes six jobs in the scheduler.
+    /// Creates a client that runs a three-step workflow: an activity, a timer of 0 s, and another
+    /// activity. The workflow creates six jobs in the scheduler.
     fn trip(sidecar: &'s Sidecar) -> Self {
         let (name, input) = ("trip", "0");
         Self {
@@ -56,7 +58,7 @@ impl<'s> Client<'s> {
         }
     }
 
-    /// Ten activities in sequence.
+    /// Creates a client for a workflow that runs ten activities in sequence.
     fn ten_steps(sidecar: &'s Sidecar) -> Self {
         let (name, input) = ("chain", "10");
         Self {
@@ -77,16 +79,16 @@ impl Caller for Client<'_> {
             ..CreateInstanceRequest::default()
         });
         started.await.context("failed to start a workflow")?;
-        let ended = client.wait_for_instance_completion(GetInstanceRequest {
+        let completion = client.wait_for_instance_completion(GetInstanceRequest {
             instance_id,
             ..GetInstanceRequest::default()
         });
-        let ended = ended.await.context("failed to wait for a workflow")?;
-        let state = ended.into_inner().workflow_state.unwrap_or_default();
+        let completion = completion.await.context("failed to wait for a workflow")?;
+        let state = completion.into_inner().workflow_state.unwrap_or_default();
         let status = state.workflow_status();
         ensure!(
             status == OrchestrationStatus::Completed,
-            "a workflow ended as {status:?}"
+            "a workflow finished with status {status:?}"
         );
         Ok(())
     }

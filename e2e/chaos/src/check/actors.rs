@@ -1,22 +1,25 @@
-//! The rule for actors.
+//! Checks that each actor has only one active instance.
 //!
-//! An instance exists from its first call until its sidecar deactivates it or exits. An instance
-//! that only exists does no harm: a frozen sidecar cannot deactivate anything. The rule is violated
-//! when an instance handles a call after another instance of the same actor has handled one.
+//! An instance exists from its first call until its sidecar deactivates the actor or exits. Two
+//! instances of an actor may exist at the same time, because a frozen sidecar cannot deactivate its
+//! actors. However, once another instance has handled a call, the earlier instance must not handle
+//! any more calls.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Report, Rule};
-use crate::{history::Event, testbed::Node};
+use crate::{history::Event, node::Node};
 
 /// The state of all actors.
 #[derive(Debug, Default)]
 pub(super) struct Actors<'h> {
-    /// The actor and the sidecar of each existing instance.
+    /// The existing actor instances. Each instance is a pair of an actor and the sidecar that hosts
+    /// it.
     instances: BTreeSet<(&'h str, Node)>,
     /// The sidecar that handled the latest call of each actor.
     latest: BTreeMap<&'h str, Node>,
-    /// An actor is reported once per fault.
+    /// The violations that were already reported. Each entry holds an actor and the sequence number
+    /// of the injected fault. Each actor is reported at most once per fault.
     reported: BTreeSet<(&'h str, u64)>,
 }
 

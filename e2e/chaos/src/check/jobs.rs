@@ -1,15 +1,19 @@
-//! The rules for jobs.
+//! Checks the delivery guarantees for jobs.
 //!
-//! A delivery does not identify its tick. The checker therefore compares three numbers per job:
-//! the ticks that are due, the deliveries, and the stored counter.
+//! A job should be delivered once for each of its due times ("ticks"). A delivery does not identify
+//! its due time, so the checker compares only totals. For each job, it compares the number of due
+//! times so far, the number of deliveries, and the job's counter in etcd.
 
 use std::{collections::BTreeMap, time::Duration};
 
 use super::{Report, Rule};
 use crate::history::{Event, Ticks};
 
-/// A delivery is repeated if a replica or a sidecar leaves or joins before the acknowledgement is
-/// stored (docs/concepts/scheduler.md). That happens once when a fault starts and once when it is removed.
+/// How many duplicate deliveries of a job are allowed during one fault.
+///
+/// A job is delivered again if a scheduler replica or a sidecar joins or leaves before the job's
+/// acknowledgment is stored (docs/concepts/scheduler.md). Each fault causes two such membership
+/// changes: one when the fault starts and one when it ends.
 const REPEATS_PER_FAULT: u64 = 2;
 
 /// The state of all requested jobs.
@@ -24,11 +28,12 @@ struct Job<'h> {
     name: &'h str,
     ticks: Ticks,
     is_acknowledged: bool,
-    /// Deliveries that were neither early nor repeats.
+    /// Number of deliveries that were neither early nor repeated.
     delivered: u64,
-    /// Repeats, by the number of faults that had been injected.
+    /// Number of duplicate deliveries during each fault. The key is the fault's sequence number,
+    /// that is, the number of faults injected before the delivery.
     repeats: BTreeMap<u64, u64>,
-    /// Stored counts, by revision.
+    /// Values of the job's stored counter, keyed by etcd revision.
     counts: BTreeMap<i64, u64>,
 }
 
@@ -53,7 +58,7 @@ impl<'h> Jobs<'h> {
         }
     }
 
-    /// Reports the ticks that are missing at the end of the history.
+    /// Reports each scheduled run of a job that is still undelivered at the end of the history.
     pub(super) fn finish(&self, report: &mut Report) {
         let stopped = self.stopped.unwrap_or(report.time);
         for job in self.jobs.values().filter(|job| job.is_acknowledged) {
@@ -94,19 +99,24 @@ impl<'h> Job<'h> {
             self.delivered += 1;
         } else if report.time < self.ticks.first {
             let early = self.ticks.first.saturating_sub(report.time);
-            self.violate(report, Rule::NotEarly, &format!("came {early:.3?} early"));
+            self.violate(
+                report,
+                Rule::NotEarly,
+                &format!("was delivered {early:.3?} early"),
+            );
         } else {
             self.repeat(report);
         }
     }
 
-    /// Handles a delivery for which no tick is due.
+    /// Records a duplicate delivery. A delivery counts as a duplicate if no run of the job is due
+    /// when the delivery arrives.
     fn repeat(&mut self, report: &mut Report) {
         report.counts.repeats += 1;
         let repeats = self.repeats.entry(report.counts.faults).or_default();
         *repeats += 1;
         if report.fault.is_none() {
-            let detail = "was repeated, or came early, without a fault";
+            let detail = "was delivered again or early while no fault was active";
             self.violate(report, Rule::BoundedRepeats, detail);
         } else if *repeats == REPEATS_PER_FAULT + 1 {
             let detail = format!("was repeated more than {REPEATS_PER_FAULT} times");
@@ -114,7 +124,8 @@ impl<'h> Job<'h> {
         }
     }
 
-    /// Each member reports each revision, and one member can be ahead of another.
+    /// Checks one write to the job's counter. The same write can be seen several times and out of
+    /// order, because every etcd member reports every write.
     fn store(&mut self, revision: i64, count: u64, report: &mut Report) {
         if self.counts.insert(revision, count).is_some() {
             return;
@@ -150,7 +161,8 @@ impl<'h> Job<'h> {
         }
     }
 
-    /// Returns the delay of the next undelivered tick, and updates the worst lateness.
+    /// Returns how late the job's next undelivered run is. Also updates the maximum delay in
+    /// `report`.
     fn measure_lateness(&self, report: &mut Report) -> Duration {
         let due = self.ticks.after(self.delivered).unwrap_or(Duration::MAX);
         let lateness = report.time.saturating_sub(due);

@@ -1,20 +1,21 @@
-//! The result of a check.
+//! The result of checking a history.
 
 use std::{collections::BTreeMap, fmt, time::Duration};
 
-/// How many violations of one rule are printed for one fault.
-const EXAMPLES: usize = 3;
+/// Maximum number of violations to print for each combination of rule and fault.
+const MAX_EXAMPLES: usize = 3;
 
-/// A guarantee that a history can violate.
+/// A guarantee that the system must meet during a test run. The checker verifies each guarantee
+/// against the recorded history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Rule {
-    /// Every tick of an acknowledged job is delivered.
+    /// An acknowledged job is delivered for each of its due times.
     NoLoss,
     /// No job is delivered or counted before it is due.
     NotEarly,
-    /// A stored counter never decreases.
+    /// A job's stored count of completed runs never decreases.
     MonotonicCounter,
-    /// A tick is repeated only as docs/concepts/scheduler.md allows.
+    /// Duplicate deliveries of a job occur only in the cases listed in docs/concepts/scheduler.md.
     BoundedRepeats,
     /// An actor has one active instance.
     SingleActivation,
@@ -31,7 +32,7 @@ pub(crate) struct Violation {
     detail: String,
 }
 
-/// How much a run exercised.
+/// Counts of the operations and events in a run.
 #[derive(Debug, Default)]
 pub(crate) struct Counts {
     pub(crate) faults: u64,
@@ -46,25 +47,29 @@ pub(crate) struct Counts {
     pub(crate) activations: u64,
 }
 
-/// The counts and violations of a history.
+/// The result of checking a test run's history: event counts and rule violations.
 #[derive(Debug, Default)]
 pub(crate) struct Report {
     pub(crate) counts: Counts,
     pub(crate) violations: Vec<Violation>,
-    /// The longest delay of a tick of a repeating job, including ticks that are still outstanding.
+    /// The longest delivery delay of a repeating job. Includes deliveries that are still
+    /// outstanding.
     pub(crate) repeating_lateness: Duration,
-    /// The same for one-shot jobs. It includes the time to schedule a job that is due at once.
+    /// The longest delivery delay of a one-shot job. If a job is due immediately, its delay
+    /// includes the time to schedule the job.
     pub(crate) one_shot_lateness: Duration,
-    /// How long the oldest outstanding tick of a repeating job is overdue at the end.
+    /// The delay of the oldest undelivered run among the repeating jobs, measured at the end of the
+    /// test.
     pub(crate) backlog: Duration,
     /// The time of the last entry that was checked.
     pub(super) time: Duration,
-    /// The fault from which the system had not recovered at that time.
+    /// The fault that was active at the time of the last checked history entry. A fault counts as
+    /// active until the system has recovered from it.
     pub(super) fault: Option<String>,
 }
 
 impl Report {
-    /// Returns true if a tick of an acknowledged job has not been delivered.
+    /// Returns true if an acknowledged job missed at least one of its deliveries.
     pub(crate) fn has_lost_jobs(&self) -> bool {
         let mut violations = self.violations.iter();
         violations.any(|violation| violation.rule == Rule::NoLoss)
@@ -87,8 +92,8 @@ impl Report {
             group.push(violation);
         }
         for ((rule, fault), violations) in groups {
-            writeln!(f, "  {} of {rule:?} ({fault})", violations.len())?;
-            for Violation { time, detail, .. } in violations.into_iter().take(EXAMPLES) {
+            writeln!(f, "  {} violations of {rule:?} ({fault})", violations.len())?;
+            for Violation { time, detail, .. } in violations.into_iter().take(MAX_EXAMPLES) {
                 writeln!(f, "    {:.1} s: {detail}", time.as_secs_f64())?;
             }
         }

@@ -3,16 +3,17 @@ use std::time::Duration;
 use super::{Report, Rule, check};
 use crate::{
     history::{Event, Ticks},
-    testbed::Node,
+    node::Node,
 };
 
-/// Checks events whose times are in seconds.
+/// Runs the checker on `events`. Each event is paired with its time in seconds.
 fn report(events: impl IntoIterator<Item = (u64, Event)>) -> Report {
     let entry = |(seconds, event)| (Duration::from_secs(seconds), event);
     check(&events.into_iter().map(entry).collect::<Vec<_>>())
 }
 
-/// Checks the events of an acknowledged job that is first due at second 10.
+/// Runs the checker on a history that consists of one acknowledged job and `events`. The job is
+/// first due 10 s after the start.
 fn job(period: Option<u64>, events: impl IntoIterator<Item = (u64, Event)>) -> Report {
     let acknowledged = Event::Acknowledged { job: "job".into() };
     let start = [(0, requested(period)), (0, acknowledged)];
@@ -111,7 +112,7 @@ fn a_fault_does_not_excuse_an_early_delivery() {
 }
 
 #[test]
-fn the_counter_tells_an_early_tick_from_a_repeat() {
+fn the_counter_distinguishes_an_early_tick_from_a_repeat() {
     let events = [injected(1), delivered(10), delivered(15), counted(15, 1, 2)];
     assert_eq!(rules(&job(Some(10), events)), [Rule::NotEarly]);
 }
@@ -129,7 +130,7 @@ fn counters_are_compared_in_the_order_of_revisions() {
 }
 
 #[test]
-fn a_repeat_needs_a_fault() {
+fn a_repeat_without_a_fault_is_a_violation() {
     let before = [delivered(10), delivered(11)];
     assert_eq!(rules(&job(None, before)), [Rule::BoundedRepeats]);
     let recovered = (11, Event::Recovered);

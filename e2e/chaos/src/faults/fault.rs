@@ -19,12 +19,14 @@ use trilby_cluster::output;
 
 use crate::{
     history::{Event, History},
-    testbed::{Node, Testbed, network},
+    node::Node,
+    testbed::{Testbed, network},
 };
 
-/// The size of a scheduler's volume. A full volume uses this much memory of the host.
+/// The size of a scheduler's volume. The volume is stored in memory, so filling it uses this much
+/// of the host's memory.
 const VOLUME_SIZE: &str = "size=1g";
-/// Shorter than the start of etcd.
+/// How often etcd is killed. The interval is shorter than the time that etcd needs to start.
 const KILL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A fault with its targets.
@@ -36,7 +38,7 @@ pub(super) enum Fault {
     FreezeEtcd(Node),
     FillDisk(Node),
     Isolate(Node),
-    /// Drops the packets between one node and each of the others.
+    /// Drops the packets between the first node and each node in the list.
     Cut(Node, Vec<Node>),
 }
 
@@ -52,7 +54,8 @@ impl Fault {
             Self::Kill(node) => {
                 testbed.member(node)?.kill()?;
                 sleep(duration).await;
-                // Recorded now, because the app can still receive calls that were sent before.
+                // Record the exit only now, because the app can still receive calls that were
+                // sent before the kill.
                 history.record(Event::Exited { node });
                 testbed.member(node)?.restart()
             }
@@ -111,7 +114,8 @@ async fn keep_killing_etcd(testbed: &Testbed<'_>, node: Node, duration: Duration
     Ok(())
 }
 
-/// Succeeds if the process is gone, because a watchdog may kill a frozen process.
+/// Sends a signal to a process. A missing process is not an error, because a watchdog may already
+/// have killed the process while it was frozen.
 fn signal(pid: u32, signal: Signal) -> Result<()> {
     let pid = Pid::from_raw(pid.cast_signed()).context("invalid process ID")?;
     match kill_process(pid, signal) {
@@ -120,7 +124,8 @@ fn signal(pid: u32, signal: Signal) -> Result<()> {
     }
 }
 
-/// Fills the volume again every second, because etcd frees its preallocated log when it exits.
+/// Keeps the volume full for `duration` by refilling it every second. Refilling is necessary
+/// because etcd frees its preallocated log space when it exits.
 async fn fill(volume: &Path, duration: Duration) -> Result<()> {
     let (path, end) = (volume.join("ballast"), Instant::now() + duration);
     let file = File::create(&path)?;

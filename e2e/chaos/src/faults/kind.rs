@@ -1,56 +1,20 @@
-//! The catalog of faults.
+//! The targets and the default duration of each kind of fault.
 
 use std::time::Duration;
 
 use super::fault::Fault;
-use crate::testbed::Node;
+use crate::{catalog::Kind, node::Node};
 
-/// Longer than the 60 s after which a scheduler kills an etcd that does not respond.
-const SCHEDULER_FAULT: Duration = Duration::from_secs(70);
-/// Longer than the 30 s for which daprd waits for a dissemination. Shorter than placement's
-/// `--unreachable-host-timeout`, after which an actor may run twice (docs/guides/high-availability.md).
-const OTHER_FAULT: Duration = Duration::from_secs(40);
+/// Default duration of a scheduler fault. A scheduler kills an unresponsive etcd after 60 s, and
+/// the fault lasts longer than that.
+const SCHEDULER_FAULT_DURATION: Duration = Duration::from_secs(70);
+/// Default duration of placement and sidecar faults. daprd waits 30 s for a table dissemination to
+/// finish, and the fault lasts longer than that. The fault ends before placement's
+/// `--unreachable-host-timeout` expires. After that timeout, an actor may run on two hosts
+/// (docs/guides/high-availability.md).
+const OTHER_FAULT_DURATION: Duration = Duration::from_secs(40);
 
-/// A fault of one member or one link.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub(crate) enum Kind {
-    /// Kill a scheduler with its etcd, and keep it down
-    KillScheduler,
-    /// Freeze a scheduler while its etcd runs
-    FreezeScheduler,
-    /// Cut a scheduler off from all other nodes
-    IsolateScheduler,
-    /// Kill the etcd of a scheduler whenever it starts
-    KillEtcd,
-    /// Freeze the etcd of a scheduler
-    FreezeEtcd,
-    /// Cut a scheduler off from its peers, but not from the sidecars
-    PartitionEtcd,
-    /// Cut the link between two schedulers
-    CutEtcdLink,
-    /// Fill the disk of a scheduler
-    FillDisk,
-    /// Cut the link between a sidecar and a scheduler
-    CutSidecarScheduler,
-    /// Kill the placement leader, and keep it down
-    KillPlacement,
-    /// Freeze the placement leader
-    FreezePlacement,
-    /// Cut the placement leader off from all other nodes
-    IsolatePlacement,
-    /// Cut the link between the placement leader and a follower
-    CutPlacementLink,
-    /// Cut a sidecar off from all placement replicas, but not from other sidecars
-    CutSidecarPlacement,
-    /// Kill a sidecar with its app, and keep it down
-    KillSidecar,
-    /// Freeze a sidecar
-    FreezeSidecar,
-    /// Cut a sidecar off from all other nodes
-    IsolateSidecar,
-}
-
-/// The nodes that a fault can hit. The first of each list is the target.
+/// The nodes that a fault can affect. The first node in each list is the target.
 #[derive(Debug)]
 pub(super) struct Roles {
     pub(super) schedulers: [Node; 3],
@@ -95,8 +59,8 @@ impl Kind {
             | Self::PartitionEtcd
             | Self::CutEtcdLink
             | Self::FillDisk
-            | Self::CutSidecarScheduler => SCHEDULER_FAULT,
-            _ => OTHER_FAULT,
+            | Self::CutSidecarScheduler => SCHEDULER_FAULT_DURATION,
+            _ => OTHER_FAULT_DURATION,
         }
     }
 }

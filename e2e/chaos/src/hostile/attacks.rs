@@ -1,4 +1,4 @@
-//! What the hostile tenant does. Each attack runs against every replica.
+//! The attacks of the hostile tenant. Each attack runs against every scheduler replica.
 
 use std::{path::Path, time::Duration};
 
@@ -8,32 +8,35 @@ use tokio::time::sleep;
 use trilby_proto::scheduler::v1::Job;
 
 use super::client::{Client, Consumer, Tally};
-use crate::testbed::Node;
+use crate::{catalog::Attack, node::Node};
 
+// Payload sizes, in bytes.
 const LARGE: usize = 3 << 20;
 const MEDIUM: usize = 200 << 10;
 const SMALL: usize = 100;
 const NOW: &str = "0s";
 const TOMORROW: &str = "24h";
-/// Concurrent requests per replica.
+/// Number of concurrent list requests per scheduler replica in the `UnreadLists` attack. That
+/// attack never reads the responses.
 const UNREAD_LISTS: usize = 4;
 const FLOOD_WRITERS: usize = 16;
 const BULK_WRITERS: usize = 4;
 const BULK_DELETE_INTERVAL: Duration = Duration::from_secs(15);
 
-/// Schedules and due times that make a naive search for the next tick loop or run for seconds.
+/// Job schedules that are expensive to evaluate, each with an optional due time. For these
+/// schedules, a naive search for the next run would loop forever or take seconds.
 const SCHEDULES: [(&str, Option<&str>); 7] = [
-    // The clocks of this zone went back across midnight.
+    // In this time zone, a daylight saving change set the clocks back across midnight.
     (
         "TZ=America/St_Johns 0 30 0 * * 0",
         Some("2010-11-06T12:00:00Z"),
     ),
     ("TZ=America/St_Johns @weekly", Some("2010-11-06T12:00:00Z")),
-    // These never match.
+    // These schedules never match.
     (", * * * * *", None),
     ("TZ=Europe/Berlin 0 , * * * *", None),
     ("TZ=Australia/Lord_Howe 59 59 23 30 2 *", None),
-    // These have decades of ticks to catch up on.
+    // These schedules have decades of ticks to catch up on.
     (
         "TZ=America/New_York * * * * * *",
         Some("1980-01-01T00:00:00Z"),
@@ -41,26 +44,8 @@ const SCHEDULES: [(&str, Option<&str>); 7] = [
     ("@every 1s", Some("1980-01-01T00:00:00Z")),
 ];
 
-/// A way in which one tenant can try to hurt another.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
-pub(crate) enum Attack {
-    /// Create jobs whose schedules hang, are expensive, or have decades to catch up on
-    Schedules,
-    /// Overwrite one job of 3 MiB in a loop
-    Overwrite,
-    /// Overwrite a due job of 3 MiB in a loop, and never acknowledge a delivery
-    NeverAck,
-    /// Create jobs of 3 MiB until the quota is full, and keep trying
-    FillQuota,
-    /// List the jobs of fill-quota, and never read the responses
-    UnreadLists,
-    /// Create small and medium jobs, and delete them in bulk
-    BulkDelete,
-    /// Create small jobs that are due at once, from many concurrent callers
-    Flood,
-}
-
-/// Connects all attackers, then runs them. Returns only if they cannot connect.
+/// Connects all attackers to the scheduler, then runs the attacks forever. Returns only if an
+/// attacker cannot connect.
 pub(super) async fn run(attacks: &[Attack], anchors: &Path, tally: &Tally) -> Result<()> {
     let mut attackers = Vec::new();
     for &attack in attacks {
@@ -77,18 +62,6 @@ pub(super) async fn run(attacks: &[Attack], anchors: &Path, tally: &Tally) -> Re
 }
 
 impl Attack {
-    /// Returns the app as which the attack authenticates.
-    pub(super) fn app_id(self) -> &'static str {
-        match self {
-            Self::Schedules => "schedules",
-            Self::Overwrite => "overwrite",
-            Self::NeverAck => "never-ack",
-            Self::FillQuota | Self::UnreadLists => "fill-quota",
-            Self::BulkDelete => "bulk-delete",
-            Self::Flood => "flood",
-        }
-    }
-
     async fn call(self, client: &Client) {
         let unique = |size, due| {
             async move |caller, round| {
@@ -131,8 +104,8 @@ impl Attack {
     }
 }
 
-/// Runs an action forever in each of `callers` concurrent loops. The action receives the index of
-/// the loop and the number of the round.
+/// Runs `callers` concurrent loops that each call `action` forever. `action` receives the index of
+/// the loop and the iteration number.
 async fn repeat(callers: usize, action: impl AsyncFn(usize, usize)) {
     let caller = async |caller| {
         for round in 0..usize::MAX {
@@ -142,7 +115,8 @@ async fn repeat(callers: usize, action: impl AsyncFn(usize, usize)) {
     join_all((0..callers).map(caller)).await;
 }
 
-/// Cycles through ten jobs per schedule, so that every replica owns some of each.
+/// Creates or overwrites one job with a schedule from [`SCHEDULES`]. Successive calls create ten
+/// jobs for each schedule, so that every scheduler replica has to evaluate every schedule.
 async fn schedule(client: &Client, round: usize) {
     let (schedule, due_time) = SCHEDULES[round % SCHEDULES.len()];
     let job = Job {

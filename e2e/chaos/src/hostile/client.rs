@@ -1,4 +1,5 @@
-//! The scheduler client of a hostile app. It counts every result and never gives up.
+//! The scheduler client of a hostile app. It counts the result of every call and continues after
+//! errors.
 
 use std::{collections::BTreeMap, fmt, path::Path, sync::Arc, time::Duration};
 
@@ -16,20 +17,17 @@ use trilby_proto::scheduler::v1::{
     scheduler_client::SchedulerClient, watch_jobs_request::WatchJobRequestType,
 };
 
-use super::{
-    Attack,
-    credentials::{self, NAMESPACE},
-};
-use crate::{flags::name, testbed::Node};
+use super::credentials::{self, NAMESPACE};
+use crate::{catalog::Attack, flags::name, node::Node};
 
-/// Without a pause after an error, the attackers would use up the CPU of a small host, and the run
-/// would measure the kernel's scheduler.
+/// Pause after a failed call. Without the pause, the attackers would saturate the CPU of a small
+/// host. The test would then measure the kernel's CPU scheduling instead of the scheduler service.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 const CALL_TIMEOUT: Duration = Duration::from_mins(1);
-/// How long a response is left unread before the next request.
+/// How long the client leaves a response unread before it sends the next request.
 const UNREAD_TIME: Duration = Duration::from_secs(20);
 
-/// What a stream does with the jobs that it is sent.
+/// How a client handles the jobs that it receives on a stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Consumer {
     Acknowledges,
@@ -46,7 +44,7 @@ pub(super) struct Client {
     tally: Tally,
 }
 
-/// The number of results, by attack, RPC and status code.
+/// Counts of the attackers' calls, grouped by attack, RPC and status code.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Tally(Arc<Mutex<BTreeMap<Attack, Results>>>);
 
@@ -55,7 +53,8 @@ type Results = BTreeMap<(&'static str, i32), u64>;
 // === impl Client ===
 
 impl Client {
-    /// Gets the identity of the attack's app from sentry, and connects to a replica.
+    /// Connects to a scheduler replica as the attacking app. First requests that app's certificate
+    /// from sentry.
     pub(super) async fn connect(
         attack: Attack,
         replica: Node,
@@ -109,8 +108,8 @@ impl Client {
             .await;
     }
 
-    /// Lists the jobs of the app and leaves the response unread. The generated client always reads
-    /// a unary response, so this calls the RPC as if it were a stream.
+    /// Requests the list of the app's jobs, but does not read the response. The generated gRPC
+    /// client always reads a unary response, so this method makes a streaming call instead.
     pub(super) async fn list_without_reading(&self) {
         let metadata = Some(self.metadata());
         let path = PathAndQuery::from_static("/dapr.proto.scheduler.v1.Scheduler/ListJobs");
@@ -127,7 +126,7 @@ impl Client {
         }
     }
 
-    /// Receives the jobs of the app on one stream, until the replica closes it.
+    /// Receives the jobs of the app on one stream, until the replica closes the stream.
     pub(super) async fn consume(&self, consumer: Consumer) {
         let (sender, requests) = mpsc::unbounded();
         let send = |message| {
@@ -202,8 +201,9 @@ impl Tally {
         *results.entry((rpc, code.into())).or_default() += 1;
     }
 
-    /// Describes each attack that the scheduler neither served nor throttled. Such an attack
-    /// proves nothing, for example because it failed to authenticate.
+    /// Returns a message for each attack that had no effect on the scheduler. An attack had no
+    /// effect if none of its calls succeeded or was throttled. For example, the attacker may have
+    /// failed to authenticate.
     pub(super) fn failures(&self) -> Vec<String> {
         let effective = [Code::Ok, Code::ResourceExhausted].map(i32::from);
         let attacks = self.0.lock();

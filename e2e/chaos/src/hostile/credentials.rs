@@ -10,12 +10,15 @@ use trilby_identity::{Identity, Svid, TrustAnchors, tls};
 use trilby_identity_core::{SpiffeId, TrustBundle};
 use trilby_proto::sentry::v1::{SignCertificateRequest, ca_client::CaClient};
 
-use crate::testbed::{CONTROL_PLANE_NAMESPACE, DEADLINE, Node, TRUST_DOMAIN, port};
+use crate::{
+    node::{Node, port},
+    testbed::{CONTROL_PLANE_NAMESPACE, DEADLINE, TRUST_DOMAIN},
+};
 
 /// The namespace of the hostile tenant.
 pub(super) const NAMESPACE: &str = "hostile";
 
-/// Connects to a scheduler with a new certificate for an app in [`NAMESPACE`].
+/// Connects to a scheduler replica as an app in [`NAMESPACE`], using a newly issued certificate.
 pub(super) async fn connect(app_id: &str, replica: Node, anchors: &Path) -> Result<Channel> {
     let anchors = TrustAnchors::fixed(TrustBundle::from_pem(fs::read(anchors)?)?)?;
     let identity = timeout(DEADLINE, identity(app_id, &anchors)).await?;
@@ -26,7 +29,8 @@ pub(super) async fn connect(app_id: &str, replica: Node, anchors: &Path) -> Resu
     channel.with_context(|| format!("failed to connect to {replica}"))
 }
 
-/// `trilby_identity::Provider` cannot do this, because it expects sentry in the caller's own namespace.
+/// Requests an app's certificate from sentry. This function cannot use `trilby_identity::Provider`,
+/// because that type expects sentry to be in the app's own namespace.
 async fn identity(app_id: &str, anchors: &TrustAnchors) -> Result<Identity> {
     let key = KeyPair::generate()?;
     let csr = CertificateParams::default().serialize_request(&key)?;

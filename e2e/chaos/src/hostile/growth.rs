@@ -1,4 +1,5 @@
-//! The peak growth of each replica's memory and disk usage, including its etcd.
+//! Tracks how much each scheduler replica's memory and disk usage grows at its peak. A replica's
+//! usage includes its etcd.
 
 use std::{fmt, fs, os::unix::fs::MetadataExt, path::Path, time::Duration};
 
@@ -6,20 +7,17 @@ use anyhow::Result;
 use tokio::time::{Instant, interval};
 use trilby_cluster::usage;
 
-use crate::{
-    check::check,
-    history::History,
-    testbed::{Node, Testbed},
-};
+use crate::{check::check, history::History, node::Node, testbed::Testbed};
 
 const MAX_MEMORY_MIB: u64 = 400;
 const MAX_DISK_MIB: u64 = 1024;
-/// The attacks stop early at this growth of memory or disk, to protect the host.
+/// Maximum growth of memory or disk usage, in MiB. If a replica exceeds this limit, the attacks
+/// stop early to protect the host.
 const ABORT_MIB: u64 = 3 * 1024;
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
 const SAMPLES_PER_PROGRESS_LINE: u32 = 20;
 
-/// The resources of one replica, in MiB.
+/// The memory and disk usage of one replica, in MiB.
 #[derive(Clone, Copy, Debug, Default)]
 struct Usage {
     /// The resident set, which includes the mapped pages of etcd's database.
@@ -45,7 +43,7 @@ pub(super) struct Growth(Vec<Replica>);
 // === impl Growth ===
 
 impl Growth {
-    /// Measures the usage from which growth is counted.
+    /// Measures the initial memory and disk usage. Later growth is relative to this baseline.
     pub(super) fn baseline(testbed: &Testbed) -> Result<Self> {
         let replicas = Node::SCHEDULERS.into_iter().map(|node| {
             Ok(Replica {
@@ -57,7 +55,7 @@ impl Growth {
         replicas.collect::<Result<_>>().map(Self)
     }
 
-    /// Takes samples for `duration`, or until a replica endangers the host.
+    /// Samples the usage for `duration`, or until a replica grows by more than [`ABORT_MIB`].
     pub(super) async fn follow(
         &mut self,
         testbed: &Testbed<'_>,
@@ -91,7 +89,7 @@ impl Growth {
         largest
     }
 
-    /// Describes each limit that a replica reached.
+    /// Returns a message for each memory or disk limit that a replica reached.
     pub(super) fn failures(&self) -> Vec<String> {
         let mut failures = Vec::new();
         for replica in &self.0 {
@@ -159,7 +157,8 @@ fn print_progress(largest: Usage, history: &History) {
     println!("{seconds:7.1} s  {largest}, worst lateness so far {lateness:.2?}");
 }
 
-/// Skips files that etcd removes during the walk.
+/// Returns the disk space allocated under `path`, in bytes. Skips files that etcd removes while the
+/// directory is being scanned.
 fn allocated_bytes(path: &Path) -> u64 {
     let own = fs::metadata(path).map_or(0, |metadata| metadata.blocks() * 512);
     let entries = fs::read_dir(path).into_iter().flatten().flatten();

@@ -1,22 +1,22 @@
-//! How each node is started: with mTLS, and otherwise as the chart configures it.
+//! The command line of each node. mTLS is enabled, and the other settings match the Helm chart.
 
 use std::{fs, path::Path, process::Command};
 
 use anyhow::{Context, Result};
 
-use super::{Node, Testbed, port};
-use crate::workload::app_port;
+use super::Testbed;
+use crate::node::{Node, port};
 
 pub(crate) const CONTROL_PLANE_NAMESPACE: &str = "dapr-system";
 pub(crate) const TRUST_DOMAIN: &str = "cluster.local";
 /// The actor type that all sidecars host.
 pub(crate) const ACTOR_TYPE: &str = "cart";
-/// What precedes the name of a job of the sidecars in etcd's keys.
+/// The prefix that etcd keys add to the names of the sidecars' jobs.
 pub(crate) const JOB_PREFIX: &str = "app||shop||checkout||";
 
 const APP_NAMESPACE: &str = "shop";
 const APP_ID: &str = "checkout";
-/// daprd hosts actors only if it has a state store for them.
+/// The actor state store. daprd does not host actors without one.
 const STATE_STORE: &str = "\
 apiVersion: dapr.io/v1alpha1
 kind: Component
@@ -34,7 +34,7 @@ pub(super) fn write_configuration(work: &Path) -> Result<()> {
     Ok(fs::write(work.join("resources/store.yaml"), STATE_STORE)?)
 }
 
-/// Returns the command that runs a node in its network namespace, and creates the node's volume.
+/// Creates the node's volume, and returns the command that runs the node in its network namespace.
 pub(super) fn command(node: Node, testbed: &Testbed) -> Result<Command> {
     fs::create_dir_all(testbed.volume(node))?;
     let (program, arguments) = match node {
@@ -57,7 +57,8 @@ pub(super) fn command(node: Node, testbed: &Testbed) -> Result<Command> {
     Ok(command)
 }
 
-/// In standalone mode, sentry issues any identity that a client requests.
+/// Returns sentry's flags for standalone mode. In this mode, sentry issues a certificate for any
+/// identity that a client requests.
 fn sentry(testbed: &Testbed) -> Vec<String> {
     let credentials = testbed.volume(Node::Sentry);
     let schedulers = list(Node::SCHEDULERS, |node| node.ip().to_string());
@@ -111,7 +112,7 @@ fn sidecar(node: Node, testbed: &Testbed) -> Vec<String> {
     let mut flags = vec![
         format!("--app-id={APP_ID}"),
         format!("--app-channel-address={}", node.gateway()),
-        format!("--app-port={}", app_port(node)),
+        format!("--app-port={}", node.app_port()),
         "--dapr-listen-addresses=0.0.0.0".into(),
         // A restarted sidecar keeps its address, as a restarted container does.
         "--dapr-internal-grpc-port=50002".into(),

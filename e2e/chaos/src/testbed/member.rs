@@ -8,16 +8,16 @@ use std::{
 
 use anyhow::{Context, Result};
 
-/// A process that can be started again with the same command. Dropping it kills the process.
+/// A process that can be restarted with the same command. Dropping this value kills the process.
 #[derive(Debug)]
 pub(crate) struct Member {
     command: Command,
-    /// `None` between [`Member::kill`] and [`Member::restart`].
+    /// The running process, or `None` between [`Member::kill`] and [`Member::restart`].
     child: Option<Child>,
 }
 
 impl Member {
-    /// Starts the process. All of its restarts append to the same log.
+    /// Starts the process. After a restart, the process appends to the same log file.
     pub(super) fn start(mut command: Command, log: &Path) -> Result<Self> {
         let file = File::options().create(true).append(true).open(log);
         let file = file.with_context(|| format!("failed to create {}", log.display()))?;
@@ -49,7 +49,7 @@ impl Member {
         Ok(())
     }
 
-    /// Returns true if the process had exited by itself and was started again.
+    /// Restarts the process if it has exited by itself. Returns true if it was restarted.
     pub(super) fn restart_if_exited(&mut self) -> Result<bool> {
         let status = self.child.as_mut().map(Child::try_wait).transpose()?;
         let has_exited = status.flatten().is_some();
@@ -62,7 +62,7 @@ impl Member {
 
 impl Drop for Member {
     fn drop(&mut self) {
-        // The kernel kills any survivor when the test exits.
+        // If the kill fails, the kernel kills the process when the test exits.
         let _ = self.kill();
     }
 }

@@ -1,24 +1,26 @@
-//! A star network. The namespace of the test is the router, and each node has one link to it.
+//! The testbed's network, which has a star topology. The test's own network namespace is the
+//! router, and each node has one link to the router.
 //!
-//! Partitions drop only packets that the router forwards. The test therefore always reaches every
-//! node, and a sidecar always reaches its app.
+//! A network partition drops only the packets that the router forwards between nodes. The test can
+//! therefore always reach every node, and a sidecar can always reach its app.
 
 use std::{fs, process::Command};
 
 use anyhow::{Context, Result};
 use trilby_cluster::output;
 
-use super::Node;
+use crate::node::Node;
 
-/// Makes the current network namespace a router.
+/// Configures the current network namespace as a router.
 pub(super) fn create_router() -> Result<()> {
-    // `ip netns` keeps its names below /run, which must not be the directory of the host.
+    // `ip netns` stores namespace names under /run, so hide the host's /run with a tmpfs.
     output(Command::new("mount").args(["-t", "tmpfs", "tmpfs", "/run"]))?;
     fs::write("/proc/sys/net/ipv4/ip_forward", "1").context("failed to enable IP forwarding")?;
     ip("link set lo up")
 }
 
-/// Creates the network namespace of a node, named after the node, and links it to the router.
+/// Creates a network namespace for a node and connects the namespace to the router. The namespace
+/// has the node's name.
 pub(super) fn attach(node: Node) -> Result<()> {
     let (address, gateway) = (node.ip(), node.gateway());
     let commands = [

@@ -1,5 +1,6 @@
-//! The apps of the sidecars. They run in this process, so all observations share one clock and
-//! one order, and no fault can lose an observation.
+//! The apps that the sidecars call. The apps run inside the test process, so all their observations
+//! share one clock and form a single sequence. Injected faults do not affect the test process, so
+//! no observation is lost.
 
 use std::net::Ipv4Addr;
 
@@ -15,13 +16,9 @@ use tokio::net::TcpListener;
 
 use crate::{
     history::{Event, History},
-    testbed::{ACTOR_TYPE, Node},
+    node::Node,
+    testbed::ACTOR_TYPE,
 };
-
-/// Returns the port on which the app of a sidecar listens.
-pub(crate) fn app_port(sidecar: Node) -> u16 {
-    3000 + u16::from(sidecar.subnet())
-}
 
 #[derive(Clone)]
 struct App {
@@ -33,7 +30,7 @@ struct App {
 pub(crate) async fn serve_apps(history: &History) -> Result<()> {
     let apps = Node::SIDECARS.map(async |sidecar| {
         let history = history.clone();
-        let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, app_port(sidecar))).await?;
+        let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, sidecar.app_port())).await?;
         axum::serve(listener, router(App { sidecar, history })).await
     });
     let served = futures::future::try_join_all(apps).await;

@@ -1,4 +1,5 @@
-//! Read-only access to the etcd members. The keys and values are those of Dapr's scheduler.
+//! Read-only access to the schedulers' etcd servers. The keys and values use the same format as
+//! Dapr's scheduler.
 
 use std::time::Duration;
 
@@ -14,20 +15,22 @@ use trilby_proto::etcd::{
 
 use crate::{
     history::{Event, History},
-    testbed::{JOB_PREFIX, Node, port},
+    node::{Node, port},
+    testbed::JOB_PREFIX,
 };
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The part of a stored counter that the checker needs.
+/// A job's counter as stored in etcd, reduced to the fields that the checker needs.
 #[derive(Message)]
 struct Counter {
     #[prost(uint32, tag = "2")]
     count: u32,
 }
 
-/// Records every write to a counter that the member reports, across restarts of the member.
+/// Watches the etcd member of `scheduler`, and records every write to a job's counter. Continues to
+/// watch after the member restarts.
 pub(super) async fn watch_counters(scheduler: Node, history: History) {
     let mut next_revision = 1;
     loop {
@@ -72,7 +75,8 @@ fn counted(counter: &KeyValue, prefix: &str) -> Result<Event> {
     })
 }
 
-/// Fails unless the etcd member of a replica has a quorum, and all replicas share the jobs.
+/// Checks two conditions through the etcd of the node `scheduler`. etcd must have a quorum, and
+/// every scheduler replica must be registered as an owner of jobs.
 pub(crate) async fn check_membership(scheduler: Node) -> Result<()> {
     let prefix = "dapr/leadership/";
     let request = RangeRequest {
@@ -85,7 +89,7 @@ pub(crate) async fn check_membership(scheduler: Node) -> Result<()> {
     let replicas = client.range(request).await?.into_inner().count;
     ensure!(
         usize::try_from(replicas) == Ok(Node::SCHEDULERS.len()),
-        "only {replicas} replicas share the jobs"
+        "only {replicas} replicas are registered to own jobs"
     );
     Ok(())
 }
@@ -96,7 +100,8 @@ async fn connect(scheduler: Node) -> Result<Channel> {
     Ok(endpoint.connect().await?)
 }
 
-/// Returns a key after all ASCII keys with this prefix.
+/// Returns the end key for an etcd range query by prefix. The end key is greater than every ASCII
+/// key that starts with `prefix`.
 fn range_end(prefix: &str) -> String {
     format!("{prefix}\u{7f}")
 }

@@ -3,23 +3,23 @@ use crate::kubectl::{Kubectl, find_condition};
 use std::fmt;
 use std::path::PathBuf;
 
-/// What of the cluster runs.
+/// Status of the local cluster's processes and nodes.
 #[derive(Clone, Debug)]
 pub struct Status {
-    /// Whether this checkout's cluster was started and not ended.
+    /// True if this checkout's cluster was started and has not been stopped.
     pub started: bool,
-    /// The folder of another checkout's cluster, if that is the one on this machine.
+    /// State directory of the running cluster, if it belongs to another checkout.
     pub elsewhere: Option<PathBuf>,
-    /// Whether the API server says that it is ready.
+    /// True if the API server reports that it is ready.
     pub api_server: bool,
-    /// Each process by name, with its id, and whether it runs.
+    /// Name and PID of each process, and whether it is running.
     pub processes: Vec<(String, i32, bool)>,
-    /// Each node by name, and whether it is Ready.
+    /// Name of each node, and whether it is Ready.
     pub nodes: Vec<(String, bool)>,
 }
 
 impl Status {
-    /// Nothing runs.
+    /// Returns the status of a stopped cluster.
     pub(super) fn down() -> Self {
         let (processes, nodes) = (Vec::new(), Vec::new());
         Self {
@@ -35,7 +35,7 @@ impl Status {
         let records = daemons::records();
         let processes = records
             .iter()
-            .map(|r| (r.name.clone(), r.pid, r.alive()))
+            .map(|record| (record.name.clone(), record.pid, record.alive()))
             .collect();
         let api_server = kubectl.ready();
         let nodes = if api_server {
@@ -52,7 +52,7 @@ impl Status {
         }
     }
 
-    /// Whether everything that was started runs and all nodes are Ready.
+    /// Returns true if the API server is ready, all processes are running and all nodes are Ready.
     pub fn is_healthy(&self) -> bool {
         self.api_server
             && self.processes.iter().all(|(.., alive)| *alive)
@@ -79,7 +79,7 @@ impl fmt::Display for Status {
         if let Some(folder) = &self.elsewhere {
             return writeln!(
                 to,
-                "Another checkout's cluster is up: {}.",
+                "The running cluster belongs to another checkout: {}.",
                 folder.display()
             );
         }
@@ -100,8 +100,8 @@ impl fmt::Display for Status {
             )?;
         }
         for (name, pid, alive) in &self.processes {
-            let state = if *alive { "runs" } else { "ENDED" };
-            writeln!(to, "  {name:<28} {state}, process {pid}")?;
+            let state = if *alive { "running" } else { "EXITED" };
+            writeln!(to, "  {name:<28} {state}, PID {pid}")?;
         }
         Ok(())
     }

@@ -1,20 +1,22 @@
-//! What is built from which Go module, and whether that is done.
+//! Defines which binaries are built from which Go module, and tracks whether they are up to date.
 
-use crate::paths::{self, Paths};
+use crate::paths::Paths;
 use anyhow::{Context, Result};
 use sha2::{Digest, Sha256};
 use std::fs;
 use std::path::{Path, PathBuf};
+use trilby_packaging::files;
 
-/// Programs that one command builds, since they share most of their packages.
+/// Binaries that are built by one `go` command because they share most of their packages.
 #[derive(Debug)]
 pub(super) struct Build {
-    /// A folder below `e2e/tools`, which pins the module and all that it needs.
+    /// Directory under `e2e/tools` that pins the module and its dependencies.
     pub(super) module: &'static str,
     pub(super) flags: &'static [&'static str],
-    /// File names below the cache's `bin`, and their packages. Several have their packages' names.
+    /// The binaries to build, as pairs of file name (under `.cache/bin`) and Go package. If there
+    /// are several binaries, each file must be named after its package.
     programs: &'static [(&'static str, &'static str)],
-    /// Of Dapr's sidecar, the components to compile; all that the flags allow if none is named.
+    /// daprd components to compile. If empty, all components that the flags allow are compiled.
     pub(super) components: &'static [&'static str],
 }
 
@@ -25,11 +27,12 @@ const MODULE: Build = Build {
     components: &[],
 };
 
-/// Without inlining and debug information Go compiles in two thirds of the time. What only has to
-/// run, and is neither measured nor debugged, is built so.
+/// Go flags that disable inlining and debug information, which cuts compile time by a third. They
+/// are used for binaries that are neither benchmarked nor debugged.
 const QUICK: &str = "-gcflags=all=-l -dwarf=false";
 
-/// Its etcd is of the scheduler's version, so that at most one is compiled.
+/// Binaries of the local cluster. The cluster and the scheduler use the same etcd version, so etcd
+/// is compiled at most once.
 pub(super) const KUBERNETES: [Build; 2] = [
     CLUSTER,
     Build {
@@ -38,7 +41,8 @@ pub(super) const KUBERNETES: [Build; 2] = [
     },
 ];
 
-/// Without a version the API server reports none, and kubectl refuses to parse that.
+/// The build of Kubernetes, `CoreDNS` and Helm. The Kubernetes version is set at link time.
+/// Otherwise, the API server reports a version that kubectl cannot parse.
 pub(super) const CLUSTER: Build = Build {
     module: "kubernetes",
     flags: &[
@@ -66,12 +70,14 @@ pub(super) const HELM: [Build; 1] = [Build {
     ..CLUSTER
 }];
 
-/// The released binaries carry their version; sidecars report it.
+/// Linker flags that embed Dapr's version, as in released binaries. Sidecars report this version.
 const DAPR: &str = "-ldflags=-s -w \
     -X github.com/dapr/dapr/pkg/buildinfo.version=1.18.2 \
     -X github.com/dapr/kit/logger.DaprVersion=1.18.2";
 
-/// Each of the other hundred brings a client library, and these take five minutes to compile.
+/// The build of daprd, limited to the components that the demo and the tests use. Each of the
+/// hundred other components needs its own client library. Together, these libraries would add five
+/// minutes of compile time.
 pub(super) const DAPRD: [Build; 1] = [Build {
     module: "dapr",
     flags: &[QUICK, "-tags=allcomponents", DAPR],
@@ -104,7 +110,8 @@ pub(super) const ORIGINALS: [Build; 1] = [Build {
     ..MODULE
 }];
 
-/// With the sidecar's flags, so that the packages of both are compiled once.
+/// Dapr's placement. It is built with the same flags as the sidecar, so that shared packages are
+/// compiled only once.
 pub(super) const DAPR_PLACEMENT: [Build; 1] = [Build {
     module: "dapr",
     flags: &[QUICK, DAPR],
@@ -112,7 +119,8 @@ pub(super) const DAPR_PLACEMENT: [Build; 1] = [Build {
     ..MODULE
 }];
 
-/// The sidecar has the components that cases of the suite load, and no application here needs.
+/// Dapr's integration suite, and a sidecar that includes the extra components that only the suite
+/// needs.
 pub(super) const SUITE: [Build; 2] = [
     Build {
         module: "dapr",
@@ -153,15 +161,18 @@ pub(super) const CLI: [Build; 1] = [Build {
     ..MODULE
 }];
 
-/// Of the release that is built into Dapr's scheduler, so that each can read the data of the other. It ships, so it is
-/// always compiled: the official file has the Go and the libraries of its day.
+/// The build of etcd for Trilby's scheduler. Dapr's scheduler embeds the same etcd version, so the
+/// two schedulers can read each other's data.
+///
+/// This etcd ships with Trilby and is always compiled from source. The official binary is not used,
+/// because its Go version and libraries date from the time of its release.
 pub(super) const ETCD: [Build; 1] = [Build {
     module: "dapr",
     programs: &[("scheduler/etcd", "go.etcd.io/etcd/server/v3")],
     ..MODULE
 }];
 
-/// One of a build's programs.
+/// One binary of a [`Build`].
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Program {
     build: &'static Build,
@@ -181,9 +192,11 @@ impl Build {
         self.programs.iter().map(program)
     }
 
-    /// The programs that are missing or of another version.
-    pub(super) fn lacking(&'static self, paths: &Paths) -> Vec<Program> {
-        self.programs().filter(|it| !it.is_current(paths)).collect()
+    /// Returns the binaries that are missing or outdated.
+    pub(super) fn outdated(&'static self, paths: &Paths) -> Vec<Program> {
+        self.programs()
+            .filter(|program| !program.is_current(paths))
+            .collect()
     }
 
     pub(super) fn folder(&self, paths: &Paths) -> PathBuf {
@@ -196,26 +209,30 @@ impl Build {
 impl Program {
     fn is_current(&self, paths: &Paths) -> bool {
         let found = fs::read_to_string(self.stamp_file(paths));
-        let wanted = self.stamp(paths);
-        self.file(paths).exists() && found.is_ok_and(|found| wanted.is_ok_and(|it| it == found))
+        let expected = self.stamp(paths);
+        self.file(paths).exists()
+            && found.is_ok_and(|found| expected.is_ok_and(|stamp| stamp == found))
     }
 
-    /// Remembers that the program is there in the version that is wanted.
+    /// Records that the binary is installed and up to date.
     pub(super) fn record(&self, paths: &Paths) -> Result<()> {
-        paths::write(&self.stamp_file(paths), self.stamp(paths)?)
+        files::write(&self.stamp_file(paths), self.stamp(paths)?)
     }
 
-    /// Whatever decides what is built: the sums of the whole graph, the package, the flags.
+    /// Returns a hash of the build inputs: the module graph with its checksums, the package, the
+    /// flags and the components.
     pub(super) fn stamp(&self, paths: &Paths) -> Result<String> {
         let (folder, mut hash) = (self.build.folder(paths), Sha256::new());
         let main = Path::new(self.package).join("main.go");
-        let own = self.package.starts_with('.').then_some(main.as_path());
+        let local_source = self.package.starts_with('.').then_some(main.as_path());
         for name in [Path::new("go.mod"), Path::new("go.sum")]
             .into_iter()
-            .chain(own)
+            .chain(local_source)
         {
             let file = folder.join(name);
-            hash.update(fs::read(&file).with_context(|| format!("read {}", file.display()))?);
+            hash.update(
+                fs::read(&file).with_context(|| format!("failed to read {}", file.display()))?,
+            );
         }
         hash.update(self.package);
         hash.update(self.build.flags.join(" "));
@@ -236,9 +253,10 @@ impl Program {
 mod tests {
     use super::*;
 
-    /// `go build` names several programs by their packages.
+    /// Checks that each binary is named after its Go package if several binaries are built
+    /// together. In that case, `go build` chooses the file names from the package names.
     #[test]
-    fn programs_that_are_built_together_have_their_packages_names() {
+    fn programs_built_together_are_named_after_their_packages() {
         let together = [&CLUSTER, &ORIGINALS[0]];
         for program in together.into_iter().flat_map(Build::programs) {
             let last = |path: &'static str| path.rsplit('/').next();

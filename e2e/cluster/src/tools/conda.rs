@@ -1,20 +1,23 @@
-//! conda-forge's builds, for machines that reach package registries alone and have micromamba. They
-//! take seconds; to compile Kubernetes takes a quarter of an hour on two cores.
+//! Installs binaries from conda-forge. This method is for hosts that have micromamba and can reach
+//! only package registries. Installing takes seconds, while compiling Kubernetes takes 15 minutes
+//! on two cores.
 
 use super::build::Program;
-use crate::command::output;
 use crate::paths::Paths;
-use crate::progress::Progress;
 use anyhow::{Context, Result};
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
+use trilby_packaging::command::output;
+use trilby_packaging::progress::Progress;
 
-/// After so many seconds the programs are built instead.
-const DEADLINE: &str = "180";
+/// Timeout for micromamba, in seconds. If micromamba times out, the binaries are built from source
+/// instead.
+const TIMEOUT_SECS: &str = "180";
 
-/// The package that has a program. Kubernetes and `CoreDNS` are older than the modules pin them.
+/// Returns the conda-forge package that provides a binary. The Kubernetes and `CoreDNS` packages
+/// are older than the versions that the Go modules pin.
 fn package(program: &Program) -> Option<&'static str> {
     Some(match program.name {
         "kube-apiserver" | "kube-controller-manager" | "kube-scheduler" => {
@@ -28,31 +31,40 @@ fn package(program: &Program) -> Option<&'static str> {
     })
 }
 
-/// Takes those of the programs that have a package. If that fails they are left to be built.
-pub(super) fn take(mut programs: Vec<Program>, paths: &Paths, progress: Progress) -> Result<()> {
-    programs.retain(|it| package(it).is_some());
+/// Installs the binaries that have a conda-forge package. If the download fails, the binaries are
+/// built from source later.
+pub(super) fn try_install(
+    mut programs: Vec<Program>,
+    paths: &Paths,
+    progress: Progress,
+) -> Result<()> {
+    programs.retain(|program| package(program).is_some());
     if programs.is_empty() {
         return Ok(());
     }
     let packages: BTreeSet<_> = programs.iter().filter_map(package).collect();
     let packages = Vec::from_iter(packages);
     let prefix = paths.bin().join(".conda");
-    let step = format!("ask conda-forge for {}", packages.join(" "));
+    let step = format!("try to download {} from conda-forge", packages.join(" "));
     match progress.step(&step, || Ok(from_conda_forge(&prefix, &packages)))? {
         Ok(()) => install(&prefix, &programs, paths)?,
-        Err(error) => progress.note(&format!("built instead: {error:#}")),
+        Err(error) => progress.note(&format!(
+            "download failed, building from source instead: {error:#}"
+        )),
     }
     Ok(())
 }
 
-/// Puts packages of conda-forge below a new prefix, without what they depend on: for programs that need no
-/// library but the system's. micromamba checks the channel's digests.
+/// Installs conda-forge packages into a new prefix, without their dependencies. Use this function
+/// for binaries that need only system libraries. micromamba verifies the packages against the
+/// channel's digests.
 ///
 /// # Errors
-/// Without micromamba, if the prefix has other files, or if the packages can't be had in three minutes.
+/// Fails if micromamba is missing, the prefix contains other files, or the packages cannot be
+/// downloaded within three minutes.
 pub fn from_conda_forge(prefix: &Path, packages: &[&str]) -> Result<()> {
     let mut create = Command::new("timeout");
-    create.args([DEADLINE, "micromamba", "create", "--quiet", "--yes"]);
+    create.args([TIMEOUT_SECS, "micromamba", "create", "--quiet", "--yes"]);
     create.args(["--no-deps", "--override-channels", "--channel=conda-forge"]);
     output(create.arg("--prefix").arg(prefix).args(packages)).map(drop)
 }
@@ -61,7 +73,7 @@ fn install(prefix: &Path, programs: &[Program], paths: &Paths) -> Result<()> {
     for program in programs {
         let file = prefix.join("bin").join(program.name);
         let moved = fs::rename(&file, program.file(paths));
-        moved.with_context(|| format!("move {}", file.display()))?;
+        moved.with_context(|| format!("failed to move {}", file.display()))?;
         program.record(paths)?;
     }
     Ok(fs::remove_dir_all(prefix)?)

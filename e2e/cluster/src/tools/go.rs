@@ -1,46 +1,47 @@
-//! Builds from source. All modules are downloaded at once, for that takes as long as to compile
-//! them; but one build at a time has the processors.
+//! Builds binaries from Go source. Downloading takes as long as compiling, so all modules are
+//! downloaded concurrently. Only one build compiles at a time.
 
 use super::build::{Build, Program};
-use crate::command::{followed, output};
 use crate::module::DaprModule;
 use crate::parallel;
 use crate::paths::Paths;
-use crate::progress::Progress;
 use anyhow::{Context, Result};
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Mutex;
+use trilby_packaging::command::{output, stream_stderr};
+use trilby_packaging::progress::Progress;
 
-/// Builds the programs that are missing or of another version.
+/// Builds the binaries that are missing or outdated.
 pub(super) fn ensure(
     builds: impl Iterator<Item = &'static Build>,
     paths: &Paths,
     progress: Progress,
 ) -> Result<()> {
-    let turn = Mutex::new(());
-    let orders = builds.filter_map(|build| Order::new(build, paths));
-    parallel::try_for_each(orders, |order| {
-        let packages = order.download(progress)?;
-        let _turn = turn.lock();
-        order.build(packages, progress)
+    let compiling = Mutex::new(());
+    let builds = builds.filter_map(|build| PendingBuild::new(build, paths));
+    parallel::try_for_each(builds, |pending| {
+        let packages = pending.download(progress)?;
+        let _guard = compiling.lock();
+        pending.build(packages, progress)
     })
 }
 
-/// What is lacking of a build.
-struct Order<'a> {
+/// The binaries of a [`Build`] that still have to be built.
+struct PendingBuild<'a> {
     build: &'static Build,
     programs: Vec<Program>,
     paths: &'a Paths,
-    /// For people: the program, or the module if there are several.
+    /// Name shown in progress output. It is the binary's name, or the module's name if there are
+    /// several binaries.
     name: &'static str,
 }
 
-// === impl Order ===
+// === impl PendingBuild ===
 
-impl<'a> Order<'a> {
+impl<'a> PendingBuild<'a> {
     fn new(build: &'static Build, paths: &'a Paths) -> Option<Self> {
-        let programs = build.lacking(paths);
+        let programs = build.outdated(paths);
         let name = match *programs {
             [] => return None,
             [one] => one.name,
@@ -54,7 +55,7 @@ impl<'a> Order<'a> {
         })
     }
 
-    /// Brings the sources, and counts the packages that they are made of.
+    /// Downloads the sources and returns the number of Go packages to compile.
     fn download(&self, progress: Progress) -> Result<usize> {
         progress.step(&format!("download the source of {}", self.name), || {
             if !self.build.components.is_empty() {
@@ -62,7 +63,7 @@ impl<'a> Order<'a> {
                 module.copy(&self.folder(), self.build.components)?;
             }
             let mut list = self.go("list")?;
-            // What `go test` calls `-c`, for it only compiles.
+            // `go list` needs `-test` where `go test` takes `-c` (compile only).
             let flags = self.build.flags.iter();
             list.arg("-deps");
             list.args(flags.map(|flag| if *flag == "-c" { "-test" } else { flag }));
@@ -78,25 +79,28 @@ impl<'a> Order<'a> {
         go.arg(self.target()).args(self.packages());
         progress.counted(&format!("build {}", self.name), |count| {
             let mut done = 0;
-            followed(&mut go, |_| {
+            stream_stderr(&mut go, |_| {
                 done += 1;
                 count.set(done, packages);
             })
         })?;
         if let [_, ..] = self.build.components {
             let (name, components) = (self.name, self.build.components.join(" "));
-            progress.note(&format!("{name} has no components but these: {components}"));
+            progress.note(&format!(
+                "{name} was built with only these components: {components}"
+            ));
         }
         self.programs
             .iter()
-            .try_for_each(|it| it.record(self.paths))
+            .try_for_each(|program| program.record(self.paths))
     }
 
     fn packages(&self) -> impl Iterator<Item = &'static str> {
         self.programs.iter().map(|program| program.package)
     }
 
-    /// The module's folder, or that of the copy of Dapr's which lacks the other components.
+    /// Returns the directory to build in. This is either the module's directory, or a copy of
+    /// Dapr's source without the unused components.
     fn folder(&self) -> PathBuf {
         match self.build.components {
             [] => self.build.folder(self.paths),
@@ -104,7 +108,8 @@ impl<'a> Order<'a> {
         }
     }
 
-    /// A file for one program, a folder for several, which the last separator says.
+    /// Returns the output path: a file for one binary, or a directory (with a trailing slash) for
+    /// several.
     fn target(&self) -> PathBuf {
         let first = self
             .programs
@@ -125,13 +130,13 @@ impl<'a> Order<'a> {
     }
 }
 
-/// Where Go is: on the path, or where its own installer puts it.
+/// Finds the `go` binary on `PATH` or in its standard install locations.
 fn program() -> Result<&'static str> {
     ["go", "/usr/local/go/bin/go", "/usr/lib/go/bin/go"]
         .into_iter()
         .find(|go| output(Command::new(go).arg("version")).is_ok())
         .context(
-            "Go is needed to build the cluster's parts and was not found: \
-             install Go 1.26 or newer and put it on the PATH",
+            "Go was not found, but is needed to build the cluster's components: install Go 1.26 \
+             or newer and add it to PATH",
         )
 }

@@ -1,57 +1,56 @@
-//! Official releases: taken where their makers' sites answer, and used only if they are what was
-//! published.
+//! Downloads official releases and verifies them against the published digests.
 
 use super::build::Program;
-use crate::command::output;
-use crate::elf::architecture;
-use crate::paths::{self, Paths};
-use crate::progress::Progress;
-use anyhow::{Context, Result, bail, ensure};
+use crate::parallel;
+use crate::paths::Paths;
+use anyhow::{Context, Result};
 use serde::Deserialize;
-use sha2::digest::Output;
-use sha2::{Digest, Sha256, Sha512};
 use std::collections::BTreeMap;
-use std::fs::{self, File};
-use std::io;
+use std::fs;
 use std::path::Path;
 use std::process::Command;
-use std::thread;
+use std::time::Duration;
+use trilby_packaging::command::output;
+use trilby_packaging::progress::Progress;
+use trilby_packaging::{architecture, download, files};
 
 const LIST: &str = "e2e/tools/releases.json";
-/// What stands before each address instead of `https://`, for people behind a mirror.
-const MIRROR: &str = "TRILBY_MIRROR";
-/// A site that takes longer to answer, or falls silent for as long, is done without, in seconds.
-const PATIENCE: &str = "2";
+/// How long a download may stall before the next installation method is tried.
+const FALLBACK_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// An archive of programs.
+/// A release archive that contains one or more binaries.
 #[derive(Debug, Deserialize)]
 struct Release {
-    /// Host and path. `ARCH` stands for this machine's architecture, as Go calls it.
+    /// Host and path of the archive. `ARCH` is replaced by the host's Go architecture name.
     address: String,
     programs: Vec<String>,
-    /// `sha256:` or `sha512:` and hexadecimal digits, by architecture.
+    /// Digest of the archive for each architecture: `sha256:` or `sha512:`, followed by hex digits.
     digests: BTreeMap<String, String>,
 }
 
-/// Takes the releases of these programs, all at once. What can't be had is left to be built.
-pub(super) fn take(programs: &[Program], paths: &Paths, progress: Progress) -> Result<()> {
-    let site = std::env::var(MIRROR).unwrap_or_else(|_| "https:/".to_owned());
-    take_from(&site, programs, paths, progress)
+/// Installs binaries from their releases.
+struct Installer<'a> {
+    /// URL prefix that is prepended to each release's `address`.
+    site: String,
+    /// If true, an unavailable release is skipped. A wrong digest is an error in either case.
+    has_fallback: bool,
+    paths: &'a Paths,
+    progress: Progress,
 }
 
-fn take_from(site: &str, programs: &[Program], paths: &Paths, progress: Progress) -> Result<()> {
-    let list = fs::read(paths.source(LIST)).with_context(|| format!("read {LIST}"))?;
-    let list: Vec<Release> =
-        serde_json::from_slice(&list).with_context(|| format!("read {LIST}"))?;
-    thread::scope(|scope| {
-        for release in &list {
-            let wanted: Vec<&Program> = programs.iter().filter(|it| release.has(it)).collect();
-            if !wanted.is_empty() {
-                scope.spawn(move || release.try_take(site, &wanted, paths, progress));
-            }
-        }
-    });
-    Ok(())
+/// Installs the official releases of these binaries. Skips any binary that cannot be downloaded,
+/// and leaves that binary to the next installation method.
+pub(super) fn try_install(programs: &[Program], paths: &Paths, progress: Progress) -> Result<()> {
+    let installer = Installer {
+        has_fallback: true,
+        ..Installer::new(paths, progress)
+    };
+    installer.install_all(programs)
+}
+
+/// Installs the releases of these binaries, and fails if one of them cannot be downloaded.
+pub(super) fn install(programs: &[Program], paths: &Paths, progress: Progress) -> Result<()> {
+    Installer::new(paths, progress).install_all(programs)
 }
 
 // === impl Release ===
@@ -60,69 +59,79 @@ impl Release {
     fn has(&self, program: &Program) -> bool {
         self.programs.iter().any(|name| name == program.name)
     }
+}
 
-    fn try_take(&self, site: &str, wanted: &[&Program], paths: &Paths, progress: Progress) {
-        let names: Vec<&str> = wanted.iter().map(|program| program.name).collect();
-        let (names, host) = (
-            names.join(" "),
-            self.address.split('/').next().unwrap_or_default(),
-        );
-        let taken = progress.step(&format!("ask {host} for {names}"), || {
-            Ok(self.take(site, wanted, paths))
-        });
-        if let Ok(Err(error)) = taken {
-            let reason = format!("{error:#}");
-            let reason = reason.lines().last().unwrap_or_default();
-            progress.note(&format!("{names}: not taken, for {reason}"));
+// === impl Installer ===
+
+impl<'a> Installer<'a> {
+    fn new(paths: &'a Paths, progress: Progress) -> Self {
+        Self {
+            site: download::site(),
+            has_fallback: false,
+            paths,
+            progress,
         }
     }
 
-    fn take(&self, site: &str, wanted: &[&Program], paths: &Paths) -> Result<()> {
-        let digest = self.digests.get(architecture());
-        let digest = digest.with_context(|| format!("there is none for {}", architecture()))?;
-        let address = self.address.replace("ARCH", architecture());
-        let archive = paths
-            .source(".cache/releases")
-            .join(address.replace('/', "_"));
-        paths::write(&archive, "")?;
-        let taken = download(&format!("{site}/{address}"), &archive)
-            .and_then(|()| check(&archive, digest))
-            .and_then(|()| unpack(&archive, wanted, &paths.bin()));
-        fs::remove_file(&archive)?;
-        taken?;
-        wanted.iter().try_for_each(|program| program.record(paths))
+    fn install_all(&self, programs: &[Program]) -> Result<()> {
+        let list: Vec<Release> = serde_json::from_slice(&files::read(&self.paths.source(LIST))?)
+            .with_context(|| format!("failed to parse {LIST}"))?;
+        parallel::try_for_each(&list, |release| {
+            let needed: Vec<_> = programs
+                .iter()
+                .filter(|program| release.has(program))
+                .collect();
+            if needed.is_empty() {
+                return Ok(());
+            }
+            let name = release.address.replace('/', "_");
+            let archive = self.paths.source(".cache/releases").join(name);
+            files::write(&archive, "")?;
+            let names: Vec<_> = needed.iter().map(|program| program.name).collect();
+            let step = format!("try to download the release of {}", names.join(" "));
+            let install = || self.install(release, &needed, &archive);
+            let installed = self.progress.step(&step, install);
+            fs::remove_file(&archive)?;
+            installed
+        })
+    }
+
+    fn install(&self, release: &Release, needed: &[&Program], archive: &Path) -> Result<()> {
+        let digest = match self.fetch(release, archive) {
+            Err(error) if self.has_fallback => {
+                let reason = format!("{error:#}");
+                let reason = reason.lines().last().unwrap_or_default();
+                self.progress.note(&format!("release not used: {reason}"));
+                return Ok(());
+            }
+            fetched => {
+                fetched.with_context(|| format!("failed to download {}", release.address))?
+            }
+        };
+        download::verify(archive, digest)?;
+        unpack(archive, needed, &self.paths.bin())?;
+        needed
+            .iter()
+            .try_for_each(|program| program.record(self.paths))
+    }
+
+    /// Downloads a release to `archive` and returns the archive's expected digest.
+    fn fetch<'r>(&self, release: &'r Release, archive: &Path) -> Result<&'r str> {
+        let digest = release.digests.get(architecture());
+        let digest =
+            digest.with_context(|| format!("no release for architecture {}", architecture()))?;
+        let address = release.address.replace("ARCH", architecture());
+        let stall_timeout = if self.has_fallback {
+            FALLBACK_TIMEOUT
+        } else {
+            download::STALL_TIMEOUT
+        };
+        download::fetch(&format!("{}/{address}", self.site), archive, stall_timeout)?;
+        Ok(digest)
     }
 }
 
-fn download(address: &str, to: &Path) -> Result<()> {
-    let mut curl = Command::new("curl");
-    curl.args(["--fail", "--location", "--silent", "--show-error"]);
-    curl.args(["--connect-timeout", PATIENCE]);
-    curl.args(["--speed-limit", "1", "--speed-time", PATIENCE]);
-    output(curl.arg("--output").arg(to).arg(address)).map(drop)
-}
-
-fn check(archive: &Path, published: &str) -> Result<()> {
-    let found = match published.split_once(':') {
-        Some(("sha256", _)) => format!("sha256:{:x}", digest::<Sha256>(archive)?),
-        Some(("sha512", _)) => format!("sha512:{:x}", digest::<Sha512>(archive)?),
-        _ => bail!("{published} is no digest"),
-    };
-    ensure!(
-        found == published,
-        "{} is not what was published: its digest is {found}, not {published}",
-        archive.display()
-    );
-    Ok(())
-}
-
-fn digest<D: Digest + io::Write>(file: &Path) -> Result<Output<D>> {
-    let mut hash = D::new();
-    io::copy(&mut File::open(file)?, &mut hash)?;
-    Ok(hash.finalize())
-}
-
-/// The programs are somewhere in the archive, and go into one folder.
+/// Extracts the binaries into the directory `to`. The binaries can be at any path in the archive.
 fn unpack(archive: &Path, programs: &[&Program], to: &Path) -> Result<()> {
     fs::create_dir_all(to)?;
     let mut tar = Command::new("tar");

@@ -1,14 +1,17 @@
-//! Stands before a service of Dapr's integration suite, under the service's name, and starts it with
-//! an API server as it would find in a cluster.
+//! A wrapper that runs a service in Dapr's integration suite. The wrapper is installed under the
+//! service's name. It starts the real service, together with an adapter that behaves like the API
+//! server of a real cluster.
 //!
-//! The suite's own API server serves lists without versions, ends every watch at once, and changes
-//! lists without a word to watches. Here a list gets a version that stands for its content, and a
-//! watch from another version is told to list anew, as when etcd has forgotten it. The objects stay
-//! as they are, since the suite compares them. All other requests are passed on.
+//! The suite's mock API server returns lists without a resource version, closes every watch
+//! immediately, and changes lists without sending watch events.
+//!
+//! The adapter derives a list's resource version from the list's content. A watch from any other
+//! version gets 410 Gone, as after an etcd compaction. The client then lists again. The adapter
+//! does not modify objects, because the suite compares them. It forwards all other requests.
 #![allow(
     clippy::disallowed_methods,
     clippy::expect_used,
-    reason = "it ends by panicking, and the suite then says so"
+    reason = "a panic is the way to fail here, and the suite reports it"
 )]
 
 use std::{
@@ -31,16 +34,17 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 use trilby_faults::{ApiServer, Reaction, Request};
 
-/// The flag by which the services are told of a kubeconfig.
+/// Flag that passes a kubeconfig to the services.
 const KUBECONFIG: &str = "-kubeconfig=";
-/// The first argument of the process that serves, before the suite's kubeconfig.
+/// The argument that runs this binary as the adapter subprocess. It comes first, followed by the
+/// path of the suite's kubeconfig.
 const SERVE: &str = "serve";
-/// From the end of a look at a list to the next. A sidecar's stream has to begin before a change is
-/// seen, or it never hears of it.
-const PAUSE: Duration = Duration::from_millis(800);
+/// Delay between two polls of a list. The delay gives a sidecar time to open its stream before a
+/// change is detected. Otherwise the sidecar would miss the change.
+const POLL_INTERVAL: Duration = Duration::from_millis(800);
 const CONFIGURATIONS: &str = "/apis/dapr.io/v1alpha1/configurations";
-/// A watch without news ends after so many.
-const LOOKS: usize = 50;
+/// Number of polls after which a watch without changes closes.
+const MAX_POLLS: usize = 50;
 
 fn main() -> std::io::Result<()> {
     let mut arguments: Vec<String> = env::args().skip(1).collect();
@@ -50,36 +54,43 @@ fn main() -> std::io::Result<()> {
         serve(Path::new(kubeconfig));
         return Ok(());
     }
-    let own = env::current_exe().expect("there is a path");
-    let (folder, name) = (own.parent(), own.file_name());
+    let wrapper = env::current_exe().expect("failed to find the current executable");
+    let (folder, name) = (wrapper.parent(), wrapper.file_name());
     let service = folder
-        .expect("it has a folder")
+        .expect("the executable's path has no parent")
         .join("served")
-        .join(name.expect("it has a name"));
+        .join(name.expect("the executable's path has no file name"));
     for argument in &mut arguments {
         if let Some(kubeconfig) = argument
             .trim_start_matches('-')
             .strip_prefix(&KUBECONFIG[1..])
         {
-            *argument = format!("{KUBECONFIG}{}", start_server(&own, kubeconfig).display());
+            *argument = format!(
+                "{KUBECONFIG}{}",
+                start_server(&wrapper, kubeconfig).display()
+            );
         }
     }
-    // The suite has to do with the service itself: its signals, its exit code.
+    // Exec the service, so that it receives the suite's signals and the suite sees its exit code.
     Err(Command::new(service).args(arguments).exec())
 }
 
-/// Starts the API server and waits for its kubeconfig.
-fn start_server(own: &Path, kubeconfig: &str) -> PathBuf {
-    let server = Command::new(own)
+/// Starts the adapter subprocess and waits until it is listening. Returns the path of the adapter's
+/// kubeconfig.
+fn start_server(wrapper: &Path, kubeconfig: &str) -> PathBuf {
+    let server = Command::new(wrapper)
         .args([SERVE, kubeconfig])
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .spawn();
-    let output = server.expect("it starts").stdout.expect("it is piped");
+    let output = server
+        .expect("failed to start the adapter")
+        .stdout
+        .expect("stdout is piped");
     let mut path = String::new();
     BufReader::new(output)
         .read_line(&mut path)
-        .expect("it says a path");
+        .expect("failed to read the kubeconfig path from the adapter");
     path.trim_end().into()
 }
 
@@ -88,7 +99,7 @@ async fn serve(kubeconfig: &Path) {
     let service = parent_id();
     let suite = trilby_k8s::client(Some(kubeconfig))
         .await
-        .expect("it is one");
+        .expect("failed to load the suite's kubeconfig");
     let server = ApiServer::new();
     let adapter = Arc::new(Adapter {
         suite,
@@ -97,33 +108,34 @@ async fn serve(kubeconfig: &Path) {
     server.react(move |request| {
         let (adapter, request) = (adapter.clone(), request.clone());
         Some(Reaction::Later(Box::pin(async move {
-            Some(adapter.answer(&request).await)
+            Some(adapter.respond(&request).await)
         })))
     });
-    let own = kubeconfig.with_file_name(format!("kubeconfig-{}", std::process::id()));
-    std::fs::write(&own, server.kubeconfig(server.listen().await)).expect("the folder is writable");
-    println!("{}", own.display());
+    let path = kubeconfig.with_file_name(format!("kubeconfig-{}", std::process::id()));
+    std::fs::write(&path, server.kubeconfig(server.listen().await))
+        .expect("failed to write the kubeconfig");
+    println!("{}", path.display());
     while parent_id() == service {
-        sleep(PAUSE / 8).await;
+        sleep(POLL_INTERVAL / 8).await;
     }
 }
 
-/// Stands before the suite's API server.
+/// Proxy in front of the suite's mock API server.
 struct Adapter {
     suite: Client,
     lists: Mutex<BTreeMap<String, List>>,
 }
 
-/// What watches told of a list that has not changed since.
+/// The last seen items of a list, and the watch events received since those items last changed.
 #[derive(Default)]
 struct List {
     items: Vec<Value>,
-    /// Objects by name; nothing for those that are gone.
+    /// Latest object from watch events, by name. `None` marks a deleted object.
     events: BTreeMap<String, Option<Value>>,
 }
 
 impl Adapter {
-    async fn answer(&self, request: &Request) -> Reaction {
+    async fn respond(&self, request: &Request) -> Reaction {
         let list = list_of(&request.path).filter(|_| request.method == "GET");
         let (code, body) = match list {
             Some((path, None)) if request.is_watch() => {
@@ -138,33 +150,37 @@ impl Adapter {
             }
             Some((path, None)) => match self.read(&path).await {
                 Ok(items) => (200, listed(&items)),
-                Err(refusal) => refusal,
+                Err(failure) => failure,
             },
-            // Some objects are in lists alone.
-            Some((path, Some(name))) => match self.ask(request).await {
-                (404, refusal) => {
+            // The suite serves some objects only as part of a list.
+            Some((path, Some(name))) => match self.forward(request).await {
+                (404, failure) => {
                     let items = self.read(&path).await.unwrap_or_default();
-                    let found = items.into_iter().find(|it| it["metadata"]["name"] == *name);
-                    found.map_or((404, refusal), |found| (200, found))
+                    let found = items
+                        .into_iter()
+                        .find(|item| item["metadata"]["name"] == *name);
+                    found.map_or((404, failure), |found| (200, found))
                 }
-                answer => answer,
+                response => response,
             },
-            None => self.ask(request).await,
+            None => self.forward(request).await,
         };
-        // The suite refuses without a word.
+        // The suite's error responses have no body, so supply a Status.
         let reason = if code == 404 { "NotFound" } else { "" };
-        let refusal =
-            json!({"kind": "Status", "status": "Failure", "code": code, "reason": reason});
-        let is_silent = code >= 400 && body.is_null();
-        Reaction::Answer(code, if is_silent { refusal } else { body })
+        let status = json!({"kind": "Status", "status": "Failure", "code": code, "reason": reason});
+        let lacks_body = code >= 400 && body.is_null();
+        Reaction::Respond(code, if lacks_body { status } else { body })
     }
 
-    /// An app's pods: one for each Configuration of its namespace. The suite's sidecars have no pods, and
-    /// an app is given only those Configurations that its pods name.
+    /// Returns synthetic pods for an app, one for each Configuration in the app's namespace. An app
+    /// may read only the Configurations that its pods reference. Synthetic pods are needed because
+    /// the suite's sidecars do not run in pods.
     async fn pods(&self, namespace: &str, app_id: &str) -> Vec<Value> {
         let configurations = self.read(CONFIGURATIONS).await.unwrap_or_default();
-        let metadata = configurations.iter().map(|it| &it["metadata"]);
-        let names = metadata.filter(|it| it["namespace"] == namespace);
+        let metadata = configurations
+            .iter()
+            .map(|configuration| &configuration["metadata"]);
+        let names = metadata.filter(|metadata| metadata["namespace"] == namespace);
         let pod = |name: &Value| {
             let annotations = json!({
                 "dapr.io/enabled": "true", "dapr.io/app-id": app_id, "dapr.io/config": name,
@@ -173,13 +189,13 @@ impl Adapter {
                 json!({"name": name, "namespace": namespace, "annotations": annotations});
             json!({"metadata": metadata})
         };
-        names.map(|it| pod(&it["name"])).collect()
+        names.map(|metadata| pod(&metadata["name"])).collect()
     }
 
-    /// The one event that ends a watch: that there is something new, or after a while that there
-    /// is not.
+    /// Waits for the single event that a watch delivers. The event is 410 Gone if the list changes,
+    /// or a bookmark if the list stays unchanged for [`MAX_POLLS`] polls.
     async fn watch(&self, path: &str, known: &str) -> Value {
-        for _ in 0..LOOKS {
+        for _ in 0..MAX_POLLS {
             while let (200, event) = self.get(&format!("{path}?watch=true")).await
                 && !event.is_null()
             {
@@ -200,14 +216,15 @@ impl Adapter {
                 let status = json!({"kind": "Status", "code": 410, "reason": "Expired"});
                 return json!({"type": "ERROR", "object": status});
             }
-            sleep(PAUSE).await;
+            sleep(POLL_INTERVAL).await;
         }
         let metadata = json!({"resourceVersion": known});
         let bookmark = json!({"apiVersion": "v1", "kind": "Bookmark", "metadata": metadata});
         json!({"type": "BOOKMARK", "object": bookmark})
     }
 
-    /// The items of a list, with what watches told since it changed.
+    /// Returns the items of a list, updated with the watch events received since the list last
+    /// changed.
     async fn read(&self, path: &str) -> Result<Vec<Value>, (u16, Value)> {
         let (code, mut body) = self.get(path).await;
         if code != 200 {
@@ -223,11 +240,11 @@ impl Adapter {
             list.events.clear();
             list.items.clone_from(&items);
         }
-        let told = |item: &Value| {
+        let has_event = |item: &Value| {
             list.events
                 .contains_key(&item["metadata"]["name"].to_string())
         };
-        let others = items.into_iter().filter(|item| !told(item));
+        let others = items.into_iter().filter(|item| !has_event(item));
         Ok(others
             .chain(list.events.values().flatten().cloned())
             .collect())
@@ -238,7 +255,7 @@ impl Adapter {
             .await
     }
 
-    async fn ask(&self, request: &Request) -> (u16, Value) {
+    async fn forward(&self, request: &Request) -> (u16, Value) {
         let query = request
             .query
             .iter()
@@ -256,12 +273,15 @@ impl Adapter {
     }
 
     async fn send(&self, request: http::Result<http::Request<Body>>) -> (u16, Value) {
-        let answer = self.suite.send(request.expect("it was one before")).await;
-        let Ok(answer) = answer else {
+        let response = self
+            .suite
+            .send(request.expect("the request is valid"))
+            .await;
+        let Ok(response) = response else {
             return (503, Value::Null);
         };
-        let code = answer.status().as_u16();
-        let body = answer
+        let code = response.status().as_u16();
+        let body = response
             .into_body()
             .collect()
             .await
@@ -273,7 +293,7 @@ impl Adapter {
     }
 }
 
-/// The namespace and the ID of the app whose pods are asked for.
+/// Returns the namespace and app ID if the request selects the pods of one app.
 fn app(request: &Request) -> Option<(&str, &str)> {
     let selector = request.query.get("labelSelector")?;
     let namespace = request.path.strip_prefix("/api/v1/namespaces/")?;
@@ -288,15 +308,15 @@ fn listed(items: &[Value]) -> Value {
     json!({"kind": "List", "apiVersion": "v1", "metadata": metadata, "items": items})
 }
 
-/// The same for the same content.
+/// Returns a resource version that is a hash of the items.
 fn version(items: &[Value]) -> String {
     let mut hasher = DefaultHasher::new();
     json!(items).to_string().hash(&mut hasher);
     hasher.finish().to_string()
 }
 
-/// The list of the whole cluster that a path belongs to, and the object of it that the path names.
-/// The suite has no lists of one namespace.
+/// Splits a path into two parts: the path of the cluster-wide list, and the object name, if any.
+/// The namespace is dropped, because the suite does not serve namespaced lists.
 fn list_of(path: &str) -> Option<(String, Option<String>)> {
     let segments: Vec<&str> = path.trim_matches('/').split('/').collect();
     let (base, rest) = segments.split_at_checked(if segments[0] == "api" { 2 } else { 3 })?;

@@ -1,4 +1,5 @@
-//! The semantics of etcd's transactions, on a full copy of the keys for each revision.
+//! A model of etcd's transaction semantics. The model keeps a full copy of the keys for each
+//! revision.
 
 use std::{cmp::Ordering, collections::BTreeMap};
 
@@ -23,7 +24,8 @@ pub(super) struct Model {
 
 /// A transaction that is not yet committed.
 struct Transaction<'a> {
-    /// Comparisons see these keys, including the comparisons of nested transactions.
+    /// The keys as they were before the transaction. All comparisons read these keys, even in
+    /// nested transactions.
     before: &'a Keys,
     keys: Keys,
     revision: i64,

@@ -1,4 +1,5 @@
-//! Decodes an input into transactions. Each byte makes one choice, modulo the number of options.
+//! Decodes a fuzz input into transactions. Each byte selects one option from a list. The option's
+//! index is the byte's value modulo the length of the list.
 
 use bytes::{Buf, Bytes};
 use trilby_proto::etcd::{
@@ -6,10 +7,12 @@ use trilby_proto::etcd::{
     compare::TargetUnion, request_op::Request,
 };
 
-/// Few keys, so that operations often conflict. Some are prefixes of others.
+/// The keys that operations can use. The list is short, so that operations often conflict. Some
+/// keys are prefixes of other keys.
 const KEYS: [&[u8]; 8] = [b"a", b"a\0", b"a/", b"a/1", b"a0", b"b", b"\0", b"\xff"];
 const VALUES: [&[u8]; 3] = [b"", b"1", b"2"];
-/// How deeply transactions are nested at most. It keeps them below the store's limit on operations.
+/// Maximum nesting depth of transactions. This depth keeps each transaction below the store's limit
+/// on the number of operations.
 const MAX_DEPTH: usize = 3;
 
 /// An iterator over the transactions of an input.
@@ -96,7 +99,8 @@ impl<'a> Requests<'a> {
         }
     }
 
-    /// Returns 0, which stands for a missing key, or a revision that this input may create.
+    /// Chooses either 0 or a revision that this fuzz input may create. Revision 0 stands for a
+    /// missing key.
     fn revision(&mut self) -> i64 {
         match self.below(8) {
             0 => 0,

@@ -1,4 +1,4 @@
-//! The `dapr` command against our release, each of its words that concern Kubernetes.
+//! Runs the Kubernetes commands of the `dapr` CLI against a Trilby release.
 
 mod repository;
 mod under_traffic;
@@ -11,16 +11,16 @@ use tempfile::TempDir;
 use trilby_cluster::{Group, Progress, Tools, output, until};
 use trilby_e2e::{Apps, CONTROL_PLANE, Install, SERVICES};
 
-use crate::stage::alone;
+use crate::stage::with_exclusive_cluster;
 use repository::Repository;
 
-/// Sentry looks at the Secret at least that often.
-const HEEDED: Duration = Duration::from_secs(90);
+/// Timeout for a change to take effect. Sentry reloads its Secret within this time.
+const TIMEOUT: Duration = Duration::from_secs(90);
 
-/// Has three replicas always.
+/// The scheduler's workload, which has three replicas even without HA.
 const SCHEDULER: &str = "dapr-scheduler-server";
 
-/// The command, with a folder to write to.
+/// The `dapr` CLI, with a temporary home folder and a local Helm repository.
 struct Dapr<'a> {
     program: PathBuf,
     folder: TempDir,
@@ -47,7 +47,7 @@ impl<'a> Dapr<'a> {
         for (name, value) in kubectl.get_envs() {
             dapr.env(name, value.unwrap_or_default());
         }
-        // It calls kubectl by name.
+        // The `dapr` CLI looks for kubectl in `PATH`.
         let folder = self.program.parent().unwrap();
         dapr.env("PATH", format!("{}:/usr/bin:/bin", folder.display()));
         dapr.env("HOME", self.folder.path());
@@ -57,19 +57,20 @@ impl<'a> Dapr<'a> {
         dapr
     }
 
-    fn try_say(&self, line: &str) -> Result<String> {
+    fn try_run(&self, line: &str) -> Result<String> {
         output(&mut self.command(line))
     }
 
-    fn say(&self, line: &str) -> String {
-        let said = self
-            .try_say(line)
+    fn run(&self, line: &str) -> String {
+        let stdout = self
+            .try_run(line)
             .unwrap_or_else(|error| panic!("{error:#}"));
-        println!("$ dapr {line}\n{said}");
-        said
+        println!("$ dapr {line}\n{stdout}");
+        stdout
     }
 
-    /// What an install and an upgrade have to be told, because they forget all values.
+    /// Returns the flags that set the chart values. Every install and upgrade needs these flags,
+    /// because the `dapr` CLI resets all chart values.
     fn values(&self) -> String {
         let images = self.install.images;
         format!(
@@ -78,83 +79,91 @@ impl<'a> Dapr<'a> {
         )
     }
 
-    /// Waits until `dapr status -k` shows each service healthy, running, of our version. It counts
-    /// pods on their way out, too.
+    /// Waits until `dapr status -k` shows every service as healthy and running, with Trilby's
+    /// version. The command includes terminating pods in its replica counts.
     fn healthy(&self, replicas: &str) {
         let version = &*self.install.images.tag;
         let shown = |table: &str, app: &str| {
             let row = table.lines().find(|line| line.trim().starts_with(app));
-            let words: Vec<&str> = row.unwrap_or_default().split_whitespace().collect();
+            let columns: Vec<&str> = row.unwrap_or_default().split_whitespace().collect();
             let replicas = if app == SCHEDULER { "3" } else { replicas };
-            words.starts_with(&[app, CONTROL_PLANE, "True", "Running", replicas, version])
+            columns.starts_with(&[app, CONTROL_PLANE, "True", "Running", replicas, version])
         };
-        until("each service is shown as it should be", HEEDED, || {
-            let table = self.say("status -k");
-            let all = SERVICES.iter().all(|(_, app)| shown(&table, app));
-            Ok(all.then_some(()))
-        })
+        until(
+            "dapr status shows every service as healthy",
+            TIMEOUT,
+            || {
+                let table = self.run("status -k");
+                let all = SERVICES.iter().all(|(_, app)| shown(&table, app));
+                Ok(all.then_some(()))
+            },
+        )
         .unwrap();
     }
 }
 
-/// A text of the trust bundle's Secret, as the API has it.
+/// Returns a base64-encoded value from the trust bundle Secret.
 fn secret(install: &Install<'_>, key: &str) -> String {
-    let words = ["get", "secret", "dapr-trust-bundle"];
-    let there = ["--namespace", CONTROL_PLANE];
-    let secret = install.kube.json(&[&words[..], &there].concat()).unwrap();
+    let args = ["get", "secret", "dapr-trust-bundle"];
+    let namespace = ["--namespace", CONTROL_PLANE];
+    let secret = install
+        .kube
+        .json(&[&args[..], &namespace].concat())
+        .unwrap();
     secret["data"][key].as_str().unwrap_or_default().to_owned()
 }
 
 #[test]
-fn the_command_reads_a_release() {
-    alone(|install, apps| {
+fn dapr_cli_inspects_a_release() {
+    with_exclusive_cluster(|install, apps| {
         let dapr = Dapr::new(install);
         dapr.healthy("1");
-        assert!(dapr.say("mtls -k").contains("enabled"));
-        assert!(dapr.say("mtls expiry").contains("expires in"));
-        dapr.say("mtls export -o certs");
+        assert!(dapr.run("mtls -k").contains("enabled"));
+        assert!(dapr.run("mtls expiry").contains("expires in"));
+        dapr.run("mtls export -o certs");
         for name in ["ca.crt", "issuer.crt", "issuer.key"] {
             let text = fs::read_to_string(dapr.folder.path().join("certs").join(name)).unwrap();
             assert!(text.contains("BEGIN"), "{name}");
         }
-        assert!(dapr.say("components -k -A").contains("statestore"));
-        assert!(dapr.say("configurations -k -A").contains("demo"));
-        let list = dapr.say("list -k -A");
+        assert!(dapr.run("components -k -A").contains("statestore"));
+        assert!(dapr.run("configurations -k -A").contains("demo"));
+        let list = dapr.run("list -k -A");
         assert!(list.contains("front") && list.contains("back"), "{list}");
-        let logs = dapr.say(&format!("logs -k -a front -n {}", apps.kube.namespace()));
+        let logs = dapr.run(&format!("logs -k -a front -n {}", apps.kube.namespace()));
         assert!(logs.contains("dapr.runtime"), "{logs}");
         annotates(&dapr, apps);
     });
 }
 
-/// What it writes into a manifest is what the injector obeys.
+/// Checks that the injector applies the annotations that `dapr annotate` writes.
 fn annotates(dapr: &Dapr<'_>, apps: &Apps<'_>) {
     let manifest = "{apiVersion: v1, kind: Pod, metadata: {name: bare}, spec: {containers: \
                     [{name: app, image: none}], nodeSelector: {no-such: node}}}";
     fs::write(dapr.folder.path().join("bare.yaml"), manifest).unwrap();
     let line = "annotate -k -a annotated -p 3000 --log-level debug bare.yaml";
-    let annotated = dapr.say(line);
-    // Not the applications' namespace, whose pods have to say more about their rights.
-    let words = [
+    let annotated = dapr.run(line);
+    // Use the default namespace, because the apps' namespace requires a restricted security
+    // context.
+    let args = [
         "create",
         "--dry-run=server",
         "--output=json",
         "--namespace=default",
         "--filename=-",
     ];
-    let made = apps.kube.feed(&words, &annotated).unwrap();
-    let pod: Value = serde_json::from_str(&made).unwrap();
+    let created = apps.kube.run_with_stdin(&args, &annotated).unwrap();
+    let pod: Value = serde_json::from_str(&created).unwrap();
     let sidecar = pod["spec"]["containers"]
         .as_array()
         .unwrap()
         .iter()
-        .find(|one| one["name"] == "daprd");
+        .find(|container| container["name"] == "daprd");
     let args = sidecar.unwrap()["args"].to_string();
-    for wanted in [
+    for expected in [
         r#""--app-id","annotated""#,
         r#""--app-port","3000""#,
         "debug",
     ] {
-        assert!(args.contains(wanted), "{wanted}: {args}");
+        assert!(args.contains(expected), "{expected}: {args}");
     }
 }

@@ -1,5 +1,5 @@
-//! A Helm repository on this machine's loopback: our chart under the version of the images, and the
-//! original's.
+//! A Helm repository on loopback that serves three charts: Trilby's, the console's and Dapr's. The
+//! version of Trilby's chart is the image tag.
 
 use std::{
     fs,
@@ -14,13 +14,13 @@ use tempfile::TempDir;
 use trilby_cluster::{DaprModule, output};
 use trilby_e2e::Install;
 
-/// The version of the original.
-pub(super) const ORIGINAL: &str = "1.18.2";
+/// Version of Dapr's chart.
+pub(super) const DAPR_VERSION: &str = "1.18.2";
 
-/// That of the console's chart; the command would ask GitHub for one.
-pub(super) const DASHBOARD: &str = "1.0.0";
+/// Version of the console's chart. Without an explicit version, the `dapr` CLI would query GitHub.
+pub(super) const DASHBOARD_VERSION: &str = "1.0.0";
 
-/// Served until the test's process ends.
+/// A Helm repository that is served until the test process exits.
 pub(super) struct Repository {
     pub(super) url: String,
     _folder: TempDir,
@@ -29,18 +29,21 @@ pub(super) struct Repository {
 // === impl Repository ===
 
 impl Repository {
-    /// Packages the chart and serves it.
+    /// Packages the charts and starts serving them.
     pub(super) fn serve(install: &Install<'_>) -> Result<Self> {
         let folder = tempfile::tempdir()?;
         let listener = TcpListener::bind("127.0.0.1:0")?;
         let url = format!("http://{}", listener.local_addr()?);
-        let ours = install.workspace.join("charts/dapr");
-        let original = DaprModule::find(install.workspace)?.chart();
-        let (dashboard, tag) = (ours.with_file_name("dapr-dashboard"), &*install.images.tag);
+        let trilby_chart = install.workspace.join("charts/dapr");
+        let dapr_chart = DaprModule::find(install.workspace)?.chart();
+        let (dashboard, tag) = (
+            trilby_chart.with_file_name("dapr-dashboard"),
+            &*install.images.tag,
+        );
         for (chart, version, tag) in [
-            (ours, tag, tag),
-            (dashboard, DASHBOARD, tag),
-            (original, ORIGINAL, ORIGINAL),
+            (trilby_chart, tag, tag),
+            (dashboard, DASHBOARD_VERSION, tag),
+            (dapr_chart, DAPR_VERSION, DAPR_VERSION),
         ] {
             let mut package = install.kube.helm(&["package"]);
             package.arg(chart);
@@ -52,8 +55,8 @@ impl Repository {
         let served = folder.path().to_owned();
         thread::spawn(move || {
             for stream in listener.incoming().flatten() {
-                // A client that went away is no concern of the next one's.
-                let _ = answer(stream, &served);
+                // Ignore errors, so that a client that disconnects does not affect the next one.
+                let _ = respond(stream, &served);
             }
         });
         Ok(Self {
@@ -63,14 +66,14 @@ impl Repository {
     }
 }
 
-fn answer(mut stream: TcpStream, folder: &Path) -> Result<()> {
+fn respond(mut stream: TcpStream, folder: &Path) -> Result<()> {
     let mut lines = BufReader::new(stream.try_clone()?).lines();
-    let asked = lines.next().context("no request")??;
+    let request_line = lines.next().context("the client sent no request")??;
     while lines
         .next()
         .is_some_and(|line| line.is_ok_and(|line| !line.is_empty()))
     {}
-    let name = asked
+    let name = request_line
         .split(' ')
         .nth(1)
         .and_then(|path| path.rsplit('/').next());

@@ -1,4 +1,5 @@
-//! What it costs to edit a resource in use, with Dapr's own control plane and with ours.
+//! Edits resources that sidecars are using, and compares the resulting disruption under Dapr and
+//! under Trilby.
 
 use std::{
     sync::atomic::{AtomicBool, Ordering},
@@ -13,71 +14,72 @@ use trilby_e2e::{
     load::Outcome,
 };
 
-use super::releases::{Maker, Releases};
+use super::releases::{Implementation, Releases};
 use crate::{
     load::{self, DAPR},
     rolling_restart::scale,
-    stage::{alone, settled},
+    stage::{wait_for_terminations, with_exclusive_cluster},
 };
 
-/// Calls per second, and for how long.
+/// Calls per second.
 const RATE: u32 = 20;
+/// How long the test keeps making calls, in seconds.
 const SECONDS: u64 = 100;
-/// Each kind is edited once in that time.
+/// Delay before each edit. The test edits each resource kind once while the calls are running.
 const EDIT_INTERVAL: Duration = Duration::from_secs(25);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// What people lose by it.
+/// The disruption that the edits caused.
 struct Cost {
     calls: Outcome,
-    /// How long a pod of the two applications was not ready.
+    /// Total time during which at least one pod was not ready.
     unready: Duration,
 }
 
 #[test]
-fn edits_of_what_is_in_use_cost_no_readiness_and_fewer_calls_than_with_the_original() {
-    alone(|install, apps| {
+fn edits_keep_pods_ready_and_fail_no_more_calls_than_dapr() {
+    with_exclusive_cluster(|install, apps| {
         let releases = Releases::prepare(install, false);
-        releases.begin_with_the_original(apps);
-        let original = measure(apps, "original");
-        releases.switch(Maker::Ours);
+        releases.reinstall_with_dapr(apps);
+        let dapr = measure(apps, "Dapr");
+        releases.switch(Implementation::Trilby);
         restart(apps);
-        let ours = measure(apps, "ours");
-        assert_eq!(ours.unready, Duration::ZERO);
-        assert!(ours.calls.failed <= original.calls.failed);
+        let trilby = measure(apps, "Trilby");
+        assert_eq!(trilby.unready, Duration::ZERO);
+        assert!(trilby.calls.failed <= dapr.calls.failed);
     });
 }
 
-/// Sidecars as the present control plane makes them.
+/// Restarts the apps, so that the current control plane injects their sidecars.
 fn restart(apps: &Apps<'_>) {
-    let words = ["rollout", "restart", "deployment/front", "deployment/back"];
-    apps.kube.run(&words).unwrap();
+    let args = ["rollout", "restart", "deployment/front", "deployment/back"];
+    apps.kube.run(&args).unwrap();
     apps.ready().unwrap();
 }
 
-fn measure(apps: &Apps<'_>, maker: &str) -> Cost {
-    let words = ["scale", "deployment/front", "--replicas=2"];
-    apps.kube.run(&words).unwrap();
+fn measure(apps: &Apps<'_>, implementation: &str) -> Cost {
+    let args = ["scale", "deployment/front", "--replicas=2"];
+    apps.kube.run(&args).unwrap();
     scale(apps, 2);
-    settled(apps);
-    load::reached(apps, "front", "call/back/hello", Duration::from_mins(2));
-    let over = AtomicBool::new(false);
+    wait_for_terminations(apps);
+    load::wait_for_response(apps, "front", "call/back/hello", Duration::from_mins(2));
+    let done = AtomicBool::new(false);
     let cost = thread::scope(|scope| {
-        let unready = scope.spawn(|| unready(apps, &over));
+        let unready = scope.spawn(|| unready(apps, &done));
         let edits = scope.spawn(|| edit_each(apps));
-        let begun = Instant::now();
+        let started = Instant::now();
         let url = [format!("{DAPR}/invoke/back/method/hello")];
         let mut calls = Outcome::default();
-        calls.add(begun, &load::call(apps, "front", &url, RATE, SECONDS));
+        calls.add(started, &load::call(apps, "front", &url, RATE, SECONDS));
         edits.join().unwrap();
-        over.store(true, Ordering::Relaxed);
+        done.store(true, Ordering::Relaxed);
         Cost {
             calls,
             unready: unready.join().unwrap(),
         }
     });
     println!(
-        "{maker}: {}; a pod was not ready for {:.1?}",
+        "{implementation}: {}; a pod was not ready for {:.1?}",
         cost.calls, cost.unready
     );
     cost
@@ -90,9 +92,9 @@ fn edit_each(apps: &Apps<'_>) {
     }
 }
 
-fn unready(apps: &Apps<'_>, over: &AtomicBool) -> Duration {
+fn unready(apps: &Apps<'_>, done: &AtomicBool) -> Duration {
     let (mut unready, mut last) = (Duration::ZERO, Instant::now());
-    while !over.load(Ordering::Relaxed) {
+    while !done.load(Ordering::Relaxed) {
         let pods = apps.kube.json(&["get", "pods"]);
         let passed = last.elapsed();
         last = Instant::now();
@@ -109,5 +111,5 @@ fn unready(apps: &Apps<'_>, over: &AtomicBool) -> Duration {
 fn is_ready(pod: &Value) -> bool {
     let conditions = pod["status"]["conditions"].as_array();
     let mut conditions = conditions.into_iter().flatten();
-    conditions.any(|it| it["type"] == "Ready" && it["status"] == "True")
+    conditions.any(|condition| condition["type"] == "Ready" && condition["status"] == "True")
 }

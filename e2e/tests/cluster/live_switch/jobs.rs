@@ -1,4 +1,5 @@
-//! Jobs, reminders and workflows go on, from Dapr's scheduler to ours and back on the same disks.
+//! Tests that jobs, reminders and workflows survive a switch from Dapr's scheduler to Trilby's and
+//! back. Both schedulers use the same volumes.
 
 use std::{
     collections::HashSet,
@@ -9,24 +10,26 @@ use serde_json::{Value, json};
 use trilby_cluster::until;
 use trilby_e2e::{
     Apps, load,
-    steps::{pod, post, told},
+    steps::{pod, post, wait_for_event},
 };
 
-use super::releases::{Maker, Releases};
-use crate::stage::alone;
+use super::releases::{Implementation, Releases};
+use crate::stage::with_exclusive_cluster;
 
 const JOB: &str = "/v1.0-alpha1/jobs/steady";
 const REMINDER: &str = "/v1.0/actors/counter/reminded/reminders/steady";
-/// A switch takes less.
+/// Duration of the workflow's timer. The timer runs longer than a switch between Dapr's and
+/// Trilby's control planes takes.
 const TIMER_SECONDS: u32 = 90;
-/// The number of jobs that are scheduled within one second, so that many share a transaction.
+/// The number of jobs that the test schedules within one second. At this rate, many jobs are stored
+/// in the same etcd transaction.
 const BURST: usize = 1000;
 
 #[test]
-fn jobs_and_workflows_go_on_to_ours_and_back() {
-    alone(|install, apps| {
+fn jobs_and_workflows_survive_switch_to_trilby_and_back() {
+    with_exclusive_cluster(|install, apps| {
         let releases = Releases::prepare(install, false);
-        releases.begin_with_the_original(apps);
+        releases.reinstall_with_dapr(apps);
         apps.travel().unwrap();
         let schedule = json!({"schedule": "@every 1s", "data": {"a": "b"}});
         post(apps, "front", JOB, &schedule).unwrap();
@@ -37,22 +40,26 @@ fn jobs_and_workflows_go_on_to_ours_and_back() {
             &json!({"dueTime": "1s", "period": "1s"}),
         )
         .unwrap();
-        let begun = Instant::now();
-        for (number, maker) in [Maker::Ours, Maker::Original, Maker::Ours]
-            .iter()
-            .enumerate()
+        let started = Instant::now();
+        for (number, implementation) in [
+            Implementation::Trilby,
+            Implementation::Dapr,
+            Implementation::Trilby,
+        ]
+        .iter()
+        .enumerate()
         {
             let workflow = format!("switched-{number}");
             start(apps, &workflow);
-            let is_rollback = matches!(maker, Maker::Original);
+            let is_rollback = matches!(implementation, Implementation::Dapr);
             if is_rollback {
                 schedule_burst(apps);
             }
-            releases.switch(*maker);
-            every_second(apps, "front", &json!({"job": "steady"}), begun);
+            releases.switch(*implementation);
+            wait_for_all_ticks(apps, "front", &json!({"job": "steady"}), started);
             let reminder = json!({"actor": "reminded", "reminder": "steady"});
-            every_second(apps, "back", &reminder, begun);
-            ends(apps, &workflow);
+            wait_for_all_ticks(apps, "back", &reminder, started);
+            assert_workflow_completes(apps, &workflow);
             if is_rollback {
                 wait_for_burst(apps);
             }
@@ -62,7 +69,9 @@ fn jobs_and_workflows_go_on_to_ours_and_back() {
     });
 }
 
-/// The jobs are due after the switch. Dapr's scheduler would fire only one job per transaction.
+/// Schedules many jobs at once. The jobs become due after the switch back to Dapr. They test a
+/// limitation of Dapr's scheduler: if one etcd transaction stored several jobs, only one of those
+/// jobs fires.
 fn schedule_burst(apps: &Apps<'_>) {
     let urls = (0..BURST).map(|number| format!("/v1.0-alpha1/jobs/burst-{number}"));
     let job = json!({"dueTime": format!("{TIMER_SECONDS}s"), "data": "burst"});
@@ -86,19 +95,20 @@ fn start(apps: &Apps<'_>, workflow: &str) {
     let path = format!("/v1.0/workflows/dapr/trip/start?instanceID={workflow}");
     post(apps, "travel", &path, &json!(TIMER_SECONDS)).unwrap();
     let timer = json!({"timer": "set", "workflow": workflow});
-    told(apps, "travel", &timer.to_string()).unwrap();
+    wait_for_event(apps, "travel", &timer.to_string()).unwrap();
 }
 
-/// Each activity was asked for once: the workflow went on where it was.
-fn ends(apps: &Apps<'_>, workflow: &str) {
+/// Waits until the workflow completes, and asserts that each activity ran once. This shows that the
+/// workflow resumed instead of restarting.
+fn assert_workflow_completes(apps: &Apps<'_>, workflow: &str) {
     let end = activity(workflow, "end");
-    until("the workflow ends", Duration::from_mins(3), || {
-        Ok((times(apps, "travel", &end) > 0).then_some(()))
+    until("the workflow completes", Duration::from_mins(3), || {
+        Ok((count_events(apps, "travel", &end) > 0).then_some(()))
     })
     .unwrap();
     for which in ["begin", "end"] {
         assert_eq!(
-            times(apps, "travel", &activity(workflow, which)),
+            count_events(apps, "travel", &activity(workflow, which)),
             1,
             "{which}"
         );
@@ -109,19 +119,24 @@ fn activity(workflow: &str, which: &str) -> Value {
     json!({"activity": which, "workflow": workflow})
 }
 
-/// What was due while no scheduler ran comes later, so the number says whether anything was lost.
-fn every_second(apps: &Apps<'_>, app: &str, event: &Value, begun: Instant) {
-    let what = format!("{app} is told {event} for each second");
-    until(&what, Duration::from_mins(1), || {
-        let due = begun.elapsed().as_secs();
-        Ok((times(apps, app, event) >= due).then_some(()))
+/// Waits until the app has received one job event for each second since `started`. Downtime does
+/// not reduce the expected count, because a restarted scheduler delivers overdue jobs. A lower
+/// count therefore means that deliveries were lost.
+fn wait_for_all_ticks(apps: &Apps<'_>, app: &str, event: &Value, started: Instant) {
+    let description = format!("{app} receives {event} once per elapsed second");
+    until(&description, Duration::from_mins(1), || {
+        let due = started.elapsed().as_secs();
+        Ok((count_events(apps, app, event) >= due).then_some(()))
     })
     .unwrap();
 }
 
-fn times(apps: &Apps<'_>, app: &str, event: &Value) -> u64 {
+fn count_events(apps: &Apps<'_>, app: &str, event: &Value) -> u64 {
     let received = received(apps, app);
-    received.iter().map(|one| u64::from(one == event)).sum()
+    received
+        .iter()
+        .map(|candidate| u64::from(candidate == event))
+        .sum()
 }
 
 fn received(apps: &Apps<'_>, app: &str) -> Vec<Value> {

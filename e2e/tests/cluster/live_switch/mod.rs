@@ -1,4 +1,4 @@
-//! A running cluster goes from Dapr's own control plane to ours and back, under calls of every kind.
+//! Switches a running cluster from Dapr's control plane to Trilby and back while apps make calls.
 
 mod edits;
 mod jobs;
@@ -9,40 +9,39 @@ use rstest::rstest;
 use serde_json::Value;
 use trilby_e2e::{Apps, steps::pod};
 
-use crate::{late, stage::alone};
-use releases::{Maker, Releases};
+use crate::{late, stage::with_exclusive_cluster};
+use releases::{Implementation, Releases};
 use traffic::during;
 
 #[rstest]
-fn to_ours_and_back_without_a_failed_call(#[values(false, true)] ha: bool) {
-    alone(|install, apps| {
+fn switches_to_trilby_and_back_without_failed_calls(#[values(false, true)] ha: bool) {
+    with_exclusive_cluster(|install, apps| {
         let releases = Releases::prepare(install, ha);
-        releases.begin_with_the_original(apps);
+        releases.reinstall_with_dapr(apps);
         let mut names = vec!["front".to_owned(), "back".to_owned()];
         for name in &names {
-            late::found(apps, &names, name);
+            late::wait_until_reachable(apps, &names, name);
         }
         let (before, root) = (Sidecars::of(apps), releases.root());
-        for (round, maker) in [
-            ("ours", Maker::Ours),
-            ("original", Maker::Original),
-            ("again", Maker::Ours),
+        for (round, implementation) in [
+            ("ours", Implementation::Trilby),
+            ("original", Implementation::Dapr),
+            ("again", Implementation::Trilby),
         ] {
-            during(apps, &names, || releases.switch(maker));
+            during(apps, &names, || releases.switch(implementation));
             assert!(
                 releases.roots().contains(&root),
-                "{round}: the root is gone"
+                "{round}: the root certificate was removed"
             );
-            assert_eq!(before.of_now(apps), before, "after the switch to {round}");
+            assert_eq!(before.current(apps), before, "after the switch to {round}");
             names.push(join(apps, &names, round));
             during(apps, &names, || ());
         }
-        assert_eq!(before.of_now(apps), before);
+        assert_eq!(before.current(apps), before);
     });
 }
 
-/// The pods of the first two applications: which they are, and how often anything in them was
-/// started again.
+/// The pods of `front` and `back`, each with its total container restart count.
 #[derive(Debug, PartialEq)]
 struct Sidecars(Vec<(String, u64)>);
 
@@ -58,14 +57,14 @@ impl Sidecars {
         )
     }
 
-    /// The same pods as they are now; one that is gone is told by its absence.
-    fn of_now(&self, apps: &Apps<'_>) -> Self {
+    /// Returns the current state of the same pods. Pods that no longer exist are omitted.
+    fn current(&self, apps: &Apps<'_>) -> Self {
         let pods = apps.kube.json(&["get", "pods"]).unwrap();
-        let there = |name: &String| {
+        let exists = |name: &String| {
             let mut pods = pods["items"].as_array().into_iter().flatten();
             pods.any(|pod| pod["metadata"]["name"] == **name)
         };
-        let kept = self.0.iter().filter(|(name, _)| there(name));
+        let kept = self.0.iter().filter(|(name, _)| exists(name));
         Self(
             kept.map(|(name, _)| (name.clone(), restarts(apps, name)))
                 .collect(),
@@ -74,10 +73,10 @@ impl Sidecars {
 }
 
 fn restarts(apps: &Apps<'_>, pod: &str) -> u64 {
-    let words = ["get", "pod", pod];
-    let pod = apps.kube.json(&words).unwrap();
+    let args = ["get", "pod", pod];
+    let pod = apps.kube.json(&args).unwrap();
     let containers = pod["status"]["containerStatuses"].as_array().cloned();
-    let count = |one: &Value| one["restartCount"].as_u64();
+    let count = |container: &Value| container["restartCount"].as_u64();
     containers
         .unwrap_or_default()
         .iter()
@@ -85,11 +84,11 @@ fn restarts(apps: &Apps<'_>, pod: &str) -> u64 {
         .sum()
 }
 
-/// Starts an application whose sidecar is injected by the control plane of now.
+/// Deploys a new app and returns its name. The current control plane injects the app's sidecar.
 fn join(apps: &Apps<'_>, others: &[String], round: &str) -> String {
     let name = format!("since-{round}");
     late::start(apps, &name, "dapr.io/log-level: info");
     let all = [others, std::slice::from_ref(&name)].concat();
-    late::found(apps, &all, &name);
+    late::wait_until_reachable(apps, &all, &name);
     name
 }

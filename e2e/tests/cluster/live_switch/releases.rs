@@ -1,4 +1,4 @@
-//! The release `dapr` of either chart, with the same values.
+//! Installs the `dapr` release from either Dapr's or Trilby's chart, with the same values.
 
 use std::{path::PathBuf, time::Duration};
 
@@ -7,18 +7,20 @@ use trilby_e2e::{Apps, CONTROL_PLANE, Install, disks, steps::roots};
 
 use crate::stage::local_cluster;
 
-/// What somebody has set at the original, and keeps.
+/// Example chart values of a user's Dapr installation. The user keeps these values after switching
+/// to Trilby.
 const VALUES: [&str; 6] = [
     "global.logAsJson=true",
     "global.labels.team=platform",
     "global.mtls.workloadCertTTL=1h",
     "dapr_operator.watchInterval=5m",
     "dapr_operator.apiService.annotations.note=kept",
-    // The namespace of the applications is restricted.
+    // The apps' namespace enforces the `restricted` Pod Security level.
     "dapr_sidecar_injector.sidecarDropALLCapabilities=true",
 ];
-/// Without it the original's placement asks for disks in HA, which nothing is read from.
-const WITHOUT_DISKS: &str = "dapr_placement.cluster.forceInMemoryLog=true";
+/// A chart value that stops Dapr's placement from claiming persistent volumes in HA mode. The
+/// volumes are unnecessary, because their data is never read.
+const WITHOUT_VOLUMES: &str = "dapr_placement.cluster.forceInMemoryLog=true";
 const PLACEMENT: [&str; 4] = [
     "statefulset",
     "dapr-placement-server",
@@ -26,7 +28,7 @@ const PLACEMENT: [&str; 4] = [
     CONTROL_PLANE,
 ];
 
-/// The kinds that the original's chart brings.
+/// The CRDs that Dapr's chart installs.
 const KINDS: [&str; 7] = [
     "components",
     "configurations",
@@ -37,56 +39,65 @@ const KINDS: [&str; 7] = [
     "workflowaccesspolicies",
 ];
 
-/// Whose control plane.
+/// A control plane implementation.
 #[derive(Clone, Copy)]
-pub(crate) enum Maker {
-    Original,
-    Ours,
+pub(crate) enum Implementation {
+    Dapr,
+    Trilby,
 }
 
 pub(crate) struct Releases<'a> {
     install: &'a Install<'a>,
-    pub(crate) original: PathBuf,
+    pub(crate) dapr_chart: PathBuf,
     ha: bool,
 }
 
 // === impl Releases ===
 
 impl<'a> Releases<'a> {
-    /// Builds the original's programs and brings their images into the cluster.
+    /// Builds Dapr's control plane binaries and loads their images into the cluster.
     pub(crate) fn prepare(install: &'a Install<'a>, ha: bool) -> Self {
         let tools = Tools::ensure(install.workspace, &[Group::Originals], Progress).unwrap();
         let images = images::originals(&tools).unwrap();
-        images::load(&local_cluster(), &images, Progress).unwrap();
-        let original = DaprModule::find(install.workspace).unwrap().chart();
+        local_cluster().load(&images, Progress).unwrap();
+        let dapr_chart = DaprModule::find(install.workspace).unwrap().chart();
         Self {
             install,
-            original,
+            dapr_chart,
             ha,
         }
     }
 
-    /// As on a cluster that has never seen anything else: kinds, release and applications.
-    pub(crate) fn begin_with_the_original(&self, apps: &Apps<'_>) {
+    /// Deletes the apps, the release and the CRDs.
+    pub(crate) fn remove(&self, apps: &Apps<'_>) {
         apps.down().unwrap();
         self.install.down().unwrap();
         for kind in KINDS {
             let name = format!("{kind}.dapr.io");
-            let words = ["delete", "crd", &name, "--ignore-not-found"];
-            self.install.kube.run(&words).unwrap();
+            let args = ["delete", "crd", &name, "--ignore-not-found"];
+            self.install.kube.run(&args).unwrap();
         }
-        self.upgrade(Maker::Original, &[]);
-        // Pods made before that would have no sidecar, without a word.
-        until("the webhook is trusted", Duration::from_mins(2), || {
-            let words = [
-                "get",
-                "mutatingwebhookconfiguration",
-                "dapr-sidecar-injector",
-            ];
-            let webhook = self.install.kube.json(&words)?;
-            let bundle = &webhook["webhooks"][0]["clientConfig"]["caBundle"];
-            Ok(bundle.is_string().then_some(()))
-        })
+    }
+
+    /// Installs Dapr's chart and the apps, as on a new cluster.
+    pub(crate) fn reinstall_with_dapr(&self, apps: &Apps<'_>) {
+        self.remove(apps);
+        self.upgrade(Implementation::Dapr, &[]);
+        // Pods that are created before the webhook has its CA bundle would silently get no sidecar.
+        until(
+            "the webhook has a CA bundle",
+            Duration::from_mins(2),
+            || {
+                let args = [
+                    "get",
+                    "mutatingwebhookconfiguration",
+                    "dapr-sidecar-injector",
+                ];
+                let webhook = self.install.kube.json(&args)?;
+                let bundle = &webhook["webhooks"][0]["clientConfig"]["caBundle"];
+                Ok(bundle.is_string().then_some(()))
+            },
+        )
         .unwrap();
         if self.ha {
             self.keep_the_last_pod_from_leading();
@@ -94,36 +105,43 @@ impl<'a> Releases<'a> {
         apps.up().unwrap();
     }
 
-    /// A switch stops that pod before any of ours runs. If it leads, calls to actors may fail as in each upgrade
-    /// of Dapr (docs/guides/migrate.md).
+    /// Ensures that placement pod 2 is not the leader. A switch to Trilby stops pod 2 before any
+    /// Trilby pod runs. Stopping the leader could make actor calls fail, as it can in any Dapr
+    /// upgrade (see docs/guides/migrate.md).
     fn keep_the_last_pod_from_leading(&self) {
         let kube = self.install.kube.control_plane();
         let leads = |pod| {
             let log = kube.run(&["logs", &format!("dapr-placement-server-{pod}")]);
             log.is_ok_and(|log| log.contains("has acquired leadership"))
         };
-        until("pod 0 or 1 leads", Duration::from_mins(2), || {
-            if leads(2) {
-                kube.run(&["delete", "pod", "dapr-placement-server-2"])?;
-            }
-            Ok((leads(0) || leads(1)).then_some(()))
-        })
+        until(
+            "placement pod 0 or 1 is the leader",
+            Duration::from_mins(2),
+            || {
+                if leads(2) {
+                    kube.run(&["delete", "pod", "dapr-placement-server-2"])?;
+                }
+                Ok((leads(0) || leads(1)).then_some(()))
+            },
+        )
         .unwrap();
         self.install.ready().unwrap();
     }
 
-    /// Switches as the docs say it, and waits until all is ready.
-    pub(crate) fn switch(&self, maker: Maker) {
-        match maker {
-            // Dapr's Service would keep the pod's address in DNS until after the pod has gone.
-            Maker::Original if !self.ha => self.delete_placement("--cascade=foreground"),
-            _ => self.leave_disks(),
+    /// Switches the control plane as the migration guide describes, and waits until it is ready.
+    pub(crate) fn switch(&self, implementation: Implementation) {
+        match implementation {
+            // Dapr's Service would keep the pod's address in DNS after the pod has terminated.
+            Implementation::Dapr if !self.ha => self.delete_placement("--cascade=foreground"),
+            _ => self.orphan_placement_with_volumes(),
         }
-        self.upgrade(maker, &[WITHOUT_DISKS]);
+        self.upgrade(implementation, &[WITHOUT_VOLUMES]);
     }
 
-    /// Kubernetes refuses to take disks from a StatefulSet, so another takes over its pods.
-    fn leave_disks(&self) {
+    /// If placement's StatefulSet has volume claim templates, deletes the StatefulSet but keeps its
+    /// pods. Kubernetes does not allow removing these templates from an existing StatefulSet. A new
+    /// StatefulSet later adopts the pods.
+    fn orphan_placement_with_volumes(&self) {
         let set = self.install.kube.json(&[&["get"], &PLACEMENT[..]].concat());
         if set.unwrap()["spec"]["volumeClaimTemplates"].is_array() {
             self.delete_placement("--cascade=orphan");
@@ -131,17 +149,21 @@ impl<'a> Releases<'a> {
     }
 
     fn delete_placement(&self, cascade: &str) {
-        let words = [&["delete"], &PLACEMENT[..], &[cascade]].concat();
-        self.install.kube.run(&words).unwrap();
+        let args = [&["delete"], &PLACEMENT[..], &[cascade]].concat();
+        self.install.kube.run(&args).unwrap();
     }
 
-    /// Upgrades the release to the chart of that maker, and waits until it is ready.
-    fn upgrade(&self, maker: Maker, values: &[&str]) {
-        let (chart, own) = match maker {
-            Maker::Original => (self.original.clone(), originals()),
-            Maker::Ours => (self.install.workspace.join("charts/dapr"), self.ours()),
+    /// Upgrades the release to Dapr's or Trilby's chart, and waits until the control plane is
+    /// ready.
+    fn upgrade(&self, implementation: Implementation, values: &[&str]) {
+        let (chart, own) = match implementation {
+            Implementation::Dapr => (self.dapr_chart.clone(), dapr_image_values()),
+            Implementation::Trilby => (
+                self.install.workspace.join("charts/dapr"),
+                self.trilby_image_values(),
+            ),
         };
-        disks::provide(self.install.kube, self.install.workspace).unwrap();
+        disks::provision(self.install.kube, self.install.workspace).unwrap();
         let mut helm = self.install.kube.helm(&["upgrade", "--install", "dapr"]);
         helm.arg(chart);
         helm.args(["--namespace", CONTROL_PLANE, "--create-namespace"]);
@@ -161,7 +183,7 @@ impl<'a> Releases<'a> {
         self.install.ready().unwrap();
     }
 
-    fn ours(&self) -> Vec<String> {
+    fn trilby_image_values(&self) -> Vec<String> {
         let images = self.install.images;
         vec![
             format!("global.registry={}", images.registry),
@@ -169,12 +191,13 @@ impl<'a> Releases<'a> {
         ]
     }
 
-    /// The roots that sidecars are given now, PEM.
+    /// Returns the root certificates that sidecars currently receive, in PEM format.
     pub(crate) fn roots(&self) -> String {
         roots(self.install.kube).unwrap()
     }
 
-    /// The one root of a bundle that has one.
+    /// Returns the root certificate from the trust bundle. Asserts that the bundle contains exactly
+    /// one root certificate.
     pub(crate) fn root(&self) -> String {
         let roots = self.roots();
         assert_eq!(roots.matches("BEGIN CERTIFICATE").count(), 1, "{roots}");
@@ -182,8 +205,8 @@ impl<'a> Releases<'a> {
     }
 }
 
-/// The values that name the images of Dapr's own programs.
-pub(crate) fn originals() -> Vec<String> {
+/// Returns the chart values that select the images of Dapr's control plane.
+pub(crate) fn dapr_image_values() -> Vec<String> {
     let image = |name| format!("docker.io/local/original-{name}:1.18.2");
     vec![
         "global.tag=1.18.2".to_owned(),

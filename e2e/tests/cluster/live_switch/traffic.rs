@@ -1,4 +1,4 @@
-//! Applications that call each other all the time, in every way there is.
+//! Generates continuous traffic between apps: service invocation, actors, state and pub/sub.
 
 use std::{thread, time::Instant};
 
@@ -7,48 +7,51 @@ use trilby_e2e::{Apps, load::Outcome};
 
 use crate::load::{self, DAPR};
 
-/// Calls per second of each application and each way.
+/// Calls per second from each app, per kind of traffic. The three kinds are reads, state writes and
+/// published events.
 const RATE: u32 = 10;
-/// Seconds after which failures are looked for.
+/// Duration of one batch of calls, in seconds. Failures are collected after each batch.
 const ROUND: u32 = 5;
 
-/// Every application calls every other one, the actors, the state store and the broker while
-/// `work` goes on, and for some seconds longer. No call may fail.
+/// Runs `work` while the apps generate traffic, and asserts that no call fails. Each app calls all
+/// apps, an actor, the state store and the message broker. One more batch of calls runs after
+/// `work` finishes.
 pub(crate) fn during<T: Send>(
     apps: &Apps<'_>,
     names: &[String],
     work: impl FnOnce() -> T + Send,
 ) -> T {
     thread::scope(|scope| {
-        let working = scope.spawn(work);
+        let worker = scope.spawn(work);
         let (mut calls, mut last) = (Outcome::default(), false);
         while !last {
-            last = working.is_finished();
+            last = worker.is_finished();
             round(apps, names, &mut calls);
         }
         println!("{}: {calls}", names.join(", "));
         assert_eq!(calls.failed, 0, "{calls:#?}");
-        working.join().unwrap()
+        worker.join().unwrap()
     })
 }
 
 fn round(apps: &Apps<'_>, names: &[String], calls: &mut Outcome) {
-    let (orders, begun) = (orders(names), Instant::now());
+    let (loads, started) = (loads(names), Instant::now());
     thread::scope(|scope| {
-        let orders = names
+        let loads = names
             .iter()
-            .flat_map(|name| orders.iter().map(move |order| (name, order)));
-        let rounds: Vec<_> = orders
-            .map(|(name, order)| scope.spawn(move || load::run(apps, name, order)))
+            .flat_map(|name| loads.iter().map(move |request| (name, request)));
+        let rounds: Vec<_> = loads
+            .map(|(name, request)| scope.spawn(move || load::run(apps, name, request)))
             .collect();
         for round in rounds {
-            calls.add(begun, &round.join().unwrap());
+            calls.add(started, &round.join().unwrap());
         }
     });
 }
 
-/// What each application does: one order for all that is read, one for each that is written.
-fn orders(names: &[String]) -> [Value; 3] {
+/// Returns the three `/load` requests that make an app generate traffic: one for all reads, one for
+/// state writes, and one for publishing.
+fn loads(names: &[String]) -> [Value; 3] {
     let mut reads: Vec<String> = names
         .iter()
         .map(|name| format!("{DAPR}/invoke/{name}/method/hello"))

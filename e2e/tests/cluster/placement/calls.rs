@@ -1,4 +1,4 @@
-//! Calls of actors while something else goes on.
+//! Calls actors while a test disrupts placement.
 
 use std::{
     thread,
@@ -10,57 +10,64 @@ use trilby_e2e::{Apps, load::Outcome};
 
 use crate::load::{self, DAPR};
 
-/// Calls by front's sidecar of actors that back hosts.
+/// A client that calls actors through the sidecar of the app `front`. The app `back` hosts the
+/// actors.
 pub(crate) struct Calls<'a>(&'a Apps<'a>);
 
 /// Calls per second.
 const RATE: u32 = 40;
-/// After so many seconds the outcome is asked for.
-const SPELL: u32 = 5;
+/// Duration of one batch of calls, in seconds.
+const BATCH_SECONDS: u32 = 5;
 const ACTORS: usize = 12;
-const SOON: Duration = Duration::from_mins(1);
+const TIMEOUT: Duration = Duration::from_mins(1);
 
 // === impl Calls ===
 
 impl<'a> Calls<'a> {
-    /// Waits until an actor answers.
+    /// Waits until a call to an actor succeeds.
     pub(crate) fn wait_for_actors(apps: &'a Apps<'a>) -> Self {
-        load::reached(apps, "front", "count/first", SOON);
+        load::wait_for_response(apps, "front", "count/first", TIMEOUT);
         Self(apps)
     }
 
     /// Calls actors until `work` is done.
     pub(crate) fn during(&self, work: impl FnOnce() + Send) -> Outcome {
         thread::scope(|scope| {
-            let working = scope.spawn(work);
+            let worker = scope.spawn(work);
             let mut outcome = Outcome::default();
-            while !working.is_finished() {
-                outcome.add(Instant::now(), &self.spell());
+            while !worker.is_finished() {
+                outcome.add(Instant::now(), &self.run_batch());
             }
-            working.join().unwrap();
+            worker.join().unwrap();
             outcome
         })
     }
 
-    fn spell(&self) -> Value {
+    fn run_batch(&self) -> Value {
         let url = |actor: usize| format!("{DAPR}/actors/counter/actor-{actor}/method/increment");
         let urls: Vec<_> = (0..ACTORS).map(url).collect();
-        load::call(self.0, "front", &urls, RATE, SPELL.into())
+        load::call(self.0, "front", &urls, RATE, BATCH_SECONDS.into())
     }
 }
 
-/// No call failed but in this time after a leader was hurt.
-pub(crate) fn check_failures(outcome: &Outcome, hurt: &[Instant], fail_over: Duration) {
+/// Asserts that every failed call happened during a failover. `leader_faults` lists the times at
+/// which a leader was killed or paused. Each of these times starts a failover of duration
+/// `fail_over`.
+pub(crate) fn check_failures(outcome: &Outcome, leader_faults: &[Instant], fail_over: Duration) {
     let excused = |made: Instant| {
-        hurt.iter().any(|hurt| {
-            let since = made + ON_THE_WAY;
-            since >= *hurt && made <= *hurt + fail_over
+        leader_faults.iter().any(|fault| {
+            let since = made + IN_FLIGHT_MARGIN;
+            since >= *fault && made <= *fault + fail_over
         })
     };
     let failures = outcome.failures.iter();
-    let left: Vec<_> = failures.filter(|(made, _)| !excused(*made)).collect();
-    assert!(left.is_empty(), "failed with a leader: {left:?}");
+    let unexpected: Vec<_> = failures.filter(|(made, _)| !excused(*made)).collect();
+    assert!(
+        unexpected.is_empty(),
+        "calls failed while placement had a leader: {unexpected:?}"
+    );
 }
 
-/// A call that is cut off was made a little earlier.
-const ON_THE_WAY: Duration = Duration::from_secs(1);
+/// The maximum time that a call is assumed to be in flight. A fault can interrupt calls that
+/// started up to this long before the fault.
+const IN_FLIGHT_MARGIN: Duration = Duration::from_secs(1);

@@ -1,29 +1,31 @@
-//! Three replicas of placement are killed and paused while actors are called.
+//! Kills and pauses the three placement replicas while actors are being called.
 //!
-//! `TRILBY_KILLS` says how often.
+//! `TRILBY_KILLS` sets the number of faults (default: 6).
 
 mod calls;
 mod replicas;
 
 use std::time::{Duration, Instant};
 
-use trilby_e2e::{Install, Reigns};
+use trilby_e2e::{Install, LeaderTerms};
 
 use self::{
     calls::Calls,
-    replicas::{How, Replica},
+    replicas::{FaultKind, Replica},
 };
 use crate::{rolling_restart::scale, stage::with_own_control_plane};
 
-/// Within what a leader is there again, however busy the machine is.
+/// Timeout for electing a new leader, with a margin for a busy host.
 const DEADLINE: Duration = Duration::from_mins(1);
-/// So much later than the leader sidecars are connected to it. One may first dial the replica that is gone.
+/// Time for sidecars to connect to a new leader. A sidecar may first dial the replica that is down.
 const RECONNECT: Duration = Duration::from_secs(10);
-/// Longer than a leader lease and an election together.
+/// How long a replica stays paused. The pause is long enough for the leader's lease to expire and
+/// for a new leader to be elected.
 const PAUSED: Duration = Duration::from_secs(5);
-/// So often the replicas are asked who leads.
+/// Interval at which the replicas are polled to find the leader.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// Several replicas, which tell whether they lead.
+/// Chart values that run three placement replicas and enable their state endpoint. The endpoint
+/// shows whether a replica is the leader.
 const VALUES: [&str; 3] = [
     "global.scheduler.enabled=false",
     "dapr_placement.ha=true",
@@ -31,7 +33,7 @@ const VALUES: [&str; 3] = [
 ];
 
 #[test]
-fn actors_answer_through_kills_and_pauses_of_placement() {
+fn actors_stay_available_when_placement_is_killed_or_paused() {
     let kills = std::env::var("TRILBY_KILLS").ok();
     let kills = kills.map_or(6, |kills| kills.parse().unwrap());
     with_own_control_plane(&VALUES, |install, apps| {
@@ -40,23 +42,24 @@ fn actors_answer_through_kills_and_pauses_of_placement() {
         let calls = Calls::wait_for_actors(apps);
         let outcome = calls.during(|| (0..kills).for_each(|round| watch.round(round)));
         println!(
-            "{kills} kills and pauses, {:.2?} without a leader at most; actors: {outcome}",
+            "{kills} kills and pauses, longest time without a leader {:.2?}; actors: {outcome}",
             watch.longest
         );
         let interrupted = watch.longest + RECONNECT;
         assert!(outcome.slowest < interrupted, "{outcome}");
-        calls::check_failures(&outcome, &watch.hurt, interrupted);
+        calls::check_failures(&outcome, &watch.leader_faults, interrupted);
     });
 }
 
-/// Who leads, as seen from here.
+/// Injects faults into the placement replicas and tracks which one is the leader.
 struct Watch<'a> {
     install: &'a Install<'a>,
-    begun: Instant,
+    started: Instant,
     replicas: Vec<Replica>,
-    reigns: Reigns<Replica>,
-    /// When a leader was hurt.
-    hurt: Vec<Instant>,
+    terms: LeaderTerms<Replica>,
+    /// The times at which a leader was killed or paused.
+    leader_faults: Vec<Instant>,
+    /// The longest time without a leader.
     longest: Duration,
 }
 
@@ -66,66 +69,87 @@ impl<'a> Watch<'a> {
     fn new(install: &'a Install<'a>) -> Self {
         Self {
             install,
-            begun: Instant::now(),
+            started: Instant::now(),
             replicas: Vec::new(),
-            reigns: Reigns::default(),
-            hurt: Vec::new(),
+            terms: LeaderTerms::default(),
+            leader_faults: Vec::new(),
             longest: Duration::ZERO,
         }
     }
 
-    /// Hurts one replica, waits until there is a leader, and then until it is there again itself.
+    /// Kills or pauses one replica, waits for a leader, and then waits until all replicas are ready
+    /// again.
     fn round(&mut self, round: usize) {
         self.replicas = replicas::list(self.install.kube);
-        assert_eq!(self.replicas.len(), 3, "all replicas run on this machine");
+        assert_eq!(
+            self.replicas.len(),
+            3,
+            "all replicas should run on this host"
+        );
         let leader = self.other_leader(None);
-        let (victim, how) = self.choose(round, &leader);
+        let (victim, kind) = self.choose(round, &leader);
         let since = Instant::now();
-        let hurt = victim.hurt(how);
+        let paused = victim.inject_fault(kind);
         self.other_leader(Some(&victim));
-        let led = since.elapsed();
-        self.longest = self.longest.max(led);
-        if how == How::Pause {
-            self.look_for(PAUSED.saturating_sub(led));
-            drop(hurt);
-            // Nothing of what it knew may reach a sidecar now.
-            self.look_for(PAUSED / 2);
+        let failover_time = since.elapsed();
+        self.longest = self.longest.max(failover_time);
+        if kind == FaultKind::Pause {
+            self.observe_for(PAUSED.saturating_sub(failover_time));
+            drop(paused);
+            // The resumed replica must not send its stale state to any sidecar.
+            self.observe_for(PAUSED / 2);
         }
         let role = if victim == leader {
             "leader"
         } else {
             "follower"
         };
-        println!("round {round}: {how:?} {role} {victim}: led after {led:.2?}");
+        println!(
+            "round {round}: {kind:?} {role} {victim}: leader available after {failover_time:.2?}"
+        );
         if victim == leader {
-            self.hurt.push(since);
+            self.leader_faults.push(since);
         }
-        assert_eq!(self.reigns.overlap(), None, "two led at once");
-        if how == How::Kill || victim == leader {
-            // A leader that was paused ends itself; either is started anew without a delay.
+        assert_eq!(
+            self.terms.overlap(),
+            None,
+            "two replicas led at the same time"
+        );
+        if kind == FaultKind::Kill || victim == leader {
+            // A paused leader exits when it resumes. Replace the pod to avoid the kubelet's restart
+            // backoff.
             victim.replace(self.install.kube);
         }
         self.install.ready().unwrap();
     }
 
-    /// The leader twice, then each of the others.
-    fn choose(&self, round: usize, leader: &Replica) -> (Replica, How) {
-        let at = self.replicas.iter().position(|one| one == leader).unwrap();
+    /// Chooses the target replica and the kind of fault for iteration `round`. The targets repeat
+    /// every four iterations: leader, leader, first follower, second follower.
+    fn choose(&self, round: usize, leader: &Replica) -> (Replica, FaultKind) {
+        let at = self
+            .replicas
+            .iter()
+            .position(|replica| replica == leader)
+            .unwrap();
         let victim = (at + [0, 0, 1, 2][round % 4]) % self.replicas.len();
-        let how = if round / 4 % 2 == round % 2 {
-            How::Kill
+        let kind = if round / 4 % 2 == round % 2 {
+            FaultKind::Kill
         } else {
-            How::Pause
+            FaultKind::Pause
         };
-        (self.replicas[victim].clone(), how)
+        (self.replicas[victim].clone(), kind)
     }
 
-    /// Who leads, other than this one.
+    /// Waits until a replica is the leader, and returns that replica. The replica in `other_than`
+    /// does not count.
     fn other_leader(&mut self, other_than: Option<&Replica>) -> Replica {
         let since = Instant::now();
         while since.elapsed() < DEADLINE {
-            let leading = self.glance();
-            if let Some(leader) = leading.into_iter().find(|it| Some(it) != other_than) {
+            let leading = self.poll_leaders();
+            if let Some(leader) = leading
+                .into_iter()
+                .find(|replica| Some(replica) != other_than)
+            {
                 return leader;
             }
             std::thread::sleep(POLL_INTERVAL);
@@ -133,20 +157,21 @@ impl<'a> Watch<'a> {
         panic!("no leader within {DEADLINE:?}");
     }
 
-    fn look_for(&mut self, time: Duration) {
+    fn observe_for(&mut self, time: Duration) {
         let since = Instant::now();
         while since.elapsed() < time {
-            self.glance();
+            self.poll_leaders();
             std::thread::sleep(POLL_INTERVAL);
         }
     }
 
-    /// Those that hand out tables, one after the other.
-    fn glance(&mut self) -> Vec<Replica> {
+    /// Polls each replica in turn. Records and returns all replicas that currently act as the
+    /// leader.
+    fn poll_leaders(&mut self) -> Vec<Replica> {
         let mut leading = Vec::new();
         for replica in &self.replicas {
             if replica.leads() {
-                self.reigns.note(replica.clone(), self.begun.elapsed());
+                self.terms.record(replica.clone(), self.started.elapsed());
                 leading.push(replica.clone());
             }
         }

@@ -1,4 +1,4 @@
-//! The replicas of placement: pods, and the processes behind them on this machine.
+//! Finds the placement pods and their processes on the local host.
 
 use std::{
     fmt, fs,
@@ -11,7 +11,8 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use trilby_e2e::Kube;
 
-/// A replica of placement, until its process ends.
+/// One process of a placement replica. After a restart, the new process is represented by a
+/// different `Replica`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Replica {
     process: i32,
@@ -20,21 +21,21 @@ pub(crate) struct Replica {
     address: IpAddr,
 }
 
-/// A paused replica, which goes on when this is dropped.
+/// A paused replica. The replica resumes when this value is dropped.
 pub(crate) struct Paused(Replica);
 
-/// What is done to a replica.
+/// The fault to inject into a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum How {
+pub(crate) enum FaultKind {
     Kill,
     Pause,
 }
 
-/// Within what a replica answers, unless it is dead or paused.
-const ANSWER_TIMEOUT: Duration = Duration::from_millis(300);
+/// Timeout for a replica's response. Only a dead or paused replica takes longer.
+const RESPONSE_TIMEOUT: Duration = Duration::from_millis(300);
 const HEALTH: u16 = 8080;
 
-/// The replicas that run on this machine.
+/// Returns the replicas that run on the local host.
 pub(crate) fn list(kube: &Kube) -> Vec<Replica> {
     let pods = kube.service_pods("dapr-placement-server").unwrap();
     pods.iter().filter_map(Replica::of).collect()
@@ -54,7 +55,8 @@ impl Replica {
         })
     }
 
-    /// Whether it hands out tables: others show no state.
+    /// Returns true if the replica is the leader. The check queries the replica's state endpoint,
+    /// which returns data only on the leader.
     pub(crate) fn leads(&self) -> bool {
         let state = self.state().unwrap_or_default();
         let (head, body) = state.split_once("\r\n\r\n").unwrap_or_default();
@@ -64,18 +66,18 @@ impl Replica {
 
     fn state(&self) -> std::io::Result<String> {
         let address = SocketAddr::new(self.address, HEALTH);
-        let mut stream = TcpStream::connect_timeout(&address, ANSWER_TIMEOUT)?;
-        stream.set_read_timeout(Some(ANSWER_TIMEOUT))?;
+        let mut stream = TcpStream::connect_timeout(&address, RESPONSE_TIMEOUT)?;
+        stream.set_read_timeout(Some(RESPONSE_TIMEOUT))?;
         let request = "GET /placement/state HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n";
         stream.write_all(request.as_bytes())?;
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer)?;
-        Ok(answer)
+        let mut response = String::new();
+        stream.read_to_string(&mut response)?;
+        Ok(response)
     }
 
-    /// It goes on, if it was paused, when the answer is dropped.
-    pub(crate) fn hurt(&self, how: How) -> Option<Paused> {
-        if how == How::Kill {
+    /// Kills or pauses the replica. A paused replica resumes when the returned guard is dropped.
+    pub(crate) fn inject_fault(&self, kind: FaultKind) -> Option<Paused> {
+        if kind == FaultKind::Kill {
             self.signal(Signal::KILL).unwrap();
             return None;
         }
@@ -87,20 +89,20 @@ impl Replica {
         kill_process(Pid::from_raw(self.process).unwrap(), signal)
     }
 
-    /// Has the pod deleted at once, so that another takes its place without the delay of a
-    /// container that ends again and again.
+    /// Force-deletes the replica's pod. The replacement pod starts without the restart backoff that
+    /// a crashed container would have.
     pub(crate) fn replace(&self, kube: &Kube) {
-        let words = ["delete", "pod", &self.pod];
+        let args = ["delete", "pod", &self.pod];
         let now = ["--grace-period=0", "--force", "--wait=true"];
         kube.control_plane()
-            .run(&[&words[..], &now].concat())
+            .run(&[&args[..], &now].concat())
             .unwrap();
     }
 }
 
 impl Drop for Paused {
     fn drop(&mut self) {
-        // It may have been killed meanwhile.
+        // The process may have been killed in the meantime.
         let _ = self.0.signal(Signal::CONT);
     }
 }
@@ -111,13 +113,13 @@ impl fmt::Display for Replica {
     }
 }
 
-/// The process in a pod, whose cgroup has the pod's UID in its name.
+/// Returns the PID of the placement process whose cgroup name contains the pod's UID.
 fn process(uid: &str) -> Option<i32> {
-    let is_it = |process: &i32| {
+    let is_in_pod = |process: &i32| {
         let read = |file| fs::read_to_string(format!("/proc/{process}/{file}")).unwrap_or_default();
         read("comm") == "placement\n" && read("cgroup").contains(uid)
     };
     let entries = fs::read_dir("/proc").ok()?.flatten();
     let processes = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-    processes.filter(is_it).max()
+    processes.filter(is_in_pod).max()
 }

@@ -1,50 +1,55 @@
-//! An actor's memory stays in one pod of the app, whichever instance is asked.
+//! Tests that each actor runs in only one app pod, regardless of which shared instance receives the
+//! call.
 
 use std::{collections::BTreeMap, thread, time::Duration};
 
 use serde_json::{Value, json};
-use trilby_e2e::{Apps, modes::Moded, steps::pod};
+use trilby_e2e::{Apps, modes::TestApp, steps::pod};
 
 use super::{SHARED, instance};
 use crate::{
     load::{self, DAPR},
-    stage::stage,
+    stage::with_apps,
 };
 
 const RATE: usize = 125;
 const SECONDS: usize = 40;
 const ACTORS: usize = 20;
-const SOON: Duration = Duration::from_mins(1);
+const TIMEOUT: Duration = Duration::from_mins(1);
 
 #[test]
-fn no_actor_is_split_over_three_pods_and_two_instances_when_a_pod_dies() {
-    stage(|_, apps| {
+fn actors_stay_in_one_pod_when_an_app_pod_is_deleted() {
+    with_apps(|_, apps| {
         instance(apps, "ring", &json!({"replicas": 2}));
-        let app = Moded {
+        let app = TestApp {
             replicas: 3,
             actors: true,
-            ..Moded::new("ring", SHARED)
+            ..TestApp::new("ring", SHARED)
         };
         app.up(apps).unwrap();
-        load::reached(apps, "ring", "count/first", SOON);
+        load::wait_for_response(apps, "ring", "count/first", TIMEOUT);
         let outcome = thread::scope(|scope| {
             let visits = scope.spawn(|| visit(apps));
             thread::sleep(Duration::from_secs(10));
-            let dies = pod(apps.kube, "ring").unwrap();
-            let words = ["delete", "pod", &dies, "--wait=false"];
-            apps.kube.run(&words).unwrap();
+            let victim = pod(apps.kube, "ring").unwrap();
+            let args = ["delete", "pod", &victim, "--wait=false"];
+            apps.kube.run(&args).unwrap();
             visits.join().unwrap()
         });
-        let lives = lives(&outcome);
+        let activations = activations(&outcome);
         println!(
-            "{} calls, {} failed, {} lives of {ACTORS} actors",
+            "{} calls, {} failed, {} activations of {ACTORS} actors",
             outcome["calls"],
             outcome["failed"],
-            lives.values().sum::<usize>()
+            activations.values().sum::<usize>()
         );
         assert_eq!(outcome["failed"], 0, "{}", outcome["failures"]);
-        // One for its first pod, one after its end, and one in the pod that came instead.
-        assert!(lives.values().all(|lives| *lives <= 3), "{lives:?}");
+        // An actor may activate in its first pod, again after that pod is deleted, and again in the
+        // replacement pod.
+        assert!(
+            activations.values().all(|activations| *activations <= 3),
+            "{activations:?}"
+        );
     });
 }
 
@@ -55,10 +60,11 @@ fn visit(apps: &Apps<'_>) -> Value {
     load::run(apps, "front", &load)
 }
 
-/// How often each actor began anew. In between every visit is in the same pod and counts one more.
-fn lives(outcome: &Value) -> BTreeMap<&str, usize> {
+/// Returns how many times each actor was activated. Consecutive calls count as one activation if
+/// they reach the same pod and the actor's counter increases by one each time.
+fn activations(outcome: &Value) -> BTreeMap<&str, usize> {
     let mut last: BTreeMap<&str, (&str, u64)> = BTreeMap::new();
-    let mut lives = BTreeMap::new();
+    let mut activations = BTreeMap::new();
     let mut visits: Vec<_> = outcome["answers"]
         .as_array()
         .unwrap()
@@ -70,10 +76,10 @@ fn lives(outcome: &Value) -> BTreeMap<&str, usize> {
         actor, pod, count, ..
     } in visits
     {
-        let goes_on = last.insert(actor, (pod, count)) == Some((pod, count - 1));
-        *lives.entry(actor).or_default() += usize::from(!goes_on);
+        let continues = last.insert(actor, (pod, count)) == Some((pod, count - 1));
+        *activations.entry(actor).or_default() += usize::from(!continues);
     }
-    lives
+    activations
 }
 
 struct Visit<'a> {
@@ -83,13 +89,14 @@ struct Visit<'a> {
     at: u64,
 }
 
-/// Reads a URL and what it answered: where the actor lives, its count, and the time in microseconds.
-fn read(answer: &Value) -> Visit<'_> {
-    let said: Vec<&str> = answer[1].as_str().unwrap().split(' ').collect();
+/// Parses a (URL, response) pair. The response contains the name of the actor's pod, the actor's
+/// counter, and the time in microseconds.
+fn read(response: &Value) -> Visit<'_> {
+    let fields: Vec<&str> = response[1].as_str().unwrap().split(' ').collect();
     Visit {
-        actor: answer[0].as_str().unwrap(),
-        pod: said[0],
-        count: said[1].parse().unwrap(),
-        at: said[2].parse().unwrap(),
+        actor: response[0].as_str().unwrap(),
+        pod: fields[0],
+        count: fields[1].parse().unwrap(),
+        at: fields[2].parse().unwrap(),
     }
 }

@@ -1,4 +1,4 @@
-//! One annotation, and a workload uses a shared daprd.
+//! Tests that the `trilby.dev/mode` annotation makes a workload use a shared daprd.
 
 use std::time::Duration;
 
@@ -7,24 +7,24 @@ use serde_json::json;
 use trilby_cluster::until;
 use trilby_e2e::{
     Apps,
-    modes::{Moded, told},
+    modes::{TestApp, describe_namespace},
     steps::pod,
 };
 
 use super::{broker, instances};
-use crate::stage::stage;
+use crate::stage::with_apps;
 
-const SOON: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[rstest]
 fn a_bound_app_publishes_receives_invokes_and_is_invoked(
     #[values("shared-deployment", "shared-daemonset")] mode: &str,
 ) {
-    stage(|_, apps| {
+    with_apps(|_, apps| {
         broker(apps);
-        let app = Moded {
+        let app = TestApp {
             replicas: 2,
-            ..Moded::new("shop", Some(mode))
+            ..TestApp::new("shop", Some(mode))
         };
         app.up(apps).unwrap();
         check(apps);
@@ -36,7 +36,7 @@ fn check(apps: &Apps<'_>) {
     assert_eq!(
         containers(apps, &shop),
         ["app"],
-        "no daprd in the app's own pod"
+        "the app's pod should have no daprd container"
     );
     let from_sidecar = || {
         Ok(apps
@@ -44,36 +44,39 @@ fn check(apps: &Apps<'_>) {
             .call(&pod(apps.kube, "front")?, "call/shop/hello", None)
             .ok())
     };
-    let answer = until("a sidecar finds the shared daprd", SOON, from_sidecar).unwrap();
-    assert!(answer.starts_with("shop-"), "{answer}");
-    let answer = apps.kube.call(&shop, "call/back/hello", None).unwrap();
-    assert!(answer.starts_with("back-"), "{answer}");
+    let response = until("a sidecar finds the shared daprd", TIMEOUT, from_sidecar).unwrap();
+    assert!(response.starts_with("shop-"), "{response}");
+    let response = apps.kube.call(&shop, "call/back/hello", None).unwrap();
+    assert!(response.starts_with("back-"), "{response}");
     apps.kube.call(&shop, "publish/shop", Some("17")).unwrap();
     let arrived = || Ok(super::ledger(apps).contains_key(&17).then_some(()));
-    until("the event arrives", SOON, arrived).unwrap();
+    until("the event arrives", TIMEOUT, arrived).unwrap();
 }
 
 fn containers(apps: &Apps<'_>, pod: &str) -> Vec<String> {
-    let words = ["get", "pod", pod];
-    let pod = apps.kube.json(&words).unwrap();
+    let args = ["get", "pod", pod];
+    let pod = apps.kube.json(&args).unwrap();
     let all = pod["spec"]["containers"].as_array().into_iter().flatten();
-    all.filter_map(|one| one["name"].as_str().map(str::to_owned))
+    all.filter_map(|container| container["name"].as_str().map(str::to_owned))
         .collect()
 }
 
-/// The app ID of a sidecar: two lives of one app would share its events and its identity.
+/// Checks that a shared instance is rejected if a sidecar already uses its app ID. Otherwise, the
+/// instance and the sidecar would share the app's events and identity.
 #[test]
-fn an_app_id_by_sidecar_and_shared_at_once_is_refused() {
-    stage(|_, apps| {
+fn rejects_shared_instance_with_app_id_of_a_sidecar() {
+    with_apps(|_, apps| {
         apps.kube.apply(&shared_copy(apps)).unwrap();
-        let said = || Ok(Some(told(apps)).filter(|told| told.contains("SidecarWithSameAppId")));
-        until("an Event tells of the two lives", SOON, said)
-            .unwrap_or_else(|error| panic!("{error:#}\n{}", told(apps)));
+        let reported = || {
+            Ok(Some(describe_namespace(apps)).filter(|text| text.contains("SidecarWithSameAppId")))
+        };
+        until("an Event reports the conflicting app ID", TIMEOUT, reported)
+            .unwrap_or_else(|error| panic!("{error:#}\n{}", describe_namespace(apps)));
         assert!(instances(apps, "front").is_empty());
     });
 }
 
-/// Another Deployment with the template of front, without pods, that asks for a shared instance.
+/// Returns a copy of the Deployment `front` that has zero replicas and requests a shared instance.
 fn shared_copy(apps: &Apps<'_>) -> String {
     let mut deployment = apps.kube.json(&["get", "deployment", "front"]).unwrap();
     deployment["metadata"] = json!({"name": "front-too"});

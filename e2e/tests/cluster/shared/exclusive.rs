@@ -1,49 +1,52 @@
-//! A clock that ticks in every instance, and an app that hears each tick once.
+//! Tests that an app receives each event of a cron binding only once. This must hold even though
+//! every replica of the app's shared instance runs the binding.
 
 use std::{collections::BTreeMap, thread, time::Duration};
 
 use jiff::Timestamp;
 use serde_json::{Value, json};
 use trilby_cluster::until;
-use trilby_e2e::{Apps, modes::Moded};
+use trilby_e2e::{Apps, modes::TestApp};
 
 use super::{SHARED, broker, instance, instances};
-use crate::stage::stage;
+use crate::stage::with_apps;
 
-const SOON: Duration = Duration::from_mins(1);
-/// Long enough for the leader's successor to be found, should the leader die without a word.
-const WHILE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_mins(1);
+/// How long the test observes the cron events. This time is long enough to elect a new leader, even
+/// if the old leader does not release its Lease.
+const OBSERVATION_PERIOD: Duration = Duration::from_secs(30);
 
 #[test]
-fn a_clock_ticks_once_for_two_instances_also_when_the_leader_is_deleted() {
-    stage(|_, apps| {
+fn cron_binding_ticks_once_with_two_instances_and_after_failover() {
+    with_apps(|_, apps| {
         broker(apps);
         instance(apps, "clock", &json!({"replicas": 2}));
         apps.kube.apply(&component().to_string()).unwrap();
-        Moded::new("clock", SHARED).up(apps).unwrap();
+        TestApp::new("clock", SHARED).up(apps).unwrap();
         let both = || Ok((instances(apps, "clock").len() == 2).then_some(()));
-        until("both instances are ready", SOON, both).unwrap();
-        let begun = || Ok((ticks(apps).len() >= 3).then_some(()));
-        until("the clock ticks", SOON, begun).unwrap();
+        until("both instances are ready", TIMEOUT, both).unwrap();
+        let is_ticking = || Ok((ticks(apps).len() >= 3).then_some(()));
+        until("the clock ticks", TIMEOUT, is_ticking).unwrap();
         let settled = ticks(apps).len();
-        thread::sleep(WHILE);
-        let (twice, missed) = judged(&ticks(apps), settled);
-        println!("two instances: {twice} ticks came twice, {missed} never");
+        thread::sleep(OBSERVATION_PERIOD);
+        let (twice, missed) = count_duplicates_and_gaps(&ticks(apps), settled);
+        println!("two instances: {twice} ticks duplicated, {missed} missed");
         assert_eq!((twice, missed), (0, 0), "{:?}", ticks(apps));
 
-        let (led, settled) = (leader(apps), ticks(apps).len());
-        let words = ["delete", "pod", &led, "--wait=false"];
-        apps.kube.run(&words).unwrap();
-        let another = || Ok(Some(leader(apps)).filter(|now| *now != led));
-        until("another instance leads", SOON, another).unwrap();
-        thread::sleep(WHILE);
-        let (twice, missed) = judged(&ticks(apps), settled);
-        println!("after the leader was deleted: {twice} ticks came twice, {missed} never");
+        let (old_leader, settled) = (leader(apps), ticks(apps).len());
+        let args = ["delete", "pod", &old_leader, "--wait=false"];
+        apps.kube.run(&args).unwrap();
+        let another = || Ok(Some(leader(apps)).filter(|now| *now != old_leader));
+        until("another instance becomes the leader", TIMEOUT, another).unwrap();
+        thread::sleep(OBSERVATION_PERIOD);
+        let (twice, missed) = count_duplicates_and_gaps(&ticks(apps), settled);
+        println!("after the leader was deleted: {twice} ticks duplicated, {missed} missed");
         assert!(twice <= 1 && missed == 0, "{:?}", ticks(apps));
     });
 }
 
-/// At every even second of the wall clock, so that all instances tick at once.
+/// Returns a cron binding that fires on every even second of the wall clock. All replicas of the
+/// shared instance therefore fire at the same time.
 fn component() -> Value {
     json!({
         "apiVersion": "dapr.io/v1alpha1", "kind": "Component",
@@ -56,7 +59,7 @@ fn component() -> Value {
     })
 }
 
-/// How often each second was told, by its Unix time.
+/// Returns how many times each cron event was delivered, keyed by the event's Unix time in seconds.
 fn ticks(apps: &Apps<'_>) -> BTreeMap<u64, usize> {
     let data = apps.kube.call("ledger", "received/data", None).unwrap();
     let data: Vec<Value> = serde_json::from_str(&data).unwrap();
@@ -67,14 +70,15 @@ fn ticks(apps: &Apps<'_>) -> BTreeMap<u64, usize> {
     counts
 }
 
-/// Of a time as Go prints it: `2026-01-02 03:04:05.678 +0000 UTC`.
+/// Parses a time in Go's format, such as `2026-01-02 03:04:05.678 +0000 UTC`, into Unix seconds.
 fn second(time: &str) -> Option<u64> {
     let time: Timestamp = format!("{}Z", time.get(..19)?).parse().ok()?;
     time.as_second().try_into().ok()
 }
 
-/// How many of the ticks from the given one on came more than once, and how many never.
-fn judged(ticks: &BTreeMap<u64, usize>, from: usize) -> (usize, usize) {
+/// Returns the number of duplicated cron events and the number of missed cron events. `from` is the
+/// number of initial events to skip.
+fn count_duplicates_and_gaps(ticks: &BTreeMap<u64, usize>, from: usize) -> (usize, usize) {
     let ticks: Vec<(u64, usize)> = ticks
         .iter()
         .skip(from)
@@ -87,10 +91,10 @@ fn judged(ticks: &BTreeMap<u64, usize>, from: usize) -> (usize, usize) {
     (twice, missed)
 }
 
-/// The pod that holds the Lease.
+/// Returns the name of the pod that holds the Lease.
 fn leader(apps: &Apps<'_>) -> String {
-    let words = ["get", "lease", "clock-shared"];
-    let lease = apps.kube.json(&words).unwrap();
+    let args = ["get", "lease", "clock-shared"];
+    let lease = apps.kube.json(&args).unwrap();
     let holder = lease["spec"]["holderIdentity"].as_str().unwrap_or_default();
     holder
         .rsplit_once('_')

@@ -1,27 +1,29 @@
-//! A Function of `OpenFunction`, whose kind is here, and whose part a test plays.
+//! Tests the `OpenFunction` integration. Only the Function CRD is installed, and the test stands in
+//! for the `OpenFunction` controllers.
 
 use std::time::Duration;
 
 use serde_json::Value;
 use trilby_e2e::{Apps, modes::rolled_out};
 
-use crate::{load::reached, stage::stage};
+use crate::{load::wait_for_response, stage::with_apps};
 
 const KIND: &str = include_str!("../../../manifests/openfunction.yaml");
 const MANIFEST: &str = include_str!("../../../manifests/function.yaml");
-/// The operator looks now and then whether the kind has come.
-const SOON: Duration = Duration::from_mins(2);
+/// Timeout for the operator to react. The timeout is long because the operator checks only
+/// periodically whether the Function CRD exists.
+const TIMEOUT: Duration = Duration::from_mins(2);
 
 #[test]
-fn a_function_shares_a_daprd_of_ours_without_a_word() {
-    stage(|_, apps| {
+fn function_uses_a_shared_instance_by_default() {
+    with_apps(|_, apps| {
         let (function, workload) = MANIFEST.split_once("---\n").unwrap();
         apps.kube.apply(KIND).unwrap();
         let established = ["wait", "--for=condition=Established", "--timeout=1m"];
         let kind = ["crd", "functions.core.openfunction.io"];
         apps.kube.run(&[&established[..], &kind].concat()).unwrap();
-        let told = apps.kube.apply(function).unwrap();
-        println!("{told}");
+        let applied = apps.kube.apply(function).unwrap();
+        println!("{applied}");
         let function = stored(apps);
         let annotations = &function["spec"]["serving"]["annotations"];
         let service_mode = &annotations["openfunction.io/dapr-service-mode"];
@@ -38,20 +40,21 @@ fn a_function_shares_a_daprd_of_ours_without_a_word() {
             .replace("${UID}", function["metadata"]["uid"].as_str().unwrap());
         apps.kube.apply(&workload).unwrap();
         rolled_out(apps, "deployment/sink").unwrap();
-        reached(apps, "sink", "call/back/hello", SOON);
+        wait_for_response(apps, "sink", "call/back/hello", TIMEOUT);
         let id = format!("sink-{}", apps.kube.namespace());
-        reached(apps, "back", &format!("call/{id}/hello"), SOON);
+        wait_for_response(apps, "back", &format!("call/{id}/hello"), TIMEOUT);
         assert_eq!(bound(apps, &id), [Value::from("Function/sink")]);
         apps.kube.run(&[&["delete"], &kind[..]].concat()).unwrap();
     });
 }
 
 fn stored(apps: &Apps<'_>) -> Value {
-    let words = ["get", "function", "sink"];
-    apps.kube.json(&words).unwrap()
+    let args = ["get", "function", "sink"];
+    apps.kube.json(&args).unwrap()
 }
 
-/// What the instance says it is for: the Function, and not what is made of it.
+/// Returns `status.boundWorkloads` of a shared instance. The entries should name the Function, not
+/// the Function's Deployment.
 fn bound(apps: &Apps<'_>, id: &str) -> Vec<Value> {
     let instance = apps.kube.json(&["get", "shared", id]).unwrap();
     let workloads = instance["status"]["boundWorkloads"].as_array().cloned();

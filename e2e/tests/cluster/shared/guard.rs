@@ -1,4 +1,4 @@
-//! What others get at the ports of an instance.
+//! Tests what unauthorized pods and users can do with a shared instance.
 
 use std::{
     fs,
@@ -12,13 +12,14 @@ use serde_json::{Value, json};
 use trilby_cluster::until;
 use trilby_e2e::{
     Apps, CONTROL_PLANE,
-    modes::{Moded, rolled_out},
+    modes::{TestApp, rolled_out},
 };
 
 use super::{SHARED, instances};
-use crate::stage::{stage, without_apps};
+use crate::stage::{with_apps, without_apps};
 
-/// An instance that calls no app.
+/// The manifest of a shared instance that serves its API over TLS. No app is attached to the
+/// instance.
 const SEALED: &str = "\
 apiVersion: trilby.dev/v1alpha1
 kind: SharedInstance
@@ -28,10 +29,10 @@ spec:
 ";
 
 #[test]
-fn a_pod_of_another_app_gets_nothing_and_no_key_lies_about() {
-    stage(|_, apps| {
+fn other_pods_are_denied_and_no_private_key_is_exposed() {
+    with_apps(|_, apps| {
         apps.plain().unwrap();
-        Moded::new("vault", SHARED).up(apps).unwrap();
+        TestApp::new("vault", SHARED).up(apps).unwrap();
         let pod = instances(apps, "vault").pop().unwrap();
         let address = pod["status"]["podIP"].as_str().unwrap();
         for (port, path, expected) in [
@@ -45,47 +46,47 @@ fn a_pod_of_another_app_gets_nothing_and_no_key_lies_about() {
             (3511, "/scale", "done"),
         ] {
             let url = format!("http://{address}:{port}{path}");
-            let got = got(apps, &url);
-            println!("{port}{path}: {got}");
-            assert!(got.contains(expected), "{url}: {got}");
+            let result = probe(apps, &url);
+            println!("{port}{path}: {result}");
+            assert!(result.contains(expected), "{url}: {result}");
         }
-        rights(apps);
-        no_key(apps);
+        assert_secret_access_is_limited(apps);
+        assert_no_exposed_key(apps);
     });
 }
 
 #[test]
-fn nobody_gets_pods_or_an_exposed_service_without_the_right_to_them() {
+fn creating_an_instance_requires_permission_for_pods_and_services() {
     without_apps(|_, apps| {
         let exposed = tempfile::NamedTempFile::new().unwrap();
         let manifest = SEALED.replace("sealed", "exposed") + "  service: {type: NodePort}";
         fs::write(&exposed, manifest).unwrap();
-        let create = |words: String| {
+        let create = |args: String| {
             let mut kubectl = apps.kube.kubectl(&["create"]);
-            let said = kubectl.args(words.split(' ')).output().unwrap();
-            String::from_utf8_lossy(&[said.stdout, said.stderr].concat()).into_owned()
+            let result = kubectl.args(args.split(' ')).output().unwrap();
+            String::from_utf8_lossy(&[result.stdout, result.stderr].concat()).into_owned()
         };
         let user = "tenant";
         for (resource, expected) in [
-            ("sharedinstances", "needs the right to create pods"),
-            ("pods", "needs the right to create Services"),
+            ("sharedinstances", "requires permission to create pods"),
+            ("pods", "requires permission to create Services"),
             ("services", "exposed created"),
         ] {
             let name = format!("{user}-{resource}");
             create(format!("role {name} --verb=create --resource={resource}"));
             create(format!("rolebinding {name} --role={name} --user={user}"));
-            let words = format!(
+            let args = format!(
                 "--as={user} --dry-run=server -f={}",
                 exposed.path().display()
             );
-            let is_said = || Ok(create(words.clone()).contains(expected).then_some(()));
-            until(expected, Duration::from_mins(1), is_said).unwrap();
+            let has_expected_output = || Ok(create(args.clone()).contains(expected).then_some(()));
+            until(expected, Duration::from_mins(1), has_expected_output).unwrap();
         }
     });
 }
 
 #[test]
-fn the_ports_for_apps_speak_tls_by_a_secret_that_is_named() {
+fn api_ports_serve_tls_from_the_named_secret() {
     without_apps(|_, apps| {
         let folder = tempfile::tempdir().unwrap();
         let [certificate, key] = ["tls.crt", "tls.key"].map(|name| folder.path().join(name));
@@ -93,13 +94,13 @@ fn the_ports_for_apps_speak_tls_by_a_secret_that_is_named() {
         let signed = rcgen::generate_simple_self_signed([name.clone()]).unwrap();
         std::fs::write(&certificate, signed.cert.pem()).unwrap();
         std::fs::write(&key, signed.signing_key.serialize_pem()).unwrap();
-        let words = ["create", "secret", "tls", "sealed-tls"];
+        let args = ["create", "secret", "tls", "sealed-tls"];
         let files = [
             format!("--cert={}", certificate.display()),
             format!("--key={}", key.display()),
         ];
         let files = files.each_ref().map(String::as_str);
-        apps.kube.run(&[&words[..], &files].concat()).unwrap();
+        apps.kube.run(&[&args[..], &files].concat()).unwrap();
         apps.kube.apply(SEALED).unwrap();
         apps.plain().unwrap();
         let ready = [
@@ -109,18 +110,19 @@ fn the_ports_for_apps_speak_tls_by_a_secret_that_is_named() {
             "--timeout=2m",
         ];
         apps.kube.run(&ready).unwrap();
-        // The kubelet may overwrite the first result of a probe with an older status, for a moment.
+        // The kubelet may briefly overwrite the first probe result with an older status.
         rolled_out(apps, "deployment/sealed-shared").unwrap();
         let pod = instances(apps, "sealed").pop().unwrap();
         let address = pod["status"]["podIP"].as_str().unwrap();
-        let plain = got(apps, &format!("http://{address}:3500/v1.0/metadata"));
+        let plain = probe(apps, &format!("http://{address}:3500/v1.0/metadata"));
         assert!(!plain.contains("done") && !plain.contains("401"), "{plain}");
-        let answer = over_tls(address, &name, &certificate);
-        assert!(answer.contains("HTTP/1.1 401"), "{answer}");
+        let response = over_tls(address, &name, &certificate);
+        assert!(response.contains("HTTP/1.1 401"), "{response}");
     });
 }
 
-/// What is answered to a call without a token, by a server that has to prove its name.
+/// Sends a request over TLS without an API token, and returns the raw response. The server's
+/// certificate must be valid for `name`.
 fn over_tls(address: &str, name: &str, root: &Path) -> String {
     let mut openssl = Command::new("openssl");
     openssl.args(["s_client", "-quiet", "-verify_return_error"]);
@@ -136,12 +138,13 @@ fn over_tls(address: &str, name: &str, root: &Path) -> String {
         .unwrap()
         .write_all(call.as_bytes())
         .unwrap();
-    let answer = openssl.wait_with_output().unwrap();
-    String::from_utf8_lossy(&answer.stdout).into_owned()
+    let response = openssl.wait_with_output().unwrap();
+    String::from_utf8_lossy(&response.stdout).into_owned()
 }
 
-/// What the pod that asked for no daprd gets.
-fn got(apps: &Apps<'_>, url: &str) -> String {
+/// Requests `url` from inside the pod `plain`, which has no daprd. Returns `done` on success, or
+/// the error message in lowercase.
+fn probe(apps: &Apps<'_>, url: &str) -> String {
     let load = json!({"urls": [url], "rate": 1, "seconds": 1}).to_string();
     let outcome = apps.kube.call("plain", "load", Some(&load)).unwrap();
     let outcome: Value = serde_json::from_str(&outcome).unwrap();
@@ -151,28 +154,33 @@ fn got(apps: &Apps<'_>, url: &str) -> String {
         .to_lowercase()
 }
 
-/// The instance reads secrets where the app's sidecar could, and nowhere else.
-fn rights(apps: &Apps<'_>) {
+/// Asserts that the shared instance cannot read Secrets in other namespaces, and cannot list
+/// Secrets in its own namespace. A regular sidecar has the same restrictions.
+fn assert_secret_access_is_limited(apps: &Apps<'_>) {
     let own = apps.kube.namespace();
     let account = format!("--as=system:serviceaccount:{own}:vault-shared");
     let others = [CONTROL_PLANE, "kube-system", "default"].into_iter();
-    let others = others.flat_map(|it| [(it, "get"), (it, "list")]);
+    let others = others.flat_map(|namespace| [(namespace, "get"), (namespace, "list")]);
     for (namespace, verb) in others.chain([(own, "list")]) {
-        let words = ["auth", "can-i", verb, "secrets", &account];
-        let answer = apps.kube.in_namespace(namespace).kubectl(&words).output();
-        let answer = String::from_utf8(answer.unwrap().stdout).unwrap();
-        assert_eq!(answer.trim(), "no", "{verb} secrets in {namespace}");
+        let args = ["auth", "can-i", verb, "secrets", &account];
+        let response = apps.kube.in_namespace(namespace).kubectl(&args).output();
+        let response = String::from_utf8(response.unwrap().stdout).unwrap();
+        assert_eq!(response.trim(), "no", "{verb} secrets in {namespace}");
     }
 }
 
-/// The authority's key is in one Secret, which only sentry may read.
-fn no_key(apps: &Apps<'_>) {
+/// Asserts that no ConfigMap or Secret contains a private key, except the trust bundle Secret. That
+/// Secret holds the CA's key, and only sentry may read it.
+fn assert_no_exposed_key(apps: &Apps<'_>) {
     let all = [apps.kube, &apps.kube.control_plane()];
-    let all = all.map(|it| it.json(&["get", "configmaps,secrets"]).unwrap());
-    for object in all.iter().flat_map(|it| it["items"].as_array().unwrap()) {
+    let all = all.map(|kube| kube.json(&["get", "configmaps,secrets"]).unwrap());
+    for object in all
+        .iter()
+        .flat_map(|list| list["items"].as_array().unwrap())
+    {
         let name = object["metadata"]["name"].as_str().unwrap_or_default();
         let text = object.to_string();
-        // Secrets are in Base64: "PRIVATE KEY" in its three positions.
+        // Secrets are base64-encoded, so also match "PRIVATE KEY" at each of its three alignments.
         let keys = [
             "PRIVATE KEY",
             "UFJJVkFURSBLRV",

@@ -1,4 +1,5 @@
-//! Jobs that ask their sidecar to end, as they were written for one of their own.
+//! Tests shared instances with Kubernetes Jobs that were written for a sidecar. Such a Job asks its
+//! daprd to shut down.
 
 use std::time::Duration;
 
@@ -7,41 +8,44 @@ use trilby_cluster::until;
 use trilby_e2e::{Apps, modes::rolled_out};
 
 use super::instances;
-use crate::stage::stage;
+use crate::stage::with_apps;
 
 const MANIFEST: &str = include_str!("../../../manifests/bound-cron.yaml");
 
 #[test]
-fn a_cron_job_that_shuts_its_daprd_down_leaves_the_instance_for_the_next_run() {
-    stage(|_, apps| {
+fn shutdown_request_from_a_job_does_not_stop_the_instance() {
+    with_apps(|_, apps| {
         apps.kube
             .apply(&MANIFEST.replace("${IMAGE}", &apps.image))
             .unwrap();
         rolled_out(apps, "deployment/nightly-shared").unwrap();
         let before = instances(apps, "nightly");
         for run in ["nightly-1", "nightly-2"] {
-            let words = ["create", "job", run, "--from=cronjob/nightly"];
-            apps.kube.run(&words).unwrap();
+            let args = ["create", "job", run, "--from=cronjob/nightly"];
+            apps.kube.run(&args).unwrap();
             completed(apps, run);
         }
-        let same = |pods: &[Value]| -> Vec<(Value, Value)> {
-            let of = |pod: &Value| {
+        let uids_and_restarts = |pods: &[Value]| -> Vec<(Value, Value)> {
+            let uid_and_restarts = |pod: &Value| {
                 let containers = &pod["status"]["containerStatuses"];
                 (
                     pod["metadata"]["uid"].clone(),
                     containers[0]["restartCount"].clone(),
                 )
             };
-            pods.iter().map(of).collect()
+            pods.iter().map(uid_and_restarts).collect()
         };
-        assert_eq!(same(&instances(apps, "nightly")), same(&before));
+        assert_eq!(
+            uids_and_restarts(&instances(apps, "nightly")),
+            uids_and_restarts(&before)
+        );
     });
 }
 
 fn completed(apps: &Apps<'_>, job: &str) {
-    let words = ["get", "job", job];
+    let args = ["get", "job", job];
     let complete = || {
-        let job = apps.kube.json(&words)?;
+        let job = apps.kube.json(&args)?;
         Ok((job["status"]["succeeded"] == 1).then_some(()))
     };
     until(

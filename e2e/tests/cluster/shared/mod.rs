@@ -1,4 +1,5 @@
-//! Applications bound to a daprd that they share.
+//! Tests for shared instances. With a shared instance, an app's pods use a common daprd instead of
+//! sidecars.
 
 mod actors;
 mod binding;
@@ -17,29 +18,33 @@ use serde_json::{Value, json};
 use trilby_e2e::Apps;
 
 const BROKER: &str = include_str!("../../../manifests/broker.yaml");
-/// The mode that tests use where both would do.
+/// The `trilby.dev/mode` value for tests that would work with either a shared Deployment or a
+/// shared DaemonSet.
 pub(crate) const SHARED: Option<&str> = Some("shared-deployment");
 
-/// Starts the broker and the ledger.
+/// Starts the message broker and the ledger. The ledger is a test service that records the events
+/// that apps receive.
 fn broker(apps: &Apps<'_>) {
     broker_with_timeout(apps, "5s");
 }
 
-/// The same with a broker that repeats an event which is not acknowledged in this time.
+/// Starts the message broker and the ledger. The ledger is a test service that records the events
+/// that apps receive. The broker redelivers any event that is not acknowledged within `timeout`.
 fn broker_with_timeout(apps: &Apps<'_>, timeout: &str) {
     let manifest = BROKER.replace("${IMAGE}", &apps.image);
     let manifest = manifest.replace("${TIMEOUT}", timeout);
     apps.kube.apply(&manifest).unwrap();
-    let words = [
+    let args = [
         "wait",
         "--for=condition=Ready",
         "pod/ledger",
         "--timeout=2m",
     ];
-    apps.kube.run(&words).unwrap();
+    apps.kube.run(&args).unwrap();
 }
 
-/// How often each number is in the ledger.
+/// Returns how many times the apps received each event. The key is the event's number. The counts
+/// come from the ledger, a test service that records received events.
 fn ledger(apps: &Apps<'_>) -> BTreeMap<u64, usize> {
     let data = apps.kube.call("ledger", "received/data", None).unwrap();
     let data: Vec<Value> = serde_json::from_str(&data).unwrap();
@@ -50,7 +55,7 @@ fn ledger(apps: &Apps<'_>) -> BTreeMap<u64, usize> {
     counts
 }
 
-/// Pods of an instance, ready and not on their way out.
+/// Returns the pods of a shared instance that are ready and not terminating.
 pub(crate) fn instances(apps: &Apps<'_>, name: &str) -> Vec<Value> {
     let selector = format!("trilby.dev/instance={name}");
     live(apps, &selector)
@@ -60,13 +65,14 @@ fn live(apps: &Apps<'_>, selector: &str) -> Vec<Value> {
     let mut pods = apps.kube.pods(selector).unwrap();
     pods.retain(|pod| {
         let conditions = pod["status"]["conditions"].as_array().into_iter().flatten();
-        let ready = |one: &Value| one["type"] == "Ready" && one["status"] == "True";
+        let ready =
+            |condition: &Value| condition["type"] == "Ready" && condition["status"] == "True";
         pod["metadata"]["deletionTimestamp"].is_null() && conditions.into_iter().any(ready)
     });
     pods
 }
 
-/// A `SharedInstance` that a person made, with this spec.
+/// Creates a user-managed `SharedInstance` with this spec.
 fn instance(apps: &Apps<'_>, name: &str, spec: &Value) {
     let object = json!({
         "apiVersion": "trilby.dev/v1alpha1", "kind": "SharedInstance",

@@ -1,56 +1,66 @@
-//! One instance on each node, and a node that is lost.
+//! Tests the loss of a node when a shared instance runs as a DaemonSet.
 
 use std::{thread, time::Duration};
 
 use serde_json::{Value, json};
 use trilby_cluster::until;
-use trilby_e2e::{Apps, modes::Moded};
+use trilby_e2e::{Apps, modes::TestApp};
 
 use super::{instances, live};
 use crate::{
     load::DAPR,
-    packets::Dropped,
-    stage::{alone, local_cluster},
+    packets::PacketDrop,
+    stage::{local_cluster, with_exclusive_cluster},
 };
 
 const RATE: u64 = 20;
 const SECONDS: u64 = 60;
-/// The longest outage for the pods of the other node.
-const BOUND: Duration = Duration::from_secs(5);
-const SOON: Duration = Duration::from_mins(2);
-/// How the machine reaches its second node.
+/// The longest outage that pods on the surviving node may experience after the other node is lost.
+const MAX_OUTAGE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_mins(2);
+/// The host's network interface to the second node.
 const LINK: &str = "trilby-2";
 
-/// Nothing comes from the second node and nothing goes there. Its link stays up: with it would go
-/// the routes.
-fn cut_off() -> Dropped {
-    Dropped::new(&format!(
+/// Drops all packets to and from the second node. The network interface stays up, because disabling
+/// the interface would remove its routes.
+fn cut_off() -> PacketDrop {
+    PacketDrop::new(&format!(
         "chain in {{ type filter hook prerouting priority -400; iifname \"{LINK}\" drop; }}\n\
          chain out {{ type filter hook postrouting priority 400; oifname \"{LINK}\" drop; }}\n"
     ))
 }
 
 #[test]
-fn the_loss_of_a_node_is_hardly_noticed_on_the_other() {
+fn node_loss_causes_only_a_short_outage_on_the_other_node() {
     let nodes = local_cluster().node_names().unwrap();
     assert_eq!(
         nodes.len(),
         2,
         "run `cargo xtask test --long --only two-node`"
     );
-    alone(|_, apps| {
-        let app = Moded {
+    with_exclusive_cluster(|_, apps| {
+        let app = TestApp {
             replicas: 4,
-            ..Moded::new("nodal", Some("shared-daemonset"))
+            ..TestApp::new("nodal", Some("shared-daemonset"))
         };
         app.up(apps).unwrap();
-        let on_both = || Ok((on(&instances(apps, "nodal"), &nodes[1]).len() == 1).then_some(()));
-        until("each node has its instance", SOON, on_both).unwrap();
+        let on_both =
+            || Ok((pods_on_node(&instances(apps, "nodal"), &nodes[1]).len() == 1).then_some(()));
+        until("each node has an instance pod", TIMEOUT, on_both).unwrap();
         let pods = live(apps, "app=nodal");
-        let (here, there) = (on(&pods, &nodes[0]), on(&pods, &nodes[1]));
-        assert!(!there.is_empty(), "no pod is on the node that will be lost");
-        let caller = here.first().expect("a pod is on the node that stays");
-        // To daprd, and from it back to one of the app's pods, wherever that is.
+        let (remaining, doomed) = (
+            pods_on_node(&pods, &nodes[0]),
+            pods_on_node(&pods, &nodes[1]),
+        );
+        assert!(
+            !doomed.is_empty(),
+            "no app pod runs on the node that will be cut off"
+        );
+        let caller = remaining
+            .first()
+            .expect("an app pod should run on the remaining node");
+        // The first URL calls only daprd. The second goes through daprd to an app pod on either
+        // node.
         let urls = [
             format!("{DAPR}/metadata"),
             format!("{DAPR}/invoke/nodal/method/hello"),
@@ -68,9 +78,9 @@ fn the_loss_of_a_node_is_hardly_noticed_on_the_other() {
                 "{url}: {failed} of {} calls failed, {outage:?}",
                 outcome["calls"]
             );
-            assert!(outage < BOUND, "{url}: {}", outcome["failures"]);
+            assert!(outage < MAX_OUTAGE, "{url}: {}", outcome["failures"]);
             let back = || Ok((live(apps, "app=nodal").len() == pods.len()).then_some(()));
-            until("the node is back", SOON, back).unwrap();
+            until("the node is back", TIMEOUT, back).unwrap();
         }
     });
 }
@@ -81,10 +91,10 @@ fn call(apps: &Apps<'_>, pod: &str, url: &str) -> Value {
     serde_json::from_str(&outcome.unwrap()).unwrap()
 }
 
-/// Those of the pods that are on a node.
-fn on(pods: &[Value], node: &str) -> Vec<String> {
-    let there = pods.iter().filter(|pod| pod["spec"]["nodeName"] == node);
-    there
+/// Returns the names of the pods that run on `node`.
+fn pods_on_node(pods: &[Value], node: &str) -> Vec<String> {
+    let matching = pods.iter().filter(|pod| pod["spec"]["nodeName"] == node);
+    matching
         .filter_map(|pod| pod["metadata"]["name"].as_str().map(str::to_owned))
         .collect()
 }

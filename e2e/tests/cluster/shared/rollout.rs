@@ -1,45 +1,46 @@
-//! Instances come and go, and the apps that use them notice nothing.
+//! Tests that a rolling restart of a shared instance does not affect the apps that use it.
 
 use std::{thread, time::Duration};
 
 use rstest::rstest;
 use trilby_e2e::{
     Apps,
-    modes::{Moded, rolled_out},
+    modes::{TestApp, rolled_out},
 };
 
 use crate::{
     load::{self, DAPR},
-    stage::{settled, stage},
+    stage::{wait_for_terminations, with_apps},
 };
 
 /// Calls per second.
 const RATE: u32 = 50;
-const SOON: Duration = Duration::from_mins(2);
+const TIMEOUT: Duration = Duration::from_mins(2);
 
 #[rstest]
-fn calls_through_an_instance_outlive_its_rolling_restart(
+fn no_call_fails_during_rolling_restart_of_instance(
     #[values("deployment", "daemonset")] kind: &str,
 ) {
-    stage(|_, apps| {
+    with_apps(|_, apps| {
         let mode = format!("shared-{kind}");
-        Moded::new("steady", Some(&mode)).up(apps).unwrap();
+        TestApp::new("steady", Some(&mode)).up(apps).unwrap();
         let workload = format!("{kind}/steady-shared");
         while_called(apps, || {
             apps.kube.run(&["rollout", "restart", &workload]).unwrap();
             rolled_out(apps, &workload).unwrap();
-            settled(apps);
+            wait_for_terminations(apps);
         });
     });
 }
 
-/// The bound app calls back, and back's sidecar calls it, until `meanwhile` is over.
-fn while_called(apps: &Apps<'_>, meanwhile: impl FnOnce() + Send) {
-    load::reached(apps, "front", "call/steady/hello", SOON);
-    load::reached(apps, "steady", "call/back/hello", SOON);
+/// Runs `work` while calls pass through the shared instance, and asserts that no call fails. The
+/// instance's app calls `back` and receives calls from `front`.
+fn while_called(apps: &Apps<'_>, work: impl FnOnce() + Send) {
+    load::wait_for_response(apps, "front", "call/steady/hello", TIMEOUT);
+    load::wait_for_response(apps, "steady", "call/back/hello", TIMEOUT);
     thread::scope(|scope| {
-        let busy = scope.spawn(meanwhile);
-        while !busy.is_finished() {
+        let worker = scope.spawn(work);
+        while !worker.is_finished() {
             let calls = [("steady", "back"), ("front", "steady")].map(|(from, to)| {
                 let url = [format!("{DAPR}/invoke/{to}/method/hello")];
                 scope.spawn(move || load::call(apps, from, &url, RATE, 5))

@@ -1,4 +1,4 @@
-//! Tokens follow each other while an app calls.
+//! Rotates the API token of a shared instance while its app makes calls.
 
 use std::{thread, time::Duration};
 
@@ -6,52 +6,52 @@ use serde_json::Value;
 use trilby_cluster::until;
 use trilby_e2e::{
     Apps,
-    modes::{Moded, rolled_out},
+    modes::{TestApp, rolled_out},
 };
 
 use super::SHARED;
 use crate::{
     load::{self, DAPR},
-    stage::stage,
+    stage::with_apps,
 };
 
-/// The kubelet brings a changed Secret to a pod within this, with its usual settings.
-const SPREAD: Duration = Duration::from_mins(3);
+/// The maximum time that a kubelet with default settings needs to update a mounted Secret.
+const PROPAGATION_TIMEOUT: Duration = Duration::from_mins(3);
 const TIMES: &str = "trilby.dev/token-times";
 const SECRET: &str = "keys-shared-token";
-/// Longer ago than any token lasts.
+/// A timestamp far in the past. A token with this issue time has exceeded its lifetime.
 const PAST: &str = "2020-01-01T00:00:00Z";
 
 #[test]
-fn calls_outlive_the_rotation_of_the_token() {
-    stage(|_, apps| {
-        Moded::new("keys", SHARED).up(apps).unwrap();
+fn no_call_fails_during_token_rotation() {
+    with_apps(|_, apps| {
+        TestApp::new("keys", SHARED).up(apps).unwrap();
         let (old, _) = tokens(apps);
-        load::reached(apps, "keys", "call/back/hello", SPREAD);
+        load::wait_for_response(apps, "keys", "call/back/hello", PROPAGATION_TIMEOUT);
         thread::scope(|scope| {
-            let busy = scope.spawn(|| {
-                // The token is as old as can be: another one is added.
-                look_again(apps, PAST);
+            let worker = scope.spawn(|| {
+                // Backdate the current token, so that a second token is added.
+                set_token_times(apps, PAST);
                 let added = || Ok((tokens(apps).1.len() == 2).then_some(()));
-                until("another token is accepted", SPREAD, added).unwrap();
-                // It was added long ago: new pods get it.
-                look_again(apps, &format!("-{PAST},{PAST}"));
+                until("a second token is accepted", PROPAGATION_TIMEOUT, added).unwrap();
+                // Backdate the second token too, so that new pods get it.
+                set_token_times(apps, &format!("-{PAST},{PAST}"));
                 let given = || Ok((tokens(apps).0 != old).then_some(()));
-                until("new pods get the other token", SPREAD, given).unwrap();
+                until("new pods get the second token", PROPAGATION_TIMEOUT, given).unwrap();
             });
-            while !busy.is_finished() {
-                steady(apps, "with the old token");
+            while !worker.is_finished() {
+                assert_calls_succeed(apps, "with the old token");
             }
         });
-        let words = ["rollout", "restart", "deployment/keys"];
-        apps.kube.run(&words).unwrap();
+        let args = ["rollout", "restart", "deployment/keys"];
+        apps.kube.run(&args).unwrap();
         rolled_out(apps, "deployment/keys").unwrap();
-        load::reached(apps, "keys", "call/back/hello", SPREAD);
-        steady(apps, "with the new token");
+        load::wait_for_response(apps, "keys", "call/back/hello", PROPAGATION_TIMEOUT);
+        assert_calls_succeed(apps, "with the new token");
     });
 }
 
-fn steady(apps: &Apps<'_>, when: &str) {
+fn assert_calls_succeed(apps: &Apps<'_>, when: &str) {
     let url = [format!("{DAPR}/invoke/back/method/hello")];
     let outcome = load::call(apps, "keys", &url, 100, 5);
     println!(
@@ -61,10 +61,11 @@ fn steady(apps: &Apps<'_>, when: &str) {
     assert_eq!(outcome["failed"], 0, "{when}: {outcome}");
 }
 
-/// The token for new pods, and since when each of the accepted ones is given.
+/// Returns the API token for new pods, and the issue times of all tokens that are currently
+/// accepted.
 fn tokens(apps: &Apps<'_>) -> (Value, Vec<String>) {
-    let words = ["get", "secret", SECRET];
-    let mut secret = apps.kube.json(&words).unwrap();
+    let args = ["get", "secret", SECRET];
+    let mut secret = apps.kube.json(&args).unwrap();
     let times = secret["metadata"]["annotations"][TIMES]
         .as_str()
         .unwrap_or_default();
@@ -72,14 +73,15 @@ fn tokens(apps: &Apps<'_>) -> (Value, Vec<String>) {
     (secret["data"]["token"].take(), times)
 }
 
-/// Says since when the tokens are given. The service of shared instances looks at Secrets when it starts, and else
-/// only every few minutes.
-fn look_again(apps: &Apps<'_>, times: &str) {
-    let said = format!("{TIMES}={times}");
-    let words = ["annotate", "secret", SECRET, &said, "--overwrite"];
-    apps.kube.run(&words).unwrap();
+/// Sets the tokens' issue times, and restarts the service that manages shared instances. The
+/// restart makes the service check the token Secrets immediately. Otherwise, the service checks
+/// them only every few minutes.
+fn set_token_times(apps: &Apps<'_>, times: &str) {
+    let annotation = format!("{TIMES}={times}");
+    let args = ["annotate", "secret", SECRET, &annotation, "--overwrite"];
+    apps.kube.run(&args).unwrap();
     for verb in ["restart", "status"] {
-        let words = ["rollout", verb, "deployment/dapr-shared-instances"];
-        apps.kube.control_plane().run(&words).unwrap();
+        let args = ["rollout", verb, "deployment/dapr-shared-instances"];
+        apps.kube.control_plane().run(&args).unwrap();
     }
 }

@@ -1,5 +1,5 @@
-// CoreDNS with the plugins that the cluster's Corefile names, and no others: the rest of them, with
-// the clouds' client libraries, take longer to compile than the API server.
+// CoreDNS with only the plugins that the cluster's Corefile uses. The other plugins pull in cloud
+// client libraries and take longer to compile than the API server.
 package main
 
 import (

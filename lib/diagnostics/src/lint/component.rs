@@ -1,4 +1,4 @@
-//! Components.
+//! Lints for Components.
 
 use std::collections::BTreeSet;
 
@@ -8,26 +8,34 @@ use trilby_config::GoDuration;
 use super::component_types::{Support, support};
 use super::{Effect, Problems, list, text};
 
-/// What sidecars have a loader for (Dapr: `pkg/runtime/processor`).
+/// Component categories that daprd can load (Dapr: `pkg/runtime/processor`).
 const CATEGORIES: &str = "binarystore, bindings, configuration, conversation, crypto, lock, middleware, \
     pubsub, search, secretstores, state, vector";
 
-/// A container that provides the type is injected with this annotation.
+/// Annotation that requests the injection of a pluggable component container. That container
+/// implements the Component's type.
 const PLUGGABLE: &str = "dapr.io/component-container";
 
 pub(super) fn check(object: &Value, found: &mut Problems) {
     let spec = &object["spec"];
-    let tolerated = spec["ignoreErrors"] == true;
+    let ignores_errors = spec["ignoreErrors"] == true;
     if let Some((effect, text)) = type_problem(object) {
-        found.add("spec.type", text, effect.unless(tolerated));
+        found.add("spec.type", text, effect.unless(ignores_errors));
     }
     if let Some(text) = text(&spec["initTimeout"])
-        && text.parse::<GoDuration>().is_ok_and(is_never)
+        && text.parse::<GoDuration>().is_ok_and(is_non_positive)
     {
-        let text = format!("{text:?} leaves no time to start; write it like 30s, or leave it out");
-        found.add("spec.initTimeout", text, Effect::Fails.unless(tolerated));
+        let text = format!(
+            "{text:?} leaves no time for initialization; use a positive duration such as 30s, or \
+             omit the field"
+        );
+        found.add(
+            "spec.initTimeout",
+            text,
+            Effect::Fails.unless(ignores_errors),
+        );
     }
-    found.duration("spec.initTimeout", &spec["initTimeout"], "using 5s");
+    found.duration("spec.initTimeout", &spec["initTimeout"], "daprd uses 5s");
     check_metadata(&spec["metadata"], found);
 }
 
@@ -37,7 +45,9 @@ fn type_problem(object: &Value) -> Option<(Effect, String)> {
     let support = support(name, spec["version"].as_str().unwrap_or_default());
     if !has_category(name) {
         let hint = hint(&support);
-        let text = format!("{name:?} must be <category>.<name> with one of {CATEGORIES}{hint}");
+        let text = format!(
+            "{name:?} must be <category>.<name>, where the category is one of {CATEGORIES}{hint}"
+        );
         return Some((Effect::Fails, text));
     }
     let is_pluggable = text(&object["metadata"]["annotations"][PLUGGABLE]).is_some();
@@ -47,17 +57,22 @@ fn type_problem(object: &Value) -> Option<(Effect, String)> {
     Some((Effect::MayFail, unsupported(name, &support)?))
 }
 
-/// What daprd has not built in may still come from a pluggable component or from another build of
-/// daprd, so it is never refused.
+/// Returns a message if the component type, or the requested version of that type, is not built
+/// into daprd.
+///
+/// Such a Component is never rejected, because a pluggable component or a custom build of daprd may
+/// provide the type.
 fn unsupported(name: &str, support: &Support) -> Option<String> {
     Some(match support {
         Support::BuiltIn => return None,
         Support::Since(release) => {
-            format!("{name:?} needs daprd {release} or later; older ones fail to start with it")
+            format!("{name:?} needs daprd {release} or later; older versions fail to start with it")
         }
         Support::OtherVersions(versions) => {
             let versions = versions.join(" or ");
-            format!("daprd has {name:?} in other versions only; set spec.version to {versions}")
+            format!(
+                "daprd does not support this version of {name:?}; set spec.version to {versions}"
+            )
         }
         Support::Unknown(_) => format!(
             "{name:?} is not a built-in type of daprd 1.18 or 1.19{}; daprd fails to start with it, \
@@ -80,30 +95,35 @@ fn has_category(name: &str) -> bool {
     parts.is_some_and(|(category, name)| is_known(category) && !name.is_empty())
 }
 
-fn is_never(duration: GoDuration) -> bool {
+fn is_non_positive(duration: GoDuration) -> bool {
     duration.as_std().is_none_or(|duration| duration.is_zero())
 }
 
-/// Sidecars compare names without regard to case.
+/// Checks the entries of `spec.metadata`. daprd compares their names case-insensitively.
 fn check_metadata(metadata: &Value, found: &mut Problems) {
     let mut names = BTreeSet::new();
     for (index, entry) in list(metadata) {
         let field = format!("spec.metadata[{index}]");
         let Some(name) = text(&entry["name"]) else {
-            found.ignored(format!("{field}.name"), "has no name and is not used");
+            found.ignored(
+                format!("{field}.name"),
+                "is missing, so the entry is ignored",
+            );
             continue;
         };
         if !names.insert(name.to_lowercase()) {
-            let text = format!("{name:?} is there twice and only one counts; remove the other");
+            let text = format!(
+                "{name:?} is listed twice and only one entry is used; remove the duplicate"
+            );
             found.ignored(format!("{field}.name"), text);
         }
-        if text(&entry["secretKeyRef"]["name"]).is_some() && is_given(&entry["value"]) {
-            let text = "has a value beside its secretKeyRef, which wins; remove one";
+        if text(&entry["secretKeyRef"]["name"]).is_some() && is_set(&entry["value"]) {
+            let text = "is ignored because secretKeyRef takes precedence; remove one of the two";
             found.ignored(format!("{field}.value"), text);
         }
     }
 }
 
-fn is_given(value: &Value) -> bool {
+fn is_set(value: &Value) -> bool {
     !value.is_null() && *value != ""
 }

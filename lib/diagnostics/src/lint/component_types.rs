@@ -1,33 +1,40 @@
-//! Which types of components daprd has built in.
+//! The component types that are built into daprd.
 
 use super::nearest;
 
 const TYPES: &str = include_str!("component_types.txt");
 
-/// Versions of a type that names none (Dapr: `pkg/components/versioning.go`).
-const INITIAL: [&str; 3] = ["", "v0", "v1"];
+/// The component versions that daprd accepts by default. They apply to every component type that
+/// has no explicit version list (Dapr: `pkg/components/versioning.go`).
+const DEFAULT_VERSIONS: [&str; 3] = ["", "v0", "v1"];
 
-/// How daprd takes a type and version.
+/// Describes whether a component type and version are built into daprd.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Support {
     BuiltIn,
-    /// This release of daprd is the first that has it.
+    /// The type is built into newer daprd releases. The value is the first release that includes
+    /// the type.
     Since(&'static str),
-    /// The type is there in these versions alone.
+    /// The type is built in, but not in the requested version. The value lists the supported
+    /// versions.
     OtherVersions(Vec<&'static str>),
-    /// There is no such type, but this one is spelt much like it.
+    /// The type is not built in. The value is the name of a similar built-in type, if there is one.
     Unknown(Option<&'static str>),
 }
 
-/// How daprd takes a type and version; it compares both without regard to case.
+/// Looks up daprd's support for a component type and version. The lookup ignores case, as daprd
+/// does.
 pub(super) fn support(name: &str, version: &str) -> Support {
     let (name, version) = (name.to_lowercase(), version.to_lowercase());
     let Some((_, details)) = all().find(|(known, _)| *known == name) else {
         return Support::Unknown(nearest(&name, all().map(|(known, _)| known)));
     };
     let mut details = details.split_whitespace();
-    let versions: Vec<&str> = details.by_ref().take_while(|it| *it != "since").collect();
-    if versions.is_empty() && !INITIAL.contains(&&*version) {
+    let versions: Vec<&str> = details
+        .by_ref()
+        .take_while(|word| *word != "since")
+        .collect();
+    if versions.is_empty() && !DEFAULT_VERSIONS.contains(&&*version) {
         return Support::OtherVersions(vec!["v1"]);
     }
     if !versions.is_empty() && !version.is_empty() && !versions.contains(&&*version) {
@@ -36,7 +43,8 @@ pub(super) fn support(name: &str, version: &str) -> Support {
     details.next().map_or(Support::BuiltIn, Support::Since)
 }
 
-/// Name and details of each type.
+/// Returns a pair for each built-in type: the type's name and the rest of its line in
+/// `component_types.txt`.
 fn all() -> impl Iterator<Item = (&'static str, &'static str)> {
     let lines = TYPES.lines().filter(|line| !line.starts_with('#'));
     lines.map(|line| line.split_once(' ').unwrap_or((line, "")))
@@ -60,7 +68,11 @@ mod tests {
     #[case("state.rediss", "v1", Support::Unknown(Some("state.redis")))]
     #[case("stat.redis", "v1", Support::Unknown(Some("state.redis")))]
     #[case("state.our-own-store", "v1", Support::Unknown(None))]
-    fn types_are_looked_up(#[case] name: &str, #[case] version: &str, #[case] expected: Support) {
+    fn looks_up_type_and_version(
+        #[case] name: &str,
+        #[case] version: &str,
+        #[case] expected: Support,
+    ) {
         assert_eq!(support(name, version), expected);
     }
 }

@@ -1,4 +1,4 @@
-//! Configurations. One that cannot be read ends every sidecar that it is assigned to.
+//! Lints for Configurations. A sidecar exits if it cannot load its Configuration.
 
 use std::collections::BTreeSet;
 
@@ -13,13 +13,13 @@ pub(super) fn check(spec: &Value, found: &mut Problems) {
     check_tracing(&spec["tracing"], found);
     for name in ["workloadCertTTL", "allowedClockSkew"] {
         let field = format!("spec.mtls.{name}");
-        found.duration(field, &spec["mtls"][name], "using the default");
+        found.duration(field, &spec["mtls"][name], "daprd uses the default");
     }
     for (name, value) in map(&spec["workflow"]["stateRetentionPolicy"]) {
         if let Some(value) = text(value)
             && value.parse::<GoDuration>().is_err()
         {
-            let text = format!("{value:?} is not a valid duration; write it like 1h30m");
+            let text = format!("{value:?} is not a valid duration; use a value such as 1h30m");
             found.fails(format!("spec.workflow.stateRetentionPolicy.{name}"), text);
         }
     }
@@ -31,7 +31,7 @@ fn check_secret_scopes(scopes: &Value, found: &mut Problems) {
         let field = format!("spec.secrets.scopes[{index}]");
         let store = scope["storeName"].as_str().unwrap_or_default();
         if !stores.insert(store) {
-            let text = format!("{store:?} is there twice; join the entries");
+            let text = format!("{store:?} is listed twice; merge the entries");
             found.fails(format!("{field}.storeName"), text);
         }
         if let Some(access) = text(&scope["defaultAccess"])
@@ -62,7 +62,7 @@ fn check_access(access: &Value, found: &mut Problems) {
         }
         for name in ["appId", "trustDomain", "namespace"] {
             if text(&policy[name]).is_none() {
-                let text = "is missing; say which callers the policy is for";
+                let text = "is missing; set it to identify the callers that the policy applies to";
                 found.fails(format!("{field}.{name}"), text);
             }
         }
@@ -94,7 +94,7 @@ fn check_tracing(tracing: &Value, found: &mut Problems) {
             let field = format!("spec.tracing.otel.headers[{index}].secretKeyRef.key");
             found.fails(
                 field,
-                "is missing, and the Secret's name does not stand for it here",
+                "is missing; for tracing headers, the key does not default to the Secret's name",
             );
         }
     }
@@ -106,7 +106,8 @@ fn is_action(text: &str) -> bool {
         .any(|action| text.eq_ignore_ascii_case(action))
 }
 
-/// What is not `allow` denies (Dapr: `pkg/acl`).
+/// Checks an access control action. daprd treats every value other than `allow` as `deny` (Dapr:
+/// `pkg/acl`).
 fn check_action(field: &str, value: &Value, found: &mut Problems) {
     if let Some(text) = text(value)
         && !is_action(text)

@@ -1,19 +1,21 @@
-//! Expressions in CEL: what is wrong with one, in words.
+//! Validates Common Expression Language (CEL) expressions and describes their errors.
 //!
-//! Types are not looked at, so `1 + "a"` passes here and not with daprd.
+//! This module does not check types. For example, it accepts `1 + "a"`, although daprd rejects that
+//! expression.
 
 use std::collections::BTreeSet;
 
 use pest::Parser;
 use pest::error::{ErrorVariant, InputLocation};
 
-/// Expressions within each other; deeper ones are not judged, since resources are written by many.
-const DEEPEST: usize = 32;
+/// Maximum number of opening brackets in an expression. An expression with more brackets is not
+/// validated. Resources are untrusted input, so the parser's recursion depth must be limited.
+const MAX_BRACKETS: usize = 32;
 
-/// Types, and where the names of those of messages begin.
+/// Built-in type names, and the first segment of protobuf message type names (`google`).
 const TYPES: &str = "bool bytes double dyn google int list map null_type string type uint";
 
-/// What `cel-go` 0.20 knows without extensions, which daprd does not switch on.
+/// Functions that `cel-go` 0.20 provides without extensions. daprd enables no extensions.
 const FUNCTIONS: &str =
     "bool bytes double duration dyn has int matches size string timestamp type uint";
 const METHODS: &str = "contains endsWith getDate getDayOfMonth getDayOfWeek getDayOfYear getFullYear \
@@ -23,51 +25,54 @@ const METHODS: &str = "contains endsWith getDate getDayOfMonth getDayOfWeek getD
 #[grammar = "lint/cel.pest"]
 struct Cel;
 
-/// What is wrong with an expression.
+/// An error in a CEL expression, with a message for the user.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Invalid {
-    /// Daprd can't read it.
+pub(super) enum ExpressionError {
+    /// The expression has a syntax error.
     Syntax(String),
-    /// It calls a function that daprd doesn't have. Its compiler then asks for the name again and
-    /// again, without end (Dapr: `pkg/expr`).
+    /// The expression calls a function that daprd does not have. daprd then retries the compilation
+    /// forever (Dapr: `pkg/expr`).
     Function(String),
-    /// It uses a variable that daprd doesn't fill in.
+    /// The expression uses a variable that daprd does not provide.
     Variable(String),
 }
 
-/// What is wrong first with an expression over these variables.
-pub(super) fn check(text: &str, variables: &[&str]) -> Option<Invalid> {
-    if text.matches(['(', '[', '{']).count() > DEEPEST {
+/// Returns the first error in the expression `text`. `variables` lists the variables that the
+/// expression may use.
+pub(super) fn check(text: &str, variables: &[&str]) -> Option<ExpressionError> {
+    if text.matches(['(', '[', '{']).count() > MAX_BRACKETS {
         return None;
     }
     let pairs = match Cel::parse(Rule::input, text) {
         Ok(pairs) => pairs.flatten(),
-        Err(error) => return syntax(text, &error).map(Invalid::Syntax),
+        Err(error) => return syntax(text, &error).map(ExpressionError::Syntax),
     };
     let named = |rule: Rule| {
         let pairs = pairs.clone().filter(move |pair| pair.as_rule() == rule);
         pairs.map(|pair| pair.as_str())
     };
-    let mut functions = named(Rule::function).filter(|it| !has_word(FUNCTIONS, it));
-    let mut methods = named(Rule::method).filter(|it| !has_word(METHODS, it));
+    let mut functions = named(Rule::function).filter(|name| !has_word(FUNCTIONS, name));
+    let mut methods = named(Rule::method).filter(|name| !has_word(METHODS, name));
     if let Some(name) = functions.next().or_else(|| methods.next()) {
-        let text = format!("{name:?} is not a function of CEL; daprd would wait for it for ever");
-        return Some(Invalid::Function(text));
+        let text = format!(
+            "{name:?} is not a CEL function; daprd would hang while compiling the expression"
+        );
+        return Some(ExpressionError::Function(text));
     }
     let items: BTreeSet<&str> = named(Rule::item).collect();
     let is_known =
         |name: &&str| variables.contains(name) || items.contains(name) || has_word(TYPES, name);
     let name = named(Rule::variable).find(|name| !is_known(name))?;
     let known = variables.join(", ");
-    let text = format!("{name:?} is not a variable here, only {known}");
-    Some(Invalid::Variable(text))
+    let text = format!("{name:?} is not a known variable (available: {known})");
+    Some(ExpressionError::Variable(text))
 }
 
 fn has_word(words: &str, word: &str) -> bool {
     words.split(' ').any(|other| other == word)
 }
 
-/// Where a text is no expression. None if it takes too much memory to tell.
+/// Describes a syntax error. Returns `None` if the parser hit a resource limit instead.
 fn syntax(text: &str, error: &pest::error::Error<Rule>) -> Option<String> {
     let (ErrorVariant::ParsingError { .. }, InputLocation::Pos(position)) =
         (&error.variant, &error.location)
@@ -78,12 +83,12 @@ fn syntax(text: &str, error: &pest::error::Error<Rule>) -> Option<String> {
     let hint = match part {
         "" => {
             return Some(format!(
-                "{text:?} is not a CEL expression: it ends too early"
+                "{text:?} is not a CEL expression: unexpected end of input"
             ));
         }
-        "=" => "; write ==",
-        "and" | "&" => "; write &&",
-        "or" | "|" => "; write ||",
+        "=" => "; use ==",
+        "and" | "&" => "; use &&",
+        "or" | "|" => "; use ||",
         _ => "",
     };
     Some(format!(
@@ -91,13 +96,14 @@ fn syntax(text: &str, error: &pest::error::Error<Rule>) -> Option<String> {
     ))
 }
 
-/// A name, a quoted text as far as it has no space, or a sign.
+/// Returns the first token of `text`. A token is an identifier, a sequence of symbols or a string
+/// literal. A string literal is cut off at its first whitespace.
 fn first_word(text: &str) -> &str {
-    let is_letter = |it: char| it.is_alphanumeric() || it == '_';
+    let is_letter = |c: char| c.is_alphanumeric() || c == '_';
     let end = match text.chars().next() {
         Some('\'' | '"') => text.find(char::is_whitespace),
-        Some(first) if is_letter(first) => text.find(|it| !is_letter(it)),
-        _ => text.find(|it: char| is_letter(it) || it.is_whitespace()),
+        Some(first) if is_letter(first) => text.find(|c| !is_letter(c)),
+        _ => text.find(|c: char| is_letter(c) || c.is_whitespace()),
     };
     &text[..end.unwrap_or(text.len())]
 }
@@ -109,7 +115,7 @@ mod tests {
 
     use super::*;
 
-    /// What `cel-go` 0.20.1 takes.
+    /// Checks that no error is reported for expressions that `cel-go` 0.20.1 accepts.
     #[rstest]
     #[case("event.type == 'a'")]
     #[case("has(event.data.x) && event.data.x.startsWith(\"a\")")]
@@ -120,11 +126,12 @@ mod tests {
     #[case("type(event.x) == int || event.if == google.protobuf.Int32Value{value: 1}")]
     #[case(r"'\'\u00e9\x41\101\U0001F600' == bR'''x'\q''' || !!event[0]")]
     #[case("size([,]) == 0 && interval > 5 && event.index.all(i, i)")]
-    fn what_daprd_takes_is_right(#[case] text: &str) {
+    fn accepts_valid_expressions(#[case] text: &str) {
         assert_eq!(check(text, &["event", "b", "c", "d", "interval"]), None);
     }
 
-    /// What it refuses.
+    /// Checks that the error message names the unexpected token. The test uses expressions that
+    /// `cel-go` 0.20.1 rejects.
     #[rstest]
     #[case("event.type = 'a'", "=")]
     #[case("event.type === 'a'", "=")]
@@ -145,9 +152,9 @@ mod tests {
     #[case("f(a,)", ")")]
     #[case(r"'\q' == event.x", r"'\q'")]
     #[case(r"'\u12' == event.x", r"'\u12'")]
-    fn what_is_out_of_place_is_named(#[case] text: &str, #[case] part: &str) {
-        let Some(Invalid::Syntax(found)) = check(text, &[]) else {
-            panic!("{text} is taken");
+    fn reports_unexpected_token(#[case] text: &str, #[case] part: &str) {
+        let Some(ExpressionError::Syntax(found)) = check(text, &[]) else {
+            panic!("expected a syntax error for {text}");
         };
         assert!(found.contains(&format!("unexpected {part:?}")), "{found}");
     }
@@ -155,30 +162,32 @@ mod tests {
     #[rstest]
     #[case("")]
     #[case("event.type ==")]
-    fn an_end_may_come_too_early(#[case] text: &str) {
-        let expected = format!("{text:?} is not a CEL expression: it ends too early");
-        assert_eq!(check(text, &[]), Some(Invalid::Syntax(expected)));
+    fn reports_unexpected_end_of_input(#[case] text: &str) {
+        let expected = format!("{text:?} is not a CEL expression: unexpected end of input");
+        assert_eq!(check(text, &[]), Some(ExpressionError::Syntax(expected)));
     }
 
     #[rstest]
     #[case("event.type.contain('a')", "contain")]
     #[case("lower(event.type) == 'a'", "lower")]
     #[case("contains(event.x, 'a')", "contains")]
-    fn functions_that_are_not_there_are_named(#[case] text: &str, #[case] function: &str) {
+    fn reports_unknown_function(#[case] text: &str, #[case] function: &str) {
         let text = check(text, &["event"]);
         assert!(
-            matches!(text, Some(Invalid::Function(it)) if it.contains(&format!("{function:?}")))
+            matches!(text, Some(ExpressionError::Function(message)) if message.contains(&format!("{function:?}")))
         );
     }
 
     #[rstest]
-    fn long_ones_end(#[values("(", "[", "a.all(x,", "a?b:", "!", "a+", "{a:")] part: &str) {
+    fn terminates_on_long_input(
+        #[values("(", "[", "a.all(x,", "a?b:", "!", "a+", "{a:")] part: &str,
+    ) {
         check(&part.repeat(10_000), &[]);
     }
 
     proptest! {
         #[test]
-        fn every_text_has_an_answer(text in ".*", words in prop::collection::vec(
+        fn never_panics(text in ".*", words in prop::collection::vec(
             prop::sample::select(&["a", "'", "\"", "\\", ".", "1", "e", "x", "(", ")", "=", "é", "in", " ", "0x", "'''", "r", "b", "//", "\n"][..]), 0..30)) {
             let _ = check(&text, &[]);
             let _ = check(&words.concat(), &[]);

@@ -1,4 +1,4 @@
-//! Endpoints outside of Dapr that apps call.
+//! Lints for `HTTPEndpoint`s.
 
 use serde_json::Value;
 
@@ -9,13 +9,13 @@ pub(super) fn check(spec: &Value, found: &mut Problems) {
         found.ignored("spec.baseUrl", text);
     }
     let tls = &spec["clientTLS"];
-    let given = |name: &str| {
+    let is_set = |name: &str| {
         let document = &tls[name];
         text(&document["secretKeyRef"]["name"]).is_some() || !document["value"].is_null()
     };
     for (one, other) in [("certificate", "privateKey"), ("privateKey", "certificate")] {
-        if given(one) && !given(other) {
-            let text = format!("is missing, and {one} is no use without it");
+        if is_set(one) && !is_set(other) {
+            let text = format!("is missing; it is required when {one} is set");
             found.ignored(format!("spec.clientTLS.{other}"), text);
         }
     }

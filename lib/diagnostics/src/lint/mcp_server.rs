@@ -1,4 +1,4 @@
-//! Servers of the Model Context Protocol.
+//! Lints for `MCPServer`s.
 
 use serde_json::Value;
 
@@ -8,7 +8,7 @@ pub(super) fn check(spec: &Value, found: &mut Problems) {
     let effect = Effect::Fails.unless(spec["ignoreErrors"] == true);
     let endpoint = &spec["endpoint"];
     if endpoint["stdio"].is_object() {
-        let text = "sidecars start no commands in Kubernetes; use streamableHTTP or sse";
+        let text = "is not supported on Kubernetes; use streamableHTTP or sse";
         found.add("spec.endpoint.stdio", text, effect);
     }
     for transport in ["streamableHTTP", "sse"] {
@@ -19,6 +19,6 @@ pub(super) fn check(spec: &Value, found: &mut Problems) {
     }
     for transport in ["streamableHTTP", "sse"] {
         let field = format!("spec.endpoint.{transport}.timeout");
-        found.duration(field, &endpoint[transport]["timeout"], "it is ignored");
+        found.duration(field, &endpoint[transport]["timeout"], "daprd ignores it");
     }
 }

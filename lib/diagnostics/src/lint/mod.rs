@@ -1,7 +1,9 @@
-//! What is wrong with a resource by itself: the field, what daprd makes of it, and the remedy.
+//! A linter for individual Dapr resources. Each problem names the field, the effect on daprd and
+//! the remedy.
 //!
-//! Only what the schema of a kind cannot say is looked for here. What keeps daprd from starting is
-//! taken from Dapr's source: `pkg/runtime`, `pkg/config`, `pkg/acl`, `pkg/resiliency`, `pkg/expr`.
+//! The linter checks only what a CRD schema cannot express. Some checks find errors that prevent
+//! daprd from starting. These checks are based on Dapr's source code: `pkg/runtime`, `pkg/config`,
+//! `pkg/acl`, `pkg/resiliency` and `pkg/expr`.
 
 mod component;
 mod component_types;
@@ -17,36 +19,37 @@ use std::fmt;
 use serde_json::Value;
 use trilby_config::GoDuration;
 
-/// More of them in one resource are not told.
-const MOST: usize = 8;
+/// Maximum number of problems reported for one resource.
+const MAX_PROBLEMS: usize = 8;
 
-/// Letters to change at most until a name counts as misspelt.
-const FEWEST_CHANGES: usize = 2;
+/// Maximum edit distance at which a name counts as a misspelling of a known name.
+const MAX_EDIT_DISTANCE: usize = 2;
 
-/// Something that is wrong with a resource.
+/// A problem in one field of a resource.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
     /// Path of the field.
     pub field: String,
-    /// What is wrong, and the remedy.
+    /// Description of the problem and its remedy.
     pub text: String,
-    /// What it does to sidecars that load the resource.
+    /// Effect on the sidecars that load the resource.
     pub effect: Effect,
 }
 
-/// What a mistake in a resource does to sidecars that load it.
+/// The effect of a problem on the sidecars that load the resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Effect {
-    /// They start, without what can't be used.
+    /// Sidecars start, but ignore the invalid part.
     Ignored,
-    /// Some don't start: it depends on what the resource does not tell, such as the release of
-    /// daprd.
+    /// Sidecars may fail to start, depending on factors outside the resource, such as the daprd
+    /// version.
     MayFail,
-    /// They don't start, and running ones may end.
+    /// Sidecars fail to start, and running sidecars may exit.
     Fails,
 }
 
-/// What is wrong with an object of a kind, such as `Component`; of many the worst.
+/// Returns the problems in the resource `object`. `kind` is the resource's kind, such as
+/// `Component`. If there are too many problems, only the most severe ones are returned.
 pub fn problems(kind: &str, object: &Value) -> Vec<Problem> {
     let mut found = Problems::default();
     let spec = &object["spec"];
@@ -57,13 +60,13 @@ pub fn problems(kind: &str, object: &Value) -> Vec<Problem> {
         "MCPServer" => mcp_server::check(spec, &mut found),
         "Resiliency" => resiliency::check(spec, &mut found),
         "Subscription" => subscription::check(spec, &mut found),
-        // The schema says all there is to say.
+        // The CRD schema fully validates the other kinds.
         _ => {}
     }
     found.0
 }
 
-/// Collects what is found.
+/// Collects the problems of one resource.
 #[derive(Default)]
 struct Problems(Vec<Problem>);
 
@@ -76,7 +79,8 @@ impl fmt::Display for Problem {
 // === impl Effect ===
 
 impl Effect {
-    /// The effect where the resource may say `ignoreErrors`.
+    /// Returns [`Effect::Ignored`] if `ignored` is true, and `self` otherwise. Used for resources
+    /// that can set `ignoreErrors`.
     #[must_use]
     pub fn unless(self, ignored: bool) -> Self {
         if ignored { Self::Ignored } else { self }
@@ -95,13 +99,16 @@ impl Problems {
     }
 
     fn add(&mut self, field: impl Into<String>, text: impl Into<String>, effect: Effect) {
-        if self.0.len() == MOST {
-            // The worst decide whether sidecars start.
-            let mildest = (0..MOST).rev().min_by_key(|at| self.0[*at].effect);
-            let Some(at) = mildest.filter(|at| self.0[*at].effect < effect) else {
+        if self.0.len() == MAX_PROBLEMS {
+            // Drop the mildest problem, because the most severe ones determine whether sidecars
+            // start.
+            let mildest = (0..MAX_PROBLEMS)
+                .rev()
+                .min_by_key(|index| self.0[*index].effect);
+            let Some(index) = mildest.filter(|index| self.0[*index].effect < effect) else {
                 return;
             };
-            self.0.remove(at);
+            self.0.remove(index);
         }
         self.0.push(Problem {
             field: field.into(),
@@ -110,45 +117,49 @@ impl Problems {
         });
     }
 
-    /// Looks at a Go duration, if there is one. `instead` says what daprd does without it.
+    /// Reports a problem if `value` is set but is not a valid Go duration. The `instead` argument
+    /// describes how daprd handles the invalid value.
     fn duration(&mut self, field: impl Into<String>, value: &Value, instead: &str) {
         if let Some(text) = text(value)
             && text.parse::<GoDuration>().is_err()
         {
-            let text = format!("{text:?} is not a valid duration; {instead}. Write it like 1m30s");
+            let text = format!(
+                "{text:?} is not a valid duration, so {instead}; use a value such as 1m30s"
+            );
             self.ignored(field, text);
         }
     }
 }
 
-/// The one of these names that another is most probably meant to be, if it is spelt much like it.
+/// Finds the name in `known` that is most similar to `name`, which may be misspelled. Returns
+/// `None` if no known name is similar enough.
 pub fn nearest<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a str> {
-    let changes = known.map(|known| (strsim::damerau_levenshtein(name, known), known));
-    let (fewest, known) = changes.min()?;
-    (fewest <= FEWEST_CHANGES).then_some(known)
+    let distances = known.map(|known| (strsim::damerau_levenshtein(name, known), known));
+    let (distance, known) = distances.min()?;
+    (distance <= MAX_EDIT_DISTANCE).then_some(known)
 }
 
-/// A text that says something.
+/// Returns `value` if it is a non-empty string.
 fn text(value: &Value) -> Option<&str> {
     value.as_str().filter(|text| !text.is_empty())
 }
 
-/// The objects of a list, numbered.
+/// Iterates over the items of a JSON array with their indices. Yields nothing for other values.
 fn list(value: &Value) -> impl Iterator<Item = (usize, &Value)> {
     value.as_array().into_iter().flatten().enumerate()
 }
 
-/// The entries of a map.
+/// Iterates over the entries of a JSON object. Yields nothing for other values.
 fn map(value: &Value) -> impl Iterator<Item = (&String, &Value)> {
     value.as_object().into_iter().flatten()
 }
 
-/// What is wrong with a URL that sidecars are to call, if anything.
+/// Returns an error message unless `url` is an HTTP or HTTPS URL with a host.
 fn url_problem(url: &str) -> Option<String> {
     let (scheme, host) = url.split_once("://").unwrap_or_default();
     let is_http = ["http", "https"]
         .iter()
-        .any(|it| it.eq_ignore_ascii_case(scheme));
+        .any(|allowed| allowed.eq_ignore_ascii_case(scheme));
     let has_host = !host.is_empty() && !host.starts_with(['/', ':', '?', '#']);
     (!is_http || !has_host)
         .then(|| format!("{url:?} must be an http:// or https:// URL with a host"))

@@ -1,19 +1,21 @@
-//! Resiliencies. Sidecars stop reading one at its first mistake; targets come last, and in no
-//! order.
+//! Lints for Resiliency resources.
+//!
+//! daprd stops loading a Resiliency at the first error. It loads the targets last and in no
+//! particular order, so an error can leave any target without a policy.
 
 use std::ops::RangeInclusive;
 
 use serde_json::Value;
 use trilby_config::GoDuration;
 
-use super::expression::{self, Invalid};
+use super::expression::{self, ExpressionError};
 use super::{Problems, map, text};
 
 const EFFECT: &str =
-    "daprd stops reading this Resiliency here, and some or all of its targets have no policy";
+    "daprd stops loading the Resiliency at this error, so some or all of its targets get no policy";
 
-/// What a circuit breaker counts (Dapr: `pkg/resiliency/breaker`).
-const COUNTS: [&str; 5] = [
+/// Counters that a circuit breaker's `trip` expression can use (Dapr: `pkg/resiliency/breaker`).
+const COUNTERS: [&str; 5] = [
     "requests",
     "totalSuccesses",
     "totalFailures",
@@ -50,11 +52,11 @@ pub(super) fn check(spec: &Value, found: &mut Problems) {
 }
 
 fn check_trip(field: String, trip: &str, found: &mut Problems) {
-    match expression::check(trip, &COUNTS) {
-        Some(Invalid::Syntax(text)) => found.ignored(field, format!("{text}; {EFFECT}")),
-        Some(Invalid::Function(text)) => found.fails(field, text),
-        Some(Invalid::Variable(text)) => {
-            found.ignored(field, format!("{text}; the circuit never opens"));
+    match expression::check(trip, &COUNTERS) {
+        Some(ExpressionError::Syntax(text)) => found.ignored(field, format!("{text}; {EFFECT}")),
+        Some(ExpressionError::Function(text)) => found.fails(field, text),
+        Some(ExpressionError::Variable(text)) => {
+            found.ignored(field, format!("{text}; the circuit breaker never opens"));
         }
         None => {}
     }
@@ -76,7 +78,8 @@ fn check_retry(field: &str, retry: &Value, found: &mut Problems) {
         {
             let (first, last) = codes.into_inner();
             let text = format!(
-                "{text:?} must be codes from {first} to {last}, such as {first},{}-{last}; {EFFECT}",
+                "{text:?} must be status codes from {first} to {last}, such as {first},{}-{last}; \
+                 {EFFECT}",
                 first + 1
             );
             found.ignored(format!("{field}.matching.{part}"), text);
@@ -84,7 +87,8 @@ fn check_retry(field: &str, retry: &Value, found: &mut Problems) {
     }
 }
 
-/// A list of codes and ranges, without space in it.
+/// Returns true if `text` is a comma-separated list of status codes and code ranges. All codes must
+/// be within `valid`, and the list must not contain spaces.
 fn are_codes(text: &str, valid: &RangeInclusive<u16>) -> bool {
     let code = |text: &str| text.parse().ok().filter(|code| valid.contains(code));
     text.split(',').filter(|part| !part.is_empty()).all(|part| {
@@ -103,20 +107,23 @@ fn check_cache(field: &str, target: &Value, found: &mut Problems) {
 
 fn check_scope(field: &str, target: &Value, found: &mut Problems) {
     let scope = target["circuitBreakerScope"].as_str().unwrap_or_default();
-    let breaks = text(&target["circuitBreaker"]).is_some();
-    if breaks && !["type", "id", "both"].contains(&scope) {
+    let has_breaker = text(&target["circuitBreaker"]).is_some();
+    if has_breaker && !["type", "id", "both"].contains(&scope) {
         let text = format!("{scope:?} must be type, id or both; {EFFECT}");
         found.ignored(format!("{field}.circuitBreakerScope"), text);
     }
 }
 
-/// A whole number counts as milliseconds.
+/// Reports a problem if `value` is neither a Go duration nor an integer. daprd reads an integer as
+/// milliseconds.
 fn duration(field: String, value: &Value, found: &mut Problems) {
     if let Some(text) = text(value)
         && text.parse::<i64>().is_err()
         && text.parse::<GoDuration>().is_err()
     {
-        let text = format!("{text:?} is not a valid duration, such as 30s or 500ms; {EFFECT}");
+        let text = format!(
+            "{text:?} is not a valid duration (use a value such as 30s or 500ms); {EFFECT}"
+        );
         found.ignored(field, text);
     }
 }

@@ -1,8 +1,8 @@
-//! Which events an app gets, and at which of its paths.
+//! Lints for Subscriptions.
 
 use serde_json::Value;
 
-use super::expression::{self, Invalid};
+use super::expression::{self, ExpressionError};
 use super::{Problems, list, text};
 
 pub(super) fn check(spec: &Value, found: &mut Problems) {
@@ -13,7 +13,7 @@ pub(super) fn check(spec: &Value, found: &mut Problems) {
     }
     let routes = &spec["routes"];
     let rules: Vec<_> = list(&routes["rules"]).collect();
-    // In the older version there is one route.
+    // `v1alpha1` has a single `route` instead of `routes`.
     if rules.is_empty() && text(&routes["default"]).or(text(&spec["route"])).is_none() {
         let text = "has neither a default nor rules, so nothing is delivered; set routes.default";
         found.ignored("spec.routes", text);
@@ -21,7 +21,10 @@ pub(super) fn check(spec: &Value, found: &mut Problems) {
     for (index, rule) in &rules {
         if text(&rule["path"]).is_none() {
             let field = format!("spec.routes.rules[{index}].path");
-            found.ignored(field, "is empty; say which path of the app gets the events");
+            found.ignored(
+                field,
+                "is empty; set it to the path of the app that should receive the events",
+            );
         }
         let field = format!("spec.routes.rules[{index}].match");
         let rest = rules.len() - index - 1;
@@ -37,9 +40,11 @@ pub(super) fn check(spec: &Value, found: &mut Problems) {
 
 fn check_condition(field: String, condition: &str, found: &mut Problems) {
     match expression::check(condition, &["event"]) {
-        Some(Invalid::Syntax(text) | Invalid::Function(text)) => found.fails(field, text),
-        Some(Invalid::Variable(text)) => {
-            let text = format!("{text}; events that get to this rule are not delivered");
+        Some(ExpressionError::Syntax(text) | ExpressionError::Function(text)) => {
+            found.fails(field, text);
+        }
+        Some(ExpressionError::Variable(text)) => {
+            let text = format!("{text}; events that reach this rule are not delivered");
             found.ignored(field, text);
         }
         None => {}

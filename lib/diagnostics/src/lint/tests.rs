@@ -4,7 +4,7 @@ use serde_json::json;
 use super::Effect::{Fails, Ignored, MayFail};
 use super::*;
 
-/// Field and severity of what is found in a `spec`.
+/// Returns the field and effect of each problem in `spec`.
 fn found(kind: &str, spec: &Value) -> Vec<(String, Effect)> {
     problems(kind, &json!({ "spec": spec }))
         .into_iter()
@@ -40,7 +40,7 @@ fn one(field: &str, effect: Effect) -> Vec<(String, Effect)> {
     Some(("spec.metadata[0].value", Ignored))
 )]
 #[case(json!({"type": "state.redis", "metadata": [{"name": "a", "secretKeyRef": {"name": "s"}}]}), None)]
-fn components(#[case] spec: Value, #[case] expected: Option<(&str, Effect)>) {
+fn lints_components(#[case] spec: Value, #[case] expected: Option<(&str, Effect)>) {
     let expected = expected.map_or_else(Vec::new, |(field, effect)| one(field, effect));
     assert_eq!(found("Component", &spec), expected);
 }
@@ -72,7 +72,7 @@ fn components(#[case] spec: Value, #[case] expected: Option<(&str, Effect)>) {
     json!({"workflow": {"stateRetentionPolicy": {"failed": "7d"}}}),
     Some(("spec.workflow.stateRetentionPolicy.failed", Fails))
 )]
-fn configurations(#[case] spec: Value, #[case] expected: Option<(&str, Effect)>) {
+fn lints_configurations(#[case] spec: Value, #[case] expected: Option<(&str, Effect)>) {
     let expected = expected.map_or_else(Vec::new, |(field, effect)| one(field, effect));
     assert_eq!(found("Configuration", &spec), expected);
 }
@@ -93,7 +93,7 @@ fn configurations(#[case] spec: Value, #[case] expected: Option<(&str, Effect)>)
 #[case(json!({"targets": {"apps": {"a": {"circuitBreakerCacheSize": -1}}}}), Some("spec.targets.apps.a.circuitBreakerCacheSize"))]
 #[case(json!({"targets": {"actors": {"a": {"circuitBreaker": "c"}}}}), Some("spec.targets.actors.a.circuitBreakerScope"))]
 #[case(json!({"targets": {"actors": {"a": {"circuitBreaker": "c", "circuitBreakerScope": "both"}}}}), None)]
-fn resiliencies(#[case] spec: Value, #[case] expected: Option<&str>) {
+fn lints_resiliencies(#[case] spec: Value, #[case] expected: Option<&str>) {
     let expected = expected.map_or_else(Vec::new, |field| one(field, Ignored));
     assert_eq!(found("Resiliency", &spec), expected);
 }
@@ -108,7 +108,7 @@ fn resiliencies(#[case] spec: Value, #[case] expected: Option<&str>) {
 #[case(json!({"rules": [{"match": "data.type == 'a'", "path": "/a"}]}), Some(("spec.routes.rules[0].match", Ignored)))]
 #[case(json!({"rules": [{"path": "/a"}]}), None)]
 #[case(json!({"rules": [{"match": " ", "path": "/a"}, {"path": "/b"}]}), Some(("spec.routes.rules[0].match", Ignored)))]
-fn subscriptions(#[case] routes: Value, #[case] expected: Option<(&str, Effect)>) {
+fn lints_subscriptions(#[case] routes: Value, #[case] expected: Option<(&str, Effect)>) {
     let spec = json!({"pubsubname": "bus", "topic": "t", "routes": routes});
     let expected = expected.map_or_else(Vec::new, |(field, effect)| one(field, effect));
     assert_eq!(found("Subscription", &spec), expected);
@@ -125,7 +125,7 @@ fn subscriptions(#[case] routes: Value, #[case] expected: Option<(&str, Effect)>
     json!({"baseUrl": "https://host", "clientTLS": {"certificate": {"secretKeyRef": {"name": "s"}}}}),
     Some("spec.clientTLS.privateKey")
 )]
-fn endpoints(#[case] spec: Value, #[case] expected: Option<&str>) {
+fn lints_http_endpoints(#[case] spec: Value, #[case] expected: Option<&str>) {
     let expected = expected.map_or_else(Vec::new, |field| one(field, Ignored));
     assert_eq!(found("HTTPEndpoint", &spec), expected);
 }
@@ -139,13 +139,13 @@ fn endpoints(#[case] spec: Value, #[case] expected: Option<&str>) {
     json!({"endpoint": {"sse": {"url": "https://host", "timeout": "x"}}}),
     Some(("spec.endpoint.sse.timeout", Ignored))
 )]
-fn mcp_servers(#[case] spec: Value, #[case] expected: Option<(&str, Effect)>) {
+fn lints_mcp_servers(#[case] spec: Value, #[case] expected: Option<(&str, Effect)>) {
     let expected = expected.map_or_else(Vec::new, |(field, effect)| one(field, effect));
     assert_eq!(found("MCPServer", &spec), expected);
 }
 
 #[test]
-fn nothing_of_the_wrong_shape_is_a_panic_and_few_are_told() {
+fn tolerates_malformed_objects_and_limits_problem_count() {
     for object in [
         json!(null),
         json!({"spec": []}),
@@ -164,11 +164,11 @@ fn nothing_of_the_wrong_shape_is_a_panic_and_few_are_told() {
     }
     let many = vec![json!({}); 10_000];
     let spec = json!({"type": "state.redis", "metadata": many});
-    assert_eq!(found("Component", &spec).len(), MOST);
+    assert_eq!(found("Component", &spec).len(), MAX_PROBLEMS);
 }
 
 #[test]
-fn a_problem_names_field_and_remedy() {
+fn message_contains_field_and_suggestion() {
     let found = problems("Component", &json!({"spec": {"type": "stat.redis"}}));
     let text = found[0].to_string();
     assert!(
@@ -179,7 +179,7 @@ fn a_problem_names_field_and_remedy() {
 }
 
 #[test]
-fn a_type_that_a_container_provides_is_right() {
+fn accepts_type_provided_by_pluggable_component() {
     let mut component = json!({"spec": {"type": "state.our-own"}});
     assert_eq!(problems("Component", &component).len(), 1);
     component["metadata"] = json!({"annotations": {"dapr.io/component-container": "{}"}});
@@ -187,9 +187,9 @@ fn a_type_that_a_container_provides_is_right() {
 }
 
 #[test]
-fn of_many_problems_the_worst_are_kept() {
+fn keeps_most_severe_problems_when_over_limit() {
     let mut found = Problems::default();
-    (0..MOST).for_each(|number| found.ignored(number.to_string(), ""));
+    (0..MAX_PROBLEMS).for_each(|number| found.ignored(number.to_string(), ""));
     found.fails("worst", "");
     found.ignored("last", "");
     let fields: Vec<_> = found.0.iter().map(|problem| &*problem.field).collect();

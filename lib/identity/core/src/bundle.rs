@@ -1,42 +1,44 @@
-//! The roots of a trust domain.
+//! Trust bundles: the root CA certificates of a trust domain.
 
 use rustls_pki_types::{
     CertificateDer,
     pem::{self, PemObject},
 };
 
-/// Trust anchors, as they came.
+/// The root CA certificates (trust anchors) of a trust domain, both as the original PEM and as DER.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TrustBundle {
     pem: String,
     certificates: Vec<CertificateDer<'static>>,
 }
 
-/// Why a text holds no trust anchors.
+/// An error from parsing a [`TrustBundle`].
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum BundleError {
-    /// Not UTF-8.
-    #[error("the trust anchors are not text")]
+    /// The input is not valid UTF-8.
+    #[error("the trust anchors are not valid UTF-8")]
     Text(#[from] std::str::Utf8Error),
-    /// Broken PEM.
-    #[error("the trust anchors are not PEM")]
+    /// The input is not valid PEM.
+    #[error("the trust anchors are not valid PEM")]
     Pem(#[source] pem::Error),
-    /// No certificate in it.
-    #[error("the trust anchors hold no certificate")]
+    /// The input contains no certificate.
+    #[error("the trust anchors contain no certificate")]
     Empty,
-    /// A certificate that can't be parsed.
-    #[error("certificate {0} of the trust anchors could not be parsed")]
+    /// A certificate is not valid X.509. The value is the certificate's position in the input,
+    /// counted from 1.
+    #[error("failed to parse certificate {0} of the trust anchors")]
     Certificate(usize),
 }
 
 // === impl TrustBundle ===
 
 impl TrustBundle {
-    /// Reads all certificates of a PEM text; other blocks are passed over.
+    /// Parses all certificates in `pem`, skipping other kinds of PEM block.
     ///
     /// # Errors
-    /// If the text is no PEM, or a certificate in it is broken, or there is none.
+    /// Fails if the input is not valid UTF-8 or PEM, if it contains no certificate, or if a
+    /// certificate is malformed.
     pub fn from_pem(pem: impl AsRef<[u8]>) -> Result<Self, BundleError> {
         let pem = std::str::from_utf8(pem.as_ref())?.to_owned();
         let certificates = CertificateDer::pem_slice_iter(pem.as_bytes())
@@ -52,12 +54,13 @@ impl TrustBundle {
         }
     }
 
-    /// The text as it came, byte for byte: others compare it, and sidecars get it.
+    /// Returns the original PEM text, byte for byte. Callers use the text in comparisons and pass
+    /// it on to sidecars.
     pub fn pem(&self) -> &str {
         &self.pem
     }
 
-    /// The certificates, at least one.
+    /// Returns the root certificates. There is always at least one.
     pub fn certificates(&self) -> &[CertificateDer<'static>] {
         &self.certificates
     }
@@ -77,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn keeps_the_text_and_counts_the_roots() {
+    fn preserves_pem_and_parses_all_roots() {
         let pem = format!("{}{}", root(), root());
         let bundle = TrustBundle::from_pem(&pem).unwrap();
         assert_eq!(bundle.pem(), pem);
@@ -85,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn refuses_what_holds_no_root() {
+    fn rejects_input_without_valid_root() {
         assert!(matches!(TrustBundle::from_pem(""), Err(BundleError::Empty)));
         assert!(matches!(
             TrustBundle::from_pem("hello"),

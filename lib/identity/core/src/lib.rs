@@ -1,9 +1,9 @@
-//! SPIFFE IDs, trust bundles and certificate checks as plain values.
+//! SPIFFE IDs, trust bundles and certificate checks, without I/O.
 //!
 //! ```text
-//! Workload { trust domain, namespace, app id }  <->  spiffe://<td>/ns/<namespace>/<app id>
-//! TrustBundle: the roots, as PEM for others and as DER for us
-//! svid::peer_id: what a peer's certificate says, and whether it may say so
+//! Workload { trust domain, namespace, app ID }  <->  spiffe://<td>/ns/<namespace>/<app ID>
+//! TrustBundle: the root certificates, as PEM for distribution and as DER for verification
+//! svid::peer_id: checks that a peer's certificate is a leaf SVID and returns its SPIFFE ID
 //! ```
 
 mod bundle;

@@ -1,31 +1,34 @@
-//! What an X.509 SVID says of its bearer (SPIFFE X.509-SVID specification, sections 2 to 5).
+//! Reads the identity and validity period of an X.509 SVID, the certificate that carries a SPIFFE
+//! ID (SPIFFE X.509-SVID specification, sections 2 to 5).
 
 use rustls_pki_types::CertificateDer;
 use spiffe::{SpiffeId, SpiffeIdError};
 use x509_parser::{certificate::X509Certificate, extensions::GeneralName, parse_x509_certificate};
 
-/// Why a certificate is no leaf SVID.
+/// The reason why a certificate is not a valid leaf SVID.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum SvidError {
-    /// Not a certificate.
-    #[error("the certificate could not be parsed")]
+    /// The input is not a valid X.509 certificate.
+    #[error("failed to parse the certificate")]
     Parse,
-    /// Not exactly one URI among the alternative names.
-    #[error("the certificate names {0} URIs, an SVID names one")]
+    /// The certificate does not have exactly one URI among its subject alternative names.
+    #[error("the certificate has {0} URI SANs, but an SVID must have exactly one")]
     Uris(usize),
-    /// The URI is no SPIFFE ID.
-    #[error("the certificate's URI is no SPIFFE ID")]
+    /// The URI is not a valid SPIFFE ID.
+    #[error("the certificate's URI SAN is not a valid SPIFFE ID")]
     Id(#[from] SpiffeIdError),
-    /// It may sign others, so it is no leaf.
+    /// The certificate is not a leaf. Either it is a CA certificate, or it is allowed to sign
+    /// certificates or revocation lists (CRLs).
     #[error("a CA certificate is not a valid workload SVID")]
     Authority,
 }
 
-/// The SPIFFE ID of a leaf certificate. The chain is checked elsewhere.
+/// Returns the SPIFFE ID of a leaf certificate. Does not verify the certificate chain.
 ///
 /// # Errors
-/// If the certificate is no leaf, or names no SPIFFE ID or several.
+/// Fails if the certificate is malformed or is not a leaf. Also fails if the certificate does not
+/// have exactly one URI SAN, or if that URI is not a SPIFFE ID.
 pub fn peer_id(leaf: &CertificateDer<'_>) -> Result<SpiffeId, SvidError> {
     let (_, certificate) = parse_x509_certificate(leaf).map_err(|_| SvidError::Parse)?;
     if may_sign(&certificate) {
@@ -37,10 +40,10 @@ pub fn peer_id(leaf: &CertificateDer<'_>) -> Result<SpiffeId, SvidError> {
     }
 }
 
-/// The first and last second of a certificate's validity, in seconds since 1970.
+/// Returns a certificate's `notBefore` and `notAfter` times, in seconds since the Unix epoch.
 ///
 /// # Errors
-/// If it is no certificate.
+/// Fails if the certificate cannot be parsed.
 pub fn validity(certificate: &CertificateDer<'_>) -> Result<(i64, i64), SvidError> {
     let (_, parsed) = parse_x509_certificate(certificate).map_err(|_| SvidError::Parse)?;
     let validity = parsed.validity();
@@ -100,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn refuses_none_and_several() {
+    fn requires_exactly_one_spiffe_uri() {
         assert!(matches!(
             peer_id(&certificate(&[], |_| {})),
             Err(SvidError::Uris(0))
@@ -112,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn refuses_authorities() {
+    fn rejects_ca_certificates() {
         let authority = certificate(&["spiffe://td/a"], |params| {
             params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         });
@@ -124,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn refuses_bytes_that_are_no_certificate() {
+    fn rejects_malformed_certificate() {
         assert!(matches!(
             peer_id(&vec![1, 2, 3].into()),
             Err(SvidError::Parse)

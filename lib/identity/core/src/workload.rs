@@ -1,33 +1,33 @@
-//! Who a Dapr process is.
+//! The identity of a Dapr process, and its conversion to and from a SPIFFE ID.
 
 use spiffe::{SpiffeId, SpiffeIdError, TrustDomain};
 
-/// An app, or a control-plane service, of one namespace: `spiffe://<td>/ns/<namespace>/<app id>`.
+/// The identity of an app or a control plane service: `spiffe://<td>/ns/<namespace>/<app ID>`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Workload {
     /// The trust domain.
     pub trust_domain: TrustDomain,
     /// The Kubernetes namespace.
     pub namespace: String,
-    /// The app id, or the service's name such as `dapr-sentry`.
+    /// The app ID, or the name of a control plane service such as `dapr-sentry`.
     pub app_id: String,
 }
 
-/// A SPIFFE ID names no Dapr workload, or a workload has no SPIFFE ID.
+/// An error from converting between a [`Workload`] and a SPIFFE ID.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum WorkloadError {
-    /// The path is not `/ns/<namespace>/<app id>`.
-    #[error("the SPIFFE ID {0} names no Dapr workload: its path is not /ns/<namespace>/<app id>")]
+    /// The path of the SPIFFE ID is not `/ns/<namespace>/<app ID>`.
+    #[error("the SPIFFE ID {0} is not a Dapr workload: its path is not /ns/<namespace>/<app ID>")]
     Path(SpiffeId),
-    /// A part is not legal in a SPIFFE ID.
-    #[error("namespace \"{namespace}\" and app id \"{app_id}\" make no SPIFFE ID")]
+    /// The namespace or the app ID is not a valid path segment of a SPIFFE ID.
+    #[error("namespace \"{namespace}\" and app ID \"{app_id}\" do not form a valid SPIFFE ID")]
     Segment {
-        /// The namespace.
+        /// The workload's namespace.
         namespace: String,
-        /// The app id.
+        /// The workload's app ID.
         app_id: String,
-        /// What is illegal.
+        /// The underlying validation error.
         #[source]
         source: SpiffeIdError,
     },
@@ -36,7 +36,8 @@ pub enum WorkloadError {
 // === impl Workload ===
 
 impl Workload {
-    /// The workload of these parts; they are checked when an ID is made of them.
+    /// Creates a workload. The namespace and app ID are not validated until [`Self::spiffe_id`] is
+    /// called.
     pub fn new(
         trust_domain: TrustDomain,
         namespace: impl Into<String>,
@@ -49,10 +50,10 @@ impl Workload {
         }
     }
 
-    /// The workload's SPIFFE ID.
+    /// Returns the workload's SPIFFE ID.
     ///
     /// # Errors
-    /// If the namespace or the app id is empty or holds a character that SPIFFE forbids.
+    /// Fails if the namespace or the app ID is empty or contains a character that SPIFFE forbids.
     pub fn spiffe_id(&self) -> Result<SpiffeId, WorkloadError> {
         let path = ["ns", &self.namespace, &self.app_id];
         SpiffeId::from_segments(self.trust_domain.clone(), &path).map_err(|source| {
@@ -69,7 +70,7 @@ impl Workload {
 impl TryFrom<&SpiffeId> for Workload {
     type Error = WorkloadError;
 
-    /// Segments after the app id are ignored, as Dapr's services do.
+    /// Parses a SPIFFE ID. Like Dapr's services, ignores path segments after the app ID.
     fn try_from(id: &SpiffeId) -> Result<Self, Self::Error> {
         let mut segments = id.path().split('/').skip(1);
         match (segments.next(), segments.next(), segments.next()) {
@@ -99,19 +100,19 @@ mod tests {
     }
 
     #[test]
-    fn has_the_id_that_dapr_gives() {
+    fn spiffe_id_matches_dapr_format() {
         let id = workload("shop", "checkout").spiffe_id().unwrap();
         assert_eq!(id.to_string(), "spiffe://cluster.local/ns/shop/checkout");
     }
 
     #[test]
-    fn ignores_further_segments() {
+    fn ignores_extra_segments() {
         let id = SpiffeId::new("spiffe://td/ns/shop/checkout/more").unwrap();
         assert_eq!(Workload::try_from(&id).unwrap().app_id, "checkout");
     }
 
     #[test]
-    fn refuses_other_paths() {
+    fn rejects_other_paths() {
         for path in ["", "/ns", "/ns/shop", "/sa/shop/checkout"] {
             let id = SpiffeId::new(format!("spiffe://td{path}")).unwrap();
             assert!(Workload::try_from(&id).is_err(), "{id}");
@@ -119,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn refuses_illegal_segments() {
+    fn rejects_invalid_segments() {
         assert!(workload("shop", "").spiffe_id().is_err());
         assert!(workload("shop", "a:b").spiffe_id().is_err());
         assert!(workload("a/b", "app").spiffe_id().is_err());

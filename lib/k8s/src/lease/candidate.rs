@@ -1,15 +1,16 @@
-//! Who holds a Lease, as one candidate can know it: without I/O, and by no clock but its own.
+//! The leader election state of one candidate for a Lease. Performs no I/O and relies only on the
+//! candidate's own monotonic clock.
 //!
 //! ```text
-//! the holder            renews        leads no more         |
-//!                       3 s           2/3 of the duration   |
-//! others                                                    take it: the whole duration
-//! time since            the last renewal was sent           it was seen
+//! holder           renews      stops leading         |
+//!                  after 3 s   after 2/3 of duration |
+//! other candidates                                   take over after the full duration
+//! measured from    sending the last renewal          observing the last renewal
 //! ```
 //!
-//! The holder counts from before it sent a renewal, the others from after they saw it. So it has
-//! ceased to lead before anybody else begins, whatever the clocks say and however long requests
-//! take.
+//! The holder measures time from just before it sent a renewal. The other candidates measure time
+//! from when they observed that renewal. The holder therefore stops leading before another
+//! candidate starts, regardless of clock skew and request latency.
 
 use std::time::{Duration, Instant};
 
@@ -17,38 +18,39 @@ use k8s_openapi::{
     api::coordination::v1::LeaseSpec, apimachinery::pkg::apis::meta::v1::MicroTime, jiff::Timestamp,
 };
 
-/// How often the holder renews the Lease.
-const RENEW_EVERY: Duration = Duration::from_secs(3);
+/// Interval at which the holder renews the Lease.
+const RENEW_INTERVAL: Duration = Duration::from_secs(3);
 
-/// What is to be done about the Lease.
+/// The next action that a candidate should take on the Lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// Write that this candidate holds it.
+    /// Acquire or renew the Lease.
     Hold,
-    /// Write that nobody does.
+    /// Release the Lease by clearing its holder.
     Release,
-    /// Nothing until then, or until the Lease is another.
+    /// Wait until the Lease changes. If a time is given, wait no longer than that time.
     Wait(Option<Instant>),
 }
 
-/// One that may hold the Lease.
+/// A participant in the election for a Lease.
 #[derive(Debug)]
 pub struct Candidate {
     identity: String,
     duration: Duration,
-    /// The Lease, and when it was first seen so.
+    /// The last observed Lease spec, and the time at which it was first observed.
     seen: Option<(LeaseSpec, Instant)>,
-    /// When the last renewal that succeeded was sent.
+    /// The time at which the last successful renewal was sent.
     renewed: Option<Instant>,
-    /// When another holder last showed that it is alive.
+    /// The last time that this candidate saw another candidate acquire, renew or release the Lease.
     other_alive: Option<Instant>,
 }
 
 // === impl Candidate ===
 
 impl Candidate {
-    /// One that knows nothing of the Lease. `identity` is unlike that of all others; they may take
-    /// the Lease `duration` after its last renewal.
+    /// Creates a candidate that has not observed the Lease yet. `identity` must be unique among the
+    /// candidates. If this candidate does not renew the Lease for `duration`, another candidate may
+    /// take over.
     pub fn new(identity: &str, duration: Duration) -> Self {
         Self {
             identity: identity.to_owned(),
@@ -59,52 +61,59 @@ impl Candidate {
         }
     }
 
-    /// Takes note of what the Lease says now; nothing, if it does not exist.
+    /// Records the current state of the Lease. `spec` is `None` if the Lease does not exist.
     pub fn observe(&mut self, spec: Option<&LeaseSpec>, now: Instant) {
         let spec = spec.cloned().unwrap_or_default();
         match &self.seen {
             Some((seen, _)) if *seen == spec => return,
             Some((seen, _)) => {
-                // Whoever gives the Lease up was there until then.
-                let shown = holder(&spec).or_else(|| holder(seen));
-                if shown.is_some_and(|shown| shown != self.identity) {
+                // A release shows that the previous holder was alive until now.
+                let writer = holder(&spec).or_else(|| holder(seen));
+                if writer.is_some_and(|writer| writer != self.identity) {
                     self.other_alive = Some(now);
                 }
             }
-            // This may be from long ago, so it shows nothing.
+            // The first observation may be of an old write, so it does not show that the holder is
+            // alive.
             None => {}
         }
         self.seen = Some((spec, now));
     }
 
-    /// When another holder last showed that it is alive.
+    /// Returns the last time that this candidate saw another candidate acquire, renew or release
+    /// the Lease.
     pub fn other_alive(&self) -> Option<Instant> {
         self.other_alive
     }
 
-    /// Takes note that the API server accepted a renewal which was sent at `sent`.
+    /// Records that the API server accepted a renewal of the Lease. `sent` is the time at which the
+    /// request was sent.
     pub fn renewed(&mut self, sent: Instant) {
         self.renewed = Some(sent);
     }
 
-    /// Whether the Lease names this candidate, as far as it knows. That may be over.
+    /// Returns true if the last observed Lease names this candidate as its holder. The Lease may
+    /// have expired since it was observed.
     pub fn holds(&self) -> bool {
         let seen = self.seen.as_ref();
         seen.is_some_and(|(spec, _)| holder(spec) == Some(&self.identity))
     }
 
-    /// Until when this candidate leads if it renews no more. Nobody else does before that.
+    /// Returns the time at which this candidate stops leading unless it renews the Lease. No other
+    /// candidate leads before then. Returns `None` if this candidate is not the holder.
     pub fn leads_until(&self) -> Option<Instant> {
         let renewed = self.renewed.filter(|_| self.holds());
         renewed.map(|sent| sent + self.duration * 2 / 3)
     }
 
-    /// Whether this candidate leads, and no other.
+    /// Returns true if this candidate is the leader at the time `now`. In that case, no other
+    /// candidate can be the leader.
     pub fn leads(&self, now: Instant) -> bool {
         self.leads_until().is_some_and(|until| now < until)
     }
 
-    /// What is to be done about the Lease by a candidate that wants to hold it, or doesn't.
+    /// Returns the next action to take on the Lease. `wants` is true if this candidate wants to
+    /// hold the Lease.
     pub fn next(&self, wants: bool, now: Instant) -> Step {
         let Some((spec, since)) = &self.seen else {
             return Step::Wait(None);
@@ -112,7 +121,7 @@ impl Candidate {
         let due = match (self.holds(), wants) {
             (true, false) => return Step::Release,
             (false, false) => return Step::Wait(None),
-            (true, true) => self.renewed.map(|sent| sent + RENEW_EVERY),
+            (true, true) => self.renewed.map(|sent| sent + RENEW_INTERVAL),
             (false, true) => holder(spec).map(|_| *since + self.duration_of(spec)),
         };
         match due.filter(|due| now < *due) {
@@ -121,16 +130,18 @@ impl Candidate {
         }
     }
 
-    /// Other holders may have other durations.
+    /// Returns the lease duration in `spec`, or this candidate's own duration if `spec` has none.
+    /// Other holders may use a different duration than this candidate.
     fn duration_of(&self, spec: &LeaseSpec) -> Duration {
         let seconds = spec
             .lease_duration_seconds
-            .and_then(|it| it.try_into().ok());
+            .and_then(|seconds| seconds.try_into().ok());
         seconds.map_or(self.duration, Duration::from_secs)
     }
 
-    /// The Lease with this candidate as its holder, or with none. Fields are those of client-go's
-    /// leader election; its times are for people.
+    /// Returns the Lease spec to write. The spec names this candidate as the holder if `holds` is
+    /// true, and has no holder otherwise. The fields match client-go's leader election. The
+    /// timestamps are informational only.
     pub fn written(&self, holds: bool, time: Timestamp) -> LeaseSpec {
         let before = self.seen.as_ref().map(|(spec, _)| spec.clone());
         let mut spec = before.unwrap_or_default();
@@ -149,7 +160,9 @@ impl Candidate {
 }
 
 fn holder(spec: &LeaseSpec) -> Option<&str> {
-    spec.holder_identity.as_deref().filter(|it| !it.is_empty())
+    spec.holder_identity
+        .as_deref()
+        .filter(|identity| !identity.is_empty())
 }
 
 #[cfg(test)]
@@ -163,7 +176,7 @@ mod tests {
         Timestamp::new(1_800_000_000 + seconds, 0).unwrap()
     }
 
-    /// Two candidates, of which the first has just written that it holds the Lease.
+    /// Returns two candidates and the Lease spec. The first candidate has just acquired the Lease.
     fn elected(sent: Instant, seen: Instant) -> (Candidate, Candidate, LeaseSpec) {
         let mut both = ["one", "other"].map(|name| Candidate::new(name, DURATION));
         for one in &mut both {
@@ -179,42 +192,42 @@ mod tests {
     }
 
     #[test]
-    fn whoever_finds_the_lease_free_takes_it_and_renews_it() {
+    fn acquires_and_renews_free_lease() {
         let now = Instant::now();
         let mut one = Candidate::new("one", DURATION);
-        assert_eq!(one.next(true, now), Step::Wait(None), "nothing is known");
+        assert_eq!(one.next(true, now), Step::Wait(None), "not observed yet");
         one.observe(None, now);
         assert_eq!(one.next(false, now), Step::Wait(None));
         assert_eq!(one.next(true, now), Step::Hold);
         let (one, _, spec) = elected(now, now);
         assert!(one.leads(now));
-        assert_eq!(one.next(true, now), Step::Wait(Some(now + RENEW_EVERY)));
-        assert_eq!(one.next(true, now + RENEW_EVERY), Step::Hold);
+        assert_eq!(one.next(true, now), Step::Wait(Some(now + RENEW_INTERVAL)));
+        assert_eq!(one.next(true, now + RENEW_INTERVAL), Step::Hold);
         assert_eq!(one.next(false, now), Step::Release);
         assert_eq!(spec.lease_transitions, Some(0));
     }
 
     #[test]
-    fn the_holder_ceases_to_lead_before_another_takes_the_lease() {
+    fn holder_stops_leading_before_another_takes_over() {
         let sent = Instant::now();
-        // The answer took its time.
+        // The response was slow.
         let seen = sent + 4 * SECOND;
         let (one, mut other, spec) = elected(sent, seen);
         assert!(one.leads(sent + 9 * SECOND) && !one.leads(sent + 10 * SECOND));
-        assert!(one.holds(), "it may still renew it");
+        assert!(one.holds(), "the holder can still renew the Lease");
         assert_eq!(other.next(true, seen), Step::Wait(Some(seen + DURATION)));
         other.observe(Some(&spec), seen + SECOND);
         assert_eq!(
             other.next(true, seen + DURATION),
             Step::Hold,
-            "it was no news"
+            "observing an unchanged Lease must not extend it"
         );
         let taken = other.written(true, time(15));
         assert_eq!(taken.lease_transitions, Some(1));
     }
 
     #[test]
-    fn the_times_in_the_lease_decide_nothing() {
+    fn ignores_timestamps_in_the_lease() {
         let now = Instant::now();
         for skew in [-100_000, 100_000] {
             let (one, mut other, _) = elected(now, now);
@@ -226,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lease_that_was_given_up_is_free() {
+    fn released_lease_is_free() {
         let now = Instant::now();
         let (mut one, mut other, _) = elected(now, now);
         let released = one.written(false, time(1));
@@ -238,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn the_duration_that_the_holder_wrote_counts() {
+    fn uses_the_duration_written_by_the_holder() {
         let now = Instant::now();
         let (_, mut other, mut spec) = elected(now, now);
         spec.lease_duration_seconds = Some(60);

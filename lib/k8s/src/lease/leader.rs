@@ -9,38 +9,42 @@ use trilby_runtime::{Health, Process};
 
 use super::{Candidate, Election};
 
-/// Others may lead this long after the last renewal. The same as in Dapr's operator.
+/// How long a Lease stays valid after its last renewal. After this time, another replica may take
+/// over. Dapr's operator uses the same value.
 const DURATION: Duration = Duration::from_secs(15);
 
-/// The file in which a pod finds its namespace.
+/// Path of the file that contains the pod's namespace.
 const NAMESPACE_FILE: &str = "/var/run/secrets/kubernetes.io/serviceaccount/namespace";
 
-/// Why leadership ended or never began.
+/// An error that ends leader election.
 #[derive(Debug, thiserror::Error)]
 pub enum LeaseError {
-    /// Not in a pod, so there is no namespace to keep the Lease in.
-    #[error("the namespace of the Lease {name} could not be read from {NAMESPACE_FILE}")]
+    /// The pod's namespace cannot be read, which happens when the process runs outside a pod. The
+    /// namespace is needed to locate the Lease.
+    #[error("failed to read the namespace for Lease {name} from {NAMESPACE_FILE}")]
     Namespace {
-        /// The Lease.
+        /// The name of the Lease.
         name: &'static str,
-        /// Why.
+        /// The underlying I/O error.
         #[source]
         source: std::io::Error,
     },
-    /// Another replica may lead soon; this process must end, so that it acts no more.
-    #[error("leadership of the Lease {0} was lost")]
+    /// The Lease was lost. The process must exit, because another replica may become the leader
+    /// soon.
+    #[error("lost leadership of Lease {0}")]
     Lost(&'static str),
 }
 
-/// Whether this replica leads. It never ceases to: losing the Lease ends the process.
+/// Tracks whether this replica is the leader. A leader never returns to standby, because losing the
+/// Lease makes the process exit.
 #[derive(Clone, Debug)]
 pub struct Leadership(watch::Receiver<bool>);
 
 // === impl Leadership ===
 
 impl Leadership {
-    /// Stands for the Lease `name` in the pod's own namespace, in a task of `process`. Without an
-    /// `election` this replica leads at once.
+    /// Spawns a task of `process` that runs leader election. The election uses the Lease `name` in
+    /// the pod's namespace. If `election` is false, this replica is the leader immediately.
     pub fn new(process: &Process, client: Client, name: &'static str, election: bool) -> Self {
         let (leading, changes) = watch::channel(!election);
         if election {
@@ -51,7 +55,7 @@ impl Leadership {
         Self(changes)
     }
 
-    /// A task that waits until this replica leads.
+    /// Returns a future that waits until this replica is the leader and then runs `task`.
     pub fn then<F: Future<Output = ()>>(&self, task: F) -> impl Future<Output = ()> + use<F> {
         let mut leads = self.0.clone();
         async move {
@@ -62,10 +66,11 @@ impl Leadership {
     }
 }
 
-/// Stands for the Lease until `stopping`, then gives it up.
+/// Runs leader election in the pod's namespace until `stopping` is canceled, then releases the
+/// Lease.
 ///
 /// # Errors
-/// If the namespace can't be read, or the Lease was lost.
+/// Fails if the pod's namespace cannot be read, or the Lease is lost.
 async fn run_election(
     client: Client,
     name: &'static str,
@@ -80,13 +85,14 @@ async fn run_election(
     campaign(election, name, leading, stopping).await
 }
 
-/// Stands for a Lease until `stopping`, then gives it up.
+/// Competes for a Lease until `stopping` is canceled, then releases the Lease.
 ///
-/// Sends `true` on `leading` when the Lease is won. It never sends `false`: losing the Lease is
-/// an error, and as a supervised task that ends the process.
+/// Sends `true` on `leading` when the Lease is acquired, and never sends `false`. If the Lease is
+/// lost, this function returns an error instead. In a supervised task, that error makes the process
+/// exit.
 ///
 /// # Errors
-/// If the Lease was lost.
+/// Fails if the Lease is lost.
 pub async fn campaign(
     mut election: Election,
     name: &'static str,
@@ -102,10 +108,10 @@ pub async fn campaign(
         match (led, election.leads()) {
             (false, true) => {
                 led = true;
-                tracing::info!(name, "leading");
+                tracing::info!(name, "acquired leadership");
                 leading.send_replace(true);
             }
-            // No word to the API server: it may be why.
+            // Do not try to release the Lease. An unreachable API server may be why it was lost.
             (true, false) => return Err(LeaseError::Lost(name)),
             _ => {}
         }
@@ -114,12 +120,9 @@ pub async fn campaign(
     Ok(())
 }
 
-/// Unlike that of any other replica, and of this pod's earlier lives.
+/// Returns a holder identity that is unique across replicas and across restarts of this pod.
 fn identity() -> String {
-    let host = rustix::system::uname()
-        .nodename()
-        .to_string_lossy()
-        .into_owned();
+    let host = trilby_runtime::hostname();
     let nanos = SystemTime::now()
         .duration_since(UNIX_EPOCH)
         .map_or(0, |now| now.as_nanos());

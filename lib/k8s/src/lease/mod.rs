@@ -1,4 +1,5 @@
-//! A `coordination.k8s.io/v1` Lease, which one candidate holds at a time.
+//! Leader election with a `coordination.k8s.io/v1` Lease. At most one candidate holds the Lease at
+//! a time.
 
 mod candidate;
 mod leader;
@@ -19,12 +20,12 @@ use super::{Event, watch};
 pub use candidate::{Candidate, Step};
 pub use leader::{Leadership, LeaseError, campaign};
 
-/// A write that has no answer after this is given up and repeated.
+/// Timeout for one write of the Lease. A write that times out is retried.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(3);
-/// From a write that failed to the next.
-const RETRY: Duration = Duration::from_secs(1);
+/// Delay before retrying a failed write of the Lease.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// A Lease that is followed, and held where that is wanted.
+/// Watches a Lease, and acquires, renews or releases it on behalf of one candidate.
 pub struct Election {
     api: Api<Lease>,
     name: String,
@@ -32,18 +33,18 @@ pub struct Election {
     health: Health,
     events: Pin<Box<dyn Stream<Item = Event<Lease>> + Send>>,
     known: Option<Lease>,
-    /// Whether this candidate led when [`Election::changed`] last returned.
+    /// True if this candidate was the leader when [`Election::changed`] last returned.
     led: bool,
-    /// Nothing is written before then.
+    /// The earliest time for the next write, set after a failed write.
     pause: Option<Instant>,
 }
 
-/// Why a Lease was not written.
+/// An error from writing the Lease.
 #[derive(Debug, thiserror::Error)]
 enum WriteError {
     #[error(transparent)]
     Api(#[from] kube::Error),
-    #[error("no answer from the API server")]
+    #[error("timed out waiting for the API server")]
     Timeout(#[from] Elapsed),
 }
 
@@ -52,12 +53,13 @@ enum WriteError {
 impl Election {
     /// Creates a candidate for the Lease `name`.
     ///
-    /// The candidate neither acquires nor renews the Lease while `health` is not live. It lets the
-    /// Lease expire instead of releasing it, because the stalled loop may still act as the leader.
+    /// While `health` reports that a main loop of this process is stalled, the candidate neither
+    /// acquires nor renews the Lease. The stalled loop may still act as the leader, so the
+    /// candidate does not release the Lease either. The Lease expires instead.
     pub fn new(api: Api<Lease>, name: &str, candidate: Candidate, health: Health) -> Self {
-        let one = ListParams::default().fields(&format!("metadata.name={name}"));
+        let by_name = ListParams::default().fields(&format!("metadata.name={name}"));
         Self {
-            events: Box::pin(watch(api.clone(), one)),
+            events: Box::pin(watch(api.clone(), by_name)),
             api,
             name: name.to_owned(),
             candidate,
@@ -68,29 +70,34 @@ impl Election {
         }
     }
 
-    /// The Lease as it was last heard of; `None` if it does not exist, as far as is known.
+    /// Returns the last observed Lease, or `None` if it does not exist or has not been observed
+    /// yet.
     pub fn lease(&self) -> Option<&Lease> {
         self.known.as_ref()
     }
 
-    /// Whether the Lease names this candidate. It may be over if the API server is out of reach.
+    /// Returns true if the last observed Lease names this candidate as its holder. If the API
+    /// server is unreachable, the Lease may have expired since it was observed.
     pub fn holds(&self) -> bool {
         self.candidate.holds()
     }
 
-    /// Whether this candidate leads, and no other.
+    /// Returns true if this candidate is the leader. In that case, no other candidate can be the
+    /// leader.
     pub fn leads(&self) -> bool {
         self.candidate.leads(Instant::now().into_std())
     }
 
-    /// When another holder last showed that it is alive.
+    /// Returns the last time that this candidate saw another candidate acquire, renew or release
+    /// the Lease.
     pub fn other_alive(&self) -> Option<Instant> {
         self.candidate.other_alive().map(Instant::from_std)
     }
 
-    /// Waits until the Lease is another, or until this candidate begins or ceases to lead.
-    /// Meanwhile takes and renews the Lease if this candidate `wants` it, creating it if need be,
-    /// or else gives it up. Nothing is lost if the wait is given up.
+    /// Waits until the Lease changes, or this candidate starts or stops leading.
+    ///
+    /// If `wants` is true, this method creates, acquires and renews the Lease while waiting. If
+    /// `wants` is false, the method releases the Lease. This method is cancel safe.
     pub async fn changed(&mut self, wants: bool) {
         while self.led == self.leads() {
             let now = Instant::now();
@@ -99,7 +106,7 @@ impl Election {
                 Step::Hold if !self.health.is_live() => {
                     let (name, loops) = (&self.name, self.health.stalled().join(", "));
                     tracing::warn!(name, loops, "not holding the Lease: main loop is stalled");
-                    Some(now + RETRY)
+                    Some(now + RETRY_DELAY)
                 }
                 step if self.pause.is_none_or(|pause| pause <= now) => {
                     if self.write_holder(step == Step::Hold).await {
@@ -111,7 +118,7 @@ impl Election {
             };
             let wake = due
                 .into_iter()
-                .chain(self.ends().filter(|_| self.led))
+                .chain(self.expiry().filter(|_| self.led))
                 .min();
             tokio::select! {
                 Some(event) = self.events.next() => {
@@ -125,8 +132,8 @@ impl Election {
         self.led = !self.led;
     }
 
-    /// Tries once to annotate the Lease; what became of that is seen in it. Failures are logged,
-    /// and the next attempt waits a little.
+    /// Makes one attempt to set an annotation on the Lease. Check [`Self::lease`] for the outcome.
+    /// A failure is logged and briefly delays the next write.
     pub async fn annotate(&mut self, key: &str, value: String) {
         if let Some(pause) = self.pause {
             sleep_until(pause).await;
@@ -136,9 +143,10 @@ impl Election {
         self.write(annotate).await;
     }
 
-    /// Gives the Lease up if this candidate holds it; otherwise others would have to wait.
+    /// Releases the Lease if this candidate holds it. Other candidates then do not have to wait for
+    /// the Lease to expire.
     pub async fn release(&mut self) {
-        // The first may fail because of a renewal whose answer was not awaited.
+        // The first attempt may conflict with a renewal whose response was never awaited.
         for _ in 0..2 {
             if self.holds() {
                 self.write_holder(false).await;
@@ -146,8 +154,8 @@ impl Election {
         }
     }
 
-    /// Until when this candidate leads if it renews no more.
-    fn ends(&self) -> Option<Instant> {
+    /// Returns the time at which this candidate stops leading unless it renews the Lease.
+    fn expiry(&self) -> Option<Instant> {
         self.candidate.leads_until().map(Instant::from_std)
     }
 
@@ -156,31 +164,35 @@ impl Election {
         self.write(|lease| lease.spec = Some(spec)).await
     }
 
-    /// Whether the Lease is known to be another than before.
+    /// Applies `change` to the Lease and writes it. Returns true if the observed Lease changed.
     async fn write(&mut self, change: impl FnOnce(&mut Lease)) -> bool {
         let mut lease = self.known.clone().unwrap_or_default();
         lease.metadata.name = Some(self.name.clone());
         change(&mut lease);
         let sent = Instant::now();
-        // Leadership ends by the clock, not when the API server says so.
-        let (longest, ends) = (sent + WRITE_TIMEOUT, self.ends());
-        let deadline = ends
-            .filter(|ends| *ends > sent)
-            .map_or(longest, |ends| ends.min(longest));
-        let answer = timeout_at(deadline, send(&self.api, &self.name, &lease)).await;
-        match answer.map_err(WriteError::from).and_then(|it| Ok(it?)) {
-            Ok((lease, is_ours)) => {
+        // Leadership expires by the local clock, so do not wait for the API server beyond that
+        // time.
+        let (latest, expiry) = (sent + WRITE_TIMEOUT, self.expiry());
+        let deadline = expiry
+            .filter(|expiry| *expiry > sent)
+            .map_or(latest, |expiry| expiry.min(latest));
+        let response = timeout_at(deadline, send(&self.api, &self.name, &lease)).await;
+        match response
+            .map_err(WriteError::from)
+            .and_then(|result| Ok(result?))
+        {
+            Ok((lease, is_written)) => {
                 self.pause = None;
-                let changed = self.learn(lease);
-                if is_ours && self.holds() {
+                let changed = self.observe(lease);
+                if is_written && self.holds() {
                     self.candidate.renewed(sent.into_std());
                 }
                 changed
             }
             Err(error) => {
                 let (error, name) = (chain(&error), &self.name);
-                tracing::warn!(error, name, "cannot write the Lease; retrying");
-                self.pause = Some(Instant::now() + RETRY);
+                tracing::warn!(error, name, "failed to write Lease; retrying");
+                self.pause = Some(Instant::now() + RETRY_DELAY);
                 false
             }
         }
@@ -188,14 +200,15 @@ impl Election {
 
     fn handle_event(&mut self, event: Event<Lease>) -> bool {
         match event {
-            Event::Reset(leases) => self.learn(leases.into_iter().next()),
-            Event::Apply(lease) => self.learn(Some(lease)),
-            Event::Delete(_) => self.learn(None),
+            Event::Reset(leases) => self.observe(leases.into_iter().next()),
+            Event::Apply(lease) => self.observe(Some(lease)),
+            Event::Delete(_) => self.observe(None),
         }
     }
 
-    /// What a watch tells may be older than what a write answered.
-    fn learn(&mut self, lease: Option<Lease>) -> bool {
+    /// Records the observed state of the Lease, and returns true if the state changed. Ignores
+    /// stale versions, because a watch event may be older than the response to a write.
+    fn observe(&mut self, lease: Option<Lease>) -> bool {
         if let (Some(known), Some(lease)) = (&self.known, &lease)
             && version(lease) < version(known)
             && known.metadata.uid == lease.metadata.uid
@@ -210,8 +223,8 @@ impl Election {
     }
 }
 
-/// The Lease as it is now, and whether it is what was sent. If somebody else wrote first, it is
-/// his.
+/// Creates or replaces the Lease. Returns the current Lease and a flag that is true if the write
+/// succeeded. The flag is false if another client wrote or deleted the Lease first.
 async fn send(
     api: &Api<Lease>,
     name: &str,

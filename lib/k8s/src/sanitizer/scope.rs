@@ -1,6 +1,6 @@
-//! Locates the timestamp fields of Kubernetes in a response of the API server.
+//! Locates Kubernetes timestamp fields in API server responses.
 
-/// The name suffixes of all `Time` and `MicroTime` fields in `k8s-openapi` and in our CRDs.
+/// The name suffixes of all `Time` and `MicroTime` fields in `k8s-openapi` and in Trilby's CRDs.
 const TIME_SUFFIXES: [&[u8]; 8] = [
     b"Time",
     b"Timestamp",
@@ -12,15 +12,15 @@ const TIME_SUFFIXES: [&[u8]; 8] = [
     b"notBefore",
 ];
 
-/// The part of a Kubernetes object that a JSON value belongs to. The items of an array have the
-/// scope of the array.
+/// Identifies which part of a Kubernetes object contains a JSON value. The items of an array have
+/// the same scope as the array.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Scope {
     /// An object, a template of an object, a list or a watch event.
     Object,
     /// An `ObjectMeta`, or an entry of its `managedFields`.
     Metadata,
-    /// A spec, or a part of it that leads to a template or a timestamp.
+    /// A spec, or one of its nested fields if that field can contain a template or a timestamp.
     Spec,
     /// A status, or any part of it.
     Status,
@@ -33,7 +33,8 @@ pub(super) enum Scope {
 // === impl Scope ===
 
 impl Scope {
-    /// Returns the scope of the field `name` of a JSON object in this scope.
+    /// Returns the scope of the field `name`. `self` is the scope of the JSON object that contains
+    /// the field.
     pub(super) fn field(self, name: &[u8]) -> Self {
         match (self, name) {
             (Self::Opaque, _) => Self::Opaque,

@@ -23,7 +23,8 @@ fn sanitized(body: &str) -> String {
     output
 }
 
-/// Builds an object with `value` at a dot-separated path, in which `[]` is an array.
+/// Builds a JSON object that has `value` at the dot-separated `path`. In the path, `[]` stands for
+/// an array.
 fn at(path: &str, value: &str) -> Value {
     path.rsplit('.')
         .fold(json!(value), |inner, name| match name {

@@ -1,7 +1,9 @@
-//! What `OpenFunction`'s annotations ask for (there: `pkg/core/serving/common/common.go`).
+//! Interprets the annotations that `OpenFunction` uses to configure Dapr (`OpenFunction`:
+//! `pkg/core/serving/common/common.go`).
 //!
-//! `OpenFunction` writes the annotations of a Function's serving on the pods of the function and,
-//! where the function shares its daprd ("standalone"), on those of a proxy beside that daprd.
+//! `OpenFunction` copies the annotations from a Function's `spec.serving` to the function's pods.
+//! In "standalone" mode, the function's pods share a daprd that runs in separate proxy pods.
+//! `OpenFunction` copies the annotations to those proxy pods too.
 
 use std::collections::BTreeMap;
 
@@ -10,30 +12,31 @@ use serde_json::Value;
 
 use super::Mode;
 
-/// "false" is no, and everything else yes.
+/// Annotation that enables Dapr for a function. Every value except "false" enables it.
 pub const ENABLE: &str = "openfunction.io/enable-dapr";
-/// `standalone`, as if absent, or `sidecar`.
+/// Annotation that selects how a function gets daprd: `standalone` (the default) or `sidecar`.
 pub const SERVICE_MODE: &str = "openfunction.io/dapr-service-mode";
-/// Label of all that `OpenFunction` makes for a function's pods.
+/// Label on every object that `OpenFunction` creates to serve a function.
 pub const SERVING: &str = "openfunction.io/serving";
-/// Label of the proxies that `OpenFunction` makes; they have sidecars.
+/// Label on the proxy pods that `OpenFunction` creates. These pods have sidecars.
 const PROXY: &str = "openfunction.io/proxy";
 
-/// As if [`SERVICE_MODE`] were absent.
+/// The default value of [`SERVICE_MODE`].
 pub const STANDALONE: &str = "standalone";
 
-/// What Dapr has to do with a function by itself, in its serving.
-const PARTS: [&str; 4] = ["/triggers/dapr", "/triggers/inputs", "/outputs", "/states"];
+/// JSON pointers into a Function's `spec.serving`. A function that sets one of these fields uses
+/// Dapr.
+const DAPR_FIELDS: [&str; 4] = ["/triggers/dapr", "/triggers/inputs", "/outputs", "/states"];
 
-/// Variables of a function's container that tell the function's name.
+/// Environment variables of a function's container that contain the function's name.
 pub const FUNCTION_CONTEXTS: [&str; 2] = ["FUNC_CONTEXT", "FUNC_CONTEXT_V1BETA2"];
 
-/// What a pod says of itself as a function.
+/// The Dapr settings in the `OpenFunction` annotations of a pod.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Function {
-    /// Its mode, if it wants Dapr at all.
+    /// The requested mode, or `None` if the annotations do not request Dapr.
     pub(crate) mode: Option<Mode>,
-    /// Whether [`ENABLE`] says yes.
+    /// True if [`ENABLE`] is set and is not "false".
     pub(crate) enabled: bool,
 }
 
@@ -42,28 +45,32 @@ struct Context {
     name: String,
 }
 
-/// Whether `OpenFunction` made the pod for a function; then it decided about `dapr.io/enabled`.
-pub(crate) fn is_served(has_label: impl Fn(&str) -> bool) -> bool {
+/// Returns true if `OpenFunction` created the pod for a function. On such a pod, the
+/// `dapr.io/enabled` annotation comes from `OpenFunction`, not from the user.
+pub(crate) fn is_function_pod(has_label: impl Fn(&str) -> bool) -> bool {
     has_label(SERVING)
 }
 
-/// Whether it is a proxy of `OpenFunction`'s.
+/// Returns true if the pod is an `OpenFunction` proxy.
 pub(crate) fn is_proxy(has_label: impl Fn(&str) -> bool) -> bool {
     has_label(PROXY)
 }
 
-/// The app-id of a function without an annotation for it. `context` is the value of one of
-/// [`FUNCTION_CONTEXTS`]; none if that is no JSON object with a name.
+/// Derives the app ID of a function that has no app ID annotation. `context` is the value of one of
+/// the [`FUNCTION_CONTEXTS`] variables. Returns `None` unless `context` is a JSON object with a
+/// non-empty name.
 pub fn function_app_id(context: &str, namespace: &str) -> Option<String> {
     let context: Context = serde_json::from_str(context).ok()?;
     Some(format!("{}-{namespace}", context.name)).filter(|_| !context.name.is_empty())
 }
 
-/// Whether the serving of a Function has to do with Dapr: [`ENABLE`] decides, or else what it uses.
+/// Returns true if a Function uses Dapr, given its `spec.serving`. If the [`ENABLE`] annotation is
+/// set, it determines the result. Otherwise, the function uses Dapr if it has a Dapr trigger,
+/// input, output or state store.
 pub fn wants_dapr(serving: &Value) -> bool {
     match serving["annotations"].get(ENABLE) {
-        Some(said) => said != "false",
-        None => PARTS.iter().any(|part| has(serving, part)),
+        Some(value) => value != "false",
+        None => DAPR_FIELDS.iter().any(|part| has(serving, part)),
     }
 }
 
@@ -78,7 +85,8 @@ fn has(serving: &Value, part: &str) -> bool {
 // === impl Function ===
 
 impl Function {
-    /// None for a pod that has neither annotation.
+    /// Reads the `OpenFunction` annotations of a pod. Returns `None` if neither [`ENABLE`] nor
+    /// [`SERVICE_MODE`] is set.
     pub(crate) fn read(annotations: &BTreeMap<String, String>) -> Option<Self> {
         let enable = annotations.get(ENABLE).map(String::as_str);
         let service = annotations.get(SERVICE_MODE).map(String::as_str);

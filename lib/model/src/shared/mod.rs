@@ -1,8 +1,8 @@
 //! Names and modes of shared instances. A shared instance is a daprd that runs in its own pods and
 //! serves all pods of an app.
 //!
-//! The names of an instance's objects depend only on the app ID (see [`Names`]), so the injector
-//! can bind pods before their instance exists.
+//! The names of an instance's objects depend only on the app ID (see [`Names`]). The injector can
+//! therefore configure pods to use an instance that does not exist yet.
 
 pub(crate) mod function;
 mod mode;
@@ -16,34 +16,39 @@ pub use mode::{MODE, Mode, ModeError};
 pub use modes::Modes;
 pub use names::Names;
 
-/// Label of bound pods: the app-id of their instance.
+/// Label on pods that are bound to a shared instance. The value is the instance's app ID.
 pub const BOUND_TO: &str = "trilby.dev/bound-to";
-/// Label of pods that have a sidecar.
+/// Label on pods that have an injected sidecar.
 pub const SIDECAR_INJECTED: &str = "dapr.io/sidecar-injected";
-/// Label of an instance's pods and of all its objects: the app-id.
+/// Label on the pods and all other objects of a shared instance. The value is the app ID.
 pub const INSTANCE: &str = "trilby.dev/instance";
 
-/// Annotation: the Secret, of type `kubernetes.io/tls`, by which an instance speaks TLS at its
-/// [`HTTP_PORT`] and [`GRPC_PORT`]. Sidecars are reached on loopback, where it has no effect.
+/// Annotation that enables TLS on a shared instance's [`HTTP_PORT`] and [`GRPC_PORT`]. The value is
+/// the name of a `kubernetes.io/tls` Secret. The annotation has no effect on sidecars, because apps
+/// reach them over loopback.
 pub const API_TLS_SECRET: &str = "trilby.dev/api-tls-secret";
 
-/// Annotation of an instance's pods: changes when daprd has to ask the app anew.
+/// Annotation on the pods of a shared instance that holds the revision of the app's configuration.
+/// The revision changes whenever daprd must query the app again.
 pub const APP_REVISION: &str = "trilby.dev/app-revision";
 
-/// Key of an instance's Secret: the token that new pods get as `DAPR_API_TOKEN`.
+/// Key in a shared instance's Secret. It holds the API token that new pods receive as
+/// `DAPR_API_TOKEN`.
 pub const TOKEN: &str = "token";
-/// Key of an instance's Secret: all tokens that are still good, one a line.
+/// Key in a shared instance's Secret. It holds all API tokens that are still valid, one per line.
 pub const ACCEPTED: &str = "accepted";
-/// Key of an instance's Secret: the token that daprd shows to the app, `APP_API_TOKEN`.
+/// Key in a shared instance's Secret. It holds the token that daprd sends to the app
+/// (`APP_API_TOKEN`).
 pub const APP_TOKEN: &str = "app-token";
 
-/// Port for apps in front of daprd's HTTP API.
+/// Port on which a shared instance serves daprd's HTTP API to apps.
 pub const HTTP_PORT: u16 = 3500;
-/// Port for apps in front of daprd's gRPC API.
+/// Port on which a shared instance serves daprd's gRPC API to apps.
 pub const GRPC_PORT: u16 = 50001;
-/// Port of the proxy's metrics; daprd's are on its own port.
+/// Port of the proxy's metrics endpoint. daprd serves its metrics on a separate port.
 pub const PROXY_METRICS_PORT: u16 = 9091;
-/// Port of the proxy's health, on the pod's address.
+/// Port of the proxy's health endpoints, on the pod IP.
 pub const PROXY_HEALTH_PORT: u16 = 3511;
-/// Port that daprd takes for the app's, on loopback.
+/// Loopback port on which the proxy receives daprd's calls to the app. daprd uses this port as its
+/// app port.
 pub const FORWARDER_PORT: u16 = 3510;

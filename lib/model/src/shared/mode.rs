@@ -1,27 +1,29 @@
-//! How the pods of a workload get their daprd.
+//! Deployment modes: daprd runs as a sidecar or as a shared instance.
 
 use std::{fmt, str::FromStr};
 
 use crate::quoted;
 
-/// The annotation that says it: of a pod, of its namespace, or of the cluster's defaults.
+/// Annotation that selects the [`Mode`]. It can be set on a pod, on a namespace, or in the cluster
+/// defaults.
 pub const MODE: &str = "trilby.dev/mode";
 
-/// How the pods of a workload get their daprd.
+/// Determines where daprd runs for the pods of a workload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Mode {
-    /// One in each pod.
+    /// Each pod has its own daprd sidecar.
     Sidecar,
-    /// Replicas that all pods of the app share.
+    /// All pods of the app share the replicas of one daprd Deployment.
     SharedDeployment,
-    /// One on each node, for the app's pods there.
+    /// Each node runs one daprd, which serves the app's pods on that node.
     SharedDaemonSet,
 }
 
-/// A text that is no mode. The message is shown to the user.
+/// Error for an unknown mode value. The message is shown to the user.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{MODE}: {} is not known; write \"sidecar\", \"shared-deployment\" or \"shared-daemonset\"",
+    "{MODE}: {} is not a valid mode; use \"sidecar\", \"shared-deployment\" or \
+     \"shared-daemonset\"",
     quoted(.0)
 )]
 pub struct ModeError(pub String);
@@ -29,10 +31,10 @@ pub struct ModeError(pub String);
 // === impl Mode ===
 
 impl Mode {
-    /// All of them.
+    /// All modes.
     pub const ALL: [Self; 3] = [Self::Sidecar, Self::SharedDeployment, Self::SharedDaemonSet];
 
-    /// As the annotation spells it.
+    /// Returns the annotation value for this mode.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Sidecar => "sidecar",
@@ -41,7 +43,7 @@ impl Mode {
         }
     }
 
-    /// Whether daprd is elsewhere.
+    /// Returns true if daprd runs in a shared instance instead of in the app's pods.
     pub const fn is_shared(self) -> bool {
         !matches!(self, Self::Sidecar)
     }
@@ -67,19 +69,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reads_what_it_writes() {
+    fn round_trips_through_string() {
         for mode in Mode::ALL {
             assert_eq!(mode.to_string().parse(), Ok(mode));
         }
     }
 
     #[test]
-    fn names_key_value_and_remedy() {
+    fn error_names_key_value_and_remedy() {
         let error = "Shared".parse::<Mode>().unwrap_err().to_string();
         assert_eq!(
             error,
-            "trilby.dev/mode: \"Shared\" is not known; write \"sidecar\", \"shared-deployment\" or \
-             \"shared-daemonset\""
+            "trilby.dev/mode: \"Shared\" is not a valid mode; use \"sidecar\", \
+             \"shared-deployment\" or \"shared-daemonset\""
         );
     }
 }

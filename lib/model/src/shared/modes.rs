@@ -1,10 +1,10 @@
-//! What mode a workload has, where its template may leave that to its namespace or the cluster.
+//! Resolves the mode of a workload from its pod template, its namespace and the cluster default.
 
 use std::collections::BTreeMap;
 
 use super::{Mode, ModeError};
 
-/// What namespaces and the cluster say about the modes of workloads that say nothing.
+/// The default modes of the cluster and of namespaces, for workloads that do not set a mode.
 #[derive(Clone, Debug, Default)]
 pub struct Modes {
     cluster: Option<String>,
@@ -14,7 +14,7 @@ pub struct Modes {
 // === impl Modes ===
 
 impl Modes {
-    /// What the cluster says.
+    /// Creates a set of default modes that contains only the cluster-wide mode.
     pub fn new(cluster: Option<String>) -> Self {
         Self {
             cluster,
@@ -22,7 +22,7 @@ impl Modes {
         }
     }
 
-    /// Takes note of what a namespace says. Answers whether that is news.
+    /// Sets or clears the default mode of a namespace. Returns true if the value changed.
     pub fn set(&mut self, namespace: &str, mode: Option<String>) -> bool {
         match mode {
             Some(mode) => self.namespaces.insert(namespace.into(), mode.clone()) != Some(mode),
@@ -30,28 +30,30 @@ impl Modes {
         }
     }
 
-    /// What a namespace says.
-    pub fn says(&self, namespace: &str) -> Option<&str> {
+    /// Returns the default mode of a namespace as written in its annotation, if it has one.
+    pub fn namespace_mode(&self, namespace: &str) -> Option<&str> {
         self.namespaces.get(namespace).map(String::as_str)
     }
 
-    /// The namespaces that say something.
+    /// Returns the namespaces that have a default mode.
     pub fn namespaces(&self) -> impl Iterator<Item = &str> {
         self.namespaces.keys().map(|namespace| &**namespace)
     }
 
-    /// The mode of a workload; the first of template, namespace and cluster that says anything
-    /// decides, also if it makes no sense.
+    /// Returns the mode of a workload. The mode comes from the first of these places that sets one:
+    /// the pod template, the namespace, the cluster default. An invalid value is an error and
+    /// causes no fallback.
     ///
     /// # Errors
     ///
-    /// If what it says is no mode.
-    pub fn of(&self, namespace: &str, said: Option<&str>) -> Result<Mode, ModeError> {
+    /// Fails if the selected value is not a valid mode.
+    pub fn of(&self, namespace: &str, template_mode: Option<&str>) -> Result<Mode, ModeError> {
         let inherited = || {
             let namespace = self.namespaces.get(namespace);
             namespace.or(self.cluster.as_ref()).map(String::as_str)
         };
-        said.or_else(inherited)
+        template_mode
+            .or_else(inherited)
             .map_or(Ok(Mode::Sidecar), str::parse)
     }
 }
@@ -72,10 +74,10 @@ mod tests {
         Ok(Mode::SharedDaemonSet)
     )]
     #[case::template(None, Some("shared-daemonset"), Some("sidecar"), Ok(Mode::Sidecar))]
-    #[case::mistake(
+    #[case::invalid(
         None, Some("sidecar"), Some("Shared"), Err(ModeError("Shared".to_owned()))
     )]
-    fn the_nearest_decides(
+    fn most_specific_mode_takes_precedence(
         #[case] cluster: Option<&str>,
         #[case] namespace: Option<&str>,
         #[case] template: Option<&str>,
@@ -87,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn only_news_are_news() {
+    fn set_returns_true_only_on_change() {
         let mut modes = Modes::default();
         assert!(!modes.set("shop", None));
         assert!(modes.set("shop", Some("sidecar".to_owned())));

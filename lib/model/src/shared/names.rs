@@ -1,14 +1,14 @@
-//! The names of an instance's objects.
+//! Names of the Kubernetes objects that make up a shared instance.
 
 use super::{GRPC_PORT, HTTP_PORT};
 use crate::{AppIdError, app_id};
 
-/// Longest name of an object here: a DNS label, as Services need it.
-const LONGEST_NAME: usize = 63;
+/// Maximum length of an object name. Service names must be DNS labels.
+const MAX_NAME_LEN: usize = 63;
 const TOKEN_SECRET: &str = "-shared-token";
 
-/// The names of one instance's objects, all in the app's namespace. They differ from each other
-/// and fit the 63 characters of a DNS label.
+/// The names of a shared instance's Kubernetes objects. All these objects are in the app's
+/// namespace. The names are distinct, and each fits into the 63 characters of a DNS label.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Names {
     app_id: String,
@@ -17,62 +17,65 @@ pub struct Names {
 // === impl Names ===
 
 impl Names {
-    /// Most characters of an app-id with a shared instance.
-    pub const LONGEST_APP_ID: usize = LONGEST_NAME - TOKEN_SECRET.len();
+    /// Maximum length of the app ID of a shared instance, in characters.
+    pub const MAX_APP_ID_LEN: usize = MAX_NAME_LEN - TOKEN_SECRET.len();
 
-    /// The names for `app_id`.
+    /// Validates `app_id` and returns the object names for its shared instance.
     ///
     /// # Errors
-    /// The app-id is empty, too long, or makes no name and label value. The message names
-    /// annotation, value and remedy.
+    /// Fails if the app ID is empty, is too long, or is not valid in a Service name or as a label
+    /// value. The message names the annotation, the value and the remedy.
     pub fn of(app_id: &str) -> Result<Self, AppIdError> {
         if app_id.is_empty() {
             return Err(AppIdError::MissingForShared);
         }
-        app_id::check(app_id, Self::LONGEST_APP_ID)?;
+        app_id::check(app_id, Self::MAX_APP_ID_LEN)?;
         if app_id.ends_with('-') {
-            return Err(AppIdError::Label(app_id.into()));
+            return Err(AppIdError::InvalidLabelValue(app_id.into()));
         }
         Ok(Self {
             app_id: app_id.into(),
         })
     }
 
-    /// The app-id.
+    /// Returns the app ID of the shared instance.
     pub fn app_id(&self) -> &str {
         &self.app_id
     }
 
-    /// The workload, its `ServiceAccount`, `Role`, `RoleBinding`, `NetworkPolicy`,
-    /// `PodDisruptionBudget` and `HorizontalPodAutoscaler`, and the Service by which the app's pods
-    /// reach it.
+    /// Returns the name of the instance's Deployment or `DaemonSet`. The instance's
+    /// `ServiceAccount`, `Role`, `RoleBinding`, `NetworkPolicy`, `PodDisruptionBudget` and
+    /// `HorizontalPodAutoscaler` have the same name. The Service through which the app's pods reach
+    /// the instance also has this name.
     pub fn instance(&self) -> String {
         format!("{}-shared", self.app_id)
     }
 
-    /// The headless Service over the app's pods.
+    /// Returns the name of the headless Service that selects the app's pods.
     pub fn app_service(&self) -> String {
         format!("{}-shared-app", self.app_id)
     }
 
-    /// The Secret of the tokens.
+    /// Returns the name of the Secret that holds the instance's tokens.
     pub fn token_secret(&self) -> String {
         format!("{}{TOKEN_SECRET}", self.app_id)
     }
 
-    /// The headless Service over the instance's pods by which other apps' daprds reach it, as for
-    /// an app with sidecars (Dapr: `pkg/operator/handlers/dapr_handler.go`).
+    /// Returns the name of the instance's headless Service. The daprd processes of other apps use
+    /// this Service to reach the instance. The name is the same as for an app with sidecars (Dapr:
+    /// `pkg/operator/handlers/dapr_handler.go`).
     pub fn dapr_service(&self) -> String {
         format!("{}-dapr", self.app_id)
     }
 
-    /// The host by which the app's pods reach the instance; `domain` is the cluster's.
+    /// Returns the host name that the app's pods use to reach the instance. `domain` is the
+    /// cluster's DNS domain.
     pub fn host(&self, namespace: &str, domain: &str) -> String {
         format!("{}.{namespace}.svc.{domain}", self.instance())
     }
 
-    /// The URLs by which the app's pods reach the instance's HTTP and gRPC APIs; `tls` is whether
-    /// it speaks TLS at them.
+    /// Returns the URLs of the instance's HTTP and gRPC APIs, in that order. `tls` is true if the
+    /// instance serves these APIs over TLS.
     pub fn endpoints(&self, namespace: &str, domain: &str, tls: bool) -> [String; 2] {
         let host = self.host(namespace, domain);
         let scheme = if tls { "https" } else { "http" };
@@ -89,8 +92,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn differ_and_fit_a_label() {
-        let app_id = "a".repeat(Names::LONGEST_APP_ID);
+    fn names_are_distinct_and_fit_a_dns_label() {
+        let app_id = "a".repeat(Names::MAX_APP_ID_LEN);
         let names = Names::of(&app_id).unwrap();
         let all = [
             names.instance(),
@@ -104,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn are_the_documented_ones() {
+    fn names_match_the_documentation() {
         let names = Names::of("checkout").unwrap();
         assert_eq!(names.app_id(), "checkout");
         assert_eq!(names.instance(), "checkout-shared");
@@ -117,13 +120,13 @@ mod tests {
 
     #[rstest]
     #[case::missing("", "is missing")]
-    #[case::too_long(&"a".repeat(51), "it has 51 characters, and 50 are the most")]
+    #[case::too_long(&"a".repeat(51), "it has 51 characters, but the maximum is 50")]
     #[case::upper("App", "lower case")]
     #[case::dot("a.b", "lower case")]
     #[case::trailing_dash("a-", "end with a letter or digit")]
-    fn refuses_with_a_remedy(#[case] app_id: &str, #[case] says: &str) {
+    fn rejects_invalid_app_id_with_a_remedy(#[case] app_id: &str, #[case] expected: &str) {
         let text = Names::of(app_id).unwrap_err().to_string();
-        assert!(text.contains(says), "{text}");
+        assert!(text.contains(expected), "{text}");
         assert!(text.starts_with("dapr.io/app-id"), "{text}");
         assert!(text.ends_with("set dapr.io/app-id") || text.ends_with("change dapr.io/app-id"));
     }

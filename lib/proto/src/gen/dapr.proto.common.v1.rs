@@ -15,7 +15,7 @@ pub struct InvokeResponse {
     #[prost(string, tag = "2")]
     pub content_type: ::prost::alloc::string::String,
 }
-/// What becomes of a job that its app did not accept.
+/// The retry policy for a job that its app failed to handle.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct JobFailurePolicy {
     #[prost(oneof = "job_failure_policy::Policy", tags = "1, 2")]
@@ -37,7 +37,7 @@ pub struct JobFailurePolicyDrop {}
 pub struct JobFailurePolicyConstant {
     #[prost(message, optional, tag = "1")]
     pub interval: ::core::option::Option<::prost_types::Duration>,
-    /// Absent for no end.
+    /// Maximum number of retries. Unlimited if unset.
     #[prost(uint32, optional, tag = "2")]
     pub max_retries: ::core::option::Option<u32>,
 }

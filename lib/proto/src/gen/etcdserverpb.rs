@@ -25,17 +25,17 @@ pub struct KeyValue {
     #[prost(int64, tag = "6")]
     pub lease: i64,
 }
-/// In ascending order of keys, unless asked for another.
+/// Reads a range of keys. Results are in ascending key order by default.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RangeRequest {
     #[prost(bytes = "bytes", tag = "1")]
     pub key: ::prost::bytes::Bytes,
-    /// Exclusive; absent for the one key.
+    /// Exclusive end of the range. If empty, only `key` is read.
     #[prost(bytes = "bytes", tag = "2")]
     pub range_end: ::prost::bytes::Bytes,
     #[prost(int64, tag = "3")]
     pub limit: i64,
-    /// 0 for the newest.
+    /// The revision to read at, or 0 for the latest.
     #[prost(int64, tag = "4")]
     pub revision: i64,
     #[prost(enumeration = "range_request::SortOrder", tag = "5")]
@@ -140,7 +140,7 @@ pub struct RangeResponse {
     pub header: ::core::option::Option<ResponseHeader>,
     #[prost(message, repeated, tag = "2")]
     pub kvs: ::prost::alloc::vec::Vec<KeyValue>,
-    /// Whether the limit left any out.
+    /// True if `limit` excluded some keys in the range.
     #[prost(bool, tag = "3")]
     pub more: bool,
     #[prost(int64, tag = "4")]
@@ -166,7 +166,7 @@ pub struct DeleteRangeRequest {
     pub key: ::prost::bytes::Bytes,
     #[prost(bytes = "bytes", tag = "2")]
     pub range_end: ::prost::bytes::Bytes,
-    /// Whether the answer has what is deleted.
+    /// If true, the response includes the deleted key-value pairs.
     #[prost(bool, tag = "3")]
     pub prev_kv: bool,
 }
@@ -354,7 +354,7 @@ pub struct CompactionRequest {
     /// The oldest revision that remains readable.
     #[prost(int64, tag = "1")]
     pub revision: i64,
-    /// Whether the response waits until the old revisions are removed from the file.
+    /// If true, the response is delayed until the old revisions are removed from the database file.
     #[prost(bool, tag = "2")]
     pub physical: bool,
 }
@@ -382,13 +382,13 @@ pub struct WatchCreateRequest {
     pub key: ::prost::bytes::Bytes,
     #[prost(bytes = "bytes", tag = "2")]
     pub range_end: ::prost::bytes::Bytes,
-    /// Inclusive.
+    /// The first revision to watch, inclusive.
     #[prost(int64, tag = "3")]
     pub start_revision: i64,
-    /// An empty response now and then, if nothing happens.
+    /// If true, etcd periodically sends an empty response while there are no events.
     #[prost(bool, tag = "4")]
     pub progress_notify: bool,
-    /// Whether events have what was there before.
+    /// If true, each event includes the previous key-value pair.
     #[prost(bool, tag = "6")]
     pub prev_kv: bool,
 }
@@ -402,7 +402,7 @@ pub struct WatchResponse {
     pub created: bool,
     #[prost(bool, tag = "4")]
     pub canceled: bool,
-    /// Set if the start revision is gone already.
+    /// Set if the start revision has already been compacted.
     #[prost(int64, tag = "5")]
     pub compact_revision: i64,
     #[prost(string, tag = "6")]
@@ -460,10 +460,10 @@ pub mod event {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LeaseGrantRequest {
-    /// Seconds.
+    /// The requested time to live, in seconds.
     #[prost(int64, tag = "1")]
     pub ttl: i64,
-    /// 0 to have one chosen.
+    /// The requested lease ID, or 0 to let etcd choose one.
     #[prost(int64, tag = "2")]
     pub id: i64,
 }
@@ -499,7 +499,7 @@ pub struct LeaseKeepAliveResponse {
     pub header: ::core::option::Option<ResponseHeader>,
     #[prost(int64, tag = "2")]
     pub id: i64,
-    /// Seconds; 0 if the lease is gone.
+    /// The new time to live in seconds, or 0 if the lease no longer exists.
     #[prost(int64, tag = "3")]
     pub ttl: i64,
 }
@@ -513,10 +513,10 @@ pub struct StatusResponse {
     pub version: ::prost::alloc::string::String,
     #[prost(int64, tag = "3")]
     pub db_size: i64,
-    /// Member id; 0 for none.
+    /// The member ID of the leader, or 0 if there is none.
     #[prost(uint64, tag = "4")]
     pub leader: u64,
-    /// Alarms, such as that there is no space left.
+    /// Active alarms, such as NOSPACE.
     #[prost(string, repeated, tag = "8")]
     pub errors: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(int64, tag = "9")]
@@ -546,7 +546,7 @@ pub struct MoveLeaderResponse {
 pub struct AlarmRequest {
     #[prost(enumeration = "alarm_request::AlarmAction", tag = "1")]
     pub action: i32,
-    /// 0 for all members, where they are asked for.
+    /// The member that the alarm belongs to. With GET, 0 selects all members.
     #[prost(uint64, tag = "2")]
     pub member_id: u64,
     #[prost(enumeration = "AlarmType", tag = "3")]
@@ -626,15 +626,15 @@ pub struct AuthenticateResponse {
 pub struct Member {
     #[prost(uint64, tag = "1")]
     pub id: u64,
-    /// Empty for one that was added and has never started.
+    /// The member's name. Empty if the member was added but has never started.
     #[prost(string, tag = "2")]
     pub name: ::prost::alloc::string::String,
     #[prost(string, repeated, tag = "3")]
     pub peer_ur_ls: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Empty for one that has never started.
+    /// The member's client URLs. Empty if the member has never started.
     #[prost(string, repeated, tag = "4")]
     pub client_ur_ls: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// A learner receives the log, but does not vote and does not count towards the quorum.
+    /// A learner receives the Raft log, but does not vote and does not count toward the quorum.
     #[prost(bool, tag = "5")]
     pub is_learner: bool,
 }
@@ -677,7 +677,7 @@ pub struct MemberRemoveResponse {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MemberListRequest {
-    /// Whether a quorum has to confirm the list.
+    /// If true, a quorum must confirm the member list.
     #[prost(bool, tag = "1")]
     pub linearizable: bool,
 }

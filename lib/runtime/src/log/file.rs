@@ -1,5 +1,5 @@
-//! A log file that is moved aside when it gets too large. The crates that do this bring `chrono`,
-//! a second calendar.
+//! A log file with size-based rotation. Existing log rotation crates would add a dependency on
+//! `chrono`, although Trilby already uses `jiff` for dates.
 
 use std::{
     fs::{self, File, OpenOptions},
@@ -15,13 +15,15 @@ use super::LogError;
 use crate::Flags;
 
 const MB: u64 = 1024 * 1024;
-/// Used if another limit is set.
+/// Default size at which a log file is rotated, in bytes. Applies if `--log-file-max-size` is unset
+/// but another rotation flag is set.
 const DEFAULT_SIZE: u64 = 100 * MB;
 const DAY: Duration = Duration::from_hours(24);
-/// Sorts by time, and is legal in file names everywhere.
-const ASIDE: &str = "%Y-%m-%dT%H-%M-%S.%3f";
+/// Timestamp format in the names of rotated files. It sorts chronologically and is valid in file
+/// names on all platforms.
+const ROTATED_TIME_FORMAT: &str = "%Y-%m-%dT%H-%M-%S.%3f";
 
-/// A limit of 0 is none.
+/// Log rotation settings. A limit of 0 means unlimited.
 #[derive(Clone, Copy, Debug, Default)]
 struct Limits {
     bytes: u64,
@@ -30,7 +32,7 @@ struct Limits {
     gzip: bool,
 }
 
-/// Appends to a file, within limits.
+/// A log file that is opened for appending and rotated according to its [`Limits`].
 #[derive(Debug)]
 pub(super) struct LogFile {
     path: PathBuf,
@@ -53,8 +55,8 @@ impl Limits {
         let days = number("--log-file-max-age", &flags.log_file_max_age)?;
         let limited = gzip || backups.is_some() || days.is_some();
         Ok(Self {
-            bytes: size.map_or(if limited { DEFAULT_SIZE } else { 0 }, |it| {
-                u64::from(it) * MB
+            bytes: size.map_or(if limited { DEFAULT_SIZE } else { 0 }, |megabytes| {
+                u64::from(megabytes) * MB
             }),
             backups: backups.unwrap_or_default() as usize,
             age: DAY * days.unwrap_or_default(),
@@ -64,12 +66,14 @@ impl Limits {
 }
 
 fn number(flag: &'static str, value: &str) -> Result<Option<u32>, LogError> {
-    let wrong = |_| LogError::Number {
+    let invalid = |_| LogError::Number {
         flag,
         value: value.to_owned(),
     };
     let given = Some(value).filter(|value| !value.is_empty());
-    given.map(|value| value.parse().map_err(wrong)).transpose()
+    given
+        .map(|value| value.parse().map_err(invalid))
+        .transpose()
 }
 
 // === impl LogFile ===
@@ -90,19 +94,19 @@ impl LogFile {
         })
     }
 
-    fn move_aside(&mut self) -> io::Result<()> {
-        let time = Timestamp::now().strftime(ASIDE).to_string();
-        let aside = self.path.with_file_name(format!("{}{time}", self.prefix()));
-        fs::rename(&self.path, &aside)?;
+    fn rotate(&mut self) -> io::Result<()> {
+        let time = Timestamp::now().strftime(ROTATED_TIME_FORMAT).to_string();
+        let rotated = self.path.with_file_name(format!("{}{time}", self.prefix()));
+        fs::rename(&self.path, &rotated)?;
         self.file = append(&self.path)?;
         self.written = 0;
         if self.limits.gzip {
-            compress(&aside)?;
+            compress(&rotated)?;
         }
         self.remove_old()
     }
 
-    /// What the names of files that were moved aside begin with.
+    /// Returns the file name prefix of rotated files.
     fn prefix(&self) -> String {
         let name = self.path.file_name().unwrap_or_default();
         format!("{}.", name.to_string_lossy())
@@ -110,18 +114,21 @@ impl LogFile {
 
     fn remove_old(&self) -> io::Result<()> {
         let prefix = self.prefix();
-        let folder = self.path.parent().filter(|it| !it.as_os_str().is_empty());
+        let folder = self
+            .path
+            .parent()
+            .filter(|parent| !parent.as_os_str().is_empty());
         let entries = fs::read_dir(folder.unwrap_or(Path::new(".")))?;
-        let is_ours = |name: &str| name.strip_prefix(&prefix).is_some_and(is_time);
-        let mut aside: Vec<PathBuf> = entries
+        let is_rotated = |name: &str| name.strip_prefix(&prefix).is_some_and(is_time);
+        let mut rotated: Vec<PathBuf> = entries
             .filter_map(|entry| Some(entry.ok()?.path()))
             .filter(|path| {
                 path.file_name()
-                    .is_some_and(|it| is_ours(&it.to_string_lossy()))
+                    .is_some_and(|name| is_rotated(&name.to_string_lossy()))
             })
             .collect();
-        aside.sort_unstable_by(|one, other| other.cmp(one));
-        for (newer, path) in aside.iter().enumerate() {
+        rotated.sort_unstable_by(|one, other| other.cmp(one));
+        for (newer, path) in rotated.iter().enumerate() {
             if self.is_too_many(newer) || self.is_too_old(path) {
                 fs::remove_file(path)?;
             }
@@ -134,20 +141,21 @@ impl LogFile {
     }
 
     fn is_too_old(&self, path: &Path) -> bool {
-        let modified = fs::metadata(path).and_then(|it| it.modified());
+        let modified = fs::metadata(path).and_then(|metadata| metadata.modified());
         let age = modified
             .ok()
-            .and_then(|it| SystemTime::now().duration_since(it).ok());
+            .and_then(|time| SystemTime::now().duration_since(time).ok());
         !self.limits.age.is_zero() && age.is_some_and(|age| age > self.limits.age)
     }
 }
 
 impl Write for LogFile {
-    /// A file that can't be moved aside goes on growing: no line is lost for that.
+    /// Appends a line, rotating the file first if needed. If rotation fails, the file keeps growing
+    /// so that no line is lost.
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         let limit = self.limits.bytes;
         if limit > 0 && self.written > 0 && self.written + line.len() as u64 > limit {
-            let _ = self.move_aside();
+            let _ = self.rotate();
         }
         let written = self.file.write(line)?;
         self.written += written as u64;
@@ -206,13 +214,13 @@ mod tests {
     }
 
     #[test]
-    fn a_full_file_is_moved_aside_and_only_the_newest_are_kept() {
+    fn rotates_full_file_and_keeps_only_newest_backups() {
         let folder = tempfile::tempdir().unwrap();
         let flags = flags(&["--log-file-max-backups=1", "--log-file-compression=gzip"]);
         let mut log = LogFile::open(&folder.path().join("log"), &flags).unwrap();
         assert_eq!(log.limits.bytes, DEFAULT_SIZE);
         log.limits.bytes = 8;
-        fs::write(folder.path().join("log.of-somebody-else"), "").unwrap();
+        fs::write(folder.path().join("log.unrelated"), "").unwrap();
         for line in ["first\n", "second\n", "third\n"] {
             log.write_all(line.as_bytes()).unwrap();
             std::thread::sleep(Duration::from_millis(2));
@@ -230,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn a_limit_that_is_no_number_is_refused_by_name() {
+    fn rejects_non_numeric_limit_and_names_the_flag() {
         let folder = tempfile::tempdir().unwrap();
         let flags = flags(&["--log-file-max-age=week"]);
         let error = LogFile::open(&folder.path().join("log"), &flags).unwrap_err();

@@ -1,14 +1,14 @@
-//! Where log lines go.
+//! Log destinations: stdout, stderr and files.
 
 use std::io::{self, Write};
 
 use super::{LogError, file::LogFile};
 use crate::Flags;
 
-/// Every line goes to each of them.
+/// A writer that copies every log line to all configured destinations.
 pub(super) struct Outputs(Vec<Box<dyn Write + Send>>);
 
-/// Opens what `--log-outputs` and `--log-file` name; stdout if they name nothing.
+/// Opens the destinations in `--log-outputs` and `--log-file`, or stdout if both are empty.
 pub(super) fn open(flags: &Flags) -> Result<Outputs, LogError> {
     let listed = flags.log_outputs.split(',').map(str::trim);
     let file = flags.log_file.iter().map(|path| path.to_string_lossy());
@@ -35,9 +35,13 @@ fn output(name: &str, flags: &Flags) -> Result<Box<dyn Write + Send>, LogError> 
 }
 
 impl Write for Outputs {
-    /// One that fails keeps no line from the others.
+    /// Writes the line to every destination, even if one of them fails.
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        let results: Vec<_> = self.0.iter_mut().map(|one| one.write_all(line)).collect();
+        let results: Vec<_> = self
+            .0
+            .iter_mut()
+            .map(|output| output.write_all(line))
+            .collect();
         results.into_iter().collect::<io::Result<()>>()?;
         Ok(line.len())
     }

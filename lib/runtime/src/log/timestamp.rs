@@ -1,8 +1,9 @@
-//! Times by a layout of Go's time package, which shows how the moment
-//! "Mon Jan 2 15:04:05 2006, 7 hours west of Greenwich" would be written.
+//! Converts Go time layouts to `strftime` formats. A Go layout describes a format by example, using
+//! the fixed reference time `Mon Jan 2 15:04:05 -0700 2006`.
 
-/// Parts of a layout and what `strftime` calls them. Where one begins like another, the longer is
-/// first. Times are in UTC, so that a zone is `Z` where Go writes it so.
+/// Go time layout elements and their `strftime` equivalents. If one element is a prefix of another,
+/// the longer element comes first. Log times are in UTC, so time zone elements map to fixed text
+/// such as `Z`.
 const PARTS: [(&str, &str); 26] = [
     ("2006", "%Y"),
     ("January", "%B"),
@@ -34,7 +35,8 @@ const PARTS: [(&str, &str); 26] = [
 
 const RFC_3339: &str = "2006-01-02T15:04:05.000000000Z07:00";
 
-/// The layout in the language of `strftime`; an empty one is RFC 3339 with nanoseconds.
+/// Converts a Go time layout to a `strftime` format. An empty layout means RFC 3339 with
+/// nanoseconds.
 pub(super) fn format(layout: &str) -> String {
     let mut rest = if layout.is_empty() { RFC_3339 } else { layout };
     let mut format = String::new();
@@ -42,7 +44,7 @@ pub(super) fn format(layout: &str) -> String {
         let part = PARTS.iter().find(|(go, _)| rest.starts_with(go));
         let length = part.map_or(next.len_utf8(), |(go, _)| go.len());
         match part {
-            Some((_, ours)) => format.push_str(ours),
+            Some((_, specifier)) => format.push_str(specifier),
             None if next == '%' => format.push_str("%%"),
             None => format.push(next),
         }
@@ -63,7 +65,7 @@ mod tests {
     #[case::short_fraction("15:04:05.999999999Z07:00", "08:05:09.12Z")]
     #[case::kitchen("03:04PM", "08:05AM")]
     #[case::other_text("at 100%", "at 100%")]
-    fn writes_what_go_would(#[case] layout: &str, #[case] written: &str) {
+    fn formats_like_go(#[case] layout: &str, #[case] written: &str) {
         let time: Timestamp = "2026-12-17T08:05:09.12Z".parse().unwrap();
         assert_eq!(time.strftime(&super::format(layout)).to_string(), written);
     }

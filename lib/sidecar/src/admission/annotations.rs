@@ -1,5 +1,4 @@
-//! What the annotations of a pod that is to have Dapr come to, together with those of its
-//! namespace.
+//! Interprets the opt-in and mode annotations of a pod and its namespace.
 
 use trilby_config::truthy;
 use trilby_model::{
@@ -8,43 +7,46 @@ use trilby_model::{
 };
 
 use super::Denial;
-use crate::{Defaults, SidecarConfig, Source, Warning, pod::Metadata};
+use crate::{Defaults, SettingOrigin, SidecarConfig, Warning, pod::Metadata};
 
-/// The mode of a pod by itself, or else by its namespace, or else by the cluster.
+/// Returns the pod's deployment mode and the place where the mode was set. The order of precedence
+/// is pod, namespace, cluster.
 pub(super) fn mode(
-    own: Option<&str>,
+    pod_mode: Option<&str>,
     config: &SidecarConfig,
     namespace: &Defaults,
-) -> Result<(Mode, Source), Denial> {
+) -> Result<(Mode, SettingOrigin), Denial> {
     let places = [
-        (own, Source::Pod),
-        (namespace.get(MODE), Source::Namespace),
-        (config.defaults.get(MODE), Source::Cluster),
+        (pod_mode, SettingOrigin::Pod),
+        (namespace.get(MODE), SettingOrigin::Namespace),
+        (config.defaults.get(MODE), SettingOrigin::Cluster),
     ];
-    let said = places
+    let first_set = places
         .into_iter()
-        .find_map(|(mode, place)| Some((mode?, place)));
-    let Some((mode, place)) = said else {
-        return Ok((Mode::Sidecar, Source::BuiltIn));
+        .find_map(|(mode, origin)| Some((mode?, origin)));
+    let Some((mode, origin)) = first_set else {
+        return Ok((Mode::Sidecar, SettingOrigin::BuiltIn));
     };
-    let unknown = |error| Denial::Mode { error, place };
-    Ok((mode.parse().map_err(unknown)?, place))
+    let unknown = |error| Denial::Mode { error, origin };
+    Ok((mode.parse().map_err(unknown)?, origin))
 }
 
-/// Where a mode that nobody knows is, for those who look for it on the pod.
-pub(super) const fn addition(place: Source) -> &'static str {
-    match place {
-        Source::Namespace => " (it is an annotation of the namespace)",
-        Source::Cluster => " (it is one of the injector's defaults)",
-        Source::Pod | Source::BuiltIn => "",
+/// Returns a message suffix that says where a mode was set. The suffix is empty if the mode is set
+/// on the pod itself.
+pub(super) const fn origin_suffix(origin: SettingOrigin) -> &'static str {
+    match origin {
+        SettingOrigin::Namespace => " (the mode is set on the namespace)",
+        SettingOrigin::Cluster => " (the mode is set in the injector's defaults)",
+        SettingOrigin::Pod | SettingOrigin::BuiltIn => "",
     }
 }
 
-/// What the author of a pod should hear that is about to opt in to Dapr, and doesn't.
-pub fn almost_enabled(metadata: &Metadata) -> Vec<Warning> {
+/// Returns a warning if a pod seems intended for Dapr but does not opt in. An example is a pod
+/// whose `dapr.io/enabled` annotation is "yes".
+pub fn opt_in_warnings(metadata: &Metadata) -> Vec<Warning> {
     let annotations = &metadata.annotations;
     let enabled = annotations.get(ENABLED);
-    let warned = |key: &str, problem: &str, remedy: &str| {
+    let warn = |key: &str, problem: &str, remedy: &str| {
         let value = annotations.get(key);
         value.map(|value| Warning::annotation(key, value, problem, remedy))
     };
@@ -54,24 +56,28 @@ pub fn almost_enabled(metadata: &Metadata) -> Vec<Warning> {
                 .get(ENABLE)
                 .is_some_and(|value| value == "false");
             let key = if off { ENABLE } else { SERVICE_MODE };
-            let problem = "keeps the pod without Dapr, though dapr.io/enabled is \"true\"";
-            warned(key, problem, "remove one of the two")
+            let problem = "disables Dapr for the pod, although dapr.io/enabled is \"true\"";
+            warn(key, problem, "remove one of the two annotations")
         }
         Some(value) if truthy(value) || !is_known_false(value) => {
-            let problem = "is not \"true\", so the pod gets no sidecar";
-            warned(ENABLED, problem, "write \"true\" or \"false\"")
+            let problem = "is not \"true\", so no sidecar is injected";
+            warn(ENABLED, problem, "use \"true\" or \"false\"")
         }
         Some(_) => None,
         None => {
             let problem = "has no effect without dapr.io/enabled";
-            warned(MODE, problem, "set dapr.io/enabled to \"true\"")
+            warn(MODE, problem, "set dapr.io/enabled to \"true\"")
         }
     };
     warning.into_iter().collect()
 }
 
-/// What the pod of a function lacks that sentry and the operator read.
-pub(super) fn lacking(metadata: &Metadata, derived: Option<String>) -> Vec<(&'static str, String)> {
+/// Returns the annotations to add to the pod of an `OpenFunction` function. Sentry and the operator
+/// need these annotations, but `OpenFunction` does not set them.
+pub(super) fn missing_annotations(
+    metadata: &Metadata,
+    derived: Option<String>,
+) -> Vec<(&'static str, String)> {
     let enabled = !metadata.annotations.contains_key(ENABLED);
     let enabled = enabled.then(|| (ENABLED, "true".to_owned()));
     let app_id = derived.map(|app_id| (APP_ID, app_id));

@@ -23,7 +23,7 @@ fn denied(object: &Value) -> String {
 #[rstest]
 #[case("true")]
 #[case("True")]
-fn takes_enabled_in_any_case(#[case] value: &str) {
+fn enabled_is_case_insensitive(#[case] value: &str) {
     let (skip, _) = skipped(&pod(&[("enabled", value)]), false);
     assert_eq!(skip, Skip::Unauthorized);
 }
@@ -36,7 +36,7 @@ fn takes_enabled_in_any_case(#[case] value: &str) {
 #[case("1", true)]
 #[case(" true", true)]
 #[case("ture", true)]
-fn takes_no_other_word_and_says_so(#[case] value: &str, #[case] warned: bool) {
+fn skips_other_enabled_values_and_warns_unless_false(#[case] value: &str, #[case] warned: bool) {
     let (skip, warnings) = skipped(&pod(&[("enabled", value)]), true);
     assert_eq!(skip, Skip::NotEnabled);
     assert_eq!(!warnings.is_empty(), warned);
@@ -51,7 +51,7 @@ fn takes_no_other_word_and_says_so(#[case] value: &str, #[case] warned: bool) {
 #[case(json!({"metadata": {}, "spec": {}}))]
 #[case(json!({}))]
 #[case(json!({"metadata": null, "spec": {"containers": 5}}))]
-fn never_refuses_a_pod_that_does_not_ask(#[case] object: Value) {
+fn never_rejects_a_pod_that_does_not_opt_in(#[case] object: Value) {
     assert_eq!(skipped(&object, true), (Skip::NotEnabled, vec![]));
 }
 
@@ -60,8 +60,8 @@ fn never_refuses_a_pod_that_does_not_ask(#[case] object: Value) {
 #[case(json!("pod"))]
 #[case(json!({"metadata": {"annotations": 7}, "spec": {}}))]
 #[case(json!({"metadata": {"annotations": {"dapr.io/enabled": "true"}}}))]
-fn refuses_what_can_not_be_read(#[case] object: Value) {
-    assert!(denied(&object).contains("could not be unmarshalled"));
+fn rejects_unparsable_pod(#[case] object: Value) {
+    assert!(denied(&object).contains("failed to unmarshal the pod"));
     assert!(matches!(
         admitted(&object, false, &config()).plan,
         InjectionPlan::Skip(Skip::Unauthorized, _)
@@ -71,7 +71,7 @@ fn refuses_what_can_not_be_read(#[case] object: Value) {
 #[rstest]
 #[case("containers")]
 #[case("initContainers")]
-fn leaves_injected_pods_alone_before_it_minds_the_app_id(#[case] list: &str) {
+fn skips_injected_pod_before_validating_app_id(#[case] list: &str) {
     let mut pod = pod(&[("app-id", "NOT VALID")]);
     pod["spec"][list] = json!([{"name": "main"}, {"name": "daprd"}]);
     assert_eq!(skipped(&pod, true), (Skip::Injected, vec![]));
@@ -87,7 +87,7 @@ fn leaves_injected_pods_alone_before_it_minds_the_app_id(#[case] list: &str) {
 #[case::leading_dash("-a", false)]
 #[case::trailing_dash("a-", true)]
 #[case::not_ascii("ä", false)]
-fn takes_app_ids_that_make_a_service_name(#[case] id: &str, #[case] valid: bool) {
+fn accepts_only_app_ids_that_form_a_service_name(#[case] id: &str, #[case] valid: bool) {
     let admission = admitted(&pod(&[("app-id", id)]), true, &config());
     assert_eq!(admission.app_id, if valid { id } else { "" });
     match admission.plan {
@@ -97,7 +97,7 @@ fn takes_app_ids_that_make_a_service_name(#[case] id: &str, #[case] valid: bool)
             assert!(!valid && text.starts_with("dapr.io/app-id: \"") && text.contains("change"));
         }
         InjectionPlan::Skip(..) | InjectionPlan::Bind(_) => {
-            unreachable!("an enabled pod of an administrator")
+            unreachable!("expected the pod to be injected or denied")
         }
     }
 }
@@ -115,7 +115,7 @@ fn falls_back_to_the_pods_name(#[case] name: Value, #[case] expected: Option<&st
             assert!(expected.is_none() && denial.to_string().contains("dapr.io/app-id"));
         }
         InjectionPlan::Skip(..) | InjectionPlan::Bind(_) => {
-            unreachable!("an enabled pod of an administrator")
+            unreachable!("expected the pod to be injected or denied")
         }
     }
 }

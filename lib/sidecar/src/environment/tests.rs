@@ -44,19 +44,19 @@ fn reads_the_pull_policy(#[case] value: Option<&str>, #[case] expected: PullPoli
 }
 
 #[rstest]
-#[case::unset(&[], Native::OfJobs)]
-#[case::chart(&[("NATIVE_SIDECAR_ENABLED", "false"), ("NATIVE_SIDECAR_IN_JOBS", "true")], Native::OfJobs)]
+#[case::unset(&[], Native::JobsOnly)]
+#[case::chart(&[("NATIVE_SIDECAR_ENABLED", "false"), ("NATIVE_SIDECAR_IN_JOBS", "true")], Native::JobsOnly)]
 #[case::all(&[("NATIVE_SIDECAR_ENABLED", "true"), ("NATIVE_SIDECAR_IN_JOBS", "false")], Native::All)]
 #[case::none(&[("NATIVE_SIDECAR_IN_JOBS", "false")], Native::None)]
-fn reads_where_sidecars_are_native(#[case] variables: &[(&str, &str)], #[case] expected: Native) {
+fn reads_native_sidecar_setting(#[case] variables: &[(&str, &str)], #[case] expected: Native) {
     assert_eq!(read(variables).unwrap().native, expected);
 }
 
 #[rstest]
 #[case((1, 28), Native::None, None)]
-#[case((1, 29), Native::OfJobs, None)]
-#[case((1, 30), Native::OfJobs, Some(7))]
-fn fits_the_cluster(
+#[case((1, 29), Native::JobsOnly, None)]
+#[case((1, 30), Native::JobsOnly, Some(7))]
+fn disables_features_that_the_kubernetes_version_lacks(
     #[case] version: (u32, u32),
     #[case] native: Native,
     #[case] delay: Option<u32>,
@@ -104,7 +104,7 @@ fn security_can_be_switched_off() {
     Some(Actors::Placement("p.dapr-system.svc.k8s.io:1".into())))]
 #[case::other(&[("ACTORS_SERVICE_NAME", "own"), ("ACTORS_SERVICE_ADDRESS", "s:2")],
     Some(Actors::Service("own:s.dapr-system.svc.k8s.io:2".into())))]
-fn reads_who_places_actors(#[case] variables: &[(&str, &str)], #[case] expected: Option<Actors>) {
+fn reads_actors_service(#[case] variables: &[(&str, &str)], #[case] expected: Option<Actors>) {
     assert_eq!(read(variables).unwrap().actors, expected);
 }
 
@@ -143,12 +143,12 @@ fn reads_tolerations(#[case] json: &str, #[case] expected: usize, #[case] warned
 #[case::termination_message("SIDECAR_TERMINATION_MESSAGE_POLICY", "file")]
 #[case::actors("ACTORS_SERVICE_NAME", "own")]
 #[case::reminders("REMINDERS_SERVICE_NAME", "own")]
-#[case::no_json("SIDECAR_DEFAULTS", "dapr.io/log-level=debug")]
-#[case::no_text("SIDECAR_DEFAULTS", r#"{"dapr.io/app-max-concurrency": 1}"#)]
+#[case::not_json("SIDECAR_DEFAULTS", "dapr.io/log-level=debug")]
+#[case::not_a_string("SIDECAR_DEFAULTS", r#"{"dapr.io/app-max-concurrency": 1}"#)]
 #[case::foreign("SIDECAR_DEFAULTS", r#"{"log-level": "debug"}"#)]
-#[case::of_pods("SIDECAR_DEFAULTS", r#"{"dapr.io/app-id": "one"}"#)]
+#[case::pod_only("SIDECAR_DEFAULTS", r#"{"dapr.io/app-id": "one"}"#)]
 #[case::mode("SIDECAR_DEFAULTS", r#"{"trilby.dev/mode": "shared"}"#)]
-fn refuses(#[case] name: &str, #[case] value: &str) {
+fn rejects_missing_or_invalid_variable(#[case] name: &str, #[case] value: &str) {
     assert!(
         read(&[(name, value)])
             .unwrap_err()

@@ -1,13 +1,13 @@
-//! What daprd is told about the app.
+//! Options that describe the app to daprd.
 
 use trilby_model::Release;
 
 use super::Reader;
 
-/// An empty text means HTTP.
+/// Valid values of `dapr.io/app-protocol`. An empty string means HTTP.
 const PROTOCOLS: [&str; 6] = ["", "http", "https", "grpc", "grpcs", "h2c"];
 
-/// What the app speaks.
+/// Annotation that sets the protocol that daprd uses to call the app.
 pub(crate) const PROTOCOL: &str = "dapr.io/app-protocol";
 
 #[derive(Clone, Debug)]
@@ -21,7 +21,7 @@ pub(crate) struct App {
     pub(crate) binding_options_timeout: Option<String>,
 }
 
-/// How daprd probes the app; interval in seconds, timeout in milliseconds.
+/// Settings of daprd's app health check. `interval` is in seconds and `timeout` is in milliseconds.
 #[derive(Clone, Debug)]
 pub(crate) struct Health {
     pub(crate) path: String,
@@ -49,7 +49,8 @@ impl App {
         }
     }
 
-    /// The protocol as the app is told it; `None` if nobody knows it.
+    /// Returns the value of `APP_PROTOCOL` for the app's containers, or `None` if the protocol is
+    /// unknown.
     pub(crate) fn known_protocol(&self) -> Option<&'static str> {
         match (self.protocol.to_ascii_lowercase().as_str(), self.ssl) {
             ("" | "http", false) | ("", true) => Some("http"),

@@ -1,4 +1,5 @@
-//! What shapes the containers: image, environment, resources, probes, mounts, components.
+//! Container options: image, environment, resources, probes, volume mounts and pluggable
+//! components.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +10,7 @@ use trilby_config::Quantity;
 use trilby_model::shared::API_TLS_SECRET;
 
 use super::{Env, Reader};
-use crate::{SidecarConfig, Source};
+use crate::{SettingOrigin, SidecarConfig};
 
 #[derive(Clone, Debug)]
 pub(crate) struct Container {
@@ -17,19 +18,21 @@ pub(crate) struct Container {
     pub(crate) env: Env,
     pub(crate) api_token_secret: String,
     pub(crate) app_token_secret: String,
-    /// The Secret by which a shared instance speaks TLS to its apps; empty for plain text.
+    /// Name of the TLS Secret that a shared instance uses for connections from apps. Empty if these
+    /// connections are not encrypted.
     pub(crate) api_tls_secret: String,
     pub(crate) resources: ResourceRequirements,
     pub(crate) liveness: Probe,
     pub(crate) readiness: Probe,
     pub(crate) seccomp_profile: String,
     pub(crate) mounts: Vec<Mount>,
-    /// Where the app finds daprd's socket; empty for none.
+    /// Path at which the app containers mount the folder with daprd's Unix domain sockets. Empty if
+    /// these sockets are not used.
     pub(crate) socket_path: String,
     pub(crate) native: bool,
 }
 
-/// Times in seconds.
+/// Settings of a container probe. All durations are in seconds.
 #[derive(Clone, Debug)]
 pub(crate) struct Probe {
     pub(crate) delay: i32,
@@ -38,7 +41,7 @@ pub(crate) struct Probe {
     pub(crate) threshold: i32,
 }
 
-/// A volume of the pod that daprd sees too.
+/// A pod volume to mount into the daprd container.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Mount {
     pub(crate) volume: String,
@@ -46,12 +49,13 @@ pub(crate) struct Mount {
     pub(crate) read_only: bool,
 }
 
-/// Pluggable components.
+/// Options for pluggable components.
 #[derive(Clone, Debug)]
 pub(crate) struct Components {
-    /// Whether containers named by the namespace's Components are added.
+    /// True if the injector adds pluggable component containers to the pod. The Components in the
+    /// pod's namespace define these containers.
     pub(crate) inject: bool,
-    /// Containers of the pod that are components.
+    /// Names of the pod's existing containers that are pluggable components.
     pub(crate) declared: Vec<String>,
     pub(crate) folder: String,
 }
@@ -61,7 +65,11 @@ pub(crate) struct Components {
 impl Container {
     pub(super) fn read(reader: &mut Reader<'_>, config: &SidecarConfig, native: bool) -> Self {
         Self {
-            image: reader.text_or("dapr.io/sidecar-image", &config.image, Source::Cluster),
+            image: reader.text_or(
+                "dapr.io/sidecar-image",
+                &config.image,
+                SettingOrigin::Cluster,
+            ),
             env: Env::read(reader),
             api_token_secret: reader.text("dapr.io/api-token-secret", ""),
             app_token_secret: reader.text("dapr.io/app-token-secret", ""),
@@ -77,12 +85,13 @@ impl Container {
     }
 }
 
-/// Whether daprd is a restartable init container; where no annotation says, the cluster does.
+/// Returns true if daprd runs as a native sidecar (a restartable init container). The cluster's
+/// `default` applies if the annotation is not set.
 fn native(reader: &mut Reader<'_>, default: bool) -> bool {
     const KEY: &str = "dapr.io/enable-native-sidecar";
     let annotated = reader.optional_flag(KEY);
     if annotated.is_none() {
-        reader.note(KEY, Some(default), Source::Cluster);
+        reader.note(KEY, Some(default), SettingOrigin::Cluster);
     }
     annotated.unwrap_or(default)
 }
@@ -105,7 +114,8 @@ fn readiness(reader: &mut Reader<'_>) -> Probe {
     }
 }
 
-/// All four amounts, or none of them where one can't be read.
+/// Reads the CPU and memory requests and limits. If any of these four values is invalid, all four
+/// are ignored.
 fn resources(reader: &mut Reader<'_>) -> ResourceRequirements {
     let amounts = [
         amount(reader, "dapr.io/sidecar-cpu-request"),
@@ -129,19 +139,20 @@ fn resources(reader: &mut Reader<'_>) -> ResourceRequirements {
     }
 }
 
-/// The amount, `None` where it is absent or empty, or an error that was warned about.
+/// Reads a resource quantity. Returns `None` if the annotation is missing or empty. Records a
+/// warning and returns an error if the value is invalid.
 fn amount(reader: &mut Reader<'_>, key: &str) -> Result<Option<Amount>, ()> {
     let value = reader.raw(key).unwrap_or_default();
     match value.parse::<Quantity>() {
         _ if value.is_empty() => Ok(None),
         Ok(quantity) => Ok(Some(Amount(quantity.to_string()))),
         Err(_) => {
-            let problem = "is not a quantity, so all resource annotations were ignored";
+            let problem = "is not a valid quantity, so all resource annotations were ignored";
             reader.warn(
                 key,
                 value,
                 problem,
-                "write one such as \"100m\" or \"128Mi\"",
+                "use a value such as \"100m\" or \"128Mi\"",
             );
             Err(())
         }
@@ -156,7 +167,7 @@ fn list(cpu: Option<Amount>, memory: Option<Amount>) -> Option<BTreeMap<String, 
     Some(amounts.collect::<BTreeMap<_, _>>()).filter(|amounts| !amounts.is_empty())
 }
 
-/// Read-only mounts first.
+/// Reads the volume mounts. Read-only mounts come first.
 fn mounts(reader: &mut Reader<'_>) -> Vec<Mount> {
     let mut mounts = mount_list(reader, "dapr.io/volume-mounts", true);
     mounts.extend(mount_list(reader, "dapr.io/volume-mounts-rw", false));
@@ -181,7 +192,7 @@ fn mount_list(reader: &mut Reader<'_>, key: &str, read_only: bool) -> Vec<Mount>
                 key,
                 entry,
                 "was ignored",
-                "write volume:path with one colon",
+                "use the form volume:path with exactly one colon",
             ),
         }
     }
@@ -207,12 +218,13 @@ impl Components {
     }
 }
 
-/// The annotated folder, if the annotation names one: nothing can be mounted without a path.
+/// Returns the folder of the component sockets. Returns `default` if the annotation is missing or
+/// empty, because a volume mount needs a path.
 fn folder(reader: &mut Reader<'_>, default: &str) -> String {
     const KEY: &str = "dapr.io/pluggable-components-sockets-folder";
     let annotated = reader.raw(KEY).filter(|folder| !folder.is_empty());
     if annotated.is_none() {
-        reader.note(KEY, Some(default), Source::Cluster);
+        reader.note(KEY, Some(default), SettingOrigin::Cluster);
     }
     annotated.unwrap_or(default).to_owned()
 }

@@ -1,4 +1,4 @@
-//! Variables of daprd, from `dapr.io/env` and `dapr.io/env-from-secret`.
+//! Parses daprd's environment variables from `dapr.io/env` and `dapr.io/env-from-secret`.
 
 use k8s_openapi::api::core::v1::{EnvVar, EnvVarSource, ObjectFieldSelector, SecretKeySelector};
 
@@ -7,7 +7,9 @@ use super::Reader;
 const PLAIN: &str = "dapr.io/env";
 const SECRET: &str = "dapr.io/env-from-secret";
 
-/// The variables in order, and the names that components may read. A name may lack its variable.
+/// The user-defined environment variables of daprd, in order. `names` lists the variables that
+/// components may read. A variable with an invalid Secret reference is omitted from `variables` but
+/// still appears in `names`.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Env {
     pub(crate) variables: Vec<EnvVar>,
@@ -31,7 +33,8 @@ impl Env {
     }
 }
 
-/// A variable with a value; an empty one is left out, as Kubernetes does.
+/// Returns an environment variable with a literal value. An empty value is omitted, as Kubernetes
+/// does when it serializes a pod.
 pub(crate) fn plain(name: &str, value: impl Into<String>) -> EnvVar {
     let value = Some(value.into()).filter(|value| !value.is_empty());
     EnvVar {
@@ -41,7 +44,7 @@ pub(crate) fn plain(name: &str, value: impl Into<String>) -> EnvVar {
     }
 }
 
-/// A variable that Kubernetes takes from a Secret.
+/// Returns an environment variable whose value comes from a key of a Secret.
 pub(crate) fn from_secret(name: &str, secret: &str, key: &str) -> EnvVar {
     let secret = SecretKeySelector {
         name: secret.into(),
@@ -59,7 +62,7 @@ pub(crate) fn from_secret(name: &str, secret: &str, key: &str) -> EnvVar {
     }
 }
 
-/// A variable that Kubernetes takes from a field of the pod.
+/// Returns an environment variable whose value comes from a field of the pod (downward API).
 pub(crate) fn from_field(name: &str, path: &str) -> EnvVar {
     let field = ObjectFieldSelector {
         api_version: None,
@@ -82,7 +85,7 @@ fn secret(reader: &mut Reader<'_>, name: &str, value: &str) -> Option<EnvVar> {
         [both] => Some(from_secret(name, both, both)),
         [secret, key] => Some(from_secret(name, secret.trim(), key.trim())),
         _ => {
-            let remedy = "write NAME=secret:key, or NAME=secret";
+            let remedy = "use NAME=secret:key or NAME=secret";
             reader.warn(
                 SECRET,
                 value,
@@ -94,25 +97,21 @@ fn secret(reader: &mut Reader<'_>, name: &str, value: &str) -> Option<EnvVar> {
     }
 }
 
-/// The parts of an annotation as name and value; a part without `=` is dropped.
+/// Parses annotation `key` as a list of `NAME=value` pairs. An entry without `=` is dropped with a
+/// warning.
 fn pairs(reader: &mut Reader<'_>, key: &str) -> Vec<(String, String)> {
     let mut pairs = Vec::new();
     for part in parts(reader.raw(key).unwrap_or_default()) {
         match part.split_once('=') {
             Some((name, value)) => pairs.push((name.to_owned(), value.to_owned())),
             None if part.is_empty() => {}
-            None => reader.warn(
-                key,
-                part,
-                "has no \"=\" and was ignored",
-                "write NAME=value",
-            ),
+            None => reader.warn(key, part, "has no \"=\" and was ignored", "use NAME=value"),
         }
     }
     pairs
 }
 
-/// Cuts at each comma that an assignment follows; other commas belong to the value.
+/// Splits `text` at each comma that is followed by `NAME=`. Other commas are part of a value.
 fn parts(text: &str) -> Vec<&str> {
     let mut parts = Vec::new();
     let mut start = 0;
@@ -126,7 +125,7 @@ fn parts(text: &str) -> Vec<&str> {
     parts
 }
 
-/// Whether `text` begins, after white space, with an identifier and `=`.
+/// Returns true if `text` starts with optional whitespace, an identifier and `=`.
 fn begins_assignment(text: &str) -> bool {
     let text = text.trim_start_matches([' ', '\t', '\n', '\r', '\x0c']);
     let name = text
@@ -154,7 +153,7 @@ mod tests {
     #[case::trailing("A=1,", &["A=1,"])]
     #[case::empty("", &[""])]
     #[case::word("A", &["A"])]
-    fn cuts(#[case] text: &str, #[case] expected: &[&str]) {
+    fn splits_at_commas_before_assignments(#[case] text: &str, #[case] expected: &[&str]) {
         assert_eq!(parts(text), expected);
     }
 }

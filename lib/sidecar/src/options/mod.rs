@@ -1,7 +1,8 @@
-//! What a pod's annotations ask for. Each annotation is named once, in this folder.
+//! Parses a pod's annotations into typed options. Each annotation key is spelled out only once in
+//! this module and its submodules.
 //!
-//! What can't be read is ignored, as daprd's users are used to, but never silently: each such
-//! value makes a [`Warning`](crate::Warning). (Dapr: `pkg/injector/patcher/sidecar.go`.)
+//! Unparsable values are ignored, as in Dapr's injector (`pkg/injector/patcher/sidecar.go`). Each
+//! ignored value produces a [`Warning`](crate::Warning).
 
 mod app;
 mod container;
@@ -15,7 +16,7 @@ use trilby_model::{
 };
 
 use self::{reader::Reader, runtime::default_delay};
-use crate::{Native, Setting, SidecarConfig, Source, Warning, defaults::SettingSources};
+use crate::{Native, Setting, SettingOrigin, SidecarConfig, Warning, defaults::SettingSources};
 
 pub(crate) use self::{
     app::{App, PROTOCOL},
@@ -26,7 +27,7 @@ pub(crate) use self::{
     },
 };
 
-/// All options of one pod, with the defaults filled in.
+/// All options of one pod, with defaults applied.
 #[derive(Clone, Debug)]
 pub(crate) struct Options {
     pub(crate) app: App,
@@ -51,17 +52,18 @@ impl Options {
         (options, reader.into_warnings())
     }
 
-    /// All settings, and where each comes from; that of `mode` is known elsewhere.
+    /// Returns all effective settings and their origins, sorted by annotation. The caller provides
+    /// the deployment mode and the origin of that mode.
     pub(crate) fn settings(
         sources: SettingSources<'_>,
         config: &SidecarConfig,
-        mode: (Mode, Source),
+        mode: (Mode, SettingOrigin),
     ) -> Vec<Setting> {
         let mut reader = Reader::recording(sources);
         Self::read_with(&mut reader, sources, config);
         reader.note(MODE, Some(mode.0), mode.1);
         let mut settings = reader.into_settings();
-        settings.sort_by(|one, other| one.annotation.cmp(&other.annotation));
+        settings.sort_by(|left, right| left.annotation.cmp(&right.annotation));
         settings
     }
 
@@ -72,7 +74,7 @@ impl Options {
     ) -> Self {
         let native = match config.native {
             Native::All => true,
-            Native::OfJobs => sources.pod.is_of_job(),
+            Native::JobsOnly => sources.pod.is_job_pod(),
             Native::None => false,
         };
         let container = Container::read(reader, config, native);

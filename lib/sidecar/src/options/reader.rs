@@ -1,21 +1,22 @@
-//! How annotation values are read.
+//! Parses and validates annotation values.
 
 use std::ops::RangeInclusive;
 
 use trilby_config::{GoDuration, Quantity, truthy};
 use trilby_model::{Release, is_known_false};
 
-use crate::{Setting, Source, Warning, defaults::SettingSources};
+use crate::{Setting, SettingOrigin, Warning, defaults::SettingSources};
 
-/// Reads typed values from annotations and keeps a warning for each value it can't use.
+/// Reads typed values from annotations and collects a warning for each invalid value.
 pub(super) struct Reader<'a> {
     sources: SettingSources<'a>,
     warnings: Vec<Warning>,
-    /// What was read, for those who ask; a review doesn't.
+    /// The settings read so far. `None` unless the reader was created with [`Reader::recording`].
+    /// The settings are not recorded during admission.
     record: Option<Vec<Setting>>,
 }
 
-/// Port numbers; 0 means "none" or "any".
+/// Range of valid port numbers. 0 means "none" or "any".
 const PORTS: RangeInclusive<i32> = 0..=65535;
 
 // === impl Reader ===
@@ -29,7 +30,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// A reader that also keeps what it read.
+    /// Creates a reader that also records each effective setting and its origin.
     pub(super) fn recording(sources: SettingSources<'a>) -> Self {
         Self {
             record: Some(Vec::new()),
@@ -52,8 +53,8 @@ impl<'a> Reader<'a> {
 
     fn warning(&self, key: &str, value: &str, problem: &str, remedy: &str) -> Warning {
         let place = match self.sources.find(key) {
-            Some((_, Source::Namespace)) => " of the namespace",
-            Some((_, Source::Cluster)) => " of the injector's defaults",
+            Some((_, SettingOrigin::Namespace)) => " on the namespace",
+            Some((_, SettingOrigin::Cluster)) => " in the injector's defaults",
             _ => "",
         };
         let key = format!("{key}{place}");
@@ -63,12 +64,12 @@ impl<'a> Reader<'a> {
     pub(super) fn raw(&mut self, key: &str) -> Option<&'a str> {
         let found = self.sources.find(key);
         let (value, source) = found.unzip();
-        self.note(key, value, source.unwrap_or(Source::BuiltIn));
+        self.note(key, value, source.unwrap_or(SettingOrigin::BuiltIn));
         value
     }
 
-    /// Records that `value` takes effect for `key`, whatever was recorded before.
-    pub(super) fn note(&mut self, key: &str, value: Option<impl ToString>, source: Source) {
+    /// Records `value` as the effective setting for `key`, replacing any earlier record.
+    pub(super) fn note(&mut self, key: &str, value: Option<impl ToString>, source: SettingOrigin) {
         let Some(record) = &mut self.record else {
             return;
         };
@@ -81,11 +82,11 @@ impl<'a> Reader<'a> {
     }
 
     fn built_in<T: ToString>(&mut self, key: &str, default: T) -> T {
-        self.note(key, Some(&default.to_string()), Source::BuiltIn);
+        self.note(key, Some(&default.to_string()), SettingOrigin::BuiltIn);
         default
     }
 
-    /// A boolean; every spelling that is not known counts as false.
+    /// Reads a boolean. An unknown spelling counts as false and produces a warning.
     pub(super) fn flag(&mut self, key: &str, default: bool) -> bool {
         match self.optional_flag(key) {
             Some(value) => value,
@@ -99,14 +100,14 @@ impl<'a> Reader<'a> {
             self.warn(
                 key,
                 value,
-                "is read as false",
-                "write \"true\" or \"false\"",
+                "is not a boolean and was treated as false",
+                "use \"true\" or \"false\"",
             );
         }
         Some(truthy(value))
     }
 
-    /// A whole number; what is none leaves the default.
+    /// Reads an integer. Returns `default` if the annotation is missing or invalid.
     pub(super) fn integer<N: TryFrom<i64> + ToString>(&mut self, key: &str, default: N) -> N {
         match self.optional_integer(key) {
             Some(value) => value,
@@ -121,39 +122,42 @@ impl<'a> Reader<'a> {
             .ok()
             .and_then(|number: i64| N::try_from(number).ok());
         if number.is_none() {
-            let remedy = "write a whole number without a unit, or remove the annotation";
+            let remedy = "use an integer without a unit, or remove the annotation";
             self.warn(
                 key,
                 value,
-                "is not a whole number, or too large, and was ignored",
+                "is not an integer or is out of range, and was ignored",
                 remedy,
             );
-            self.note(key, None::<&str>, Source::BuiltIn);
+            self.note(key, None::<&str>, SettingOrigin::BuiltIn);
         }
         number
     }
 
-    /// A port. One that can't exist is kept, and then refused by whoever has to open it.
+    /// Reads a port number. An out-of-range port produces a warning but is still returned. It is
+    /// rejected later, at the point of use.
     pub(super) fn port(&mut self, key: &str, default: i32) -> i32 {
         let port = self.integer(key, default);
         if !PORTS.contains(&port) {
             self.warn(
                 key,
                 &port.to_string(),
-                "is not a port",
-                "write a number up to 65535",
+                "is not a valid port",
+                "use a number from 0 to 65535",
             );
         }
         port
     }
 
-    /// A text; an empty value replaces the default too.
+    /// Reads a string. Returns `default` if the annotation is missing. An empty annotation yields
+    /// an empty string.
     pub(super) fn text(&mut self, key: &str, default: &str) -> String {
-        self.text_or(key, default, Source::BuiltIn)
+        self.text_or(key, default, SettingOrigin::BuiltIn)
     }
 
-    /// A text whose default comes from `source`.
-    pub(super) fn text_or(&mut self, key: &str, default: &str, source: Source) -> String {
+    /// Reads a string. If the annotation is missing, returns `default` and records `source` as the
+    /// origin of the setting.
+    pub(super) fn text_or(&mut self, key: &str, default: &str, source: SettingOrigin) -> String {
         let value = self.raw(key);
         if value.is_none() {
             self.note(key, Some(default), source);
@@ -165,22 +169,30 @@ impl<'a> Reader<'a> {
         self.raw(key).map(str::to_owned)
     }
 
-    /// An address without the quotes and spaces that are often left around it.
+    /// Reads an address and strips surrounding quotes and whitespace.
     pub(super) fn optional_address(&mut self, key: &str) -> Option<String> {
         self.raw(key)
             .map(|value| value.trim_matches(['"', '\'']).trim().to_owned())
     }
 
-    /// A text that daprd takes for a duration.
+    /// Reads a Go duration and returns it as written. See [`Self::keep_invalid`] for invalid
+    /// values.
     pub(super) fn optional_duration(&mut self, key: &str) -> Option<String> {
         let value = self.raw(key)?;
         let is_duration = value.parse::<GoDuration>().is_ok();
-        let is_taken =
-            is_duration || self.refused(key, value, "a duration", "write one such as \"30s\"");
-        is_taken.then(|| value.to_owned())
+        let is_used = is_duration
+            || self.keep_invalid(
+                key,
+                value,
+                "a valid duration",
+                "use a value such as \"30s\"",
+            );
+        is_used.then(|| value.to_owned())
     }
 
-    /// The same for a flag that daprd has since a release; dropped if the sidecar's may be older.
+    /// Reads a duration for a daprd flag that older releases lack. `since` is the first release
+    /// that has the flag. If the release `daprd` is older or unknown, the value is dropped with a
+    /// warning.
     pub(super) fn duration_since(
         &mut self,
         key: &str,
@@ -192,25 +204,32 @@ impl<'a> Reader<'a> {
             return Some(value);
         }
         let problem = format!(
-            "was ignored: daprd knows it since {since}, and the tag of the sidecar's image says no \
-             such version"
+            "was ignored: it requires daprd {since} or later, but the sidecar's image tag is \
+             older or is not a version"
         );
-        self.warn(key, &value, &problem, "use a newer image, or remove it");
-        self.note(key, None::<&str>, Source::BuiltIn);
+        self.warn(
+            key,
+            &value,
+            &problem,
+            "use a newer image, or remove the annotation",
+        );
+        self.note(key, None::<&str>, SettingOrigin::BuiltIn);
         None
     }
 
-    /// A text that daprd takes for a size.
+    /// Reads a size such as `4Mi` and returns it as written, or an empty string if it is not set.
+    /// See [`Self::keep_invalid`] for invalid values.
     pub(super) fn size(&mut self, key: &str) -> String {
         let value = self.raw(key).unwrap_or_default();
         let is_size = value.is_empty() || value.parse::<Quantity>().is_ok();
-        if is_size || self.refused(key, value, "a size", "write one such as \"4Mi\"") {
+        if is_size || self.keep_invalid(key, value, "a valid size", "use a value such as \"4Mi\"") {
             return value.to_owned();
         }
         String::new()
     }
 
-    /// A text of which daprd knows only some, in any case.
+    /// Reads a string that must be one of the `known` values, compared case-insensitively. See
+    /// [`Self::keep_invalid`] for other values.
     pub(super) fn choice(&mut self, key: &str, default: &str, known: &[&str]) -> String {
         let value = self.text(key, default);
         if !known.contains(&value.to_ascii_lowercase().as_str()) {
@@ -219,26 +238,29 @@ impl<'a> Reader<'a> {
                 .copied()
                 .filter(|known| !known.is_empty())
                 .collect();
-            let remedy = format!("write one of {}", named.join(", "));
-            if !self.refused(key, &value, "a value daprd knows", &remedy) {
+            let remedy = format!("use one of {}", named.join(", "));
+            if !self.keep_invalid(key, &value, "supported by daprd", &remedy) {
                 return self.built_in(key, default.to_owned());
             }
         }
         value
     }
 
-    /// Warns of a value that daprd does not start with. Returns whether it gets it all the same: the author
-    /// of a pod is taken at his word, as by Dapr's injector, but a default must not end every new pod.
-    fn refused(&mut self, key: &str, value: &str, what: &str, remedy: &str) -> bool {
-        if matches!(self.sources.find(key), Some((_, Source::Pod))) {
-            let problem = format!("is not {what}, and the sidecar will not start with it");
+    /// Warns about an invalid value that would prevent daprd from starting. Returns true if the
+    /// value should be passed to daprd anyway.
+    ///
+    /// An invalid value on the pod is passed to daprd, as in Dapr's injector. An invalid namespace
+    /// or cluster default is ignored, because it would break every new pod.
+    fn keep_invalid(&mut self, key: &str, value: &str, expected: &str, remedy: &str) -> bool {
+        if matches!(self.sources.find(key), Some((_, SettingOrigin::Pod))) {
+            let problem = format!("is not {expected}, so the sidecar will fail to start");
             let warning = self.warning(key, value, &problem, remedy);
             self.warnings.push(warning.fatal());
             return true;
         }
-        let problem = format!("is not {what}, and was ignored");
+        let problem = format!("is not {expected} and was ignored");
         self.warn(key, value, &problem, remedy);
-        self.note(key, None::<&str>, Source::BuiltIn);
+        self.note(key, None::<&str>, SettingOrigin::BuiltIn);
         false
     }
 }

@@ -1,20 +1,22 @@
-//! What daprd is told about itself and about the control plane.
+//! Options for the daprd runtime and its connections to the control plane.
 
 use trilby_model::Release;
 
 use super::Reader;
-use crate::{SidecarConfig, Source, pod::Metadata};
+use crate::{SettingOrigin, SidecarConfig, pod::Metadata};
 
-/// Sentry and the operator read this one from the pod, too.
+/// Annotation that names daprd's Configuration. Sentry and the operator also read this annotation
+/// from the pod.
 pub(crate) const CONFIGURATION: &str = "dapr.io/config";
-/// Ours, not Dapr's: how long a pod's containers go on after the pod was deleted, in seconds.
+/// Trilby annotation that sets the shutdown delay, in seconds. A pod's containers keep running for
+/// this long after the pod is deleted.
 pub(crate) const SHUTDOWN_DELAY: &str = "trilby.dev/shutdown-delay-seconds";
-/// Longest delay where no annotation says one and a long one costs more than it saves, in seconds.
-/// Clients that follow endpoints have left by then.
+/// Maximum default shutdown delay, in seconds, for pods where a long delay does more harm than
+/// good. This time is long enough for clients that watch endpoints to stop calling the pod.
 pub(crate) const SHORT_DELAY: u32 = 5;
 const LEVELS: [&str; 5] = ["debug", "info", "warn", "error", "fatal"];
 
-/// Addresses and ports of daprd.
+/// Listen addresses and ports of daprd.
 #[derive(Clone, Debug)]
 pub(crate) struct Listen {
     pub(crate) addresses: String,
@@ -22,7 +24,7 @@ pub(crate) struct Listen {
     pub(crate) internal_grpc_port: i32,
     pub(crate) metrics: bool,
     pub(crate) metrics_port: i32,
-    /// Port of the debugger, if daprd runs under one.
+    /// Port of the debugger. `None` unless daprd runs under a debugger.
     pub(crate) debug_port: Option<i32>,
     pub(crate) profiling: bool,
 }
@@ -34,7 +36,8 @@ pub(crate) struct Log {
     pub(crate) api: Option<bool>,
 }
 
-/// What daprd fetches, and from whom. An address that is set but empty switches a service off.
+/// The Configuration and the control plane services that daprd uses. Setting a service's address to
+/// an empty string disables that service.
 #[derive(Clone, Debug)]
 pub(crate) struct Services {
     pub(crate) configuration: String,
@@ -48,20 +51,21 @@ pub(crate) struct Services {
 
 #[derive(Clone, Debug)]
 pub(crate) struct Limits {
-    /// In MB; the older spelling of `body_size`.
+    /// Maximum request size, in MB. This is the older form of `body_size`.
     pub(crate) request_size: Option<i64>,
     pub(crate) body_size: String,
-    /// In KB; the older spelling of `read_buffer`.
+    /// HTTP read buffer size, in KB. This is the older form of `read_buffer`.
     pub(crate) http_read_buffer: Option<i64>,
     pub(crate) read_buffer: String,
 }
 
 #[derive(Clone, Debug)]
 pub(crate) struct Shutdown {
-    /// In seconds; negative leaves it to daprd.
+    /// daprd's graceful shutdown timeout, in seconds. A negative value selects daprd's default.
     pub(crate) grace: i64,
     pub(crate) block: Option<String>,
-    /// In seconds; 0 for none, `None` where the cluster can't have one.
+    /// Shutdown delay, in seconds. 0 disables it. `None` if the cluster does not support `sleep`
+    /// hooks.
     pub(crate) delay: Option<u32>,
     pub(crate) no_init_endpoints: Option<String>,
 }
@@ -125,13 +129,14 @@ impl Services {
     }
 }
 
-/// An address of the pod's own choice; else daprd is told `default`, the cluster's.
+/// Returns the address in annotation `key`. If the annotation is not set, returns `None` and
+/// records the cluster's `default` as the effective setting.
 fn address(reader: &mut Reader<'_>, key: &str, default: Option<&str>) -> Option<String> {
-    let own = reader.optional_address(key);
-    if own.is_none() {
-        reader.note(key, default, Source::Cluster);
+    let annotated = reader.optional_address(key);
+    if annotated.is_none() {
+        reader.note(key, default, SettingOrigin::Cluster);
     }
-    own
+    annotated
 }
 
 // === impl Limits ===
@@ -160,24 +165,26 @@ impl Shutdown {
     }
 }
 
-/// The delay of a pod where no annotation says one, in seconds; `None` where there can be none.
+/// Returns the default shutdown delay, in seconds. The default applies if the pod has no delay
+/// annotation. Returns `None` if the cluster does not support `sleep` hooks.
 ///
-/// A pod that has to be gone before its successor is made gets a [`SHORT_DELAY`]: nobody takes its
-/// place meanwhile.
+/// Some pods must terminate before their replacement is created, so their workload has one pod
+/// fewer during the delay. For these pods, the delay is capped at [`SHORT_DELAY`].
 pub(super) fn default_delay(config: &SidecarConfig, pod: &Metadata) -> Option<u32> {
-    let longest = if pod.is_gone_before_its_successor() {
+    let max_delay = if pod.terminates_before_replacement() {
         SHORT_DELAY
     } else {
         u32::MAX
     };
-    config.shutdown_delay.map(|seconds| seconds.min(longest))
+    config.shutdown_delay.map(|seconds| seconds.min(max_delay))
 }
 
-/// The delay that an annotation says; else the cluster's.
+/// Returns the shutdown delay from the annotation, or the cluster's `default` if there is no
+/// annotation. Returns `None` if the cluster does not support a delay.
 fn delay(reader: &mut Reader<'_>, default: Option<u32>) -> Option<u32> {
     let annotated = reader.optional_integer(SHUTDOWN_DELAY);
     if annotated.is_none() || default.is_none() {
-        reader.note(SHUTDOWN_DELAY, default, Source::Cluster);
+        reader.note(SHUTDOWN_DELAY, default, SettingOrigin::Cluster);
     }
     Some(annotated.unwrap_or(default?))
 }

@@ -2,7 +2,7 @@ use rstest::rstest;
 use serde_json::json;
 
 use super::*;
-use crate::{Defaults, Source, pod::Metadata, testing::config};
+use crate::{Defaults, SettingOrigin, pod::Metadata, testing::config};
 
 fn read(annotations: &[(&str, &str)]) -> (Options, Vec<String>) {
     read_all(annotations, &[], &[])
@@ -34,7 +34,7 @@ fn read_all(
 }
 
 #[test]
-fn takes_what_the_pod_lacks_from_its_namespace_then_from_the_cluster() {
+fn falls_back_to_namespace_then_cluster_defaults() {
     let namespace = [("log-level", "debug"), ("app-max-concurrency", "7")];
     let defaults = [
         ("log-level", "error"),
@@ -51,7 +51,7 @@ fn takes_what_the_pod_lacks_from_its_namespace_then_from_the_cluster() {
 }
 
 #[test]
-fn a_default_that_daprd_does_not_start_with_is_ignored() {
+fn ignores_a_default_that_would_keep_daprd_from_starting() {
     let defaults = [
         ("log-level", "verbose"),
         ("max-body-size", "big"),
@@ -71,15 +71,15 @@ fn a_default_that_daprd_does_not_start_with_is_ignored() {
 }
 
 #[rstest]
-#[case::namespace(&[("app-max-concurrency", "x")], &[], "dapr.io/app-max-concurrency of the namespace: \"x\"")]
-#[case::cluster(&[], &[("app-max-concurrency", "x")], "dapr.io/app-max-concurrency of the injector's defaults: \"x\"")]
-fn says_where_a_wrong_value_is(
+#[case::namespace(&[("app-max-concurrency", "x")], &[], "dapr.io/app-max-concurrency on the namespace: \"x\"")]
+#[case::cluster(&[], &[("app-max-concurrency", "x")], "dapr.io/app-max-concurrency in the injector's defaults: \"x\"")]
+fn warning_names_the_origin_of_an_invalid_value(
     #[case] namespace: &[(&str, &str)],
     #[case] defaults: &[(&str, &str)],
-    #[case] says: &str,
+    #[case] expected: &str,
 ) {
     let (_, warnings) = read_all(&[], namespace, defaults);
-    assert!(warnings[0].starts_with(says), "{warnings:?}");
+    assert!(warnings[0].starts_with(expected), "{warnings:?}");
 }
 
 #[test]
@@ -108,51 +108,50 @@ fn has_defaults_and_no_warnings_without_annotations() {
 #[case::concurrency("app-max-concurrency", "many")]
 #[case::grace("graceful-shutdown-seconds", "5s")]
 #[case::probe("sidecar-liveness-probe-delay-seconds", "x")]
-fn ignores_what_is_no_number_and_says_so(#[case] key: &str, #[case] value: &str) {
+fn ignores_invalid_integer_with_a_warning(#[case] key: &str, #[case] value: &str) {
     let (options, warnings) = read(&[(key, value)]);
     assert_eq!(options.app.port, 0);
     assert_eq!(options.app.max_concurrency, None);
     assert_eq!(options.shutdown.grace, -1);
     assert_eq!(options.container.liveness.delay, 180);
     let [warning] = &warnings[..] else {
-        unreachable!("one warning, not {warnings:?}")
+        unreachable!("expected one warning, got {warnings:?}")
     };
-    let fault = format!("dapr.io/{key}: {value:?} is not a whole number");
+    let fault = format!("dapr.io/{key}: {value:?} is not an integer");
     assert!(warning.starts_with(&fault), "{warning}");
-    let remedy = "write a whole number without a unit";
+    let remedy = "use an integer without a unit";
     assert!(warning.contains(remedy), "{warning}");
 }
 
 #[rstest]
-#[case::flag("enable-debug", "yess", "read as false")]
-#[case::port("metrics-port", "70000", "not a port")]
-#[case::protocol("app-protocol", "ftp", "write one of http, https")]
-#[case::level("log-level", "loud", "write one of debug, info")]
-#[case::duration("block-shutdown-duration", "5", "not a duration")]
-#[case::dissemination("actors-disseminate-timeout", "x", "not a duration")]
-#[case::binding("app-binding-options-timeout", "30s", "daprd knows it since 1.18.3")]
-#[case::startup(
-    "actors-placement-startup-timeout",
-    "30s",
-    "daprd knows it since 1.19.0"
-)]
-#[case::size("max-body-size", "big", "not a size")]
-#[case::buffer("read-buffer-size", "4KB", "not a size")]
+#[case::flag("enable-debug", "yess", "treated as false")]
+#[case::port("metrics-port", "70000", "not a valid port")]
+#[case::protocol("app-protocol", "ftp", "use one of http, https")]
+#[case::level("log-level", "loud", "use one of debug, info")]
+#[case::duration("block-shutdown-duration", "5", "not a valid duration")]
+#[case::dissemination("actors-disseminate-timeout", "x", "not a valid duration")]
+#[case::binding("app-binding-options-timeout", "30s", "requires daprd 1.18.3")]
+#[case::startup("actors-placement-startup-timeout", "30s", "requires daprd 1.19.0")]
+#[case::size("max-body-size", "big", "not a valid size")]
+#[case::buffer("read-buffer-size", "4KB", "not a valid size")]
 #[case::resources("sidecar-cpu-limit", "lots", "all resource annotations")]
 #[case::env("env", "A", "has no \\\"=\\\"")]
 #[case::secret("env-from-secret", "A=b:c:d", "more than one colon")]
 #[case::mount("volume-mounts", "a:/x:rw", "one colon")]
 #[case::mount_rw("volume-mounts-rw", "a", "one colon")]
-fn warns(#[case] key: &str, #[case] value: &str, #[case] says: &str) {
+fn warns_about_invalid_value(#[case] key: &str, #[case] value: &str, #[case] expected: &str) {
     let (_, warnings) = read(&[(key, value)]);
     let [warning] = &warnings[..] else {
-        unreachable!("one warning, not {warnings:?}")
+        unreachable!("expected one warning, got {warnings:?}")
     };
     assert!(
         warning.starts_with(&format!("dapr.io/{key}: ")),
         "{warning}"
     );
-    assert!(warning.contains(&says.replace("\\\"", "\"")), "{warning}");
+    assert!(
+        warning.contains(&expected.replace("\\\"", "\"")),
+        "{warning}"
+    );
 }
 
 #[rstest]
@@ -203,7 +202,7 @@ fn strips_addresses(#[case] value: &str, #[case] expected: &str) {
 #[case("h2c", true, Some("h2c"))]
 #[case("", true, Some("http"))]
 #[case("ftp", false, None)]
-fn names_the_protocol(#[case] protocol: &str, #[case] ssl: bool, #[case] expected: Option<&str>) {
+fn derives_app_protocol(#[case] protocol: &str, #[case] ssl: bool, #[case] expected: Option<&str>) {
     let (options, _) = read(&[("app-protocol", protocol), ("app-ssl", &ssl.to_string())]);
     assert_eq!(options.app.known_protocol(), expected);
 }
@@ -241,7 +240,7 @@ fn prints_resources_canonically() {
 }
 
 #[test]
-fn one_bad_amount_drops_all() {
+fn one_invalid_quantity_drops_all_resources() {
     let (options, warnings) = read(&[("sidecar-cpu-limit", "1.5"), ("sidecar-memory-limit", "x")]);
     assert_eq!(
         serde_json::to_value(options.container.resources).unwrap(),
@@ -270,7 +269,7 @@ fn reads_mounts_read_only_first() {
 }
 
 #[test]
-fn tells_where_each_setting_comes_from() {
+fn reports_the_origin_of_each_setting() {
     let pod = Metadata {
         annotations: map(&[("log-level", "warn"), ("app-port", "x")]).collect(),
         ..Metadata::default()
@@ -280,21 +279,25 @@ fn tells_where_each_setting_comes_from() {
         namespace: &Defaults::new(map(&[("log-level", "debug"), ("env", "A=1")])).0,
         cluster: &Defaults::new(map(&[("sidecar-cpu-limit", "1")])).0,
     };
-    let settings = Options::settings(sources, &config(), (Mode::Sidecar, Source::BuiltIn));
+    let settings = Options::settings(sources, &config(), (Mode::Sidecar, SettingOrigin::BuiltIn));
     for (key, value, source) in [
-        ("log-level", Some("warn"), Source::Pod),
-        ("app-port", Some("0"), Source::BuiltIn),
-        ("env", Some("A=1"), Source::Namespace),
-        ("sidecar-cpu-limit", Some("1"), Source::Cluster),
-        ("sidecar-image", Some("daprd:test"), Source::Cluster),
+        ("log-level", Some("warn"), SettingOrigin::Pod),
+        ("app-port", Some("0"), SettingOrigin::BuiltIn),
+        ("env", Some("A=1"), SettingOrigin::Namespace),
+        ("sidecar-cpu-limit", Some("1"), SettingOrigin::Cluster),
+        ("sidecar-image", Some("daprd:test"), SettingOrigin::Cluster),
         (
             "placement-host-address",
             Some("placement:50005"),
-            Source::Cluster,
+            SettingOrigin::Cluster,
         ),
-        ("enable-native-sidecar", Some("false"), Source::Cluster),
-        ("metrics-port", Some("9090"), Source::BuiltIn),
-        ("block-shutdown-duration", None, Source::BuiltIn),
+        (
+            "enable-native-sidecar",
+            Some("false"),
+            SettingOrigin::Cluster,
+        ),
+        ("metrics-port", Some("9090"), SettingOrigin::BuiltIn),
+        ("block-shutdown-duration", None, SettingOrigin::BuiltIn),
     ] {
         let annotation = format!("dapr.io/{key}");
         let found: Vec<_> = settings

@@ -27,7 +27,7 @@ const LABELS: [&str; 3] = [
 ];
 
 #[test]
-fn is_the_documented_patch() {
+fn builds_the_documented_patch() {
     let injected = inject(&pod(&[]));
     let mut expected = vec!["/spec/containers/-"];
     expected.extend(LABELS);
@@ -48,7 +48,7 @@ fn is_the_documented_patch() {
 #[rstest]
 #[case(json!(null))]
 #[case(json!([]))]
-fn makes_what_it_appends_to(#[case] nothing: Value) {
+fn creates_missing_lists_before_appending(#[case] nothing: Value) {
     let mut pod = pod(&[
         ("enable-native-sidecar", "true"),
         ("unix-domain-socket-path", "/s"),
@@ -78,7 +78,7 @@ fn makes_what_it_appends_to(#[case] nothing: Value) {
 }
 
 #[test]
-fn adds_the_token_of_the_identity() {
+fn adds_the_identity_token_volume() {
     let mut pod = pod(&[]);
     pod["spec"]["volumes"] = json!([{"name": "own"}]);
     let inputs = InjectionInputs {
@@ -101,7 +101,7 @@ fn adds_the_token_of_the_identity() {
 }
 
 #[test]
-fn trusts_a_volume_of_the_same_name() {
+fn reuses_existing_volume_with_the_same_name() {
     let mut pod = pod(&[("unix-domain-socket-path", "/s")]);
     pod["spec"]["volumes"] = json!([{"name": "dapr-unix-domain-socket", "hostPath": {}}]);
     let injected = inject(&pod);
@@ -115,7 +115,7 @@ fn trusts_a_volume_of_the_same_name() {
 }
 
 #[test]
-fn keeps_the_variables_that_an_app_has() {
+fn keeps_existing_app_variables() {
     let mut pod = pod(&[("app-protocol", "ftp")]);
     pod["spec"]["containers"][0]["env"] = json!([{"name": "DAPR_HTTP_PORT", "value": "1"}]);
     let injected = inject(&pod);
@@ -182,7 +182,7 @@ fn mounts_volumes_of_the_pod_in_order() {
     );
     let warning = injected.warnings[0].as_str();
     assert!(
-        warning.starts_with("dapr.io/volume-mounts: \"gone\" is no volume"),
+        warning.starts_with("dapr.io/volume-mounts: \"gone\" is not a volume"),
         "{warning}"
     );
 }
@@ -194,7 +194,7 @@ fn components(containers: &[(&str, &str)]) -> Vec<Component> {
     };
     containers
         .iter()
-        .map(|one| serde_json::from_value(component(one)).unwrap())
+        .map(|entry| serde_json::from_value(component(entry)).unwrap())
         .collect()
 }
 
@@ -220,7 +220,7 @@ fn declared_components_get_the_sockets_only() {
 }
 
 #[test]
-fn brings_component_containers_along() {
+fn injects_component_containers() {
     let components = components(&[
         (
             "one",
@@ -259,12 +259,12 @@ fn brings_component_containers_along() {
 
 #[rstest]
 #[case::null("null")]
-#[case::no_json("image: x")]
+#[case::not_json("image: x")]
 #[case::list("[]")]
 #[case::types(r#"{"image": 5}"#)]
 #[case::daprd(r#"{"name": "daprd", "image": "x"}"#)]
 #[case::taken(r#"{"name": "main", "image": "x"}"#)]
-fn leaves_odd_component_containers_out(#[case] container: &str) {
+fn skips_invalid_or_conflicting_component_containers(#[case] container: &str) {
     let injected = injected(
         &pod(&[]),
         &config(),
@@ -283,7 +283,7 @@ fn leaves_odd_component_containers_out(#[case] container: &str) {
 }
 
 #[test]
-fn minds_the_scopes_of_components() {
+fn respects_component_scopes() {
     let component = |scope: &str| {
         serde_json::from_value(json!({"metadata": {"name": scope,
             "annotations": {"dapr.io/component-container": format!("{{\"image\": \"{scope}\"}}")}},
@@ -306,11 +306,11 @@ fn pod_of_job(annotations: &[(&str, &str)]) -> Value {
 }
 
 #[rstest]
-#[case::by_itself(&[], Native::OfJobs, true)]
+#[case::default(&[], Native::JobsOnly, true)]
 #[case::annotation(&[("enable-native-sidecar", "false")], Native::All, false)]
 #[case::cluster(&[], Native::None, false)]
 #[case::annotation_over_cluster(&[("enable-native-sidecar", "true")], Native::None, true)]
-fn pods_of_jobs_end_by_themselves(
+fn job_pods_get_a_native_sidecar_unless_disabled(
     #[case] annotations: &[(&str, &str)],
     #[case] native: Native,
     #[case] expected: bool,
@@ -325,7 +325,7 @@ fn pods_of_jobs_end_by_themselves(
 }
 
 #[test]
-fn a_jobs_containers_wait_for_the_sidecars_api() {
+fn job_containers_wait_for_the_sidecar_api() {
     let injected = inject(&pod_of_job(&[("app-port", "3000")]));
     let daprd = &injected.pod["spec"]["initContainers"][1];
     assert_eq!(daprd["restartPolicy"], "Always");
@@ -335,16 +335,16 @@ fn a_jobs_containers_wait_for_the_sidecars_api() {
 }
 
 #[rstest]
-#[case::common(&[("enable-native-sidecar", "false")])]
+#[case::regular_sidecar(&[("enable-native-sidecar", "false")])]
 #[case::daprd_waits_for_a_container(&[("pluggable-components", "main")])]
-#[case::daprd_waits_for_a_person(&[("enable-debug", "true")])]
-fn nobody_waits_where_that_could_be_for_ever(#[case] annotations: &[(&str, &str)]) {
+#[case::daprd_waits_for_a_debugger(&[("enable-debug", "true")])]
+fn omits_startup_probe_if_it_could_block_forever(#[case] annotations: &[(&str, &str)]) {
     let injected = inject(&pod_of_job(annotations));
     assert!(!injected.patch.to_string().contains("startupProbe"));
 }
 
 #[test]
-fn component_containers_of_a_job_start_before_daprd_and_end_with_it() {
+fn job_component_containers_are_native_sidecars_before_daprd() {
     let component = serde_json::from_value(json!({"metadata": {"name": "store",
         "annotations": {"dapr.io/component-container": "{\"image\": \"i\"}"}}}));
     let pod = pod_of_job(&[("inject-pluggable-components", "true")]);
@@ -380,14 +380,17 @@ fn a_default_configuration_is_written_to_the_pod(
         injected.pod["metadata"]["annotations"]["dapr.io/config"],
         expected
     );
-    let told = injected.args().contains("--config");
-    assert_eq!(told, expected.as_str().is_some_and(|name| !name.is_empty()));
+    let has_config_flag = injected.args().contains("--config");
+    assert_eq!(
+        has_config_flag,
+        expected.as_str().is_some_and(|name| !name.is_empty())
+    );
 }
 
 #[rstest]
 #[case(100, true)]
 #[case(100_000, false)]
-fn a_value_is_not_repeated_without_bound(#[case] length: usize, #[case] fits: bool) {
+fn limits_the_patch_size(#[case] length: usize, #[case] fits: bool) {
     let mut pod = pod(&[("unix-domain-socket-path", &"/".repeat(length))]);
     pod["spec"]["containers"] = vec![json!({"name": "app"}); 100].into();
     let InjectionPlan::Inject(pod) = admitted(&pod, true, &config()).plan else {

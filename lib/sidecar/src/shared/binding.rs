@@ -1,4 +1,5 @@
-//! A pod that gets no daprd but is told where its shared one is.
+//! Binds a pod to a shared instance. Instead of a daprd container, a bound pod gets environment
+//! variables that point to its app's shared instance.
 
 use json_patch::Patch;
 use k8s_openapi::api::core::v1::EnvVar;
@@ -8,7 +9,7 @@ use trilby_model::{
 };
 
 use crate::{
-    Defaults, Injection, Setting, SidecarConfig, Source, Warning,
+    Defaults, Injection, Setting, SettingOrigin, SidecarConfig, Warning,
     app::add_variables,
     defaults::SettingSources,
     operations::Operations,
@@ -17,16 +18,16 @@ use crate::{
     shutdown::{self, Daprd, Delay},
 };
 
-/// A pod that is bound to a shared instance, which may not exist yet.
+/// A pod to bind to a shared instance. The instance may not exist yet.
 #[derive(Debug)]
 pub struct Binding {
     pod: Pod,
     namespace: String,
     names: Names,
-    /// How the instance is run, and where that is said.
-    mode: (Mode, Source),
+    /// The mode of the shared instance and the place where it is set.
+    mode: (Mode, SettingOrigin),
     options: Options,
-    /// What the app is told it speaks, if anybody says.
+    /// Value of `APP_PROTOCOL`. `None` if `dapr.io/app-protocol` is not set or is unknown.
     protocol: Option<&'static str>,
     warnings: Vec<Warning>,
 }
@@ -38,11 +39,11 @@ impl Binding {
         pod: Pod,
         namespace: &str,
         names: Names,
-        mode: (Mode, Source),
+        mode: (Mode, SettingOrigin),
         config: &SidecarConfig,
         defaults: &Defaults,
     ) -> Self {
-        let config = leaving_sooner(config);
+        let config = with_short_delay(config);
         let sources = sources(&pod, &config, defaults);
         let (options, warnings) = Options::read(sources, &config);
         let protocol = sources
@@ -59,29 +60,29 @@ impl Binding {
         }
     }
 
-    /// How the instance is run.
+    /// Returns the mode of the shared instance.
     pub const fn mode(&self) -> Mode {
         self.mode.0
     }
 
-    /// The names of the instance's objects.
+    /// Returns the names of the shared instance's objects.
     pub const fn names(&self) -> &Names {
         &self.names
     }
 
-    /// All settings that the pod brings to its instance, and where each comes from. `namespace` as
-    /// in [`plan`](crate::plan).
+    /// Returns the pod's effective shared-instance settings, and the origin of each. `namespace`
+    /// must hold the same namespace defaults that were passed to [`plan`](crate::plan).
     pub fn settings(&self, config: &SidecarConfig, namespace: &Defaults) -> Vec<Setting> {
-        let config = leaving_sooner(config);
+        let config = with_short_delay(config);
         let sources = sources(&self.pod, &config, namespace);
         Options::settings(sources, &config, self.mode)
     }
 
-    /// The patch that binds the pod: variables for its containers, labels, and the time to leave.
-    /// It has no operations for a pod that is bound already.
+    /// Builds the patch that binds the pod to its shared instance. The patch adds environment
+    /// variables, labels and the shutdown delay. The patch is empty if the pod is already bound.
     ///
     /// # Errors
-    /// The patch would be too large, or a part of it can't be written as JSON.
+    /// Fails if the patch would be too large or cannot be serialized as JSON.
     pub fn bind(mut self, config: &SidecarConfig) -> Result<Injection, serde_json::Error> {
         let mut operations = Operations::default();
         let delay = self.shutdown_delay();
@@ -108,17 +109,19 @@ impl Binding {
         })
     }
 
-    /// None for a pod that is bound already: the hook that it has is ours.
+    /// Returns the shutdown delay to add to the pod. Returns `None` if the pod is already bound to
+    /// its shared instance, because such a pod already has the `preStop` hook.
     fn shutdown_delay(&mut self) -> Option<Delay> {
         let bound = self.pod.metadata.labels.get(BOUND_TO);
         if bound.is_some_and(|label| label == self.names.app_id()) {
             return None;
         }
         let warnings = &mut self.warnings;
-        shutdown::delay(&self.pod, &self.options, Daprd::Elsewhere, warnings)
+        shutdown::delay(&self.pod, &self.options, Daprd::Shared, warnings)
     }
 
-    /// An app-id that the pod has as label already may be what its controller selects it by.
+    /// Adds the `trilby.dev/bound-to` label and the app ID label. An existing app ID label is kept,
+    /// because the pod's controller may select pods by that label.
     fn add_labels(&self, operations: &mut Operations) -> Result<(), serde_json::Error> {
         let (labels, app_id) = (&self.pod.metadata.labels, self.names.app_id());
         if labels.is_empty() {
@@ -139,10 +142,10 @@ impl Binding {
         let container = &self.options.container;
         let tls = !container.api_tls_secret.is_empty();
         let [http, grpc] = self.names.endpoints(&self.namespace, &config.domain, tls);
-        let own = container.app_token_secret.as_str();
-        let app_token = match own {
+        let user_secret = container.app_token_secret.as_str();
+        let app_token = match user_secret {
             "" => from_secret("APP_API_TOKEN", &secret, APP_TOKEN),
-            own => from_secret("APP_API_TOKEN", own, TOKEN),
+            user_secret => from_secret("APP_API_TOKEN", user_secret, TOKEN),
         };
         let mut variables = vec![
             plain("DAPR_HTTP_ENDPOINT", http),
@@ -158,9 +161,12 @@ impl Binding {
     }
 }
 
-/// Only its instance's proxy calls a bound pod, which is told at once that it leaves, and clients
-/// that follow endpoints.
-fn leaving_sooner(config: &SidecarConfig) -> SidecarConfig {
+/// Returns a copy of `config` in which the default shutdown delay is at most [`SHORT_DELAY`].
+///
+/// A short delay is enough for a pod that uses a shared instance. The pod's only callers are the
+/// instance's proxy and clients that watch endpoints. These callers learn quickly that the pod is
+/// terminating.
+fn with_short_delay(config: &SidecarConfig) -> SidecarConfig {
     SidecarConfig {
         shutdown_delay: config
             .shutdown_delay

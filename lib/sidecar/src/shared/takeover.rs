@@ -1,23 +1,29 @@
-//! Functions of `OpenFunction` that would share a daprd in `OpenFunction`'s way.
+//! Makes `OpenFunction` functions use a Trilby shared instance instead of the shared daprd that
+//! `OpenFunction` provides.
 //!
-//! `OpenFunction` runs a proxy of one replica for such a function, unless its serving names a mode
-//! that `OpenFunction` does not know. So that is written, and ours beside it. It is written on the
-//! Function: of the Servings made of it `OpenFunction` keeps a hash, and one that was changed on
-//! its way would be made anew for ever.
+//! For a function in standalone mode, `OpenFunction` runs a single-replica proxy. However,
+//! `OpenFunction` creates no proxy if it does not recognize the function's service mode. To
+//! suppress the proxy, the patch sets the service mode to an unrecognized value. The patch also
+//! sets `trilby.dev/mode`.
+//!
+//! The patch changes the Function, not the Serving objects that `OpenFunction` creates from it.
+//! `OpenFunction` keeps a hash of each Serving. If a webhook changed a Serving, the hash would not
+//! match, and `OpenFunction` would recreate the Serving endlessly.
 
 use serde_json::{Value, json};
 use trilby_model::shared::{MODE, Mode, SERVICE_MODE, STANDALONE, wants_dapr};
 
 use crate::{Injection, Warning, operations::Operations};
 
-/// In the place of [`SERVICE_MODE`]: `OpenFunction` has nothing to do.
+/// A value of [`SERVICE_MODE`] that `OpenFunction` does not recognize. With this value,
+/// `OpenFunction` sets up neither a proxy nor a sidecar.
 const NEITHER: &str = "none";
 
-/// What is changed in a Function, so that its pods use a shared instance of ours. No operations for
-/// one that has a sidecar, wants no Dapr or was changed before.
+/// Builds the patch that makes a Function's pods use a Trilby shared instance. The patch is empty
+/// if the Function uses a sidecar, does not use Dapr, or is already patched.
 ///
 /// # Errors
-/// The patch would be too large, or a part of it can't be written as JSON.
+/// Fails if the patch would be too large or cannot be serialized as JSON.
 pub fn take_over(function: &Value) -> Result<Injection, serde_json::Error> {
     let serving = &function["spec"]["serving"];
     let annotations = &serving["annotations"];
@@ -25,8 +31,8 @@ pub fn take_over(function: &Value) -> Result<Injection, serde_json::Error> {
     if !wants_dapr(serving) || !is_standalone(&annotations[SERVICE_MODE]) {
         return Ok(injection);
     }
-    let own = annotations[MODE].as_str();
-    let service = match own.map(str::parse) {
+    let annotated_mode = annotations[MODE].as_str();
+    let service = match annotated_mode.map(str::parse) {
         Some(Ok(Mode::Sidecar)) => Mode::Sidecar.as_str(),
         _ => NEITHER,
     };
@@ -37,9 +43,9 @@ pub fn take_over(function: &Value) -> Result<Injection, serde_json::Error> {
     }
     let mut write = |key, value| operations.add(&[&path[..], &[key]].concat(), value);
     write(SERVICE_MODE, service)?;
-    if own.is_none() {
+    if annotated_mode.is_none() {
         write(MODE, Mode::SharedDeployment.as_str())?;
-        injection.warnings.push(told());
+        injection.warnings.push(takeover_warning());
     }
     injection.patch.0 = operations.list;
     Ok(injection)
@@ -49,10 +55,10 @@ fn is_standalone(service: &Value) -> bool {
     service.as_str().is_none_or(|mode| mode == STANDALONE)
 }
 
-fn told() -> Warning {
+fn takeover_warning() -> Warning {
     Warning::new(format!(
-        "spec.serving.annotations: this Function uses a shared instance of daprd ({MODE}: {}) in \
-         the place of OpenFunction's proxy; write {SERVICE_MODE}: {} for a sidecar",
+        "spec.serving.annotations: this Function uses a shared daprd instance ({MODE}: {}) \
+         instead of OpenFunction's proxy; set {SERVICE_MODE}: {} to use a sidecar",
         Mode::SharedDeployment,
         Mode::Sidecar,
     ))
@@ -73,17 +79,23 @@ mod tests {
         let injection = take_over(&function).unwrap();
         json_patch::patch(&mut function, &injection.patch).unwrap();
         let again = take_over(&function).unwrap();
-        assert!(again.patch.0.is_empty(), "it is changed once: {again:?}");
+        assert!(
+            again.patch.0.is_empty(),
+            "a second patch must be empty: {again:?}"
+        );
         function["spec"]["serving"]["annotations"].take()
     }
 
     #[rstest]
     #[case::no_annotations(None)]
-    #[case::none_of_ours(Some(json!({})))]
+    #[case::empty_annotations(Some(json!({})))]
     #[case::standalone(Some(json!({SERVICE_MODE: "standalone"})))]
-    #[case::another_mode_of_ours(Some(json!({MODE: "shared-daemonset"})))]
-    fn what_is_standalone_is_taken_over(#[case] annotations: Option<Value>) {
-        let own = annotations.as_ref().and_then(|it| it.get(MODE)).cloned();
+    #[case::daemonset_mode(Some(json!({MODE: "shared-daemonset"})))]
+    fn takes_over_standalone_function(#[case] annotations: Option<Value>) {
+        let own = annotations
+            .as_ref()
+            .and_then(|annotations| annotations.get(MODE))
+            .cloned();
         let taken = taken(annotations);
         assert_eq!(taken[SERVICE_MODE], "none");
         assert_eq!(taken[MODE], own.unwrap_or(json!("shared-deployment")));
@@ -93,12 +105,12 @@ mod tests {
     #[case::a_sidecar(json!({SERVICE_MODE: "sidecar"}))]
     #[case::no_dapr(json!({ENABLE: "false"}))]
     #[case::neither(json!({SERVICE_MODE: "other"}))]
-    fn others_are_left_alone(#[case] annotations: Value) {
+    fn leaves_other_functions_unchanged(#[case] annotations: Value) {
         assert_eq!(taken(Some(annotations.clone())), annotations);
     }
 
     #[test]
-    fn our_word_for_a_sidecar_is_told_open_function() {
+    fn sidecar_mode_sets_the_openfunction_service_mode() {
         let taken = taken(Some(json!({MODE: "sidecar"})));
         assert_eq!(taken, json!({MODE: "sidecar", SERVICE_MODE: "sidecar"}));
     }
@@ -107,7 +119,7 @@ mod tests {
     #[case(json!({}))]
     #[case(json!({"spec": null}))]
     #[case(json!({"spec": {"serving": {"annotations": [], "triggers": {"http": {}}}}}))]
-    fn functions_without_dapr_are_none_of_ours(#[case] function: Value) {
+    fn ignores_functions_without_dapr(#[case] function: Value) {
         let injection = take_over(&function).unwrap();
         assert!(injection.patch.0.is_empty(), "{injection:?}");
     }

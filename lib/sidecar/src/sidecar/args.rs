@@ -1,5 +1,5 @@
-//! daprd's command line. `dapr list -k` finds values as the item after their flag, so a flag and
-//! its value are two items.
+//! Builds daprd's command line. Each flag and its value are two separate arguments, because `dapr
+//! list -k` expects the value in the argument after the flag.
 
 use super::{HTTP_PORT, PUBLIC_PORT, Sidecar};
 use crate::{Actors, volumes::SOCKET_PATH};
@@ -7,7 +7,8 @@ use crate::{Actors, volumes::SOCKET_PATH};
 const PROGRAM: &str = "/daprd";
 const DEBUGGER: &str = "/dlv";
 
-/// Command, where the image's entry point is in the way, and arguments.
+/// Returns the container's `command` and `args`. `command` is set only if the image's entrypoint
+/// must be bypassed.
 pub(super) fn command_and_args(sidecar: &Sidecar<'_>) -> (Option<Vec<String>>, Vec<String>) {
     let (program, mut args) = match sidecar.options.listen.debug_port {
         Some(port) => (DEBUGGER, debugger_args(port)),
@@ -36,7 +37,7 @@ fn debugger_args(port: i32) -> Args {
 #[derive(Default)]
 struct Args(Vec<String>);
 
-/// daprd's arguments, in the order that recorded sidecars have them.
+/// Appends daprd's arguments, in the same order as Dapr's injector does.
 fn add(args: &mut Args, sidecar: &Sidecar<'_>) {
     identity(args, sidecar);
     control_plane(args, sidecar);
@@ -84,7 +85,9 @@ fn control_plane(args: &mut Args, sidecar: &Sidecar<'_>) {
         );
 }
 
-/// The annotation wins, also over a cluster without actors; blank leaves other services only.
+/// Appends the flag for the placement service or for a custom actors service. The pod's placement
+/// annotation takes precedence over the cluster's setting, even if that setting disables actors. An
+/// empty annotation disables placement, but does not disable a custom actors service.
 fn actors(args: &mut Args, sidecar: &Sidecar<'_>) {
     let annotated = sidecar.options.services.placement.as_deref();
     match (annotated, &sidecar.config.actors) {
@@ -165,7 +168,7 @@ fn rest(args: &mut Args, sidecar: &Sidecar<'_>) {
 impl Args {
     #[expect(
         clippy::needless_pass_by_value,
-        reason = "callers pass numbers and texts alike"
+        reason = "callers pass both numbers and strings"
     )]
     fn value(&mut self, flag: &str, value: impl ToString) -> &mut Self {
         self.0.extend([flag.to_owned(), value.to_string()]);

@@ -1,4 +1,4 @@
-//! daprd's environment.
+//! Builds the environment variables of the daprd container.
 
 use k8s_openapi::api::core::v1::EnvVar;
 
@@ -8,12 +8,13 @@ use crate::{
     options::{from_field, from_secret, plain},
 };
 
-/// Names that the component `secretstores.local.env` may read.
+/// Name of the environment variable that holds an allowlist. The `secretstores.local.env` component
+/// may read only the variables in that list.
 const ALLOWED_NAMES: &str = "DAPR_ENV_KEYS";
 
 pub(super) fn env(sidecar: &Sidecar<'_>) -> Vec<EnvVar> {
     let options = &sidecar.options.container;
-    let mut env = own(sidecar);
+    let mut env = base(sidecar);
     env.extend(options.env.variables.iter().cloned());
     if !options.env.names.is_empty() {
         env.push(plain(ALLOWED_NAMES, options.env.names.join(" ")));
@@ -28,7 +29,7 @@ pub(super) fn env(sidecar: &Sidecar<'_>) -> Vec<EnvVar> {
     env
 }
 
-fn own(sidecar: &Sidecar<'_>) -> Vec<EnvVar> {
+fn base(sidecar: &Sidecar<'_>) -> Vec<EnvVar> {
     let config = sidecar.config;
     let mut env = vec![
         plain("NAMESPACE", sidecar.namespace),

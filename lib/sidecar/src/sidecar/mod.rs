@@ -1,4 +1,5 @@
-//! The one builder of the daprd container (Dapr: `pkg/injector/patcher/sidecar_container.go`).
+//! Builds the daprd container for both sidecars and shared instances (Dapr:
+//! `pkg/injector/patcher/sidecar_container.go`).
 
 mod args;
 mod env;
@@ -18,11 +19,11 @@ use crate::{
     options::{Options, Probe},
 };
 
-/// Ports of daprd that no annotation changes.
+/// Port of daprd's HTTP API. Annotations cannot change this port or `PUBLIC_PORT`.
 pub(crate) const HTTP_PORT: i32 = 3500;
 const PUBLIC_PORT: i32 = 3501;
 
-/// All that a daprd container depends on.
+/// All inputs for building a daprd container.
 pub(crate) struct Sidecar<'a> {
     pub(crate) config: &'a SidecarConfig,
     pub(crate) inputs: &'a InjectionInputs,
@@ -30,37 +31,39 @@ pub(crate) struct Sidecar<'a> {
     pub(crate) app_id: &'a str,
     /// Namespace of the pod.
     pub(crate) namespace: &'a str,
-    /// Mounts in order.
+    /// Volume mounts of the container, in order.
     pub(crate) mounts: Vec<VolumeMount>,
-    /// Folder of the component sockets, if there are components.
+    /// Folder of the component sockets. `None` if the pod has no pluggable components.
     pub(crate) sockets_folder: Option<&'a str>,
-    /// Whether the program is named as command, because the image's entry point is in the way.
+    /// True if the container sets `command` to bypass the image's entrypoint.
     pub(crate) ignore_entrypoint: bool,
-    /// Whether the pod's containers wait for daprd, where it is started before them.
-    pub(crate) gates: bool,
-    /// What it takes for daprd to be ready.
+    /// True if daprd gets a startup probe. The probe makes the app containers wait until daprd, a
+    /// native sidecar, has started.
+    pub(crate) blocks_app_start: bool,
+    /// The health endpoint that the readiness probe checks.
     pub(crate) ready: Health,
-    /// How long daprd goes on after the pod was deleted, in seconds; see `shutdown`.
+    /// Time that daprd keeps running after the pod is deleted, in seconds. See the `shutdown`
+    /// module.
     pub(crate) shutdown_delay: Option<u32>,
-    /// Whether the Linux fields of the security context may be filled in by default.
+    /// Properties of the pod that affect daprd's security context.
     pub(crate) security: PodSecurity,
 }
 
-/// What the pod says about security.
+/// Properties of a pod that affect daprd's security context.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PodSecurity {
     pub(crate) windows: bool,
-    /// Whether it must pass the `restricted` Pod Security Standard.
+    /// True if the pod must pass the `restricted` Pod Security Standard.
     pub(crate) restricted: bool,
     pub(crate) has_seccomp_profile: bool,
 }
 
-/// What daprd is asked for to tell whether it is ready.
+/// The daprd health endpoint that a probe checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Health {
-    /// Its APIs answer, and it reached the app's port.
+    /// Healthy once daprd's APIs respond and daprd has connected to the app's port.
     Full,
-    /// Its APIs answer.
+    /// Healthy once daprd's APIs respond, regardless of the app.
     Apis,
 }
 
@@ -83,7 +86,7 @@ impl Sidecar<'_> {
             resources: Some(options.container.resources.clone()),
             restart_policy: options.container.native.then(|| "Always".into()),
             liveness_probe: Some(liveness(&options.container.liveness)),
-            startup_probe: self.gates.then(startup),
+            startup_probe: self.blocks_app_start.then(startup),
             readiness_probe: Some(readiness(&options.container.readiness, self.ready)),
             lifecycle: self.shutdown_delay.map(sleep),
             termination_message_policy: Some(
@@ -128,8 +131,11 @@ fn ports(options: &Options) -> Vec<ContainerPort> {
     ports.into_iter().filter_map(port).collect()
 }
 
-/// Met once daprd's API answers. daprd's full health would wait for the app, which would wait for
-/// daprd. The time equals that after which the liveness probe would give up by default.
+/// Returns the startup probe, which succeeds once daprd's API responds.
+///
+/// The probe does not use daprd's full health check, because that would cause a deadlock. The full
+/// check waits for the app, and the app waits for daprd. The probe allows 180 seconds, the same as
+/// the liveness probe's default initial delay.
 fn startup() -> ContainerProbe {
     ContainerProbe {
         http_get: Some(get(Health::Apis)),
@@ -169,7 +175,8 @@ fn get(health: Health) -> HTTPGetAction {
     }
 }
 
-/// Zero means the default of Kubernetes, which is said by leaving the field out.
+/// Returns a probe with the given timing. Fields with the value 0 are omitted, so that the
+/// Kubernetes defaults apply.
 fn probe(times: &Probe) -> ContainerProbe {
     let set = |number: i32| Some(number).filter(|number| *number != 0);
     ContainerProbe {

@@ -1,4 +1,4 @@
-//! daprd's security context.
+//! Builds the security context of the daprd container.
 
 use k8s_openapi::api::core::v1::{
     Capabilities, EnvVar, SeccompProfile, SecurityContext, WindowsSecurityContextOptions,
@@ -6,18 +6,19 @@ use k8s_openapi::api::core::v1::{
 
 use super::Sidecar;
 
-/// A pod with this variable installs certificates, for which a Windows container must be
-/// administrator; no injector can see on which system the pod will run.
+/// Environment variable that makes the daprd container install certificates. On Windows, installing
+/// certificates requires administrator rights. The injector cannot know the pod's OS in advance, so
+/// it grants these rights on any OS.
 const CERTIFICATES: &str = "SSL_CERT_DIR";
 
 pub(super) fn context(sidecar: &Sidecar<'_>, env: &[EnvVar]) -> SecurityContext {
-    let mut context = usual(sidecar);
+    let mut context = from_defaults(sidecar);
     let certificates = env.iter().any(|variable| variable.name == CERTIFICATES);
     if certificates && !sidecar.security.restricted {
         context = administrator(context);
     }
     if sidecar.security.windows {
-        context = without_linux(context);
+        context = without_linux_fields(context);
     }
     context
 }
@@ -37,8 +38,8 @@ fn administrator(context: SecurityContext) -> SecurityContext {
     }
 }
 
-/// Keeps only the fields that the API server lets a pod have that says it runs on Windows.
-fn without_linux(context: SecurityContext) -> SecurityContext {
+/// Keeps only the fields that the API server accepts in a pod whose `spec.os.name` is `windows`.
+fn without_linux_fields(context: SecurityContext) -> SecurityContext {
     SecurityContext {
         windows_options: context.windows_options,
         run_as_non_root: context.run_as_non_root,
@@ -46,7 +47,7 @@ fn without_linux(context: SecurityContext) -> SecurityContext {
     }
 }
 
-fn usual(sidecar: &Sidecar<'_>) -> SecurityContext {
+fn from_defaults(sidecar: &Sidecar<'_>) -> SecurityContext {
     let defaults = &sidecar.config.security;
     SecurityContext {
         allow_privilege_escalation: Some(false),
@@ -63,7 +64,8 @@ fn usual(sidecar: &Sidecar<'_>) -> SecurityContext {
     }
 }
 
-/// The annotation, else the runtime's own profile where the pod has not chosen for all containers.
+/// Returns daprd's seccomp profile. A profile in the annotation is always used. Otherwise, the
+/// result is `RuntimeDefault`, unless that default is disabled or the pod sets its own profile.
 fn seccomp_profile(sidecar: &Sidecar<'_>) -> Option<SeccompProfile> {
     let pod = sidecar.security;
     let by_default = sidecar.config.security.runtime_seccomp && !pod.has_seccomp_profile;

@@ -15,7 +15,7 @@ fn in_cluster(config: &SidecarConfig) -> Injected {
 }
 
 #[test]
-fn is_the_documented_container() {
+fn builds_the_documented_container() {
     let expected = json!({
         "name": "daprd", "image": "daprd:test", "imagePullPolicy": "Always",
         "args": ["/daprd", "--dapr-http-port", "3500", "--dapr-grpc-port", "50001",
@@ -79,7 +79,7 @@ fn is_the_documented_container() {
 #[case(&[("disable-init-endpoints", "scheduler")], "--disable-init-endpoints scheduler")]
 #[case(&[("sentry-request-jwt-audiences", "a,b")], "--sentry-request-jwt-audiences a,b")]
 #[case(&[("app-ssl", "true"), ("app-protocol", "GRPC")], "--app-protocol GRPC")]
-fn takes_arguments(#[case] annotations: &[(&str, &str)], #[case] expected: &str) {
+fn maps_annotations_to_arguments(#[case] annotations: &[(&str, &str)], #[case] expected: &str) {
     let args = with(annotations).args();
     assert!(args.contains(expected), "{args}");
     assert!(!with(&[]).args().contains(expected));
@@ -92,7 +92,10 @@ fn takes_arguments(#[case] annotations: &[(&str, &str)], #[case] expected: &str)
 #[case::concurrency(&[("app-max-concurrency", "x")], "--app-max-concurrency")]
 #[case::binding_in_an_older_daprd(&[("sidecar-image", "daprd:1.18.2"), ("app-binding-options-timeout", "3s")], "--app-binding")]
 #[case::placement_in_an_older_daprd(&[("sidecar-image", "daprd:1.18.9"), ("actors-placement-startup-timeout", "9s")], "--actors-placement")]
-fn leaves_arguments_out(#[case] annotations: &[(&str, &str)], #[case] absent: &str) {
+fn omits_disabled_or_unsupported_arguments(
+    #[case] annotations: &[(&str, &str)],
+    #[case] absent: &str,
+) {
     let args = with(annotations).args();
     assert!(!args.contains(absent), "{args}");
 }
@@ -191,7 +194,11 @@ fn keeps_the_order_of_all_arguments() {
 #[case::off(None, "", "")]
 #[case::placement(Some(Actors::Placement("p:1".into())), "--placement-host-address p:1", "--actors-service")]
 #[case::other(Some(Actors::Service("n:s:1".into())), "--actors-service n:s:1", "--placement")]
-fn names_who_places_actors(#[case] actors: Option<Actors>, #[case] has: &str, #[case] lacks: &str) {
+fn passes_the_configured_actors_service(
+    #[case] actors: Option<Actors>,
+    #[case] has: &str,
+    #[case] lacks: &str,
+) {
     let config = SidecarConfig {
         actors: actors.clone(),
         reminders: Some("r:s:2".into()),
@@ -221,7 +228,7 @@ fn an_annotated_placement_wins_over_a_cluster_without_actors() {
 }
 
 #[test]
-fn a_blank_placement_leaves_another_service() {
+fn empty_placement_annotation_keeps_another_actors_service() {
     let config = SidecarConfig {
         actors: Some(Actors::Service("n:s:1".into())),
         ..config()
@@ -235,7 +242,7 @@ fn a_blank_placement_leaves_another_service() {
 }
 
 #[test]
-fn follows_the_cluster() {
+fn omits_mtls_and_scheduler_flags_if_disabled_in_the_cluster() {
     let inputs = InjectionInputs {
         mtls: false,
         ..inputs()
@@ -268,7 +275,7 @@ fn tolerating(mark: &str, annotations: &[(&str, &str)]) -> Injected {
 }
 
 #[test]
-fn names_the_program_as_command_where_the_entry_point_is_ignored() {
+fn sets_command_if_the_entrypoint_is_ignored() {
     let injected = tolerating(r#"{"key": "virtual", "operator": "Exists"}"#, &[]);
     assert_eq!(injected.container("daprd")["command"], json!(["/daprd"]));
     assert!(injected.args().starts_with("--dapr-http-port"));
@@ -293,7 +300,7 @@ fn runs_under_the_debugger() {
 }
 
 #[test]
-fn has_the_environment_in_order() {
+fn orders_environment_variables() {
     let config = SidecarConfig {
         host_ip: true,
         ..config()
@@ -356,7 +363,7 @@ fn passes_the_restricted_standard() {
 }
 
 #[test]
-fn the_pods_seccomp_profile_and_the_annotation_come_first() {
+fn pod_profile_and_annotation_override_the_default_seccomp_profile() {
     let own = |pod: &mut Value| {
         pod["spec"]["securityContext"] = json!({"seccompProfile": {"type": "Localhost"}});
     };
@@ -366,7 +373,7 @@ fn the_pods_seccomp_profile_and_the_annotation_come_first() {
 }
 
 #[test]
-fn a_windows_pod_gets_nothing_of_linux() {
+fn windows_pod_gets_no_linux_security_fields() {
     let windows = |pod: &mut Value| pod["spec"]["os"] = json!({"name": "windows"});
     assert_eq!(secured(windows, &[]), json!({"runAsNonRoot": true}));
     let administrator = secured(windows, &[("env", "SSL_CERT_DIR=/certs")]);
@@ -391,7 +398,7 @@ fn installing_certificates_needs_an_administrator() {
 }
 
 #[test]
-fn takes_probes_and_leaves_zeros_out() {
+fn applies_probe_settings_and_omits_zeros() {
     let injected = with(&[
         ("sidecar-liveness-probe-delay-seconds", "1"),
         ("sidecar-liveness-probe-timeout-seconds", "2"),
@@ -417,7 +424,7 @@ fn takes_probes_and_leaves_zeros_out() {
 }
 
 #[test]
-fn an_empty_image_is_no_image() {
+fn omits_an_empty_image() {
     assert_eq!(
         with(&[("sidecar-image", "")])
             .container("daprd")

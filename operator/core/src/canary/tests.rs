@@ -15,13 +15,14 @@ fn address(number: u8) -> IpAddr {
     Ipv4Addr::new(10, 0, 0, number).into()
 }
 
-/// A Component that is written in this second.
+/// Builds a Component whose write time is `second`, in seconds.
 fn component(name: &str, second: i64) -> Resource {
     let metadata = json!({"creationTimestamp": at(second).to_string()});
     component_with(name, &json!({"metadata": metadata}))
 }
 
-/// Pod `p-<number>` of `app`, whose sidecar has not been ready since this second, if one is given.
+/// Builds the pod `p-<number>` for the app ID `app`. `unready` is the time at which the sidecar
+/// became unready, in seconds, or `None` for a ready sidecar.
 fn pod(number: u8, unready: Option<i64>) -> Value {
     let condition = unready.map(|since| {
         json!({"type": "ContainersReady", "status": "False", "lastTransitionTime": at(since)})
@@ -54,91 +55,98 @@ fn namespace(pods: &[Value], second: i64) -> Namespace {
     namespace
 }
 
-/// Which of the pods 1 to 3 may take up a Component that was written in second 10.
-fn takers(pods: &[Value], second: i64) -> Vec<u8> {
-    takers_of(&mut namespace(pods, second), &component("c", 10))
+/// Returns which of the pods 1 to 3 may load a Component that was written at second 10.
+fn allowed_pods(pods: &[Value], second: i64) -> Vec<u8> {
+    allowed_pods_for(&mut namespace(pods, second), &component("c", 10))
 }
 
 /// Returns which of the pods 1 to 3 may load a Component.
-fn takers_of(namespace: &mut Namespace, component: &Resource) -> Vec<u8> {
+fn allowed_pods_for(namespace: &mut Namespace, component: &Resource) -> Vec<u8> {
     let mapped = |number| Ipv4Addr::new(10, 0, 0, number).to_ipv6_mapped().into();
-    let may_take = |number: &u8| namespace.may_take("app", mapped(*number), component);
-    (1..=3).filter(may_take).collect()
+    let may_load = |number: &u8| namespace.may_load("app", mapped(*number), component);
+    (1..=3).filter(may_load).collect()
 }
 
-/// What people are told of pod 1.
+/// Returns the expected Event note for a failure of pod 1.
 fn failed(effect: &str, cause: &str) -> String {
-    format!("the sidecar of pod p-1 has not been ready {effect}; it ended with: {cause}")
+    format!("the sidecar of pod p-1 has not been ready {effect}; it exited with: {cause}")
 }
 
 #[rstest]
 #[case::written([None; 3], 10, &[1], false)]
 #[case::clocks_differ([None; 3], 3, &[1], false)]
 #[case::loaded([None; 3], 22, &[1, 2, 3], false)]
-#[case::failed_or_starts([Some(15), None, None], 70, &[1], false)]
+#[case::failed_or_starting([Some(15), None, None], 70, &[1], false)]
 #[case::failed([Some(15), None, None], 75, &[1], true)]
 #[case::is_starting([Some(9), None, None], 12, &[1], false)]
 #[case::failed_before([Some(-50), None, None], 12, &[1, 2], false)]
 #[case::failed_before_and_loaded([Some(-50), None, None], 22, &[1, 2, 3], false)]
-fn one_loads_it_before_the_others(
+fn canary_loads_component_before_other_sidecars(
     #[case] unready: [Option<i64>; 3],
     #[case] second: i64,
     #[case] expected: &[u8],
-    #[case] is_told: bool,
+    #[case] is_reported: bool,
 ) {
     let pods = [3, 1, 2].map(|number: u8| pod(number, unready[usize::from(number) - 1]));
-    assert_eq!(takers(&pods, second), expected);
+    assert_eq!(allowed_pods(&pods, second), expected);
     let (mut namespace, component) = (namespace(&pods, second), component("c", 10));
-    let effect = "since this was changed, so the others of app app keep what they had";
-    let told = is_told.then(|| ("SidecarCrashing", failed(effect, "no redis")));
-    assert_eq!(namespace.failure("app", &component), told);
+    let effect =
+        "since this resource changed, so the other sidecars of app app keep the previous version";
+    let expected_failure = is_reported.then(|| ("SidecarCrashing", failed(effect, "no redis")));
+    assert_eq!(namespace.failure("app", &component), expected_failure);
     assert_eq!(namespace.failure("app", &component), None);
 }
 
-/// No other sidecar asks then: it does so itself when it starts again.
+/// Checks that a failure in a single-replica app is reported if the error message mentions the
+/// Component. No other sidecar can trigger the report, so the failed sidecar triggers it after
+/// restarting.
 #[rstest]
 #[case::named("error occurred for c (state.redis/v1): no redis", 74, 75, true)]
 #[case::other_component("error occurred for cc (state.redis/v1): no redis", 74, 75, false)]
-#[case::ended_before("error occurred for c (state.redis/v1): no redis", 9, 75, false)]
-#[case::just_ended("error occurred for c (state.redis/v1): no redis", 15, 70, false)]
-fn the_only_replica_is_told_of_if_it_names_the_component(
+#[case::exited_before_change("error occurred for c (state.redis/v1): no redis", 9, 75, false)]
+#[case::exited_recently("error occurred for c (state.redis/v1): no redis", 15, 70, false)]
+fn reports_only_replica_if_its_error_names_the_component(
     #[case] cause: &str,
-    #[case] ended: i64,
+    #[case] exited: i64,
     #[case] second: i64,
-    #[case] is_told: bool,
+    #[case] is_reported: bool,
 ) {
     let mut pod = pod(1, Some(15));
     pod["status"]["containerStatuses"][0]["lastState"] =
-        json!({"terminated": {"exitCode": 1, "message": cause, "finishedAt": at(ended)}});
+        json!({"terminated": {"exitCode": 1, "message": cause, "finishedAt": at(exited)}});
     let mut namespace = namespace(&[pod], second);
-    let effect = "for a minute, and no other of app app is";
+    let effect = "for a minute, and no other sidecar of app app is ready";
     let component = component("c", 10);
-    let told = is_told.then(|| ("SidecarCrashing", failed(effect, cause)));
-    assert!(namespace.may_take("app", address(1), &component));
-    assert_eq!(namespace.failure("app", &component), told);
+    let expected_failure = is_reported.then(|| ("SidecarCrashing", failed(effect, cause)));
+    assert!(namespace.may_load("app", address(1), &component));
+    assert_eq!(namespace.failure("app", &component), expected_failure);
 }
 
-/// Whatever keeps the other one from being ready, it is not the Component.
+/// Checks that all sidecars may load a Component once one sidecar has started with it. Pod 1 is
+/// unready, but pod 2 started with the Component. The Component therefore did not cause the failure
+/// of pod 1.
 #[test]
-fn one_that_started_since_then_has_loaded_it() {
+fn sidecar_started_after_change_releases_component() {
     let mut started = pod(2, None);
     started["status"]["containerStatuses"][0]["state"] = json!({"running": {"startedAt": at(20)}});
     let pods = [pod(1, Some(15)), started, pod(3, None)];
-    assert_eq!(takers(&pods, 80), [1, 2, 3]);
+    assert_eq!(allowed_pods(&pods, 80), [1, 2, 3]);
 }
 
-/// A pod that replaces a failed one has no containers yet, and no example is one that is deleted.
+/// Checks that a starting or terminating pod does not cause all sidecars to receive a Component.
+/// The replacement for a failed pod has no containers yet. A pod that is being deleted cannot be
+/// the canary.
 #[test]
-fn pods_that_come_and_go_prove_nothing() {
-    let (mut starting, mut ending) = (pod(1, None), pod(1, None));
+fn starting_and_terminating_pods_do_not_release_component() {
+    let (mut starting, mut terminating) = (pod(1, None), pod(1, None));
     starting["status"] = json!({});
     starting["metadata"]["creationTimestamp"] = json!(at(11));
-    ending["metadata"]["deletionTimestamp"] = json!(at(12));
+    terminating["metadata"]["deletionTimestamp"] = json!(at(12));
     let others = [pod(2, None), pod(3, None)];
     let replaced = [&[starting], &others[..]].concat();
-    assert_eq!(takers(&replaced, 30), [1]);
-    let scaled_down = [&[ending], &others[..]].concat();
-    assert_eq!(takers(&scaled_down, 12), [1, 2]);
+    assert_eq!(allowed_pods(&replaced, 30), [1]);
+    let scaled_down = [&[terminating], &others[..]].concat();
+    assert_eq!(allowed_pods(&scaled_down, 12), [1, 2]);
 }
 
 #[rstest]
@@ -147,8 +155,8 @@ fn pods_that_come_and_go_prove_nothing() {
 fn a_terminated_pod_is_not_a_failed_canary(#[case] phase: &str) {
     let mut pods = [pod(1, Some(5)), pod(2, None), pod(3, None)];
     pods[0]["status"]["phase"] = json!(phase);
-    assert_eq!(takers(&pods, 12), [1, 2]);
-    assert_eq!(takers(&pods, 22), [1, 2, 3]);
+    assert_eq!(allowed_pods(&pods, 12), [1, 2]);
+    assert_eq!(allowed_pods(&pods, 22), [1, 2, 3]);
 }
 
 #[rstest]
@@ -163,7 +171,11 @@ fn a_pod_that_never_starts_only_delays_the_canary(#[case] containers: Value) {
     let (mut namespace, component) = (Namespace::default(), component("c", 10));
     for (second, expected) in [(64, &[1][..]), (65, &[1, 2]), (76, &[1, 2, 3])] {
         namespace.update(sidecars(&pods), at(second));
-        assert_eq!(takers_of(&mut namespace, &component), expected, "{second}");
+        assert_eq!(
+            allowed_pods_for(&mut namespace, &component),
+            expected,
+            "{second}"
+        );
         assert_eq!(namespace.failure("app", &component), None);
     }
 }
@@ -172,12 +184,14 @@ fn a_pod_that_never_starts_only_delays_the_canary(#[case] containers: Value) {
 fn deleting_a_failed_canary_starts_a_new_trial() {
     let pods = [pod(1, Some(15)), pod(2, None), pod(3, None)];
     let (mut namespace, component) = (namespace(&pods, 300), component("c", 10));
-    assert_eq!(takers_of(&mut namespace, &component), [1]);
+    assert_eq!(allowed_pods_for(&mut namespace, &component), [1]);
     namespace.update(sidecars(&pods[1..]), at(305));
-    assert_eq!(takers_of(&mut namespace, &component), [1, 2]);
+    assert_eq!(allowed_pods_for(&mut namespace, &component), [1, 2]);
 }
 
-/// The operator was down at the time of the write, or its clock is ahead of the API server's.
+/// Checks that the canary period starts when the operator receives a change, not when the change
+/// was written. The two times differ if the operator was down, or if the operator's clock is ahead
+/// of the API server's clock.
 #[rstest]
 #[case::just_received(None, 100, &[1])]
 #[case::loaded(None, 112, &[1, 2, 3])]
@@ -191,18 +205,19 @@ fn the_trial_starts_when_the_operator_receives_the_change(
     pods[2]["status"]["containerStatuses"][0]["state"] =
         json!({"running": {"startedAt": started.map(at)}});
     let component = component("c", 10).received_at(at(100), None);
-    let takers = takers_of(&mut namespace(&pods, second), &component);
-    assert_eq!(takers, expected);
+    let allowed_pods = allowed_pods_for(&mut namespace(&pods, second), &component);
+    assert_eq!(allowed_pods, expected);
 }
 
-/// That a later Component can be loaded says nothing of one that can't.
+/// Checks that an earlier, broken Component stays withheld after a later Component has loaded
+/// successfully.
 #[test]
-fn each_component_is_loaded_for_itself() {
-    let (broken, sound) = (component("broken", 10), component("sound", 100));
+fn tracks_each_component_separately() {
+    let (broken, valid) = (component("broken", 10), component("sound", 100));
     let mut namespace = namespace(&[pod(1, Some(15)), pod(2, None)], 120);
-    assert!(namespace.may_take("app", address(2), &sound));
-    assert!(!namespace.may_take("app", address(2), &broken));
-    assert!(namespace.has_loaded("app", &sound));
+    assert!(namespace.may_load("app", address(2), &valid));
+    assert!(!namespace.may_load("app", address(2), &broken));
+    assert!(namespace.has_loaded("app", &valid));
     assert!(!namespace.has_loaded("app", &broken));
     assert!(!namespace.has_loaded("app", &component("sound", 121)));
     let metadata = json!({"namespace": "shop", "name": "sound"});
@@ -211,10 +226,10 @@ fn each_component_is_loaded_for_itself() {
 }
 
 #[rstest]
-#[case::same(99, 4, false)]
-#[case::same_for_long(99, 5, true)]
+#[case::unchanged(99, 4, false)]
+#[case::unchanged_and_expired(99, 5, true)]
 #[case::written_since(101, 1, true)]
-fn pods_are_read_sooner_for_what_was_written_since(
+fn pod_cache_expires_sooner_after_a_change(
     #[case] written: i64,
     #[case] later: i64,
     #[case] expected: bool,
@@ -225,22 +240,23 @@ fn pods_are_read_sooner_for_what_was_written_since(
     assert_eq!(is_outdated, expected);
 }
 
-/// Where sidecars restart one after another, only a failure holds up the others.
+/// Checks that a change that requires sidecar restarts is withheld only after a sidecar has failed.
+/// Such a change needs no canary, because the sidecars already restart one at a time.
 #[rstest]
 #[case(None, true)]
 #[case(Some(15), false)]
-fn nobody_restarts_after_a_failure(#[case] unready: Option<i64>, #[case] expected: bool) {
+fn failure_blocks_further_restarts(#[case] unready: Option<i64>, #[case] expected: bool) {
     let metadata = json!({"name": "r", "namespace": "n", "creationTimestamp": at(10).to_string()});
     let resiliency = Resource::new(Kind::Resiliency, json!({"metadata": metadata})).unwrap();
     let mut namespace = namespace(&[pod(1, unready), pod(2, None)], 16);
-    let may_take = namespace.may_take("app", address(2), &resiliency);
-    assert_eq!(may_take, expected);
+    let may_load = namespace.may_load("app", address(2), &resiliency);
+    assert_eq!(may_load, expected);
 }
 
 #[test]
-fn others_are_not_held_up() {
+fn pods_without_sidecar_and_unknown_apps_block_nothing() {
     let mut without = pod(1, Some(15));
     without["spec"]["containers"] = json!([{"name": "app"}]);
-    assert_eq!(takers(&[without, pod(2, None)], 30), [1, 2, 3]);
-    assert_eq!(takers(&[], 10), [1, 2, 3]);
+    assert_eq!(allowed_pods(&[without, pod(2, None)], 30), [1, 2, 3]);
+    assert_eq!(allowed_pods(&[], 10), [1, 2, 3]);
 }

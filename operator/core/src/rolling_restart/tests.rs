@@ -1,4 +1,5 @@
-//! Sidecars in memory, which do what daprd does, over simulated time.
+//! Tests rolling restarts in simulated time. The tests use in-memory sidecars that behave like
+//! daprd.
 
 use std::net::Ipv4Addr;
 
@@ -8,7 +9,7 @@ use super::*;
 
 const STEP: Duration = Duration::from_millis(250);
 
-/// How long a sidecar is away when it is notified of a change; none if it does not restart.
+/// How long a sidecar is unavailable after a notification. `None` if it does not restart.
 type Restart = Option<Duration>;
 
 const DIES: Restart = Some(Duration::MAX);
@@ -18,21 +19,21 @@ const STAYS: Restart = None;
 struct Sidecar {
     address: SocketAddr,
     restart: Restart,
-    /// When it comes back; none while it serves.
+    /// When the sidecar reconnects. `None` while it is serving.
     back: Option<Duration>,
-    /// The newest change that it knows.
+    /// Number of the newest change that the sidecar has applied.
     known: usize,
     notified: usize,
 }
 
-/// What a run came to.
+/// The result of a simulation.
 #[derive(Debug, Default)]
 struct Outcome {
-    /// Most sidecars that were away at once.
-    most_away: usize,
-    /// When the last one was notified.
+    /// Maximum number of sidecars that were unavailable at the same time.
+    max_unavailable: usize,
+    /// Time of the last notification.
     ended: Duration,
-    /// How often each sidecar was.
+    /// Number of notifications that each sidecar received.
     notified: Vec<usize>,
 }
 
@@ -40,8 +41,8 @@ fn seconds(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
 }
 
-/// Runs one app whose sidecars are connected to so many operators and have to hear of changes that come
-/// at these times.
+/// Simulates one app whose sidecars are spread over `count` operators. `changes` holds the time of
+/// each resource change.
 fn run(count: usize, restarts: &[Restart], changes: &[Duration]) -> Outcome {
     let mut operators: Vec<Replicas> = (0..count).map(|_| Replicas::default()).collect();
     let mut sidecars: Vec<Sidecar> = restarts.iter().zip(1..).map(sidecar).collect();
@@ -59,11 +60,18 @@ fn run(count: usize, restarts: &[Restart], changes: &[Duration]) -> Outcome {
                 outcome.ended = now;
             }
         }
-        let away = sidecars.iter().filter(|it| it.back.is_some()).count();
-        outcome.most_away = outcome.most_away.max(away);
+        let away = sidecars
+            .iter()
+            .filter(|sidecar| sidecar.back.is_some())
+            .count();
+        outcome.max_unavailable = outcome.max_unavailable.max(away);
     }
-    assert!(sidecars.iter().all(|it| it.known == changes.len()));
-    outcome.notified = sidecars.iter().map(|it| it.notified).collect();
+    assert!(
+        sidecars
+            .iter()
+            .all(|sidecar| sidecar.known == changes.len())
+    );
+    outcome.notified = sidecars.iter().map(|sidecar| sidecar.notified).collect();
     outcome
 }
 
@@ -78,24 +86,30 @@ fn sidecar((restart, number): (&Restart, u32)) -> Sidecar {
 }
 
 impl Sidecar {
-    /// Whether it was notified.
-    fn step(&mut self, to: &mut Replicas, newest: usize, now: Duration, may_notify: bool) -> bool {
+    /// Advances the sidecar by one step. Returns true if it was notified.
+    fn step(
+        &mut self,
+        replicas: &mut Replicas,
+        newest: usize,
+        now: Duration,
+        may_notify: bool,
+    ) -> bool {
         if let Some(back) = self.back {
             if now >= back {
-                // It reads everything when it starts, and then opens its streams.
+                // A starting sidecar reads all resources and then opens its streams.
                 (self.back, self.known) = (None, newest);
                 self.address.set_port(self.address.port() + 1);
-                to.open(self.address, now);
+                replicas.open(self.address, now);
             }
             return false;
         }
-        let has_news = self.known < newest && may_notify;
-        if !has_news || !to.may_restart(self.address, now, false) {
+        let has_fresh_change = self.known < newest && may_notify;
+        if !has_fresh_change || !replicas.may_restart(self.address, now, false) {
             return false;
         }
         (self.known, self.notified) = (newest, self.notified + 1);
         if let Some(restart) = self.restart {
-            to.close(self.address);
+            replicas.close(self.address);
             self.back = Some(now.saturating_add(restart));
         }
         true
@@ -116,22 +130,23 @@ impl Sidecar {
 fn a_change_reaches_all_replicas_in_turn(
     #[case] operators: usize,
     #[case] replicas: usize,
-    #[case] at_once: usize,
+    #[case] max_concurrent: usize,
     #[case] within: u64,
 ) {
     let outcome = run(operators, &vec![Some(seconds(3)); replicas], &[seconds(5)]);
-    assert_eq!(outcome.most_away, at_once);
+    assert_eq!(outcome.max_unavailable, max_concurrent);
     assert!(outcome.ended <= seconds(5 + within), "{outcome:?}");
     assert_eq!(outcome.notified, vec![1; replicas]);
 }
 
-/// Whoever comes back has read what came meanwhile. One that only looks on, or knew the change, hears of
-/// the next one soon.
+/// Checks that changes in quick succession cause only one restart. A restarted sidecar reads all
+/// changes made in the meantime. If a sidecar does not restart because it ignores or already has a
+/// change, it soon receives the next change.
 #[rstest]
 #[case::applied_together(&[Some(seconds(2)); 3], &[0, 200, 700], 1, 30)]
 #[case::during_a_restart(&[Some(seconds(4)); 2], &[5_000, 8_000], 1, 30)]
 #[case::stays(&[STAYS], &[5_000, 6_000, 30_000], 2, 32)]
-fn changes_are_joined(
+fn changes_are_batched(
     #[case] restarts: &[Restart],
     #[case] changes: &[u64],
     #[case] notified: usize,
@@ -144,21 +159,21 @@ fn changes_are_joined(
 }
 
 #[rstest]
-fn nobody_is_waited_for_without_end(#[values(DIES, STAYS, Some(seconds(600)))] other: Restart) {
+fn waiting_for_a_replica_times_out(#[values(DIES, STAYS, Some(seconds(600)))] other: Restart) {
     let quick = Some(seconds(2));
     let outcome = run(1, &[other, quick, quick], &[seconds(5)]);
-    let longest = seconds(5) + RESTART_TIMEOUT + seconds(20);
-    assert!(outcome.ended < longest, "{outcome:?}");
+    let deadline = seconds(5) + RESTART_TIMEOUT + seconds(20);
+    assert!(outcome.ended < deadline, "{outcome:?}");
 }
 
 #[test]
-fn one_that_was_out_of_dns_gets_more_time() {
+fn replica_removed_from_dns_gets_longer_settle_time() {
     let [quick, slow] = [4, 8].map(|away| run(1, &[Some(seconds(away)); 2], &[seconds(5)]));
     assert!(slow.ended > quick.ended + seconds(20), "{slow:?}");
 }
 
 #[test]
-fn one_that_is_back_has_read_what_was_there_when_it_was_notified() {
+fn reconnecting_replica_reports_its_notification_time() {
     let mut replicas = Replicas::default();
     let address = |port: u16| SocketAddr::from((Ipv4Addr::LOCALHOST, port));
     assert_eq!(replicas.open(address(1), seconds(0)), None);
@@ -171,7 +186,7 @@ fn one_that_is_back_has_read_what_was_there_when_it_was_notified() {
 }
 
 #[test]
-fn those_who_leave_are_forgotten() {
+fn disconnected_replicas_are_removed() {
     let (mut replicas, address) = (Replicas::default(), (Ipv4Addr::LOCALHOST, 1).into());
     replicas.open(address, Duration::ZERO);
     replicas.open(address, Duration::ZERO);
@@ -183,8 +198,8 @@ fn those_who_leave_are_forgotten() {
     assert!(replicas.is_empty(BATCH_DELAY + RESTART_TIMEOUT));
 }
 
-/// Two replicas that have waited for their turn since 0 seconds.
-fn two_that_wait() -> (Replicas, [SocketAddr; 2]) {
+/// Returns two replicas that have been waiting to restart since time zero.
+fn two_waiting_replicas() -> (Replicas, [SocketAddr; 2]) {
     let mut replicas = Replicas::default();
     let addresses = [1, 2].map(|number| (Ipv4Addr::from(number), 1).into());
     for address in addresses {
@@ -195,27 +210,27 @@ fn two_that_wait() -> (Replicas, [SocketAddr; 2]) {
 }
 
 #[rstest]
-fn what_may_be_known_takes_no_turn_from_news(#[values(0, 1)] has_news: usize) {
-    let (mut replicas, addresses) = two_that_wait();
-    assert!(!replicas.may_restart(addresses[has_news], BATCH_DELAY / 2, false));
+fn replayed_change_yields_to_fresh_change(#[values(0, 1)] has_fresh_change: usize) {
+    let (mut replicas, addresses) = two_waiting_replicas();
+    assert!(!replicas.may_restart(addresses[has_fresh_change], BATCH_DELAY / 2, false));
     assert!(!replicas.may_restart(addresses[0], BATCH_DELAY, true));
-    assert!(replicas.may_restart(addresses[has_news], BATCH_DELAY, false));
+    assert!(replicas.may_restart(addresses[has_fresh_change], BATCH_DELAY, false));
 }
 
 #[rstest]
-fn one_that_may_know_a_change_is_waited_for_if_it_leaves(#[values(false, true)] leaves: bool) {
-    let (mut replicas, [first, second]) = two_that_wait();
+fn replayed_change_blocks_others_only_if_replica_disconnects(#[values(false, true)] leaves: bool) {
+    let (mut replicas, [first, second]) = two_waiting_replicas();
     assert!(replicas.may_restart(first, BATCH_DELAY, true));
     if leaves {
         replicas.close(first);
     }
-    let later = BATCH_DELAY + LEAVE_TIMEOUT;
+    let later = BATCH_DELAY + DISCONNECT_TIMEOUT;
     assert_eq!(replicas.may_restart(second, later, true), !leaves);
 }
 
 #[test]
-fn none_counts_that_may_restart_for_another_operator() {
-    let (mut replicas, [first, _]) = two_that_wait();
+fn count_excludes_replicas_that_another_operator_may_restart() {
+    let (mut replicas, [first, _]) = two_waiting_replicas();
     assert_eq!(replicas.count(BATCH_DELAY), 0);
     assert_eq!(replicas.count(SETTLE_TIME), 2);
     assert!(replicas.may_restart(first, SETTLE_TIME, false));

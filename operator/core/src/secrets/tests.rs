@@ -18,7 +18,8 @@ fn reference(secret: &str, key: &str) -> Value {
     json!({"name": "a", "value": "before", "secretKeyRef": {"name": secret, "key": key}})
 }
 
-/// An object with this entry in its list, and the path of the entry's value.
+/// Returns an object of the given kind that contains `entry`, and the JSON pointer of the entry's
+/// value.
 fn with(kind: Kind, entry: &Value) -> (Value, String) {
     let list = match kind {
         Kind::Component => "spec/metadata",
@@ -58,7 +59,7 @@ const MISSING: &str = "Secret \"missing\" not found";
 #[case(Kind::Configuration, "redis", "", Err(UNNAMED))]
 #[case(Kind::Configuration, "binary", "key", Err(NOT_TEXT))]
 #[case(Kind::Configuration, "missing", "key", Err(MISSING))]
-fn each_kind_has_its_rules(
+fn resolves_references_according_to_kind(
     #[case] kind: Kind,
     #[case] secret: &str,
     #[case] key: &str,
@@ -82,13 +83,13 @@ fn each_kind_has_its_rules(
 #[case(json!({"auth": {"secretStore": ""}}), &["a"])]
 #[case(json!({"auth": {"secretStore": "kubernetes"}}), &["a"])]
 #[case(json!({"auth": {"secretStore": "vault"}}), &[])]
-fn other_stores_are_for_the_sidecar(#[case] mut object: Value, #[case] expected: &[&str]) {
+fn skips_references_to_other_secret_stores(#[case] mut object: Value, #[case] expected: &[&str]) {
     object["spec"] = json!({"metadata": [reference("a", "k"), reference("a", "l"), {"name": "b"}]});
     assert_eq!(names(Kind::Component, &object), expected);
 }
 
 #[test]
-fn documents_of_an_endpoint_are_resolved() {
+fn resolves_client_tls_of_http_endpoint() {
     let mut object = json!({"spec": {"clientTLS": {
         "renegotiation": "Never",
         "rootCA": {"secretKeyRef": {"name": "redis", "key": "password"}},
@@ -106,7 +107,7 @@ fn documents_of_an_endpoint_are_resolved() {
 #[case(json!({"stdio": {"command": "x", "env": [reference("c", "k")]}}), &["c"])]
 #[case(json!({"sse": {"auth": {"oauth2": {"secretKeyRef": {"name": "d"}}}}}), &[])]
 #[case(Value::Null, &[])]
-fn first_transport_of_a_server_counts(#[case] endpoint: Value, #[case] expected: &[&str]) {
+fn uses_first_transport_of_mcp_server(#[case] endpoint: Value, #[case] expected: &[&str]) {
     let object = json!({"spec": {"endpoint": endpoint}});
     assert_eq!(names(Kind::McpServer, &object), expected);
 }

@@ -1,12 +1,12 @@
-//! The Service that a workload should have.
+//! Builds the desired Service for a workload.
 
 use k8s_openapi::api::core::v1::Service;
 use trilby_model::service::build;
 
 use super::workload::Workload;
 
-/// The Service that a workload should have if its pods have sidecars of their own. `mtls` says whether these
-/// talk to each other over TLS.
+/// Returns the desired Service for a workload whose pods run their own sidecars. `mtls` is true if
+/// sidecar-to-sidecar traffic uses mTLS.
 pub(super) fn service(workload: &Workload, mtls: bool) -> Option<Service> {
     let (key, spec) = (workload.service_key()?, workload.spec.as_ref()?);
     let mut service = build(key.name.into(), spec.app_id(), spec, mtls);

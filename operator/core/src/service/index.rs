@@ -1,4 +1,4 @@
-//! All workloads and Services, and what to do about each Service.
+//! An index of all workloads and Services. The index plans the action for each Service.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,56 +12,58 @@ use trilby_model::{
 use super::desired::service;
 use super::workload::{ServiceKey, Workload, WorkloadKind};
 
-/// What to do about a Service.
+/// The action to take on a Service.
 #[derive(Clone, Debug, PartialEq)]
 pub enum ServicePlan {
-    /// It is as it should be, or somebody else's.
+    /// Do nothing: the Service is up to date or is not managed by the operator.
     Keep,
-    /// Make it so.
+    /// Create or update the Service with this content.
     Apply(Box<Service>),
-    /// Its owner is there and needs it no longer.
+    /// Delete the Service. Its owner still exists but no longer needs the Service.
     Delete {
-        /// UID of the Service, so that a newer one of the same name stays.
+        /// UID of the Service, used as a precondition so that a newer Service with the same name is
+        /// not deleted.
         uid: String,
-        /// Its app ID.
+        /// App ID of the Service.
         app_id: String,
     },
 }
 
-/// A workload that has no Service, because something else has its name.
+/// A workload that gets no Service because the Service name is already taken.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Conflict {
     /// The workload without a Service.
     pub workload: OwnerReference,
-    /// What is wrong, its effect and the remedy.
+    /// A message that describes the problem, its effect and the remedy.
     pub message: String,
 }
 
-/// All workloads and Services.
+/// An index of all workloads and Services.
 #[derive(Debug, Default)]
 pub struct ServiceIndex {
     mtls: bool,
     modes: Modes,
-    /// By UID.
+    /// Workloads by UID.
     workloads: BTreeMap<String, Workload>,
-    /// Services with the UIDs of the workloads whose app ID they are for.
+    /// The possible owners of each Service. Each pair holds a Service key and the UID of a workload
+    /// whose app ID maps to that Service.
     candidates: BTreeSet<(ServiceKey, String)>,
     services: BTreeMap<ServiceKey, Service>,
-    /// What was applied, and the version that it had then.
+    /// The last applied content of each Service, and the resulting resource version.
     applied: BTreeMap<ServiceKey, (Service, Option<String>)>,
 }
 
-/// Whether a Service was made by an operator, this one or the original, for a workload.
-pub fn is_ours(service: &Service) -> bool {
+/// Returns true if an operator, either Trilby's or Dapr's, created the Service for a workload.
+pub fn is_operator_managed(service: &Service) -> bool {
     let annotations = service.metadata.annotations.as_ref();
     has_label(service, ENABLED)
         && !has_label(service, INSTANCE)
         && annotations.is_some_and(|annotations| annotations.contains_key(APP_ID))
 }
 
-/// Whether neither an operator made it nor what runs shared instances.
+/// Returns true if neither an operator nor the shared instance controller created the Service.
 fn is_foreign(service: &Service) -> bool {
-    !is_ours(service) && !has_label(service, INSTANCE)
+    !is_operator_managed(service) && !has_label(service, INSTANCE)
 }
 
 fn has_label(service: &Service, key: &str) -> bool {
@@ -72,8 +74,8 @@ fn has_label(service: &Service, key: &str) -> bool {
 // === impl ServiceIndex ===
 
 impl ServiceIndex {
-    /// Nothing is known yet, but whether sidecars talk to each other over TLS, and what the cluster says
-    /// about modes.
+    /// Creates an empty index. `mtls` is true if sidecar-to-sidecar traffic uses mTLS. `modes`
+    /// holds the cluster's default for `trilby.dev/mode`.
     pub fn new(mtls: bool, modes: Modes) -> Self {
         Self {
             mtls,
@@ -82,26 +84,32 @@ impl ServiceIndex {
         }
     }
 
-    /// All Services that are there or may be missing. They are planned for after each list, since
-    /// it does not say what changed.
+    /// Returns the keys of all existing Services and of all Services that workloads may need. A
+    /// relist does not show what changed, so all these Services must be reconciled after a relist.
     pub fn keys(&self) -> BTreeSet<ServiceKey> {
-        let wanted = self.candidates.iter().map(|(key, _)| key);
-        self.services.keys().chain(wanted).cloned().collect()
+        let desired = self.candidates.iter().map(|(key, _)| key);
+        self.services.keys().chain(desired).cloned().collect()
     }
 
-    /// Replaces what all namespaces say about how their pods get their daprd. Returns all Services.
+    /// Replaces the `trilby.dev/mode` annotations of all namespaces. Returns the keys of all
+    /// Services.
     pub fn reset_namespaces(
         &mut self,
         modes: Vec<(String, Option<String>)>,
     ) -> BTreeSet<ServiceKey> {
         let known: Vec<String> = self.modes.namespaces().map(str::to_owned).collect();
-        for (namespace, mode) in known.into_iter().map(|it| (it, None)).chain(modes) {
+        for (namespace, mode) in known
+            .into_iter()
+            .map(|namespace| (namespace, None))
+            .chain(modes)
+        {
             self.modes.set(&namespace, mode);
         }
         self.keys()
     }
 
-    /// Replaces what one namespace says about that. Returns the Services that this may change.
+    /// Sets the `trilby.dev/mode` annotation of one namespace. Returns the keys of the affected
+    /// Services.
     pub fn apply_namespace(&mut self, name: &str, mode: Option<String>) -> BTreeSet<ServiceKey> {
         if !self.modes.set(name, mode) {
             return BTreeSet::new();
@@ -111,14 +119,17 @@ impl ServiceIndex {
         keys
     }
 
-    /// Replaces the workloads of a kind. Returns all Services.
+    /// Replaces all workloads of a kind. Returns the keys of all Services.
     pub fn reset_workloads(
         &mut self,
         kind: WorkloadKind,
         workloads: Vec<Workload>,
     ) -> BTreeSet<ServiceKey> {
-        let before = self.workloads.values().filter(|it| it.kind == kind);
-        let before: Vec<String> = before.map(|it| it.uid().to_owned()).collect();
+        let before = self
+            .workloads
+            .values()
+            .filter(|workload| workload.kind == kind);
+        let before: Vec<String> = before.map(|workload| workload.uid().to_owned()).collect();
         for uid in before {
             self.delete_workload(&uid);
         }
@@ -128,7 +139,7 @@ impl ServiceIndex {
         self.keys()
     }
 
-    /// Adds or replaces a workload. Returns the Services that this may change.
+    /// Adds or replaces a workload. Returns the keys of the affected Services.
     pub fn apply_workload(&mut self, workload: Workload) -> BTreeSet<ServiceKey> {
         let uid = workload.uid().to_owned();
         let before = self.delete_workload(&uid);
@@ -139,14 +150,14 @@ impl ServiceIndex {
         before.into_iter().chain(now).collect()
     }
 
-    /// Removes a workload by its UID. Returns the Service that this may change.
+    /// Removes a workload by UID. Returns the key of the affected Service.
     pub fn delete_workload(&mut self, uid: &str) -> Option<ServiceKey> {
         let key = self.workloads.remove(uid)?.service_key()?;
         self.candidates.remove(&(key.clone(), uid.to_owned()));
         Some(key)
     }
 
-    /// Replaces the Services. Returns all.
+    /// Replaces all Services. Returns the keys of all existing and desired Services.
     pub fn reset_services(&mut self, services: Vec<Service>) -> BTreeSet<ServiceKey> {
         self.services.clear();
         for service in services {
@@ -172,17 +183,20 @@ impl ServiceIndex {
         Some(key)
     }
 
-    /// Remembers what was applied, so that it is not applied again while nobody else writes to it.
+    /// Records that a Service was applied. The Service is not applied again until its desired state
+    /// changes or another client modifies it.
     pub fn applied(&mut self, key: ServiceKey, service: Service, version: Option<String>) {
         self.applied.insert(key, (service, version));
     }
 
-    /// What to do about a Service.
+    /// Returns the action to take on a Service.
     pub fn plan(&self, key: &ServiceKey) -> ServicePlan {
         let existing = self.services.get(key);
-        let desired = self.workload(key).and_then(|it| service(it, self.mtls));
+        let desired = self
+            .workload(key)
+            .and_then(|workload| service(workload, self.mtls));
         match (desired, existing) {
-            (_, Some(existing)) if !is_ours(existing) => ServicePlan::Keep,
+            (_, Some(existing)) if !is_operator_managed(existing) => ServicePlan::Keep,
             (Some(desired), _) if self.is_settled(key, &desired) => ServicePlan::Keep,
             (Some(desired), _) => ServicePlan::Apply(Box::new(desired)),
             (None, Some(existing)) => self.plan_unneeded(existing),
@@ -190,7 +204,7 @@ impl ServiceIndex {
         }
     }
 
-    /// Whether a Service was applied so, and nobody has written to it since.
+    /// Returns true if `desired` was already applied and the Service has not been modified since.
     fn is_settled(&self, key: &ServiceKey, desired: &Service) -> bool {
         let applied = self.applied.get(key).zip(self.services.get(key));
         applied.is_some_and(|((applied, version), existing)| {
@@ -198,12 +212,13 @@ impl ServiceIndex {
         })
     }
 
-    /// If the owner is gone, the garbage collector is the one to act.
+    /// Returns the action for a Service that no workload needs. If the Service's owner is gone, the
+    /// Kubernetes garbage collector deletes the Service.
     fn plan_unneeded(&self, existing: &Service) -> ServicePlan {
         let metadata = &existing.metadata;
         let owner = controller(existing).and_then(|uid| self.workloads.get(uid));
         let is_owned =
-            owner.is_some_and(|it| metadata.namespace.as_deref() == Some(&*it.namespace));
+            owner.is_some_and(|owner| metadata.namespace.as_deref() == Some(&*owner.namespace));
         match (&metadata.uid, &metadata.annotations) {
             (Some(uid), Some(annotations)) if is_owned => ServicePlan::Delete {
                 uid: uid.clone(),
@@ -213,25 +228,34 @@ impl ServiceIndex {
         }
     }
 
-    /// The workload that a Service is for. Of several with the same app ID, the one that has the
-    /// Service keeps it; else the oldest gets it.
+    /// Returns the workload that a Service belongs to. If several workloads have the same app ID,
+    /// the current owner keeps the Service. If the Service has no owner among these workloads, the
+    /// oldest workload becomes the owner.
     fn workload(&self, key: &ServiceKey) -> Option<&Workload> {
         let owner = self.services.get(key).and_then(controller);
-        self.candidates(key)
-            .min_by_key(|it| (Some(it.uid()) != owner, &it.created, it.uid()))
+        self.candidates(key).min_by_key(|workload| {
+            (
+                Some(workload.uid()) != owner,
+                &workload.created,
+                workload.uid(),
+            )
+        })
     }
 
-    /// Workloads that share an instance have their Service from elsewhere, and those of an unknown
-    /// mode have no pods.
+    /// Returns the workloads in sidecar mode that need the Service. Workloads that use a shared
+    /// instance are excluded, because the shared instance controller creates their Service.
+    /// Workloads with an unknown mode are excluded, because they have no pods.
     fn candidates(&self, key: &ServiceKey) -> impl Iterator<Item = &Workload> {
         let uids = self.candidates.range((key.clone(), String::new())..);
         uids.take_while(move |(other, _)| other == key)
             .filter_map(|(_, uid)| self.workloads.get(uid))
-            .filter(|it| self.modes.of(&it.namespace, it.mode.as_deref()) == Ok(Mode::Sidecar))
+            .filter(|workload| {
+                self.modes.of(&workload.namespace, workload.mode.as_deref()) == Ok(Mode::Sidecar)
+            })
     }
 
-    /// The workloads that have no Service, because that of another one or of somebody else is in
-    /// the way.
+    /// Returns the workloads that get no Service because the Service belongs to another workload or
+    /// is not managed by the operator.
     pub fn conflicts(&self, key: &ServiceKey) -> Vec<Conflict> {
         let Some(served) = self.workload(key) else {
             return Vec::new();
@@ -240,20 +264,21 @@ impl ServiceIndex {
         let OwnerReference { kind, name, .. } = &served.reference;
         let message = if is_foreign {
             format!(
-                "the operator did not make Service {} and leaves it alone, so sidecars do not find this \
-                 app: delete that Service, or change dapr.io/app-id",
+                "Service {} was not created by the operator and is left unchanged, so other \
+                 sidecars cannot find this app; delete that Service, or change dapr.io/app-id",
                 key.name
             )
         } else {
             format!(
-                "{kind} {name} has the same app ID, and Service {} leads to its pods alone: sidecars that \
-                 call the app do not find those of this one; give it an app ID of its own",
+                "{kind} {name} has the same app ID, and Service {} selects only its pods, so \
+                 calls to the app do not reach the pods of this workload; give this workload a \
+                 unique app ID",
                 key.name
             )
         };
         let without = self
             .candidates(key)
-            .filter(|it| is_foreign || it.uid() != served.uid());
+            .filter(|workload| is_foreign || workload.uid() != served.uid());
         let conflict = |workload: &Workload| Conflict {
             workload: workload.reference.clone(),
             message: message.clone(),
@@ -270,7 +295,7 @@ fn key(service: &Service) -> Option<ServiceKey> {
     })
 }
 
-/// UID of what owns a Service.
+/// Returns the UID of the Service's controlling owner.
 fn controller(service: &Service) -> Option<&str> {
     let mut owners = service.metadata.owner_references.iter().flatten();
     let owner = owners.find(|owner| owner.controller == Some(true))?;

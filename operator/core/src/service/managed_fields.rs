@@ -1,21 +1,26 @@
-//! Taking over the fields of Services that others applied before.
+//! Takes over Service fields from previous field managers.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
 
-/// Who we are to the API server when we apply.
+/// The operator's field manager name for server-side apply.
 pub const FIELD_MANAGER: &str = "dapr-operator";
 
-/// Who wrote a Service before, and how: the original, and what runs shared instances, of an app that
-/// has sidecars now.
+/// Name and operation of each previous field manager: Dapr's operator and the shared instance
+/// controller. The shared instance controller is a previous manager if an app has switched from a
+/// shared instance to sidecars.
 const FORMER_MANAGERS: [(&str, &str); 2] = [("operator", "Update"), ("trilby-shared", "Apply")];
 
-/// The entries with those of former managers made ours; none if there are none of those.
+/// Returns a copy of `entries` in which the operator replaces the previous field managers. Returns
+/// `None` if no entry belongs to a previous field manager.
 ///
-/// Without this, a port that a former manager wrote would stay for ever, because an apply removes
-/// only what the same manager applied before.
-pub fn adopted(entries: &[ManagedFieldsEntry]) -> Option<Vec<ManagedFieldsEntry>> {
+/// Server-side apply removes only fields that the same manager applied before. Without this
+/// takeover, a port written by a previous manager would never be removed.
+pub fn adopted_fields(entries: &[ManagedFieldsEntry]) -> Option<Vec<ManagedFieldsEntry>> {
     let mut entries = entries.to_vec();
-    let mut former = entries.iter_mut().filter(|it| is_former(it)).peekable();
+    let mut former = entries
+        .iter_mut()
+        .filter(|entry| is_former(entry))
+        .peekable();
     former.peek()?;
     for entry in former {
         entry.manager = Some(FIELD_MANAGER.to_owned());
@@ -51,12 +56,15 @@ mod tests {
     #[case(entry("operator", "Apply", None), false)]
     #[case(entry("operator", "Update", Some("status")), false)]
     #[case(entry(FIELD_MANAGER, "Apply", None), false)]
-    fn fields_of_former_managers_become_ours(
+    fn adopts_fields_of_former_managers(
         #[case] candidate: ManagedFieldsEntry,
         #[case] expected: bool,
     ) {
         let other = entry("kubectl", "Update", None);
-        let ours = vec![other.clone(), entry(FIELD_MANAGER, "Apply", None)];
-        assert_eq!(adopted(&[other, candidate]), expected.then_some(ours));
+        let entries = vec![other.clone(), entry(FIELD_MANAGER, "Apply", None)];
+        assert_eq!(
+            adopted_fields(&[other, candidate]),
+            expected.then_some(entries)
+        );
     }
 }

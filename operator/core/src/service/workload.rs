@@ -1,4 +1,4 @@
-//! Workloads, reduced to what their Service needs.
+//! Workloads, reduced to the fields that determine their Service.
 
 use std::fmt;
 
@@ -11,35 +11,36 @@ use trilby_model::{service::WorkloadSpec, shared::MODE};
 /// A kind of workload with a pod template.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WorkloadKind {
-    /// Of Kubernetes.
+    /// A Kubernetes Deployment.
     Deployment,
-    /// Of Kubernetes.
+    /// A Kubernetes StatefulSet.
     StatefulSet,
-    /// Of Argo.
+    /// An Argo Rollout.
     Rollout,
 }
 
-/// Which Service.
+/// The namespace and name that identify a Service.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ServiceKey {
-    /// Its namespace.
+    /// Namespace of the Service.
     pub namespace: Box<str>,
-    /// Its name.
+    /// Name of the Service.
     pub name: Box<str>,
 }
 
-/// A workload, reduced to what its Service needs.
+/// A workload, reduced to the fields that determine its Service.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Workload {
     pub(super) kind: WorkloadKind,
     pub(super) namespace: Box<str>,
-    /// Itself, as its Service refers to it.
+    /// The owner reference from the Service to this workload.
     pub(super) reference: OwnerReference,
-    /// Sorts as time does.
+    /// Creation timestamp in RFC 3339 format, which sorts chronologically.
     pub(super) created: Box<str>,
-    /// How its pods get their daprd, if its template says so.
+    /// The `trilby.dev/mode` annotation of the pod template, if set.
     pub(super) mode: Option<Box<str>>,
-    /// None if its pods have no daprd.
+    /// The Dapr settings of the pods. `None` if the pods have no daprd or the workload is being
+    /// deleted.
     pub(super) spec: Option<WorkloadSpec>,
 }
 
@@ -52,7 +53,7 @@ impl fmt::Display for ServiceKey {
 // === impl WorkloadKind ===
 
 impl WorkloadKind {
-    /// What the API server calls it.
+    /// Returns the API group, version and names of this kind.
     pub const fn resource_type(self) -> ResourceType {
         match self {
             Self::Deployment => ResourceType::new("apps", "v1", "Deployment", "deployments"),
@@ -65,7 +66,7 @@ impl WorkloadKind {
 // === impl Workload ===
 
 impl Workload {
-    /// Reads a workload; none if it has no name, namespace or UID.
+    /// Parses a workload. Returns `None` if it has no name, namespace or UID.
     pub fn read(kind: WorkloadKind, object: &Value) -> Option<Self> {
         let metadata = &object["metadata"];
         let text = |field: &str| metadata[field].as_str().map(str::to_owned);
@@ -89,13 +90,13 @@ impl Workload {
         })
     }
 
-    /// Its UID.
+    /// Returns the UID of the workload.
     pub fn uid(&self) -> &str {
         &self.reference.uid
     }
 
-    /// The Service that it should have if its pods have sidecars of their own; none if they have no
-    /// daprd, or if there can be none.
+    /// Returns the key of the Service that the workload needs in sidecar mode. Returns `None` if
+    /// its pods have no daprd or its app ID does not form a valid Service name.
     pub fn service_key(&self) -> Option<ServiceKey> {
         let name = format!("{}-dapr", self.spec.as_ref()?.app_id());
         is_label(&name).then(|| ServiceKey {
@@ -104,7 +105,7 @@ impl Workload {
         })
     }
 
-    /// Why there can be no Service for its pods, if that is so.
+    /// Returns an error message if the workload's app ID does not form a valid Service name.
     pub fn problem(&self) -> Option<String> {
         let (spec, OwnerReference { kind, name, .. }) = (self.spec.as_ref()?, &self.reference);
         self.service_key().is_none().then(|| {

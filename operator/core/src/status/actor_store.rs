@@ -1,4 +1,5 @@
-//! State stores for actors: daprd starts with one only (Dapr: `pkg/runtime/compstore`).
+//! Finds problems with actor state stores. daprd fails to start if an app has more than one actor
+//! state store (Dapr: `pkg/runtime/compstore`).
 
 use serde_json::Value;
 use trilby_config::truthy;
@@ -9,7 +10,7 @@ use crate::resource::Resource;
 
 const MARK: &str = "actorStateStore";
 
-/// Whether a resource is a component that is marked as the state store for actors.
+/// Returns true if a resource is a Component that is marked as the actor state store.
 pub fn is_actor_store(resource: &Resource) -> bool {
     resource.kind() == Kind::Component && is_marked(&resource.to_value())
 }
@@ -19,7 +20,7 @@ fn is_marked(object: &Value) -> bool {
     let mut entries = spec["metadata"].as_array().into_iter().flatten();
     spec["type"]
         .as_str()
-        .is_some_and(|it| it.starts_with("state."))
+        .is_some_and(|kind| kind.starts_with("state."))
         && entries.any(|entry| {
             let is_mark = |name: &str| name.eq_ignore_ascii_case(MARK);
             entry["name"].as_str().is_some_and(is_mark)
@@ -27,15 +28,15 @@ fn is_marked(object: &Value) -> bool {
         })
 }
 
-/// Names of other actor state stores that an app sees beside this one, out of the Components of its
-/// namespace; none if this is none.
+/// Returns the names of the other actor state stores among `components` that share at least one app
+/// with `store`. The list is empty if `store` is not an actor state store.
 pub fn other_actor_stores<'a>(store: &Resource, components: &[&'a Resource]) -> Vec<&'a str> {
     if !is_actor_store(store) {
         return Vec::new();
     }
     let overlaps = |other: &&Resource| {
-        let (ours, theirs) = (store.scopes(), other.scopes());
-        ours.is_empty() || theirs.is_empty() || ours.iter().any(|scope| theirs.contains(scope))
+        let (left, right) = (store.scopes(), other.scopes());
+        left.is_empty() || right.is_empty() || left.iter().any(|scope| right.contains(scope))
     };
     let others = components.iter().copied().filter(overlaps);
     others
@@ -44,29 +45,29 @@ pub fn other_actor_stores<'a>(store: &Resource, components: &[&'a Resource]) -> 
         .collect()
 }
 
-/// What is wrong with a state store for actors that has others.
+/// Returns a problem if both `store` and another actor state store are visible to the same app.
 pub(crate) fn second_store(store: &Resource, components: &[&Resource]) -> Option<Problem> {
     let other = other_actor_stores(store, components).into_iter().next()?;
     Some(Problem {
         field: "spec.metadata".to_owned(),
         text: format!(
-            "{MARK} is true here and on component {other:?}, and some apps see both; set it on one, or \
-             give them different scopes"
+            "{MARK} is true on both this Component and Component {other:?}, and some apps see \
+             both; set it on only one, or give them different scopes"
         ),
         effect: Effect::Fails.unless(store.to_value()["spec"]["ignoreErrors"] == true),
     })
 }
 
-/// What becomes of a component that was and is written like this. No running sidecar loads a state store for
-/// actors (Dapr: `pkg/runtime/hotreload/reconciler`).
+/// Returns a problem if the update from `before` to `object` changes an actor state store. Running
+/// sidecars do not reload an actor state store (Dapr: `pkg/runtime/hotreload/reconciler`).
 pub(crate) fn kept_store(before: &Value, object: &Value) -> Option<Problem> {
     let is_changed = before.is_object() && before["spec"] != object["spec"];
     let is_kept = is_changed && [before, object].into_iter().any(is_marked);
     is_kept.then(|| Problem {
         field: "spec".to_owned(),
         text: format!(
-            "running sidecars keep the {MARK} that they started with, while new pods use this one, so \
-             actors may find another state; restart the apps"
+            "running sidecars keep the {MARK} that they started with, while new pods use this \
+             version, so actors may see different state; restart the apps"
         ),
         effect: Effect::Ignored,
     })
@@ -91,7 +92,7 @@ mod tests {
     #[case("state.redis", json!(true), true)]
     #[case("state.redis", json!("false"), false)]
     #[case("lock.redis", json!("true"), false)]
-    fn the_mark_is_read(#[case] kind: &str, #[case] mark: Value, #[case] expected: bool) {
+    fn detects_actor_state_store(#[case] kind: &str, #[case] mark: Value, #[case] expected: bool) {
         assert_eq!(is_actor_store(&store("a", kind, &mark, &[])), expected);
     }
 
@@ -99,15 +100,15 @@ mod tests {
     #[case(&[], &["x"], true)]
     #[case(&["x"], &["y", "x"], true)]
     #[case(&["x"], &["y"], false)]
-    fn others_count_that_one_app_sees_too(
-        #[case] ours: &[&str],
-        #[case] theirs: &[&str],
+    fn finds_other_stores_with_overlapping_scopes(
+        #[case] scopes: &[&str],
+        #[case] other_scopes: &[&str],
         #[case] overlaps: bool,
     ) {
         let mark = json!("true");
         let all = [
-            store("a", "state.redis", &mark, ours),
-            store("b", "state.redis", &mark, theirs),
+            store("a", "state.redis", &mark, scopes),
+            store("b", "state.redis", &mark, other_scopes),
             store("c", "state.redis", &json!("no"), &[]),
         ];
         let others = other_actor_stores(&all[0], &all.each_ref());

@@ -1,25 +1,25 @@
-//! Which apps are there: those that have pods, and those that had some not long ago.
+//! Tracks the known apps: those that have pods or had pods recently.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// An app that lost its pods is remembered this long, so that one that is scaled to zero, or runs
-/// once a day, does not come and go in the status of what is scoped to it.
-const REMEMBERED: Duration = Duration::from_hours(25);
+/// How long an app is remembered after its last pod is deleted. An app may scale to zero or run
+/// only once a day. Without this delay, the status of resources scoped to such an app would flap.
+const RETENTION: Duration = Duration::from_hours(25);
 
-/// An app ID in its namespace.
+/// An app, identified by namespace and app ID.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct App {
-    /// The namespace.
+    /// Namespace of the app.
     pub namespace: Box<str>,
     /// The app ID.
     pub id: Box<str>,
 }
 
-/// The name of a pod, and its app. It keeps the app for its life.
+/// An app and the name of one of its pods. A pod never moves to another app.
 pub type AppPod = (App, Box<str>);
 
-/// Which apps are there, by a clock that counts from any beginning.
+/// The set of known apps. Times are measured from an arbitrary fixed origin.
 #[derive(Debug, Default)]
 pub struct Apps {
     pods: BTreeSet<AppPod>,
@@ -29,7 +29,7 @@ pub struct Apps {
 // === impl Apps ===
 
 impl Apps {
-    /// Whether an app is there.
+    /// Returns true if the app has pods or had pods recently.
     pub fn knows(&self, app: &App) -> bool {
         self.has_pods(app) || self.gone.contains_key(app)
     }
@@ -39,7 +39,7 @@ impl Apps {
         pods.next().is_some_and(|(other, _)| other == app)
     }
 
-    /// Replaces all pods. Answers which apps are new.
+    /// Replaces all pods. Returns the apps that were not known before.
     pub fn reset(&mut self, pods: impl IntoIterator<Item = AppPod>, now: Duration) -> Vec<App> {
         let before = std::mem::take(&mut self.pods).into_iter();
         self.gone.extend(before.map(|(app, _)| (app, now)));
@@ -47,7 +47,7 @@ impl Apps {
         new.collect()
     }
 
-    /// Adds or replaces a pod. Answers its app if that is new.
+    /// Adds or replaces a pod. Returns its app if the app was not known before.
     pub fn apply(&mut self, pod: AppPod) -> Option<App> {
         let app = pod.0.clone();
         let is_known = self.knows(&app);
@@ -56,16 +56,16 @@ impl Apps {
         (!is_known).then_some(app)
     }
 
-    /// Removes a pod. Its app is remembered for a while.
+    /// Removes a pod. Its app stays known until the retention period expires.
     pub fn delete(&mut self, pod: &AppPod, now: Duration) {
         if self.pods.remove(pod) && !self.has_pods(&pod.0) {
             self.gone.insert(pod.0.clone(), now);
         }
     }
 
-    /// Forgets what is gone for long. Answers what was forgotten.
+    /// Removes and returns the apps that have had no pods for the whole retention period.
     pub fn forget(&mut self, now: Duration) -> Vec<App> {
-        let is_old = |since: Duration| now.saturating_sub(since) >= REMEMBERED;
+        let is_old = |since: Duration| now.saturating_sub(since) >= RETENTION;
         let forgotten = self.gone.extract_if(.., |_, since| is_old(*since));
         forgotten.map(|(app, _)| app).collect()
     }
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn an_app_is_there_while_it_has_pods_and_for_a_while() {
+    fn app_stays_known_until_retention_expires() {
         let (mut apps, start) = (Apps::default(), Duration::ZERO);
         assert_eq!(apps.apply(pod("a", 0)), Some(app("a")));
         assert_eq!(apps.apply(pod("a", 1)), None);
@@ -96,18 +96,18 @@ mod tests {
         assert!(apps.gone.is_empty());
         apps.delete(&pod("a", 1), start);
         assert!(apps.knows(&app("a")) && !apps.knows(&app("b")));
-        assert_eq!(apps.forget(REMEMBERED / 2), []);
-        assert_eq!(apps.forget(REMEMBERED), [app("a")]);
+        assert_eq!(apps.forget(RETENTION / 2), []);
+        assert_eq!(apps.forget(RETENTION), [app("a")]);
         assert!(!apps.knows(&app("a")));
     }
 
     #[test]
-    fn a_list_says_who_is_new_and_who_is_gone_and_who_comes_back_is_not_new() {
+    fn relist_detects_new_and_removed_apps_but_returning_app_is_not_new() {
         let (mut apps, start) = (Apps::default(), Duration::ZERO);
         apps.apply(pod("a", 0));
         assert_eq!(apps.reset([pod("b", 0)], start), [app("b")]);
         assert_eq!(apps.reset([pod("a", 1), pod("b", 0)], start), []);
         assert_eq!(apps.reset([pod("a", 1)], start), []);
-        assert_eq!(apps.forget(REMEMBERED), [app("b")]);
+        assert_eq!(apps.forget(RETENTION), [app("b")]);
     }
 }

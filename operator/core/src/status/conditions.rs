@@ -1,4 +1,4 @@
-//! The conditions in the status of a resource.
+//! Computes the status conditions of a resource.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -16,155 +16,175 @@ use super::actor_store::second_store;
 use super::apps::{App, Apps};
 use super::references::missing_components;
 use crate::resource::Resource;
-use crate::secrets::{foreign_store, lacking};
+use crate::secrets::{first_missing_key, foreign_store};
 
 const VALID: &str = "Valid";
 const SECRETS: &str = "SecretsResolved";
-/// Type of the condition that what a resource names is there.
+/// Type of the condition that reports whether all Components referenced by a resource exist.
 pub const REFERENCES: &str = "ReferencesResolved";
 const SCOPES: &str = "ScopesMatched";
-const OURS: [&str; 4] = [VALID, SECRETS, REFERENCES, SCOPES];
+const MANAGED_TYPES: [&str; 4] = [VALID, SECRETS, REFERENCES, SCOPES];
 
-/// A fault that is written so soon after a resource was created has been there from the start.
+/// How long the operator may take to write the first status of a new resource. A condition with a
+/// later transition time is assumed to have changed since the first status.
 const FIRST_STATUS_TIME: SignedDuration = SignedDuration::from_secs(15);
 
-/// Reason for as long as an app may still come.
-const AWAITED: &str = "WaitingForApp";
+/// Reason of the `ScopesMatched` condition while a missing app may still be deployed.
+const WAITING_FOR_APP: &str = "WaitingForApp";
 
-/// Until it is checked that Secrets are still there: they are not watched.
+/// Interval at which referenced Secrets are checked again. The operator does not watch Secrets.
 const SECRET_CHECK_INTERVAL: Duration = Duration::from_mins(2);
 
-/// How long the app of a scope may be missing before its absence is a fault: many apply resources
-/// first and apps afterwards.
+/// How long an app listed in `scopes` may be missing before a problem is reported. Users often
+/// apply resources before they deploy the apps.
 const APP_TIMEOUT: Duration = Duration::from_mins(10);
 
-/// The first and the longest wait until what a resource lacks is looked for again.
+/// Minimum and maximum interval between checks for a missing dependency of a resource.
 const RETRY_INTERVALS: [Duration; 2] = [Duration::from_secs(2), Duration::from_mins(1)];
 
-/// More than this of a message, in bytes, helps nobody.
-const LONGEST_MESSAGE: usize = 1000;
+/// Maximum length of a condition message, in bytes.
+const MAX_MESSAGE_BYTES: usize = 1000;
 
-/// Whether a Secret is there.
+/// The result of looking up a Secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Presence {
-    /// It is, and has these keys.
+    /// The Secret exists and has these keys.
     Found(BTreeSet<Box<str>>),
-    /// It is not.
+    /// The Secret does not exist.
     Missing,
-    /// The operator may not look.
+    /// The operator is not allowed to read the Secret.
     Forbidden,
 }
 
-/// What is known beside the resource.
+/// The cluster state that the status of a resource depends on.
 #[derive(Clone, Copy, Debug)]
 pub struct StatusInputs<'a> {
-    /// Each Kubernetes Secret that the resource refers to.
+    /// The lookup result for each Kubernetes Secret that the resource references.
     pub secrets: &'a BTreeMap<Box<str>, Presence>,
-    /// The Components of its namespace.
+    /// The Components in the resource's namespace.
     pub components: &'a [&'a Resource],
-    /// Which apps are there; none while the pods were not listed.
+    /// The known apps. `None` until the pods have been listed.
     pub apps: Option<&'a Apps>,
 }
 
-/// What has to be written about a resource.
+/// The status update and Events to write for a resource.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StatusPlan {
     /// All conditions of the status.
     pub conditions: Vec<Condition>,
-    /// Those that do not hold any longer, or for another reason: an Event for each.
-    pub worse: Vec<Condition>,
+    /// The conditions that started failing or now fail with a different message. An Event is
+    /// published for each of these conditions.
+    pub worsened: Vec<Condition>,
 }
 
-/// How long until a resource with these conditions is checked again, though nothing was heard of it. What it
-/// lacks is looked for after as long as it has lacked it, in bounds.
+/// Returns the delay until a resource with these conditions must be checked again, even if no watch
+/// event arrives. Returns `None` if no check is needed.
+///
+/// If a dependency is missing, the delay grows over time. The delay is the time since the
+/// dependency went missing, clamped to `RETRY_INTERVALS`.
 pub fn next_check(
     resource: &Resource,
     conditions: &[Condition],
     now: Timestamp,
 ) -> Option<Duration> {
-    // What is wrong with a resource by itself changes with it alone.
-    let is_own = |it: &Condition| {
-        it.type_ == VALID && it.reason != Reason::SidecarStartFails.name()
-            || !OURS.contains(&&*it.type_)
+    // Problems within the resource itself change only when the resource changes.
+    let is_own = |condition: &Condition| {
+        condition.type_ == VALID && condition.reason != Reason::SidecarStartFails.name()
+            || !MANAGED_TYPES.contains(&&*condition.type_)
     };
-    let faults = conditions.iter().filter(|it| is_fault(it) && !is_own(it));
-    if let Some(age) = faults.map(|it| age(it, now)).min() {
-        let [first, longest] = RETRY_INTERVALS;
-        return Some(age.clamp(first, longest));
+    let faults = conditions
+        .iter()
+        .filter(|condition| is_fault(condition) && !is_own(condition));
+    if let Some(age) = faults.map(|condition| age(condition, now)).min() {
+        let [first, max] = RETRY_INTERVALS;
+        return Some(age.clamp(first, max));
     }
     if !resource.secrets().is_empty() {
         return Some(SECRET_CHECK_INTERVAL);
     }
-    let awaits_app = conditions.iter().any(|it| it.reason == AWAITED);
+    let awaits_app = conditions
+        .iter()
+        .any(|condition| condition.reason == WAITING_FOR_APP);
     awaits_app.then_some(APP_TIMEOUT)
 }
 
-/// Whether the status says that all Secrets of a resource are there.
+/// Returns true if the status reports that all Secrets of the resource exist.
 pub fn has_secrets(resource: &Resource) -> bool {
     let mut conditions = resource.conditions().iter();
-    conditions.any(|it| it.type_ == SECRETS && !is_fault(it))
+    conditions.any(|condition| condition.type_ == SECRETS && !is_fault(condition))
 }
 
-/// Whether they were at some time, so that sidecars may have loaded it.
+/// Returns true if all Secrets of the resource existed at some point. In that case, sidecars may
+/// have loaded the resource.
 pub fn had_secrets(resource: &Resource) -> bool {
     has_secrets(resource) || has_lost_secrets(resource)
 }
 
-/// Whether the condition changed after it was first written.
+/// Returns true if the `SecretsResolved` condition changed after it was first written.
 fn has_lost_secrets(resource: &Resource) -> bool {
     let created = resource.to_value()["metadata"]["creationTimestamp"].take();
-    let created = created.as_str().and_then(|it| it.parse().ok());
-    let is_later = |it: &Condition| {
-        let since = it.last_transition_time.parse().unwrap_or(Timestamp::MAX);
+    let created = created.as_str().and_then(|time| time.parse().ok());
+    let is_later = |condition: &Condition| {
+        let since = condition
+            .last_transition_time
+            .parse()
+            .unwrap_or(Timestamp::MAX);
         since.duration_since(created.unwrap_or_default()) > FIRST_STATUS_TIME
     };
     let mut conditions = resource.conditions().iter();
-    conditions.any(|it| it.type_ == SECRETS && is_later(it))
+    conditions.any(|condition| condition.type_ == SECRETS && is_later(condition))
 }
 
-/// How long a condition has had its status.
+/// Returns the time since the last transition of a condition.
 fn age(condition: &Condition, now: Timestamp) -> Duration {
     let since: Timestamp = condition.last_transition_time.parse().unwrap_or_default();
     now.duration_since(since).unsigned_abs()
 }
 
-/// What has to be written about a resource; none if its status says it already.
+/// Returns the status update for a resource, or `None` if its status is up to date.
 pub fn plan(resource: &Resource, inputs: StatusInputs<'_>, now: Timestamp) -> Option<StatusPlan> {
     let before = resource.conditions();
     let mut conditions = conditions(resource, inputs, now);
-    let mut worse = Vec::new();
+    let mut worsened = Vec::new();
     for new in &mut conditions {
         let old = before.iter().find(|old| old.type_ == new.type_);
         let since = old.filter(|old| old.status == new.status);
         new.last_transition_time =
             since.map_or_else(|| to_second(now), |old| old.last_transition_time.clone());
         new.observed_generation = resource.generation();
-        worse.extend(is_worse(old, new).then(|| new.clone()));
+        worsened.extend(is_worse(old, new).then(|| new.clone()));
     }
     let kept = before.iter().filter(|old| {
         let is_undecided = inputs.apps.is_none() && old.type_ == SCOPES;
-        is_undecided || !OURS.contains(&old.type_.as_str())
+        is_undecided || !MANAGED_TYPES.contains(&old.type_.as_str())
     });
     conditions.extend(kept.cloned());
-    let same = conditions.len() == before.len() && conditions.iter().all(|it| before.contains(it));
-    (!same).then_some(StatusPlan { conditions, worse })
+    let same = conditions.len() == before.len()
+        && conditions
+            .iter()
+            .all(|condition| before.contains(condition));
+    (!same).then_some(StatusPlan {
+        conditions,
+        worsened,
+    })
 }
 
-/// Whether a condition says that something is wrong.
+/// Returns true if a condition reports a problem.
 pub fn is_fault(condition: &Condition) -> bool {
-    condition.status != "True" && condition.reason != AWAITED
+    condition.status != "True" && condition.reason != WAITING_FOR_APP
 }
 
 fn is_worse(old: Option<&Condition>, new: &Condition) -> bool {
     is_fault(new) && old.is_none_or(|old| old.status != new.status || old.message != new.message)
 }
 
-/// To the second, as all times of Kubernetes are.
+/// Formats a timestamp with a precision of one second, as Kubernetes does.
 fn to_second(time: Timestamp) -> String {
     time.strftime("%Y-%m-%dT%H:%M:%SZ").to_string()
 }
 
-/// What holds now. Only those that the kind can have, and what is known decides.
+/// Computes the current conditions of a resource. Returns only the conditions that apply to its
+/// kind and that can be determined from `inputs`.
 pub fn conditions(resource: &Resource, inputs: StatusInputs<'_>, now: Timestamp) -> Vec<Condition> {
     use Kind::{Component, Configuration, HttpEndpoint, McpServer, Resiliency, Subscription};
     let object = resource.to_value();
@@ -201,49 +221,51 @@ fn valid(problems: &[Problem]) -> Condition {
 fn secrets(resource: &Resource, object: &Value, known: &BTreeMap<Box<str>, Presence>) -> Condition {
     let (kind, namespace) = (resource.kind().name(), resource.namespace());
     let which = |presence: &Presence| {
-        let found = known.iter().filter(|(_, it)| *it == presence);
+        let found = known.iter().filter(|(_, actual)| *actual == presence);
         quoted(found.map(|(name, _)| &**name))
     };
     if let Some(missing) = which(&Presence::Missing) {
         let running = match resource.kind() {
             Kind::Component => {
-                ", and those that have it wait with changes of Configurations, Resiliencies and HTTPEndpoints"
+                ", and sidecars that already loaded it receive no changes to Configurations, \
+                 Resiliencies and HTTPEndpoints"
             }
             _ => "",
         };
         let text = format!(
-            "no Secret {missing} in namespace {namespace}; sidecars do not load this {kind} until it \
-             exists{running}: create it, or correct secretKeyRef"
+            "Secret {missing} not found in namespace {namespace}; until it exists, sidecars do \
+             not load this {kind}{running}; create the Secret, or correct secretKeyRef"
         );
         return condition(SECRETS, "False", Reason::SecretNotFound.name(), text);
     }
     if let Some(forbidden) = which(&Presence::Forbidden) {
         let text = format!(
-            "the operator may not get Secret {forbidden} of namespace {namespace}: allow its service \
-             account to"
+            "the operator is not allowed to get Secret {forbidden} in namespace {namespace}; \
+             grant this permission to the operator's service account"
         );
         return condition(SECRETS, "False", Reason::SecretForbidden.name(), text);
     }
     if let Some((secret, key)) = missing_key(resource, object, known) {
         let effect = match resource.kind() {
-            Kind::Configuration => "sidecars that are to use it do not start",
-            _ => "sidecars use the field as if it were empty",
+            Kind::Configuration => "sidecars that use this Configuration fail to start",
+            _ => "sidecars treat the field as empty",
         };
         let text = format!(
-            "Secret {secret:?} of namespace {namespace} has no key {key:?}; until it has, {effect}: add \
-             the key, or correct secretKeyRef"
+            "Secret {secret:?} in namespace {namespace} has no key {key:?}, so {effect}; add the \
+             key, or correct secretKeyRef"
         );
         return condition(SECRETS, "False", Reason::SecretKeyNotFound.name(), text);
     }
     let text = if known.is_empty() {
-        "it refers to no Secret"
+        "the resource references no Secrets"
     } else {
-        "the Secrets it refers to are there"
+        "all referenced Secrets exist"
     };
     condition(SECRETS, "True", "AllFound", text)
 }
 
-/// The first key that a resource refers to and a Secret that is there lacks.
+/// Finds the first reference to a key that is missing from an existing Secret. Returns the Secret
+/// name and the key.
 fn missing_key(
     resource: &Resource,
     object: &Value,
@@ -253,31 +275,33 @@ fn missing_key(
         Some(Presence::Found(keys)) => keys.contains(key),
         _ => true,
     };
-    lacking(resource.kind(), object, has)
+    first_missing_key(resource.kind(), object, has)
 }
 
 fn secret_store(store: &str, namespace: &str, components: &[&Resource]) -> Condition {
-    let mut named = components.iter().filter(|it| it.name() == store);
+    let mut named = components
+        .iter()
+        .filter(|component| component.name() == store);
     if named.any(|component| is_secret_store(&component.to_value()["spec"])) {
-        let text = format!("sidecars take its secrets from the component {store:?}");
+        let text = format!("sidecars read the secrets from secret store {store:?}");
         return condition(SECRETS, "True", "SecretStoreFound", text);
     }
     let text = format!(
-        "auth.secretStore: no component {store:?} of a type secretstores.* in namespace {namespace}; \
-         sidecars wait for it: create it, or correct the name"
+        "auth.secretStore: there is no Component {store:?} of type secretstores.* in namespace \
+         {namespace}, so sidecars wait for it; create it, or correct the name"
     );
     condition(SECRETS, "False", Reason::SecretStoreNotFound.name(), text)
 }
 
-/// Whether the `spec` of a Component is that of a secret store.
+/// Returns true if a Component's `spec` describes a secret store.
 pub fn is_secret_store(spec: &Value) -> bool {
     let type_ = spec["type"].as_str();
-    type_.is_some_and(|it| it.starts_with("secretstores."))
+    type_.is_some_and(|type_| type_.starts_with("secretstores."))
 }
 
 fn references(missing: &[(Reason, String)]) -> Condition {
     let Some((reason, _)) = missing.first() else {
-        let text = "the Components that it names are there";
+        let text = "all referenced Components exist";
         return condition(REFERENCES, "True", "AllFound", text);
     };
     let texts: Vec<&str> = missing.iter().map(|(_, text)| text.as_str()).collect();
@@ -295,30 +319,32 @@ fn scopes(resource: &Resource, apps: &Apps, now: Timestamp) -> Condition {
     });
     let Some(unknown) = quoted(unknown.map(|scope| &**scope)) else {
         let text = if scopes.is_empty() {
-            format!("it is for every app of namespace {namespace}")
+            format!("the resource applies to all apps in namespace {namespace}")
         } else {
-            "the apps it is for are there".to_owned()
+            "all apps in scopes exist".to_owned()
         };
         return condition(SCOPES, "True", "AllFound", text);
     };
     let text = format!("no pod with a sidecar in namespace {namespace} has the app ID {unknown}");
     if !is_overdue(resource, now) {
-        return condition(SCOPES, "Unknown", AWAITED, format!("{text} yet"));
+        return condition(SCOPES, "Unknown", WAITING_FOR_APP, format!("{text} yet"));
     }
     let text = format!("scopes: {text}; correct the scope, or the annotation dapr.io/app-id");
     condition(SCOPES, "False", Reason::AppNotFound.name(), text)
 }
 
-/// Whether an app was awaited for long enough, as the status tells.
+/// Returns true if the status shows that an app in the resource's `scopes` has been missing for too
+/// long.
 fn is_overdue(resource: &Resource, now: Timestamp) -> bool {
     let mut conditions = resource.conditions().iter();
-    let before = conditions.find(|it| it.type_ == SCOPES);
+    let before = conditions.find(|condition| condition.type_ == SCOPES);
     before.is_some_and(|before| {
-        before.status == "False" || (before.reason == AWAITED && age(before, now) >= APP_TIMEOUT)
+        before.status == "False"
+            || (before.reason == WAITING_FOR_APP && age(before, now) >= APP_TIMEOUT)
     })
 }
 
-/// The names in quotes, if there are some.
+/// Formats names as a quoted, comma-separated list. Returns `None` if there are no names.
 fn quoted<'a>(names: impl Iterator<Item = &'a str>) -> Option<String> {
     let names: Vec<String> = names.map(|name| format!("{name:?}")).collect();
     (!names.is_empty()).then(|| names.join(", "))
@@ -326,7 +352,7 @@ fn quoted<'a>(names: impl Iterator<Item = &'a str>) -> Option<String> {
 
 fn condition(type_: &str, status: &str, reason: &str, message: impl Into<String>) -> Condition {
     let mut message = message.into();
-    message.truncate(message.floor_char_boundary(LONGEST_MESSAGE));
+    message.truncate(message.floor_char_boundary(MAX_MESSAGE_BYTES));
     Condition {
         type_: type_.to_owned(),
         status: status.to_owned(),

@@ -1,4 +1,4 @@
-//! What is found out about a resource, for its status and as Events.
+//! Checks a resource and plans its status conditions and Events.
 //!
 //! ```text
 //! resource -------------+

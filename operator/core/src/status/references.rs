@@ -1,4 +1,4 @@
-//! Components that other resources name, and their namespace must have.
+//! Checks that each Component that a resource references exists in the resource's namespace.
 
 use serde_json::Value;
 use trilby_diagnostics::Reason;
@@ -6,10 +6,10 @@ use trilby_model::Kind;
 
 use crate::resource::Resource;
 
-/// What a resource names that is none of the Components of its namespace: what that is called, and a text
-/// with the field and the effect.
+/// Returns a reason and a message for each Component reference in `resource` that has no match in
+/// `components`. The message names the field that holds the reference.
 pub fn missing_components(resource: &Resource, components: &[&Resource]) -> Vec<(Reason, String)> {
-    // Most resources are Components, which need not be read for this.
+    // Parse lazily: most resources are Components, which have no references to check.
     let spec = || resource.to_value()["spec"].take();
     match resource.kind() {
         Kind::Configuration => missing_middleware(&spec(), components),
@@ -21,16 +21,28 @@ pub fn missing_components(resource: &Resource, components: &[&Resource]) -> Vec<
 
 fn missing_targets(spec: &Value, components: &[&Resource]) -> Vec<(Reason, String)> {
     let targets = spec["targets"]["components"].as_object().into_iter();
-    let names = targets.flat_map(|it| it.keys());
-    let missing = names.filter(|name| components.iter().all(|it| it.name() != *name));
-    let texts = missing.map(|it| format!("spec.targets.components: there is no Component {it:?}"));
-    texts.map(|it| (Reason::PolicyWithoutTarget, it)).collect()
+    let names = targets.flat_map(|targets| targets.keys());
+    let missing = names.filter(|name| components.iter().all(|component| component.name() != *name));
+    let texts =
+        missing.map(|name| format!("spec.targets.components: there is no Component {name:?}"));
+    texts
+        .map(|text| (Reason::PolicyWithoutTarget, text))
+        .collect()
 }
 
-fn missing_pubsub(of: &Resource, spec: &Value, all: &[&Resource]) -> Option<(Reason, String)> {
-    let name = spec["pubsubname"].as_str().filter(|it| !it.is_empty())?;
-    let text = if let Some(pubsub) = all.iter().find(|it| it.name() == name) {
-        let app = of.scopes().iter().find(|app| !pubsub.is_visible_to(app))?;
+fn missing_pubsub(
+    subscription: &Resource,
+    spec: &Value,
+    all: &[&Resource],
+) -> Option<(Reason, String)> {
+    let name = spec["pubsubname"]
+        .as_str()
+        .filter(|name| !name.is_empty())?;
+    let text = if let Some(pubsub) = all.iter().find(|component| component.name() == name) {
+        let app = subscription
+            .scopes()
+            .iter()
+            .find(|app| !pubsub.is_visible_to(app))?;
         format!("scopes: app {app} is not in the scopes of Component {name:?}")
     } else {
         format!("spec.pubsubname: there is no Component {name:?}")
@@ -38,11 +50,14 @@ fn missing_pubsub(of: &Resource, spec: &Value, all: &[&Resource]) -> Option<(Rea
     Some((Reason::PubsubNotFound, text))
 }
 
-/// Sidecars pass over a handler that is no Component of its name, type and version, and say nothing (Dapr:
-/// `pkg/middleware`). A Configuration can't name a version other than the default.
+/// Finds pipeline handlers for which no Component has the same name, type and version. Sidecars
+/// skip such handlers silently (Dapr: `pkg/middleware`). A Configuration can only reference the
+/// default version of a Component.
 fn missing_middleware(spec: &Value, components: &[&Resource]) -> Vec<(Reason, String)> {
     let is_loaded = |handler: &Value| {
-        let mut named = components.iter().filter(|it| handler["name"] == it.name());
+        let mut named = components
+            .iter()
+            .filter(|component| handler["name"] == component.name());
         named.any(|component| {
             let component = &component.to_value()["spec"];
             let version = component["version"].as_str().unwrap_or_default();
@@ -52,10 +67,13 @@ fn missing_middleware(spec: &Value, components: &[&Resource]) -> Vec<(Reason, St
     let mut missing = Vec::new();
     for pipeline in ["httpPipeline", "appHttpPipeline"] {
         let handlers = spec[pipeline]["handlers"].as_array().into_iter().flatten();
-        for (index, handler) in handlers.enumerate().filter(|(_, it)| !is_loaded(it)) {
+        for (index, handler) in handlers
+            .enumerate()
+            .filter(|(_, handler)| !is_loaded(handler))
+        {
             let text = format!(
-                "spec.{pipeline}.handlers[{index}]: there is no Component {} of type {} and version v1, so \
-                 daprd leaves it out, and calls pass unchecked",
+                "spec.{pipeline}.handlers[{index}]: there is no Component {} of type {} and \
+                 version v1, so daprd skips this middleware and requests pass unchecked",
                 handler["name"], handler["type"]
             );
             missing.push((Reason::MiddlewareNotFound, text));
@@ -78,7 +96,7 @@ mod tests {
     }
 
     #[rstest]
-    #[case::there(Kind::Configuration, json!({"httpPipeline": handler("a", "middleware.http.bearer")}), None)]
+    #[case::found(Kind::Configuration, json!({"httpPipeline": handler("a", "middleware.http.bearer")}), None)]
     #[case::no_name(Kind::Configuration, json!({"httpPipeline": handler("b", "middleware.http.bearer")}),
         Some((MiddlewareNotFound, "spec.httpPipeline.handlers[0]: there is no Component \"b\"")))]
     #[case::other_type(Kind::Configuration, json!({"appHttpPipeline": handler("a", "middleware.http.opa")}),
@@ -88,12 +106,12 @@ mod tests {
     #[case::broker(Kind::Subscription, json!({"pubsubname": "a"}), None)]
     #[case::no_broker(Kind::Subscription, json!({"pubsubname": "b"}),
         Some((PubsubNotFound, "spec.pubsubname: there is no Component \"b\"")))]
-    #[case::broker_of_others(Kind::Subscription, json!({"pubsubname": "v2"}),
+    #[case::broker_scoped_to_other_app(Kind::Subscription, json!({"pubsubname": "v2"}),
         Some((PubsubNotFound, "scopes: app a is not in the scopes of Component \"v2\"")))]
     #[case::target(Kind::Resiliency, json!({"targets": {"components": {"a": {}}, "apps": {"b": {}}}}), None)]
     #[case::no_target(Kind::Resiliency, json!({"targets": {"components": {"b": {}}}}),
         Some((PolicyWithoutTarget, "spec.targets.components: there is no Component \"b\"")))]
-    fn what_is_named_must_be_there(
+    fn reports_missing_referenced_components(
         #[case] kind: Kind,
         #[case] spec: Value,
         #[case] expected: Option<(Reason, &str)>,

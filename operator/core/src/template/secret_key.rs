@@ -1,4 +1,4 @@
-//! Secrets without which the sidecar's container is not made.
+//! Finds the Secret keys that must exist before the kubelet can create the sidecar container.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use trilby_diagnostics::Reason;
 
 use crate::status::Presence;
 
-/// A key of a Secret without which the sidecar's container is not made.
+/// A Secret key that must exist before the kubelet can create the sidecar container.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct SecretKey {
     annotation: String,
@@ -15,7 +15,8 @@ pub(super) struct SecretKey {
     key: String,
 }
 
-/// Finds what the environment of containers refers to, and the annotation that asks for it.
+/// Searches `value` for `secretKeyRef` fields and adds them to `found`. Each added entry includes
+/// the annotation that mentions the Secret.
 pub(super) fn find_secrets(value: &Value, annotations: &Value, found: &mut Vec<SecretKey>) {
     if let Some(reference) = value.get("secretKeyRef") {
         let secret = SecretKey::read(reference, annotations);
@@ -35,27 +36,28 @@ pub(super) fn find_secrets(value: &Value, annotations: &Value, found: &mut Vec<S
 // === impl SecretKey ===
 
 impl SecretKey {
-    /// None if no annotation of Dapr asks for it.
+    /// Parses a `secretKeyRef`. Returns `None` if no `dapr.io/` annotation mentions the Secret.
     fn read(reference: &Value, annotations: &Value) -> Option<Self> {
         let (secret, key) = (reference["name"].as_str()?, reference["key"].as_str()?);
-        let mut asking = annotations.as_object()?.iter().filter(|(name, value)| {
-            name.starts_with("dapr.io/") && value.as_str().is_some_and(|it| it.contains(secret))
+        let mut requesting = annotations.as_object()?.iter().filter(|(name, value)| {
+            name.starts_with("dapr.io/") && value.as_str().is_some_and(|text| text.contains(secret))
         });
         Some(Self {
-            annotation: asking.next()?.0.clone(),
+            annotation: requesting.next()?.0.clone(),
             secret: secret.into(),
             key: key.to_owned(),
         })
     }
 
-    /// What it is called if it is known to be missing, and a text with the effect and the remedy.
+    /// Returns a reason and a message if the Secret or its key is known to be missing. The message
+    /// describes the effect and the remedy.
     pub(super) fn missing(
         &self,
         namespace: &str,
         known: &BTreeMap<Box<str>, Presence>,
     ) -> Option<(Reason, String)> {
         let (secret, key) = (&self.secret, &self.key);
-        let (reason, what) = match known.get(secret)? {
+        let (reason, problem) = match known.get(secret)? {
             Presence::Missing => (
                 Reason::SecretNotFound,
                 format!("there is no Secret {namespace}/{secret}"),
@@ -67,7 +69,7 @@ impl SecretKey {
             _ => return None,
         };
         let text = format!(
-            "{}: {what}, and pods do not start without it; create it, or correct the annotation",
+            "{}: {problem}, and pods do not start without it; create it, or correct the annotation",
             self.annotation
         );
         Some((reason, text))

@@ -4,8 +4,8 @@ use serde_json::json;
 
 use super::*;
 
-/// A Deployment of the namespace `shop` as a list has it, with these annotations beside the usual
-/// ones.
+/// Builds a Deployment in the namespace `shop` with additional pod annotations. The Deployment has
+/// the form of an item in a list response.
 fn workload(annotations: &[(&str, &str)]) -> Value {
     let mut template = json!({
         "metadata": {"annotations": {"dapr.io/enabled": "true", "dapr.io/app-id": "checkout"}},
@@ -17,19 +17,19 @@ fn workload(annotations: &[(&str, &str)]) -> Value {
     json!({"metadata": {"name": "checkout", "namespace": "shop"}, "spec": {"template": template}})
 }
 
-/// Reason and text of each problem while Secret `there` with key `a` is the only thing in the
-/// namespace.
+/// Returns the reason and message of each problem. The namespace contains only the Secret `there`
+/// with the key `a`.
 fn problems(annotations: &[(&str, &str)]) -> Vec<(&'static str, String)> {
     let template = Template::from(workload(annotations));
     let presence = |secret: &str| match secret {
         "there" => Presence::Found(["a".into()].into()),
         _ => Presence::Missing,
     };
-    let secrets = template.secrets().map(|it| (it.into(), presence(it)));
+    let secrets = template.secrets().map(|name| (name.into(), presence(name)));
     let problems = template.problems("shop", false, &secrets.collect());
     problems
         .into_iter()
-        .map(|it| (it.reason.name(), it.text))
+        .map(|problem| (problem.reason.name(), problem.text))
         .collect()
 }
 
@@ -37,12 +37,12 @@ fn problems(annotations: &[(&str, &str)]) -> Vec<(&'static str, String)> {
 #[case(("dapr.io/app-port", "abc"), "InvalidAnnotation", "dapr.io/app-port: \"abc\" ")]
 #[case(("dapr.io/log-level", "verbose"), "InvalidAnnotation", "dapr.io/log-level: \"verbose\" ")]
 #[case(("dapr.io/volume-mounts", "dat:/x"), "InvalidAnnotation", "dapr.io/volume-mounts: \"dat\" ")]
-#[case(("dapr.io/app-id", "Check_out"), "InvalidAnnotation", "its pods are refused: dapr.io/app-id: ")]
+#[case(("dapr.io/app-id", "Check_out"), "InvalidAnnotation", "the injector rejects the workload's pods: dapr.io/app-id: ")]
 #[case(("dapr.io/enabled", "yep"), "InvalidAnnotation", "dapr.io/enabled: \"yep\" ")]
 #[case(("dapr.io/config", "x"), "ConfigurationNotFound", "dapr.io/config: there is no Configuration shop/x")]
 #[case(("dapr.io/api-token-secret", "x"), "SecretNotFound", "dapr.io/api-token-secret: there is no Secret shop/x")]
 #[case(("dapr.io/env-from-secret", "A=there:b"), "SecretKeyNotFound", "dapr.io/env-from-secret: Secret shop/there has no key \"b\"")]
-fn a_mistake_is_named_with_its_annotation(
+fn problem_names_the_annotation(
     #[case] annotation: (&str, &str),
     #[case] reason: &str,
     #[case] start: &str,
@@ -59,12 +59,12 @@ fn a_mistake_is_named_with_its_annotation(
 #[case(&[("dapr.io/env-from-secret", "A=there:a")])]
 #[case(&[("dapr.io/of-a-newer-release", "x"), ("dapr.io/sidecar-svc-annotations", "a=b")])]
 #[case(&[("dapr.io/enabled", "false"), ("dapr.io/config", "x")])]
-fn what_is_right_is_not_told(#[case] annotations: &[(&str, &str)]) {
+fn valid_template_has_no_problems(#[case] annotations: &[(&str, &str)]) {
     assert_eq!(problems(annotations), []);
 }
 
 #[test]
-fn annotations_on_the_workload_itself_are_told() {
+fn reports_annotations_placed_on_workload() {
     let mut misplaced = workload(&[]);
     misplaced["metadata"]["annotations"] =
         misplaced["spec"]["template"]["metadata"]["annotations"].take();
@@ -77,7 +77,7 @@ fn annotations_on_the_workload_itself_are_told() {
 }
 
 #[test]
-fn a_cron_job_is_told_of_the_template_of_its_jobs_and_these_are_not() {
+fn reports_on_cron_job_instead_of_its_jobs() {
     let mut job = workload(&[("dapr.io/config", "x")]);
     let metadata = json!({"name": "nightly", "namespace": "shop"});
     let cron_job = json!({"metadata": metadata, "spec": {"jobTemplate": {"spec": job["spec"]}}});
@@ -86,9 +86,10 @@ fn a_cron_job_is_told_of_the_template_of_its_jobs_and_these_are_not() {
     assert_eq!(Template::from(job), Template::default());
 }
 
-/// Without the right one the injector is not even asked.
+/// Checks that a misspelled `dapr.io/enabled` annotation is reported. The injector cannot warn
+/// about this mistake, because the API server never calls the injector for such a pod.
 #[test]
-fn a_misspelt_request_for_a_sidecar_is_told() {
+fn reports_misspelled_enabled_annotation() {
     let template = json!({"metadata": {"annotations": {"dapr.io/enable": "true"}}, "spec": {"containers": []}});
     let template =
         Template::from(json!({"metadata": {"name": "c"}, "spec": {"template": template}}));
@@ -103,6 +104,6 @@ fn a_misspelt_request_for_a_sidecar_is_told() {
 #[case(json!({"spec": {"template": {"spec": {}}}}))]
 #[case(json!({"spec": null}))]
 #[case(json!([]))]
-fn others_have_nothing_to_tell(#[case] workload: Value) {
+fn workloads_without_dapr_have_no_problems(#[case] workload: Value) {
     assert_eq!(Template::from(workload), Template::default());
 }

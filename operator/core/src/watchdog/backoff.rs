@@ -1,26 +1,30 @@
-//! When pods without a sidecar may be evicted. Where replacements have none either, evicting them helps
-//! nobody, and is done less and less often. So is asking for pods that must not be evicted.
+//! Exponential backoff for evicting pods that have no sidecar.
+//!
+//! Evictions become less frequent if the replacement pods also lack a sidecar, or if the API server
+//! rejects the evictions.
 
 use std::collections::BTreeMap;
 
-/// Seconds from an eviction until a replacement without a sidecar is evicted in turn, and from a refused
-/// one until the next attempt; doubles each time.
-const FIRST_WAIT: i64 = 60;
-const LONGEST_WAIT: i64 = 3600;
+/// Initial backoff, in seconds. The backoff applies to evicting a replacement pod that also lacks a
+/// sidecar, and to retrying a rejected eviction. It doubles with each attempt.
+const INITIAL_BACKOFF: i64 = 60;
+const MAX_BACKOFF: i64 = 3600;
 
-/// Seconds until an owner is forgotten whose replacements have sidecars.
-const REMEMBERED: i64 = 2 * LONGEST_WAIT;
+/// How long a workload's eviction history is kept after its replacement pods have sidecars, in
+/// seconds.
+const RETENTION: i64 = 2 * MAX_BACKOFF;
 
-/// An eviction that may be made now.
+/// Whether an allowed eviction is a first attempt or a repeated one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Eviction {
-    /// Of a pod that was there before the last eviction.
+    /// The pod is not the replacement for an evicted pod. Either no pod with the same owner has
+    /// been evicted, or this pod was created before the last such eviction.
     First,
-    /// Of a replacement that has no sidecar either.
+    /// The pod replaces an evicted pod and has no sidecar either.
     Repeated,
 }
 
-/// What was evicted, by the UID of the pods' owner. Times are seconds since 1970.
+/// Eviction history by the UID of the pods' owner. Times are Unix timestamps in seconds.
 #[derive(Clone, Debug, Default)]
 pub struct EvictionBackoff {
     evicted: BTreeMap<String, Attempts>,
@@ -29,7 +33,9 @@ pub struct EvictionBackoff {
 
 #[derive(Clone, Debug)]
 struct Attempts {
-    /// The last refusal; or the last eviction that was the owner's first or a repeated one.
+    /// The start time of the backoff. For rejected evictions, this is the time of the last
+    /// rejection. For successful evictions, this is the time of the latest `Eviction::Repeated`, or
+    /// else of the first eviction for the owner.
     last: i64,
     repeated: u32,
 }
@@ -37,10 +43,17 @@ struct Attempts {
 // === impl EvictionBackoff ===
 
 impl EvictionBackoff {
-    /// Whether a pod of an owner may be evicted now; none if it has to wait, for itself or because a
-    /// `PodDisruptionBudget` kept another one not long ago.
+    /// Returns the type of eviction if a pod of `owner` may be evicted now.
+    ///
+    /// Returns `None` if the pod replaces an evicted pod and the backoff has not elapsed. Also
+    /// returns `None` if a `PodDisruptionBudget` recently blocked the eviction of a pod with the
+    /// same owner.
     pub fn next(&self, owner: &str, created: i64, now: i64) -> Option<Eviction> {
-        if self.refused.get(owner).is_some_and(|it| now < it.next()) {
+        if self
+            .refused
+            .get(owner)
+            .is_some_and(|attempts| now < attempts.next())
+        {
             return None;
         }
         match self.evicted.get(owner) {
@@ -51,24 +64,28 @@ impl EvictionBackoff {
         }
     }
 
-    /// Remembers an eviction.
+    /// Records a successful eviction.
     pub fn evicted(&mut self, owner: &str, eviction: Eviction, now: i64) {
         self.refused.remove(owner);
-        self.evicted.retain(|_, it| now < it.last + REMEMBERED);
+        self.evicted.retain(|_, entry| now < entry.last + RETENTION);
         let attempts = self.evicted.entry(owner.to_owned());
-        let attempts = attempts.and_modify(|it| it.repeat_if(eviction == Eviction::Repeated, now));
+        let attempts =
+            attempts.and_modify(|entry| entry.repeat_if(eviction == Eviction::Repeated, now));
         attempts.or_insert_with(|| Attempts::first(now));
     }
 
-    /// Remembers an eviction that was refused for now.
+    /// Records an eviction that the API server rejected temporarily.
     pub fn refused(&mut self, owner: &str, now: i64) {
         let attempts = self.refused.entry(owner.to_owned());
-        let attempts = attempts.and_modify(|it| it.repeat_if(true, now));
+        let attempts = attempts.and_modify(|entry| entry.repeat_if(true, now));
         attempts.or_insert_with(|| Attempts::first(now));
     }
 
-    /// When the next refused eviction may be tried again, after a pass that began at `begun`. Owners
-    /// that could be asked for in it and were not refused again have no such pod any more.
+    /// Returns the earliest time at which a rejected eviction may be retried.
+    ///
+    /// Also forgets the owners that have no affected pods left. An owner is forgotten if its retry
+    /// was due by `begun` and no further eviction was rejected. `begun` is the start time of the
+    /// watchdog's last pass over the pods.
     pub fn next_retry(&mut self, begun: i64) -> Option<i64> {
         self.refused.retain(|_, attempts| begun < attempts.next());
         self.refused.values().map(Attempts::next).min()
@@ -90,7 +107,7 @@ impl Attempts {
     }
 
     fn next(&self) -> i64 {
-        self.last + (FIRST_WAIT << self.repeated.min(16)).min(LONGEST_WAIT)
+        self.last + (INITIAL_BACKOFF << self.repeated.min(16)).min(MAX_BACKOFF)
     }
 }
 
@@ -99,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_pods_of_before_go_at_once_and_owners_are_apart() {
+    fn evicts_all_existing_pods_immediately_and_tracks_owners_separately() {
         let mut backoff = EvictionBackoff::default();
         for now in 100..110 {
             assert_eq!(backoff.next("o", 50, now), Some(Eviction::First));
@@ -107,7 +124,7 @@ mod tests {
         }
         assert_eq!(backoff.next("o", 101, 111), None);
         assert_eq!(backoff.next("other", 101, 111), Some(Eviction::First));
-        backoff.evicted("other", Eviction::First, 100 + REMEMBERED);
+        backoff.evicted("other", Eviction::First, 100 + RETENTION);
         assert_eq!(backoff.evicted.len(), 1);
     }
 
@@ -125,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn pods_that_a_budget_keeps_wait_longer_each_time_until_one_goes() {
+    fn rejected_evictions_back_off_until_one_succeeds() {
         let mut backoff = EvictionBackoff::default();
         for (now, next) in [(0, 60), (60, 180), (180, 420)] {
             assert_eq!(backoff.next("o", 0, now), Some(Eviction::First));
@@ -133,7 +150,7 @@ mod tests {
             assert_eq!(backoff.next_retry(now), Some(next));
             assert_eq!(backoff.next("o", 0, next - 1), None);
         }
-        // The pod is gone if nobody asked again when it was time.
+        // If a retry was due but not attempted, the pod no longer exists.
         assert_eq!(backoff.clone().next_retry(420), None);
         backoff.evicted("o", Eviction::First, 420);
         assert_eq!(backoff.next("o", 0, 421), Some(Eviction::First));

@@ -1,17 +1,17 @@
-//! When the watchdog evicts pods without a sidecar.
+//! Parses the watchdog's eviction schedule from `--watch-interval`.
 
 use std::time::Duration;
 
 use trilby_config::GoDuration;
 
-/// When the watchdog evicts pods without a sidecar.
+/// The schedule on which the watchdog evicts pods that have no sidecar.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Schedule {
-    /// Never.
+    /// Never evict pods.
     Disabled,
-    /// In one pass.
+    /// Evict pods in a single pass.
     Once,
-    /// In a pass each time this has gone by.
+    /// Evict pods periodically, at this interval.
     Every(Duration),
 }
 
@@ -22,9 +22,7 @@ impl std::str::FromStr for Schedule {
         match text.to_lowercase().as_str() {
             "0" | "false" | "f" | "no" | "off" => Ok(Self::Disabled),
             "once" => Ok(Self::Once),
-            other => {
-                every(other).ok_or("neither off, nor once, nor a duration of a second or more")
-            }
+            other => every(other).ok_or("expected off, once, or a duration of at least 1s"),
         }
     }
 }
@@ -50,7 +48,7 @@ mod tests {
     #[case("-5s", None)]
     #[case("", None)]
     #[case("soon", None)]
-    fn reads_intervals(#[case] text: &str, #[case] expected: Option<Schedule>) {
+    fn parses_schedule(#[case] text: &str, #[case] expected: Option<Schedule>) {
         assert_eq!(text.parse().ok(), expected);
     }
 }

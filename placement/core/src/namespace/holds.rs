@@ -1,8 +1,9 @@
-//! Holds keep the actors of an unreachable host from being activated elsewhere (docs/adr/0014).
+//! A *hold* prevents the actors of an unreachable host from being activated elsewhere
+//! (docs/adr/0014).
 //!
-//! A sidecar serves its last table until it notices that its stream has ended, which can take
-//! hours. While such a host is held, the ring of each of its actor types stays as that host knows
-//! it, so all sidecars agree on the owner of each actor.
+//! A sidecar uses its last table until it notices that its stream has closed. Noticing this can
+//! take hours. While such a host is held, the hash rings of its actor types stay as the host last
+//! saw them. All sidecars therefore agree on the owner of each actor.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -12,11 +13,12 @@ use crate::stream::StreamId;
 /// The maximum length of `host:port` in bytes: a DNS name, a colon and five digits.
 const MAX_ADDRESS_BYTES: usize = 253 + 6;
 
-/// The held hosts of a namespace.
+/// The held hosts of a namespace: hosts that are unreachable but keep their actors.
 #[derive(Debug, Default)]
 pub(super) struct Holds {
     by_name: BTreeMap<String, Hold>,
-    /// The number of held hosts of each actor type. These types are frozen in the table.
+    /// The number of held (unreachable) hosts of each actor type. The table keeps a fixed host list
+    /// for these types.
     per_type: BTreeMap<Arc<str>, usize>,
 }
 
@@ -37,7 +39,7 @@ impl Holds {
         self.by_name.contains_key(name)
     }
 
-    /// Returns when the first hold expires.
+    /// Returns the time at which the earliest hold expires.
     pub(super) fn deadline(&self) -> Option<Now> {
         self.by_name.values().map(|hold| hold.expires).min()
     }
@@ -46,8 +48,8 @@ impl Holds {
 // === impl Namespace ===
 
 impl Namespace {
-    /// Holds the host of a stream that ended without the sidecar's knowledge. Returns true if a
-    /// hold began.
+    /// Lets the host of a closed stream keep its actors (a *hold*). Call this if the sidecar has
+    /// not noticed that the stream closed. Returns true if a new hold started.
     pub(super) fn hold_stream(&mut self, stream: StreamId, now: Now) -> bool {
         let Some(name) = self.members.name_unless_reconnected(stream) else {
             return false;
@@ -60,15 +62,19 @@ impl Namespace {
         is_held
     }
 
-    /// Asks the shell to watch a held host.
+    /// Emits a command to watch an unreachable host. The watch detects when the host's process no
+    /// longer exists.
     pub(super) fn watch(&mut self, name: String) {
         let is_verified = self.settled.is_verified(&name);
         self.commands.push(Command::Hold { name, is_verified });
     }
 
-    /// Freezes the rings that contain the host in the settled table. Returns true if a hold began.
+    /// Lets a host keep its actors (a *hold*), and returns true if a new hold started. Each hash
+    /// ring that contains the host is frozen. The frozen rings come from the last table that all
+    /// sidecars acknowledged.
     ///
-    /// A later table needs no hold: a sidecar blocks the types that it changed until the UNLOCK.
+    /// Newer tables can be ignored, because no sidecar uses their changes yet. Sidecars block each
+    /// changed actor type until they receive the UNLOCK.
     pub(super) fn hold(&mut self, name: &str, now: Now) -> bool {
         let timeout = self.settings.unreachable_host_timeout;
         let may_serve = is_address(name) && self.settled.fits_in_a_message();
@@ -93,7 +99,9 @@ impl Namespace {
         true
     }
 
-    /// Ends the hold of a host, if there is one. A type thaws with its last held host.
+    /// Stops reserving actors for an unreachable host. Does nothing if no actors are reserved for
+    /// the host. The hash ring of an actor type can change again once all unreachable hosts of that
+    /// type are released.
     pub(super) fn release(&mut self, name: &str, cause: Release) {
         let Some((name, hold)) = self.holds.by_name.remove_entry(name) else {
             return;
@@ -120,7 +128,8 @@ impl Namespace {
     }
 }
 
-/// Returns true if the name is `host:port`. Sidecars cannot call a client with any other name.
+/// Returns true if the name has the form `host:port`. Sidecars can reach only clients whose names
+/// have this form.
 fn is_address(name: &str) -> bool {
     let port = name.rsplit_once(':').map(|(_, port)| port.parse::<u16>());
     name.len() <= MAX_ADDRESS_BYTES && matches!(port, Some(Ok(_)))

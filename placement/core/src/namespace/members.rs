@@ -1,11 +1,11 @@
-//! The registered streams of a namespace, and who has answered.
+//! The registered streams of a namespace, and their acknowledgments.
 
 use std::collections::BTreeMap;
 
 use super::{Counts, Now};
 use crate::{host::Host, stream::StreamId};
 
-/// The streams that take part in rounds.
+/// The streams that take part in dissemination rounds.
 #[derive(Debug, Default)]
 pub(super) struct Members {
     by_stream: BTreeMap<StreamId, Member>,
@@ -16,14 +16,16 @@ pub(super) struct Members {
 
 #[derive(Debug)]
 struct Member {
-    /// The name in its first message.
+    /// The host name in the stream's first message.
     name: String,
-    /// Its first message named types. Frozen: later reports do not change it.
+    /// True if the stream's first message listed actor types. Later reports do not change this.
     actors: bool,
-    /// The step being waited for was answered; always true between rounds.
-    answered: bool,
-    /// When the first order was sent that the stream has not answered.
-    asked: Now,
+    /// True if the stream has acknowledged the current step (LOCK, UPDATE or UNLOCK). Always true
+    /// between dissemination rounds.
+    acknowledged: bool,
+    /// The send time of the stream's oldest unacknowledged placement order (LOCK, UPDATE or
+    /// UNLOCK).
+    pending_since: Now,
 }
 
 // === impl Members ===
@@ -37,7 +39,8 @@ impl Members {
         self.by_stream.is_empty()
     }
 
-    /// How many have not answered the step.
+    /// Returns the number of streams that have not acknowledged the current step (LOCK, UPDATE or
+    /// UNLOCK).
     pub(super) fn missing(&self) -> usize {
         self.missing
     }
@@ -46,7 +49,8 @@ impl Members {
         self.by_stream.keys().copied()
     }
 
-    /// Returns the name of a member, unless a newer stream has the same name.
+    /// Returns the host name of a registered stream, or `None` if a newer stream has the same host
+    /// name.
     pub(super) fn name_unless_reconnected(&self, stream: StreamId) -> Option<&str> {
         let name = &self.by_stream.get(&stream)?.name;
         let mut newer = self.by_stream.range(stream..).skip(1);
@@ -70,8 +74,8 @@ impl Members {
             Member {
                 name: host.name.clone(),
                 actors,
-                answered: true,
-                asked: Now::ZERO,
+                acknowledged: true,
+                pending_since: Now::ZERO,
             },
         );
         self.actors += usize::from(actors);
@@ -82,44 +86,51 @@ impl Members {
         let Some(member) = self.by_stream.remove(&stream) else {
             return;
         };
-        self.missing -= usize::from(!member.answered);
+        self.missing -= usize::from(!member.acknowledged);
         self.actors -= usize::from(member.actors);
-        // The last stream of a namespace leaves both gauges at 0, whatever it was.
+        // When the last stream leaves, both gauges report 0, even if no stream ever had actor
+        // types.
         self.actors_seen |= self.by_stream.is_empty();
     }
 
-    pub(super) fn answer(&mut self, stream: StreamId) {
+    pub(super) fn acknowledge(&mut self, stream: StreamId) {
         if let Some(member) = self.by_stream.get_mut(&stream) {
-            self.missing -= usize::from(!member.answered);
-            member.answered = true;
+            self.missing -= usize::from(!member.acknowledged);
+            member.acknowledged = true;
         }
     }
 
-    /// Begins a step that every stream must answer. The timeout starts now for each stream that
-    /// has answered all earlier orders.
+    /// Starts a step (LOCK, UPDATE or UNLOCK) that every stream must acknowledge. If a stream has
+    /// acknowledged all earlier steps, its timeout starts now. Other streams keep their running
+    /// timeouts.
     pub(super) fn await_all(&mut self, now: Now) {
         for member in self.by_stream.values_mut() {
-            if std::mem::take(&mut member.answered) {
-                member.asked = now;
+            if std::mem::take(&mut member.acknowledged) {
+                member.pending_since = now;
             }
         }
         self.missing = self.by_stream.len();
     }
 
-    /// Returns when the oldest unanswered order was sent.
-    pub(super) fn longest_asked(&self) -> Option<Now> {
-        self.unanswered().map(|(_, member)| member.asked).min()
+    /// Returns the send time of the oldest unacknowledged placement order.
+    pub(super) fn oldest_pending(&self) -> Option<Now> {
+        self.unacknowledged()
+            .map(|(_, member)| member.pending_since)
+            .min()
     }
 
-    /// The members that were asked at `asked` or before and have not answered.
-    pub(super) fn silent_since(&self, asked: Now) -> Vec<StreamId> {
+    /// Returns the streams that have an unacknowledged placement order from time `cutoff` or
+    /// earlier.
+    pub(super) fn silent_since(&self, cutoff: Now) -> Vec<StreamId> {
         let silent = self
-            .unanswered()
-            .filter(|(_, member)| member.asked <= asked);
+            .unacknowledged()
+            .filter(|(_, member)| member.pending_since <= cutoff);
         silent.map(|(stream, _)| *stream).collect()
     }
 
-    fn unanswered(&self) -> impl Iterator<Item = (&StreamId, &Member)> {
-        self.by_stream.iter().filter(|(_, member)| !member.answered)
+    fn unacknowledged(&self) -> impl Iterator<Item = (&StreamId, &Member)> {
+        self.by_stream
+            .iter()
+            .filter(|(_, member)| !member.acknowledged)
     }
 }

@@ -1,4 +1,4 @@
-//! Rounds: how they begin, go on, complete and expire.
+//! Starts, advances, completes and times out dissemination rounds.
 
 use std::{sync::Arc, time::Duration};
 
@@ -10,24 +10,28 @@ use crate::{
     stream::StreamId,
 };
 
-/// The round being run.
+/// The dissemination round in progress.
 #[derive(Debug)]
 pub(super) struct Round {
     step: Step,
-    /// When the first LOCK was sent; a round begun anew keeps it.
+    /// The time of the round's first LOCK. This time does not change when the round restarts.
     began: Now,
-    /// No member's timeout ends before; the first to end may end later.
+    /// The earliest time at which a stream in this round can time out. The actual timeout may be
+    /// later.
     expires: Now,
-    /// The table that was sent, until all members have acknowledged it.
+    /// The table sent in the UPDATE. Cleared once all registered streams have acknowledged the
+    /// UPDATE.
     unsettled: Option<Rings>,
-    /// Until when the UNLOCK waits for the table to be replicated.
+    /// The deadline for replicating the table. The UNLOCK waits no longer than this.
     replicates_until: Option<Now>,
 }
 
-/// The longest wait for further joins and leaves where no window is set.
+/// The longest time for which sidecar joins and leaves are batched. Applies only if no coalescing
+/// window is configured.
 const MAX_COALESCE_WINDOW: Duration = Duration::from_millis(250);
-/// The longest wait for a table to be replicated. This exceeds the lease of a leader, so only a
-/// leader whose followers answer heartbeats but store no entries unlocks an unreplicated table.
+/// The maximum time that the UNLOCK waits for its table to be replicated. A leader that loses its
+/// majority does not reach this timeout, because its lease expires first. The timeout is reached
+/// only if followers respond to heartbeats but store no entries.
 const REPLICATION_TIMEOUT: Duration = Duration::from_secs(2);
 
 // === impl Round ===
@@ -50,10 +54,11 @@ impl Round {
 
 impl Namespace {
     pub(super) fn acknowledge(&mut self, stream: StreamId) {
-        self.members.answer(stream);
+        self.members.acknowledge(stream);
     }
 
-    /// Begins the next steps as long as no answer is missing.
+    /// Advances to the next step (LOCK, UPDATE or UNLOCK) or to the next dissemination round.
+    /// Repeats until an acknowledgment is missing.
     pub(super) fn advance(&mut self, now: Now) {
         while self.members.missing() == 0 && !self.restarts_round(now) {
             self.settle_round(now);
@@ -78,7 +83,8 @@ impl Namespace {
         }
     }
 
-    /// Settles the table that the round has sent. All members must have acknowledged it.
+    /// Records the table of the current round as the last fully acknowledged table. Call this only
+    /// after all registered streams have acknowledged the table.
     fn settle_round(&mut self, now: Now) {
         let Some(round) = &mut self.round else { return };
         if let Some(table) = round.unsettled.take() {
@@ -102,8 +108,9 @@ impl Namespace {
         }
     }
 
-    /// Whether reports that came in LOCK are worth a second LOCK: no table was sent yet, so it
-    /// is cheap. The limit keeps constant reports from putting the table off for ever.
+    /// Returns true if the round should restart to include actor type reports that arrived during
+    /// LOCK. A restart is cheap, because no table has been sent yet. Restarts are allowed only in
+    /// the first half of the timeout, so that constant reports cannot delay the table forever.
     pub(super) fn restarts_round(&self, now: Now) -> bool {
         let early = |round: &Round| {
             round.step == Step::Lock && now.saturating_sub(round.began) < self.settings.timeout / 2
@@ -111,7 +118,9 @@ impl Namespace {
         self.changes > 0 && self.round.as_ref().is_some_and(early)
     }
 
-    /// Reports do not wait for the window; joins and leaves do. Everything waits for a warm-up.
+    /// Returns true if a dissemination round should start now. Joins and leaves wait for the
+    /// coalescing window, but actor type reports do not. No round starts while a new leader waits
+    /// for hosts to reconnect.
     fn is_due(&self) -> bool {
         let queued = !self.waiting.is_empty() || !self.closed_streams.is_empty();
         self.warm_up.is_none() && (self.changes > 0 || (queued && self.window_ends.is_none()))
@@ -125,12 +134,14 @@ impl Namespace {
         }
     }
 
-    /// How long to wait for joins and leaves after a round of this duration. Where no window is
-    /// set, only those that came during a round wait for more, for half as long as it took.
+    /// Returns how long to batch sidecar joins and leaves after a round of the given duration. A
+    /// configured coalescing window takes precedence. Without one, the result is zero if no host
+    /// joined or left during the round. Otherwise it is half the round's duration, up to
+    /// [`MAX_COALESCE_WINDOW`].
     fn window(&self, round: Duration) -> Duration {
-        let set = self.settings.window;
-        if !set.is_zero() {
-            return set;
+        let configured = self.settings.window;
+        if !configured.is_zero() {
+            return configured;
         }
         let is_host = |host: &Host| !host.entities.is_empty();
         if self.closed_streams.is_empty() && !self.waiting.values().any(is_host) {
@@ -139,16 +150,19 @@ impl Namespace {
         (round / 2).min(MAX_COALESCE_WINDOW)
     }
 
-    /// Applies all joins and leaves. A round follows if that changed the table; otherwise only
-    /// new streams get it.
+    /// Applies all pending sidecar joins and leaves. If the table changed, starts a dissemination
+    /// round. Otherwise, sends the table only to the new streams.
     pub(super) fn start(&mut self, now: Now) {
         self.window_ends = None;
-        // At version 0 this leader has spread no table, even if it knows that of its predecessor.
-        let spread = (self.changes == 0 && self.version > 0).then(|| self.hosts.table().content());
+        // At version 0 this leader has not sent a table yet, even if it knows its predecessor's
+        // table.
+        let disseminated =
+            (self.changes == 0 && self.version > 0).then(|| self.hosts.table().content());
         self.remove_closed_streams();
         let new_streams = self.admit_waiting();
-        if spread == Some(self.hosts.table().content()) {
-            // Hosts reconnected under the same names: the table that sidecars have is up to date.
+        if disseminated == Some(self.hosts.table().content()) {
+            // Hosts reconnected under the same names, so the sidecars already have the current
+            // table.
             self.changes = 0;
         }
         if self.members.is_empty() {
@@ -184,13 +198,15 @@ impl Namespace {
         new_streams
     }
 
-    /// Makes a sidecar see a change of every type, so that the next UNLOCK releases them all.
+    /// Sends a sidecar a *reset*: a table in which every actor type has changed. The next UNLOCK
+    /// then unblocks all types.
     ///
-    /// One whose stream ended between UPDATE and UNLOCK keeps the changed types blocked, and does
-    /// not release them after it reconnected (daprd 1.18,
-    /// `pkg/actors/internal/placement/loops/disseminator`). If the table is the same as before,
-    /// calls of these types would hang. Until its first UPDATE a sidecar holds all calls anyway,
-    /// so this delays none; its answers carry an older version than the next round.
+    /// If a stream closes between UPDATE and UNLOCK, the sidecar keeps the changed types blocked
+    /// even after it reconnects (daprd 1.18, `pkg/actors/internal/placement/loops/disseminator`).
+    /// Without the reset, calls to these types would hang if the next table is unchanged. The reset
+    /// delays no calls, because a sidecar blocks all calls until its first UPDATE anyway. The
+    /// acknowledgments of the reset carry an older version than the next round, so they are
+    /// ignored.
     fn reset_sidecar(&mut self, stream: StreamId) {
         self.send(stream, &[Step::Lock, Step::Reset]);
     }
@@ -199,8 +215,8 @@ impl Namespace {
         self.version += std::mem::take(&mut self.changes);
         let began = self.round.as_ref().map_or(now, |round| round.began);
         self.members.await_all(now);
-        let asked = self.members.longest_asked().unwrap_or(now);
-        let expires = asked.saturating_add(self.settings.timeout);
+        let pending_since = self.members.oldest_pending().unwrap_or(now);
+        let expires = pending_since.saturating_add(self.settings.timeout);
         self.round = Some(Round {
             step: Step::Lock,
             began,
@@ -223,7 +239,7 @@ impl Namespace {
         self.commands.extend(orders);
     }
 
-    /// Gives the current table to one stream, outside any round; its answers are not waited for.
+    /// Sends the current table to one stream outside a round, without waiting for acknowledgments.
     pub(super) fn push(&mut self, stream: StreamId) {
         self.send(stream, &[Step::Lock, Step::Update, Step::Unlock]);
     }
@@ -240,7 +256,7 @@ impl Namespace {
         self.commands.extend(orders);
     }
 
-    /// Closes the streams whose timeout has passed. The others go through a round without them.
+    /// Closes the streams that have timed out, and starts a new round for the remaining streams.
     pub(super) fn close_timed_out(&mut self, now: Now) {
         let Some(round) = &mut self.round else { return };
         if now < round.expires {
@@ -252,8 +268,8 @@ impl Namespace {
             .map(|since| self.members.silent_since(since));
         let silent = silent.unwrap_or_default();
         if silent.is_empty() {
-            let asked = self.members.longest_asked().unwrap_or(now);
-            round.expires = asked.saturating_add(timeout);
+            let pending_since = self.members.oldest_pending().unwrap_or(now);
+            round.expires = pending_since.saturating_add(timeout);
             return;
         }
         for stream in silent {
@@ -263,7 +279,8 @@ impl Namespace {
         self.abort_round(now);
     }
 
-    /// Replaces the current round by a new one, without an UNLOCK for the table that it has sent.
+    /// Replaces the current dissemination round with a new one. No UNLOCK is sent for the aborted
+    /// round.
     pub(super) fn abort_round(&mut self, now: Now) {
         self.round = None;
         self.changes = self.changes.max(1);

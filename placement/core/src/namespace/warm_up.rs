@@ -1,14 +1,15 @@
-//! The wait of a new leader for the hosts of the previous leader, before the first round.
+//! The warm-up of a new leader. Before its first dissemination round, the leader waits for the
+//! hosts of the previous leader to reconnect.
 
 use std::{collections::BTreeSet, time::Duration};
 
 use super::{Namespace, Now};
 use crate::host::Host;
 
-/// How long the warm-up continues after a host has arrived. This is the longest pause between two
-/// connection attempts of daprd.
+/// How long a new leader keeps waiting for more hosts after a host has connected. This time equals
+/// daprd's longest delay between two connection attempts.
 const QUIET_PERIOD: Duration = Duration::from_millis(750);
-/// The maximum time by which arriving hosts extend the warm-up.
+/// The maximum extra time that a new leader waits while hosts keep connecting.
 const MAX_EXTENSION: Duration = Duration::from_secs(8);
 
 #[derive(Debug)]
@@ -30,7 +31,8 @@ impl WarmUp {
         }
     }
 
-    /// Records the first message of a stream. Returns true if no host is missing any more.
+    /// Records that a host has connected, given the first message of its stream. Returns true if
+    /// all expected hosts have now reconnected.
     pub(super) fn arrive(&mut self, host: &Host, now: Now) -> bool {
         let is_awaited = match &mut self.missing {
             Some(missing) => missing.remove(&host.name),
@@ -47,7 +49,8 @@ impl WarmUp {
 // === impl Namespace ===
 
 impl Namespace {
-    /// Ends the warm-up if its time is over, and reports the held hosts that are still missing.
+    /// Ends the new leader's wait for hosts if the deadline has passed. Then starts watching the
+    /// held hosts that have not reconnected.
     pub(super) fn end_warm_up_if_due(&mut self, now: Now) {
         let ended = self.warm_up.take_if(|warm_up| warm_up.ends <= now);
         let missing = ended.and_then(|warm_up| warm_up.missing);

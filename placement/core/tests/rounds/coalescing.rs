@@ -1,4 +1,5 @@
-//! How long joins during a round wait for others where no window is set.
+//! Tests the batching of sidecars that join during a dissemination round. These tests configure no
+//! coalescing window.
 
 use std::time::Duration;
 
@@ -10,7 +11,8 @@ use crate::script::{SETTINGS, START, Script, TIMEOUT};
 const SECOND: Duration = Duration::from_secs(1);
 const MILLISECOND: Duration = Duration::from_millis(1);
 
-/// A round of host 1 that took so long; returns what followed its last answer.
+/// Advances the clock by `time`, then makes host 1 complete the dissemination round. Returns the
+/// commands that follow the last acknowledgment.
 fn round(script: &mut Script, time: Duration, version: u64) -> String {
     assert_eq!(script.after(time), "");
     script.complete(&[1], version)
@@ -67,15 +69,17 @@ fn a_stream_does_not_wait_after_another_timed_out() {
     assert!(sent.ends_with("2:lock 3"), "{sent}");
 }
 
-/// Otherwise the first one to reconnect would be assigned all actors, or find no host for any.
+/// Checks that a new leader delays its first dissemination round if it knows no hosts. Otherwise,
+/// the first sidecar to reconnect would be assigned all actors, or would find no host for any
+/// actor.
 #[test]
 fn a_new_leader_that_knows_no_hosts_waits_briefly() {
     let mut script = Script::of(Namespace::with_unknown_hosts(SETTINGS, START + SECOND));
     assert_eq!(script.join(1, &[]) + &script.join(2, &["x"]), "");
     assert_eq!(script.after(SECOND), "1:lock 1, 2:lock 1");
-    script.answer(1, Operation::Lock, 1);
+    script.acknowledge(1, Operation::Lock, 1);
     assert_eq!(
-        script.answer(2, Operation::Lock, 1),
+        script.acknowledge(2, Operation::Lock, 1),
         "1:update 1, 2:update 1"
     );
 }

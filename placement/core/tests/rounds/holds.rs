@@ -1,10 +1,11 @@
-//! Hosts that may still run actors although their stream has ended.
+//! Tests holds. A hold keeps a host in the table after its stream has closed, because the host may
+//! still run actors.
 
 use std::{sync::Arc, time::Duration};
 
 use trilby_placement_core::{Address, Event, Host, Namespace, Operation, Settings, StreamId};
 
-use crate::script::{HOLD_TIMEOUT, INSTANT, SETTINGS, Script, TIMEOUT, host};
+use crate::script::{HOLD_TIMEOUT, SETTINGS, Script, TIME_STEP, TIMEOUT, host};
 
 const WARM_UP: Duration = Duration::from_secs(2);
 
@@ -12,7 +13,7 @@ fn name(number: u64) -> String {
     format!("10.0.0.{number}:1")
 }
 
-/// Opens a stream of the host with this number.
+/// Opens a stream for the host with this number.
 fn connect(script: &mut Script, stream: u64, number: u64, types: &[&str]) -> String {
     let host = Host {
         name: name(number),
@@ -36,7 +37,7 @@ fn ring(script: &Script, actor_type: &str) -> Vec<u64> {
     hosts.filter_map(number).collect()
 }
 
-/// Hosts 1 and 2 of type `a` have the table of version 2.
+/// Returns a test script in which hosts 1 and 2 both serve actor type `a` and have table version 2.
 fn two_hosts(settings: Settings) -> Script {
     let mut script = Script::of(Namespace::new(settings));
     connect(&mut script, 1, 1, &["a"]);
@@ -66,7 +67,7 @@ fn the_rings_of_a_held_host_do_not_change_but_other_rings_do() {
 }
 
 #[test]
-fn a_host_that_is_proved_gone_is_removed() {
+fn removes_held_host_that_is_confirmed_gone() {
     let mut script = with_second_held();
     let sent = script.event(Event::Gone { name: name(2) });
     assert_eq!(sent, "Gone 10.0.0.2:1, 1:lock 3");
@@ -92,13 +93,13 @@ fn a_host_that_has_already_reconnected_is_not_held() {
 #[test]
 fn a_silent_host_is_removed_at_the_timeout() {
     let mut script = with_second_held();
-    assert_eq!(script.after(HOLD_TIMEOUT.saturating_sub(INSTANT)), "");
-    assert_eq!(script.after(INSTANT), "Expired 10.0.0.2:1, 1:lock 3");
+    assert_eq!(script.after(HOLD_TIMEOUT.saturating_sub(TIME_STEP)), "");
+    assert_eq!(script.after(TIME_STEP), "Expired 10.0.0.2:1, 1:lock 3");
     assert_eq!(ring(&script, "a"), [1]);
 }
 
 #[test]
-fn a_timeout_of_zero_removes_a_lost_host_at_once() {
+fn zero_timeout_removes_lost_host_immediately() {
     let mut script = two_hosts(Settings {
         unreachable_host_timeout: Duration::ZERO,
         ..SETTINGS
@@ -107,7 +108,7 @@ fn a_timeout_of_zero_removes_a_lost_host_at_once() {
 }
 
 #[test]
-fn a_terminating_pod_is_no_proof() {
+fn terminating_pod_does_not_release_hold() {
     let mut script = with_second_held();
     let addresses = Arc::new([[10, 0, 0, 2].into()].into());
     assert_eq!(script.event(Event::Terminating { addresses }), "");
@@ -119,21 +120,23 @@ fn a_table_that_the_lost_host_has_not_acknowledged_is_never_unlocked() {
     let mut script = two_hosts(SETTINGS);
     connect(&mut script, 3, 3, &["a"]);
     for stream in [1, 2, 3] {
-        script.answer(stream, Operation::Lock, 3);
+        script.acknowledge(stream, Operation::Lock, 3);
     }
     for stream in [1, 3] {
-        script.answer(stream, Operation::Update, 3);
+        script.acknowledge(stream, Operation::Update, 3);
     }
     assert_eq!(lose(&mut script, 2), "hold 10.0.0.2:1, 1:lock 5, 3:lock 5");
     assert_eq!(ring(&script, "a"), [1, 2]);
 }
 
-/// Host 3 has never been unlocked, like the silent clients in Dapr's integration suite.
+/// Checks that a timed-out host stays in the table only if it may be running actors. Host 3 is
+/// removed because it never received an UNLOCK. The unresponsive clients in Dapr's integration
+/// suite behave like host 3.
 #[test]
 fn the_dissemination_timeout_holds_only_hosts_that_may_run_actors() {
     let mut script = two_hosts(SETTINGS);
     connect(&mut script, 3, 3, &["a", "b"]);
-    script.answer(1, Operation::Lock, 3);
+    script.acknowledge(1, Operation::Lock, 3);
     let sent = script.after(TIMEOUT);
     assert!(sent.contains("hold 10.0.0.2:1"), "{sent}");
     assert!(!sent.contains("hold 10.0.0.3:1"), "{sent}");
@@ -172,8 +175,8 @@ fn replicating() -> Script {
         ..SETTINGS
     }));
     script.join(1, &["a"]);
-    script.answer(1, Operation::Lock, 1);
-    assert_eq!(script.answer(1, Operation::Update, 1), "replicate 1");
+    script.acknowledge(1, Operation::Lock, 1);
+    assert_eq!(script.acknowledge(1, Operation::Update, 1), "replicate 1");
     script
 }
 
@@ -192,6 +195,6 @@ fn replication_that_does_not_complete_delays_the_unlock_only_until_its_timeout()
         .deadline()
         .unwrap()
         .saturating_sub(script.now);
-    assert_eq!(script.after(wait.saturating_sub(INSTANT)), "");
-    assert_eq!(script.after(INSTANT), "1:unlock 1");
+    assert_eq!(script.after(wait.saturating_sub(TIME_STEP)), "");
+    assert_eq!(script.after(TIME_STEP), "1:unlock 1");
 }

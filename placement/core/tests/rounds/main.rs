@@ -1,4 +1,5 @@
-//! What a namespace does, event by event; the cases Dapr gets wrong among them.
+//! Tests a namespace event by event, including cases that Dapr's implementation handles
+//! incorrectly.
 
 mod coalescing;
 mod holds;
@@ -15,18 +16,18 @@ use trilby_placement_core::{Counts, Event, Host, Operation, StateTable, StreamId
 use crate::script::{Script, host, sent};
 
 #[test]
-fn a_first_host_goes_through_a_round() {
+fn first_host_triggers_a_round() {
     let mut script = Script::new();
     assert_eq!(script.join(1, &["a"]), "1:lock 1");
-    assert_eq!(script.answer(1, Operation::Lock, 1), "1:update 1");
-    assert_eq!(script.answer(1, Operation::Update, 1), "1:unlock 1");
-    assert_eq!(script.answer(1, Operation::Unlock, 1), "");
-    assert_eq!(script.namespace.deadline(), None, "nothing is waited for");
+    assert_eq!(script.acknowledge(1, Operation::Lock, 1), "1:update 1");
+    assert_eq!(script.acknowledge(1, Operation::Update, 1), "1:unlock 1");
+    assert_eq!(script.acknowledge(1, Operation::Unlock, 1), "");
+    assert_eq!(script.namespace.deadline(), None, "no deadline must remain");
     assert_eq!(script.listed(), ["host-1"]);
 }
 
 #[test]
-fn messages_without_an_operation_answer_the_current_step() {
+fn messages_without_an_operation_acknowledge_the_current_step() {
     let mut script = Script::new();
     assert_eq!(script.join(1, &["a"]), "1:lock 1");
     assert_eq!(
@@ -38,21 +39,25 @@ fn messages_without_an_operation_answer_the_current_step() {
     assert_eq!(
         script.message_without_operation(1, &["a"]),
         "",
-        "an idle heartbeat changes nothing"
+        "an unchanged heartbeat must not start a round"
     );
     assert_eq!(
         script.message_without_operation(1, &["b"]),
         "1:lock 2",
-        "a changed one does"
+        "a changed heartbeat must start a round"
     );
 }
 
 #[test]
-fn joins_during_a_round_wait_for_one_round_together() {
+fn joins_during_a_round_share_the_next_round() {
     let mut script = Script::new();
     script.join(1, &["a"]);
     assert_eq!(script.join(2, &["a"]) + &script.join(3, &["b"]), "");
-    assert_eq!(script.listed(), ["host-1"], "who waits is not listed");
+    assert_eq!(
+        script.listed(),
+        ["host-1"],
+        "waiting hosts must not be listed"
+    );
     assert_eq!(script.complete(&[1], 1), "1:lock 3, 2:lock 3, 3:lock 3");
     assert_eq!(script.listed(), ["host-1", "host-2", "host-3"]);
 }
@@ -64,46 +69,54 @@ fn a_host_without_types_gets_the_table_and_joins_later_rounds() {
     assert_eq!(
         script.complete(&[1], 0),
         "",
-        "nobody waits for those answers"
+        "acknowledgments outside a round must be ignored"
     );
     assert_eq!(script.join(2, &["a"]), "1:lock 1, 2:lock 1");
-    assert_eq!(script.answer(2, Operation::Lock, 1), "");
+    assert_eq!(script.acknowledge(2, Operation::Lock, 1), "");
     assert_eq!(
-        script.answer(1, Operation::Lock, 1),
+        script.acknowledge(1, Operation::Lock, 1),
         "1:update 1, 2:update 1"
     );
-    script.answer(1, Operation::Update, 1);
+    script.acknowledge(1, Operation::Update, 1);
     assert_eq!(script.join(3, &[]), "");
-    script.answer(2, Operation::Update, 1);
-    script.answer(1, Operation::Unlock, 1);
+    script.acknowledge(2, Operation::Update, 1);
+    script.acknowledge(1, Operation::Unlock, 1);
     assert_eq!(
-        script.answer(2, Operation::Unlock, 1),
+        script.acknowledge(2, Operation::Unlock, 1),
         "3:lock 1, 3:update 1, 3:unlock 1"
     );
     assert_eq!(
         script.report(3, &[]),
         "3:lock 1, 3:update 1, 3:unlock 1",
-        "it asks again"
+        "a repeated report must resend the table"
     );
-    assert_eq!(script.close(3), "", "it took nothing with it");
+    assert_eq!(
+        script.close(3),
+        "",
+        "a host without types must not start a round"
+    );
 }
 
 #[test]
-fn a_host_that_leaves_is_gone_from_the_next_round() {
+fn host_that_leaves_is_removed_in_the_next_round() {
     let mut script = Script::with_second_joining();
-    script.answer(1, Operation::Lock, 2);
+    script.acknowledge(1, Operation::Lock, 2);
     assert_eq!(
-        script.answer(2, Operation::Lock, 2),
+        script.acknowledge(2, Operation::Lock, 2),
         "1:update 2, 2:update 2"
     );
-    script.answer(1, Operation::Update, 2);
-    assert_eq!(script.close(2), "1:unlock 2", "nobody is missing any more");
+    script.acknowledge(1, Operation::Update, 2);
+    assert_eq!(
+        script.close(2),
+        "1:unlock 2",
+        "a closed stream must not be waited for"
+    );
     assert_eq!(
         script.listed(),
         ["host-1", "host-2"],
-        "the round goes on as it began"
+        "the round must keep the table it started with"
     );
-    assert_eq!(script.answer(1, Operation::Unlock, 2), "1:lock 3");
+    assert_eq!(script.acknowledge(1, Operation::Unlock, 2), "1:lock 3");
     assert_eq!(script.listed(), ["host-1"]);
 }
 
@@ -116,31 +129,43 @@ fn a_leave_and_a_join_share_a_round() {
 }
 
 #[test]
-fn an_answer_counts_for_its_step_and_version_only() {
+fn acknowledgment_counts_only_for_its_step_and_version() {
     let mut script = Script::new();
     script.join(1, &["a"]);
-    assert_eq!(script.answer(1, Operation::Update, 1), "", "nobody asked");
     assert_eq!(
-        script.answer(1, Operation::Lock, 9),
+        script.acknowledge(1, Operation::Update, 1),
         "",
-        "there is no such version"
+        "wrong step"
     );
-    assert_eq!(script.answer(1, Operation::Lock, 0), "", "that is over");
-    assert_eq!(script.answer(1, Operation::Lock, 1), "1:update 1");
-    assert_eq!(script.answer(1, Operation::Lock, 1), "", "said before");
-    let answer = Host {
+    assert_eq!(
+        script.acknowledge(1, Operation::Lock, 9),
+        "",
+        "future version"
+    );
+    assert_eq!(
+        script.acknowledge(1, Operation::Lock, 0),
+        "",
+        "outdated version"
+    );
+    assert_eq!(script.acknowledge(1, Operation::Lock, 1), "1:update 1");
+    assert_eq!(
+        script.acknowledge(1, Operation::Lock, 1),
+        "",
+        "duplicate acknowledgment"
+    );
+    let ack = Host {
         operation: Operation::Update,
         ..Host::default()
     };
     let unversioned = Event::Received {
         stream: StreamId(1),
-        host: answer,
+        host: ack,
     };
     assert_eq!(script.event(unversioned), "1:unlock 1");
 }
 
 #[test]
-fn reports_in_lock_begin_anew_once_for_all_of_them() {
+fn reports_during_lock_restart_the_round_once() {
     let mut script = Script::new();
     script.join(1, &["a"]);
     let report = |types: &[&str]| {
@@ -156,25 +181,25 @@ fn reports_in_lock_begin_anew_once_for_all_of_them() {
     assert_eq!(
         sent(&script.namespace.flush(now)),
         "1:lock 3",
-        "each change counts"
+        "each change must increment the version"
     );
     assert_eq!(
-        script.answer(1, Operation::Lock, 1),
+        script.acknowledge(1, Operation::Lock, 1),
         "",
-        "the round of before is over"
+        "an acknowledgment of the replaced round must be ignored"
     );
-    assert_eq!(script.answer(1, Operation::Lock, 3), "1:update 3");
+    assert_eq!(script.acknowledge(1, Operation::Lock, 3), "1:update 3");
 }
 
 #[test]
 fn reports_after_lock_wait_for_the_next_round() {
     let mut script = Script::new();
     script.join(1, &["a"]);
-    script.answer(1, Operation::Lock, 1);
+    script.acknowledge(1, Operation::Lock, 1);
     assert_eq!(script.report(1, &["b"]), "");
-    assert_eq!(script.answer(1, Operation::Update, 1), "1:unlock 1");
+    assert_eq!(script.acknowledge(1, Operation::Update, 1), "1:unlock 1");
     assert_eq!(script.report(1, &["c"]), "");
-    assert_eq!(script.answer(1, Operation::Unlock, 1), "1:lock 3");
+    assert_eq!(script.acknowledge(1, Operation::Unlock, 1), "1:lock 3");
 }
 
 #[test]
@@ -213,21 +238,21 @@ fn counts_streams_by_their_first_message() {
     assert_eq!(
         script.namespace.counts(),
         counts(1, None),
-        "no actor stream was ever seen"
+        "no stream with actor types has connected yet"
     );
     script.join(2, &["a"]);
     script.join(3, &["a"]);
     assert_eq!(
         script.namespace.counts(),
         counts(2, Some(1)),
-        "who waits is not counted"
+        "waiting streams must not be counted"
     );
     script.complete(&[1, 2], 1);
     script.report(1, &["late"]);
     assert_eq!(
         script.namespace.counts(),
         counts(3, Some(2)),
-        "the mark is frozen"
+        "later reports must not change the actor count"
     );
     for stream in [3, 2, 1] {
         script.close(stream);

@@ -1,4 +1,5 @@
-//! The first orders on a stream.
+//! Tests the reset. This placement order is sent at the start of a stream to unblock all actor
+//! types in the sidecar.
 
 use trilby_placement_core::{Event, Operation, StreamId};
 
@@ -9,14 +10,24 @@ fn opened(script: &mut Script, stream: u64, types: &[&str], operation: Operation
     sent(&script.commands(Event::Opened { stream, host }))
 }
 
-/// Such a sidecar may hold calls back since an UPDATE that no UNLOCK followed, and forget it.
+/// Checks that a sidecar receives a reset before its first UNLOCK. A reset is a table in which
+/// every actor type has changed. A reconnecting sidecar may still be blocking calls if its previous
+/// stream closed between UPDATE and UNLOCK.
 #[test]
 fn a_sidecar_sees_every_type_change_before_its_first_unlock() {
     let mut script = Script::new();
     let first = opened(&mut script, 1, &["a"], Operation::Report);
     assert_eq!(first, "1:lock 0, 1:reset 0, 1:lock 1");
-    assert_eq!(script.answer(1, Operation::Lock, 0), "", "of the past");
-    assert_eq!(script.answer(1, Operation::Update, 0), "", "of the past");
+    assert_eq!(
+        script.acknowledge(1, Operation::Lock, 0),
+        "",
+        "outdated version"
+    );
+    assert_eq!(
+        script.acknowledge(1, Operation::Update, 0),
+        "",
+        "outdated version"
+    );
     script.complete(&[1], 1);
     let new_stream = opened(&mut script, 2, &[], Operation::Report);
     let push = "2:lock 1, 2:update 1, 2:unlock 1";
@@ -27,12 +38,18 @@ fn a_sidecar_sees_every_type_change_before_its_first_unlock() {
         stream,
         host: again,
     });
-    assert_eq!(sent(&again), push, "once for each stream");
+    assert_eq!(
+        sent(&again),
+        push,
+        "the reset must be sent only once per stream"
+    );
 }
 
-/// Its answers carry no version, and would be taken for those of the round.
+/// Checks that no reset is sent to a client whose messages have no `operation`. Such a client sends
+/// acknowledgments without a version. Its acknowledgments of the reset would wrongly count toward
+/// the dissemination round.
 #[test]
-fn a_client_that_does_not_say_what_it_answers_is_asked_for_nothing_more() {
+fn client_without_operations_gets_no_reset() {
     let mut script = Script::new();
     let sent = opened(&mut script, 1, &["a"], Operation::Unknown);
     assert_eq!(sent, "1:lock 1");

@@ -1,4 +1,4 @@
-//! A namespace that handles events one by one.
+//! A test driver that passes events to a namespace one at a time.
 
 use std::time::Duration;
 
@@ -6,11 +6,11 @@ use trilby_placement_core::{
     Address, Command, Event, Host, Namespace, Operation, Settings, StateTable, Step, StreamId,
 };
 
-/// What a stream may leave unanswered.
+/// How long a stream may take to acknowledge a LOCK, UPDATE or UNLOCK.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(8);
-/// The shortest time that matters.
-pub(crate) const INSTANT: Duration = Duration::from_millis(1);
-/// How long an unreachable host is held.
+/// The smallest time step in these tests.
+pub(crate) const TIME_STEP: Duration = Duration::from_millis(1);
+/// The maximum time that an unreachable host keeps its actors.
 pub(crate) const HOLD_TIMEOUT: Duration = Duration::from_mins(2);
 /// The settings of a single replica with default flags.
 pub(crate) const SETTINGS: Settings = Settings {
@@ -22,7 +22,8 @@ pub(crate) const SETTINGS: Settings = Settings {
 /// The time at which a script starts.
 pub(crate) const START: Duration = Duration::from_secs(1000);
 
-/// A namespace and its clock; every call returns what was sent, as `stream:order version`.
+/// A namespace with a fake clock. Methods return the resulting commands as text. Each placement
+/// order is formatted as `stream:order version`.
 pub(crate) struct Script {
     pub(crate) namespace: Namespace,
     pub(crate) now: Duration,
@@ -44,7 +45,8 @@ impl Script {
         }
     }
 
-    /// With a new leader whose predecessor had these hosts of type `x`.
+    /// Creates a script for a new leader. The previous leader's table listed the hosts in `names`
+    /// for actor type `x`.
     pub(crate) fn new_leader(names: &[&str], warm_up: Duration) -> Self {
         let address = |name: &str| Address {
             name: name.into(),
@@ -61,7 +63,8 @@ impl Script {
         ))
     }
 
-    /// With host 1 of type `a`, which has the table.
+    /// Creates a script in which host 1 serves actor type `a` and has completed its dissemination
+    /// round.
     pub(crate) fn with_one_host() -> Self {
         let mut script = Self::new();
         script.join(1, &["a"]);
@@ -69,7 +72,7 @@ impl Script {
         script
     }
 
-    /// The same, with host 2, for which a round has begun.
+    /// Creates a script in which host 1 has the table, and the round for host 2 has just started.
     pub(crate) fn with_second_joining() -> Self {
         let mut script = Self::with_one_host();
         script.join(2, &["a"]);
@@ -102,7 +105,12 @@ impl Script {
         })
     }
 
-    pub(crate) fn answer(&mut self, stream: u64, operation: Operation, version: u64) -> String {
+    pub(crate) fn acknowledge(
+        &mut self,
+        stream: u64,
+        operation: Operation,
+        version: u64,
+    ) -> String {
         let host = Host {
             operation,
             version: Some(version),
@@ -114,7 +122,7 @@ impl Script {
         })
     }
 
-    /// A message of a client that does not say what it is for.
+    /// Sends a message without an operation, as sidecars before Dapr 1.17 do.
     pub(crate) fn message_without_operation(&mut self, stream: u64, types: &[&str]) -> String {
         let host = host(stream, types, Operation::Unknown);
         self.event(Event::Received {
@@ -136,14 +144,15 @@ impl Script {
         sent(&without_resets(commands))
     }
 
-    /// All `streams` answer the three steps of `version`; returns what followed the last answer.
+    /// Acknowledges all three steps of `version` on all `streams`. Returns the commands that follow
+    /// the last acknowledgment.
     pub(crate) fn complete(&mut self, streams: &[u64], version: u64) -> String {
         let steps = [Operation::Lock, Operation::Update, Operation::Unlock];
         let all = steps
             .iter()
             .flat_map(|step| streams.iter().map(|stream| (*stream, *step)));
         all.fold(String::new(), |_, (stream, step)| {
-            self.answer(stream, step, version)
+            self.acknowledge(stream, step, version)
         })
     }
 
@@ -164,13 +173,17 @@ pub(crate) fn host(stream: u64, types: &[&str], operation: Operation) -> Host {
     }
 }
 
-/// Without the first orders on a stream, which `reset` tests.
+/// Removes the initial LOCK and reset of each stream from `commands`. The `reset` module tests
+/// these placement orders separately.
 fn without_resets(mut commands: Vec<Command>) -> Vec<Command> {
     let step = |command: &Command| match command {
         Command::Send { order, .. } => Some(order.step),
         _ => None,
     };
-    while let Some(at) = commands.iter().position(|it| step(it) == Some(Step::Reset)) {
+    while let Some(at) = commands
+        .iter()
+        .position(|command| step(command) == Some(Step::Reset))
+    {
         commands.drain(at - 1..=at);
     }
     commands

@@ -1,28 +1,28 @@
-//! Streams that do not answer, or would delay a table.
+//! Tests streams that could delay a new table, for example by not acknowledging placement orders.
 
 use std::time::Duration;
 
 use rstest::rstest;
 use trilby_placement_core::{Operation, StreamId};
 
-use crate::script::{INSTANT, Script, TIMEOUT};
+use crate::script::{Script, TIME_STEP, TIMEOUT};
 
 #[rstest]
 #[case::lock(&[])]
 #[case::update(&[Operation::Lock])]
 #[case::unlock(&[Operation::Lock, Operation::Update])]
-fn a_silent_stream_is_dropped_and_the_others_go_on(#[case] answers: &[Operation]) {
+fn closes_unresponsive_stream_and_continues_with_the_others(#[case] completed_steps: &[Operation]) {
     let mut script = Script::with_second_joining();
-    for answer in answers {
-        script.answer(1, *answer, 2);
-        script.answer(2, *answer, 2);
+    for step in completed_steps {
+        script.acknowledge(1, *step, 2);
+        script.acknowledge(2, *step, 2);
     }
-    let next = [Operation::Lock, Operation::Update, Operation::Unlock][answers.len()];
-    script.answer(1, next, 2);
+    let next = [Operation::Lock, Operation::Update, Operation::Unlock][completed_steps.len()];
+    script.acknowledge(1, next, 2);
     script.join(3, &[]);
-    assert_eq!(script.after(TIMEOUT.saturating_sub(INSTANT)), "");
+    assert_eq!(script.after(TIMEOUT.saturating_sub(TIME_STEP)), "");
     assert_eq!(
-        script.after(INSTANT),
+        script.after(TIME_STEP),
         "2:dissemination timeout after 8s for version 2, 1:lock 3, 3:lock 3"
     );
     assert_eq!(script.listed(), ["host-1"]);
@@ -30,31 +30,33 @@ fn a_silent_stream_is_dropped_and_the_others_go_on(#[case] answers: &[Operation]
 }
 
 #[test]
-fn each_step_has_a_full_timeout_after_a_slow_answer_to_the_previous_step() {
+fn each_step_gets_a_full_timeout_after_a_slow_previous_step() {
     let mut script = Script::with_second_joining();
     for step in [Operation::Lock, Operation::Update, Operation::Unlock] {
         assert_eq!(script.after(TIMEOUT / 2), "", "{step:?}");
-        script.answer(1, step, 2);
-        assert_eq!(script.after((TIMEOUT / 2).saturating_sub(INSTANT)), "");
-        script.answer(2, step, 2);
+        script.acknowledge(1, step, 2);
+        assert_eq!(script.after((TIMEOUT / 2).saturating_sub(TIME_STEP)), "");
+        script.acknowledge(2, step, 2);
     }
     assert_eq!(script.listed(), ["host-1", "host-2"]);
     assert_eq!(script.namespace.deadline(), None);
 }
 
-/// Weak point 1 of the original: such a leave did not advance the round.
+/// Checks that a round advances when a stream without actor types closes. In Dapr's implementation,
+/// the round stalls.
 #[test]
 fn a_typeless_stream_that_leaves_does_not_stall_a_round() {
     let mut script = Script::new();
     script.join(1, &[]);
     script.join(2, &["a"]);
-    script.answer(2, Operation::Lock, 1);
+    script.acknowledge(2, Operation::Lock, 1);
     assert_eq!(script.close(1), "2:update 1");
 }
 
-/// Weak point 2: when the last registered stream closed, waiting ones went on waiting.
+/// Checks that a waiting stream is registered when the last registered stream closes. In Dapr's
+/// implementation, the stream keeps waiting.
 #[test]
-fn a_waiting_stream_goes_on_when_no_other_is_left() {
+fn waiting_stream_is_admitted_when_the_last_member_closes() {
     let mut script = Script::new();
     script.join(1, &["a"]);
     script.join(2, &["b"]);
@@ -62,15 +64,17 @@ fn a_waiting_stream_goes_on_when_no_other_is_left() {
     assert_eq!(script.listed(), ["host-2"]);
 }
 
-/// Weak point 3: a timer of a round that had just completed dropped everybody.
+/// Checks that no stream times out after its round has completed. In Dapr's implementation, the
+/// timer of a round that has just completed can close all streams.
 #[test]
-fn a_late_tick_drops_nobody() {
+fn late_tick_closes_no_streams() {
     let mut script = Script::with_one_host();
     assert_eq!(script.after(TIMEOUT * 2), "");
     assert!(script.namespace.is_registered(StreamId(1)));
 }
 
-/// Weak point 4: a report of a closed stream brought its host back.
+/// Checks that a report from a closed stream is ignored. In Dapr's implementation, such a report
+/// puts the host back in the table.
 #[test]
 fn reports_of_a_closed_stream_are_ignored() {
     let mut script = Script::new();
@@ -81,9 +85,11 @@ fn reports_of_a_closed_stream_are_ignored() {
     assert_eq!(script.close(1), "");
 }
 
-/// Weak point 8: each answer of such a client to a push brought another push.
+/// Checks that acknowledging a push (a table sent outside a round) does not trigger another push.
+/// Dapr's implementation pushes again after each such acknowledgment if the client's messages have
+/// no `operation`.
 #[test]
-fn an_answer_to_a_push_brings_no_push() {
+fn acknowledging_a_push_does_not_trigger_another_push() {
     let mut script = Script::new();
     script.join(1, &[]);
     assert_eq!(
@@ -92,46 +98,51 @@ fn an_answer_to_a_push_brings_no_push() {
     );
 }
 
-/// Weak point 9: a push in a round made the round's own answers be ignored.
+/// Checks that an unchanged report during a round does not trigger a push. A push sends the table
+/// to the reporting stream alone. After such a push, Dapr's implementation ignores that stream's
+/// acknowledgments for the round.
 #[test]
-fn an_unchanged_report_in_a_round_brings_no_push() {
+fn unchanged_report_during_a_round_does_not_trigger_a_push() {
     let mut script = Script::new();
     script.join(1, &[]);
     script.join(2, &["a"]);
     assert_eq!(script.report(1, &[]), "");
-    script.answer(1, Operation::Lock, 1);
+    script.acknowledge(1, Operation::Lock, 1);
     assert_eq!(
-        script.answer(2, Operation::Lock, 1),
+        script.acknowledge(2, Operation::Lock, 1),
         "1:update 1, 2:update 1"
     );
 }
 
-/// Weak point 10: a window that ended in a round waited for streams that had been sent no LOCK.
+/// Checks that a report ends the coalescing window and adds the waiting streams to the new round.
+/// In Dapr's implementation, the window can expire during a round. That round then waits for
+/// streams that never received a LOCK.
 #[test]
-fn a_report_ends_the_window_and_takes_all_along() {
+fn report_ends_the_window_and_admits_waiting_streams() {
     let mut script = Script::with_window(Duration::from_millis(500));
     script.join(1, &["a"]);
     script.complete(&[1], 1);
-    assert_eq!(script.join(2, &[]), "", "the window is open");
+    assert_eq!(script.join(2, &[]), "", "a join must wait for the window");
     assert_eq!(script.report(1, &["b"]), "1:lock 2, 2:lock 2");
     assert_eq!(
         script.after(Duration::from_millis(500)),
         "",
-        "the window is no more"
+        "the window must already be closed"
     );
     assert_eq!(script.complete(&[1, 2], 2), "");
 }
 
-/// Weak point 11: constant change gave a silent stream time without end.
+/// Checks that constant reports neither extend the timeout of an unresponsive stream nor delay the
+/// table. In Dapr's implementation, such reports extend the timeout indefinitely.
 #[test]
-fn constant_reports_neither_save_a_silent_stream_nor_put_the_table_off() {
+fn constant_reports_do_not_extend_timeouts_or_delay_the_table() {
     let mut script = Script::with_second_joining();
     let started = script.now;
     let mut sent = String::new();
     for n in 0.. {
         sent += &script.report(1, &["a", if n % 2 == 0 { "b" } else { "c" }]);
         let version = script.namespace.version();
-        sent += &script.answer(1, Operation::Lock, version);
+        sent += &script.acknowledge(1, Operation::Lock, version);
         sent += &script.after(Duration::from_millis(100));
         if sent.contains("1:update") {
             break;
@@ -141,9 +152,10 @@ fn constant_reports_neither_save_a_silent_stream_nor_put_the_table_off() {
     assert!(script.now <= started + TIMEOUT * 3 / 2, "{:?}", script.now);
 }
 
-/// A client whose answers take longer than another's next report would never be in time.
+/// Checks that the table is sent even if one client reports faster than another client
+/// acknowledges. If every report restarted the round, the slower client would never catch up.
 #[test]
-fn reports_in_quick_succession_do_not_put_the_table_off() {
+fn rapid_reports_do_not_delay_the_table() {
     let mut script = Script::with_second_joining();
     let started = script.now;
     let mut sent = String::new();
@@ -151,8 +163,8 @@ fn reports_in_quick_succession_do_not_put_the_table_off() {
     for (kind, late) in types.zip(2..) {
         script.report(1, &["a", kind]);
         let version = script.namespace.version();
-        script.answer(1, Operation::Lock, version);
-        sent += &script.answer(2, Operation::Lock, late);
+        script.acknowledge(1, Operation::Lock, version);
+        sent += &script.acknowledge(2, Operation::Lock, late);
         if sent.contains("1:update") || script.now > started + TIMEOUT {
             break;
         }
@@ -169,10 +181,10 @@ fn reports_in_quick_succession_do_not_put_the_table_off() {
 #[test]
 fn a_stream_has_its_whole_timeout_when_another_times_out() {
     let mut script = Script::with_second_joining();
-    script.answer(1, Operation::Lock, 2);
-    script.after((TIMEOUT / 2).saturating_sub(INSTANT));
+    script.acknowledge(1, Operation::Lock, 2);
+    script.after((TIMEOUT / 2).saturating_sub(TIME_STEP));
     assert_eq!(script.report(1, &["b"]), "1:lock 3, 2:lock 3");
-    let sent = script.after(TIMEOUT / 2 + INSTANT);
+    let sent = script.after(TIMEOUT / 2 + TIME_STEP);
     assert_eq!(
         sent,
         "2:dissemination timeout after 8s for version 3, 1:lock 4"
@@ -180,7 +192,7 @@ fn a_stream_has_its_whole_timeout_when_another_times_out() {
 }
 
 #[test]
-fn a_window_gathers_joins_and_leaves() {
+fn window_batches_joins_and_leaves() {
     let window = Duration::from_millis(500);
     let mut script = Script::with_window(window);
     assert_eq!(

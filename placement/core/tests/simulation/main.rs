@@ -1,10 +1,12 @@
-//! Leaders and their namespace among simulated sidecars: any schedule of joins, leaves, reports,
-//! silence, reconnections and elections ends with one table everywhere, and the silent dropped.
-//! No actor has two owners meanwhile, also while one sidecar or the leader is cut off or frozen.
+//! Simulates one namespace with its sidecars across leader changes. Each run follows a schedule of
+//! joins, leaves, reports, freezes, reconnections and elections. Afterward, all responsive sidecars
+//! must have the same table, and all unresponsive sidecars must have been removed. No actor may
+//! have two owners at any time, even while a sidecar or the leader is partitioned or frozen.
 //!
-//! A failure prints its seed. `SIMULATION_SEED` runs one seed, `SIMULATION_SEEDS` as many.
+//! A failure prints its seed. Set `SIMULATION_SEED` to run one seed, or `SIMULATION_SEEDS` to
+//! choose the number of seeds.
 
-#![expect(clippy::expect_used, reason = "a test may fail loudly")]
+#![expect(clippy::expect_used, reason = "tests may panic")]
 
 mod sidecar;
 mod simulator;
@@ -16,7 +18,7 @@ use trilby_placement_core::StreamId;
 
 use simulator::{Action, HOLD_TIMEOUT, LATENCY, Simulation, TIMEOUT};
 
-/// Tells the seed of a run that panics.
+/// Prints the seed if the run panics.
 struct Seed(u64);
 
 impl Drop for Seed {
@@ -62,12 +64,12 @@ fn pause(simulation: &mut Simulation) -> u64 {
     }
 }
 
-/// Spread over all bits, since seeds are small and near each other.
+/// Scrambles a seed so that it uses all 64 bits. The original seeds are small consecutive numbers.
 fn spread(seed: u64) -> u64 {
     seed.wrapping_add(1).wrapping_mul(0x9e37_79b9_7f4a_7c15)
 }
 
-/// Returns how often two sidecars would have activated the same actor.
+/// Runs one simulation, and returns how often two sidecars would have activated the same actor.
 fn simulate(seed: u64, hold_timeout: Duration) -> usize {
     let mut draws = Simulation::new(Duration::ZERO, hold_timeout, spread(seed));
     let window = if draws.draw(2) == 0 {
@@ -92,7 +94,8 @@ fn run(seed: u64) {
     assert_eq!(simulate(seed, HOLD_TIMEOUT), 0, "an actor had two owners");
 }
 
-/// Shows that the faults are severe enough for the check of owners to fail.
+/// Checks that actors get two owners if placement moves them off unreachable hosts immediately.
+/// This result shows that the simulated faults are severe enough.
 #[test]
 fn without_holds_actors_have_two_owners() {
     let split = (0..200).filter(|seed| simulate(*seed, Duration::ZERO) > 0);
@@ -107,9 +110,10 @@ fn every_live_stream_ends_unlocked_with_the_same_table() {
     }
 }
 
-/// Many hosts, one of them frozen: the others are unlocked within the timeout, every time.
+/// Checks that one frozen host out of 500 delays the UNLOCK of the other hosts by at most the
+/// timeout.
 #[rstest]
-fn one_frozen_stream_of_500_delays_nobody_beyond_the_timeout(
+fn one_frozen_stream_of_500_delays_others_at_most_by_the_timeout(
     #[values(0, 1, 2, 3, 4, 5, 6, 7)] seed: u64,
 ) {
     let mut simulation = Simulation::new(Duration::ZERO, Duration::ZERO, seed * 7919 + 1);
@@ -134,11 +138,14 @@ fn one_frozen_stream_of_500_delays_nobody_beyond_the_timeout(
     simulation.run(&[join]);
     simulation.check_final_state();
     let three_round_trips = Duration::from_millis(LATENCY + 1) * 6;
-    let asked = simulation
+    let pending_since = simulation
         .sidecar(frozen)
-        .asked
-        .expect("a round asked everybody");
-    assert_eq!(asked, joined, "a join is not delayed");
+        .pending_since
+        .expect("the frozen stream must have received a LOCK");
+    assert_eq!(
+        pending_since, joined,
+        "a join must start a round immediately"
+    );
     assert!(
         simulation.now <= joined + TIMEOUT + three_round_trips * 2,
         "{:?}",

@@ -10,32 +10,34 @@ use trilby_placement_core::{Host, Operation, Order, Outbox, Step};
 
 use crate::simulator::SimulatedEvent;
 
-/// The table that a sidecar has: type → names.
+/// A sidecar's table: the host names of each actor type.
 pub(crate) type Ring = BTreeMap<String, BTreeSet<String>>;
 
-/// An order, with the table that it would carry.
+/// A placement order, together with the table that was current when the order was sent.
 #[derive(Clone)]
 pub(crate) struct Frame {
     pub(crate) order: Order,
     pub(crate) ring: Ring,
 }
 
-/// A sidecar on one stream. On its next stream it is another of the same name.
+/// A sidecar on one stream. A reconnection creates a new `Sidecar` with the same name.
 #[expect(clippy::struct_excessive_bools, reason = "the faults are independent")]
 pub(crate) struct Sidecar {
     pub(crate) name: String,
-    /// When its stream was opened.
+    /// The time at which the stream was opened.
     pub(crate) since: Duration,
     pub(crate) explicit: bool,
     pub(crate) types: u8,
     pub(crate) open: bool,
     pub(crate) frozen: bool,
-    /// True from its first UNLOCK until it notices that its stream has ended.
+    /// True from the first UNLOCK until the sidecar notices that its stream has closed.
     pub(crate) serves: bool,
-    /// True if placement may move its actors: its hold expired, or a majority of replicas restarted.
+    /// True if placement may move this sidecar's actors. This happens when the timeout for an
+    /// unreachable host expires, or when a majority of the replicas restarts.
     pub(crate) is_forgotten: bool,
-    /// When it was first sent a LOCK of a round after it froze.
-    pub(crate) asked: Option<Duration>,
+    /// The time at which placement first sent a round's LOCK to this sidecar while the sidecar was
+    /// frozen.
+    pub(crate) pending_since: Option<Duration>,
     pub(crate) outbox: Outbox<Frame>,
     pub(crate) sent: VecDeque<Host>,
     pub(crate) locked: u64,
@@ -46,18 +48,19 @@ pub(crate) struct Sidecar {
     pub(crate) changed: BTreeSet<String>,
 }
 
-/// What a sidecar knows beyond the end of a stream.
+/// The state that a sidecar keeps across streams.
 #[derive(Clone, Default)]
 pub(crate) struct Rings {
     pub(crate) ring: Ring,
-    /// Another number of virtual nodes makes each ring another.
+    /// True if the last table came from a reset (`Step::Reset`). A reset changes every hash ring by
+    /// using a different replication factor.
     reset: bool,
-    /// Types whose calls wait.
+    /// The actor types whose calls are blocked.
     pub(crate) blocked: BTreeSet<String>,
 }
 
 impl Rings {
-    /// Takes in a table; the types whose rings are others now.
+    /// Applies a table, and returns the actor types whose rings changed.
     fn update(&mut self, ring: Ring, reset: bool) -> BTreeSet<String> {
         let types = self.ring.keys().chain(ring.keys());
         let differs =
@@ -80,7 +83,7 @@ impl Sidecar {
             frozen: false,
             serves: false,
             is_forgotten: false,
-            asked: None,
+            pending_since: None,
             outbox: Outbox::default(),
             sent: VecDeque::new(),
             locked: 0,
@@ -91,9 +94,12 @@ impl Sidecar {
         }
     }
 
-    /// Where its pod is.
+    /// Returns the IP address of the sidecar's pod.
     pub(crate) fn address(&self) -> IpAddr {
-        let address: SocketAddr = self.name.parse().expect("names are addresses here");
+        let address: SocketAddr = self
+            .name
+            .parse()
+            .expect("simulated host names are socket addresses");
         address.ip()
     }
 
@@ -110,27 +116,28 @@ impl Sidecar {
         }
     }
 
-    /// Returns its ring of a type if it activates actors of that type. Clients that do not say
-    /// what they answer are not covered, because placement cannot know which table they have.
+    /// Returns the hash ring of an actor type if this sidecar activates actors of that type.
+    /// Returns `None` for a client whose messages have no `operation`, because placement cannot
+    /// know which table such a client has.
     pub(crate) fn served_ring(&self, actor_type: &str) -> Option<&BTreeSet<String>> {
         let serves = self.serves && self.explicit && !self.rings.blocked.contains(actor_type);
         let ring = self.rings.ring.get(actor_type);
         ring.filter(|ring| serves && ring.contains(&self.name))
     }
 
-    /// Its next stream.
-    pub(crate) fn returns(&self) -> SimulatedEvent {
-        SimulatedEvent::Return {
+    /// Returns the event that reconnects this sidecar on a new stream.
+    pub(crate) fn reconnect_event(&self) -> SimulatedEvent {
+        SimulatedEvent::Reconnect {
             name: self.name.clone(),
             explicit: self.explicit,
             types: self.types,
         }
     }
 
-    /// What a sidecar does with an order, and its answer.
+    /// Applies a placement order as a sidecar would, and returns the acknowledgment.
     pub(crate) fn handle_order(&mut self, frame: Frame) -> Option<Host> {
         let version = frame.order.version;
-        assert!(version >= self.locked, "an order of the past");
+        assert!(version >= self.locked, "received an outdated order");
         let operation = match frame.order.step {
             Step::Lock => {
                 self.locked = version;
@@ -161,7 +168,7 @@ impl Sidecar {
     }
 }
 
-/// The types that the bits of a number stand for.
+/// Returns one actor type name for each bit that is set in `types`.
 pub(crate) fn type_names(types: u8) -> impl Iterator<Item = String> {
     (0..3)
         .filter(move |bit| types & (1 << bit) != 0)

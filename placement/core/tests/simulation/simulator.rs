@@ -1,5 +1,5 @@
-//! The namespace of one leader after another, and everything that happens to it, in an order that
-//! a seed decides.
+//! The event loop of the simulation. It runs one namespace across successive leaders. The seed
+//! determines the order of events.
 
 mod faults;
 
@@ -16,19 +16,19 @@ use trilby_placement_core::{Command, Event, Host, Namespace, Settings, Step, Str
 use self::faults::{MAX_OUTAGE, Replicas};
 use crate::sidecar::{Frame, Ring, Sidecar, type_names};
 
-/// What a stream may leave unanswered.
+/// How long a stream may take to acknowledge a LOCK, UPDATE or UNLOCK.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(4);
-/// The longest way of a message, one way. Three steps there and back, twice (a round begun anew
-/// late), stay within a timeout.
+/// The maximum one-way latency of a message, in milliseconds. A dissemination round that restarts
+/// late needs six round trips. With this latency, all six fit within one timeout.
 pub(crate) const LATENCY: u64 = 150;
-/// How long an unreachable host is held.
+/// The maximum time that an unreachable host keeps its actors.
 pub(crate) const HOLD_TIMEOUT: Duration = Duration::from_mins(1);
-/// How long a new leader waits for the hosts of the last.
+/// The time that a new leader waits for the hosts of the previous leader.
 const WARM_UP: Duration = Duration::from_secs(2);
-/// The longest way back of a sidecar to a new leader.
+/// The maximum time that a sidecar takes to reconnect, in milliseconds.
 const MAX_RECONNECT_DELAY: u64 = 750;
 
-/// An action of the schedule. A number selects one of the open streams.
+/// An action in the simulation's schedule. The `u64` in a variant selects one of the open streams.
 #[derive(Clone, Debug)]
 pub(crate) enum Action {
     Join {
@@ -38,17 +38,18 @@ pub(crate) enum Action {
     Leave(u64),
     Report(u64, u8),
     Freeze(u64),
-    /// The pod of a sidecar is being deleted; the sidecar goes on for now.
+    /// A sidecar's pod starts terminating. The sidecar keeps running.
     Delete(u64),
-    /// A sidecar is back on a new stream before the old one is known to be gone.
+    /// A sidecar reconnects on a new stream, possibly before placement notices that the old stream
+    /// has closed.
     Reconnect(u64),
-    /// Another replica leads.
+    /// Another replica becomes the leader.
     Elect,
-    /// A sidecar is cut off from placement and keeps running.
+    /// A sidecar is partitioned from placement and keeps running.
     CutOff(u64),
-    /// The leader freezes with its streams open, and another replica leads.
+    /// The leader freezes with its streams open, and another replica becomes the leader.
     FreezeLeader,
-    /// The leader is cut off from its peers, and then freezes.
+    /// The leader is partitioned from its peers, and then freezes.
     IsolateLeader,
 }
 
@@ -66,7 +67,7 @@ pub(crate) enum SimulatedEvent {
         term: u64,
         version: u64,
     },
-    Return {
+    Reconnect {
         name: String,
         explicit: bool,
         types: u8,
@@ -78,18 +79,19 @@ pub(crate) enum SimulatedEvent {
 pub(crate) struct Simulation {
     settings: Settings,
     namespace: Namespace,
-    /// Whether the server keeps the namespace.
+    /// True while the server keeps the namespace open.
     is_open: bool,
     replicas: Replicas,
-    /// How often two sidecars would have activated the same actor. `None` disables this check,
-    /// whose cost is quadratic in the number of sidecars.
+    /// The number of times that two sidecars would have activated the same actor. `None` disables
+    /// the counting, because its cost is quadratic in the number of sidecars.
     pub(crate) conflicts: Option<usize>,
     /// Addresses of pods that are being deleted.
     deleted: BTreeSet<IpAddr>,
     pub(crate) now: Duration,
-    /// The hosts that the leader waits for, if known, and until when.
+    /// The hosts that the leader waits for, if known, and the deadline of that wait.
     awaited: (Option<BTreeSet<String>>, Duration),
-    /// Streams that the server considers open; without any it drops the namespace.
+    /// The streams that the server considers open. The server drops a namespace that has no open
+    /// streams.
     served: BTreeSet<StreamId>,
     queue: BinaryHeap<Reverse<(Duration, u64, SimulatedEvent)>>,
     sidecars: BTreeMap<StreamId, Sidecar>,
@@ -150,7 +152,7 @@ impl Simulation {
         let faults = Duration::from_millis(MAX_OUTAGE) + HOLD_TIMEOUT * 2;
         let end = self.now.max(time) + faults + TIMEOUT * 6 + WARM_UP;
         while let Some(event) = self.next() {
-            assert!(self.now <= end, "no rest after {end:?}");
+            assert!(self.now <= end, "simulation still running after {end:?}");
             match event {
                 SimulatedEvent::Deadline => {
                     let commands = self.namespace.tick(self.now);
@@ -168,7 +170,7 @@ impl Simulation {
                 SimulatedEvent::Replicated { term, version } => {
                     self.confirm_replication(term, version);
                 }
-                SimulatedEvent::Return {
+                SimulatedEvent::Reconnect {
                     name,
                     explicit,
                     types,
@@ -180,7 +182,7 @@ impl Simulation {
         }
     }
 
-    /// The next thing to happen, with the clock set to it.
+    /// Advances the clock to the next event and returns that event.
     fn next(&mut self) -> Option<SimulatedEvent> {
         let queued = self.queue.peek().map(|Reverse((time, ..))| *time);
         let deadline = self.namespace.deadline();
@@ -200,8 +202,8 @@ impl Simulation {
         let before = self.namespace.version();
         let commands = self.namespace.handle(self.now, event);
         self.execute(commands);
-        assert!(self.namespace.version() >= before, "a version went back");
-        // Sometimes more is at hand before the shell finds its mailbox empty.
+        assert!(self.namespace.version() >= before, "the version decreased");
+        // Sometimes delay the flush, as the shell does when its mailbox has more messages.
         if self.draw(2) == 0 {
             self.flush();
         } else {
@@ -282,21 +284,21 @@ impl Simulation {
     fn reconnect(&mut self, stream: StreamId) {
         let sidecar = self.sidecar(stream);
         (sidecar.open, sidecar.serves) = (false, false);
-        let returns = sidecar.returns();
-        let (back, noticed) = (self.soon(), self.soon());
-        self.at(back, returns);
+        let reconnect_event = sidecar.reconnect_event();
+        let (reconnects_at, noticed) = (self.soon(), self.soon());
+        self.at(reconnects_at, reconnect_event);
         self.at(noticed, SimulatedEvent::Close(stream));
     }
 
     pub(crate) fn sidecar(&mut self, stream: StreamId) -> &mut Sidecar {
         self.sidecars
             .get_mut(&stream)
-            .expect("streams are never forgotten here")
+            .expect("the simulation never removes a stream")
     }
 
     fn join(&mut self, name: String, explicit: bool, types: u8) {
         let stream = StreamId(self.sidecars.len() as u64);
-        let before = self.sidecars.values().rfind(|it| it.name == name);
+        let before = self.sidecars.values().rfind(|sidecar| sidecar.name == name);
         let rings = before.map(|before| before.rings.clone());
         let sidecar = Sidecar {
             rings: rings.unwrap_or_default(),
@@ -315,28 +317,30 @@ impl Simulation {
         self.closed(stream);
     }
 
-    /// The server notices that a stream is gone.
+    /// Notifies the namespace that a stream has closed.
     fn closed(&mut self, stream: StreamId) {
         self.served.remove(&stream);
         self.event(Event::Closed { stream });
     }
 
-    /// Only clients that say so can report at any time.
+    /// Makes a sidecar report new actor types. Does nothing if the sidecar's messages have no
+    /// `operation`, because such a sidecar cannot report at arbitrary times.
     fn report(&mut self, stream: StreamId, types: u8) {
         if self.sidecar(stream).explicit {
             self.sidecar(stream).types = types;
             let host = self.sidecar(stream).host();
-            self.say(stream, host);
+            self.send_to_server(stream, host);
         }
     }
 
-    fn say(&mut self, stream: StreamId, host: Host) {
+    fn send_to_server(&mut self, stream: StreamId, host: Host) {
         let soon = self.soon();
         self.sidecar(stream).sent.push_back(host);
         self.at(soon, SimulatedEvent::Arrive(stream));
     }
 
-    /// A stream keeps the order of its messages, and is not read before it is registered.
+    /// Delivers a sidecar's next message to the namespace. Messages arrive in the sequence in which
+    /// they were sent. A stream is not read until it is registered.
     fn arrive(&mut self, stream: StreamId) {
         if !self.sidecar(stream).open {
             return;
@@ -347,8 +351,9 @@ impl Simulation {
                 SimulatedEvent::Arrive(stream),
             );
         } else if let Some(host) = self.sidecar(stream).sent.pop_front() {
-            // Said before it froze, but an answer: its timeout runs from the next LOCK.
-            self.sidecar(stream).asked = None;
+            // A message sent before the freeze still counts as an acknowledgment, so the timeout
+            // restarts at the next LOCK.
+            self.sidecar(stream).pending_since = None;
             self.event(Event::Received { stream, host });
         }
     }
@@ -362,15 +367,15 @@ impl Simulation {
             return;
         };
         let (explicit, step) = (sidecar.explicit, frame.order.step);
-        if let Some(answer) = sidecar.handle_order(frame) {
+        if let Some(ack) = sidecar.handle_order(frame) {
             if step == Step::Unlock {
                 self.count_conflicts(stream);
             }
-            // An answer that says what it answers may come twice.
+            // An acknowledgment with an operation may be sent twice.
             if explicit && self.draw(8) == 0 {
-                self.say(stream, answer.clone());
+                self.send_to_server(stream, ack.clone());
             }
-            self.say(stream, answer);
+            self.send_to_server(stream, ack);
         }
     }
 
@@ -378,11 +383,11 @@ impl Simulation {
         let ring = self.ring();
         let pushed: BTreeSet<_> = commands
             .iter()
-            .filter_map(|c| sent(c, Step::Unlock))
+            .filter_map(|command| sent(command, Step::Unlock))
             .collect();
         let locked: BTreeSet<_> = commands
             .iter()
-            .filter_map(|c| sent(c, Step::Lock))
+            .filter_map(|command| sent(command, Step::Lock))
             .collect();
         for command in commands {
             match command {
@@ -415,7 +420,7 @@ impl Simulation {
         let (now, soon) = (self.now, self.soon());
         let sidecar = self.sidecar(stream);
         if sidecar.frozen && !push && frame.order.step == Step::Lock {
-            sidecar.asked.get_or_insert(now);
+            sidecar.pending_since.get_or_insert(now);
         }
         sidecar.outbox.push(frame.order, frame);
         self.at(soon, SimulatedEvent::Deliver(stream));
@@ -423,41 +428,53 @@ impl Simulation {
 
     fn timed_out(&mut self, stream: StreamId) {
         let sidecar = self.sidecar(stream);
-        assert!(sidecar.frozen, "{stream:?} answered and was closed");
+        assert!(sidecar.frozen, "responsive stream {stream:?} was closed");
         sidecar.open = false;
-        // Later, as in the server: the remaining commands belong to the present state.
+        // Defer the close, as the server does, because the remaining commands refer to the current
+        // state.
         self.at(self.now, SimulatedEvent::Close(stream));
     }
 
-    /// The table as the namespace would send it now.
+    /// Returns the table as the namespace would send it now.
     fn ring(&self) -> Ring {
         let types = self.namespace.hosts().table().types();
-        let names =
-            types.map(|(kind, hosts)| (kind.into(), hosts.map(|a| a.name.clone()).collect()));
+        let names = types.map(|(kind, hosts)| {
+            (
+                kind.into(),
+                hosts.map(|address| address.name.clone()).collect(),
+            )
+        });
         names.collect()
     }
 
-    /// One owner per actor: no UNLOCK before all sidecars have the table.
+    /// Asserts that all sidecars have the table before any UNLOCK is sent. This rule ensures that
+    /// each actor has only one owner.
     fn check_all_updated(&self, version: u64) {
         for (stream, sidecar) in self.registered().filter(|(_, sidecar)| sidecar.explicit) {
             assert_eq!(
                 sidecar.updated,
                 Some(version),
-                "{stream:?} has not got the table"
+                "{stream:?} has not received the table"
             );
         }
     }
 
-    /// No table before all earlier hosts have reconnected, or the warm-up has ended.
+    /// Asserts that no table is sent until all previous hosts have reconnected or the warm-up has
+    /// ended.
     fn check_warm_up(&self) {
         let (names, ends) = &self.awaited;
-        let back = |name: &String| {
-            self.sidecars
-                .values()
-                .any(|it| it.name == *name && it.since >= ends.saturating_sub(WARM_UP))
+        let has_reconnected = |name: &String| {
+            self.sidecars.values().any(|sidecar| {
+                sidecar.name == *name && sidecar.since >= ends.saturating_sub(WARM_UP)
+            })
         };
-        let all = names.as_ref().is_some_and(|names| names.iter().all(back));
-        assert!(self.now >= *ends || all, "a table without those expected");
+        let all = names
+            .as_ref()
+            .is_some_and(|names| names.iter().all(has_reconnected));
+        assert!(
+            self.now >= *ends || all,
+            "a table was sent before the expected hosts reconnected"
+        );
     }
 
     fn registered(&self) -> impl Iterator<Item = (&StreamId, &Sidecar)> {
@@ -466,20 +483,24 @@ impl Simulation {
             .filter(|(stream, _)| self.namespace.is_registered(**stream))
     }
 
-    /// No frozen stream holds the others longer than its timeout.
+    /// Asserts that no frozen stream delays the other streams for longer than the acknowledgment
+    /// timeout.
     fn check_silence(&self) {
         for (stream, sidecar) in self.registered() {
             let waited = sidecar
-                .asked
-                .map_or(Duration::ZERO, |asked| self.now.saturating_sub(asked));
+                .pending_since
+                .map_or(Duration::ZERO, |pending_since| {
+                    self.now.saturating_sub(pending_since)
+                });
             assert!(
                 waited <= TIMEOUT,
-                "{stream:?} was waited for during {waited:?}"
+                "the round waited {waited:?} for {stream:?}"
             );
         }
     }
 
-    /// All open streams; of those that are being deleted only where there are no others.
+    /// Returns the table that is expected for the currently open streams. A terminating host is
+    /// listed only for types that have no other host.
     fn expected(&self) -> Ring {
         let (mut active, mut terminating) = (Ring::new(), Ring::new());
         for sidecar in self.sidecars.values().filter(|sidecar| sidecar.open) {
@@ -501,18 +522,21 @@ impl Simulation {
         assert_eq!(
             self.ring(),
             expected,
-            "the table is not that of the open streams"
+            "the table does not match the open streams"
         );
         let live = self
             .sidecars
             .iter()
             .filter(|(_, sidecar)| sidecar.open && !sidecar.frozen);
         for (stream, sidecar) in live {
-            assert_eq!(sidecar.rings.ring, expected, "{stream:?} has another table");
+            assert_eq!(
+                sidecar.rings.ring, expected,
+                "{stream:?} has a different table"
+            );
             let held = |kind: &String| sidecar.explicit && sidecar.rings.blocked.contains(kind);
             assert!(
                 !expected.keys().any(held),
-                "{stream:?} holds calls back for ever"
+                "{stream:?} blocks calls forever"
             );
             assert_eq!(
                 sidecar.unlocked,

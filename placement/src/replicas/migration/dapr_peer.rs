@@ -1,4 +1,4 @@
-//! Requests to a replica of Dapr's placement.
+//! Sends requests to a replica that runs Dapr's placement.
 
 use std::{io, sync::Arc, time::Duration};
 
@@ -12,12 +12,12 @@ use trilby_proto::placement::v1::{Host, placement_client::PlacementClient};
 
 use super::hashicorp::{APPEND_ENTRIES, Body, Codec, FIRST_TERM, TIMEOUT_NOW, framed};
 
-/// A connection to a replica of Dapr's.
+/// A Raft connection to a Dapr replica.
 pub(in crate::replicas) struct DaprConnection(Framed<Box<dyn Socket>, Codec<String>>);
 
-/// A replica that has responded.
+/// A Dapr replica that has responded to a probe.
 pub(super) struct DaprPeer {
-    /// Whether it leads Dapr's replicas, if known.
+    /// Whether this peer is the leader of the Dapr replicas, or `None` if that is unknown.
     pub(super) leads: Option<bool>,
     term: u64,
     connection: DaprConnection,
@@ -26,16 +26,16 @@ pub(super) struct DaprPeer {
 /// The addresses and TLS settings of a peer.
 #[derive(Debug)]
 pub(super) struct PeerAddress {
-    /// `host:port` of the port for replicas.
+    /// The `host:port` on which the peer serves other replicas.
     pub(super) peer: String,
-    /// `host:port` of the port for sidecars.
+    /// The `host:port` on which the peer serves sidecars.
     pub(super) api: String,
     pub(super) tls: Option<Arc<ClientConfig>>,
 }
 
-/// For each request.
+/// The timeout of each request to a Dapr replica.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
-/// Outdated for every replica, so a request of this term changes nothing.
+/// A Raft term that every replica considers outdated. A request with this term has no effect.
 const NO_TERM: u64 = 0;
 
 // === impl DaprConnection ===
@@ -45,8 +45,9 @@ impl DaprConnection {
         Self(framed(socket))
     }
 
-    /// Makes it follow the replica of ours at this address: it votes for no other for two seconds.
-    /// Returns false if it has taken part in an election of Dapr's since its start.
+    /// Makes the Dapr replica follow the Trilby replica at the address `leader`. For the next two
+    /// seconds, the Dapr replica votes for no other replica. Returns false if the Dapr replica has
+    /// taken part in a Dapr election since it started.
     pub(in crate::replicas) async fn heartbeat(&mut self, leader: &str) -> io::Result<bool> {
         let heartbeat = Body {
             addr: Some(leader.to_owned()),
@@ -67,7 +68,7 @@ impl DaprConnection {
 // === impl DaprPeer ===
 
 impl DaprPeer {
-    /// Connects to a peer; `None` if it is not a replica of Dapr's, or does not respond.
+    /// Connects to a peer. Returns `None` if the peer is not a Dapr replica or does not respond.
     pub(super) async fn probe(address: PeerAddress) -> Option<Self> {
         let connected = timeout(REQUEST_TIMEOUT, connect(&address)).await;
         let (connection, term) = connected.ok()?.ok()?;
@@ -79,13 +80,15 @@ impl DaprPeer {
         })
     }
 
-    /// Makes it a follower in the next term. One that led exits, and Kubernetes restarts it.
+    /// Makes the peer a follower in the next Raft term. If the peer was the leader, it exits and
+    /// Kubernetes restarts it.
     pub(super) async fn step_down(&mut self) -> io::Result<()> {
         self.send(APPEND_ENTRIES).await
     }
 
-    /// Makes it begin an election at once, in which also replicas that know a leader vote. A
-    /// candidate ignores that request, so it is made a follower first.
+    /// Makes the peer start an election immediately. Even replicas that already have a leader will
+    /// vote in this election. The peer is first made a follower, because a candidate would ignore
+    /// the request.
     pub(super) async fn trigger_election(&mut self) -> io::Result<()> {
         self.step_down().await?;
         self.send(TIMEOUT_NOW).await
@@ -105,7 +108,9 @@ async fn connect(address: &PeerAddress) -> io::Result<(DaprConnection, u64)> {
     Ok((connection, response.term))
 }
 
-/// A leader reads the first message, and refuses it since it is empty; followers refuse unread.
+/// Returns whether the Dapr replica is the leader. To find out, sends the replica an empty host
+/// report. A leader rejects the report with `INVALID_ARGUMENT`. A follower returns
+/// `FAILED_PRECONDITION` without reading the report.
 async fn leads(address: &PeerAddress) -> Option<bool> {
     let channel =
         trilby_identity::channel(&address.api, address.tls.clone(), REQUEST_TIMEOUT).await;

@@ -1,4 +1,4 @@
-//! Where the peers are, and which of them are Dapr's.
+//! Tracks the address of each peer, and which peers run Dapr's placement.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -11,17 +11,18 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 use trilby_placement_core::Peers;
 
-/// The list of peers, and what connections have shown about them.
+/// The configured peers, and the information learned from connections to them.
 #[derive(Debug)]
 pub(in crate::replicas) struct Directory {
     peers: Arc<Peers>,
     dapr: Mutex<BTreeSet<String>>,
-    /// What a replica of Dapr's has given as its address, and when.
+    /// The address that each Dapr replica last advertised, and the time of that advertisement.
     advertised: Mutex<BTreeMap<String, (SocketAddr, Instant)>>,
 }
 
-/// How long the name of a pod may lead to the address of the pod before: `cache 30` of CoreDNS.
-/// Dapr's replicas are ready before a leader has reached them, so a rolling update does not wait for that.
+/// How long a pod's DNS name can still resolve to the previous pod (`cache 30` in CoreDNS). Dapr
+/// replicas become ready before a leader has reached them. A rolling update can therefore continue
+/// while DNS is still outdated.
 const DNS_CACHE_TIME: Duration = Duration::from_secs(30);
 
 // === impl Directory ===
@@ -39,7 +40,7 @@ impl Directory {
         &self.peers
     }
 
-    /// The `host:port` at which to connect to a peer.
+    /// Returns the `host:port` at which to connect to a peer.
     pub(in crate::replicas) fn address(&self, id: &str) -> String {
         match self.advertised(id) {
             Some(address) => address.to_string(),
@@ -47,7 +48,8 @@ impl Directory {
         }
     }
 
-    /// Whether a name may lead to an old address: a replica that the leader reaches advertises none.
+    /// Returns true if a peer advertised its address recently. A peer does so only while the leader
+    /// cannot reach it, which suggests that the peer's DNS record is stale.
     pub(super) fn is_dns_behind(&self) -> bool {
         self.peers.ids().any(|id| self.advertised(id).is_some())
     }
@@ -57,7 +59,8 @@ impl Directory {
         (time.elapsed() < DNS_CACHE_TIME).then_some(address)
     }
 
-    /// Takes note of the sender of a request of Dapr's, if that is a peer.
+    /// Records the address that a Dapr replica advertises in its request. Ignores replicas that are
+    /// not configured peers.
     pub(super) fn advertise(&self, id: &str, address: &str) {
         if let (Some(_), Ok(address)) = (self.peers.address(id), address.parse()) {
             let entry = (address, Instant::now());
@@ -66,7 +69,7 @@ impl Directory {
         }
     }
 
-    /// Whether a leader connects to this peer in Dapr's protocol.
+    /// Returns true if a leader must use Dapr's protocol to connect to this peer.
     pub(in crate::replicas) fn is_dapr(&self, id: &str) -> bool {
         self.dapr.lock().contains(id)
     }
@@ -85,12 +88,12 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn an_advertised_address_counts_until_the_name_leads_there() {
+    async fn uses_advertised_address_until_dns_cache_expires() {
         let peers = Peers::parse("a", ["a=a:8201", "b=b:8201"]).unwrap();
         let directory = Directory::new(Arc::new(peers));
-        directory.advertise("stranger", "10.0.0.3:8201");
+        directory.advertise("unknown", "10.0.0.3:8201");
         directory.advertise("b", "10.0.0.2:8201");
-        assert!(directory.is_dapr("b") && !directory.is_dapr("stranger"));
+        assert!(directory.is_dapr("b") && !directory.is_dapr("unknown"));
         assert_eq!(directory.address("b"), "10.0.0.2:8201");
         assert!(directory.is_dns_behind());
         tokio::time::advance(DNS_CACHE_TIME).await;

@@ -1,4 +1,5 @@
-//! This replica as a follower of Dapr's leader. It stores no entries: Dapr's state is not in its log.
+//! Lets this replica act as a follower of a Dapr leader. The follower stores no log entries,
+//! because Dapr does not keep placement state in its Raft log.
 
 use std::time::Duration;
 
@@ -6,26 +7,26 @@ use tokio::time::Instant;
 
 use super::hashicorp::{APPEND_ENTRIES, Body, FIRST_TERM, REQUEST_PRE_VOTE, REQUEST_VOTE};
 
-/// What Dapr's replicas are answered.
+/// The state that determines how this replica responds to Dapr replicas.
 #[derive(Debug, Default)]
 pub(super) struct Follower {
     is_following: bool,
-    /// When replicas of ours last had a leader.
+    /// The time at which the Trilby replicas last had a leader.
     left: Option<Instant>,
-    /// The term of the last request that was accepted, and when.
+    /// The term of the last accepted request, and the time at which it was accepted.
     accepted: Option<(u64, Instant)>,
 }
 
-/// Dapr's leader counts a response for 2 s from when it arrives (`LeaderLeaseTimeout` in
-/// `pkg/placement/internal/leadership`).
+/// The time for which a Dapr leader may count this replica toward its majority. Dapr counts a
+/// response for 2 s after it arrives (`LeaderLeaseTimeout` in `pkg/placement/internal/leadership`).
 const DAPR_LEASE: Duration = Duration::from_millis(2500);
-/// Longer than the lease of a leader of ours, and the election of the next.
-const OWN_ELECTION_TIME: Duration = Duration::from_secs(6);
+/// The maximum time for a Trilby leader's lease to expire and for the next leader to be elected.
+const TRILBY_ELECTION_TIME: Duration = Duration::from_secs(6);
 
 // === impl Follower ===
 
 impl Follower {
-    /// One that accepts requests at once.
+    /// Creates a follower that accepts requests immediately.
     pub(super) fn following() -> Self {
         Self {
             is_following: true,
@@ -33,7 +34,7 @@ impl Follower {
         }
     }
 
-    /// Accepts requests from now on, unless it has just left.
+    /// Starts accepting requests, unless the Trilby replicas recently had a leader.
     pub(super) fn follow(&mut self) {
         self.is_following = !self.has_left();
     }
@@ -42,30 +43,34 @@ impl Follower {
         self.is_following
     }
 
-    /// Replicas of ours have a leader.
+    /// Stops acting as a follower of Dapr's replicas. Called once Trilby's replicas have elected a
+    /// leader.
     pub(super) fn leave(&mut self) {
         (self.is_following, self.left) = (false, Some(Instant::now()));
     }
 
-    /// Whether replicas of ours have a leader, or may be about to elect the next.
+    /// Returns true if the Trilby replicas have a leader, or may be about to elect the next one.
     pub(super) fn has_left(&self) -> bool {
         self.left
-            .is_some_and(|time| time.elapsed() < OWN_ELECTION_TIME)
+            .is_some_and(|time| time.elapsed() < TRILBY_ELECTION_TIME)
     }
 
-    /// Dapr's leader is known to have stepped down.
+    /// Records that the Dapr leader has stepped down.
     pub(super) fn forget_leader(&mut self) {
         self.accepted = None;
     }
 
-    /// The term of the leader of Dapr's that may count this replica for its majority.
+    /// Returns the Raft term of the Dapr leader, if that leader may still count this replica toward
+    /// its majority.
     pub(super) fn term(&self) -> Option<u64> {
         let (term, time) = self.accepted?;
         (time.elapsed() < DAPR_LEASE).then_some(term)
     }
 
-    /// The response that accepts a request, or `None`: a leader would count a refusal too.
-    pub(super) fn answer(&mut self, kind: u8, request: &Body) -> Option<Body> {
+    /// Handles a request from a Dapr replica, and returns the response if the request is accepted.
+    /// If the result is `None`, the caller must not respond at all. Even a rejection would make a
+    /// Dapr leader count this replica toward its majority.
+    pub(super) fn handle_request(&mut self, kind: u8, request: &Body) -> Option<Body> {
         let current = self.term().unwrap_or(FIRST_TERM);
         let is_free = self.term().is_none() || request.leadership_transfer;
         let accepts = match kind {
@@ -96,23 +101,23 @@ mod tests {
 
     fn following(term: u64) -> Follower {
         let mut follower = Follower::following();
-        follower.answer(APPEND_ENTRIES, &Body::new(term));
+        follower.handle_request(APPEND_ENTRIES, &Body::new(term));
         follower
     }
 
     #[rstest]
-    #[case::its_leader(5, APPEND_ENTRIES, 5, false, true)]
-    #[case::the_next_leader(5, APPEND_ENTRIES, 6, false, true)]
-    #[case::the_leader_before(5, APPEND_ENTRIES, 4, false, false)]
-    #[case::a_leader_of_ours(0, APPEND_ENTRIES, FIRST_TERM, false, false)]
-    #[case::a_triggered_election(5, REQUEST_VOTE, 6, true, true)]
-    #[case::a_second_vote_in_a_term(5, REQUEST_VOTE, 5, true, false)]
-    #[case::a_vote_against_its_leader(5, REQUEST_VOTE, 6, false, false)]
-    #[case::a_pre_vote_against_its_leader(5, REQUEST_PRE_VOTE, 6, false, false)]
-    #[case::a_vote_without_a_leader(0, REQUEST_VOTE, 2, false, true)]
-    #[case::a_pre_vote_without_a_leader(0, REQUEST_PRE_VOTE, 2, false, true)]
-    #[case::another_request(5, TIMEOUT_NOW, 6, true, false)]
-    fn accepts(
+    #[case::current_leader(5, APPEND_ENTRIES, 5, false, true)]
+    #[case::next_leader(5, APPEND_ENTRIES, 6, false, true)]
+    #[case::previous_leader(5, APPEND_ENTRIES, 4, false, false)]
+    #[case::trilby_leader(0, APPEND_ENTRIES, FIRST_TERM, false, false)]
+    #[case::triggered_election(5, REQUEST_VOTE, 6, true, true)]
+    #[case::second_vote_in_same_term(5, REQUEST_VOTE, 5, true, false)]
+    #[case::vote_while_leader_is_known(5, REQUEST_VOTE, 6, false, false)]
+    #[case::pre_vote_while_leader_is_known(5, REQUEST_PRE_VOTE, 6, false, false)]
+    #[case::vote_without_leader(0, REQUEST_VOTE, 2, false, true)]
+    #[case::pre_vote_without_leader(0, REQUEST_PRE_VOTE, 2, false, true)]
+    #[case::unsupported_request(5, TIMEOUT_NOW, 6, true, false)]
+    fn accepts_request_depending_on_kind_and_term(
         #[case] current: u64,
         #[case] kind: u8,
         #[case] term: u64,
@@ -123,31 +128,35 @@ mod tests {
             leadership_transfer,
             ..Body::new(term)
         };
-        let response = following(current).answer(kind, &request);
+        let response = following(current).handle_request(kind, &request);
         assert_eq!(response.is_some(), accepted);
     }
 
     #[test]
-    fn accepts_nothing_before_it_follows_or_after_it_has_left() {
+    fn rejects_requests_before_following_and_after_leaving() {
         let mut left = following(5);
         left.leave();
         left.follow();
         for mut follower in [Follower::default(), left] {
-            assert_eq!(follower.answer(APPEND_ENTRIES, &Body::new(5)), None);
+            assert_eq!(follower.handle_request(APPEND_ENTRIES, &Body::new(5)), None);
         }
     }
 
     #[tokio::test(start_paused = true)]
-    async fn follows_again_when_ours_elect_no_leader() {
+    async fn follows_dapr_again_if_trilby_elects_no_leader() {
         let mut follower = Follower::default();
         follower.leave();
-        advance(OWN_ELECTION_TIME).await;
+        advance(TRILBY_ELECTION_TIME).await;
         follower.follow();
-        assert!(follower.answer(REQUEST_VOTE, &Body::new(2)).is_some());
+        assert!(
+            follower
+                .handle_request(REQUEST_VOTE, &Body::new(2))
+                .is_some()
+        );
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_leader_counts_it_until_the_lease_ends() {
+    async fn counts_toward_dapr_majority_until_lease_expires() {
         let mut follower = following(5);
         follower.leave();
         advance(Duration::from_secs(2)).await;

@@ -1,8 +1,9 @@
-//! The protocol between replicas of Dapr's placement, as far as it is needed: hashicorp/raft 1.7,
-//! protocol version 3.
+//! Implements the protocol between Dapr's placement replicas (hashicorp/raft 1.7, protocol version
+//! 3). Only the parts that Trilby needs are implemented.
 //!
-//! A message is two `MessagePack` values: a request is its type and a map; a response is an error
-//! text, empty if there was none, and a map (`net_transport.go`, `commands.go` there).
+//! A message consists of two `MessagePack` values. A request consists of its type and a map. A
+//! response consists of an error string and a map. The error string is empty on success. See
+//! `net_transport.go` and `commands.go` in hashicorp/raft.
 
 use std::{io, marker::PhantomData};
 
@@ -12,22 +13,26 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_util::codec::{Decoder, Encoder, Framed};
 
-/// The type of a leader's request; without entries it is a heartbeat.
+/// The type of the request that a leader sends to append entries. A request without entries is a
+/// heartbeat.
 pub(super) const APPEND_ENTRIES: u8 = 0;
-/// The type of a candidate's request.
+/// The request type with which a candidate requests a vote.
 pub(super) const REQUEST_VOTE: u8 = 1;
-/// The type of the request to begin an election now, as for a transfer of the leadership.
+/// The request type that makes a replica start an election immediately, for a leadership transfer.
 pub(super) const TIMEOUT_NOW: u8 = 3;
-/// The type of the question whether a vote would be granted.
+/// The request type that checks whether a vote would be granted.
 pub(super) const REQUEST_PRE_VOTE: u8 = 4;
-/// A replica has this term from its start until it votes, or hears from a leader of Dapr's.
+/// The initial Raft term of a Dapr replica. The replica keeps this term until it votes or hears
+/// from a Dapr leader.
 pub(super) const FIRST_TERM: u64 = 1;
 
 const PROTOCOL_VERSION: u8 = 3;
-/// In bytes. Dapr's log holds only its members and an empty entry for each leader, and 64 are sent at once.
+/// The maximum size of a message, in bytes. Dapr's log contains only the membership and one empty
+/// entry per leader, and a request carries at most 64 entries.
 const MAX_MESSAGE_BYTES: usize = 64 << 10;
 
-/// The fields of requests and responses. Either side ignores those that a message does not have.
+/// The fields of all requests and responses. The receiver ignores fields that do not belong to the
+/// message type.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub(super) struct Body {
@@ -36,27 +41,30 @@ pub(super) struct Body {
     /// The sender's ID.
     #[serde(rename = "ID")]
     pub(super) id: Option<String>,
-    /// The sender's `host:port`. A follower that knows its leader by this votes for no other.
+    /// The sender's `host:port`. Once a follower has recorded its leader's address, the follower
+    /// votes for no other replica.
     pub(super) addr: Option<String>,
-    /// Whether the candidate was sent [`TIMEOUT_NOW`].
+    /// True if the candidate started the election because it received [`TIMEOUT_NOW`].
     pub(super) leadership_transfer: bool,
-    /// The answer to [`APPEND_ENTRIES`].
+    /// True if an [`APPEND_ENTRIES`] request was accepted.
     pub(super) success: bool,
-    /// The answer to [`REQUEST_VOTE`] and [`REQUEST_PRE_VOTE`].
+    /// True if a [`REQUEST_VOTE`] or [`REQUEST_PRE_VOTE`] request was granted.
     pub(super) granted: bool,
 }
 
-/// Reads messages that begin with a `Head`: `u8` for requests, `String` for responses.
+/// The codec for hashicorp/raft messages. `Head` is the first value of a received message: `u8` for
+/// requests and `String` for responses.
 #[derive(Debug)]
 pub(super) struct Codec<Head>(PhantomData<Head>);
 
-/// Frames a connection to or from such a replica.
+/// Wraps a connection to or from a Dapr replica in the hashicorp/raft framing.
 pub(super) fn framed<S: AsyncRead + AsyncWrite, Head>(stream: S) -> Framed<S, Codec<Head>> {
     Framed::new(stream, Codec(PhantomData))
 }
 
-/// Whether a connection begins with such a request: a type, and a map of up to 15 fields. Read as
-/// the length of a message of ours, that is more than one may have.
+/// Returns true if `bytes` start a hashicorp/raft request: a type byte followed by a map of up to
+/// 15 fields. A Trilby message cannot start this way, because its length prefix would exceed the
+/// size limit.
 pub(in crate::replicas) fn begins_request(bytes: &[u8]) -> bool {
     matches!(bytes, [_, 0x80..=0x8f, ..])
 }
@@ -64,7 +72,7 @@ pub(in crate::replicas) fn begins_request(bytes: &[u8]) -> bool {
 // === impl Body ===
 
 impl Body {
-    /// A message of this term.
+    /// Creates a message with the given term.
     pub(super) fn new(term: u64) -> Self {
         Self {
             protocol_version: PROTOCOL_VERSION,
@@ -105,7 +113,7 @@ impl<Head: DeserializeOwned> Decoder for Codec<Head> {
 
 fn read<Head: DeserializeOwned>(rest: &mut &[u8]) -> Result<(Head, Body), Error> {
     let mut reader = rmp_serde::Deserializer::new(rest);
-    // The deepest is an entry in the list of a request.
+    // The most deeply nested value is a log entry in the entry list of a request.
     reader.set_max_depth(8);
     let head = Head::deserialize(&mut reader)?;
     Ok((head, Body::deserialize(&mut reader)?))
@@ -124,7 +132,8 @@ fn is_incomplete(error: &Error) -> bool {
 mod tests {
     use super::*;
 
-    /// The response of hashicorp/raft 1.7.3 to an outdated term, with text as raw bytes.
+    /// The response of hashicorp/raft 1.7.3 to a request with an outdated term, as sent on the
+    /// wire.
     const RESPONSE: &[u8] =
         b"\xa0\x87\xa4Addr\xa3a:1\xa2ID\xa1a\xa7LastLog\x02\xaeNoRetryBackoff\xc2\
         \xafProtocolVersion\x03\xa7Success\xc2\xa4Term\x2a";
@@ -134,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_is_its_type_and_a_map() {
+    fn encodes_request_as_type_and_map() {
         let (mut codec, mut bytes) = (Codec::<u8>(PhantomData), BytesMut::new());
         let request = || (TIMEOUT_NOW, Body::new(7));
         codec.encode(request(), &mut bytes).unwrap();
@@ -144,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_are_skipped_though_their_bytes_are_sent_as_text() {
+    fn skips_entries_whose_data_is_an_invalid_string() {
         let request = b"\x00\x83\xa7Entries\x91\x81\xa4Data\xa2\xff\xfe\
             \xafProtocolVersion\x03\xa4Term\x02";
         let read = decode(&mut request[..].into()).unwrap();
@@ -152,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn a_response_is_read_when_it_is_complete() {
+    fn decodes_response_only_when_complete() {
         for end in 0..RESPONSE.len() {
             let read = decode::<String>(&mut RESPONSE[..end].into()).unwrap();
             assert_eq!(read, None, "the first {end} bytes");
@@ -166,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn an_invalid_deep_or_long_response_is_an_error() {
+    fn rejects_malformed_deeply_nested_or_oversized_response() {
         let field = |value: &[u8]| [b"\xa0\x81\xa1x", value].concat();
         let long = [&[0xdb, 1, 0, 0, 0][..], &vec![0; MAX_MESSAGE_BYTES]].concat();
         let (deep, long) = (field(&[0x91; 100]), field(&long));

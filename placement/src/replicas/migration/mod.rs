@@ -1,14 +1,17 @@
-//! Replicas of Dapr's placement among the peers, during a rolling update of the StatefulSet from
-//! Dapr's placement to this one, or back. May be removed in December 2027, a year after release
+//! Interoperates with Dapr's placement replicas during a rolling update of the StatefulSet from
+//! Dapr to Trilby, or back. This module may be removed in December 2027, a year after release
 //! 1.18.2-trilby.2.
 //!
-//! While the second of three pods is replaced, one replica of each kind is left. So that they have
-//! a leader, each kind acknowledges the heartbeats of the other (docs/adr/0008):
+//! While the second of three pods is being replaced, only one Dapr replica and one Trilby replica
+//! are running. To keep a leader, each implementation acknowledges the heartbeats of the other
+//! (docs/adr/0008):
 //!
-//! - To ours: the first replica of ours follows Dapr's leader. When ours are a majority they elect
-//!   it, and it makes Dapr's leader step down before it serves.
-//! - Back: Dapr's replicas follow our leader, and the last replica of ours has them elect one when it stops.
-//! - Where ours elect no leader, they vote in Dapr's elections.
+//! - From Dapr to Trilby: the first Trilby replica follows the Dapr leader. Once the Trilby
+//!   replicas are a majority, they elect that first replica. The new leader makes the Dapr leader
+//!   step down, and only then starts serving.
+//! - From Trilby to Dapr: the Dapr replicas follow the Trilby leader. When the last Trilby replica
+//!   stops, it triggers an election among the Dapr replicas.
+//! - If the Trilby replicas cannot elect a leader, they vote in Dapr's elections.
 
 mod dapr_peer;
 mod directory;
@@ -37,11 +40,11 @@ use crate::election::RECONNECT_TIME;
 
 pub(super) use self::{dapr_peer::DaprConnection, hashicorp::begins_request};
 
-/// What this replica knows of Dapr's replicas. Clones share it.
+/// This replica's view of the Dapr replicas among its peers. Clones share the same state.
 #[derive(Clone, Debug)]
 pub(super) struct Migration {
     pub(super) directory: Arc<Directory>,
-    /// The port for sidecars, the same on all replicas.
+    /// The port on which all replicas serve sidecars.
     api: u16,
     tls: Option<Arc<ClientConfig>>,
     state: Arc<Mutex<State>>,
@@ -50,15 +53,17 @@ pub(super) struct Migration {
 #[derive(Debug, Default)]
 struct State {
     follower: Follower,
-    /// When a survey last found that the leader has to change.
+    /// The time of the last peer probe that found a leader change to be necessary.
     unstable: Option<Instant>,
 }
 
-/// Between two surveys.
+/// How often the peers are probed to find Dapr replicas.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// How long an election that was triggered may take.
+/// The time allowed for a triggered election to complete.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(2);
-/// What is left of the time that a process has to stop, after the chart's shutdown delay.
+/// How long a stopping leader keeps running if DNS may be outdated. Until the Dapr replicas can
+/// reach each other, they need this replica for their majority. The value is the termination grace
+/// period minus the chart's shutdown delay.
 const MAX_STOP_DELAY: Duration = Duration::from_secs(12);
 
 // === impl Migration ===
@@ -73,15 +78,20 @@ impl Migration {
         }
     }
 
-    /// Surveys the peers while replicas of ours have no leader; makes Dapr's step down when they have one.
-    /// Follows none before `holdoff_end`: it does not know whom it has acknowledged before its start.
+    /// Probes the peers while the Trilby replicas have no leader. Once a Trilby leader exists,
+    /// makes the Dapr leader step down.
+    ///
+    /// This replica follows no Dapr leader before `holdoff_end`. After a restart, the replica does
+    /// not remember which leader it last acknowledged.
     pub(super) async fn run(self, holdoff_end: Instant) -> Infallible {
         let mut found = 0;
         loop {
             if !self.state.lock().follower.has_left() {
                 let dapr_peers = self.probe().await;
                 if std::mem::replace(&mut found, dapr_peers.len()) != found {
-                    tracing::info!("replicas of Dapr's placement that respond: {found}");
+                    tracing::info!(
+                        "number of reachable Dapr placement replicas changed to {found}"
+                    );
                 }
                 self.act(dapr_peers, Instant::now() >= holdoff_end).await;
             } else if self.follows_dapr() {
@@ -91,7 +101,7 @@ impl Migration {
         }
     }
 
-    /// Dapr's replicas that respond, in the order of their IDs.
+    /// Returns the Dapr replicas that respond, ordered by ID.
     async fn probe(&self) -> Vec<DaprPeer> {
         let peers = self.directory.peers();
         let others = peers.ids().filter(|id| *id != peers.own());
@@ -116,25 +126,29 @@ impl Migration {
     async fn act(&self, dapr_peers: Vec<DaprPeer>, may_follow: bool) {
         let survey = self.survey(&dapr_peers);
         self.state.lock().record(&survey, may_follow);
-        // The leader exits, so the next needs this replica: its name must lead here by now.
+        // The old leader exits on a transfer, so the new leader needs this replica for its
+        // majority. Transfer only after a Dapr replica has reached this one, which shows that DNS
+        // is up to date.
         if survey.needs_transfer() && self.follows_dapr() {
             elect_first(dapr_peers).await;
             sleep(ELECTION_TIMEOUT).await;
         }
     }
 
-    /// If it cannot be reached, its lease ends by itself.
+    /// Makes the Dapr leader step down. If that leader is unreachable, it loses leadership when its
+    /// lease expires.
     async fn depose(&self) {
         let mut dapr_peers = self.probe().await.into_iter();
         if let Some(mut leader) = dapr_peers.find(|peer| peer.leads == Some(true)) {
-            tracing::info!("taking over: Dapr's leader steps down, and its container restarts");
+            tracing::info!("taking over from the Dapr leader, whose container will restart");
             if leader.step_down().await.is_ok() {
                 self.state.lock().follower.forget_leader();
             }
         }
     }
 
-    /// Has Dapr's replicas elect a leader at once, if they are a majority. This replica has led, and no longer serves.
+    /// Triggers an election among the Dapr replicas if they are a majority. Call this after this
+    /// replica has stopped serving as the leader.
     pub(super) async fn transfer_leadership(&self) {
         let mut ids = self.directory.peers().ids();
         if !ids.any(|id| self.directory.is_dapr(id)) {
@@ -146,13 +160,15 @@ impl Migration {
         }
         self.state.lock().follower = Follower::following();
         elect_first(dapr_peers).await;
-        // Until they reach each other, their leader needs this replica for its majority.
+        // Until the Dapr replicas can reach each other, their leader needs this replica for its
+        // majority.
         if self.directory.is_dns_behind() {
             sleep(MAX_STOP_DELAY).await;
         }
     }
 
-    /// Answers the requests of a replica of Dapr's, and returns at the first that is not accepted.
+    /// Serves the requests of a Dapr replica, and returns at the first request that is not
+    /// accepted.
     pub(super) async fn serve(
         &self,
         connection: impl Socket,
@@ -161,7 +177,7 @@ impl Migration {
         let mut messages = hashicorp::framed(connection);
         while let Some(request) = timeout(IDLE_TIMEOUT, messages.next()).await? {
             let (kind, request) = request?;
-            let Some(response) = self.answer(kind, &request) else {
+            let Some(response) = self.handle_request(kind, &request) else {
                 break;
             };
             on_contact();
@@ -170,27 +186,30 @@ impl Migration {
         Ok(())
     }
 
-    fn answer(&self, kind: u8, request: &Body) -> Option<Body> {
+    fn handle_request(&self, kind: u8, request: &Body) -> Option<Body> {
         let follower = &mut self.state.lock().follower;
-        // Without a leader of ours the sender is an old pod, whose address is about to go.
+        // If Trilby has no leader, the sender is an old pod whose address is about to become
+        // invalid.
         if let (true, Some(id), Some(address)) = (follower.has_left(), &request.id, &request.addr) {
             self.directory.advertise(id, address);
         }
-        follower.answer(kind, request)
+        follower.handle_request(kind, request)
     }
 
-    /// Whether a leader of Dapr's may count this replica for its majority.
+    /// Returns true if a Dapr leader may count this replica toward its majority.
     pub(super) fn follows_dapr(&self) -> bool {
         self.state.lock().follower.term().is_some()
     }
 
-    /// Replicas of ours have a leader. Returns whether it may count this replica yet.
+    /// Stops following the Dapr replicas because the Trilby replicas have a leader. Returns true
+    /// once the Trilby leader may count this replica toward its majority.
     pub(super) fn leave_dapr(&self) -> bool {
         self.state.lock().follower.leave();
         !self.follows_dapr()
     }
 
-    /// Whether this replica may become ready, which lets the rolling update delete the next pod.
+    /// Returns true if this replica may become ready. Once the replica is ready, the rolling update
+    /// deletes the next pod.
     pub(super) fn is_stable(&self) -> bool {
         let unstable = self.state.lock().unstable;
         unstable.is_none_or(|time| time.elapsed() > RECONNECT_TIME)
@@ -210,13 +229,14 @@ impl State {
     }
 }
 
-/// The first, which a StatefulSet replaces last, and so that two replicas of ours choose the same.
+/// Makes the Dapr replica with the lowest ID start an election. The lowest ID is used for two
+/// reasons: a StatefulSet replaces that replica last, and all Trilby replicas make the same choice.
 async fn elect_first(dapr_peers: Vec<DaprPeer>) {
     let Some(mut first) = dapr_peers.into_iter().next() else {
         return;
     };
-    tracing::info!("transferring the leadership to the first of Dapr's replicas");
+    tracing::info!("transferring leadership to the first Dapr replica");
     if let Err(error) = first.trigger_election().await {
-        tracing::warn!(%error, "Dapr's replica did not begin an election");
+        tracing::warn!(%error, "failed to trigger election on Dapr replica");
     }
 }

@@ -123,7 +123,7 @@ fn a_backlog_of_progress_does_not_block_job_writes() {
 #[case::a_workflow_step("0s", None, MAX_STORED_JOBS, true)]
 #[case::a_later_job("1h", None, MAX_STORED_JOBS, false)]
 #[case::a_repeating_job("0s", Some("@hourly"), MAX_STORED_JOBS, false)]
-fn a_large_store_gains_no_lasting_shared_revisions(
+fn large_store_shares_revisions_only_for_short_lived_jobs(
     #[case] due_time: &str,
     #[case] schedule: Option<&str>,
     #[case] stored_jobs: usize,

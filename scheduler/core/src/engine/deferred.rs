@@ -1,4 +1,5 @@
-//! Due jobs that wait for room in the in-flight window of their consumer.
+//! Due jobs that must wait because their app or actor type has reached a limit on unacknowledged
+//! bytes.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -10,7 +11,8 @@ use jiff::Timestamp;
 use super::Version;
 use crate::name;
 
-/// One queue per [`name::consumer`], ordered by due time. Empty queues are removed.
+/// The deferred jobs, in one queue per app or actor type ([`name::consumer`]). Each queue is
+/// ordered by due time. Empty queues are removed.
 #[derive(Debug, Default)]
 pub(super) struct Deferred {
     queues: BTreeMap<String, BTreeSet<(Timestamp, Version)>>,
@@ -37,7 +39,8 @@ impl Deferred {
         self.queues.is_empty()
     }
 
-    /// Removes and returns the oldest job of the first consumer in a namespace that has room.
+    /// Finds the first app or actor type in a namespace that can accept another job. Removes and
+    /// returns the oldest job of that app or actor type.
     pub(super) fn pop(
         &mut self,
         namespace: &str,

@@ -1,4 +1,4 @@
-//! One version of a job, as the engine keeps it: little more than what is stored.
+//! The engine's in-memory state for one version of a job: the stored record and a few small fields.
 
 use std::sync::{Arc, Weak};
 
@@ -20,24 +20,26 @@ use crate::{
 pub struct StoredJob {
     /// The composed name: the key without `dapr/jobs/`.
     pub name: String,
-    /// The key's modification revision.
+    /// The modification revision of the job's key.
     pub revision: i64,
-    /// A [`Job`], encoded.
+    /// The encoded [`Job`].
     pub value: Vec<u8>,
-    /// The counter of the same name, if there is one. It may belong to an older version of the job.
+    /// The counter that is stored under the job's name, if any. The counter may belong to an older
+    /// version of the job.
     pub counter: Option<StoredCounter>,
 }
 
 /// A counter as it was read from the store.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StoredCounter {
-    /// The key's modification revision.
+    /// The modification revision of the counter's key.
     pub revision: i64,
-    /// A [`Counter`], encoded.
+    /// The encoded [`Counter`].
     pub value: Vec<u8>,
 }
 
-/// An encoded [`Job`]. The bytes are a separate allocation, so a [`Weak`] does not keep them.
+/// An encoded [`Job`]. The bytes are a separate allocation, so a [`Weak`] reference does not keep
+/// them in memory.
 #[derive(Debug)]
 struct Record(Box<[u8]>);
 
@@ -46,7 +48,7 @@ struct Record(Box<[u8]>);
 pub struct Version {
     /// The modification revision of the job's key.
     pub revision: i64,
-    /// The composed name.
+    /// The composed name of the job.
     pub name: Arc<str>,
 }
 
@@ -55,66 +57,70 @@ pub struct Version {
 /// A trigger does not keep the job's payload in memory after the job is overwritten or deleted.
 #[derive(Clone, Debug)]
 pub struct Trigger {
-    /// The job.
+    /// The version of the job that is due.
     pub version: Version,
-    /// When it was due; a retry is due later than its tick.
+    /// Time at which the delivery was due. For a retry, this is later than the job's scheduled
+    /// time.
     pub due: Timestamp,
-    /// Tells it from other deliveries of the same tick.
+    /// Sequence number that distinguishes this delivery from other deliveries for the same
+    /// scheduled time.
     delivery: u64,
     consumer: usize,
     size: usize,
     record: Weak<Record>,
 }
 
-/// What a stream is sent.
+/// The job data that is sent to a stream.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Delivery {
-    /// The plain name.
+    /// The plain name of the job, without namespace and target.
     pub name: String,
-    /// A [`JobMetadata`], as the job was scheduled with.
+    /// The [`JobMetadata`] that the job was scheduled with.
     pub metadata: Any,
-    /// The payload, as the job was scheduled with.
+    /// The payload that the job was scheduled with.
     pub data: Option<Any>,
 }
 
-/// Why a stored job can't be fired or listed.
+/// The reason why a stored job cannot be fired or listed.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum JobError {
-    /// The record or its metadata are not of the expected message.
-    #[error("decode the stored job")]
+    /// The record, its metadata or its counter is not the expected protobuf message.
+    #[error("failed to decode stored job")]
     Decode(#[from] DecodeError),
-    /// It is stored under another name than its metadata say.
+    /// The job's metadata has no target or does not match the job's key.
     #[error(transparent)]
     Name(#[from] NameError),
-    /// Its schedule can't be read.
-    #[error("read the schedule of the stored job")]
+    /// The job's schedule cannot be parsed.
+    #[error("failed to parse schedule of stored job")]
     Schedule(#[from] ScheduleError),
 }
 
-/// See the module's text.
+/// The in-memory state of one version of a job.
 #[derive(Debug)]
 pub(super) struct Entry {
     pub(super) generation: u32,
     pub(super) state: State,
-    /// When the next delivery is due, whatever the state.
+    /// Time at which the next delivery is due. Valid in every state.
     pub(super) due: Timestamp,
     revision: i64,
     counter: Counter,
     /// The last known modification revision of the counter's key; 0 if the key does not exist.
     pub(super) counter_revision: i64,
-    /// How much of the name says which streams take the job.
+    /// Length of the prefix of the job's composed name, in bytes. This prefix identifies the app or
+    /// actor type.
     consumer: usize,
     record: Arc<Record>,
 }
 
-/// Where a job is.
+/// The position of a job in its delivery cycle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum State {
     Queued,
     Staged,
     Deferred,
-    /// With the number of the delivery.
+    /// The job was handed to the streams and has no outcome yet. Contains the sequence number of
+    /// the delivery.
     InFlight(u64),
     Writing,
     Finishing,
@@ -123,22 +129,23 @@ pub(super) enum State {
 // === impl Trigger ===
 
 impl Trigger {
-    /// What the names of all jobs start with that the same streams take.
+    /// Returns the name prefix that identifies the job's app or actor type (its *consumer*). All
+    /// jobs with this prefix go to the same streams.
     pub fn consumer(&self) -> &str {
         &self.version.name[..self.consumer]
     }
 
-    /// Returns the bytes that count toward the in-flight windows.
+    /// Returns the size that counts toward the limits on unacknowledged jobs, in bytes.
     pub(crate) fn size(&self) -> usize {
         self.size
     }
 
-    /// Exempts the payload from the in-flight windows.
+    /// Stops counting the payload toward the limits on unacknowledged bytes.
     pub(crate) fn exempt_payload(&mut self) {
         self.size = 0;
     }
 
-    /// The named limit of concurrency that the job is under.
+    /// Returns the job's concurrency key, which selects a named concurrency limit.
     pub(crate) fn concurrency_key(&self) -> Option<String> {
         let key = metadata(&self.spec()?).ok()?.concurrency_key;
         key.filter(|key| !key.is_empty())
@@ -157,7 +164,8 @@ impl Trigger {
         })
     }
 
-    /// The engine has validated the record, so this fails only if the job is gone.
+    /// Decodes the job's spec. Returns `None` only if the job is no longer in memory. Decoding
+    /// cannot fail, because the engine has already validated the record.
     fn spec(&self) -> Option<Spec> {
         Job::decode(&*self.record.upgrade()?.0).ok()?.spec
     }
@@ -166,8 +174,8 @@ impl Trigger {
 // === impl Entry ===
 
 impl Entry {
-    /// A job with its progress, and what has to be written of it before it is queued. `None` if
-    /// another replica owns it.
+    /// Creates the entry for a stored job. Also returns any change that must be written before the
+    /// job can be queued. Returns `None` if another replica owns the job.
     pub(super) fn new(
         stored: StoredJob,
         partition: Partition,
@@ -208,18 +216,19 @@ impl Entry {
         Ok(Some((entry, change)))
     }
 
-    /// Whether nothing has happened to the job that this replica does not know. Its own progress
-    /// may be ahead of what is stored.
+    /// Returns true if this entry has the same job version as `stored`, and has made at least as
+    /// much progress. The local progress may be ahead of the store.
     pub(super) fn is_as_recent_as(&self, stored: &Self) -> bool {
         self.revision == stored.revision && progress(&self.counter) >= progress(&stored.counter)
     }
 
-    /// The part of its composed name that says which streams take it.
+    /// Returns the prefix of `name` that identifies the app or actor type. `name` must be this
+    /// job's composed name.
     pub(super) fn consumer<'n>(&self, name: &'n str) -> &'n str {
         &name[..self.consumer]
     }
 
-    /// Whether a delivery of the current tick has failed.
+    /// Returns true if a delivery for the job's current scheduled time has failed.
     pub(super) fn has_failed(&self) -> bool {
         self.counter.attempts > 0
     }
@@ -235,8 +244,10 @@ impl Entry {
         self.revision == write.version.revision && self.pending_change() == Some(write.change)
     }
 
-    /// Whether this is what is in flight. The same version may have been delivered before, if
-    /// another replica owned it meanwhile.
+    /// Returns true if `trigger` is the delivery that is currently in flight.
+    ///
+    /// Comparing revisions is not enough. The same version can be delivered twice if the job moved
+    /// to another replica and back.
     pub(super) fn has_delivered(&self, trigger: &Trigger) -> bool {
         self.revision == trigger.version.revision && self.state == State::InFlight(trigger.delivery)
     }
@@ -252,11 +263,13 @@ impl Entry {
         }
     }
 
-    /// Counts a delivery; what to write, unless nothing is counted.
+    /// Records the outcome of a delivery. Returns the change to write, or `None` if the job must
+    /// wait for a stream.
     pub(super) fn resolve(&mut self, now: Timestamp, outcome: Outcome) -> Option<Change> {
         let next = match (outcome, self.ticks()) {
             (Outcome::Success, Some(ticks)) => ticks.succeed(&mut self.counter),
-            // Counted from the due time, a late job would use all of its retries at once.
+            // If the interval started at the due time, a late job would use all of its retries back
+            // to back.
             (Outcome::Failed, Some(ticks)) => ticks.fail(&mut self.counter, self.due.max(now)),
             (Outcome::Undeliverable, _) | (_, None) => {
                 self.state = State::Staged;
@@ -270,7 +283,8 @@ impl Entry {
         self.pending_change()
     }
 
-    /// Keeps the more advanced of this entry's counter and the stored one.
+    /// Compares this entry's counter with the stored counter, and keeps the one that has made more
+    /// progress.
     ///
     /// Returns the change to write, or `None` if the job can be queued.
     pub(super) fn reconcile(&mut self, stored: Option<&StoredCounter>) -> Option<Change> {
@@ -312,7 +326,8 @@ impl Entry {
     }
 }
 
-/// Orders the counters of one version of a job.
+/// Returns a sort key for comparing the progress of counters. The counters must belong to the same
+/// version of a job.
 fn progress(counter: &Counter) -> (u32, u32) {
     (counter.count, counter.attempts)
 }

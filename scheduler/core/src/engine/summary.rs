@@ -1,4 +1,4 @@
-//! How many jobs each app and actor type has, and whether they are delivered in time.
+//! Counts the jobs of each app and actor type by delivery state.
 
 use std::collections::BTreeMap;
 
@@ -6,28 +6,29 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::entry::{Entry, State};
 
-/// Longer than another replica takes to get the jobs of one that died.
+/// Delay after which a due job counts as overdue. If a replica crashes, other replicas take over
+/// its jobs in less time than this.
 const OVERDUE_AFTER: SignedDuration = SignedDuration::from_mins(1);
 
-/// What a job waits for.
+/// The delivery state of a job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum JobState {
-    /// Its next tick, or the acknowledgement of one that is recent.
+    /// The job waits for its next scheduled time, or for the acknowledgment of a recent delivery.
     Scheduled,
-    /// Another attempt at a delivery that failed.
+    /// A delivery of the job failed and is being retried.
     Retrying,
-    /// It has been due for more than a minute, and is not acknowledged.
+    /// The job has been due for more than a minute and is not acknowledged.
     Overdue,
-    /// It is due, and no sidecar that takes it is connected.
+    /// The job is due, but no connected sidecar accepts it.
     Undeliverable,
 }
 
-/// The jobs of one app or actor type that a replica owns.
+/// A summary of the jobs that a replica owns for one app or actor type.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Summary {
-    /// How many are in each state; states without jobs are left out.
+    /// Number of jobs in each state. States without jobs are omitted.
     pub jobs: BTreeMap<JobState, u32>,
-    /// When the first of them is due, or was.
+    /// The earliest due time of these jobs, which may be in the past.
     pub due: Timestamp,
 }
 
@@ -44,7 +45,8 @@ impl JobState {
     }
 }
 
-/// By [`crate::name::consumer`], of jobs with their composed names.
+/// Summarizes the jobs of each app and actor type ([`crate::name::consumer`]). Each item of `jobs`
+/// is a job's composed name and its entry.
 pub(super) fn summaries<'j>(
     jobs: impl Iterator<Item = (&'j str, &'j Entry)>,
     now: Timestamp,

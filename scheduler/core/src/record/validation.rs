@@ -1,49 +1,55 @@
-//! From what was asked for to what is stored.
+//! Validates a submitted job and converts it to the stored record.
 
 use jiff::Timestamp;
 
 use super::{Begin, Constant, FailurePolicy, Job, Policy, Spec};
 use crate::schedule::{InstantError, Schedule, ScheduleError, instant};
 
-/// Why a job is not stored. The service answers all of them with the code `Unknown`, from which
-/// daprd makes an HTTP 500.
+/// The reason why a job is rejected. The API returns all variants with gRPC code `Unknown`. daprd
+/// converts that code to HTTP 500.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum InvalidJob {
-    /// It would never fire.
-    #[error("job failed validation: schedule or due time is needed")]
+    /// The job has neither a schedule nor a due time, so it would never fire.
+    #[error("job failed validation: schedule or due time is required")]
     NoTime,
-    /// It would fire without end, or not at all.
-    #[error("job failed validation: repeats must be 1 or more, and 1 without a schedule")]
+    /// `repeats` is 0, or is greater than 1 for a job without a schedule.
+    #[error(
+        "job failed validation: repeats must be 1 or more, and exactly 1 if there is no schedule"
+    )]
     Repeats,
-    /// A single tick does not expire.
-    #[error("job failed validation: ttl needs a schedule")]
+    /// The job has a TTL but no schedule. A job that fires only once cannot expire.
+    #[error("job failed validation: ttl requires a schedule")]
     TtlWithoutSchedule,
-    /// It would expire before its first tick.
+    /// The job would expire before it first fires.
     #[error("job failed validation: the job expires at {expiration}, before it is due at {due}")]
     ExpiresBeforeDue {
-        /// What the ttl says.
+        /// The expiration time computed from the TTL.
         expiration: Timestamp,
-        /// What the due time says.
+        /// The time at which the job would first fire.
         due: Timestamp,
     },
-    /// The schedule can't be read.
+    /// The schedule cannot be parsed.
     #[error("job failed validation: schedule: {0}")]
     Schedule(#[from] ScheduleError),
-    /// The due time can't be read.
+    /// The due time cannot be parsed.
     #[error("job failed validation: due time: {0}")]
     DueTime(#[source] InstantError),
-    /// The ttl can't be read.
+    /// The TTL cannot be parsed.
     #[error("job failed validation: ttl: {0}")]
     Ttl(#[source] InstantError),
 }
 
 impl Job {
-    /// The record of a job that is asked for now, with a partition id drawn at random from all of
-    /// `u64`. The default failure policy is written into it, as clients read it back.
+    /// Creates the record for a job that is submitted at `now`.
+    ///
+    /// `partition_id` must be chosen at random from the whole `u64` range. A job without a failure
+    /// policy gets the default policy. The default is stored explicitly, because clients read the
+    /// policy back.
     ///
     /// # Errors
-    /// If it breaks a rule of the grammar, or one of those between its fields.
+    /// Fails if the schedule, due time or TTL cannot be parsed, or if the combination of fields is
+    /// invalid. See [`InvalidJob`].
     pub fn new(spec: Spec, now: Timestamp, partition_id: u64) -> Result<Self, InvalidJob> {
         check_repeats(&spec)?;
         let at = |text: &Option<String>, base| {
@@ -85,9 +91,12 @@ fn check_repeats(spec: &Spec) -> Result<(), InvalidJob> {
     }
 }
 
-/// Three retries, a second apart, if nothing else was asked for.
+/// Sets the default failure policy if the job has none: three retries, one second apart.
 fn with_failure_policy(mut spec: Spec) -> Spec {
-    let policy = spec.failure_policy.take().and_then(|it| it.policy);
+    let policy = spec
+        .failure_policy
+        .take()
+        .and_then(|wrapper| wrapper.policy);
     let default = || {
         Policy::Constant(Constant {
             interval: Some(prost_types::Duration {
@@ -103,7 +112,8 @@ fn with_failure_policy(mut spec: Spec) -> Spec {
     spec
 }
 
-/// As protobuf has it: nanoseconds count forward from the second, also before 1970.
+/// Converts a time to a protobuf timestamp. The nanoseconds of the result are never negative, even
+/// before 1970.
 pub(crate) fn to_proto(time: Timestamp) -> prost_types::Timestamp {
     let (seconds, nanos) = (time.as_second(), time.subsec_nanosecond());
     let mut proto = prost_types::Timestamp { seconds, nanos };
@@ -111,7 +121,7 @@ pub(crate) fn to_proto(time: Timestamp) -> prost_types::Timestamp {
     proto
 }
 
-/// Beyond the years that jiff has, the first or the last of them.
+/// Converts a protobuf timestamp to a time. A value outside jiff's range is clamped to that range.
 pub(crate) fn from_proto(time: prost_types::Timestamp) -> Timestamp {
     let bound = if time.seconds < 0 {
         Timestamp::MIN
@@ -129,7 +139,7 @@ mod tests {
 
     const NOW: &str = "2026-01-01T00:00:00Z";
 
-    /// A job of these texts; none where there is a `-`.
+    /// Creates a job from these fields. `-` and `u32::MAX` mean that a field is absent.
     fn job(schedule: &str, due_time: &str, ttl: &str, repeats: u32) -> Result<Job, InvalidJob> {
         let text = |text: &str| (text != "-").then(|| text.to_owned());
         let spec = Spec {
@@ -143,17 +153,17 @@ mod tests {
     }
 
     #[rstest]
-    #[case::no_time("-", "-", "-", u32::MAX, "schedule or due time is needed")]
-    #[case::only_ttl("-", "-", "1s", 1, "schedule or due time is needed")]
+    #[case::no_time("-", "-", "-", u32::MAX, "schedule or due time is required")]
+    #[case::only_ttl("-", "-", "1s", 1, "schedule or due time is required")]
     #[case::many_without_schedule("-", "1s", "-", 2, "repeats must be 1 or more")]
-    #[case::none_without_schedule("-", "1s", "-", 0, "repeats must be 1 or more")]
-    #[case::none("@daily", "-", "-", 0, "repeats must be 1 or more")]
-    #[case::ttl_without_schedule("-", "1s", "2s", u32::MAX, "ttl needs a schedule")]
+    #[case::zero_without_schedule("-", "1s", "-", 0, "repeats must be 1 or more")]
+    #[case::zero_repeats("@daily", "-", "-", 0, "repeats must be 1 or more")]
+    #[case::ttl_without_schedule("-", "1s", "2s", u32::MAX, "ttl requires a schedule")]
     #[case::expires_before_due("@daily", "2s", "2026-01-01T00:00:01Z", 1, "before it is due")]
     #[case::empty_schedule("", "-", "-", 1, "schedule: expected six fields")]
-    #[case::empty_due_time("-", "", "-", 1, "due time: \"\" is no point in time")]
-    #[case::empty_ttl("@daily", "-", "", 1, "ttl: \"\" is no point in time")]
-    fn refuses(
+    #[case::empty_due_time("-", "", "-", 1, "due time: \"\" is not a valid time")]
+    #[case::empty_ttl("@daily", "-", "", 1, "ttl: \"\" is not a valid time")]
+    fn rejects_invalid_job(
         #[case] schedule: &str,
         #[case] due_time: &str,
         #[case] ttl: &str,
@@ -167,7 +177,8 @@ mod tests {
         assert!(error.contains(expected), "{error}");
     }
 
-    /// As seconds after now: the start or due time, and the expiration.
+    /// Checks that relative times become timestamps when a job is created. `begin` (the start or
+    /// due time) and `expiration` are in seconds after `NOW`.
     #[rstest]
     #[case::due("-", "5s", "-", 1, false, 5, None)]
     #[case::start("@daily", "-", "-", u32::MAX, true, 0, None)]
@@ -175,7 +186,7 @@ mod tests {
     #[case::ttl_from_due_time("@daily", "5s", "9s", 2, false, 5, Some(14))]
     #[case::expires_when_due("@daily", "5s", "0s", 2, false, 5, Some(5))]
     #[case::expired("@daily", "-", "-1s", 2, true, 0, Some(-1))]
-    fn reckons_times_once(
+    fn resolves_relative_times_on_creation(
         #[case] schedule: &str,
         #[case] due_time: &str,
         #[case] ttl: &str,
@@ -200,14 +211,16 @@ mod tests {
     fn writes_the_default_failure_policy() {
         let spec = job("-", "1s", "-", 1).unwrap().spec.unwrap();
         let Some(Policy::Constant(constant)) = spec.failure_policy.unwrap().policy else {
-            panic!("it is constant");
+            panic!("expected a constant policy");
         };
         assert_eq!(constant.interval.unwrap().seconds, 1);
         assert_eq!(constant.max_retries, Some(3));
     }
 
     #[rstest]
-    fn times_survive_storage(#[values("1969-12-31T23:59:59.25Z", NOW)] time: &str) {
+    fn timestamps_round_trip_through_protobuf(
+        #[values("1969-12-31T23:59:59.25Z", NOW)] time: &str,
+    ) {
         let time = time.parse().unwrap();
         assert_eq!(from_proto(to_proto(time)), time);
         assert!(to_proto(time).nanos >= 0);

@@ -1,4 +1,4 @@
-//! Six fields, from the second to the day of the week.
+//! Cron expressions with six fields: second, minute, hour, day of month, month and day of week.
 
 use jiff::{
     Timestamp,
@@ -8,9 +8,10 @@ use jiff::{
 
 use super::ScheduleError;
 
-/// How many years a match is looked for.
-const HORIZON: i16 = 5;
-/// The most clock changes that one search crosses. No zone has had more than four in a year.
+/// Number of years to search ahead for a matching time.
+const MAX_SEARCH_YEARS: i16 = 5;
+/// Maximum number of clock changes that one search crosses. No zone has had more than four in a
+/// year.
 const MAX_CLOCK_CHANGES: usize = 64;
 
 const MONTHS: [&str; 12] = [
@@ -25,7 +26,7 @@ const DAY: Bounds = Bounds::new("day of month", 1, 31, &[]);
 const MONTH: Bounds = Bounds::new("month", 1, 12, &MONTHS);
 const WEEKDAY: Bounds = Bounds::new("day of week", 0, 6, &WEEKDAYS);
 
-/// Times of the calendar in one zone.
+/// A parsed cron expression and its time zone.
 #[derive(Clone, Debug)]
 pub struct Cron {
     zone: TimeZone,
@@ -37,24 +38,25 @@ pub struct Cron {
     weekday: Field,
 }
 
-/// The values that match.
+/// The set of values that one cron field matches.
 #[derive(Clone, Copy, Debug, Default)]
 struct Field {
     bits: u64,
-    /// Whether all were asked for, which leaves the choice of the day to the other field.
+    /// True if the field is a wildcard. If either day of month or day of week is a wildcard, the
+    /// other field selects the days.
     star: bool,
 }
 
-/// The values that there are.
+/// The valid values of one cron field.
 struct Bounds {
     name: &'static str,
     min: u8,
     max: u8,
-    /// Names of the values from `min` on.
+    /// Names for the values, starting at `min`.
     names: &'static [&'static str],
 }
 
-/// Why a field is wrong.
+/// The error for an invalid field in a cron expression.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "{field} \"{item}\": expected *, a number or a range from {min} to {max}, \
@@ -94,16 +96,17 @@ impl Cron {
         })
     }
 
-    /// Returns the first whole second after `last` that matches, within [`HORIZON`] years.
+    /// Returns the first matching whole second after `last`. Searches at most [`MAX_SEARCH_YEARS`]
+    /// years ahead.
     ///
-    /// The search visits each period between two clock changes once. Within a period, local time and
-    /// absolute time advance together, so the search cannot go back in time whatever the zone's
-    /// rules are. A local time that a clock change skips never matches. One that it repeats matches
-    /// twice.
+    /// The search visits each period between two clock changes once. Within a period, local time
+    /// and absolute time advance together. The search therefore cannot go back in time, regardless
+    /// of the zone's rules. A local time never matches if a clock change skips it, and matches
+    /// twice if a clock change repeats it.
     pub(super) fn next(&self, last: Timestamp) -> Option<Timestamp> {
         let second = last.as_nanosecond().div_euclid(1_000_000_000) + 1;
         let mut start = Timestamp::from_second(i64::try_from(second).ok()?).ok()?;
-        let last_year = self.zone.to_datetime(start).year() + HORIZON;
+        let last_year = self.zone.to_datetime(start).year() + MAX_SEARCH_YEARS;
         let mut changes = self.zone.following(start).map(|change| change.timestamp());
         for _ in 0..MAX_CLOCK_CHANGES {
             let (offset, end) = (self.zone.to_offset(start), changes.next());
@@ -121,7 +124,7 @@ impl Cron {
         None
     }
 
-    /// Returns the first local time from `from` on that matches. Examines each day at most once.
+    /// Returns the first matching local time at or after `from`. Examines each day at most once.
     fn next_local(&self, from: DateTime, last_year: i16) -> Option<DateTime> {
         let first_time = self.next_time(Time::midnight())?;
         let (mut date, mut time) = (from.date(), self.next_time(from.time()));
@@ -136,7 +139,7 @@ impl Cron {
         None
     }
 
-    /// Returns the first time of day from `from` on that matches.
+    /// Returns the first matching time of day at or after `from`.
     fn next_time(&self, from: Time) -> Option<Time> {
         let first = |field: Field| field.next(0);
         let (hour, minute) = (from.hour(), from.minute());
@@ -156,7 +159,8 @@ impl Cron {
         Time::new(hour, minute, second, 0).ok()
     }
 
-    /// Either day field is enough, unless one of them leaves the choice to the other.
+    /// Returns true if the date matches the day of month or the day of week. If one of these fields
+    /// is a wildcard, only the other field is checked.
     fn matches_day(&self, date: Date) -> bool {
         let day = self.day.has(date.day());
         let weekday = self.weekday.has(date.weekday().to_sunday_zero_offset());
@@ -168,7 +172,7 @@ impl Cron {
     }
 }
 
-/// A zone by its exact name in the IANA database.
+/// Looks up a time zone by its exact, case-sensitive name in the IANA database.
 fn time_zone(name: &str) -> Result<TimeZone, ScheduleError> {
     let found = TimeZoneDatabase::bundled().get(name).ok();
     found
@@ -183,7 +187,8 @@ impl Field {
         self.bits & 1 << value != 0
     }
 
-    /// Returns the smallest matching value that is at least `from`, which is 0 to 60.
+    /// Returns the smallest matching value that is at least `from`. `from` must be between 0 and
+    /// 60.
     fn next(self, from: i8) -> Option<i8> {
         let rest = self.bits >> from << from;
         let value = i8::try_from(rest.trailing_zeros()).ok();
@@ -203,7 +208,7 @@ impl Bounds {
         }
     }
 
-    /// A comma list; its empty items are skipped, as the original does.
+    /// Parses a comma-separated list. Empty items are skipped, as in Dapr's implementation.
     fn parse(&self, text: &str) -> Result<Field, FieldError> {
         let mut items = text.split(',').filter(|item| !item.is_empty());
         items.try_fold(Field::default(), |field, item| {
@@ -215,7 +220,8 @@ impl Bounds {
         })
     }
 
-    /// `*`, `?`, `n` or `a-b`, each of them with or without `/step`.
+    /// Parses `*`, `?`, `n` or `a-b`, each with an optional `/step`. Returns the matching values,
+    /// and whether the item is a wildcard.
     fn item(&self, item: &str) -> Option<(impl Iterator<Item = u8> + use<>, bool)> {
         let (range, step) = match item.split_once('/') {
             Some((range, step)) => (range, Some(step.parse::<usize>().ok()?)),

@@ -1,4 +1,4 @@
-//! Points in time, as due times and times to live name them.
+//! Parses due times and TTLs into timestamps.
 
 use jiff::{
     SignedDuration, Span, Timestamp,
@@ -9,18 +9,19 @@ use trilby_config::GoDuration;
 
 use super::MAX_LENGTH;
 
-/// A text is no point in time.
+/// The error for a due time or TTL that cannot be parsed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "\"{0}\" is no point in time: expected RFC 3339 (2026-04-24T11:42:22Z), \
+    "\"{0}\" is not a valid time: expected RFC 3339 (2026-04-24T11:42:22Z), \
      a duration such as 1h30m, or an ISO 8601 duration such as PT1H30M, without repetition"
 )]
 pub struct InstantError(String);
 
-/// The point in time that `text` means: a date, or a duration from `base`.
+/// Parses `text` as a timestamp, or as a duration relative to `base`.
 ///
 /// # Errors
-/// If the text is neither, is longer than [`MAX_LENGTH`], or is beyond the year 9999.
+/// Fails if the text is neither a timestamp nor a duration, is longer than [`MAX_LENGTH`], or
+/// denotes a time after the year 9999.
 pub fn instant(text: &str, base: Timestamp) -> Result<Timestamp, InstantError> {
     if text.len() > MAX_LENGTH {
         let start = &text[..text.floor_char_boundary(MAX_LENGTH)];
@@ -36,17 +37,20 @@ pub fn instant(text: &str, base: Timestamp) -> Result<Timestamp, InstantError> {
     found.ok_or_else(|| InstantError(text.to_owned()))
 }
 
-/// The end of time, for the last day of the year 9999: a workflow that waits for an event without end
-/// sets its timer for that, and a [`Timestamp`] ends a day before.
+/// Returns [`Timestamp::MAX`] for a UTC time on the last day of the year 9999.
+///
+/// A workflow sets its timer to that day when it waits indefinitely for an event. [`Timestamp`]
+/// cannot represent that day, because its range ends one day earlier.
 fn last_day(text: &str) -> Option<Timestamp> {
     let local: DateTime = text.strip_suffix('Z')?.parse().ok()?;
     (local.year() == DateTime::MAX.year()).then_some(Timestamp::MAX)
 }
 
-/// `base` and an ISO 8601 duration `P[nY][nM][nW][nD][T[nH][nM][nS]]`, which `R0/` may precede.
-/// What has no designator is ignored, as the original does.
+/// Adds an ISO 8601 duration to `base`. The format is `P[nY][nM][nW][nD][T[nH][nM][nS]]`, with an
+/// optional `R0/` prefix. Trailing text without a designator is ignored, as in Dapr's
+/// implementation.
 fn after_iso8601(text: &str, base: Timestamp) -> Option<Timestamp> {
-    let duration = match text.strip_prefix('R').and_then(|it| it.split_once('/')) {
+    let duration = match text.strip_prefix('R').and_then(|rest| rest.split_once('/')) {
         Some((repeats, duration)) if repeats.parse::<i32>().ok()? <= 0 => duration,
         Some(_) => return None,
         None => text,
@@ -77,15 +81,15 @@ fn after_iso8601(text: &str, base: Timestamp) -> Option<Timestamp> {
         .ok()
 }
 
-/// The next number and its designator, and what follows.
+/// Splits `text` into the next number, its designator, and the remaining text.
 fn part(text: &str) -> Option<(&str, &str, &str)> {
     let (number, rest) = text.split_at(text.find(['Y', 'M', 'W', 'D', 'T', 'H', 'S'])?);
     let (designator, rest) = rest.split_at(1);
     Some((number, designator, rest))
 }
 
-/// Adds months, then days, in UTC. A day that its month lacks counts on into the next one, as in
-/// Go: a month after 31 January is 2 or 3 March.
+/// Adds months and then days, in UTC. As in Go, a day that does not exist in the month overflows
+/// into the next month: one month after January 31 is March 2 or 3.
 fn add_date(base: Timestamp, months: i64, days: i64) -> Option<Timestamp> {
     let local = TimeZone::UTC.to_datetime(base);
     let first: Date = local.date().first_of_month();
@@ -114,10 +118,10 @@ mod tests {
     #[case::past("-12h", "2026-01-31T00:00:00Z")]
     #[case::iso("P1Y2W3DT4H5M6S", "2027-02-17T16:05:06Z")]
     #[case::iso_without_repetition("R0/PT1S", "2026-01-31T12:00:01Z")]
-    #[case::a_day_that_the_month_lacks("P1M", "2026-03-03T12:00:00Z")]
+    #[case::day_overflows_into_next_month("P1M", "2026-03-03T12:00:00Z")]
     #[case::unknown_designator("Pfoo", "2026-01-31T12:00:00Z")]
     #[case::no_designator("PT5", "2026-01-31T12:00:00Z")]
-    fn reads(#[case] text: &str, #[case] expected: Timestamp) {
+    fn parses_valid_time(#[case] text: &str, #[case] expected: Timestamp) {
         let base = "2026-01-31T12:00:00Z".parse().unwrap();
         assert_eq!(instant(text, base), Ok(expected));
     }
@@ -127,11 +131,11 @@ mod tests {
     #[case::words("soon")]
     #[case::no_unit("5")]
     #[case::repetition("R5/PT1S")]
-    #[case::minutes_as_date("PT1Y")]
+    #[case::date_designator_in_time_part("PT1Y")]
     #[case::fraction("PT1.5S")]
-    #[case::beyond_all_years("P9999Y")]
+    #[case::after_year_9999("P9999Y")]
     #[case::no_such_day("2026-02-30T00:00:00Z")]
-    fn refuses(#[case] text: &str) {
+    fn rejects_invalid_time(#[case] text: &str) {
         let base = "2026-01-31T12:00:00Z".parse().unwrap();
         assert_eq!(instant(text, base), Err(InstantError(text.to_owned())));
     }

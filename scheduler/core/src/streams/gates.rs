@@ -1,49 +1,54 @@
-//! Limits of concurrency: of one actor type in one namespace, and of single concurrency keys in it.
+//! Concurrency limits for one actor type in one namespace, and for individual concurrency keys.
 //!
-//! A reminder passes the gate of its type and that of its key, as far as they exist, or waits
-//! until both let it in. Who waits longest goes first; who waits for a key alone holds up no other.
+//! A *gate* enforces one limit, and is *open* while the limit is not reached. Up to two gates apply
+//! to a reminder: one for its actor type and one for its concurrency key. The reminder waits until
+//! both are open. The longest-waiting reminder goes first. A reminder that waits only for its key's
+//! gate does not block reminders with other keys.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use super::Limit;
 use crate::membership::Partition;
 
-/// The gates of one actor type; `T` is what waits.
+/// Enforces the concurrency limits of one actor type. `T` is a waiting reminder.
 #[derive(Debug)]
 pub(super) struct Gates<T> {
     actor_type: String,
-    /// By concurrency key; that of the type has none.
+    /// The state of each concurrency limit, by concurrency key. The limit of the whole actor type
+    /// has the key `None`.
     by_key: BTreeMap<Key, Gate>,
-    /// By concurrency key, with the number of arrival.
+    /// The waiting reminders by concurrency key, each with its arrival sequence number.
     waiting: BTreeMap<Key, VecDeque<(u64, T)>>,
     arrivals: u64,
-    /// What has changed, for the caller to take.
+    /// Metric updates that the caller has not yet collected.
     pub(super) metrics: Vec<GateMetric>,
 }
 
-/// A concurrency key, or the whole type.
+/// A concurrency key, or `None` for the whole actor type.
 pub(super) type Key = Option<String>;
 
-/// The gates that a reminder has passed, to be given back when its delivery has ended.
+/// A list of the concurrency limits that apply to one in-flight reminder. Pass this permit to
+/// [`Gates::leave`] when the delivery completes.
 #[derive(Debug, Default)]
 pub(super) struct Permit(Vec<Key>);
 
 #[derive(Debug, Default)]
 struct Gate {
     limit: u32,
-    /// Open streams that name the limit; the gate stands open without any.
+    /// Number of open streams that declare this limit. If it is 0, the limit is not enforced.
     streams: usize,
     in_flight: u32,
 }
 
-/// A gate's figures, by the name that Dapr's metrics have: `<actor type>[:<concurrency key>]`.
+/// A metric update for one concurrency limit. The string is the limit's name as in Dapr's metrics:
+/// `<actor type>[:<concurrency key>]`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum GateMetric {
-    /// So many reminders have passed and are not acknowledged.
+    /// Number of unacknowledged reminders that count toward the limit.
     InFlight(String, u32),
-    /// So many wait.
+    /// Number of reminders that are waiting because of the limit.
     Waiting(String, usize),
-    /// One more had to wait, because this gate was closed.
+    /// One more reminder had to wait because the limit was reached.
     Throttled(String),
 }
 
@@ -68,14 +73,14 @@ impl<T> Gates<T> {
         }
     }
 
-    /// One more stream names this limit; the last one counts.
+    /// Registers a limit that a stream declares. The most recently declared value applies.
     pub(super) fn add(&mut self, limit: &Limit) {
         let gate = self.by_key.entry(limit.name.clone()).or_default();
         gate.streams += 1;
         gate.limit = limit.max_concurrent;
     }
 
-    /// One stream less.
+    /// Unregisters one stream's declaration of a limit. Call this when the stream closes.
     pub(super) fn remove(&mut self, limit: &Limit) {
         if let Some(gate) = self.by_key.get_mut(&limit.name) {
             gate.streams -= 1;
@@ -83,17 +88,18 @@ impl<T> Gates<T> {
         self.clean(&limit.name);
     }
 
-    /// How many gates there are.
+    /// Returns the number of concurrency limits.
     pub(super) fn len(&self) -> usize {
         self.by_key.len()
     }
 
-    /// Whether there is nothing left to remember.
+    /// Returns true if there are no concurrency limits and no waiting reminders.
     pub(super) fn is_empty(&self) -> bool {
         self.by_key.is_empty() && self.waiting.is_empty()
     }
 
-    /// Passes the gates of a reminder with this concurrency key, unless one is closed.
+    /// Acquires a permit for a reminder with this concurrency key. Returns `None` if the actor type
+    /// or `key` has reached its concurrency limit.
     pub(super) fn enter(&mut self, key: &Key, share: Partition) -> Option<Permit> {
         let mut keys = vec![None];
         keys.extend(key.clone().map(Some));
@@ -106,12 +112,12 @@ impl<T> Gates<T> {
         Some(Permit(keys))
     }
 
-    /// Returns true if the gate of the type and the gate of this concurrency key are both open.
+    /// Returns true if neither the actor type nor `key` has reached its concurrency limit.
     pub(super) fn are_open(&self, key: &Key, share: Partition) -> bool {
         self.is_open(&None, share) && self.is_open(key, share)
     }
 
-    /// Gives back a permit.
+    /// Releases a permit.
     pub(super) fn leave(&mut self, permit: &Permit) {
         self.count(&permit.0, -1);
         for key in &permit.0 {
@@ -119,9 +125,10 @@ impl<T> Gates<T> {
         }
     }
 
-    /// Lets a reminder wait. The in-flight window of the actor type bounds how many do.
+    /// Queues a reminder until the concurrency limits allow its delivery. The queue cannot grow
+    /// indefinitely, because each actor type has a limit on unacknowledged bytes.
     pub(super) fn wait(&mut self, key: Key, reminder: T) {
-        // Without a gate of its own, a key would only be one more queue to look at.
+        // Keys without their own gate share one queue, so that `next` has fewer queues to scan.
         let key = self.by_key.contains_key(&key).then_some(key).flatten();
         self.arrivals += 1;
         let queue = self.waiting.entry(key.clone()).or_default();
@@ -129,7 +136,8 @@ impl<T> Gates<T> {
         self.report_waiting(&key);
     }
 
-    /// The one that has waited longest of those that may pass now.
+    /// Removes the longest-waiting reminder that can now be delivered within the concurrency
+    /// limits. Returns the reminder and its permit.
     pub(super) fn next(&mut self, share: Partition) -> Option<(T, Permit)> {
         let queues = self
             .waiting
@@ -141,7 +149,7 @@ impl<T> Gates<T> {
         Some((self.pop(&key)?, permit))
     }
 
-    /// One that waits, whether it may pass or not.
+    /// Removes and returns one waiting reminder, regardless of the concurrency limits.
     pub(super) fn evict(&mut self) -> Option<T> {
         let key = self.waiting.keys().next()?.clone();
         self.pop(&key)
@@ -168,7 +176,8 @@ impl<T> Gates<T> {
         }
     }
 
-    /// All wait at the gate of the type, if there is one.
+    /// Records the number of waiting reminders. If the whole actor type has a concurrency limit,
+    /// all waiting reminders are reported under that limit.
     fn report_waiting(&mut self, key: &Key) {
         let first = key.as_ref().filter(|_| !self.by_key.contains_key(&None));
         let at_first = |other: &Key| first.is_none() || other.as_ref() == first;
@@ -182,7 +191,8 @@ impl<T> Gates<T> {
         self.by_key.get(key).is_none_or(|gate| gate.is_open(share))
     }
 
-    /// Forgets a gate that nobody names and nobody has passed.
+    /// Removes a concurrency limit if it is unused. A limit is in use while a stream declares it or
+    /// an in-flight reminder counts toward it.
     fn clean(&mut self, key: &Key) {
         let gate = self.by_key.get(key);
         if gate.is_some_and(|gate| gate.streams == 0 && gate.in_flight == 0) {

@@ -1,8 +1,9 @@
-//! Streams that take the same jobs, in turn.
+//! Round-robin selection among the streams that accept the same jobs.
 
 use super::StreamId;
 
-/// At least one stream, in the order of opening.
+/// The streams of one app or actor type, in the order in which they were opened. Contains at least
+/// one stream.
 #[derive(Debug, Default)]
 pub(super) struct Route {
     streams: Vec<StreamId>,
@@ -16,9 +17,9 @@ impl Route {
         self.streams.push(stream);
     }
 
-    /// Whether other streams are left.
+    /// Removes a stream. Returns true if other streams remain.
     pub(super) fn remove(&mut self, stream: StreamId) -> bool {
-        if let Some(index) = self.streams.iter().position(|it| *it == stream) {
+        if let Some(index) = self.streams.iter().position(|other| *other == stream) {
             self.streams.remove(index);
             self.next -= usize::from(index < self.next);
         }

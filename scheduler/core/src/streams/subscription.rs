@@ -1,58 +1,61 @@
-//! What a stream takes, as its first message says.
+//! The jobs that a stream accepts, as declared in its first message.
 
 use std::collections::BTreeSet;
 
 use crate::name;
 
-/// Of one stream, and of its actor types before it opens: a reminder that waits is compared with each.
+/// Maximum number of concurrency limits that one stream may declare. A new stream is also rejected
+/// if its actor types already have more limits than this. The maximum exists because more limits
+/// make it slower to select a waiting reminder.
 pub(super) const MAX_LIMITS: usize = 1_000;
 
-/// What a job can be delivered as.
+/// The kind of target that a job is delivered to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum TargetType {
-    /// To the app that scheduled it.
+    /// A job for the app that scheduled it.
     Job,
-    /// To any host of the actor type.
+    /// A reminder for any host of the actor type.
     ActorReminder,
 }
 
-/// The first message of a stream, which was authorised.
+/// The first message of a stream. The caller has already authorized it.
 #[derive(Clone, Debug, Default)]
 pub struct Subscription {
-    /// The namespace.
+    /// Namespace of the subscribing app.
     pub namespace: String,
-    /// The app.
+    /// ID of the subscribing app.
     pub app_id: String,
-    /// The types it takes; if empty, all.
+    /// The target types that the stream accepts. An empty list accepts all types.
     pub accept: Vec<TargetType>,
-    /// The actor types it hosts.
+    /// The actor types that the app hosts.
     pub actor_types: Vec<String>,
-    /// Limits of concurrency, for all streams of the namespace.
+    /// Concurrency limits, which apply to all streams of the namespace.
     pub limits: Vec<Limit>,
 }
 
-/// How many reminders of an actor type may be in flight at once.
+/// A limit on the number of in-flight reminders of an actor type.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Limit {
-    /// The actor type.
+    /// The actor type that the limit applies to.
     pub actor_type: String,
-    /// If set, only reminders with this concurrency key are meant.
+    /// If set, the limit applies only to reminders with this concurrency key.
     pub name: Option<String>,
-    /// With all replicas together. Zero is no limit.
+    /// Maximum number of in-flight reminders across all replicas. Zero means unlimited.
     pub max_concurrent: u32,
 }
 
-/// Why a stream is refused.
+/// The reason why a stream is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SubscriptionError {
-    /// A target is listed twice.
+    /// A target type is listed twice.
     #[error("accept_job_types lists a type twice")]
     Duplicate,
-    /// It takes reminders alone, and hosts no actors.
-    #[error("a stream that accepts only actor reminders needs actor types")]
-    Nothing,
-    /// It names too many limits, or other streams do for the same actor types.
+    /// The stream accepts only reminders but lists no actor types.
+    #[error("a stream that accepts only actor reminders must list at least one actor type")]
+    NoActorTypes,
+    /// There are too many concurrency limits. Either this stream declares too many, or other
+    /// streams have already declared too many for the same actor types.
     #[error("these actor types have more than {MAX_LIMITS} concurrency limits")]
     Limits,
 }
@@ -60,7 +63,7 @@ pub enum SubscriptionError {
 // === impl TargetType ===
 
 impl TargetType {
-    /// As what a job is delivered whose name starts with this.
+    /// Returns the target type of the jobs whose names start with the prefix `consumer`.
     pub fn of(consumer: &str) -> Self {
         if name::is_app(consumer) {
             Self::Job
@@ -73,9 +76,9 @@ impl TargetType {
 // === impl Subscription ===
 
 impl Subscription {
-    /// What the names of jobs start with that the stream takes.
+    /// Returns the name prefixes of the jobs that the stream accepts, one per app or actor type.
     pub(super) fn consumers(&self) -> Result<BTreeSet<String>, SubscriptionError> {
-        let listed = |target| self.accept.iter().filter(|it| **it == target).count();
+        let listed = |target| self.accept.iter().filter(|kind| **kind == target).count();
         let (jobs, reminders) = (listed(TargetType::Job), listed(TargetType::ActorReminder));
         if jobs > 1 || reminders > 1 {
             return Err(SubscriptionError::Duplicate);
@@ -83,15 +86,16 @@ impl Subscription {
         let all = self.accept.is_empty();
         let app = (all || jobs > 0).then(|| name::app(&self.namespace, &self.app_id));
         let types = self.actor_types.iter().filter(|_| all || reminders > 0);
-        let types = types.map(|it| name::actor_type(&self.namespace, it));
+        let types = types.map(|actor_type| name::actor_type(&self.namespace, actor_type));
         let consumers: BTreeSet<_> = app.into_iter().chain(types).collect();
         if consumers.is_empty() {
-            return Err(SubscriptionError::Nothing);
+            return Err(SubscriptionError::NoActorTypes);
         }
         Ok(consumers)
     }
 
-    /// The limits, each with what the names of the jobs start with that it is for.
+    /// Returns a pair for each nonzero concurrency limit: the name prefix of the actor type's
+    /// reminders, and the limit.
     pub(super) fn into_limits(self) -> impl Iterator<Item = (String, Limit)> {
         let limits = self
             .limits

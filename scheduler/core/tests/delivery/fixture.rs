@@ -1,4 +1,4 @@
-//! One replica that owns all jobs, in a few words.
+//! A test fixture with one replica that owns all jobs.
 
 use jiff::{SignedDuration, Timestamp};
 use prost::Message;
@@ -12,7 +12,7 @@ use trilby_scheduler_core::{
     streams::{GateMetric, Limit, TargetType},
 };
 
-/// A replica, and what it has asked for since the last look.
+/// A replica and the commands that it has issued. The test can clear the recorded commands.
 pub(crate) struct Fixture {
     pub(crate) scheduler: Scheduler,
     pub(crate) now: Timestamp,
@@ -25,19 +25,19 @@ pub(crate) struct Fixture {
     pub(crate) others: Vec<Command>,
 }
 
-/// A job of an app, due at once.
+/// Returns an app job that is due immediately.
 pub(crate) fn job(app_id: &str) -> (JobMetadata, Spec) {
     due(metadata(app_id, Target::Job(TargetJob {}), None))
 }
 
-/// A job of an app, due at once and then every second.
+/// Returns an app job that is due immediately and then every second.
 pub(crate) fn every_second(app_id: &str) -> (JobMetadata, Spec) {
     let (metadata, spec) = job(app_id);
     let schedule = Some("@every 1s".into());
     (metadata, Spec { schedule, ..spec })
 }
 
-/// A reminder of an actor type, due at once.
+/// Returns an actor reminder that is due immediately.
 pub(crate) fn reminder(actor_type: &str, key: Option<&str>) -> (JobMetadata, Spec) {
     let target = TargetActorReminder {
         id: "id".into(),
@@ -75,7 +75,7 @@ pub(crate) fn subscription(app_id: &str, actor_types: &[&str]) -> Subscription {
     }
 }
 
-/// The same with limits of `type` and, if named, of its concurrency keys.
+/// Returns a subscription to the actor type `type`, with limits as `(concurrency key, maximum)`.
 pub(crate) fn limited(limits: &[(Option<&str>, u32)]) -> Subscription {
     let limits = limits.iter().map(|(name, max_concurrent)| Limit {
         actor_type: "type".into(),
@@ -154,7 +154,7 @@ impl Fixture {
         });
     }
 
-    /// All writes succeed.
+    /// Reports all pending writes as successful.
     pub(crate) fn write(&mut self) {
         for write in std::mem::take(&mut self.writes) {
             self.revision += 1;
@@ -164,7 +164,7 @@ impl Fixture {
         }
     }
 
-    /// Handles an event, and then whatever is due.
+    /// Handles an event, and then fires all due jobs.
     pub(crate) fn handle(&mut self, event: Event) {
         let commands = self.scheduler.handle(self.now, event);
         self.execute(commands);
@@ -179,7 +179,7 @@ impl Fixture {
         }
     }
 
-    /// Returns the plain names of the jobs sent since the last call, with their streams.
+    /// Returns the stream and the plain name of each job that was sent since the last call.
     pub(crate) fn names(&mut self) -> Vec<(StreamId, String)> {
         let sent = std::mem::take(&mut self.sent).into_iter();
         let name = |trigger: Trigger| trigger.version.name.rsplit("||").next().unwrap().into();

@@ -1,11 +1,11 @@
-//! Limits of concurrency.
+//! Tests for concurrency limits.
 
 use rstest::rstest;
 use trilby_scheduler_core::{Event, Outcome, membership::Partition, streams::GateMetric};
 
 use crate::fixture::{Fixture, limited, reminder, subscription};
 
-/// A replica with a stream that names these limits, and reminders with these concurrency keys.
+/// Returns a replica with one stream that declares `limits`, and one reminder per item of `keys`.
 fn replica(limits: &[(Option<&str>, u32)], keys: &[&str]) -> Fixture {
     let mut replica = Fixture::new();
     replica.open(limited(limits));
@@ -15,7 +15,7 @@ fn replica(limits: &[(Option<&str>, u32)], keys: &[&str]) -> Fixture {
     replica
 }
 
-/// The names of what was sent since the last call.
+/// Returns the names of the jobs sent since the last call.
 fn sent(replica: &mut Fixture) -> Vec<String> {
     replica.names().into_iter().map(|(_, name)| name).collect()
 }
@@ -30,7 +30,7 @@ fn any_outcome_makes_room_for_the_next(
     replica.acknowledge(stream, 1, outcome);
     assert_eq!(sent(&mut replica), ["a2"]);
     replica.acknowledge(stream, 1, outcome);
-    assert_eq!(sent(&mut replica), [""; 0], "it had made room already");
+    assert_eq!(sent(&mut replica), [""; 0], "a repeated ack frees no slot");
 }
 
 #[test]
@@ -40,11 +40,11 @@ fn a_closed_stream_makes_room() {
     replica.open(limited(&[(None, 1)]));
     let stream = trilby_scheduler_core::StreamId(1);
     replica.handle(Event::Closed { stream });
-    assert_eq!(sent(&mut replica), ["a1"], "who waited longer goes first");
+    assert_eq!(sent(&mut replica), ["a1"], "the oldest waiter goes first");
 }
 
 #[test]
-fn a_key_holds_up_no_other_and_keeps_its_turn() {
+fn throttled_key_blocks_no_other_key_and_keeps_its_position() {
     let limits = [(None, 2), (Some("hot"), 1)];
     let mut replica = replica(&limits, &["hot", "hot", "cold", "cold", "hot"]);
     assert_eq!(sent(&mut replica), ["hot0", "cold2"]);
@@ -62,7 +62,7 @@ fn a_key_holds_up_no_other_and_keeps_its_turn() {
 }
 
 #[test]
-fn a_key_alone_may_be_limited() {
+fn key_limit_applies_without_a_type_limit() {
     let mut replica = replica(&[(Some("slow"), 1)], &["slow", "slow", "fast", "fast"]);
     assert_eq!(sent(&mut replica), ["slow0", "fast2", "fast3"]);
     let throttled = GateMetric::Throttled("type:slow".into());
@@ -70,7 +70,7 @@ fn a_key_alone_may_be_limited() {
 }
 
 #[test]
-fn a_limit_is_of_all_streams_and_ends_with_the_last_that_names_it() {
+fn limit_applies_to_all_streams_until_its_last_declaring_stream_closes() {
     let mut replica = replica(&[(None, 1)], &["a"; 3]);
     replica.open(subscription("other", &["type"]));
     assert_eq!(sent(&mut replica), ["a0"]);
@@ -99,12 +99,12 @@ fn replicas_share_a_limit() {
     assert_eq!(
         sent(&mut replica),
         [""; 0],
-        "what was not loaded is not owned any more"
+        "jobs that were not reloaded are no longer owned"
     );
 }
 
 #[test]
-fn what_was_deleted_while_it_waited_is_not_sent() {
+fn reminder_deleted_while_waiting_is_not_sent() {
     let mut replica = replica(&[(None, 1)], &["a"; 3]);
     assert_eq!(sent(&mut replica), ["a0"]);
     let name = "actorreminder||ns||type||id||a1".to_owned();

@@ -1,4 +1,5 @@
-//! A consumer that does not acknowledge its jobs uses bounded memory and delays no other.
+//! Tests for an app or actor type that does not acknowledge its jobs. The scheduler must limit the
+//! memory for those jobs, and must not delay other apps or actor types.
 
 use prost_types::Any;
 use trilby_scheduler_core::{Event, JobMetadata, Outcome, Spec, Subscription};
@@ -6,7 +7,8 @@ use trilby_scheduler_core::{Event, JobMetadata, Outcome, Spec, Subscription};
 use crate::fixture::{Fixture, job, limited, reminder, subscription};
 
 const PAYLOAD: usize = 1_000;
-/// Admits three jobs of [`PAYLOAD`] bytes per consumer, and eleven per namespace.
+/// An in-flight quota that allows three jobs of [`PAYLOAD`] bytes per app or actor type, and eleven
+/// per namespace.
 const QUOTA: u64 = 12_000;
 
 fn with_payload((metadata, spec): (JobMetadata, Spec)) -> (JobMetadata, Spec) {
@@ -35,7 +37,7 @@ fn an_unacknowledged_job_does_not_keep_its_payload_after_it_changes() {
 }
 
 #[test]
-fn a_full_window_defers_jobs_until_an_acknowledgement() {
+fn a_full_window_defers_jobs_until_an_acknowledgment() {
     let mut replica = Fixture::with_in_flight_quota(QUOTA);
     let stream = replica.open(subscription("app", &[]));
     let put = |number: u32| replica.put(&number.to_string(), with_payload(job("app")));
@@ -83,9 +85,13 @@ fn overwrites_behind_a_closed_gate_fail_no_reminder() {
     assert_eq!(names(&mut replica), ["slow"]);
     replica.acknowledge(stream, 1, Outcome::Success);
     assert_eq!(names(&mut replica), ["overwritten"]);
-    let ended = &replica.outcomes;
-    assert!(ended.len() < 20, "{} versions were kept", ended.len());
-    assert!(ended.iter().all(|(_, outcome)| *outcome != Outcome::Failed));
+    let outcomes = &replica.outcomes;
+    assert!(outcomes.len() < 20, "{} versions were kept", outcomes.len());
+    assert!(
+        outcomes
+            .iter()
+            .all(|(_, outcome)| *outcome != Outcome::Failed)
+    );
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! What one replica does with its jobs and streams.
+//! Tests for how one replica delivers its jobs to streams.
 
 #![expect(clippy::unwrap_used, reason = "a test may fail loudly")]
 
@@ -31,17 +31,20 @@ fn a_job_without_a_stream_waits_for_one_of_its_app() {
     assert_eq!(
         replica.outcomes,
         undeliverable.map(|target| (target, Outcome::Undeliverable)),
-        "each is tried once"
+        "each job is tried once"
     );
     let one = replica.open(subscription("one", &[]));
     assert_eq!(replica.names(), [(one, "one".into())]);
     let host = replica.open(subscription("three", &["type"]));
     assert_eq!(replica.names(), [(host, "three".into())]);
-    assert!(replica.writes.is_empty(), "nothing was counted");
+    assert!(
+        replica.writes.is_empty(),
+        "an undeliverable job must not be counted"
+    );
 }
 
 #[test]
-fn jobs_are_counted_by_what_they_wait_for() {
+fn summaries_count_jobs_by_state() {
     let mut replica = Fixture::new();
     let states = |replica: &Fixture, app: &str| {
         let summaries = replica.scheduler.summaries(replica.now);
@@ -62,7 +65,7 @@ fn jobs_are_counted_by_what_they_wait_for() {
 }
 
 #[test]
-fn streams_take_turns_and_get_what_was_scheduled() {
+fn streams_receive_scheduled_jobs_round_robin() {
     let mut replica = Fixture::new();
     let streams = [(); 3].map(|()| replica.open(subscription("app", &[])));
     let payload = Any {
@@ -85,7 +88,7 @@ fn streams_take_turns_and_get_what_was_scheduled() {
 }
 
 #[test]
-fn a_closed_stream_gives_back_what_it_has_not_acknowledged() {
+fn unacknowledged_jobs_of_a_closed_stream_are_redelivered() {
     let mut replica = Fixture::new();
     let closed = replica.open(subscription("app", &[]));
     replica.put("a", job("app"));
@@ -100,7 +103,7 @@ fn a_closed_stream_gives_back_what_it_has_not_acknowledged() {
 }
 
 #[test]
-fn unknown_acknowledgements_are_ignored() {
+fn unknown_acknowledgments_are_ignored() {
     let mut replica = Fixture::new();
     let stream = replica.open(subscription("app", &[]));
     replica.put("a", job("app"));
@@ -121,11 +124,11 @@ fn a_job_is_never_in_flight_twice_and_its_next_tick_waits_for_the_write() {
     replica.acknowledge(stream, 1, Outcome::Success);
     assert_eq!(replica.names(), []);
     replica.write();
-    assert_eq!(replica.names().len(), 1, "it is late, but not skipped");
+    assert_eq!(replica.names().len(), 1, "a late tick is not skipped");
 }
 
 #[test]
-fn a_new_version_replaces_the_old_one_wherever_that_is() {
+fn new_version_replaces_the_old_one_in_any_state() {
     let mut replica = Fixture::new();
     replica.put("a", job("app"));
     let stream = replica.open(subscription("app", &[]));
@@ -134,7 +137,7 @@ fn a_new_version_replaces_the_old_one_wherever_that_is() {
     assert_eq!(replica.names().len(), 3);
     replica.acknowledge(stream, 1, Outcome::Success);
     replica.acknowledge(stream, 2, Outcome::Success);
-    assert_eq!(replica.writes, [], "they are gone");
+    assert_eq!(replica.writes, [], "old versions cause no writes");
     replica.acknowledge(stream, 3, Outcome::Success);
     let name = replica.writes[0].version.name.to_string();
     replica.handle(Event::Deleted { name });
@@ -144,7 +147,7 @@ fn a_new_version_replaces_the_old_one_wherever_that_is() {
 }
 
 #[test]
-fn what_is_in_flight_outlives_a_change_of_replicas() {
+fn in_flight_jobs_survive_a_membership_change() {
     let mut replica = Fixture::new();
     let stream = replica.open(subscription("app", &[]));
     let stored = replica.put("a", job("app"));
@@ -152,22 +155,26 @@ fn what_is_in_flight_outlives_a_change_of_replicas() {
     assert_eq!(replica.names().len(), 2);
     replica.handle(Event::QuorumLost);
     replica.load(Partition { index: 1, count: 2 }, [stored.clone()]);
-    assert_eq!(replica.names(), [], "it is not repeated");
+    assert_eq!(replica.names(), [], "an in-flight job is not sent again");
     replica.handle(Event::QuorumLost);
     replica.put("c", job("app"));
-    assert_eq!(replica.names(), [], "another replica may own it");
+    assert_eq!(replica.names(), [], "another replica may own the job");
     replica.handle(Event::Loaded);
-    assert_eq!(replica.names(), [], "that was too late");
+    assert_eq!(replica.names(), [], "Loaded is ignored without a quorum");
     replica.acknowledge(stream, 1, Outcome::Success);
     replica.acknowledge(stream, 2, Outcome::Success);
-    let written: Vec<_> = replica.writes.iter().map(|it| &*it.version.name).collect();
+    let written: Vec<_> = replica
+        .writes
+        .iter()
+        .map(|write| &*write.version.name)
+        .collect();
     assert_eq!(written, [stored.name]);
     replica.load(Partition { index: 0, count: 2 }, [taken]);
-    assert_eq!(replica.names(), [], "its id is odd");
+    assert_eq!(replica.names(), [], "partition 0 does not own an odd ID");
 }
 
 #[test]
-fn nothing_is_fired_after_the_lease() {
+fn nothing_fires_after_the_lease_expires() {
     let mut replica = Fixture::new();
     let stream = replica.open(limited(&[(None, 1)]));
     replica.put("a", reminder("type", None));
@@ -184,7 +191,7 @@ fn nothing_is_fired_after_the_lease() {
 }
 
 #[test]
-fn goes_on_from_the_counter_of_the_same_version() {
+fn resumes_only_from_a_counter_of_the_same_version() {
     let counter = |job_partition_id| {
         let counter = Counter {
             job_partition_id,
@@ -253,23 +260,26 @@ fn a_record_that_cannot_be_fired_is_reported() {
 }
 
 #[test]
-fn refuses_streams_that_make_no_sense() {
+fn rejects_invalid_subscriptions() {
     let mut replica = Fixture::new();
     for (accept, expected) in [
-        (vec![TargetType::ActorReminder], SubscriptionError::Nothing),
+        (
+            vec![TargetType::ActorReminder],
+            SubscriptionError::NoActorTypes,
+        ),
         (
             vec![TargetType::Job, TargetType::Job],
             SubscriptionError::Duplicate,
         ),
     ] {
-        let refused = trilby_scheduler_core::Subscription {
+        let invalid = trilby_scheduler_core::Subscription {
             accept,
             ..subscription("app", &[])
         };
-        replica.open(refused);
+        replica.open(invalid);
         let reported = replica.others.pop();
         assert!(
-            matches!(reported, Some(Command::Refuse { error, .. }) if error == expected),
+            matches!(reported, Some(Command::Reject { error, .. }) if error == expected),
             "{reported:?}"
         );
     }
@@ -280,8 +290,8 @@ fn refuses_streams_that_make_no_sense() {
 fn limits_are_bounded_for_a_stream_and_for_an_actor_type() {
     let mut replica = Fixture::new();
     for (names, open) in [(0..1001, 0), (0..1000, 1), (1..1001, 2), (2000..2001, 2)] {
-        let names: Vec<_> = names.map(|it| it.to_string()).collect();
-        let limits: Vec<_> = names.iter().map(|it| (Some(&**it), 1)).collect();
+        let names: Vec<_> = names.map(|number| number.to_string()).collect();
+        let limits: Vec<_> = names.iter().map(|name| (Some(&**name), 1)).collect();
         replica.open(limited(&limits));
         assert_eq!(replica.scheduler.streams(), open);
     }

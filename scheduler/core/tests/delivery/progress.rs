@@ -1,4 +1,4 @@
-//! How the progress of a job is stored, and when a failed delivery is retried.
+//! Tests for storing the progress of a job, and for the timing of retries.
 
 use jiff::SignedDuration;
 use prost::Message;
@@ -8,7 +8,7 @@ use trilby_scheduler_core::{
 
 use crate::fixture::{Fixture, every_second, job, subscription};
 
-/// Returns a replica that has delivered the first tick of a job, its write, and the new counter.
+/// Delivers a job once. Returns the replica, the resulting write, and the job's new counter.
 fn after_first_tick() -> (Fixture, Write, Counter) {
     let mut replica = Fixture::new();
     let stream = replica.open(subscription("app", &[]));

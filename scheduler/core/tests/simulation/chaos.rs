@@ -1,4 +1,4 @@
-//! What clients ask for, and what goes wrong.
+//! Generates random client requests and failures.
 
 use std::collections::BTreeSet;
 
@@ -20,7 +20,8 @@ use crate::{
 };
 
 impl Simulation {
-    /// One request or one failure, and the next one later.
+    /// Performs one random request or injects one random failure. Then schedules the next such
+    /// event.
     pub(crate) fn fail(&mut self) {
         let wait = self.draw(800);
         self.at(self.now + wait, Task::Fail);
@@ -44,13 +45,13 @@ impl Simulation {
             33 => self.replicas[replica].frozen_until = self.now + self.draw(15_000),
             34..36 => self.replicas[replica].skew = self.draw(10_000).cast_signed() - 5_000,
             36..38 => self.store_fails_until = self.now + self.draw(5_000),
-            // For up to three times as long as a lease lasts.
+            // The partition lasts up to three times the lease duration.
             38..40 => self.replicas[replica].partitioned_until = self.now + self.draw(3 * LEASE),
             _ => self.load(replica),
         }
     }
 
-    /// Everything works from now on, and who did not answer is replaced.
+    /// Stops injecting failures, restarts stopped replicas, and reconnects all clients.
     pub(crate) fn heal(&mut self) {
         self.store_fails_until = self.now;
         for replica in 0..REPLICAS {
@@ -73,7 +74,7 @@ impl Simulation {
         }
     }
 
-    /// A new job, or a new version of one.
+    /// Stores a new job, or a new version of an existing job.
     fn put_job(&mut self, replica: usize) {
         let metadata = self.metadata();
         let number = self.draw(20);
@@ -87,10 +88,10 @@ impl Simulation {
     }
 
     fn metadata(&mut self) -> JobMetadata {
-        let reminder = |of: &str| {
+        let reminder = |actor_type: &str| {
             Target::Actor(TargetActorReminder {
                 id: "id".into(),
-                r#type: of.into(),
+                r#type: actor_type.into(),
             })
         };
         let target = match self.draw(4) {
@@ -108,7 +109,7 @@ impl Simulation {
         }
     }
 
-    /// A job, and the times of its ticks.
+    /// Returns a random job and the times at which it is expected to fire.
     fn spec(&mut self, metadata: &JobMetadata, now: Timestamp) -> (Spec, BTreeSet<Timestamp>) {
         let millis = |count: u64| SignedDuration::from_millis(count.cast_signed());
         let due = (self.draw(2) == 0).then(|| self.draw(10_000));

@@ -1,4 +1,4 @@
-//! What must become of each job, reckoned without the code under test.
+//! A model of the expected deliveries of each job, independent of the code under test.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -7,8 +7,8 @@ use trilby_scheduler_core::{Outcome, StreamId, Trigger, Version};
 
 use crate::Millis;
 
-/// The interval between the attempts at a tick. Ticks fall on whole milliseconds, so the extra
-/// nanosecond tells a retry from a tick.
+/// The interval between delivery attempts: 10 ms plus 1 ns. Scheduled times are whole milliseconds,
+/// so the extra nanosecond distinguishes a retry from a first attempt.
 pub(crate) const RETRY: SignedDuration = SignedDuration::from_nanos(10_000_001);
 const ATTEMPTS: u32 = 4;
 
@@ -21,23 +21,25 @@ pub(crate) struct Jobs {
 #[derive(Default)]
 struct Job {
     ticks: BTreeSet<Timestamp>,
-    /// The tick that a replica retries at a time.
+    /// The original scheduled time of each retry, keyed by replica and retry time.
     retries: BTreeMap<(usize, Timestamp), Timestamp>,
-    /// Deliveries by their tick and the time they were due at.
+    /// The deliveries, keyed by the original scheduled time and the due time of the attempt.
     deliveries: BTreeMap<(Timestamp, Timestamp), Delivery>,
     failures: BTreeMap<Timestamp, u32>,
     done: BTreeSet<Timestamp>,
-    /// Overwritten or deleted, so that it need not be done.
+    /// True if this version was overwritten or deleted. Its remaining deliveries are then not
+    /// required.
     is_replaced: bool,
 }
 
-/// The last delivery of one attempt.
+/// The most recent delivery of a job for one attempt. The same attempt can be delivered more than
+/// once.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Delivery {
     pub(crate) at: Millis,
     pub(crate) replica: usize,
     pub(crate) stream: StreamId,
-    pub(crate) is_answered: bool,
+    pub(crate) is_acknowledged: bool,
 }
 
 impl Jobs {
@@ -57,15 +59,16 @@ impl Jobs {
         }
     }
 
-    /// Returns the delivery of the same attempt before.
+    /// Records a delivery. Returns the previous delivery of the same attempt, if any.
     pub(crate) fn deliver(&mut self, trigger: &Trigger, delivery: Delivery) -> Option<Delivery> {
         let job = self.job(&trigger.version);
         let tick = job.tick(delivery.replica, trigger.due);
         job.deliveries.insert((tick, trigger.due), delivery)
     }
 
-    /// Records a response that reached a replica when its clock showed `clock`.
-    pub(crate) fn answer(
+    /// Records a stream's response to a delivery. `clock` is the time on the replica's clock when
+    /// the response arrived.
+    pub(crate) fn respond(
         &mut self,
         trigger: &Trigger,
         (replica, clock): (usize, Timestamp),
@@ -80,7 +83,7 @@ impl Jobs {
         }
         let delivery = job.deliveries.get_mut(&(tick, trigger.due));
         if let Some(delivery) = delivery.filter(|delivery| delivery.stream == stream) {
-            delivery.is_answered = true;
+            delivery.is_acknowledged = true;
         }
         let failures = job.failures.entry(tick).or_default();
         *failures += u32::from(outcome == Outcome::Failed);
@@ -91,7 +94,7 @@ impl Jobs {
 
     pub(crate) fn check_nothing_is_lost(&self) {
         for (version, job) in self.versions.iter().filter(|(_, job)| !job.is_replaced) {
-            assert_eq!(job.ticks, job.done, "{version:?} lacks ticks");
+            assert_eq!(job.ticks, job.done, "{version:?} is missing ticks");
         }
     }
 
@@ -99,12 +102,12 @@ impl Jobs {
         let key = (version.name.to_string(), version.revision);
         self.versions
             .get_mut(&key)
-            .expect("a delivered job was put")
+            .expect("a delivered job must have been stored")
     }
 }
 
 impl Job {
-    /// The tick that an attempt is for.
+    /// Returns the original scheduled time of a delivery attempt.
     fn tick(&self, replica: usize, due: Timestamp) -> Timestamp {
         let tick = self.ticks.get(&due).or(self.retries.get(&(replica, due)));
         *tick.expect("a job is due at a tick, or one interval after a failure")

@@ -1,7 +1,10 @@
-//! Replicas, streams and a store that fail in every way: no tick is lost, none is early, no stored
-//! counter goes back, and no tick comes twice but for a change of replicas or a stream that ended.
+//! A randomized simulation of replicas, streams and a store that fail in many ways.
 //!
-//! A failure names its seeds; `SIMULATION_SEED` runs one of them alone.
+//! The simulation checks that no scheduled firing is lost or early, and that no stored counter
+//! moves backward. A firing may be delivered twice only after a membership change or a closed
+//! stream.
+//!
+//! A failed run prints the failing seeds. Set `SIMULATION_SEED` to run a single seed.
 
 #![expect(clippy::expect_used, clippy::panic, reason = "a test may fail loudly")]
 
@@ -17,11 +20,11 @@ use simulator::Simulation;
 const SEEDS: u64 = 2_000;
 const THREADS: usize = 4;
 
-/// Of the true time, since the start.
+/// True simulated time since the start, in milliseconds, without any replica's clock skew.
 pub(crate) type Millis = u64;
 
 fn run(seed: u64) {
-    // Spread over all bits, since seeds are small and near each other.
+    // The seeds are small consecutive numbers, so spread them over all bits.
     Simulation::new(seed.wrapping_add(1).wrapping_mul(0x9e37_79b9_7f4a_7c15)).run();
 }
 
@@ -29,7 +32,7 @@ fn run(seed: u64) {
 #[expect(clippy::disallowed_methods, reason = "this is a test, not the core")]
 fn no_tick_is_lost_or_early_or_repeated_without_a_reason() {
     if let Ok(seed) = std::env::var("SIMULATION_SEED") {
-        return run(seed.parse().expect("a number"));
+        return run(seed.parse().expect("SIMULATION_SEED must be a number"));
     }
     let fails = |seed: &u64| std::panic::catch_unwind(|| run(*seed)).is_err();
     let failed: Vec<u64> = std::thread::scope(|scope| {
@@ -42,5 +45,5 @@ fn no_tick_is_lost_or_early_or_repeated_without_a_reason() {
             .filter_map(|seed| seed.expect("panics are caught"))
             .collect()
     });
-    assert_eq!(failed, [0; 0], "seeds that fail");
+    assert_eq!(failed, [0; 0], "the simulation failed for these seeds");
 }

@@ -1,4 +1,4 @@
-//! The shell of the scheduler, its store and its clients on a virtual clock.
+//! Simulates the scheduler's I/O layer, store and clients on a virtual clock.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -17,10 +17,12 @@ use crate::{
 
 pub(crate) const REPLICAS: usize = 3;
 pub(crate) const CLIENTS: usize = 3;
-/// When the failures end, and by when all jobs must be done.
+/// Time at which the simulation stops injecting failures.
 const HEALED: Millis = 20_000;
+/// Deadline by which all jobs must have finished.
 const END: Millis = 90_000;
-/// The in-flight quota, in bytes. It admits two jobs per consumer, so jobs are often deferred.
+/// The in-flight quota, in bytes. It allows only two jobs per app or actor type, so jobs often have
+/// to wait.
 const IN_FLIGHT_QUOTA: u64 = 1_024;
 
 pub(crate) struct Simulation {
@@ -31,31 +33,33 @@ pub(crate) struct Simulation {
     pub(crate) store: Store,
     pub(crate) store_fails_until: Millis,
     pub(crate) replicas: Vec<SimulatedReplica>,
-    /// How often each client has been started.
+    /// Number of times that each client has been restarted.
     pub(crate) clients: Vec<u32>,
     streams: Vec<Stream>,
     pub(crate) jobs: Jobs,
-    /// When the replicas were last not of one mind.
+    /// The last time at which the replicas disagreed about job ownership, or reloaded their jobs.
     unsettled: Millis,
 }
 
-/// One process and what it knows.
+/// The state of one simulated scheduler process.
 pub(crate) struct SimulatedReplica {
     pub(crate) incarnation: u32,
     pub(crate) is_up: bool,
     pub(crate) frozen_until: Millis,
-    /// Until then it runs and serves its streams, but cannot reach the store.
+    /// End of this replica's network partition. Until then, the replica runs and serves its streams
+    /// but cannot reach the store.
     pub(crate) partitioned_until: Millis,
-    /// How far its clock is ahead, in milliseconds.
+    /// Offset of the replica's clock from the true time, in milliseconds.
     pub(crate) skew: i64,
     scheduler: Scheduler,
     replica: Replica,
     quorum: Option<Quorum>,
     loads: u32,
-    /// How much of the store's log it has seen, once all jobs are loaded.
+    /// Number of store log entries that the replica has seen, or `None` until all jobs are loaded.
     watched: Option<usize>,
-    /// When the next tick is, and its number.
+    /// Time of the next timer wake-up.
     wake: Option<Millis>,
+    /// Sequence number of the latest timer. Older timers are ignored.
     ticks: u32,
 }
 
@@ -66,9 +70,9 @@ struct Stream {
 }
 
 pub(crate) enum Task {
-    /// For one incarnation of a replica, when it is not frozen.
+    /// A task for one process of a replica. The task is postponed while the replica is frozen.
     Replica(usize, u32, ReplicaTask),
-    /// A client returns.
+    /// A client connects to all replicas.
     Connect(usize),
     ExpireLeases,
     Fail,
@@ -87,7 +91,7 @@ pub(crate) enum ReplicaTask {
     Written(Write, WriteResult),
     Open(usize, u32),
     Close(StreamId),
-    Answer(StreamId, u64, Trigger, Outcome),
+    Respond(StreamId, u64, Trigger, Outcome),
 }
 
 impl SimulatedReplica {
@@ -140,7 +144,7 @@ impl Simulation {
             self.perform(task);
         }
         self.jobs.check_nothing_is_lost();
-        assert!(self.store.is_empty(), "all jobs are finished");
+        assert!(self.store.is_empty(), "all jobs must have finished");
     }
 
     pub(crate) fn draw(&mut self, below: u64) -> u64 {
@@ -155,7 +159,7 @@ impl Simulation {
         self.tasks.insert((time, self.serial), task);
     }
 
-    /// After the time that a message takes.
+    /// Schedules a task after a random network latency.
     pub(crate) fn soon(&mut self, replica: usize, task: ReplicaTask) {
         let latency = 1 + self.draw(30);
         self.after(latency, replica, task);
@@ -166,10 +170,10 @@ impl Simulation {
         self.at(self.now + wait, Task::Replica(replica, incarnation, task));
     }
 
-    /// The replica's own clock.
+    /// Returns the time on the replica's clock, including its skew.
     pub(crate) fn clock(&self, replica: usize) -> Timestamp {
         let millis = self.now.cast_signed() + self.replicas[replica].skew;
-        Timestamp::from_millisecond(1_800_000_000_000 + millis).expect("a year that exists")
+        Timestamp::from_millisecond(1_800_000_000_000 + millis).expect("the time must be in range")
     }
 
     fn perform(&mut self, task: Task) {
@@ -245,8 +249,8 @@ impl Simulation {
             }
             ReplicaTask::Open(client, start) => self.open(replica, client, start),
             ReplicaTask::Close(stream) => self.handle(replica, Event::Closed { stream }),
-            ReplicaTask::Answer(stream, id, trigger, outcome) => {
-                self.answer(replica, stream, id, &trigger, outcome);
+            ReplicaTask::Respond(stream, id, trigger, outcome) => {
+                self.respond(replica, stream, id, &trigger, outcome);
             }
         }
     }
@@ -276,7 +280,7 @@ impl Simulation {
                     id,
                     trigger,
                 } => self.deliver(replica, stream, id, trigger),
-                Command::Refuse { error, .. } => panic!("{error}"),
+                Command::Reject { error, .. } => panic!("{error}"),
                 Command::Skip { name, error } => panic!("{name}: {error}"),
                 Command::Count { .. } | Command::Gate(_) => {}
             }
@@ -285,7 +289,7 @@ impl Simulation {
         // Rounded up, as Tokio's timer does. The virtual clock would otherwise stand still.
         let wait = self.replicas[replica].scheduler.wait(clock);
         let wait = wait.as_nanos().div_ceil(1_000_000);
-        let wake = self.now + Millis::try_from(wait).expect("a second at most");
+        let wake = self.now + Millis::try_from(wait).expect("the wait is at most one second");
         let found = &mut self.replicas[replica];
         if found.wake.is_none_or(|earlier| wake < earlier) {
             found.wake = Some(wake);
@@ -302,7 +306,7 @@ impl Simulation {
             self.jobs_changed();
         }
         match self.draw(20) {
-            // The answer is lost, and the shell writes again.
+            // The response is lost, so the shell repeats the write.
             0 => self.after(1_000, replica, ReplicaTask::Write(write)),
             1 => self.after(3_000, replica, ReplicaTask::Written(write, result)),
             _ => self.soon(replica, ReplicaTask::Written(write, result)),
@@ -339,7 +343,7 @@ impl Simulation {
     fn read_replicas(&mut self, replica: usize) {
         let found = &mut self.replicas[replica];
         let step = found.replica.next_step(&self.store.replicas());
-        match step.expect("all keys are ours") {
+        match step.expect("all leadership keys must be valid") {
             Step::Quorum(quorum) if found.quorum.as_ref() == Some(&quorum) => {}
             Step::Quorum(quorum) => {
                 found.quorum = Some(quorum);
@@ -358,7 +362,7 @@ impl Simulation {
         self.handle(replica, Event::QuorumLost);
     }
 
-    /// Also after a watch has broken.
+    /// Reloads a replica's jobs, after a new quorum or a broken watch.
     pub(crate) fn load(&mut self, replica: usize) {
         let found = &mut self.replicas[replica];
         found.loads += 1;
@@ -400,7 +404,7 @@ impl Simulation {
         }
     }
 
-    /// Whether each job has one owner, and all know it.
+    /// Returns true if each job has exactly one owner and all replicas agree on the assignment.
     fn is_settled(&self) -> bool {
         let keys = self.store.replicas().len() as u64;
         let up = || self.replicas.iter().filter(|replica| replica.is_up);
@@ -448,7 +452,7 @@ impl Simulation {
         );
     }
 
-    /// The client ends, and its streams do as soon as the replicas notice.
+    /// Stops a client. Each replica closes the client's stream after a random delay.
     pub(crate) fn stop_client(&mut self, client: usize) {
         self.clients[client] += 1;
         for index in 0..self.streams.len() {
@@ -478,28 +482,28 @@ impl Simulation {
             at: self.now,
             replica,
             stream,
-            is_answered: false,
+            is_acknowledged: false,
         };
         let before = self.jobs.deliver(&trigger, delivery);
         if let Some(before) = before {
-            let has_ended = !before.is_answered && !self.is_open(before.stream);
-            let is_allowed = has_ended || self.unsettled >= before.at;
+            let was_closed = !before.is_acknowledged && !self.is_open(before.stream);
+            let is_allowed = was_closed || self.unsettled >= before.at;
             let (version, now) = (&trigger.version, self.now);
             assert!(
                 is_allowed,
-                "{version:?} comes twice at {now}, after {before:?}"
+                "{version:?} was delivered again at {now}, after {before:?}"
             );
         }
         let outcome = match self.draw(20) {
-            // It never answers.
+            // The client never responds.
             0 if self.now < HEALED => return,
             1..4 => Outcome::Failed,
             _ => Outcome::Success,
         };
-        self.soon(replica, ReplicaTask::Answer(stream, id, trigger, outcome));
+        self.soon(replica, ReplicaTask::Respond(stream, id, trigger, outcome));
     }
 
-    fn answer(
+    fn respond(
         &mut self,
         replica: usize,
         stream: StreamId,
@@ -509,7 +513,7 @@ impl Simulation {
     ) {
         if self.is_open(stream) {
             let receiver = (replica, self.clock(replica));
-            self.jobs.answer(trigger, receiver, stream, outcome);
+            self.jobs.respond(trigger, receiver, stream, outcome);
             let event = Event::Acknowledged {
                 stream,
                 id,
@@ -520,11 +524,11 @@ impl Simulation {
     }
 
     fn is_open(&self, stream: StreamId) -> bool {
-        let index = usize::try_from(stream.0).expect("few streams");
+        let index = usize::try_from(stream.0).expect("the stream ID must fit in usize");
         self.streams[index].is_open
     }
 
-    /// A replica's process has ended, and its streams with it.
+    /// Stops a replica's process and closes its streams.
     pub(crate) fn stop_replica(&mut self, replica: usize) {
         self.replicas[replica].is_up = false;
         let streams = self.streams.iter_mut();

@@ -1,4 +1,4 @@
-//! As much of etcd as the scheduler uses, in memory.
+//! An in-memory model of the etcd features that the scheduler uses.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use trilby_scheduler_core::{
 
 use crate::Millis;
 
-/// How long a leadership key outlives its replica.
+/// TTL of the lease on a leadership key.
 pub(crate) const LEASE: Millis = 10_000;
 
 #[derive(Default)]
@@ -18,14 +18,15 @@ pub(crate) struct Store {
     revision: i64,
     jobs: BTreeMap<String, (i64, Vec<u8>)>,
     counters: BTreeMap<String, StoredCounter>,
-    /// The names of changed jobs, for watches.
+    /// The changes to jobs, in order, for watches. `None` is a deletion.
     pub(crate) log: Vec<(String, Option<StoredJob>)>,
-    /// With the incarnation that has the lease, and the time at which that ends.
+    /// The leadership keys. Each has a value, the replica process that holds the lease, and the
+    /// lease's expiration time.
     leadership: BTreeMap<String, (Vec<u8>, u32, Millis)>,
 }
 
 impl Store {
-    /// Returns the revision.
+    /// Stores a job, and returns the new revision.
     pub(crate) fn put(&mut self, name: &str, value: Vec<u8>) -> i64 {
         self.revision += 1;
         self.jobs.insert(name.to_owned(), (self.revision, value));
@@ -95,7 +96,7 @@ impl Store {
             let is_forward = (new.count, new.attempts) >= (old.count, old.attempts);
             assert!(
                 is_forward,
-                "the counter of {name} goes from {old:?} to {new:?}"
+                "the counter of {name} moved backward from {old:?} to {new:?}"
             );
         }
     }
@@ -109,7 +110,8 @@ impl Store {
         keys.collect()
     }
 
-    /// Whether anything has changed. What was decided by an older reading is refused.
+    /// Applies a replica's change to its leadership key, unless the change is based on a stale
+    /// read. Returns true if the change was applied.
     pub(crate) fn step(&mut self, now: Millis, key: &str, owner: u32, step: Step) -> bool {
         let found = self.leadership.get(key).map(|(value, ..)| value);
         let value = match step {
@@ -122,26 +124,28 @@ impl Store {
         true
     }
 
-    /// Whether the lease had not ended yet.
+    /// Renews a lease. Returns true if `owner` still held it.
     pub(crate) fn keep_alive(&mut self, now: Millis, key: &str, owner: u32) -> bool {
         let found = self.leadership.get_mut(key);
         let own = found.filter(|(_, found, _)| *found == owner);
-        own.map(|(.., ends)| *ends = now + LEASE).is_some()
+        own.map(|(.., expires_at)| *expires_at = now + LEASE)
+            .is_some()
     }
 
     pub(crate) fn is_leased(&self, now: Millis, key: &str, owner: u32) -> bool {
         let found = self.leadership.get(key);
-        found.is_some_and(|(_, found, ends)| *found == owner && *ends > now)
+        found.is_some_and(|(_, found, expires_at)| *found == owner && *expires_at > now)
     }
 
     pub(crate) fn revoke(&mut self, id: usize) {
         self.leadership.remove(&format!("{LEADERSHIP}{id}"));
     }
 
-    /// Whether a lease has ended.
+    /// Removes the keys whose leases have expired. Returns true if there were any.
     pub(crate) fn expire(&mut self, now: Millis) -> bool {
         let before = self.leadership.len();
-        self.leadership.retain(|_, (.., ends)| *ends > now);
+        self.leadership
+            .retain(|_, (.., expires_at)| *expires_at > now);
         self.leadership.len() < before
     }
 }

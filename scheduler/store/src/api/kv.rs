@@ -1,4 +1,4 @@
-//! Keys.
+//! The etcd `KV` service.
 
 use tonic::{Request, Response, Status};
 use trilby_proto::etcd::{
@@ -7,12 +7,12 @@ use trilby_proto::etcd::{
     response_op,
 };
 
-use super::{Answer, Api};
+use super::{Api, RpcResult};
 use crate::{error::Error, request::single};
 
 #[tonic::async_trait]
 impl Kv for Api {
-    async fn range(&self, request: Request<RangeRequest>) -> Answer<RangeResponse> {
+    async fn range(&self, request: Request<RangeRequest>) -> RpcResult<RangeResponse> {
         let request = request.into_inner();
         if request.key.is_empty() {
             return Err(Error::EmptyKey.into());
@@ -21,7 +21,7 @@ impl Kv for Api {
         Ok(Response::new(found.await?))
     }
 
-    async fn put(&self, request: Request<PutRequest>) -> Answer<PutResponse> {
+    async fn put(&self, request: Request<PutRequest>) -> RpcResult<PutResponse> {
         let put = single(request_op::Request::RequestPut(request.into_inner()));
         let TxnResponse { header, .. } = self.requests.transact(put).await?;
         Ok(Response::new(PutResponse { header }))
@@ -30,28 +30,30 @@ impl Kv for Api {
     async fn delete_range(
         &self,
         request: Request<DeleteRangeRequest>,
-    ) -> Answer<DeleteRangeResponse> {
+    ) -> RpcResult<DeleteRangeResponse> {
         let delete = single(request_op::Request::RequestDeleteRange(
             request.into_inner(),
         ));
         let TxnResponse {
             header, responses, ..
         } = self.requests.transact(delete).await?;
-        let deleted = responses.into_iter().find_map(|answer| answer.response);
+        let deleted = responses
+            .into_iter()
+            .find_map(|operation| operation.response);
         let Some(response_op::Response::ResponseDeleteRange(deleted)) = deleted else {
-            return Err(Status::internal("a deletion without an answer"));
+            return Err(Status::internal("delete transaction returned no response"));
         };
         Ok(Response::new(DeleteRangeResponse { header, ..deleted }))
     }
 
-    async fn txn(&self, request: Request<TxnRequest>) -> Answer<TxnResponse> {
-        let answer = self.requests.transact(request.into_inner()).await?;
-        Ok(Response::new(answer))
+    async fn txn(&self, request: Request<TxnRequest>) -> RpcResult<TxnResponse> {
+        let response = self.requests.transact(request.into_inner()).await?;
+        Ok(Response::new(response))
     }
 
-    /// Discards nothing. The file holds no old revisions, and the history in memory has its own limits, so
-    /// compacting it would only cancel watches.
-    async fn compact(&self, request: Request<CompactionRequest>) -> Answer<CompactionResponse> {
+    /// Accepts a compaction request but discards nothing. The file holds no old revisions, and the
+    /// in-memory history has its own limits. Compacting the history would only cancel watches.
+    async fn compact(&self, request: Request<CompactionRequest>) -> RpcResult<CompactionResponse> {
         let header = self.requests.shared.header();
         if request.get_ref().revision > header.revision {
             return Err(Error::FutureRevision.into());

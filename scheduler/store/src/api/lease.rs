@@ -1,4 +1,4 @@
-//! Leases.
+//! The etcd `Lease` service.
 
 use std::time::Instant;
 
@@ -10,13 +10,16 @@ use trilby_proto::etcd::{
     LeaseRevokeRequest, LeaseRevokeResponse, lease_server::Lease,
 };
 
-use super::{Answer, Api};
+use super::{Api, RpcResult};
 
 #[tonic::async_trait]
 impl Lease for Api {
     type LeaseKeepAliveStream = BoxStream<'static, Result<LeaseKeepAliveResponse, Status>>;
 
-    async fn lease_grant(&self, request: Request<LeaseGrantRequest>) -> Answer<LeaseGrantResponse> {
+    async fn lease_grant(
+        &self,
+        request: Request<LeaseGrantRequest>,
+    ) -> RpcResult<LeaseGrantResponse> {
         let LeaseGrantRequest { ttl, id } = request.into_inner();
         let id = if id == 0 {
             rand::random_range(1..i64::MAX)
@@ -36,7 +39,7 @@ impl Lease for Api {
     async fn lease_revoke(
         &self,
         request: Request<LeaseRevokeRequest>,
-    ) -> Answer<LeaseRevokeResponse> {
+    ) -> RpcResult<LeaseRevokeResponse> {
         let revoked = self.requests.revoke(request.into_inner().id).await?;
         let header = revoked.header;
         Ok(Response::new(LeaseRevokeResponse { header }))
@@ -45,10 +48,10 @@ impl Lease for Api {
     async fn lease_keep_alive(
         &self,
         request: Request<Streaming<LeaseKeepAliveRequest>>,
-    ) -> Answer<Self::LeaseKeepAliveStream> {
+    ) -> RpcResult<Self::LeaseKeepAliveStream> {
         let mut renewals = request.into_inner();
         let (shared, stopping) = (self.requests.shared.clone(), self.stopping.clone());
-        let answers = stream! {
+        let responses = stream! {
             while let Some(Ok(Some(LeaseKeepAliveRequest { id }))) =
                 stopping.run_until_cancelled(renewals.message()).await
             {
@@ -60,6 +63,6 @@ impl Lease for Api {
                 });
             }
         };
-        Ok(Response::new(answers.boxed()))
+        Ok(Response::new(responses.boxed()))
     }
 }

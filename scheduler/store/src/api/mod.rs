@@ -1,4 +1,4 @@
-//! The rpcs of etcd. Its documentation is in the comments of `api/etcdserverpb/rpc.proto`.
+//! The etcd gRPC services. They are documented in etcd's `api/etcdserverpb/rpc.proto`.
 
 mod kv;
 mod lease;
@@ -10,12 +10,12 @@ use tonic::{Response, Status};
 
 use crate::store::Requests;
 
-type Answer<T> = Result<Response<T>, Status>;
+type RpcResult<T> = Result<Response<T>, Status>;
 
-/// All services.
+/// Implements the `KV`, `Watch`, `Lease` and `Maintenance` services.
 #[derive(Clone, Debug)]
 pub(crate) struct Api {
     pub(crate) requests: Requests,
-    /// Ends watches.
+    /// When this token is canceled, the watch and keep-alive streams close.
     pub(crate) stopping: CancellationToken,
 }

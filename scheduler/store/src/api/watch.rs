@@ -7,18 +7,27 @@ use trilby_proto::etcd::{
     WatchRequest, WatchResponse, watch_request::RequestUnion, watch_server::Watch,
 };
 
-use super::{Answer, Api};
+use super::{Api, RpcResult};
 use crate::{error::Error, watch::responses};
 
 #[tonic::async_trait]
 impl Watch for Api {
     type WatchStream = BoxStream<'static, Result<WatchResponse, Status>>;
 
-    async fn watch(&self, request: Request<Streaming<WatchRequest>>) -> Answer<Self::WatchStream> {
+    async fn watch(
+        &self,
+        request: Request<Streaming<WatchRequest>>,
+    ) -> RpcResult<Self::WatchStream> {
         let mut requests = request.into_inner();
-        let first = requests.message().await?.and_then(|it| it.request_union);
+        let first = requests
+            .message()
+            .await?
+            .and_then(|message| message.request_union);
         let Some(RequestUnion::CreateRequest(watch)) = first else {
-            return Err(Error::Unknown("a stream that begins without a watch").into());
+            return Err(Error::Unsupported(
+                "a watch stream that does not start with a create request",
+            )
+            .into());
         };
         let mut responses = responses(self.requests.shared.clone(), watch).boxed();
         let stopping = self.stopping.clone();
@@ -30,7 +39,7 @@ impl Watch for Api {
                     response = responses.next() => response,
                     more = requests.message() => {
                         if let Ok(Some(WatchRequest { request_union: Some(_) })) = more {
-                            yield Err(Error::Unknown("a second watch on a stream").into());
+                            yield Err(Error::Unsupported("a second watch on a stream").into());
                         }
                         break;
                     }

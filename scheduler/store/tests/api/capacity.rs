@@ -1,4 +1,4 @@
-//! Large commits, and a store that is full.
+//! Tests for large commits and for a full store.
 
 use tokio::time::timeout;
 use tonic::{Code, Status};
@@ -9,7 +9,7 @@ use trilby_proto::etcd::{
 use trilby_scheduler_store::Store;
 
 use crate::{
-    requests::Ask,
+    requests::TestRequest,
     server::{DEADLINE, Server, next, serving},
 };
 
@@ -36,7 +36,7 @@ async fn delete(store: &mut Server, count: usize) {
         range_end: key(count).into(),
         prev_kv: false,
     };
-    let response = store.ask(&Ask::Delete(request)).await;
+    let response = store.send(&TestRequest::Delete(request)).await;
     assert!(
         response.contains(&format!("deleted: {count},")),
         "{response}"
@@ -48,7 +48,7 @@ async fn status(store: &Server) -> StatusResponse {
     client.status(StatusRequest {}).await.unwrap().into_inner()
 }
 
-/// Returns the number of alarms according to the Alarm and the Status RPC.
+/// Returns two counts of the active alarms: one from the `Alarm` RPC and one from the `Status` RPC.
 async fn alarms(store: &Server) -> [usize; 2] {
     let mut client = MaintenanceClient::new(store.channel.clone());
     let listed = client.alarm(AlarmRequest::default()).await.unwrap();
@@ -68,7 +68,7 @@ async fn neither_a_large_delete_nor_a_compaction_cancels_a_watch() {
         }
         delete(&mut store, 20).await;
         let deleted = store.revision();
-        store.ask(&Ask::Compact(deleted)).await;
+        store.send(&TestRequest::Compact(deleted)).await;
         for (prev_kv, expected) in [(false, (false, 20)), (true, (true, 0))] {
             let mut watch = store.watch(deleted, prev_kv).await;
             assert!(next(&mut watch).await.created);
@@ -100,7 +100,8 @@ async fn status_follows_the_size_of_the_keys_across_a_restart() {
     .await;
 }
 
-/// The keys at the start of the file are deleted, so the file shrinks only if the others are moved.
+/// Checks that a full store accepts deletes and then recovers. The test deletes the keys at the
+/// start of the file, so the file shrinks only if the other keys are moved.
 #[tokio::test]
 async fn a_full_store_accepts_deletes_and_then_recovers() {
     const VALUE: usize = 60_000;
@@ -109,17 +110,17 @@ async fn a_full_store_accepts_deletes_and_then_recovers() {
     let mut is_full = store.is_full();
     serving(store, async |mut store| {
         let mut count = 0;
-        let refusal = loop {
+        let rejection = loop {
             match put(&store, count, VALUE).await {
                 Ok(()) => count += 1,
                 Err(status) => break status,
             }
         };
-        assert_eq!(refusal.code(), Code::ResourceExhausted);
+        assert_eq!(rejection.code(), Code::ResourceExhausted);
         assert_eq!(alarms(&store).await, [1, 1]);
         let mut becomes = async |full| {
             let changed = timeout(DEADLINE / 2, is_full.wait_for(|is_full| *is_full == full));
-            assert!(changed.await.is_ok(), "is_full does not become {full}");
+            assert!(changed.await.is_ok(), "is_full did not become {full}");
         };
         becomes(true).await;
         delete(&mut store, count / 3).await;

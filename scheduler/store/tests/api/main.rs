@@ -1,4 +1,5 @@
-//! The store as its clients see it. The same requests go to an etcd: what that answers is right.
+//! Tests the store through its gRPC API. A real etcd receives the same requests and provides the
+//! expected responses.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail loudly")]
 
@@ -13,21 +14,21 @@ use proptest::{
 };
 use trilby_proto::etcd::{Compare, compare::CompareResult};
 
-use requests::{Ask, any_ask, compare, delete, get, nested, put, txn};
-use server::beside_etcd;
+use requests::{TestRequest, any_request, compare, delete, get, nested, put, txn};
+use server::with_store_and_etcd;
 
-/// Random requests, one after another.
+/// Number of random requests to send, sequentially.
 const ROUNDS: usize = 1500;
 
 #[tokio::test]
-async fn answers_as_etcd_does() {
+async fn responses_match_etcd() {
     let is_new = || compare("a", 0);
     let is_not_new = || Compare {
         result: CompareResult::NotEqual.into(),
         ..compare("a", 0)
     };
     let table = Vec::from([
-        // What the scheduler does with a job: create it, count, finish.
+        // The scheduler's operations on a job: create it, store its counter, and delete it.
         txn(vec![is_new()], vec![put("a", "1", 0)], vec![get("a")]),
         txn(vec![is_new()], vec![put("a", "2", 0)], vec![get("a")]),
         txn(
@@ -36,7 +37,7 @@ async fn answers_as_etcd_does() {
             vec![],
         ),
         txn(vec![], vec![delete("b", ""), delete("a", "")], vec![]),
-        // Comparisons come first, also those within.
+        // All comparisons, including nested ones, are evaluated before any change.
         txn(
             vec![],
             vec![
@@ -45,7 +46,7 @@ async fn answers_as_etcd_does() {
             ],
             vec![],
         ),
-        // What is refused changes nothing.
+        // A rejected transaction changes nothing.
         txn(vec![], vec![put("c", "1", 0), put("c", "2", 0)], vec![]),
         txn(vec![], vec![put("c", "1", 0), delete("a", "z")], vec![]),
         txn(vec![], vec![put("", "1", 0)], vec![]),
@@ -53,44 +54,48 @@ async fn answers_as_etcd_does() {
         txn(vec![], vec![nested(vec![], vec![get("a"); 64]); 65], vec![]),
         txn(vec![], vec![put("c", "1", 0), put("d", "1", 7)], vec![]),
         txn(vec![], vec![get("c"), get("d")], vec![]),
-        // A lease takes its keys along, unless they were written again without it.
-        Ask::Grant(7),
-        Ask::Grant(7),
+        // Revoking a lease deletes its keys, unless they were rewritten without the lease.
+        TestRequest::Grant(7),
+        TestRequest::Grant(7),
         txn(vec![], vec![put("c", "1", 7), put("d", "1", 7)], vec![]),
         txn(vec![], vec![put("c", "2", 0)], vec![]),
-        Ask::KeepAlive(7),
-        Ask::Revoke(7),
-        Ask::Revoke(7),
-        Ask::KeepAlive(7),
-        Ask::range("", "\0", 0),
-        Ask::range("a", "\0", 1),
-        Ask::range("b", "a", 0),
-        Ask::range("a", "\0", -1),
-        Ask::Compact(1000),
-        Ask::Compact(3),
+        TestRequest::KeepAlive(7),
+        TestRequest::Revoke(7),
+        TestRequest::Revoke(7),
+        TestRequest::KeepAlive(7),
+        TestRequest::range("", "\0", 0),
+        TestRequest::range("a", "\0", 1),
+        TestRequest::range("b", "a", 0),
+        TestRequest::range("a", "\0", -1),
+        TestRequest::Compact(1000),
+        TestRequest::Compact(3),
     ]);
-    beside_etcd(async |mut store, mut etcd| {
-        for ask in table {
-            assert_eq!(store.ask(&ask).await, etcd.ask(&ask).await, "{ask:?}");
+    with_store_and_etcd(async |mut store, mut etcd| {
+        for request in table {
+            assert_eq!(
+                store.send(&request).await,
+                etcd.send(&request).await,
+                "{request:?}"
+            );
         }
     })
     .await;
 }
 
 #[tokio::test]
-async fn goes_the_ways_of_etcd_whatever_is_asked() {
-    beside_etcd(async |mut store, mut etcd| {
+async fn responses_to_random_requests_match_etcd() {
+    with_store_and_etcd(async |mut store, mut etcd| {
         let mut random = TestRunner::default();
         for round in 0..ROUNDS {
-            let ask = any_ask().new_tree(&mut random).unwrap().current();
+            let request = any_request().new_tree(&mut random).unwrap().current();
             assert_eq!(
-                store.ask(&ask).await,
-                etcd.ask(&ask).await,
-                "{round}: {ask:?}"
+                store.send(&request).await,
+                etcd.send(&request).await,
+                "{round}: {request:?}"
             );
         }
         let end = txn(vec![], vec![put("e", "end", 0)], vec![]);
-        assert_eq!(store.ask(&end).await, etcd.ask(&end).await);
+        assert_eq!(store.send(&end).await, etcd.send(&end).await);
         let last = store.revision();
         for from in [2, last / 2, last] {
             let changes = store.changes(from, last).await;

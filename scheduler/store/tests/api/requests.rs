@@ -1,4 +1,4 @@
-//! What is asked, and random requests.
+//! Builders for test requests, and strategies that generate random ones.
 
 use proptest::{collection::btree_map, option, prelude::*, sample::select};
 use trilby_proto::etcd::{
@@ -11,8 +11,9 @@ const KEYS: [&str; 5] = ["a", "b", "c", "d", "e"];
 const LEASES: [i64; 2] = [1, 2];
 
 #[derive(Clone, Debug)]
-pub(crate) enum Ask {
-    /// Of a revision that lies so many before the last one; below 0 for one to come.
+pub(crate) enum TestRequest {
+    /// A range request and the revision to read. The revision is given as an offset before the
+    /// latest revision. A negative offset selects a future revision.
     Range(RangeRequest, Option<i64>),
     Put(PutRequest),
     Delete(DeleteRangeRequest),
@@ -23,7 +24,7 @@ pub(crate) enum Ask {
     Revoke(i64),
 }
 
-impl Ask {
+impl TestRequest {
     pub(crate) fn range(key: &'static str, end: &'static str, back: i64) -> Self {
         let range = RangeRequest {
             key: key.into(),
@@ -34,8 +35,12 @@ impl Ask {
     }
 }
 
-pub(crate) fn txn(compare: Vec<Compare>, success: Vec<RequestOp>, failure: Vec<RequestOp>) -> Ask {
-    Ask::Txn(TxnRequest {
+pub(crate) fn txn(
+    compare: Vec<Compare>,
+    success: Vec<RequestOp>,
+    failure: Vec<RequestOp>,
+) -> TestRequest {
+    TestRequest::Txn(TxnRequest {
         compare,
         success,
         failure,
@@ -87,20 +92,20 @@ fn operation(request: Request) -> RequestOp {
     RequestOp { request }
 }
 
-pub(crate) fn any_ask() -> impl Strategy<Value = Ask> {
+pub(crate) fn any_request() -> impl Strategy<Value = TestRequest> {
     let lease = || select(&LEASES[..]);
     prop_oneof![
         4 => any_range(),
-        4 => any_txn().prop_map(Ask::Txn),
+        4 => any_txn().prop_map(TestRequest::Txn),
         2 => (any_key(), select(&["", "x"][..]), 0..3_i64).prop_map(|(key, value, lease)| {
-            Ask::Put(PutRequest { key: key.into(), value: value.into(), lease })
+            TestRequest::Put(PutRequest { key: key.into(), value: value.into(), lease })
         }),
         1 => (any_key(), any_end(), any::<bool>()).prop_map(|(key, end, prev_kv)| {
-            Ask::Delete(DeleteRangeRequest { key: key.into(), range_end: end.into(), prev_kv })
+            TestRequest::Delete(DeleteRangeRequest { key: key.into(), range_end: end.into(), prev_kv })
         }),
-        1 => lease().prop_map(Ask::Grant),
-        1 => lease().prop_map(Ask::KeepAlive),
-        1 => lease().prop_map(Ask::Revoke),
+        1 => lease().prop_map(TestRequest::Grant),
+        1 => lease().prop_map(TestRequest::KeepAlive),
+        1 => lease().prop_map(TestRequest::Revoke),
     ]
 }
 
@@ -112,7 +117,7 @@ fn any_end() -> impl Strategy<Value = &'static str> {
     select(&["", "", "b", "d", "\0"][..])
 }
 
-fn any_range() -> impl Strategy<Value = Ask> {
+fn any_range() -> impl Strategy<Value = TestRequest> {
     let flags = any::<[bool; 2]>();
     (any_key(), any_end(), 0..3_i64, option::of(-1..9_i64), flags).prop_map(
         |(key, end, limit, back, [keys_only, count_only])| {
@@ -121,16 +126,17 @@ fn any_range() -> impl Strategy<Value = Ask> {
                 range_end: end.into(),
                 limit,
                 keys_only,
-                // Beyond a limit this store does not count.
+                // Unlike etcd, this store does not count the keys beyond the limit.
                 count_only: count_only && limit == 0,
                 ..RangeRequest::default()
             };
-            Ask::Range(range, back)
+            TestRequest::Range(range, back)
         },
     )
 }
 
-/// Each key is written once at most: etcd refuses others even where nothing would be written twice.
+/// Generates a transaction that writes each key at most once per branch. Without this restriction,
+/// etcd would reject some transactions even if no key is actually written twice.
 fn any_txn() -> impl Strategy<Value = TxnRequest> {
     let operations = || {
         let operation = (0..5_u8, 0..3_i64, any_compare());

@@ -1,4 +1,4 @@
-//! An etcd and a store, and how both are asked.
+//! Starts etcd and the store, and sends requests to either of them.
 
 use std::{fmt::Debug, path::Path, process::Stdio, time::Duration};
 
@@ -22,19 +22,19 @@ use trilby_proto::etcd::{
 };
 use trilby_scheduler_store::{Store, serve};
 
-use crate::requests::Ask;
+use crate::requests::TestRequest;
 
-/// Longer than any of this takes on a machine under load.
+/// Timeout for any single step of a test. It is generous enough for a host under load.
 pub(crate) const DEADLINE: Duration = Duration::from_mins(1);
 
-/// Either of the two.
+/// A connection to either etcd or the store.
 pub(crate) struct Server {
     pub(crate) channel: Channel,
     revision: i64,
 }
 
-/// Runs a test with a store and an etcd, both new.
-pub(crate) async fn beside_etcd(test: impl AsyncFnOnce(Server, Server)) {
+/// Runs a test with an empty store and an empty etcd.
+pub(crate) async fn with_store_and_etcd(test: impl AsyncFnOnce(Server, Server)) {
     let folder = tempfile::tempdir().unwrap();
     let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let tools = Tools::ensure(&workspace, &[Group::Etcd], Progress).unwrap();
@@ -63,7 +63,7 @@ pub(crate) async fn beside_etcd(test: impl AsyncFnOnce(Server, Server)) {
     .await;
 }
 
-/// Runs a test with a store, and closes it.
+/// Serves a store while a test runs, and then closes the store.
 pub(crate) async fn serving(store: Store, test: impl AsyncFnOnce(Server)) {
     let listener = Listener::bind(&[([127, 0, 0, 1], 0).into()], None).await;
     let (listener, stopping) = (listener.unwrap(), CancellationToken::new());
@@ -95,86 +95,96 @@ impl Server {
         }
     }
 
-    /// Of the last answer.
+    /// Returns the revision of the last response.
     pub(crate) fn revision(&self) -> i64 {
         self.revision
     }
 
-    /// The answer in words, without what tells an etcd from another.
-    pub(crate) async fn ask(&mut self, ask: &Ask) -> String {
+    /// Sends a request and formats the response, omitting the fields that differ between servers.
+    pub(crate) async fn send(&mut self, request: &TestRequest) -> String {
         let (channel, revision) = (self.channel.clone(), self.revision);
         let (mut kv, mut leases) = (KvClient::new(channel.clone()), LeaseClient::new(channel));
-        match ask.clone() {
-            Ask::Range(range, back) => {
+        match request.clone() {
+            TestRequest::Range(range, back) => {
                 let revision = back.map_or(0, |back| (revision - back).max(1));
                 let range = kv.range(RangeRequest { revision, ..range }).await;
                 let range = range.map(tonic::Response::into_inner).map(|mut range| {
-                    // This store does not count beyond a limit.
+                    // Unlike etcd, this store does not count the keys beyond the limit.
                     range.count *= i64::from(!range.more);
                     (range.header.take(), range)
                 });
                 self.describe(range)
             }
-            Ask::Put(put) => {
-                self.describe(kv.put(put).await.map(|it| (it.into_inner().header, ())))
-            }
-            Ask::Delete(delete) => {
+            TestRequest::Put(put) => self.describe(
+                kv.put(put)
+                    .await
+                    .map(|response| (response.into_inner().header, ())),
+            ),
+            TestRequest::Delete(delete) => {
                 let deleted = kv
                     .delete_range(delete)
                     .await
                     .map(tonic::Response::into_inner);
-                self.describe(deleted.map(|mut it| (it.header.take(), it)))
+                self.describe(deleted.map(|mut response| (response.header.take(), response)))
             }
-            Ask::Txn(txn) => {
+            TestRequest::Txn(txn) => {
                 let done = kv.txn(txn).await.map(tonic::Response::into_inner);
-                self.describe(done.map(|mut it| (it.header.take(), without_headers(it))))
+                self.describe(
+                    done.map(|mut response| (response.header.take(), without_headers(response))),
+                )
             }
-            Ask::Compact(revision) => {
+            TestRequest::Compact(revision) => {
                 let physical = true;
                 let compacted = kv.compact(CompactionRequest { revision, physical }).await;
                 self.describe(compacted.map(|response| (response.into_inner().header, ())))
             }
-            Ask::Grant(id) => {
+            TestRequest::Grant(id) => {
                 let granted = leases
                     .lease_grant(LeaseGrantRequest { ttl: 3600, id })
                     .await;
                 let granted = granted.map(tonic::Response::into_inner);
-                self.describe(granted.map(|it| (it.header, it.ttl)))
+                self.describe(granted.map(|response| (response.header, response.ttl)))
             }
-            Ask::KeepAlive(id) => {
+            TestRequest::KeepAlive(id) => {
                 let renewals = stream::iter([LeaseKeepAliveRequest { id }]);
                 let renewed = leases.lease_keep_alive(renewals).await;
                 let renewed = renewed.unwrap().into_inner().message().await;
-                self.describe(renewed.map(|it| (it.and_then(|it| it.header), it.map(|it| it.ttl))))
+                self.describe(renewed.map(|response| {
+                    let header = response.and_then(|response| response.header);
+                    (header, response.map(|response| response.ttl))
+                }))
             }
-            Ask::Revoke(id) => {
+            TestRequest::Revoke(id) => {
                 let revoked = leases.lease_revoke(LeaseRevokeRequest { id }).await;
-                self.describe(revoked.map(|it| (it.into_inner().header, ())))
+                self.describe(revoked.map(|response| (response.into_inner().header, ())))
             }
         }
     }
 
-    fn describe(&mut self, answer: Result<(Option<ResponseHeader>, impl Debug), Status>) -> String {
-        match answer {
-            Ok((header, answer)) => {
+    fn describe(
+        &mut self,
+        response: Result<(Option<ResponseHeader>, impl Debug), Status>,
+    ) -> String {
+        match response {
+            Ok((header, response)) => {
                 self.revision = header.unwrap().revision;
-                format!("{}: {answer:?}", self.revision)
+                format!("{}: {response:?}", self.revision)
             }
             Err(status) => format!("{:?}: {}", status.code(), status.message()),
         }
     }
 
-    /// The changes of all keys but `a`, from one revision to another.
+    /// Returns the changes to all keys except `a`, from revision `from` to revision `to`.
     pub(crate) async fn changes(&self, from: i64, to: i64) -> Vec<Event> {
-        let (mut answers, mut changes) = (self.watch(from, true).await, Vec::<Event>::new());
+        let (mut responses, mut changes) = (self.watch(from, true).await, Vec::<Event>::new());
         let is_last = |change: &Event| change.kv.as_ref().unwrap().mod_revision >= to;
         while !changes.last().is_some_and(is_last) {
-            changes.extend(next(&mut answers).await.events);
+            changes.extend(next(&mut responses).await.events);
         }
         changes
     }
 
-    /// Watches all keys but `a`.
+    /// Watches all keys except `a`.
     pub(crate) async fn watch(&self, from: i64, prev_kv: bool) -> Streaming<WatchResponse> {
         let create = RequestUnion::CreateRequest(WatchCreateRequest {
             key: "b".into(),
@@ -185,23 +195,27 @@ impl Server {
         });
         let request_union = Some(create);
         let requests = stream::iter([WatchRequest { request_union }]).chain(stream::pending());
-        let answers = WatchClient::new(self.channel.clone())
+        let responses = WatchClient::new(self.channel.clone())
             .max_decoding_message_size(usize::MAX)
             .watch(requests)
             .await;
-        answers.unwrap().into_inner()
+        responses.unwrap().into_inner()
     }
 }
 
-/// The next answer of a watch.
-pub(crate) async fn next(answers: &mut Streaming<WatchResponse>) -> WatchResponse {
-    let answer = timeout(DEADLINE, answers.message()).await.unwrap();
-    answer.unwrap().unwrap()
+/// Returns the next response of a watch.
+pub(crate) async fn next(responses: &mut Streaming<WatchResponse>) -> WatchResponse {
+    let response = timeout(DEADLINE, responses.message()).await.unwrap();
+    response.unwrap().unwrap()
 }
 
-fn without_headers(mut answer: TxnResponse) -> TxnResponse {
-    for within in answer.responses.iter_mut().flat_map(|it| &mut it.response) {
-        match within {
+fn without_headers(mut response: TxnResponse) -> TxnResponse {
+    for inner in response
+        .responses
+        .iter_mut()
+        .flat_map(|operation| &mut operation.response)
+    {
+        match inner {
             Response::ResponseRange(range) => range.header = None,
             Response::ResponsePut(put) => put.header = None,
             Response::ResponseDeleteRange(deleted) => deleted.header = None,
@@ -211,5 +225,5 @@ fn without_headers(mut answer: TxnResponse) -> TxnResponse {
             }
         }
     }
-    answer
+    response
 }

@@ -1,10 +1,10 @@
-//! Signature algorithms of tokens (RFC 7518 section 3.1, RFC 8037).
+//! JWT signature algorithms (RFC 7518 section 3.1, RFC 8037).
 
 use std::{fmt, str::FromStr};
 
 use crate::{Error, Result};
 
-/// A signature algorithm of tokens.
+/// A supported JWT signature algorithm, such as `RS256`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Algorithm(pub(super) &'static str);
 

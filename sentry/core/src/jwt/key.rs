@@ -1,4 +1,4 @@
-//! Keys that sign tokens. Read once, used for every token.
+//! JWT signing keys. A key is parsed once and reused for every token.
 
 use std::fmt;
 
@@ -17,10 +17,10 @@ use zeroize::Zeroize as _;
 use super::Algorithm;
 use crate::{Error, Result};
 
-/// A private key that signs tokens and never shows itself.
+/// A private key that signs JWTs. Its `Debug` output hides the key material.
 pub struct SigningKey {
     pair: Pair,
-    /// The public half, with the members that a JWK of this kind must have.
+    /// The public key as a JWK, with only the members that its key type requires.
     pub(super) public: Value,
 }
 
@@ -30,7 +30,7 @@ enum Pair {
     Ed25519(Ed25519KeyPair),
 }
 
-/// The algorithms that an RSA key can be used with; keys of other kinds have one each.
+/// Algorithms that an RSA key supports. Every other key type supports exactly one algorithm.
 static RSA: [(&str, &dyn RsaEncoding); 6] = [
     ("RS256", &RSA_PKCS1_SHA256),
     ("RS384", &RSA_PKCS1_SHA384),
@@ -40,7 +40,8 @@ static RSA: [(&str, &dyn RsaEncoding); 6] = [
     ("PS512", &RSA_PSS_SHA512),
 ];
 
-/// A curve as a JWK calls it, and the one algorithm that is used on it.
+/// An elliptic curve. The fields are the curve's name in a JWK, the name of the only JWT algorithm
+/// for the curve, and the implementation of that algorithm.
 struct Curve(&'static str, &'static str, &'static EcdsaSigningAlgorithm);
 
 static CURVES: [Curve; 3] = [
@@ -52,10 +53,10 @@ static CURVES: [Curve; 3] = [
 // === impl SigningKey ===
 
 impl SigningKey {
-    /// The first private key of a PEM text.
+    /// Parses the first private key in `pem`.
     ///
     /// # Errors
-    /// If there is none, or it can't sign tokens.
+    /// Fails if `pem` contains no private key, or the key type cannot sign JWTs.
     pub fn from_pem(pem: &[u8]) -> Result<Self> {
         let der = PrivateKeyDer::from_pem_slice(pem);
         let mut der = der.map_err(Error::JwtKey)?;
@@ -70,18 +71,19 @@ impl SigningKey {
         })
     }
 
-    /// Whether it can make signatures of this kind.
+    /// Returns an error if this key cannot sign with `algorithm`.
     pub(super) fn check(&self, algorithm: Algorithm) -> Result<()> {
-        let (kind, fits) = match &self.pair {
+        let (kind, is_supported) = match &self.pair {
             Pair::Rsa(_) => ("RSA", rsa(algorithm).is_some()),
             Pair::Ec(_, Curve(name, only, _)) => (*name, *only == algorithm.0),
             Pair::Ed25519(_) => ("Ed25519", algorithm.0 == "EdDSA"),
         };
-        fits.then_some(())
+        is_supported
+            .then_some(())
             .ok_or(Error::JwtKeyUse(kind, algorithm.0))
     }
 
-    /// Signs; the algorithm counts only for RSA, which knows several.
+    /// Signs `message`. `algorithm` only matters for RSA keys, which support several algorithms.
     pub(super) fn sign(
         &self,
         algorithm: Algorithm,
@@ -143,7 +145,7 @@ impl Pair {
                 json!({"kty": "RSA", "n": modulus, "e": exponent})
             }
             Self::Ec(pair, curve) => {
-                // An uncompressed point: one byte 4, then both coordinates.
+                // An uncompressed point is the byte 0x04, followed by both coordinates.
                 let point = pair.public_key().as_ref().get(1..).unwrap_or_default();
                 let (x, y) = point.split_at(point.len() / 2);
                 json!({"kty": "EC", "crv": curve.0, "x": text(x), "y": text(y)})

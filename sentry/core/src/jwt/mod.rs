@@ -1,4 +1,5 @@
-//! Tokens beside certificates: JWT SVIDs, their signing key, and the key set that is published.
+//! JWT SVIDs, their signing key and their public JWKS. Sentry issues JWT SVIDs alongside
+//! certificates.
 //!
 //! ```text
 //!  key in PEM ------> SigningKey --+
@@ -21,45 +22,46 @@ pub use algorithm::Algorithm;
 pub use key::SigningKey;
 pub use signer::Signer;
 
-/// The two texts that tokens are made from.
+/// The JWT signing key and its JWKS as they are stored, not yet validated.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Parts {
-    /// The signing key, PEM.
+    /// The JWT signing key, as PEM.
     pub key: Zeroizing<Vec<u8>>,
-    /// The key set that verifiers read, JSON.
+    /// The JWKS that relying parties use to verify tokens, as JSON.
     pub key_set: Vec<u8>,
 }
 
-/// How tokens are made.
+/// Options for issuing JWT SVIDs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Options {
     /// Signature algorithm.
     pub algorithm: Algorithm,
-    /// Name of the key in headers; made from the key if not given.
+    /// Key ID for the `kid` header. Defaults to the key's thumbprint.
     pub key_id: Option<String>,
-    /// Claim `iss`; an empty one is written too.
+    /// Value of the `iss` claim. An empty string produces an empty claim, and `None` omits the
+    /// claim.
     pub issuer: Option<String>,
-    /// From now to the end of a token.
+    /// Time from issuance until a token expires.
     pub ttl: trilby_config::GoDuration,
-    /// From the beginning of a token to now.
+    /// Allowed clock skew. The `nbf` claim is backdated by this duration.
     pub skew: trilby_config::GoDuration,
 }
 
-/// Reads what tokens would be made from, though none are made: a mistake is found when it is
-/// made, not when tokens are switched on.
+/// Validates a signing key and JWKS. Sentry calls this function if JWT SVIDs are disabled. A
+/// misconfiguration is then reported immediately, instead of when someone enables JWT SVIDs.
 ///
 /// # Errors
-/// Says which of the two is wrong.
+/// Fails if the signing key or the JWKS is invalid, or if the JWKS does not contain the key.
 pub fn check(parts: &Parts, key_id: Option<&str>) -> Result<()> {
     let key = SigningKey::from_pem(&parts.key)?;
     key_set::publish(&parts.key_set, &key, key_id)?;
     Ok(())
 }
 
-/// Makes the key set of a key that has none.
+/// Builds the JWKS for an existing signing key.
 ///
 /// # Errors
-/// If the key can't be read, or not sign as asked.
+/// Fails if the key cannot be parsed or does not support the configured algorithm.
 pub fn complete(key: Zeroizing<Vec<u8>>, options: &Options) -> Result<Parts> {
     let signing = SigningKey::from_pem(&key)?;
     signing.check(options.algorithm)?;
@@ -67,10 +69,10 @@ pub fn complete(key: Zeroizing<Vec<u8>>, options: &Options) -> Result<Parts> {
     Ok(Parts { key, key_set })
 }
 
-/// Makes the parts of a new key.
+/// Generates a new RSA signing key and its JWKS.
 ///
 /// # Errors
-/// If the key can't sign as asked.
+/// Fails if key generation fails or the configured algorithm is not an RSA algorithm.
 pub fn generate(options: &Options, random: &dyn Random) -> Result<Parts> {
     let key = pem::encode("PRIVATE KEY", &random.rsa_key()?);
     complete(Zeroizing::new(key.into_bytes()), options)

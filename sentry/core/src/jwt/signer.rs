@@ -1,4 +1,4 @@
-//! Tokens.
+//! Signs JWT SVIDs.
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use jiff::Timestamp;
@@ -7,13 +7,13 @@ use serde_json::json;
 use super::{Options, Parts, SigningKey, key_set};
 use crate::{Result, random::Random};
 
-/// Makes tokens.
+/// Signs JWT SVIDs with one key.
 #[derive(Debug)]
 pub struct Signer {
     pub(crate) parts: Parts,
     key: SigningKey,
     options: Options,
-    /// Of every token, encoded.
+    /// The base64url-encoded JWT header, which is the same for every token.
     header: String,
     key_set: String,
 }
@@ -21,10 +21,12 @@ pub struct Signer {
 // === impl Signer ===
 
 impl Signer {
-    /// Reads key and key set and checks that they fit each other and the options.
+    /// Parses the signing key and the JWKS. Checks that the key, the JWKS and `options` are
+    /// consistent.
     ///
     /// # Errors
-    /// Says what does not fit.
+    /// Fails if the key or JWKS is invalid, the JWKS does not contain the key, or the key does not
+    /// support the algorithm.
     pub fn load(parts: Parts, options: Options) -> Result<Self> {
         let key = SigningKey::from_pem(&parts.key)?;
         let key_id = options.key_id.as_deref();
@@ -41,15 +43,15 @@ impl Signer {
         })
     }
 
-    /// The public key set, JSON.
+    /// Returns the public JWKS as JSON.
     pub fn key_set(&self) -> &str {
         &self.key_set
     }
 
-    /// Makes a token that tells the audiences the SPIFFE ID of a workload.
+    /// Issues a JWT with `spiffe_id` as its subject, for the given audiences.
     ///
     /// # Errors
-    /// If there is no randomness, or the library refuses.
+    /// Fails if the random source or the signing operation fails.
     pub fn sign(
         &self,
         spiffe_id: &str,
@@ -67,7 +69,7 @@ impl Signer {
             "jti": format!("{:032x}", u128::from_be_bytes(random.serial()?)),
             "nbf": at.saturating_sub(seconds(self.options.skew)),
             "sub": spiffe_id,
-            // Azure wants to see it.
+            // Azure requires this claim.
             "use": "sig",
         });
         if let Some(issuer) = &self.options.issuer {

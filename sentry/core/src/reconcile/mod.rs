@@ -1,7 +1,7 @@
-//! What to do about the certificate authority, by what its store holds.
+//! Reconciles the CA with its store, which is either the trust bundle Secret or a set of files.
 //!
-//! A bundle that somebody put in place is never overwritten. A store that holds only a part of
-//! one is an error that names what is missing; only an empty store gets a new authority.
+//! Sentry never overwrites a user-provided trust bundle. If a bundle is incomplete, the error
+//! message lists the missing parts. A new CA is generated only if the store is empty.
 
 pub(crate) mod names;
 mod tokens;
@@ -13,71 +13,78 @@ use crate::rotation::{BundleEvent, ExpiryStage, Rotation, STATE_KEY, State};
 use crate::{Error, Result, pem};
 
 pub use crate::ca::{Ca, CaConfig, Inputs, RotationRequest};
-pub use names::{Names, Texts, Writes};
+pub use names::{Entries, Names, Writes};
 
-/// What was read.
+/// The stored state that reconciliation starts from.
 #[derive(Debug, Clone, Default)]
 pub struct Observed {
-    /// The store.
-    pub store: Texts,
-    /// What a cluster has besides; only there authorities are rotated.
+    /// Contents of the Secret or of the credential files.
+    pub store: Entries,
+    /// Additional state in Kubernetes mode, or `None` in standalone mode. The CA is only rotated in
+    /// Kubernetes mode.
     pub cluster: Option<ObservedCluster>,
 }
 
-/// What a cluster has besides the Secret's data.
+/// State that is read from Kubernetes in addition to the Secret's data.
 #[derive(Debug, Clone, Default)]
 pub struct ObservedCluster {
-    /// The `ConfigMap`, from which others read anchors and key set.
+    /// Data of the `ConfigMap` in which sentry publishes the trust anchors and the JWKS.
     pub config_map: BTreeMap<String, String>,
-    /// What people ask for.
+    /// Actions requested by annotations on the Secret.
     pub request: RotationRequest,
 }
 
-/// What is to be done, in this order.
+/// The result of reconciliation. The caller must apply the fields in the order in which they are
+/// declared.
 #[derive(Debug)]
 pub struct Plan {
-    /// Texts to write to the store, in this order: whoever sees the anchors finds the rest.
+    /// Entries to write to the store, in order. The issuer's key and chain are written before the
+    /// trust anchors. A reader that sees the trust anchors can therefore also read the key and
+    /// chain.
     pub store: Writes,
-    /// Texts to write to the `ConfigMap`.
+    /// Entries to write to the `ConfigMap`.
     pub config_map: BTreeMap<String, String>,
-    /// What to tell people.
+    /// Events to publish and log.
     pub events: Vec<BundleEvent>,
-    /// What to use.
+    /// The CA to sign with from now on.
     pub ca: Ca,
-    /// Where its bundle comes from.
+    /// Where the trust bundle of `ca` came from.
     pub origin: Origin,
 }
 
-/// Where a bundle comes from.
+/// The origin of the trust bundle that a [`Plan`] activates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Origin {
-    /// From the store, perhaps rotated.
+    /// The bundle was read from the store and possibly rotated.
     Store,
-    /// From what was remembered: the store lost it.
+    /// The bundle was missing from the store. Sentry restored the bundle from the rotation state or
+    /// from the active CA.
     Memory,
-    /// It is new. No running sidecar may depend on another one.
+    /// The bundle was newly generated. The caller must check that no running sidecar depends on an
+    /// earlier CA.
     New,
 }
 
-/// What to sign with from now on, what is remembered of earlier authorities, and what to tell.
-type Authority = (Parts, Option<State>, Vec<BundleEvent>, Origin);
+/// The outcome of choosing a CA. The tuple holds the signing bundle, the updated rotation state,
+/// the Events to publish, and the bundle's origin.
+type CaDecision = (Parts, Option<State>, Vec<BundleEvent>, Origin);
 
-/// Decides what to use, to write and to tell.
+/// Decides which CA to use, which entries to write and which Events to publish.
 ///
 /// # Errors
-/// Says what of the store is wrong, or what is missing.
+/// Fails if the stored trust bundle, JWT signing key or JWKS is invalid or incomplete.
 pub fn plan(observed: &Observed, inputs: &Inputs<'_>) -> Result<Plan> {
     let names = inputs.config.names.or_tls(&observed.store);
     let stored = names.parts(&observed.store)?;
     let stored_state = observed.store.get(STATE_KEY).map(|text| State::read(text));
     let is_unreadable = matches!(stored_state, Some(Err(_)));
     let stored_state = stored_state.and_then(Result::ok);
-    let authority = authority(observed, stored.clone(), stored_state.clone(), inputs)?;
-    let (parts, state, mut events, origin) = authority;
+    let decision = decide_ca(observed, stored.clone(), stored_state.clone(), inputs)?;
+    let (parts, state, mut events, origin) = decision;
     let bundle = load(&parts, inputs)?;
     let tokens = tokens::decide(&observed.store, &names, inputs);
-    let (tokens, token_texts) =
-        tokens.map_err(|error| error.during("the key or key set of JWTs is not usable"))?;
+    let (tokens, token_writes) =
+        tokens.map_err(|error| error.during("failed to load the JWT signing key or JWKS"))?;
     let mut store = Vec::new();
     if stored.as_ref() != Some(&parts) || state != stored_state {
         store.push((names.issuer_key.clone(), parts.issuer_key.clone()));
@@ -89,14 +96,15 @@ pub fn plan(observed: &Observed, inputs: &Inputs<'_>) -> Result<Plan> {
         }
         events.extend(is_unreadable.then(BundleEvent::state_lost));
     }
-    store.extend(token_texts);
+    store.extend(token_writes);
     let mut config_map = BTreeMap::new();
     if let Some(cluster) = &observed.cluster {
         let anchors = String::from_utf8_lossy(&parts.anchors).into_owned();
         let key_set = tokens.as_ref().map(|signer| signer.key_set().to_owned());
         config_map.extend([(names.anchors, anchors)]);
         config_map.extend(key_set.map(|key_set| (names.key_set, key_set)));
-        // To the byte: the original takes any difference for a reason to replace the bundle.
+        // Compare byte for byte, because Dapr's sentry replaces the bundle if it finds any
+        // difference.
         config_map.retain(|name, text| cluster.config_map.get(name) != Some(text));
         if store.is_empty() && !config_map.is_empty() {
             events.push(BundleEvent::repaired(config_map.keys()));
@@ -125,15 +133,15 @@ pub fn plan(observed: &Observed, inputs: &Inputs<'_>) -> Result<Plan> {
 
 fn load(parts: &Parts, inputs: &Inputs<'_>) -> Result<Bundle> {
     let bundle = Bundle::load(parts, inputs.now);
-    bundle.map_err(|error| error.during("the trust bundle is not usable"))
+    bundle.map_err(|error| error.during("failed to load the trust bundle"))
 }
 
-fn authority(
+fn decide_ca(
     observed: &Observed,
     stored: Option<Parts>,
     state: Option<State>,
     inputs: &Inputs<'_>,
-) -> Result<Authority> {
+) -> Result<CaDecision> {
     let Some(cluster) = &observed.cluster else {
         let (parts, origin) = match (stored, inputs.in_use) {
             (Some(parts), _) => (parts, Origin::Store),
@@ -142,26 +150,26 @@ fn authority(
         };
         return Ok((parts, None, Vec::new(), origin));
     };
-    // A tool that writes the Secret as a whole takes away what is remembered there; then what this
-    // process remembers counts.
-    let state = state.or_else(|| inputs.in_use.map(Ca::memory));
+    // A tool that replaces the whole Secret also deletes the rotation state. In that case, fall
+    // back to the state in memory.
+    let state = state.or_else(|| inputs.in_use.map(Ca::remembered_state));
     let Some(parts) = stored else {
         let remembered = state.as_ref().and_then(|state| state.kept.clone());
         return match remembered {
             Some(parts) => Ok((parts, state, vec![BundleEvent::emptied()], Origin::Memory)),
-            None => first(cluster, state, inputs),
+            None => initialize_ca(cluster, state, inputs),
         };
     };
     let loaded = load(&parts, inputs);
-    let ended = loaded.as_ref().is_err_and(Error::is_expired);
-    if !ended {
+    let expired = loaded.as_ref().is_err_and(Error::is_expired);
+    if !expired {
         loaded?;
     }
     let mut rotation = Rotation::new(parts.clone(), state.clone(), &cluster.request, inputs)?;
     let published = cluster.config_map.get(&inputs.config.names.anchors);
     let published = published.map_or("", String::as_str);
-    let changed = !ended && rotation.reconcile(published)?;
-    let rotates = inputs.rotates || rotation.is_late();
+    let changed = !expired && rotation.reconcile(published)?;
+    let rotates = inputs.rotates || rotation.is_overdue();
     if rotates {
         rotation.advance()?;
     }
@@ -172,20 +180,21 @@ fn authority(
     Ok((parts, Some(state), events, Origin::Store))
 }
 
-/// An authority where there was none, with its successor.
-fn first(
+/// Generates the first CA for an empty Secret. If automatic rotation is enabled, also generates the
+/// CA that will replace the first CA.
+fn initialize_ca(
     cluster: &ObservedCluster,
     state: Option<State>,
     inputs: &Inputs<'_>,
-) -> Result<Authority> {
+) -> Result<CaDecision> {
     let published = cluster.config_map.get(&inputs.config.names.anchors);
-    let tells_of_a_root = |text: &String| pem::certificates(text.as_bytes()).is_ok();
-    if !cluster.request.forget && published.is_some_and(tells_of_a_root) {
+    let has_certificate = |text: &String| pem::certificates(text.as_bytes()).is_ok();
+    if !cluster.request.forget && published.is_some_and(has_certificate) {
         return Err(Error::LostSecret);
     }
     let mut rotation = Rotation::new(inputs.generate()?, state, &cluster.request, inputs)?;
     rotation.advance()?;
-    // To begin is nothing to tell.
+    // The initial setup publishes no Events.
     let (parts, state, _) = rotation.finish();
     Ok((parts, Some(state), Vec::new(), Origin::New))
 }

@@ -1,4 +1,4 @@
-//! What the parts of an authority are called where they are stored.
+//! The file paths or Secret keys under which the parts of the CA are stored.
 
 use std::collections::BTreeMap;
 
@@ -6,41 +6,42 @@ use zeroize::Zeroizing;
 
 use crate::{Error, Result, bundle::Parts};
 
-/// The keys under which Kubernetes itself, and cert-manager, keep a certificate and its key.
+/// Secret keys under which Kubernetes and cert-manager store a certificate and its private key.
 const TLS_CHAIN: &str = "tls.crt";
 const TLS_KEY: &str = "tls.key";
 
-/// The texts of a store by their names: keys of a Secret, or files.
-pub type Texts = BTreeMap<String, Zeroizing<Vec<u8>>>;
+/// The contents of a store, indexed by Secret key or file path.
+pub type Entries = BTreeMap<String, Zeroizing<Vec<u8>>>;
 
-/// Texts to write, in this order.
+/// Entries to write to a store, in order.
 pub type Writes = Vec<(String, Zeroizing<Vec<u8>>)>;
 
-/// What the parts are called where they are stored.
+/// The file paths or Secret keys under which the parts of the CA are stored.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[expect(missing_docs, reason = "the names say it")]
+#[expect(missing_docs, reason = "the field names are self-explanatory")]
 pub struct Names {
     pub anchors: String,
     pub issuer_chain: String,
     pub issuer_key: String,
-    /// Signing key of tokens.
+    /// Name of the entry that holds the JWT signing key.
     pub jwt_key: String,
-    /// Key set of tokens.
+    /// Name of the entry that holds the JWKS.
     pub key_set: String,
 }
 
 // === impl Names ===
 
 impl Names {
-    /// All of them.
+    /// Returns the names of all five entries.
     pub fn all(&self) -> [&String; 5] {
         let (chain, key) = (&self.issuer_chain, &self.issuer_key);
         [&self.anchors, chain, key, &self.jwt_key, &self.key_set]
     }
 
-    /// The names to use for a store: where something is under both names of a
-    /// `kubernetes.io/tls` Secret, nobody but a manager of certificates put it there.
-    pub(super) fn or_tls(&self, store: &Texts) -> Self {
+    /// Returns the entry names to use for `store`. If the store has both `tls.crt` and `tls.key`,
+    /// these names replace the configured names of the issuer's chain and key. Such a store is a
+    /// `kubernetes.io/tls` Secret from a certificate manager.
+    pub(super) fn or_tls(&self, store: &Entries) -> Self {
         let mut names = self.clone();
         let is_filled = |name| store.get(name).is_some_and(|text| !text.is_empty());
         if is_filled(TLS_CHAIN) && is_filled(TLS_KEY) {
@@ -50,11 +51,12 @@ impl Names {
         names
     }
 
-    /// The bundle in a store; an empty text counts as missing.
-    pub(super) fn parts(&self, store: &Texts) -> Result<Option<Parts>> {
+    /// Returns the trust bundle in `store`, or `None` if all its parts are missing. An empty entry
+    /// counts as missing.
+    pub(super) fn parts(&self, store: &Entries) -> Result<Option<Parts>> {
         let names = [&self.anchors, &self.issuer_chain, &self.issuer_key];
-        let texts = names.map(|name| store.get(name).filter(|text| !text.is_empty()));
-        match texts {
+        let entries = names.map(|name| store.get(name).filter(|text| !text.is_empty()));
+        match entries {
             [Some(anchors), Some(issuer_chain), Some(issuer_key)] => Ok(Some(Parts {
                 anchors: anchors.to_vec(),
                 issuer_chain: issuer_chain.to_vec(),
@@ -62,8 +64,8 @@ impl Names {
             })),
             [None, None, None] => Ok(None),
             _ => {
-                let texts = names.into_iter().zip(texts);
-                let missing = texts.filter(|(_, text)| text.is_none());
+                let entries = names.into_iter().zip(entries);
+                let missing = entries.filter(|(_, text)| text.is_none());
                 let missing: Vec<_> = missing.map(|(name, _)| name.as_str()).collect();
                 Err(Error::Incomplete(missing.join(" and ")))
             }

@@ -1,12 +1,12 @@
-//! What to do about the two texts that tokens are made from.
+//! Reconciles the JWT signing key and the JWKS with the store.
 
-use super::{Inputs, Names, Texts, Writes};
+use super::{Entries, Inputs, Names, Writes};
 use crate::{Error, Result, jwt};
 
-/// What signs tokens, and the texts that the store lacks. Where none are made, what the store
-/// holds is checked all the same.
+/// Returns the JWT signer and the entries that must be added to the store. If JWT SVIDs are
+/// disabled, any stored signing key and JWKS are still validated.
 pub(super) fn decide(
-    store: &Texts,
+    store: &Entries,
     names: &Names,
     inputs: &Inputs<'_>,
 ) -> Result<(Option<jwt::Signer>, Writes)> {
@@ -31,7 +31,7 @@ pub(super) fn decide(
         (None, None, Some(signer)) => signer.parts.clone(),
         (None, None, None) => jwt::generate(options, inputs.random)?,
     };
-    // A key that somebody put there is not touched, not even to write it again.
+    // Never rewrite an existing signing key, not even with the same contents.
     let new_key = key
         .is_none()
         .then(|| (names.jwt_key.clone(), parts.key.clone()));

@@ -1,4 +1,5 @@
-//! A bundle as certificates: roots, and a chain that leads from the issuer to each of them.
+//! A parsed trust bundle with a cross-signed issuer chain. Through the cross-signatures, the chain
+//! can be verified with any of several root certificates (roots).
 //!
 //! ```text
 //!  chain:   issuer 3 <- cross 3 <- issuer 2 <- cross 2 <- issuer 1
@@ -6,11 +7,13 @@
 //!  signed by root 3                root 2                 root 1
 //! ```
 //!
-//! A long-lived root comes before the short-lived ones, whatever came first: each link of the path
-//! to a root then lives as long as that root.
+//! In the chain, long-lived roots come before short-lived roots, regardless of creation order. This
+//! ensures that the certificates on the path to a root stay valid at least as long as that root.
 //!
-//! `cross 3` says with the key of `issuer 2` what `root 3` says of itself. Whoever knows any one
-//! of the roots accepts what issuer 3 signs, as long as that root lives.
+//! `cross 3` has the subject and public key of `root 3`, but is signed by `issuer 2`. A peer that
+//! trusts any one of the roots accepts certificates from `issuer 3` until that root expires.
+//!
+//! An earlier CA that cross-signs a later root is called a bridge.
 
 use std::cmp::Reverse;
 
@@ -25,24 +28,27 @@ use crate::x509::extension::{self, KeyUsage};
 use crate::x509::template::{self, Template};
 use crate::{Result, bundle::Parts, ca::Inputs, generate, key::PrivateKey, pem};
 
-/// Peers limit the size of a handshake; the oldest roots are given up first.
-const MAX_CHAIN: usize = 16;
-/// What a rotation adds to the chain: an issuer, and what the one before says of its root.
-const ADDED: usize = 2;
+/// Maximum number of certificates in the issuer chain, because peers limit the size of a TLS
+/// handshake. The oldest roots are dropped first.
+const MAX_CHAIN_LEN: usize = 16;
+/// Number of certificates that a rotation adds to the chain: the new issuer, and the new root
+/// cross-signed by the previous issuer.
+const CERTS_PER_ROTATION: usize = 2;
 
 type Certificate = CertificateDer<'static>;
 
-/// A bundle as certificates.
+/// A trust bundle with its roots and issuer chain decoded from PEM.
 #[derive(Clone)]
 pub(super) struct CrossSignedBundle {
     pub(super) anchors: Vec<Certificate>,
-    /// Issuer first, each signed by the next, without a root.
+    /// The issuer chain without a root, starting with the issuer. Each certificate is signed by the
+    /// next one.
     pub(super) chain: Vec<Certificate>,
     key: Zeroizing<Vec<u8>>,
 }
 
-/// When a certificate ends, if it is one.
-pub(super) fn end(certificate: &Certificate) -> Option<Timestamp> {
+/// Returns the expiry time of `certificate`, or `None` if it cannot be parsed.
+pub(super) fn expires_at(certificate: &Certificate) -> Option<Timestamp> {
     chain::parse(certificate).map(|certificate| chain::not_after(&certificate))
 }
 
@@ -62,14 +68,15 @@ impl CrossSignedBundle {
         })
     }
 
-    /// As texts. What did not change stays as it was written, comments and all.
+    /// Encodes the bundle as PEM. If a part is the same as in `before`, its original bytes are
+    /// kept, including comments.
     pub(super) fn write(&self, before: &Parts) -> Parts {
-        let text = |now: &[_], then: Option<&Vec<_>>, text: &Vec<u8>| match then {
-            Some(then) if then == now => text.clone(),
-            _ => pem::encode_certificates(now).into_bytes(),
+        let text = |current: &[_], previous: Option<&Vec<_>>, text: &Vec<u8>| match previous {
+            Some(previous) if previous == current => text.clone(),
+            _ => pem::encode_certificates(current).into_bytes(),
         };
-        let then = Self::read(before).ok();
-        let (anchors, chain) = then.map(|then| (then.anchors, then.chain)).unzip();
+        let previous = Self::read(before).ok();
+        let (anchors, chain) = previous.map(|old| (old.anchors, old.chain)).unzip();
         Parts {
             anchors: text(&self.anchors, anchors.as_ref(), &before.anchors),
             issuer_chain: text(&self.chain, chain.as_ref(), &before.issuer_chain),
@@ -81,23 +88,25 @@ impl CrossSignedBundle {
         self.chain.first().and_then(chain::parse)
     }
 
-    pub(super) fn is_self_made(&self) -> bool {
+    pub(super) fn is_sentry_generated(&self) -> bool {
         let issuer = self.issuer();
-        issuer.is_some_and(|issuer| generate::is_self_made(&issuer))
+        issuer.is_some_and(|issuer| generate::is_sentry_generated(&issuer))
     }
 
-    /// For each root how many certificates of the chain lead to it, if it is reached.
+    /// Returns the root certificates that can verify the chain. Each root is paired with the number
+    /// of chain certificates on the path to that root.
     fn reached(&self, now: Timestamp) -> Vec<(&Certificate, usize)> {
         let chain: Vec<_> = self.chain.iter().filter_map(chain::parse).collect();
         let reached = |root| Some((root, chain::reach(&chain, &chain::parse(root)?, now)?));
         self.anchors.iter().filter_map(reached).collect()
     }
 
-    /// The root nearest to the issuer, with the length of the chain to it. Of several that are
-    /// equally near, as with a root that was made again with the same key, the longest-lived.
+    /// Returns the root certificate with the shortest path from the issuer, and the number of chain
+    /// certificates on that path. In a tie, the root that expires last is chosen. A tie occurs, for
+    /// example, if a root was reissued with the same key.
     pub(super) fn active(&self, now: Timestamp) -> Option<(&Certificate, usize)> {
         let reached = self.reached(now).into_iter();
-        reached.min_by_key(|(root, length)| (*length, Reverse(end(root))))
+        reached.min_by_key(|(root, length)| (*length, Reverse(expires_at(root))))
     }
 
     fn leads_to(&self, root: &Certificate, now: Timestamp) -> bool {
@@ -105,8 +114,9 @@ impl CrossSignedBundle {
         reached.any(|(reached, _)| reached == root)
     }
 
-    /// Whether a sidecar that knows these roots would be cut off without this one: of those
-    /// that the chain leads to, it knows none that came later.
+    /// Returns true if a sidecar still needs the certificate `root`. `known` holds the root
+    /// certificates that the sidecar trusts. The sidecar needs only the trusted root with the
+    /// shortest path from the issuer.
     pub(super) fn is_needed_by(
         &self,
         known: &KnownRoots,
@@ -119,20 +129,24 @@ impl CrossSignedBundle {
         newest.is_some_and(|(newest, _)| *newest == root)
     }
 
-    /// Whether the chain is too long for another rotation to keep all of it.
+    /// Returns true if another rotation would make the chain longer than [`MAX_CHAIN_LEN`].
     pub(super) fn is_full(&self) -> bool {
-        self.chain.len() + ADDED > MAX_CHAIN
+        self.chain.len() + CERTS_PER_ROTATION > MAX_CHAIN_LEN
     }
 
-    /// Whether a sidecar that knows these roots is reached after another rotation, if it is now.
+    /// Returns true if one of the `known` root certificates could still verify the chain after
+    /// another rotation. Also returns true if none of these roots can verify the current chain.
     pub(super) fn can_still_lead_to(&self, known: &KnownRoots, now: Timestamp) -> bool {
         let mut reached = self.reached(now);
         reached.retain(|(root, _)| known.contains(&Fingerprint::of(root)));
-        let nearest = reached.iter().map(|(_, length)| length + ADDED).min();
-        nearest.is_none_or(|length| length <= MAX_CHAIN)
+        let nearest = reached
+            .iter()
+            .map(|(_, length)| length + CERTS_PER_ROTATION)
+            .min();
+        nearest.is_none_or(|length| length <= MAX_CHAIN_LEN)
     }
 
-    /// Adds roots that are not there yet behind its own.
+    /// Appends `roots` to the trust anchors, skipping duplicates.
     pub(super) fn keep_roots(&mut self, roots: &[Certificate]) {
         for root in roots {
             if !self.anchors.contains(root) {
@@ -141,16 +155,20 @@ impl CrossSignedBundle {
         }
     }
 
-    /// Puts the root behind the first one: tools look at that.
+    /// Inserts `root` as the second trust anchor. The active root certificate stays in first
+    /// position, because tools inspect the first trust anchor.
     pub(super) fn announce(&mut self, root: &Certificate) {
         if !self.anchors.contains(root) {
             self.anchors.insert(self.anchors.len().min(1), root.clone());
         }
     }
 
-    /// Takes over from `old`: keeps its roots, and leads on to them and to those of earlier
-    /// authorities, by certificates of its own root that their issuers sign. Says whether those
-    /// who know only the old root follow; nobody can if that has ended.
+    /// Makes this bundle the successor of `old`. Copies the root certificates of `old` into this
+    /// bundle. Also extends the chain with cross-signed certificates, so that the roots of `old`
+    /// and of the `earlier` CAs can verify it.
+    ///
+    /// Returns true if the new issuer can be verified with the old root alone. Also returns true if
+    /// the old root has already expired.
     pub(super) fn succeed(
         &mut self,
         old: &Self,
@@ -163,10 +181,10 @@ impl CrossSignedBundle {
         };
         let root = root.clone();
         self.chain.truncate(length);
-        let bridges = old.own(now).into_iter().chain(earlier);
+        let bridges = old.without_bridges(now).into_iter().chain(earlier);
         let mut best = self.bridged(&root, bridges, inputs)?;
         best.anchors.clone_from(&old.anchors);
-        // What there was may lead to roots whose issuers nobody remembers.
+        // The old chain may lead to roots whose issuer keys are no longer stored.
         let mut appended = self.clone();
         appended.chain.extend(old.tail_for(&root, inputs)?);
         appended.anchors.clone_from(&old.anchors);
@@ -174,18 +192,19 @@ impl CrossSignedBundle {
             best = appended;
         }
         let target = old.active(now).map(|(target, _)| target);
-        let follows = target.is_none_or(|target| best.leads_to(target, now));
+        let is_cross_signed = target.is_none_or(|target| best.leads_to(target, now));
         if !best.reached(now).is_empty() {
             self.chain = best.chain;
         }
         self.keep_roots(&old.anchors);
         self.anchors.retain(|other| *other != root);
         self.anchors.insert(0, root);
-        Ok(follows)
+        Ok(is_cross_signed)
     }
 
-    /// The authority alone: its root, and the chain to that.
-    pub(super) fn own(&self, now: Timestamp) -> Option<Self> {
+    /// Returns a copy of this CA without cross-signed certificates. The copy has only the active
+    /// root certificate and the chain up to that root.
+    pub(super) fn without_bridges(&self, now: Timestamp) -> Option<Self> {
         let (root, length) = self.active(now)?;
         Some(Self {
             anchors: vec![root.clone()],
@@ -194,8 +213,12 @@ impl CrossSignedBundle {
         })
     }
 
-    /// The chain to the own root, led on to each of the others. Those that live longest come
-    /// first: so what leads to a root lasts as long as that root itself.
+    /// Returns a copy of this bundle with an extended chain. The added certificates lead from
+    /// `root` to the root certificate of each bridge. A bridge is an earlier CA that cross-signs a
+    /// later root.
+    ///
+    /// The bridges are ordered by expiry, latest first. This ensures that the path to a root stays
+    /// valid at least as long as that root.
     fn bridged(
         &self,
         root: &Certificate,
@@ -203,23 +226,23 @@ impl CrossSignedBundle {
         inputs: &Inputs<'_>,
     ) -> Result<Self> {
         let now = inputs.now;
-        let bridges = bridges.filter(|bridge| bridge.ends(now).is_some());
+        let bridges = bridges.filter(|bridge| bridge.path_not_after(now).is_some());
         let mut bridges: Vec<_> = bridges.collect();
-        bridges.sort_by_key(|bridge| Reverse(bridge.ends(now)));
+        bridges.sort_by_key(|bridge| Reverse(bridge.path_not_after(now)));
         let mut built = self.clone();
         built.anchors = vec![root.clone()];
         for bridge in bridges {
             let [Some(from), Some(to)] = [built.anchors.last(), bridge.anchors.first()] else {
                 continue;
             };
-            let Some(cross) = bridge.cross(from, inputs)? else {
+            let Some(cross_cert) = bridge.cross_sign(from, inputs)? else {
                 continue;
             };
             let mut longer = built.clone();
-            longer.chain.push(cross);
+            longer.chain.push(cross_cert);
             longer.chain.extend(bridge.chain.iter().cloned());
             longer.anchors.push(to.clone());
-            let is_new = !built.anchors.contains(to) && longer.chain.len() <= MAX_CHAIN;
+            let is_new = !built.anchors.contains(to) && longer.chain.len() <= MAX_CHAIN_LEN;
             if is_new && longer.leads_to(to, now) {
                 built = longer;
             }
@@ -227,39 +250,43 @@ impl CrossSignedBundle {
         Ok(built)
     }
 
-    /// When the path from the issuer to the nearest root ends; `None` if it has.
-    fn ends(&self, now: Timestamp) -> Option<Timestamp> {
+    /// Returns the expiry time of the path from the issuer to the closest root, or `None` if no
+    /// path is valid at `now`.
+    fn path_not_after(&self, now: Timestamp) -> Option<Timestamp> {
         let (root, length) = self.active(now)?;
         let path = self.chain.iter().take(length).chain([root]);
-        path.filter_map(end).min()
+        path.filter_map(expires_at).min()
     }
 
-    /// What leads on from a successor's root.
+    /// Returns the certificates to append to the chain of a successor CA. `root` is the successor's
+    /// root certificate. The returned certificates link `root` to the root certificates of this
+    /// bundle.
     fn tail_for(&self, root: &Certificate, inputs: &Inputs<'_>) -> Result<Vec<Certificate>> {
         match self.active(inputs.now) {
-            // The same root goes on, and so does what led on from it.
+            // The root is unchanged, so the certificates that followed it in the chain still apply.
             Some((active, length)) if active == root => {
                 Ok(self.chain.iter().skip(length).cloned().collect())
             }
             _ => {
-                let cross = self.cross(root, inputs)?;
+                let cross_cert = self.cross_sign(root, inputs)?;
                 let chain = self.chain.iter().cloned();
-                Ok(cross.into_iter().chain(chain).collect())
+                Ok(cross_cert.into_iter().chain(chain).collect())
             }
         }
     }
 
-    /// What the root says of itself, said by the issuer.
-    fn cross(&self, root: &Certificate, inputs: &Inputs<'_>) -> Result<Option<Certificate>> {
+    /// Cross-signs `root`. Returns a certificate that has the subject and public key of `root`, but
+    /// is signed by this bundle's issuer.
+    fn cross_sign(&self, root: &Certificate, inputs: &Inputs<'_>) -> Result<Option<Certificate>> {
         let (Some(root), Some(issuer)) = (chain::parse(root), self.issuer()) else {
             return Ok(None);
         };
         let mut extensions = vec![
             extension::key_usage(&[KeyUsage::DigitalSignature, KeyUsage::KeyCertSign]),
-            extension::authority(),
+            extension::ca_constraints(),
         ];
-        let (own, signer) = (chain::subject_key_id(&root), chain::subject_key_id(&issuer));
-        extensions.extend(own.as_deref().map(extension::subject_key_id));
+        let (root_key_id, signer) = (chain::subject_key_id(&root), chain::subject_key_id(&issuer));
+        extensions.extend(root_key_id.as_deref().map(extension::subject_key_id));
         extensions.extend(signer.as_deref().map(extension::authority_key_id));
         let skew = inputs.config.profile.skew.as_nanos();
         let template = Template {
@@ -274,10 +301,11 @@ impl CrossSignedBundle {
         template.sign(&PrivateKey::from_pem(&self.key)?).map(Some)
     }
 
-    /// Cuts off the end of the chain that leads to no root any longer.
-    pub(super) fn cut(&mut self, now: Timestamp) {
+    /// Removes trailing certificates from the chain if they are no longer on the path to any root
+    /// certificate.
+    pub(super) fn trim_chain(&mut self, now: Timestamp) {
         let lengths = self.reached(now).into_iter().map(|(_, length)| length);
-        if let Some(needed) = lengths.filter(|length| *length <= MAX_CHAIN).max() {
+        if let Some(needed) = lengths.filter(|length| *length <= MAX_CHAIN_LEN).max() {
             self.chain.truncate(needed);
         }
     }

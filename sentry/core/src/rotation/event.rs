@@ -1,4 +1,4 @@
-//! What happened to the bundle, for people.
+//! Events that report changes to the trust bundle.
 
 use std::fmt::Display;
 
@@ -8,22 +8,23 @@ use trilby_diagnostics::Reason;
 
 use super::{Fingerprint, STATE_KEY};
 
-/// What happened to the bundle: an Event, and a line of the log.
+/// A change to the trust bundle, which is reported as a Kubernetes Event and in the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BundleEvent {
-    /// In one word.
+    /// Machine-readable reason of the Event, such as `RootActivated`.
     pub reason: &'static str,
-    /// In a sentence.
+    /// Human-readable message of the Event.
     pub note: String,
-    /// Whether somebody should look at it.
+    /// True for a Warning Event, false for a Normal Event.
     pub is_warning: bool,
 }
 
 type Root = CertificateDer<'static>;
 
-/// For those who can't verify the present issuer.
-const UNREACHED: &str = "; sidecars that trust only older root certificates can't verify its \
-                         certificates: restart their pods";
+/// Text that is appended to an Event message if the new issuer cannot be verified with older root
+/// certificates.
+const RESTART_HINT: &str = "; restart pods whose sidecars trust only older root certificates, because they cannot verify \
+     certificates from the new CA";
 
 // === impl BundleEvent ===
 
@@ -37,29 +38,36 @@ impl BundleEvent {
         }
     }
 
-    /// It does not sign yet.
+    /// Reports that sentry published the root certificate of the next CA. That CA does not sign
+    /// certificates yet.
     pub(super) fn published(root: &Root) -> Self {
         let root = Fingerprint::of(root);
-        let note = format!("root certificate {root} was published; it signs after a rotation");
+        let note = format!(
+            "published root certificate {root}, which becomes active at the next CA rotation"
+        );
         Self::new("RootPublished", false, note)
     }
 
-    /// `follow`: whether sidecars that know only earlier roots verify what it signs.
-    pub(super) fn activated(root: &Root, follow: bool) -> Self {
-        Self::replaced("RootActivated", "the CA was rotated to", root, follow)
+    /// Reports that sentry rotated the CA. `cross_signed` is true if the earlier root certificates
+    /// are enough to verify the new issuer.
+    pub(super) fn activated(root: &Root, cross_signed: bool) -> Self {
+        Self::replaced("RootActivated", "the CA was rotated to", root, cross_signed)
     }
 
-    /// As [`Self::activated`], of an authority that sentry did not choose.
-    pub(super) fn adopted(root: &Root, follow: bool) -> Self {
-        let note = "the CA was replaced from outside sentry by";
-        Self::replaced("RootAdopted", note, root, follow)
+    /// Reports that a user or tool replaced the CA. See [`Self::activated`] for `cross_signed`.
+    pub(super) fn adopted(root: &Root, cross_signed: bool) -> Self {
+        let note = "the CA was replaced outside sentry and now uses";
+        Self::replaced("RootAdopted", note, root, cross_signed)
     }
 
-    fn replaced(reason: &'static str, note: &str, root: &Root, follow: bool) -> Self {
-        let (root, rest) = (Fingerprint::of(root), if follow { "" } else { UNREACHED });
+    fn replaced(reason: &'static str, note: &str, root: &Root, cross_signed: bool) -> Self {
+        let (root, rest) = (
+            Fingerprint::of(root),
+            if cross_signed { "" } else { RESTART_HINT },
+        );
         Self::new(
             reason,
-            !follow,
+            !cross_signed,
             format!("{note} root certificate {root}{rest}"),
         )
     }
@@ -76,50 +84,53 @@ impl BundleEvent {
     }
 
     pub(super) fn completed() -> Self {
-        let note = "root certificates that running sidecars need were missing and were added \
-                    again; to remove them, annotate Secret dapr-trust-bundle with \
-                    trilby.dev/forget-roots=true";
+        let note = "restored missing root certificates that running sidecars need; to remove them \
+             permanently, annotate Secret dapr-trust-bundle with trilby.dev/forget-roots=true";
         Self::new("TrustBundleCompleted", true, note)
     }
 
     pub(super) fn kept_current() -> Self {
-        let note = "a CA that had been rotated out was put back, probably by a Helm release with \
-                    old values; the current CA was restored";
+        let note = "the current CA was overwritten with an earlier, rotated CA, probably by a Helm \
+             release with old values; restored the current CA";
         Self::new("TrustBundleRestored", true, note)
     }
 
     pub(crate) fn emptied() -> Self {
-        let note = "Secret dapr-trust-bundle was emptied; its contents were restored, because \
-                    running sidecars trust them";
+        let note = "Secret dapr-trust-bundle was emptied; restored its contents, because running \
+             sidecars still trust this CA";
         Self::new("TrustBundleRestored", true, note)
     }
 
-    pub(super) fn refused() -> Self {
-        let note = "trilby.dev/rotate was ignored: this CA was not made by sentry; to replace it, \
-                    put a new one into Secret dapr-trust-bundle";
+    pub(super) fn rotation_rejected() -> Self {
+        let note = "ignored trilby.dev/rotate because sentry did not generate this CA; to replace the \
+             CA, store a new one in Secret dapr-trust-bundle";
         Self::new("RotationRejected", true, note)
     }
 
     pub(super) fn postponed() -> Self {
-        let note = "trilby.dev/rotate was ignored: sidecars that run since many rotations ago would be cut \
-                    off; restart their pods, then ask again";
+        let note = "ignored trilby.dev/rotate because sidecars that started many rotations ago could not \
+             verify the new CA; restart their pods, then request the rotation again";
         Self::new("RotationRejected", true, note)
     }
 
     pub(crate) fn repaired<'a>(names: impl Iterator<Item = &'a String>) -> Self {
         let names = names.cloned().collect::<Vec<_>>().join(" and ");
-        let note = format!("{names} differed from Secret dapr-trust-bundle and was overwritten");
+        let note = format!(
+            "overwrote {names} in ConfigMap dapr-trust-bundle, which differed from Secret \
+             dapr-trust-bundle"
+        );
         Self::new("TrustBundleRepaired", true, note)
     }
 
     pub(crate) fn state_lost() -> Self {
-        let note = format!("{STATE_KEY} of Secret dapr-trust-bundle was unreadable and replaced");
+        let note = format!("replaced unreadable {STATE_KEY} in Secret dapr-trust-bundle");
         Self::new("RotationStateLost", true, note)
     }
 
     pub(crate) fn expires(end: Timestamp) -> Self {
         let note = format!(
-            "the CA expires at {end} and is not rotated: put a new one into Secret dapr-trust-bundle"
+            "the CA expires at {end} and is not rotated automatically; store a new CA in Secret \
+             dapr-trust-bundle"
         );
         Self::new(Reason::CaExpiring.name(), true, note)
     }

@@ -1,4 +1,4 @@
-//! The roots that a running sidecar knows, and how long they will do.
+//! The root certificates that a running sidecar trusts, and how soon they expire.
 
 use std::fmt;
 
@@ -11,39 +11,40 @@ use crate::{pem, x509::chain};
 
 const DAY: i64 = 24 * 3600;
 
-/// SHA-256 of a certificate, in hexadecimal digits.
+/// The hex-encoded SHA-256 hash of a certificate.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Fingerprint(String);
 
-/// The roots that a sidecar was started with. It never learns of others.
+/// The root certificates that a sidecar was started with. A running sidecar never receives new
+/// roots.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KnownRoots(Vec<Root>);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Root {
     fingerprint: Fingerprint,
-    begins: Timestamp,
-    ends: Timestamp,
+    not_before: Timestamp,
+    not_after: Timestamp,
 }
 
-/// How near the end of a certificate is.
+/// How close a certificate is to expiry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ExpiryStage {
-    /// Within 60 days.
+    /// The certificate expires within 60 days.
     Days60,
-    /// Within 30 days.
+    /// The certificate expires within 30 days.
     Days30,
-    /// Within 7 days.
+    /// The certificate expires within 7 days.
     Days7,
-    /// Over: no peer is verified any longer.
-    Ended,
+    /// The certificate has expired and can no longer be used to verify peers.
+    Expired,
 }
 
 // === impl Fingerprint ===
 
 impl Fingerprint {
-    /// Of a certificate.
+    /// Computes the fingerprint of `certificate`.
     pub fn of(certificate: &CertificateDer<'_>) -> Self {
         let hash = digest(&SHA256, certificate);
         let digits = |text: String, byte: &u8| text + &format!("{byte:02x}");
@@ -51,7 +52,7 @@ impl Fingerprint {
     }
 }
 
-/// Its first digits: enough to tell the roots of one cluster apart.
+/// Shows the first 16 hex digits, which is enough to distinguish the roots of one cluster.
 impl fmt::Display for Fingerprint {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(self.0.get(..16).unwrap_or(&self.0))
@@ -61,28 +62,31 @@ impl fmt::Display for Fingerprint {
 // === impl ExpiryStage ===
 
 impl ExpiryStage {
-    /// All of them, the farthest first.
-    pub const ALL: [Self; 4] = [Self::Days60, Self::Days30, Self::Days7, Self::Ended];
+    /// All expiry stages, from least to most urgent.
+    pub const ALL: [Self; 4] = [Self::Days60, Self::Days30, Self::Days7, Self::Expired];
 
-    /// The name in conditions and metrics.
+    /// Returns the name of the stage as used in pod conditions and metric labels.
     pub fn name(self) -> &'static str {
         match self {
             Self::Days60 => "Within60Days",
             Self::Days30 => "Within30Days",
             Self::Days7 => "Within7Days",
-            Self::Ended => "Expired",
+            Self::Expired => "Expired",
         }
     }
 
-    /// How near the end of something with this life is, once it is near. Of a life shorter than
-    /// a year, a day counts a 365th part of it: a root of thirty minutes is not near its end from
-    /// the start.
-    pub fn of(begins: Timestamp, ends: Timestamp, now: Timestamp) -> Option<Self> {
-        let day = (ends.duration_since(begins).as_secs() / 365).min(DAY);
-        let left = ends.duration_since(now);
-        let within = |days: i64| left <= SignedDuration::from_secs(days * day);
+    /// Returns the expiry stage of a certificate with this validity period, or `None` if the
+    /// certificate does not expire soon.
+    ///
+    /// If the certificate's lifetime is under a year, the thresholds are scaled down. One day of a
+    /// threshold then equals 1/365 of the lifetime. Without this scaling, a new root certificate
+    /// with a 30-minute lifetime would immediately be reported as expiring.
+    pub fn of(not_before: Timestamp, not_after: Timestamp, now: Timestamp) -> Option<Self> {
+        let day = (not_after.duration_since(not_before).as_secs() / 365).min(DAY);
+        let remaining = not_after.duration_since(now);
+        let within = |days: i64| remaining <= SignedDuration::from_secs(days * day);
         match () {
-            () if ends <= now => Some(Self::Ended),
+            () if not_after <= now => Some(Self::Expired),
             () if within(7) => Some(Self::Days7),
             () if within(30) => Some(Self::Days30),
             () if within(60) => Some(Self::Days60),
@@ -94,15 +98,16 @@ impl ExpiryStage {
 // === impl KnownRoots ===
 
 impl KnownRoots {
-    /// Reads what a sidecar was given; what is no certificate it does not know.
+    /// Parses the PEM trust anchors of a sidecar. Invalid certificates are skipped, and malformed
+    /// PEM yields no roots.
     pub fn from_pem(text: &str) -> Self {
         let certificates = pem::certificates(text.as_bytes()).unwrap_or_default();
         let root = |der| {
             let root = chain::parse(der)?;
             Some(Root {
                 fingerprint: Fingerprint::of(der),
-                begins: chain::not_before(&root),
-                ends: chain::not_after(&root),
+                not_before: chain::not_before(&root),
+                not_after: chain::not_after(&root),
             })
         };
         Self(certificates.iter().filter_map(root).collect())
@@ -112,28 +117,30 @@ impl KnownRoots {
         self.0.iter().any(|root| root.fingerprint == *fingerprint)
     }
 
-    /// The longest-lived of them.
+    /// Returns the root that expires last.
     fn last(&self) -> Option<&Root> {
-        self.0.iter().max_by_key(|root| root.ends)
+        self.0.iter().max_by_key(|root| root.not_after)
     }
 
-    /// What calls each of them by name, when it begins, and when it ends.
+    /// Returns an iterator over the root certificates. Each item holds the fingerprint, the start
+    /// of validity and the expiry time.
     pub fn iter(&self) -> impl Iterator<Item = (&Fingerprint, Timestamp, Timestamp)> {
         let roots = self.0.iter();
-        roots.map(|root| (&root.fingerprint, root.begins, root.ends))
+        roots.map(|root| (&root.fingerprint, root.not_before, root.not_after))
     }
 
-    /// When the last of them ends; `None` if there is none.
-    pub fn end(&self) -> Option<Timestamp> {
-        self.last().map(|root| root.ends)
+    /// Returns the latest expiry time of any root, or `None` if there are no roots.
+    pub fn not_after(&self) -> Option<Timestamp> {
+        self.last().map(|root| root.not_after)
     }
 
-    /// What calls the longest-lived of them by name.
+    /// Returns the fingerprint of the root that expires last.
     pub fn last_fingerprint(&self) -> Option<&Fingerprint> {
         self.last().map(|root| &root.fingerprint)
     }
 
-    /// Those of them that are also in `bundle`: others lead nowhere any longer.
+    /// Returns the root certificates that are also in `bundle`. Roots that are missing from
+    /// `bundle` cannot verify any newly issued certificate.
     #[must_use]
     pub fn within(&self, bundle: &Self) -> Self {
         let mut shared = self.clone();
@@ -141,9 +148,10 @@ impl KnownRoots {
         shared
     }
 
-    /// How near the end of the last of them is, once it is near.
+    /// Returns the expiry stage of the root certificate that expires last, or `None` if that
+    /// certificate does not expire soon. If there are no root certificates, the stage is `Expired`.
     pub fn expiry(&self, now: Timestamp) -> Option<ExpiryStage> {
-        let of = |root: &Root| ExpiryStage::of(root.begins, root.ends, now);
-        self.last().map_or(Some(ExpiryStage::Ended), of)
+        let of = |root: &Root| ExpiryStage::of(root.not_before, root.not_after, now);
+        self.last().map_or(Some(ExpiryStage::Expired), of)
     }
 }

@@ -1,9 +1,10 @@
-//! Rotations that no sidecar notices: from the bundle as it is stored to the next one.
+//! CA rotation that does not disrupt running sidecars.
 //!
-//! A sidecar learns its roots once, when its pod is made, so the root that takes over next is
-//! made and published ahead. When it takes over, the issuer before it signs a certificate of it,
-//! which ends the chain handed out: sidecars that know older roots only follow that (see
-//! [`cross_signed`]). A root leaves when it has ended, or when nobody needs it.
+//! A sidecar receives its root certificates (roots) only once, when its pod is created. Sentry
+//! therefore generates and publishes the next root ahead of time. During a rotation, the previous
+//! issuer cross-signs the new root. Sentry appends the cross-signed certificate to the chain of
+//! each workload certificate. Sidecars that have only older roots can then still verify their peers
+//! (see [`cross_signed`]). A root is removed when it has expired or no sidecar needs it.
 
 mod cross_signed;
 mod event;

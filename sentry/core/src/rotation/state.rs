@@ -1,7 +1,8 @@
-//! What sentry remembers of rotations, beside the bundle and in the same Secret.
+//! The rotation state, which is persisted in the same Secret as the trust bundle.
 //!
-//! Under one key of its own: Dapr's sentry leaves keys alone that it does not know, and finds
-//! its own three as it wrote them. In the same object, so that one write changes both or none.
+//! The state has its own key in the Secret. After a rollback to Dapr, Dapr's sentry ignores this
+//! key and can still read the bundle's three keys. Because the bundle and the state share one
+//! Secret, a single write updates both atomically.
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -10,51 +11,54 @@ use zeroize::Zeroizing;
 use super::Fingerprint;
 use crate::bundle::Parts;
 
-/// Name of the key in the Secret.
+/// Key of the rotation state in the trust bundle Secret.
 pub const STATE_KEY: &str = "trilby-rotation.json";
 
-/// What sentry remembers of rotations.
+/// The persisted state of CA rotation.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct State {
-    /// The bundle as it was last written or found right: taken if the Secret loses it, and what
-    /// a new one succeeds.
+    /// A copy of the bundle that sentry last wrote or validated. If the Secret loses its bundle,
+    /// sentry restores this copy. If another CA replaces the bundle, sentry uses this copy to
+    /// cross-sign the new CA.
     pub kept: Option<Parts>,
-    /// The authority that takes over next; its root is published already.
+    /// The CA that becomes active at the next rotation. Its root is already published.
     pub next: Option<Next>,
-    /// When the present authority took over, if it took over from another.
+    /// Time at which the current CA replaced its predecessor, or `None` for the first CA.
     pub activated_at: Option<Timestamp>,
-    /// Authorities that were taken over from, the oldest first.
+    /// The CAs that have been replaced, oldest first.
     pub retired: Vec<Retired>,
-    /// The last request for a rotation that was obeyed.
+    /// The last value of the `trilby.dev/rotate` annotation that sentry handled.
     pub request: Option<String>,
 }
 
-/// The authority that takes over next.
+/// The CA that becomes active at the next rotation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Next {
-    /// One root, one issuer and its key.
+    /// Root certificate, issuer certificate and issuer key of the next CA.
     pub parts: Parts,
-    /// Since when sidecars get the root.
+    /// Time when this CA's root certificate was published. Sidecars that start after this time
+    /// receive that root certificate.
     pub published_at: Timestamp,
 }
 
-/// An authority that was taken over from.
+/// A CA that has been replaced and no longer signs workload certificates.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Retired {
-    /// Its root.
+    /// Fingerprint of the retired root certificate.
     pub root: Fingerprint,
-    /// Its issuer.
+    /// Fingerprint of the retired issuer certificate, if known.
     pub issuer: Option<Fingerprint>,
-    /// When it signed for the last time.
+    /// Time at which the CA stopped signing workload certificates.
     pub at: Timestamp,
-    /// Whether sentry had made the one that took over. Then the old one is never taken up again,
-    /// even if a tool that does not know of the rotation puts it back.
+    /// True if sentry itself replaced this CA in a rotation. If the flag is set, sentry does not
+    /// reactivate this CA when another tool writes the CA back to the Secret.
     pub rotated: bool,
-    /// Its issuer with its key, as long as its root is kept: each later authority has itself
-    /// certified by it again, since those in between may end sooner.
+    /// The retired CA, including its issuer key. The CA is stored for as long as its root
+    /// certificate is trusted. It cross-signs every later CA directly, because a path through the
+    /// CAs in between could expire too early.
     #[serde(default)]
     pub bridge: Option<Parts>,
 }
@@ -62,18 +66,18 @@ pub struct Retired {
 // === impl State ===
 
 impl State {
-    /// Reads what [`State::write`] wrote.
+    /// Parses the JSON produced by [`State::write`].
     ///
     /// # Errors
-    /// If it is something else.
+    /// Fails if `text` is not a valid rotation state.
     pub fn read(text: &[u8]) -> serde_json::Result<Self> {
         serde_json::from_slice(text)
     }
 
-    /// As text; it holds private keys.
+    /// Serializes the state as JSON. The result contains private keys.
     ///
     /// # Errors
-    /// None is known.
+    /// Returns the serializer's error. No state is known to cause one.
     pub fn write(&self) -> serde_json::Result<Zeroizing<Vec<u8>>> {
         serde_json::to_vec(self).map(Zeroizing::new)
     }

@@ -1,21 +1,23 @@
-//! A bundle on its way to the next, step by step.
+//! The steps of a CA rotation: publishing the next root, activating that root, and removing old
+//! roots.
 
 use jiff::{SignedDuration, Timestamp};
 use rustls_pki_types::CertificateDer;
 
-use super::cross_signed::{CrossSignedBundle, end};
+use super::cross_signed::{CrossSignedBundle, expires_at};
 use super::{BundleEvent, Fingerprint, KnownRoots, Next, Retired, State};
 use crate::bundle::{Bundle, Parts};
 use crate::ca::{Inputs, RotationRequest};
 use crate::{Result, pem, x509::chain};
 
-/// So long after the last signature all replicas of sentry have heard of it.
+/// Time allowed for all sentry replicas to notice a rotation and stop signing with the old CA.
 const PROPAGATION_DELAY: SignedDuration = SignedDuration::from_mins(5);
 
-/// More authorities than any chain can hold.
+/// Maximum number of retired CAs in the rotation state. The limit exceeds the number of CAs that
+/// fit into a certificate chain.
 const MAX_RETIRED: usize = 32;
 
-/// A bundle on its way to the next.
+/// One reconciliation pass, which updates the trust bundle and the rotation state.
 pub(crate) struct Rotation<'a> {
     before: Parts,
     bundle: CrossSignedBundle,
@@ -44,7 +46,7 @@ impl<'a> Rotation<'a> {
         })
     }
 
-    /// The bundle, what is remembered about it, and what to tell people.
+    /// Returns the updated bundle, the updated rotation state and the Events to publish.
     pub(crate) fn finish(mut self) -> (Parts, State, Vec<BundleEvent>) {
         let parts = self.bundle.write(&self.before);
         self.state.kept = Some(parts.as_text());
@@ -53,12 +55,12 @@ impl<'a> Rotation<'a> {
         (parts, self.state, self.events)
     }
 
-    /// Takes in what others made of the bundle, and says whether they did anything: an authority
-    /// that somebody put in place succeeds the one before it, and what a tool took out that
-    /// sidecars need is put back.
+    /// Handles external changes to the bundle, and returns true if there were any. A user-provided
+    /// CA becomes the successor of the previous CA. A removed root certificate is restored if
+    /// sidecars still need it.
     ///
-    /// `published` is the public copy of the roots: where nothing is remembered, it alone tells
-    /// what sidecars were given.
+    /// `published` is the copy of the roots in the `ConfigMap`. If there is no rotation state, this
+    /// copy is the only record of the roots that sidecars received.
     pub(crate) fn reconcile(&mut self, published: &str) -> Result<bool> {
         let Some(kept) = self.state.kept.clone() else {
             return Ok(!self.request.forget && self.keep_published(published));
@@ -73,7 +75,7 @@ impl<'a> Rotation<'a> {
             () if self.was_rotated_out() && Bundle::load(&kept, self.inputs.now).is_ok() => {
                 self.events.push(BundleEvent::kept_current());
                 self.bundle = old;
-                // Its texts are the ones to keep, to the byte.
+                // Restore the exact bytes of the last known bundle.
                 self.before = kept;
             }
             () => self.adopt(&old)?,
@@ -81,7 +83,7 @@ impl<'a> Rotation<'a> {
         Ok(true)
     }
 
-    /// Nothing before the present authority counts any longer.
+    /// Drops the next CA, all retired CAs and the cross-signed part of the chain.
     fn forget(&mut self) {
         self.state.next = None;
         self.state.retired.clear();
@@ -90,9 +92,12 @@ impl<'a> Rotation<'a> {
         }
     }
 
-    /// Keeps the roots that only the public copy still tells of, and says whether there are any.
-    /// Nothing certifies this authority to those who know them alone, for the keys are lost; but
-    /// what was signed under them goes on being accepted until it ends.
+    /// Restores root certificates that are in the `ConfigMap` but no longer in the bundle. Returns
+    /// true if any were restored.
+    ///
+    /// The issuer keys for these roots are lost, so they cannot cross-sign the current CA.
+    /// Restoring the roots still keeps existing certificates trusted until these certificates
+    /// expire.
     fn keep_published(&mut self, published: &str) -> bool {
         let now = self.inputs.now;
         let mut lost = pem::certificates(published.as_bytes()).unwrap_or_default();
@@ -107,19 +112,21 @@ impl<'a> Rotation<'a> {
             ..Retired::default()
         }));
         self.bundle.keep_roots(&lost);
-        let is_any = !lost.is_empty();
-        self.events.extend(is_any.then(BundleEvent::completed));
-        is_any
+        let restored = !lost.is_empty();
+        self.events.extend(restored.then(BundleEvent::completed));
+        restored
     }
 
-    /// The same authority, with less or more around it than there was.
+    /// Restores the unexpired root certificates and the cross-signed certificates from `old`. This
+    /// method is for bundle changes that keep the same issuer.
     fn complete(&mut self, old: &CrossSignedBundle) {
         let before = (self.bundle.anchors.len(), self.bundle.chain.len());
-        let is_over =
-            |root: &CertificateDer<'static>| end(root).is_some_and(|end| end < self.inputs.now);
+        let is_expired = |root: &CertificateDer<'static>| {
+            expires_at(root).is_some_and(|at| at < self.inputs.now)
+        };
         self.bundle.keep_roots(&old.anchors);
         let anchors = &mut self.bundle.anchors;
-        anchors.retain(|root| !(old.anchors.contains(root) && is_over(root)));
+        anchors.retain(|root| !(old.anchors.contains(root) && is_expired(root)));
         if old.chain.starts_with(&self.bundle.chain) {
             self.bundle.chain.clone_from(&old.chain);
         }
@@ -135,17 +142,18 @@ impl<'a> Rotation<'a> {
     }
 
     fn adopt(&mut self, old: &CrossSignedBundle) -> Result<()> {
-        let follow = self.take_over(self.bundle.clone(), old, false)?;
-        if !self.bundle.is_self_made() {
+        let cross_signed = self.take_over(self.bundle.clone(), old, false)?;
+        if !self.bundle.is_sentry_generated() {
             self.abandon_next();
         }
         let root = self.bundle.anchors.first();
         self.events
-            .extend(root.map(|root| BundleEvent::adopted(root, follow)));
+            .extend(root.map(|root| BundleEvent::adopted(root, cross_signed)));
         Ok(())
     }
 
-    /// The next root will never sign: what sidecars know of it is of no use to them.
+    /// Discards the next CA and removes its root certificate. Sidecars do not need that root,
+    /// because the discarded CA will never sign a certificate.
     fn abandon_next(&mut self) {
         let next = self.state.next.take();
         let next = next.map(|next| CrossSignedBundle::read(&next.parts));
@@ -163,11 +171,11 @@ impl<'a> Rotation<'a> {
         rotated: bool,
     ) -> Result<bool> {
         let now = self.inputs.now;
-        // Earlier authorities, the last one first, that can still lead to their roots.
+        // Retired CAs that can still cross-sign, most recent first.
         let retired = self.state.retired.iter().rev();
         let earlier = retired.filter_map(|retired| retired.bridge.as_ref());
         let earlier = earlier.filter_map(|bridge| CrossSignedBundle::read(bridge).ok());
-        let follow = new.succeed(old, earlier.collect(), self.inputs)?;
+        let cross_signed = new.succeed(old, earlier.collect(), self.inputs)?;
         let root = old.active(now).map(|(root, _)| root);
         let root = root.or(old.anchors.first());
         self.state.retired.extend(root.map(|root| Retired {
@@ -175,46 +183,47 @@ impl<'a> Rotation<'a> {
             issuer: old.chain.first().map(Fingerprint::of),
             at: now,
             rotated,
-            bridge: old.own(now).map(|own| own.write(&self.before)),
+            bridge: old.without_bridges(now).map(|ca| ca.write(&self.before)),
         }));
         self.state.activated_at = Some(now);
         self.bundle = new;
-        Ok(follow)
+        Ok(cross_signed)
     }
 
-    /// Takes the steps of a rotation that are due.
+    /// Performs the rotation steps that are due.
     pub(crate) fn advance(&mut self) -> Result<()> {
-        let asks = self.request.rotate.is_some() && self.request.rotate != self.state.request;
-        if self.bundle.is_self_made() {
-            if asks || self.inputs.config.rotates_by_age {
-                self.rotate(asks)?;
+        let requested = self.request.rotate.is_some() && self.request.rotate != self.state.request;
+        if self.bundle.is_sentry_generated() {
+            if requested || self.inputs.config.rotates_by_age {
+                self.rotate(requested)?;
             }
-        } else if asks {
-            self.events.push(BundleEvent::refused());
+        } else if requested {
+            self.events.push(BundleEvent::rotation_rejected());
         }
         self.state.request.clone_from(&self.request.rotate);
         self.prune();
         Ok(())
     }
 
-    fn rotate(&mut self, asks: bool) -> Result<()> {
+    fn rotate(&mut self, requested: bool) -> Result<()> {
         let next = self.usable_next().map_or_else(|| self.publish(), Ok)?;
-        let is_wanted = asks || self.is_due(next.published_at);
-        if is_wanted && !self.is_late() && self.would_cut_off_sidecars() {
-            self.events.extend(asks.then(BundleEvent::postponed));
-        } else if is_wanted {
+        let should_rotate = requested || self.is_due(next.published_at);
+        if should_rotate && !self.is_overdue() && self.would_cut_off_sidecars() {
+            self.events.extend(requested.then(BundleEvent::postponed));
+        } else if should_rotate {
             let (new, old) = (CrossSignedBundle::read(&next.parts)?, self.bundle.clone());
-            let follow = self.take_over(new, &old, true)?;
+            let cross_signed = self.take_over(new, &old, true)?;
             let root = self.bundle.anchors.first();
             self.events
-                .extend(root.map(|root| BundleEvent::activated(root, follow)));
+                .extend(root.map(|root| BundleEvent::activated(root, cross_signed)));
             self.publish()?;
         }
         Ok(())
     }
 
-    /// Whether sidecars run that know only roots to which a longer chain can't lead. If nobody
-    /// knows, they may.
+    /// Returns true if another rotation would leave a running sidecar unable to verify the
+    /// certificate chain. Also returns true if the chain is at its maximum length and the root
+    /// certificates of the sidecars are unknown.
     fn would_cut_off_sidecars(&self) -> bool {
         let (bundle, now) = (&self.bundle, self.inputs.now);
         let is_cut_off = |known: &KnownRoots| !bundle.can_still_lead_to(known, now);
@@ -222,12 +231,13 @@ impl<'a> Rotation<'a> {
         bundle.is_full() && known.is_none_or(|known| known.iter().any(is_cut_off))
     }
 
-    /// The next authority, unless it waited so long that it would be replaced at once.
+    /// Returns the next CA if it is usable, and discards it otherwise. A next CA that is already
+    /// overdue for rotation is used only as a last resort, when the current CA has expired.
     fn usable_next(&mut self) -> Option<Next> {
         let (next, now) = (self.state.next.clone()?, self.inputs.now);
         let bundle = CrossSignedBundle::read(&next.parts).ok()?;
         let is_last_resort = self.bundle.active(now).is_none();
-        let is_fresh = late_at(&bundle).is_some_and(|late| now < late);
+        let is_fresh = overdue_at(&bundle).is_some_and(|late| now < late);
         if !(is_last_resort || is_fresh) || Bundle::load(&next.parts, now).is_err() {
             self.abandon_next();
             return None;
@@ -237,7 +247,7 @@ impl<'a> Rotation<'a> {
         Some(next)
     }
 
-    /// Makes the next authority, and gives its root to sidecars that start from now on.
+    /// Generates the next CA and adds its root to the trust anchors that new sidecars receive.
     fn publish(&mut self) -> Result<Next> {
         let (parts, published_at) = (self.inputs.generate()?, self.inputs.now);
         for root in &CrossSignedBundle::read(&parts)?.anchors {
@@ -252,24 +262,27 @@ impl<'a> Rotation<'a> {
         Ok(next)
     }
 
-    /// By age, once the next root is with the sidecars that were started meanwhile; or because
-    /// the issuer is late in its life.
+    /// Returns true if the CA should be rotated now. An overdue CA is always rotated. Otherwise,
+    /// the CA must have been active for the whole rotation interval. In addition, the next root
+    /// must have been published at least half an interval ago.
     fn is_due(&self, published_at: Timestamp) -> bool {
         let (now, interval) = (self.inputs.now, self.inputs.config.rotation_interval);
         let issuer = self.bundle.issuer();
         let began = issuer.as_ref().map(chain::not_before);
         let began = self.state.activated_at.or(began);
         let aged = began.is_some_and(|began| now.duration_since(began) >= interval);
-        let known = now.duration_since(published_at) >= interval / 2;
-        (aged && known) || self.is_late()
+        let is_distributed = now.duration_since(published_at) >= interval / 2;
+        (aged && is_distributed) || self.is_overdue()
     }
 
-    /// Whether the issuer is so late in its life that a rotation can't wait.
-    pub(crate) fn is_late(&self) -> bool {
-        late_at(&self.bundle).is_some_and(|late| self.inputs.now >= late)
+    /// Returns true if two thirds of the issuer's lifetime have passed. From then on, rotation
+    /// cannot be postponed.
+    pub(crate) fn is_overdue(&self) -> bool {
+        overdue_at(&self.bundle).is_some_and(|late| self.inputs.now >= late)
     }
 
-    /// Removes roots that have ended or that nobody needs, and what led to them.
+    /// Removes expired and unneeded root certificates. Also removes the chain certificates that
+    /// were needed only for these roots.
     fn prune(&mut self) {
         let now = self.inputs.now;
         // Without an active root there would be nothing to keep.
@@ -278,24 +291,25 @@ impl<'a> Rotation<'a> {
         };
         let others = self.bundle.anchors.iter().filter(|root| **root != active);
         for root in others.cloned().collect::<Vec<_>>() {
-            let ended = end(&root).is_some_and(|end| end < now);
-            if ended || self.is_unneeded(&root) {
+            let expired = expires_at(&root).is_some_and(|at| at < now);
+            if expired || self.is_unneeded(&root) {
                 self.bundle.anchors.retain(|other| *other != root);
-                self.events.push(BundleEvent::removed(&root, ended));
+                self.events.push(BundleEvent::removed(&root, expired));
             }
         }
-        self.bundle.cut(now);
-        // The key of an authority is kept as long as its root is.
+        self.bundle.trim_chain(now);
+        // The issuer key of a retired CA is only stored while its root is a trust anchor.
         let kept = self.bundle.anchors.iter();
         let kept: Vec<_> = kept.map(|root| Fingerprint::of(root)).collect();
         let retired = self.state.retired.iter_mut();
         retired
-            .filter(|one| !kept.contains(&one.root))
-            .for_each(|one| one.bridge = None);
+            .filter(|retired| !kept.contains(&retired.root))
+            .for_each(|retired| retired.bridge = None);
     }
 
-    /// Whether a root was retired so long ago that no certificate in use leads to it alone, and no
-    /// sidecar needs it.
+    /// Returns true if `root` is no longer needed. This requires that its CA is retired, all
+    /// workload certificates from that CA have expired, and no sidecar needs `root`. If
+    /// `trilby.dev/forget-roots` is set, the root of every retired CA is unneeded.
     fn is_unneeded(&self, root: &CertificateDer<'static>) -> bool {
         let (now, fingerprint) = (self.inputs.now, Fingerprint::of(root));
         let mut retired = self.state.retired.iter().rev();
@@ -303,16 +317,18 @@ impl<'a> Rotation<'a> {
             return false;
         };
         let workload_ttl = self.inputs.config.workload_ttl;
-        let is_over = now.duration_since(retired.at) >= workload_ttl + PROPAGATION_DELAY;
+        let leaves_expired = now.duration_since(retired.at) >= workload_ttl + PROPAGATION_DELAY;
         let needs = |known| self.bundle.is_needed_by(known, root, now);
         let known = self.inputs.known;
-        self.request.forget || is_over && known.is_some_and(|known| !known.iter().any(needs))
+        self.request.forget || leaves_expired && known.is_some_and(|known| !known.iter().any(needs))
     }
 }
 
-/// When two thirds of the issuer's life are over.
-fn late_at(bundle: &CrossSignedBundle) -> Option<Timestamp> {
+/// Returns the time at which two thirds of the issuer's lifetime have passed.
+fn overdue_at(bundle: &CrossSignedBundle) -> Option<Timestamp> {
     let issuer = bundle.issuer()?;
-    let (begins, ends) = (chain::not_before(&issuer), chain::not_after(&issuer));
-    begins.checked_add(ends.duration_since(begins) / 3 * 2).ok()
+    let (not_before, not_after) = (chain::not_before(&issuer), chain::not_after(&issuer));
+    not_before
+        .checked_add(not_after.duration_since(not_before) / 3 * 2)
+        .ok()
 }

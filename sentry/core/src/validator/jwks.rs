@@ -1,6 +1,7 @@
-//! The validator that believes the tokens of a known key set.
+//! The JWKS validator, which authenticates callers with JWTs signed by a trusted key set.
 //!
-//! The shell brings the key set; what it says, and what a token says, is checked here.
+//! The `trilby-sentry` crate loads the key set. This module parses the key set and validates
+//! tokens.
 
 use std::collections::BTreeMap;
 
@@ -15,20 +16,21 @@ use trilby_identity_core::{SpiffeId, Workload};
 use super::{Claims, Grant, MAX_SKEW, SigningCaller, seconds};
 use crate::{Error, Result, jwt::key_set};
 
-/// Base64 as people paste it, with padding or without.
-const PASTED: GeneralPurpose = GeneralPurpose::new(
+/// Base64 decoder that accepts input with or without padding.
+const LENIENT_BASE64: GeneralPurpose = GeneralPurpose::new(
     &STANDARD,
     GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
 );
 
-/// The keys of trusted issuers.
+/// The public keys of trusted token issuers, and the revocations that apply to their tokens.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeySet {
     keys: JwkSet,
     revocations: Revocations,
 }
 
-/// Revoked tokens, as an additional member of a JSON Web Key Set (RFC 7517, section 5).
+/// Token revocations. They are stored in an additional field of a JSON Web Key Set (RFC 7517,
+/// section 5).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize, Serialize)]
 pub struct Revocations {
     /// The earliest accepted `iat` claim for each subject, in seconds since the Unix epoch.
@@ -36,13 +38,14 @@ pub struct Revocations {
     not_before: BTreeMap<String, i64>,
 }
 
-/// Grants what was asked for, if a token of the key set was made for this caller and for the
-/// sentry of the id `sentry`.
+/// Authenticates a caller with a JWT. The token must be signed by one of `keys`. Its subject must
+/// be the caller's SPIFFE ID, and its audiences must include `sentry`.
 ///
-/// The granted trust domain is the wished one: the token's subject contains it.
+/// The caller is granted the trust domain that it requested. This is safe, because the token's
+/// subject must contain that trust domain.
 ///
 /// # Errors
-/// Says what is wrong with the call or the token.
+/// Fails if the request is malformed, or the token is missing, invalid or revoked.
 pub fn validate(
     caller: &SigningCaller<'_>,
     token: &str,
@@ -68,10 +71,10 @@ pub fn validate(
 // === impl KeySet ===
 
 impl KeySet {
-    /// Reads a set, or a single key as a set of one.
+    /// Parses a JWKS. A single JWK is treated as a set with one key.
     ///
     /// # Errors
-    /// If the text is neither.
+    /// Fails if `json` is neither a JWKS nor a JWK.
     pub fn parse(json: &[u8]) -> Result<Self> {
         let keys = key_set::read(json).and_then(|keys| serde_json::from_value(keys.into()));
         let keys = keys.map_err(Error::NoKeySet)?;
@@ -81,12 +84,12 @@ impl KeySet {
         })
     }
 
-    /// Reads a set that stands in the Configuration itself, as JSON or as base64 of it.
+    /// Parses a JWKS that is inlined in the Configuration, as JSON or base64-encoded JSON.
     ///
     /// # Errors
-    /// If the text is neither.
+    /// Fails if `text` is not a JWKS or JWK in either encoding.
     pub fn inline(text: &str) -> Result<Self> {
-        match PASTED.decode(text) {
+        match LENIENT_BASE64.decode(text) {
             Ok(json) => Self::parse(&json),
             Err(_) => Self::parse(text.as_bytes()),
         }
@@ -107,8 +110,9 @@ impl KeySet {
         Ok(verified?.claims)
     }
 
-    /// The key that the header names, if it is made for such signatures. A token without a key
-    /// id, or with extensions that must be understood, has none.
+    /// Returns the key whose ID matches the header's `kid`. The key's `use` and `alg` must allow
+    /// this signature. Returns `None` if the header has no `kid` or has critical extensions
+    /// (`crit`).
     fn key(&self, header: &Header) -> Option<&Jwk> {
         let id = header.kid.as_deref().filter(|_| header.crit.is_none())?;
         let key = self.keys.keys.iter().find(|key| {
@@ -118,12 +122,16 @@ impl KeySet {
                 && signs.is_none_or(|found| *found == PublicKeyUse::Signature)
         })?;
         let algorithm = KeyAlgorithm::from(header.alg);
-        let fits = key.common.key_algorithm.is_none_or(|own| own == algorithm);
-        fits.then_some(key)
+        let is_compatible = key
+            .common
+            .key_algorithm
+            .is_none_or(|allowed| allowed == algorithm);
+        is_compatible.then_some(key)
     }
 }
 
-/// The claims are checked here, by the time that is passed in.
+/// Returns validation settings that verify only the signature. [`Claims::check`] validates the
+/// claims, using the time that the caller passes in.
 fn signature_only(header: &Header) -> Validation {
     let mut validation = Validation::new(header.alg);
     validation.required_spec_claims.clear();
@@ -135,15 +143,16 @@ fn signature_only(header: &Header) -> Validation {
 // === impl Revocations ===
 
 impl Revocations {
-    /// Revokes all tokens that have been issued to `subject` until `now`.
+    /// Revokes all tokens that were issued to `subject` up to the time `now`.
     pub fn revoke(&mut self, subject: &str, now: Timestamp) {
         let latest_issued = self.issue_time(subject, now).as_second();
         self.not_before
             .insert(subject.to_owned(), latest_issued + 1);
     }
 
-    /// Returns the `iat` claim for a new token of `subject`. Claims have a resolution of one
-    /// second, so a token that directly follows a revocation is dated slightly after `now`.
+    /// Returns the `iat` claim for a new token of `subject`. Right after a revocation, the result
+    /// is slightly later than `now`. The claim has a resolution of one second, so the new token
+    /// would otherwise count as revoked.
     pub fn issue_time(&self, subject: &str, now: Timestamp) -> Timestamp {
         self.earliest(subject)
             .map_or(now, |earliest| earliest.max(now))
@@ -154,7 +163,8 @@ impl Revocations {
         Some(Timestamp::from_second(second).unwrap_or(Timestamp::MAX))
     }
 
-    /// A token without an `iat` claim could predate the revocation, so it is rejected too.
+    /// Rejects a token that was issued before the subject's last revocation. A token without an
+    /// `iat` claim could predate the revocation, so it is rejected too.
     fn check(&self, subject: &str, claims: &Claims) -> Result<()> {
         match self.earliest(subject) {
             Some(earliest) if claims.iat.is_none_or(|at| at < seconds(earliest)) => {
@@ -168,18 +178,19 @@ impl Revocations {
 // === impl Claims ===
 
 impl Claims {
-    /// Names the first claim that is not as it must be; times count only where they are given.
+    /// Validates the claims and returns an error that names the first invalid one. Time claims are
+    /// only checked if present.
     fn check(&self, subject: &str, audience: &str, now: Timestamp) -> Result<()> {
         let now = seconds(now);
-        let meant = self.aud.as_ref().is_some_and(|aud| aud.names(audience));
+        let has_audience = self.aud.as_ref().is_some_and(|aud| aud.contains(audience));
         let checks = [
             ("iat", self.iat.is_none_or(|at| at <= now + MAX_SKEW)),
             ("exp", self.is_current(now)),
             ("nbf", self.nbf.is_none_or(|at| at <= now + MAX_SKEW)),
-            ("aud", meant),
+            ("aud", has_audience),
             ("sub", self.sub.as_deref() == Some(subject)),
         ];
-        let failed = checks.into_iter().find(|(_, holds)| !holds);
+        let failed = checks.into_iter().find(|(_, is_valid)| !is_valid);
         failed.map_or(Ok(()), |(name, _)| Err(Error::Claim(name)))
     }
 }

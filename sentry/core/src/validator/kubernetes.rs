@@ -1,7 +1,8 @@
-//! The validator that asks the API server whose token it was given.
+//! The Kubernetes validator, which authenticates callers by their service account token.
 //!
-//! The shell looks things up in this order, and each answer is checked here:
-//! the call, the token, the token's review, the pod that the token names, the pod's Configuration.
+//! The `trilby-sentry` crate performs the lookups, and this module validates each result.
+//! Validation covers, in this order: the request, the token's claims, the `TokenReview`, the
+//! token's pod, and the pod's Configuration.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +15,8 @@ use trilby_identity_core::TrustDomain;
 use super::{Audience, Claims, Grant, SigningCaller, seconds};
 use crate::{Error, Result, images::Image, trust_domain};
 
-/// The audience of tokens before Dapr 1.12; still offered, since old sidecars send no other.
+/// Token audience used before Dapr 1.12. It is still accepted, because older sidecars send no other
+/// audience.
 pub const LEGACY_AUDIENCE: &str = "dapr.io/sentry";
 
 const CONTROL_PLANE: &str = "dapr.io/control-plane";
@@ -22,42 +24,44 @@ const APP_ID: &str = "dapr.io/app-id";
 const CONFIGURATION: &str = "dapr.io/config";
 const SERVICES: [&str; 5] = ["operator", "placement", "injector", "sentry", "scheduler"];
 
-/// Key under which the API server tells the pod of a token it has reviewed.
+/// The key of the pod UID in a `TokenReview` response. The key is in the `extra` field of the user
+/// info, and identifies the pod that the token is bound to.
 const POD_UID: &str = "authentication.kubernetes.io/pod-uid";
 
-/// Whose token was reviewed.
+/// The service account that a `TokenReview` authenticated.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServiceAccount {
-    /// Namespace of the service account, and of the pod.
+    /// Namespace of the service account and its pod.
     pub namespace: String,
     /// Name of the service account.
     pub name: String,
-    /// UID of the pod that the token is bound to, where the API server tells it.
+    /// UID of the pod that the token is bound to, if the API server reports it.
     pub pod_uid: Option<String>,
 }
 
-/// What of a pod counts.
+/// The fields of a pod that determine its identity.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Pod {
-    /// Its namespace.
+    /// Namespace of the pod.
     pub namespace: String,
-    /// Its name.
+    /// Name of the pod.
     pub name: String,
-    /// Its UID; every real API server gives one.
+    /// UID of the pod. A real API server always sets it.
     pub uid: Option<String>,
-    /// Name of the service account that it runs as.
+    /// Name of the service account that the pod runs as.
     pub service_account: String,
-    /// `dapr.io/control-plane`: which service of the control plane it is.
+    /// Value of the `dapr.io/control-plane` annotation, which names the control plane service that
+    /// the pod runs.
     pub control_plane: Option<String>,
-    /// `dapr.io/app-id`.
+    /// Value of the `dapr.io/app-id` annotation.
     pub app_id: Option<String>,
-    /// `dapr.io/config`: name of its Configuration.
+    /// Value of the `dapr.io/config` annotation, which names the pod's Configuration.
     pub configuration: Option<String>,
-    /// Images of its long-running containers.
+    /// Images of the pod's regular containers and native sidecar containers.
     pub images: Vec<Image>,
 }
 
-/// Sentry's own place.
+/// The namespace and trust domain of the control plane that sentry belongs to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ControlPlane {
     /// Namespace of the control plane.
@@ -66,19 +70,19 @@ pub struct ControlPlane {
     pub trust_domain: TrustDomain,
 }
 
-/// What decides the trust domain of a pod.
+/// The source of a pod's trust domain.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum TrustDomainSource {
-    /// It is known already.
+    /// The trust domain is known without a further lookup.
     Known(TrustDomain),
-    /// The Configuration of this name in the pod's namespace.
+    /// The trust domain must be read from the named Configuration in the pod's namespace.
     Configuration(String),
 }
 
-/// Reads the API server's answer about the token.
+/// Extracts the authenticated service account from the status of a `TokenReview`.
 ///
 /// # Errors
-/// If the token is not accepted or belongs to no service account.
+/// Fails if the token was not authenticated or does not belong to a service account.
 pub fn service_account(status: &TokenReviewStatus) -> Result<ServiceAccount> {
     if let Some(error) = status.error.as_deref().filter(|error| !error.is_empty()) {
         return Err(Error::Detail("invalid token", error.to_owned()));
@@ -106,16 +110,17 @@ fn pod_uid(user: &UserInfo) -> Option<String> {
     user.extra.as_ref()?.get(POD_UID)?.first().cloned()
 }
 
-/// The name of the pod that the token is bound to. The signature is left to the API server, which
-/// is not to be asked about a token that it would refuse anyway: one that has ended, or is for none
-/// of these audiences.
+/// Returns the name of the pod that the token is bound to, without verifying the signature.
+///
+/// The API server verifies the signature later. This function rejects tokens that are expired or
+/// match none of `audiences`. The early rejection saves a `TokenReview` that would fail anyway.
 ///
 /// # Errors
-/// If the token can't be read, can't be accepted, or is bound to no pod.
+/// Fails if the token is malformed, expired, for another audience, or not bound to a pod.
 pub fn pod_name(token: &str, audiences: &[String], now: Timestamp) -> Result<String> {
     let claims = claims(token).ok_or(Error::Text("failed to parse Kubernetes token"))?;
-    let meant = |aud: &Audience| audiences.iter().any(|one| aud.names(one));
-    if !claims.aud.as_ref().is_none_or(meant) || !claims.is_current(seconds(now)) {
+    let is_accepted = |aud: &Audience| audiences.iter().any(|audience| aud.contains(audience));
+    if !claims.aud.as_ref().is_none_or(is_accepted) || !claims.is_current(seconds(now)) {
         return Err(Error::Text("authentication failed"));
     }
     let name = claims.kubernetes["pod"]["name"].as_str();
@@ -125,7 +130,7 @@ pub fn pod_name(token: &str, audiences: &[String], now: Timestamp) -> Result<Str
     ))
 }
 
-/// Of a JWT, or of a bare JSON object like its payload.
+/// Parses the claims of a JWT, or of a bare JSON payload, without verifying them.
 fn claims(token: &str) -> Option<Claims> {
     let token = token.trim();
     if token.starts_with('{') {
@@ -137,15 +142,17 @@ fn claims(token: &str) -> Option<Claims> {
     serde_json::from_slice(&URL_SAFE_NO_PAD.decode(payload).ok()?).ok()
 }
 
-/// Checks that caller, service account and pod are one identity.
+/// Checks that the caller's claimed identity matches the caller's service account and pod. Returns
+/// the source of the pod's trust domain.
 ///
 /// # Errors
-/// If any of them is another.
+/// Fails if the namespace, pod UID, service account or app ID does not match, or if the pod's
+/// `dapr.io/control-plane` annotation is not allowed.
 pub fn authorize(
     caller: &SigningCaller<'_>,
     account: &ServiceAccount,
     pod: &Pod,
-    own: &ControlPlane,
+    control_plane: &ControlPlane,
 ) -> Result<TrustDomainSource> {
     let (namespace, app_id) = (caller.namespace, caller.app_id);
     if account.namespace != namespace {
@@ -154,7 +161,7 @@ pub fn authorize(
             namespace.to_owned(),
         ));
     }
-    if !pod.is_of(account) {
+    if !pod.matches_token(account) {
         return Err(Error::Text(
             "pod of identity was replaced since the token was issued",
         ));
@@ -162,12 +169,12 @@ pub fn authorize(
     if pod.service_account != account.name {
         return Err(Error::Text("pod service account mismatch"));
     }
-    let expected = expected_id(pod, own)?;
+    let expected = expected_id(pod, control_plane)?;
     if expected != app_id {
         return Err(Error::AppId(expected, app_id.to_owned()));
     }
     if pod.control_plane.is_some() {
-        return Ok(TrustDomainSource::Known(own.trust_domain.clone()));
+        return Ok(TrustDomainSource::Known(control_plane.trust_domain.clone()));
     }
     match &pod.configuration {
         Some(name) => Ok(TrustDomainSource::Configuration(name.clone())),
@@ -175,11 +182,11 @@ pub fn authorize(
     }
 }
 
-fn expected_id(pod: &Pod, own: &ControlPlane) -> Result<String> {
+fn expected_id(pod: &Pod, control_plane: &ControlPlane) -> Result<String> {
     let Some(service) = &pod.control_plane else {
         return Ok(pod.app_id.clone().unwrap_or_else(|| pod.name.clone()));
     };
-    if pod.namespace != own.namespace {
+    if pod.namespace != control_plane.namespace {
         return Err(Error::ServiceNamespace(pod.namespace.clone()));
     }
     if !SERVICES.contains(&service.as_str()) {
@@ -191,11 +198,11 @@ fn expected_id(pod: &Pod, own: &ControlPlane) -> Result<String> {
     Ok(format!("dapr-{service}"))
 }
 
-/// The trust domain that an app's Configuration gives it in `spec.accessControl.trustDomain`,
-/// `public` if that is empty.
+/// Parses `spec.accessControl.trustDomain` of an app's Configuration. An empty value means
+/// `public`.
 ///
 /// # Errors
-/// If it is illegal.
+/// Fails if `name` is not a valid trust domain.
 pub fn configured_trust_domain(name: &str) -> Result<TrustDomain> {
     let domain = trust_domain::parse_or_public(name);
     domain.map_err(|error| Error::ConfiguredTrustDomain(name.to_owned(), error))
@@ -204,23 +211,23 @@ pub fn configured_trust_domain(name: &str) -> Result<TrustDomain> {
 // === impl Pod ===
 
 impl Pod {
-    /// Takes the annotations that count.
+    /// Copies the annotations that determine the pod's identity.
     pub fn annotate(&mut self, annotations: &BTreeMap<String, String>) {
         self.control_plane = annotations.get(CONTROL_PLANE).cloned();
         self.app_id = annotations.get(APP_ID).cloned();
         self.configuration = annotations.get(CONFIGURATION).cloned();
     }
 
-    /// Whether the token was made for this very pod, as far as is known, and not for an earlier
-    /// one of the same name.
-    pub fn is_of(&self, account: &ServiceAccount) -> bool {
+    /// Returns true if the token was issued for this pod, not for an earlier pod with the same
+    /// name. Also returns true if the pod UID is missing from either the pod or the token.
+    pub fn matches_token(&self, account: &ServiceAccount) -> bool {
         match (&self.uid, &account.pod_uid) {
             (Some(uid), Some(expected)) => uid == expected,
             _ => true,
         }
     }
 
-    /// What the caller gets once its trust domain is decided.
+    /// Returns the certificate attributes that this pod is granted in `trust_domain`.
     pub fn grant(&self, trust_domain: TrustDomain) -> Grant {
         let images = self.images.clone();
         Grant {

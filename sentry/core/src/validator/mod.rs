@@ -1,6 +1,8 @@
-//! Who a caller may be: decisions over facts that the shell looked up.
+//! Validators, which authenticate the caller of a signing request. They do no I/O and work on data
+//! that the `trilby-sentry` crate looked up.
 //!
-//! The texts of refusals are those of Dapr's validators, since the caller sees them.
+//! Rejections use the same messages as Dapr's validators, because these messages are sent to
+//! callers.
 
 pub mod jwks;
 pub mod kubernetes;
@@ -12,35 +14,35 @@ use trilby_identity_core::TrustDomain;
 
 use crate::{Error, Result, images::Image, trust_domain};
 
-/// Longest app ID, in bytes.
-const MAX_APP_ID: usize = 64;
+/// Maximum length of an app ID, in bytes.
+const MAX_APP_ID_LEN: usize = 64;
 
-/// How far the clock of a token's issuer may be off, in seconds.
+/// Maximum clock skew between sentry and a token's issuer, in seconds.
 const MAX_SKEW: f64 = 300.0;
 
-/// Who asks for a certificate, by its own words.
+/// The identity that the caller of a signing request claims, before authentication.
 #[derive(Debug, Clone, Copy)]
 pub struct SigningCaller<'a> {
-    /// App ID.
+    /// App ID that the caller claims.
     pub app_id: &'a str,
-    /// Namespace.
+    /// Namespace that the caller claims.
     pub namespace: &'a str,
-    /// Trust domain; may be empty.
+    /// Trust domain that the caller requests. It may be empty.
     pub trust_domain: &'a str,
-    /// The signing request, not yet parsed.
+    /// The certificate signing request (CSR), not yet parsed.
     pub signing_request: &'a [u8],
 }
 
-/// What a validator grants beyond app ID and namespace.
+/// The certificate attributes that a validator grants in addition to the app ID and namespace.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Grant {
     /// Trust domain of the certificate.
     pub trust_domain: TrustDomain,
-    /// Images that the caller runs, if the validator knows them.
+    /// Container images of the caller, or empty if the validator does not know them.
     pub images: Vec<Image>,
 }
 
-/// What of a token counts.
+/// The JWT claims that the validators use.
 #[derive(Debug, Deserialize)]
 struct Claims {
     sub: Option<String>,
@@ -52,7 +54,7 @@ struct Claims {
     kubernetes: Value,
 }
 
-/// For whom a token is made.
+/// The `aud` claim of a JWT, which is either a string or an array of strings.
 #[derive(Debug, Deserialize)]
 #[serde(untagged)]
 enum Audience {
@@ -63,13 +65,13 @@ enum Audience {
 // === impl Claims ===
 
 impl Claims {
-    /// Whether it has not ended, as far as it says when it does.
+    /// Returns true if the token has no `exp` claim or has not expired, allowing for clock skew.
     fn is_current(&self, now: f64) -> bool {
         self.exp.is_none_or(|end| now < end + MAX_SKEW)
     }
 }
 
-/// As tokens have it.
+/// Converts `now` to seconds since the Unix epoch, the time format of JWT claims.
 #[expect(
     clippy::cast_precision_loss,
     reason = "seconds since 1970 are far below 2^52"
@@ -81,7 +83,7 @@ fn seconds(now: Timestamp) -> f64 {
 // === impl Audience ===
 
 impl Audience {
-    fn names(&self, audience: &str) -> bool {
+    fn contains(&self, audience: &str) -> bool {
         match self {
             Self::One(one) => one == audience,
             Self::Many(many) => many.iter().any(|one| one == audience),
@@ -92,39 +94,45 @@ impl Audience {
 // === impl SigningCaller ===
 
 impl SigningCaller<'_> {
-    /// Checks what every validator wants, and reads the trust domain, `public` if none is named.
+    /// Performs the checks that all validators share. Returns the requested trust domain, which
+    /// defaults to `public`.
     ///
     /// # Errors
-    /// All that is wrong at once, else an illegal trust domain.
+    /// Fails if the app ID, CSR or namespace is missing or invalid. One error lists all such
+    /// problems. The trust domain is checked only after these three fields, and also causes an
+    /// error if it is invalid.
     pub fn check(&self) -> Result<TrustDomain> {
-        let wrong = [
+        let problems = [
             (self.app_id.is_empty(), "parameter app-id cannot be empty"),
-            // Dots are kept for names that daprd resolves.
+            // Dots are reserved as separators in the names that daprd resolves.
             (
                 self.app_id.contains('.'),
                 "parameter app-id cannot contain dots",
             ),
             (
-                self.app_id.len() > MAX_APP_ID,
+                self.app_id.len() > MAX_APP_ID_LEN,
                 "app ID must be 64 characters or less",
             ),
             (self.signing_request.is_empty(), "CSR is required"),
             (self.namespace.is_empty(), "namespace is required"),
         ];
-        let wrong = wrong.iter().filter(|(is, _)| *is).map(|(_, text)| *text);
-        let wrong: Vec<_> = wrong.collect();
-        if !wrong.is_empty() {
-            return Err(Error::Detail("invalid request", wrong.join("\n")));
+        let problems = problems
+            .iter()
+            .filter(|(applies, _)| *applies)
+            .map(|(_, text)| *text);
+        let problems: Vec<_> = problems.collect();
+        if !problems.is_empty() {
+            return Err(Error::Detail("invalid request", problems.join("\n")));
         }
         Ok(trust_domain::parse_or_public(self.trust_domain)?)
     }
 }
 
-/// Grants what was asked for, the trust domain included: for machines where only trusted processes
-/// reach sentry.
+/// Grants the requested identity and trust domain without authentication. Use this only on hosts
+/// where untrusted processes cannot reach sentry.
 ///
 /// # Errors
-/// Only if the call is flawed by itself.
+/// Fails only if the request is malformed (see [`SigningCaller::check`]).
 pub fn insecure(caller: &SigningCaller<'_>) -> Result<Grant> {
     let (trust_domain, images) = (caller.check()?, Vec::new());
     Ok(Grant {

@@ -1,4 +1,4 @@
-//! Whether a chain of certificates leads to a trust anchor.
+//! Validates that a certificate chain leads to a trust anchor.
 
 use jiff::Timestamp;
 use rustls_pki_types::CertificateDer;
@@ -9,8 +9,9 @@ use x509_parser::{certificate::X509Certificate, prelude::FromDer as _};
 use super::{der::sequence, signature, template};
 use crate::{Error, Result};
 
-/// Parses one certificate. The parser is lenient about what no signature covers, so a certificate
-/// that is written otherwise than by the rules is refused here, as peers would refuse it.
+/// Parses one certificate, or returns `None` if it is invalid. This function rejects non-canonical
+/// encodings, as TLS peers do. The underlying parser would accept such encodings outside the signed
+/// part of the certificate.
 pub(crate) fn parse<'a>(der: &'a CertificateDer<'_>) -> Option<X509Certificate<'a>> {
     let (_, certificate) = X509Certificate::from_der(der).ok()?;
     let signed = &certificate.tbs_certificate;
@@ -21,8 +22,8 @@ pub(crate) fn parse<'a>(der: &'a CertificateDer<'_>) -> Option<X509Certificate<'
     (has_names && *written == **der).then_some(certificate)
 }
 
-/// Returns true if the parser read the whole name. It stops silently at a malformed part, and the
-/// truncated name would corrupt every certificate that it is copied into.
+/// Returns true if the parser read the whole name. The parser stops silently at a malformed part.
+/// Copying such a truncated name into a certificate would corrupt that certificate.
 fn is_complete(name: &X509Name<'_>) -> bool {
     let parsed = yasna::parse_der(name.as_raw(), |reader| {
         reader.read_sequence_of(|part| part.read_der().map(drop))
@@ -30,22 +31,26 @@ fn is_complete(name: &X509Name<'_>) -> bool {
     parsed.is_ok()
 }
 
-/// Whether the certificate was signed with its own key. The name alone does not tell: some
-/// authorities give root and issuer the same one.
+/// Returns true if the certificate is signed with its own key. Comparing names is not enough,
+/// because some CAs give the root and the issuer the same subject.
 pub(crate) fn self_signed(certificate: &X509Certificate<'_>) -> bool {
     link(certificate, certificate).is_ok()
 }
 
-/// Checks that `issuer` signed `certificate` and was allowed to.
+/// Checks that `issuer` signed `certificate` and is allowed to sign certificates.
 pub(crate) fn link(issuer: &X509Certificate<'_>, certificate: &X509Certificate<'_>) -> Result<()> {
     if issuer.subject().as_raw() != certificate.issuer().as_raw() {
-        return Err(Error::Text("it names another issuer"));
+        return Err(Error::Text("the certificate names a different issuer"));
     }
     if issuer.version() == X509Version::V3 && !issuer.is_ca() {
-        return Err(Error::Text("its issuer is not a certificate authority"));
+        return Err(Error::Text(
+            "the signing certificate is not a CA certificate",
+        ));
     }
     if !key_usage(issuer).is_none_or(KeyUsage::key_cert_sign) {
-        return Err(Error::Text("its issuer may not sign certificates"));
+        return Err(Error::Text(
+            "the signing certificate is not allowed to sign certificates",
+        ));
     }
     let verified = signature::verify(
         issuer.public_key(),
@@ -53,7 +58,7 @@ pub(crate) fn link(issuer: &X509Certificate<'_>, certificate: &X509Certificate<'
         &certificate.signature_value,
         certificate.tbs_certificate.as_ref(),
     );
-    verified.map_err(|error| error.during("its signature does not verify"))
+    verified.map_err(|error| error.during("failed to verify the certificate's signature"))
 }
 
 pub(crate) fn key_usage<'a>(certificate: &'a X509Certificate<'_>) -> Option<&'a KeyUsage> {
@@ -61,7 +66,7 @@ pub(crate) fn key_usage<'a>(certificate: &'a X509Certificate<'_>) -> Option<&'a 
     found.map(|extension| extension.value)
 }
 
-/// The identifier of the certificate's key, if it carries one.
+/// Returns the certificate's subject key identifier, if it has one.
 pub(crate) fn subject_key_id(certificate: &X509Certificate<'_>) -> Option<Vec<u8>> {
     let mut extensions = certificate.iter_extensions();
     extensions.find_map(|extension| match extension.parsed_extension() {
@@ -70,31 +75,31 @@ pub(crate) fn subject_key_id(certificate: &X509Certificate<'_>) -> Option<Vec<u8
     })
 }
 
-/// The end of the certificate's validity, which belongs to it.
+/// Returns the end of the certificate's validity period, inclusive.
 pub(crate) fn not_after(certificate: &X509Certificate<'_>) -> Timestamp {
     let seconds = certificate.validity().not_after.timestamp();
     Timestamp::from_second(seconds).unwrap_or(Timestamp::MAX)
 }
 
-/// The begin of the certificate's validity, which belongs to it.
+/// Returns the start of the certificate's validity period, inclusive.
 pub(crate) fn not_before(certificate: &X509Certificate<'_>) -> Timestamp {
     let seconds = certificate.validity().not_before.timestamp();
     Timestamp::from_second(seconds).unwrap_or(Timestamp::MIN)
 }
 
-/// Finds the path of the first certificate of a linked chain that lasts longest, and says when
-/// its first certificate ends.
+/// Returns the time at which the last valid path expires. A path leads from the first certificate
+/// of `chain` to one of `anchors`. Each certificate in `chain` must be signed by the next one.
 pub(crate) fn path_end(
     chain: &[X509Certificate<'_>],
     anchors: &[X509Certificate<'_>],
     now: Timestamp,
 ) -> Result<Timestamp> {
-    let mut failure = Error::Text("no trust anchor signed it");
+    let mut failure = Error::Text("no certificate in the chain is signed by a trust anchor");
     let mut best = None;
     for (index, last) in chain.iter().enumerate() {
         for anchor in anchors.iter().filter(|anchor| link(anchor, last).is_ok()) {
             let path = chain.iter().take(index + 1).chain([anchor]);
-            match path_ends(path, now) {
+            match validate_path(path, now) {
                 Ok(end) => best = best.max(Some(end)),
                 Err(error) => failure = error,
             }
@@ -103,8 +108,8 @@ pub(crate) fn path_end(
     best.ok_or(failure)
 }
 
-/// How many certificates of a linked chain lead to the anchor, if any do: its first certificate
-/// is accepted now by whoever knows that anchor alone.
+/// Returns the number of certificates on the shortest valid path from the start of `chain` to
+/// `anchor`. Returns `None` if a peer that trusts only `anchor` would reject the chain at `now`.
 pub(crate) fn reach(
     chain: &[X509Certificate<'_>],
     anchor: &X509Certificate<'_>,
@@ -113,17 +118,17 @@ pub(crate) fn reach(
     let leads = |length: &usize| {
         let last = chain.get(length - 1);
         last.is_some_and(|last| link(anchor, last).is_ok())
-            && path_ends(chain.iter().take(*length).chain([anchor]), now).is_ok()
+            && validate_path(chain.iter().take(*length).chain([anchor]), now).is_ok()
     };
     (1..=chain.len()).find(leads)
 }
 
-fn path_ends<'a>(
+fn validate_path<'a>(
     path: impl Iterator<Item = &'a X509Certificate<'a>>,
     now: Timestamp,
 ) -> Result<Timestamp> {
     let mut end = Timestamp::MAX;
-    for (below, certificate) in path.enumerate() {
+    for (depth, certificate) in path.enumerate() {
         if certificate.validity().not_before.timestamp() > now.as_second()
             || not_after(certificate) < now
         {
@@ -131,16 +136,16 @@ fn path_ends<'a>(
         }
         let constraints = certificate.basic_constraints().ok().flatten();
         let limit = constraints.and_then(|constraints| constraints.value.path_len_constraint);
-        if limit.is_some_and(|limit| (limit as usize) < below) {
+        if limit.is_some_and(|limit| (limit as usize) < depth) {
             return Err(Error::Text(
-                "a certificate of its path limits the path's length",
+                "the path is longer than a certificate's path length constraint allows",
             ));
         }
-        // Verifiers refuse a path whose authorities are restricted to other purposes.
+        // Verifiers reject a path in which a CA certificate is restricted to other purposes.
         let purposes = certificate.extended_key_usage().ok().flatten();
-        if purposes.is_some_and(|it| !it.value.any && !it.value.server_auth) {
+        if purposes.is_some_and(|usage| !usage.value.any && !usage.value.server_auth) {
             return Err(Error::Text(
-                "a certificate of its path does not allow server authentication",
+                "a certificate in the path does not allow server authentication",
             ));
         }
         end = end.min(not_after(certificate));

@@ -1,4 +1,4 @@
-//! DER, put together from parts that are DER already.
+//! Helpers that build DER values from already encoded parts.
 
 use yasna::models::{ObjectIdentifier, TaggedDerValue};
 use yasna::tags::{TAG_BITSTRING, TAG_OCTETSTRING, TAG_SEQUENCE, TAG_SET};
@@ -29,12 +29,12 @@ pub(crate) fn octet_string(bytes: &[u8]) -> Vec<u8> {
     primitive(TAG_OCTETSTRING, bytes)
 }
 
-/// A bit string of whole bytes.
+/// Encodes whole bytes as a DER bit string.
 pub(crate) fn bit_string(bytes: &[u8]) -> Vec<u8> {
     primitive(TAG_BITSTRING, &[&[0], bytes].concat())
 }
 
-/// A distinguished name of these attributes, in their order.
+/// Encodes a distinguished name with the given attributes, in order.
 pub(crate) fn name(attributes: &[(&[u64], Vec<u8>)]) -> Vec<u8> {
     let set = |(oid, value): &(&[u64], Vec<u8>)| {
         constructed(TAG_SET, &[&sequence(&[&object_id(oid), value])])

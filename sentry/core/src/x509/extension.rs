@@ -1,4 +1,4 @@
-//! The extensions that sentry puts into certificates, as DER.
+//! DER encoding of the X.509 extensions that sentry adds to certificates.
 
 use std::net::IpAddr;
 
@@ -16,12 +16,13 @@ const EXTENDED_KEY_USAGE: &[u64] = &[2, 5, 29, 37];
 const SERVER_AUTH: &[u64] = &[1, 3, 6, 1, 5, 5, 7, 3, 1];
 const CLIENT_AUTH: &[u64] = &[1, 3, 6, 1, 5, 5, 7, 3, 2];
 
-/// Tags of the alternatives of a general name (RFC 5280 4.2.1.6).
+/// Tags of the `GeneralName` alternatives (RFC 5280 section 4.2.1.6).
 const DNS_NAME: u64 = 2;
 const URI: u64 = 6;
 const ADDRESS: u64 = 7;
 
-/// What a key may be used for; the value is its bit, counted from the left.
+/// A permitted use of a key. The discriminant is its bit position in the key usage extension,
+/// counted from the most significant bit.
 #[derive(Clone, Copy)]
 pub(crate) enum KeyUsage {
     DigitalSignature = 0,
@@ -51,23 +52,24 @@ pub(crate) fn server_and_client() -> Vec<u8> {
     extension(EXTENDED_KEY_USAGE, false, &purposes)
 }
 
-/// A certificate authority without limit on the length of the path below it.
-pub(crate) fn authority() -> Vec<u8> {
+/// Encodes the basic constraints of a CA certificate without a path length limit.
+pub(crate) fn ca_constraints() -> Vec<u8> {
     extension(BASIC_CONSTRAINTS, true, &sequence(&[&is_true()]))
 }
 
-/// The identifier of the certificate's own key.
+/// Encodes the subject key identifier, which identifies the certificate's own key.
 pub(crate) fn subject_key_id(id: &[u8]) -> Vec<u8> {
     extension(SUBJECT_KEY_ID, false, &octet_string(id))
 }
 
-/// The identifier of the key that signs the certificate.
+/// Encodes the authority key identifier, which identifies the key that signs the certificate.
 pub(crate) fn authority_key_id(id: &[u8]) -> Vec<u8> {
     let id = sequence(&[&primitive(Tag::context(0), id)]);
     extension(AUTHORITY_KEY_ID, false, &id)
 }
 
-/// Critical, because the subject of a workload's certificate is empty (RFC 5280 4.2.1.6).
+/// Encodes the subject alternative names. The extension is critical, because workload certificates
+/// have an empty subject (RFC 5280 section 4.2.1.6).
 pub(crate) fn alternative_names(hosts: &[String], uri: &str) -> Vec<u8> {
     let name = |tag, name: &[u8]| primitive(Tag::context(tag), name);
     let host = |host: &String| match host.parse() {
@@ -80,12 +82,13 @@ pub(crate) fn alternative_names(hosts: &[String], uri: &str) -> Vec<u8> {
     extension(SUBJECT_ALT_NAME, true, &sequence(&[&names.concat()]))
 }
 
-/// Bytes in an octet string, not critical.
+/// Encodes a non-critical extension whose value is `bytes` in an octet string.
 pub(crate) fn octets(oid: &[u64], bytes: &[u8]) -> Vec<u8> {
     extension(oid, false, &octet_string(bytes))
 }
 
-/// The leftmost 160 bits of SHA-256 over the bits of the public key (RFC 7093, method 1).
+/// Returns a key identifier: the leftmost 160 bits of the public key's SHA-256 hash (RFC 7093,
+/// method 1).
 pub(crate) fn key_id(public_key_bits: &[u8]) -> Vec<u8> {
     let hash = digest(&SHA256, public_key_bits);
     hash.as_ref().iter().take(20).copied().collect()

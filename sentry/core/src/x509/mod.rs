@@ -1,4 +1,4 @@
-//! X.509 as sentry writes, checks and verifies it.
+//! Encoding, signing and validation of X.509 certificates.
 
 pub(crate) mod chain;
 pub(crate) mod der;

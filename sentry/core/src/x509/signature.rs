@@ -1,7 +1,8 @@
-//! Signatures of certificates and signing requests.
+//! Verifies the signatures of certificates and signing requests.
 //!
-//! By the algorithms of webpki, which has more than x509-parser: P-521, and SHA-512 with any curve,
-//! are in use by certificate authorities of users.
+//! This module uses the signature algorithms of webpki, because x509-parser supports too few
+//! algorithms. For example, user-provided CAs use the P-521 curve, or combine SHA-512 with any
+//! curve.
 
 use aws_lc_rs::signature::{RSA_PKCS1_2048_8192_SHA1_FOR_LEGACY_USE_ONLY, UnparsedPublicKey};
 use webpki::ALL_VERIFICATION_ALGS;
@@ -11,7 +12,7 @@ use x509_parser::x509::{AlgorithmIdentifier, SubjectPublicKeyInfo};
 
 use crate::{Error, Result};
 
-/// Checks that `signature` was made over `message` by the owner of `key`.
+/// Verifies `signature` over `message` with the public key `key`.
 pub(crate) fn verify(
     key: &SubjectPublicKeyInfo<'_>,
     algorithm: &AlgorithmIdentifier<'_>,
@@ -24,21 +25,21 @@ pub(crate) fn verify(
             && kind.as_deref() == Some(&*known.public_key_alg_id())
     });
     let (key, signature) = (&key.subject_public_key.data, &signature.data);
-    let is_right = match known {
+    let is_valid = match known {
         Some(known) => known.verify_signature(key, message, signature).is_ok(),
-        // Roots of companies are that old.
+        // Some corporate root certificates still use SHA-1.
         None if [OID_PKCS1_SHA1WITHRSA, OID_SHA1_WITH_RSA].contains(&algorithm.algorithm) => {
             let key = UnparsedPublicKey::new(&RSA_PKCS1_2048_8192_SHA1_FOR_LEGACY_USE_ONLY, key);
             key.verify(message, signature).is_ok()
         }
         None => return Err(Error::Text("the signature algorithm is not supported")),
     };
-    is_right
+    is_valid
         .then_some(())
-        .ok_or(Error::Text("the signature is wrong"))
+        .ok_or(Error::Text("the signature is invalid"))
 }
 
-/// An algorithm as DER, without the frame of its sequence.
+/// Returns the DER contents of an algorithm identifier, without the enclosing sequence header.
 pub(crate) fn identifier(algorithm: &AlgorithmIdentifier<'_>) -> Option<Vec<u8>> {
     let mut der = algorithm.algorithm.to_der_vec().ok()?;
     if let Some(parameters) = &algorithm.parameters {

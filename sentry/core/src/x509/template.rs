@@ -1,8 +1,9 @@
-//! A certificate before its signature.
+//! Encodes and signs certificates.
 //!
-//! rcgen could write these too, but it rebuilds the issuer's name from its parts and loses
-//! repeated ones (`DC=corp,DC=example`), after which no chain of such a user's own CA verifies.
-//! Here the issuer's name and the public key are copied byte by byte.
+//! This module copies the issuer name and the public key byte for byte. It does not use rcgen for
+//! encoding. rcgen rebuilds the issuer name and drops repeated attributes, such as the two `DC`
+//! attributes in `DC=corp,DC=example`. If a user-provided CA had such a name, its certificate
+//! chains would fail verification.
 
 use jiff::{SignedDuration, Timestamp, tz::TimeZone};
 use rustls_pki_types::CertificateDer;
@@ -14,26 +15,28 @@ use yasna::{Tag, construct_der};
 use super::der::{self, constructed, primitive, sequence};
 use crate::{Error, Result, key::PrivateKey};
 
-const ORGANISATION: &[u64] = &[2, 5, 4, 10];
+const ORGANIZATION: &[u64] = &[2, 5, 4, 10];
 
-/// From 2050 on, and before 1950, times take the longer form (RFC 5280 4.1.2.5).
+/// Years that are encoded as `UTCTime`. All other years use `GeneralizedTime` (RFC 5280 section
+/// 4.1.2.5).
 const SHORT_YEARS: std::ops::Range<i16> = 1950..2050;
 
-/// A certificate before its signature. Names, public key and extensions are DER.
+/// An unsigned certificate. The names, public key and extensions are DER-encoded.
 pub(crate) struct Template<'a> {
-    /// Big-endian and positive.
+    /// Serial number, as an unsigned big-endian integer.
     pub(crate) serial: [u8; 16],
     pub(crate) issuer: &'a [u8],
     pub(crate) subject: &'a [u8],
     pub(crate) not_before: Timestamp,
     pub(crate) not_after: Timestamp,
-    /// With its algorithm.
+    /// The subject's public key, as a `SubjectPublicKeyInfo`.
     pub(crate) public_key: &'a [u8],
     pub(crate) extensions: Vec<Vec<u8>>,
 }
 
-/// A name of one organisation. Go writes a `PrintableString` where the characters allow it.
-pub(crate) fn organisation(name: &str) -> Vec<u8> {
+/// Encodes a distinguished name with a single organization attribute. Like Go, this function uses a
+/// `PrintableString` if that type can represent all characters of the name.
+pub(crate) fn organization(name: &str) -> Vec<u8> {
     let printable = |byte: u8| byte.is_ascii_alphanumeric() || b" '()+,-./:=?".contains(&byte);
     let is_printable = name.bytes().all(printable);
     let tag = if is_printable {
@@ -41,10 +44,10 @@ pub(crate) fn organisation(name: &str) -> Vec<u8> {
     } else {
         TAG_UTF8STRING
     };
-    der::name(&[(ORGANISATION, primitive(tag, name.as_bytes()))])
+    der::name(&[(ORGANIZATION, primitive(tag, name.as_bytes()))])
 }
 
-/// A certificate: the signed part, the algorithm, the signature.
+/// Assembles a DER certificate from the signed part, the signature algorithm and the signature.
 pub(crate) fn certificate(signed: &[u8], algorithm: &[u8], signature: &[u8]) -> Vec<u8> {
     sequence(&[signed, algorithm, &der::bit_string(signature)])
 }
@@ -52,7 +55,7 @@ pub(crate) fn certificate(signed: &[u8], algorithm: &[u8], signature: &[u8]) -> 
 // === impl Template ===
 
 impl Template<'_> {
-    /// Signs with the issuer's key.
+    /// Signs the certificate with the issuer's key.
     pub(crate) fn sign(&self, key: &PrivateKey) -> Result<CertificateDer<'static>> {
         let algorithm = algorithm(key);
         let signed = sequence(&[
@@ -69,7 +72,7 @@ impl Template<'_> {
     }
 }
 
-/// Whole seconds in UTC; fractions are cut off.
+/// Encodes a time in UTC, truncated to whole seconds.
 fn time(at: Timestamp) -> Result<Vec<u8>> {
     let utc = at.to_zoned(TimeZone::UTC);
     let (tag, format) = match utc.year() {
@@ -80,7 +83,7 @@ fn time(at: Timestamp) -> Result<Vec<u8>> {
     Ok(primitive(tag, utc.strftime(format).to_string().as_bytes()))
 }
 
-/// The identifier of the signature algorithm that is natural to the key.
+/// Encodes the identifier of the default signature algorithm for `key`.
 fn algorithm(key: &PrivateKey) -> Vec<u8> {
     let is = |known: &rcgen::SignatureAlgorithm| key.algorithm() == known;
     let oid: &[u64] = match () {
@@ -96,7 +99,7 @@ fn algorithm(key: &PrivateKey) -> Vec<u8> {
     sequence(&[&der::object_id(oid)])
 }
 
-/// `at` moved by so many nanoseconds.
+/// Returns `at` plus `nanos` nanoseconds. `nanos` may be negative.
 pub(crate) fn shifted(at: Timestamp, nanos: i64) -> Result<Timestamp> {
     at.checked_add(SignedDuration::from_nanos(nanos))
         .map_err(Error::Time)

@@ -1,4 +1,4 @@
-//! Bundles that users bring, good and bad.
+//! Tests for validating user-provided trust bundles.
 
 use anyhow::Result;
 use rcgen::{
@@ -11,13 +11,13 @@ use x509_parser::prelude::{FromDer as _, X509Certificate};
 
 use crate::common::{VALIDITY, issue, now, parts, public_key};
 
-/// An authority as a user's own tools make it.
-struct Own {
+/// A CA that resembles a user's own CA, created with external tools.
+struct UserCa {
     params: CertificateParams,
     key: KeyPair,
 }
 
-impl Own {
+impl UserCa {
     fn new(name: &str) -> Self {
         Self::of(name, &rcgen::PKCS_ED25519)
     }
@@ -44,13 +44,13 @@ impl Own {
         self.params.self_signed(&self.key).unwrap().pem()
     }
 
-    fn below(&self, issuer: &Self) -> String {
+    fn issued_by(&self, issuer: &Self) -> String {
         let issuer = Issuer::from_params(&issuer.params, &issuer.key);
         self.params.signed_by(&self.key, &issuer).unwrap().pem()
     }
 }
 
-fn load(anchors: &str, chain: &str, issuer: &Own) -> Result<Bundle> {
+fn load(anchors: &str, chain: &str, issuer: &UserCa) -> Result<Bundle> {
     let parts = Parts {
         anchors: anchors.into(),
         issuer_chain: chain.into(),
@@ -68,14 +68,14 @@ const KINDS: [&SignatureAlgorithm; 5] = [
 ];
 
 #[test]
-fn signs_with_every_mix_of_keys() {
+fn signs_with_every_combination_of_key_types() {
     for (at, kind) in KINDS.into_iter().enumerate() {
-        let root = Own::of("root", KINDS[(at + 1) % KINDS.len()]);
-        let issuer = Own::of("issuer", kind);
-        let bundle = load(&root.root(), &issuer.below(&root), &issuer).unwrap();
-        let answer = issue(&bundle, &public_key(), VALIDITY);
-        let (_, leaf) = X509Certificate::from_der(&answer.chain[0]).unwrap();
-        let (_, by) = X509Certificate::from_der(&answer.chain[1]).unwrap();
+        let root = UserCa::of("root", KINDS[(at + 1) % KINDS.len()]);
+        let issuer = UserCa::of("issuer", kind);
+        let bundle = load(&root.root(), &issuer.issued_by(&root), &issuer).unwrap();
+        let signed = issue(&bundle, &public_key(), VALIDITY);
+        let (_, leaf) = X509Certificate::from_der(&signed.chain[0]).unwrap();
+        let (_, by) = X509Certificate::from_der(&signed.chain[1]).unwrap();
         if kind != &rcgen::PKCS_ECDSA_P521_SHA512 {
             // x509-parser does not verify P-521.
             leaf.verify_signature(Some(by.public_key())).unwrap();
@@ -84,11 +84,11 @@ fn signs_with_every_mix_of_keys() {
 }
 
 #[test]
-fn takes_a_long_chain_with_its_root_and_comments() {
-    let [root, middle, issuer, next] = ["root", "middle", "issuer", "next"].map(Own::new);
-    let (first, second) = (issuer.below(&middle), middle.below(&root));
+fn accepts_long_chain_with_root_and_comments() {
+    let [root, middle, issuer, next] = ["root", "middle", "issuer", "next"].map(UserCa::new);
+    let (first, second) = (issuer.issued_by(&middle), middle.issued_by(&root));
     let chain = format!("# issuer\n{first}{second}{}", root.root());
-    let anchors = format!("# ours\n{}\n{}", root.root(), next.root());
+    let anchors = format!("# roots\n{}\n{}", root.root(), next.root());
     let bundle = load(&anchors, &chain, &issuer).unwrap();
     assert_eq!(issue(&bundle, &public_key(), VALIDITY).chain.len(), 3);
     assert_eq!(bundle.anchors_pem().matches("BEGIN CERTIFICATE").count(), 2);
@@ -96,9 +96,9 @@ fn takes_a_long_chain_with_its_root_and_comments() {
 }
 
 #[test]
-fn takes_an_issuer_that_ends_in_a_cross_certificate() {
-    let [old, new, issuer] = ["old", "new", "issuer"].map(Own::new);
-    let chain = format!("{}{}", issuer.below(&new), new.below(&old));
+fn accepts_chain_that_ends_in_cross_signed_root() {
+    let [old, new, issuer] = ["old", "new", "issuer"].map(UserCa::new);
+    let chain = format!("{}{}", issuer.issued_by(&new), new.issued_by(&old));
     for anchors in [old.root(), new.root()] {
         let bundle = load(&anchors, &chain, &issuer).unwrap();
         assert_eq!(issue(&bundle, &public_key(), VALIDITY).chain.len(), 3);
@@ -106,10 +106,10 @@ fn takes_an_issuer_that_ends_in_a_cross_certificate() {
 }
 
 #[rstest]
-#[case::anchors(|parts: &mut Parts| parts.anchors.clear(), "read the trust anchors")]
-#[case::chain(|parts: &mut Parts| parts.issuer_chain.clear(), "read the issuer chain")]
-#[case::key(|parts: &mut Parts| parts.issuer_key.clear(), "read the issuer key")]
-fn refuses_missing_texts(#[case] change: fn(&mut Parts), #[case] expected: &str) {
+#[case::anchors(|parts: &mut Parts| parts.anchors.clear(), "failed to read the trust anchors")]
+#[case::chain(|parts: &mut Parts| parts.issuer_chain.clear(), "failed to read the issuer chain")]
+#[case::key(|parts: &mut Parts| parts.issuer_key.clear(), "failed to read the issuer key")]
+fn rejects_missing_parts(#[case] change: fn(&mut Parts), #[case] expected: &str) {
     let mut parts = parts();
     change(&mut parts);
     let error = Bundle::load(&parts, now()).unwrap_err();
@@ -117,19 +117,20 @@ fn refuses_missing_texts(#[case] change: fn(&mut Parts), #[case] expected: &str)
 }
 
 #[test]
-fn refuses_what_does_not_fit_together() {
-    let [root, other, issuer] = ["root", "root", "issuer"].map(Own::new);
-    let (chain, anchors) = (issuer.below(&root), root.root());
-    let turned = format!("{anchors}{chain}");
-    let other_key = "the issuer key does not belong to the issuer certificate";
-    let no_anchor = "trust anchor 1 is not a self-signed certificate authority";
-    let order = "certificate 1 of the issuer chain was not signed by the next one";
+fn rejects_mismatched_parts() {
+    let [root, other, issuer] = ["root", "root", "issuer"].map(UserCa::new);
+    let (chain, anchors) = (issuer.issued_by(&root), root.root());
+    let reversed = format!("{anchors}{chain}");
+    let other_key = "the issuer key does not match the issuer certificate";
+    let no_anchor = "trust anchor 1 is not a self-signed CA certificate";
+    let order = "certificate 1 of the issuer chain is not signed by the next certificate";
+    let untrusted = "no certificate in the chain is signed by a trust anchor";
     for (anchors, chain, key, expected) in [
         (&anchors, &chain, &other, other_key),
-        (&other.root(), &chain, &issuer, "no trust anchor signed it"),
+        (&other.root(), &chain, &issuer, untrusted),
         (&chain, &chain, &issuer, no_anchor),
-        (&anchors, &turned, &issuer, order),
-        (&anchors, &anchors, &root, "no trust anchor signed it"),
+        (&anchors, &reversed, &issuer, order),
+        (&anchors, &anchors, &root, untrusted),
     ] {
         let error = format!("{:#}", load(anchors, chain, key).unwrap_err());
         assert!(error.contains(expected), "{error}");
@@ -137,12 +138,15 @@ fn refuses_what_does_not_fit_together() {
 }
 
 #[test]
-fn refuses_what_peers_would_refuse() {
+fn rejects_chains_that_peers_would_reject() {
     type Change = fn(&mut CertificateParams);
-    let (no_authority, time) = ("may not sign certificates", "expired or not yet valid");
+    let (not_a_ca, time) = (
+        "is not allowed to sign certificates",
+        "expired or not yet valid",
+    );
     let cases: [(&str, Change); 5] = [
-        (no_authority, |issuer| issuer.is_ca = IsCa::NoCa),
-        (no_authority, |issuer| {
+        (not_a_ca, |issuer| issuer.is_ca = IsCa::NoCa),
+        (not_a_ca, |issuer| {
             issuer.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         }),
         ("does not allow server authentication", |issuer| {
@@ -155,25 +159,25 @@ fn refuses_what_peers_would_refuse() {
             issuer.not_before = rcgen::date_time_ymd(2030, 1, 1);
         }),
     ];
-    let refused = |root: &Own, change| {
-        let issuer = Own::new("issuer").with(change);
-        let refused = load(&root.root(), &issuer.below(root), &issuer);
-        format!("{:#}", refused.unwrap_err())
+    let load_error = |root: &UserCa, change| {
+        let issuer = UserCa::new("issuer").with(change);
+        let result = load(&root.root(), &issuer.issued_by(root), &issuer);
+        format!("{:#}", result.unwrap_err())
     };
-    let root = Own::new("root");
+    let root = UserCa::new("root");
     for (expected, change) in cases {
-        let refused = refused(&root, change);
-        assert!(refused.ends_with(expected), "{refused}");
+        let error = load_error(&root, change);
+        assert!(error.ends_with(expected), "{error}");
     }
     let root = root.with(|root| root.is_ca = IsCa::Ca(BasicConstraints::Constrained(0)));
-    assert!(refused(&root, |_| ()).ends_with("limits the path's length"));
+    assert!(load_error(&root, |_| ()).ends_with("path length constraint allows"));
 }
 
 #[test]
-fn chooses_the_anchor_that_lasts_longest() {
-    let (root, issuer) = (Own::new("root"), Own::new("issuer"));
+fn uses_longest_lived_trust_anchor() {
+    let (root, issuer) = (UserCa::new("root"), UserCa::new("issuer"));
     let short = root.root();
-    let chain = issuer.below(&root);
+    let chain = issuer.issued_by(&root);
     let sooner = root.with(|params| params.not_after = rcgen::date_time_ymd(2026, 3, 1));
     let both = format!("{}{short}", sooner.root());
     let alone = load(&sooner.root(), &chain, &issuer).unwrap();
@@ -183,11 +187,14 @@ fn chooses_the_anchor_that_lasts_longest() {
 }
 
 #[test]
-fn shows_no_key_in_debug() {
+fn debug_output_hides_private_key() {
     let parts = parts();
     let bundle = Bundle::load(&parts, now()).unwrap();
     let shown = format!("{parts:?} {bundle:?}");
     assert!(shown.contains("PrivateKey(..)"), "{shown}");
     assert!(!shown.contains("PRIVATE KEY"), "{shown}");
-    assert!(!shown.contains("2, 2, 2, 2"), "the issuer's seed");
+    assert!(
+        !shown.contains("2, 2, 2, 2"),
+        "the issuer's seed must not be shown"
+    );
 }

@@ -1,4 +1,4 @@
-//! What several tests need: an authority, and requests to it.
+//! Shared test fixtures: a CA and signing requests.
 
 use std::cell::Cell;
 
@@ -17,7 +17,7 @@ pub(crate) const VALIDITY: Validity = Validity {
     skew: GoDuration::from_secs(15 * 60),
 };
 
-/// Another byte each time, and the same in each run.
+/// A deterministic random source that fills each buffer with the next byte value.
 #[derive(Default)]
 pub(crate) struct Counter(pub(crate) Cell<u8>);
 
@@ -55,7 +55,7 @@ pub(crate) fn bundle() -> Bundle {
     Bundle::load(&parts(), now()).unwrap()
 }
 
-/// A signing request with a name that must never reach the certificate.
+/// Returns a CSR for `example.com`, a name that must never appear in the issued certificate.
 pub(crate) fn request(algorithm: &'static SignatureAlgorithm) -> String {
     let key = KeyPair::generate_for(algorithm).unwrap();
     let mut params = CertificateParams::new(["example.com".to_owned()]).unwrap();

@@ -1,4 +1,4 @@
-//! The certificates that sentry writes, field by field (Dapr: `pkg/sentry/server/ca`).
+//! Checks each field of the certificates that sentry issues (Dapr: `pkg/sentry/server/ca`).
 
 use jiff::{SignedDuration, Timestamp};
 use proptest::prelude::*;
@@ -27,17 +27,17 @@ fn oids(certificate: &X509Certificate<'_>) -> Vec<(String, bool)> {
     oids.collect()
 }
 
-/// Seconds from now to begin and end.
+/// Returns `not_before` and `not_after` in seconds relative to `now()`.
 fn validity(certificate: &X509Certificate<'_>) -> [i64; 2] {
     let validity = certificate.validity();
     [validity.not_before, validity.not_after].map(|at| at.timestamp() - now().as_second())
 }
 
 #[test]
-fn writes_the_profile_of_a_workload() {
+fn workload_certificate_has_expected_fields() {
     let (bundle, key) = (bundle(), public_key());
     let issued = issue(&bundle, &key, VALIDITY);
-    assert_eq!(issued.chain.len(), 2, "the root is not handed out");
+    assert_eq!(issued.chain.len(), 2, "the chain must not include the root");
     let [leaf, by] = [0, 1].map(|at: usize| parse(&issued.chain[at]));
     assert_eq!(leaf.version().0, 2);
     assert_eq!(leaf.raw_serial(), [1; 16]);
@@ -65,7 +65,7 @@ fn writes_the_profile_of_a_workload() {
 }
 
 #[test]
-fn writes_the_profiles_of_root_and_issuer() {
+fn root_and_issuer_have_expected_fields() {
     let parts = parts();
     let [root, issuer] =
         [&parts.anchors, &parts.issuer_chain].map(|text| pem::certificates(text).unwrap());
@@ -96,9 +96,10 @@ fn writes_the_profiles_of_root_and_issuer() {
     }
 }
 
-/// Roots that follow each other have one name, and a verifier may go by their keys' names alone.
+/// Checks that a certificate's authority key ID matches the subject key ID of its signer.
+/// Successive roots share one subject, so a verifier may rely on key IDs alone.
 #[test]
-fn names_each_signers_key_as_the_signer_names_it() {
+fn authority_key_id_matches_subject_key_id_of_signer() {
     let issued = issue(&bundle(), &public_key(), VALIDITY);
     let roots = pem::certificates(&parts().anchors).unwrap();
     let chain = [&issued.chain[0], &issued.chain[1], &roots[0]];
@@ -119,14 +120,14 @@ fn names_each_signers_key_as_the_signer_names_it() {
 
 fn find<'a, T>(
     certificate: &X509Certificate<'a>,
-    which: impl Fn(&ParsedExtension<'a>) -> Option<T>,
+    select: impl Fn(&ParsedExtension<'a>) -> Option<T>,
 ) -> Option<T> {
     let mut extensions = certificate.iter_extensions();
-    extensions.find_map(|extension| which(extension.parsed_extension()))
+    extensions.find_map(|extension| select(extension.parsed_extension()))
 }
 
 #[test]
-fn puts_hosts_before_the_id_and_images_in_an_octet_string() {
+fn encodes_hosts_before_spiffe_id_and_images_as_octet_string() {
     let (key, workload) = (public_key(), workload("ns", "dapr-operator"));
     let daprd = Image::new("daprd", "daprio/daprd", "x@sha256:1");
     let images = [daprd, Image::new("app", "a", "")];
@@ -152,7 +153,7 @@ fn puts_hosts_before_the_id_and_images_in_an_octet_string() {
     let extension = extension.unwrap();
     assert!(!extension.critical);
     let json = serde_json::to_vec(&images).unwrap();
-    // An octet string of more than 127 bytes.
+    // The header of an octet string that is longer than 127 bytes.
     assert_eq!(extension.value[..2], [0x04, 0x81]);
     assert_eq!(extension.value[3..], json);
 }
@@ -165,12 +166,13 @@ fn never_outlives_its_issuer() {
     let issued = issue(&bundle, &key, Validity { ttl, ..VALIDITY });
     assert_eq!(issued.not_after.as_second(), end.as_second());
     let workload = workload("default", "myapp");
-    let refused = bundle.issue(&spec(&key, &workload), VALIDITY, end, &Counter::default());
-    let refused = refused.unwrap_err().to_string();
-    assert!(refused.contains("its root expired at"), "{refused}");
+    let error = bundle.issue(&spec(&key, &workload), VALIDITY, end, &Counter::default());
+    let error = error.unwrap_err().to_string();
+    assert!(error.contains("its root expired at"), "{error}");
 }
 
-/// daprd renews at half of the validity; were that in the past, it would never stop asking.
+/// Asserts that renewal is not due for at least a quarter of `life`. daprd renews halfway through
+/// the validity period. If that point were in the past, daprd would renew in a tight loop.
 fn assert_time_until_renewal(issued: &Issued, at: Timestamp, life: i64) {
     let half = issued.not_after.duration_since(issued.not_before) / 2;
     let wait = (issued.not_before + half).duration_since(at);
@@ -179,24 +181,21 @@ fn assert_time_until_renewal(issued: &Issued, at: Timestamp, life: i64) {
 }
 
 #[test]
-fn leaves_time_until_the_renewal_of_a_certificate_cut_short() {
+fn certificate_capped_by_issuer_expiry_is_not_renewed_immediately() {
     let (bundle, key, workload) = (bundle(), public_key(), workload("default", "myapp"));
-    for left in [20 * 3600, 13 * 60, 9] {
-        let at = bundle.issuer_not_after() - SignedDuration::from_secs(left);
+    for remaining in [20 * 3600, 13 * 60, 9] {
+        let at = bundle.issuer_not_after() - SignedDuration::from_secs(remaining);
         let issued = bundle.issue(&spec(&key, &workload), VALIDITY, at, &Counter::default());
-        assert_time_until_renewal(&issued.unwrap(), at, left);
+        assert_time_until_renewal(&issued.unwrap(), at, remaining);
     }
 }
 
 #[rstest]
 #[case::shorter_than_the_skew(600, 600)]
 #[case::as_long_as_the_skew(900, 900)]
-#[case::none(0, 10)]
+#[case::zero(0, 10)]
 #[case::negative(-5, 10)]
-fn leaves_time_until_the_renewal_of_a_short_lived_certificate(
-    #[case] ttl: i64,
-    #[case] expected: i64,
-) {
+fn short_lived_certificate_is_not_renewed_immediately(#[case] ttl: i64, #[case] expected: i64) {
     let ttl = GoDuration::from_secs(ttl);
     let issued = issue(&bundle(), &public_key(), Validity { ttl, ..VALIDITY });
     assert_time_until_renewal(&issued, now(), expected);
@@ -209,11 +208,11 @@ fn leaves_time_until_the_renewal_of_a_short_lived_certificate(
 #[case::dots("..", "default")]
 #[case::no_namespace("app", "")]
 #[case::bad_namespace("app", "a b")]
-fn refuses_what_makes_no_id(#[case] app_id: &str, #[case] namespace: &str) {
+fn rejects_invalid_spiffe_id(#[case] app_id: &str, #[case] namespace: &str) {
     let (key, workload) = (public_key(), workload(namespace, app_id));
-    let refused = bundle().issue(&spec(&key, &workload), VALIDITY, now(), &Counter::default());
-    let refused = refused.unwrap_err().to_string();
-    assert_eq!(refused, "failed to construct SPIFFE ID for requestor");
+    let error = bundle().issue(&spec(&key, &workload), VALIDITY, now(), &Counter::default());
+    let error = error.unwrap_err().to_string();
+    assert_eq!(error, "failed to construct SPIFFE ID for requestor");
 }
 
 #[rstest]
@@ -223,7 +222,7 @@ fn refuses_what_makes_no_id(#[case] app_id: &str, #[case] namespace: &str) {
 #[case::p521(&rcgen::PKCS_ECDSA_P521_SHA512)]
 #[case::rsa(&rcgen::PKCS_RSA_SHA256)]
 #[case::rsa512(&rcgen::PKCS_RSA_SHA512)]
-fn takes_every_kind_of_key(#[case] algorithm: &'static rcgen::SignatureAlgorithm) {
+fn accepts_every_key_type(#[case] algorithm: &'static rcgen::SignatureAlgorithm) {
     let key = PublicKey::from_request(request(algorithm).as_bytes()).unwrap();
     let issued = issue(&bundle(), &key, VALIDITY);
     assert_eq!(parse(&issued.chain[0]).public_key().raw, key.der());
@@ -231,9 +230,10 @@ fn takes_every_kind_of_key(#[case] algorithm: &'static rcgen::SignatureAlgorithm
 }
 
 proptest! {
-    /// Lifetimes of any length give a certificate or an error, and never one past the issuer.
+    /// Checks that no configured lifetime produces a certificate that outlives its issuer.
+    /// Returning an error is also acceptable.
     #[test]
-    fn keeps_within_bounds(ttl in any::<i64>(), skew in any::<i64>(), serial in any::<u8>()) {
+    fn any_validity_stays_within_issuer_lifetime(ttl in any::<i64>(), skew in any::<i64>(), serial in any::<u8>()) {
         let (bundle, key, workload) = (bundle(), public_key(), workload("default", "app"));
         let [ttl, skew] = [ttl, skew].map(GoDuration::from_nanos);
         let random = Counter(serial.wrapping_sub(1).into());

@@ -1,4 +1,4 @@
-//! Tokens of a known key set, good and bad.
+//! Tests for the JWKS validator with valid and invalid tokens.
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use jsonwebtoken::{Algorithm, EncodingKey, Header, encode, jwk::Jwk};
@@ -52,7 +52,7 @@ fn header() -> Header {
     header
 }
 
-fn ask(caller: &SigningCaller<'_>, token: &str, keys: &KeySet) -> Result<Grant> {
+fn authenticate(caller: &SigningCaller<'_>, token: &str, keys: &KeySet) -> Result<Grant> {
     validate(caller, token, keys, &SpiffeId::new(SENTRY).unwrap(), now())
 }
 
@@ -61,13 +61,13 @@ fn myapp() -> SigningCaller<'static> {
 }
 
 #[test]
-fn grants_the_domain_that_the_subject_names() {
-    for (wanted, granted) in [("", "public"), ("corp", "corp")] {
+fn grants_trust_domain_of_token_subject() {
+    for (requested, granted) in [("", "public"), ("corp", "corp")] {
         let mut caller = myapp();
-        caller.trust_domain = wanted;
+        caller.trust_domain = requested;
         let mut claims = claims();
         claims["sub"] = json!(format!("spiffe://{granted}/ns/default/myapp"));
-        let grant = ask(&caller, &token(&header(), &claims, 1), &keys(|_| ())).unwrap();
+        let grant = authenticate(&caller, &token(&header(), &claims, 1), &keys(|_| ())).unwrap();
         assert_eq!(grant.trust_domain.as_str(), granted);
         assert!(grant.images.is_empty());
     }
@@ -82,24 +82,28 @@ fn grants_the_domain_that_the_subject_names() {
 #[case::no_subject("sub", json!(null), Some("\"sub\""))]
 #[case::expired("exp", json!(now().as_second() - 3600), Some("\"exp\""))]
 #[case::just_expired("exp", json!(now().as_second() - 299), None)]
-#[case::endless("exp", json!(null), None)]
+#[case::no_expiry("exp", json!(null), None)]
 #[case::early("nbf", json!(now().as_second() + 3600), Some("\"nbf\""))]
-#[case::a_little_early("nbf", json!(now().as_second() + 299), None)]
+#[case::early_within_skew("nbf", json!(now().as_second() + 299), None)]
 #[case::from_the_future("iat", json!(now().as_second() + 301), Some("\"iat\""))]
 #[case::fraction("iat", json!(1.5), None)]
-#[case::no_time("exp", json!("soon"), Some("failed to parse token"))]
-fn judges_claims(#[case] name: &str, #[case] value: Value, #[case] refused: Option<&str>) {
+#[case::non_numeric_time("exp", json!("soon"), Some("failed to parse token"))]
+fn validates_claims(
+    #[case] name: &str,
+    #[case] value: Value,
+    #[case] expected_error: Option<&str>,
+) {
     let mut claims = claims();
     claims[name] = value;
-    let answer = ask(&myapp(), &token(&header(), &claims, 1), &keys(|_| ()));
-    match (answer, refused) {
+    let result = authenticate(&myapp(), &token(&header(), &claims, 1), &keys(|_| ()));
+    match (result, expected_error) {
         (Ok(_), None) => (),
-        (Err(refusal), Some(text)) => {
-            let message = refusal.to_string();
+        (Err(error), Some(text)) => {
+            let message = error.to_string();
             assert!(message.contains("token validation failed"), "{message}");
             assert!(message.contains(text), "{message}");
         }
-        (answer, _) => unreachable!("{answer:?}"),
+        (result, _) => unreachable!("{result:?}"),
     }
 }
 
@@ -113,19 +117,19 @@ fn rejects_revoked_tokens(#[case] revoked: &str, #[case] iat: Value, #[case] is_
     set["trilby.dev/not-before"] = json!({revoked: now().as_second()});
     claims["iat"] = iat;
     let keys = KeySet::parse(set.to_string().as_bytes()).unwrap();
-    let error = ask(&myapp(), &token(&header(), &claims, 1), &keys).err();
+    let error = authenticate(&myapp(), &token(&header(), &claims, 1), &keys).err();
     let expected = is_rejected.then_some("token validation failed: the token was revoked");
     assert_eq!(error.map(|error| error.to_string()).as_deref(), expected);
 }
 
-fn assert_unverified(refused: &Result<Grant>) {
+fn assert_unverified(result: &Result<Grant>) {
     let expected = "token validation failed: could not verify message using any of the signatures \
                     or keys";
-    assert_eq!(refused.as_ref().unwrap_err().to_string(), expected);
+    assert_eq!(result.as_ref().unwrap_err().to_string(), expected);
 }
 
 #[test]
-fn needs_a_signature_of_a_key_of_the_set() {
+fn requires_signature_from_key_in_set() {
     let good = token(&header(), &claims(), 1);
     let nameless = token(&Header::new(Algorithm::EdDSA), &claims(), 1);
     let mut critical = header();
@@ -143,35 +147,35 @@ fn needs_a_signature_of_a_key_of_the_set() {
         (&format!("{head}.e30."), |_| ()),
     ];
     for (token, change) in cases {
-        assert_unverified(&ask(&myapp(), token, &keys(change)));
+        assert_unverified(&authenticate(&myapp(), token, &keys(change)));
     }
 }
 
 #[test]
-fn does_not_confuse_kinds_of_keys() {
+fn rejects_algorithm_confusion() {
     let secret = STANDARD.encode([7; 32]);
     let mut header = Header::new(Algorithm::HS256);
     header.kid = Some("mykey".to_owned());
     let key = EncodingKey::from_base64_secret(&secret).unwrap();
     let token = encode(&header, &claims(), &key).unwrap();
-    assert_unverified(&ask(&myapp(), &token, &keys(|_| ())));
+    assert_unverified(&authenticate(&myapp(), &token, &keys(|_| ())));
 }
 
 #[test]
-fn looks_at_the_call_before_the_signature() {
+fn validates_request_before_signature() {
     let dots = "invalid request: parameter app-id cannot contain dots";
     for (app_id, token, expected) in [
         ("myapp", "", "the request does not contain a token"),
         ("a.b", "x", dots),
         ("a:b", "x", "failed to construct SPIFFE ID for requestor"),
     ] {
-        let refused = ask(&caller(app_id, "default"), token, &keys(|_| ()));
-        assert_eq!(refused.unwrap_err().to_string(), expected);
+        let result = authenticate(&caller(app_id, "default"), token, &keys(|_| ()));
+        assert_eq!(result.unwrap_err().to_string(), expected);
     }
 }
 
 #[test]
-fn reads_a_set_however_it_was_pasted() {
+fn parses_inline_key_set_as_json_or_base64() {
     let (set, alone) = (set(|_| ()), set(|_| ())["keys"][0].to_string());
     let encoded = STANDARD.encode(set.to_string());
     let expected = keys(|_| ());
@@ -186,8 +190,8 @@ fn reads_a_set_however_it_was_pasted() {
 
 proptest! {
     #[test]
-    fn no_token_and_no_set_panics(token in ".{0,80}", set in proptest::collection::vec(any::<u8>(), 0..80)) {
-        prop_assert!(ask(&myapp(), &token, &keys(|_| ())).is_err());
+    fn arbitrary_tokens_and_key_sets_do_not_panic(token in ".{0,80}", set in proptest::collection::vec(any::<u8>(), 0..80)) {
+        prop_assert!(authenticate(&myapp(), &token, &keys(|_| ())).is_err());
         let _ = KeySet::parse(&set);
     }
 }

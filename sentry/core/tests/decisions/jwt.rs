@@ -1,4 +1,4 @@
-//! JWT SVIDs: keys, key sets, tokens.
+//! Tests for JWT SVIDs, their signing keys and the published JWKS.
 
 use aws_lc_rs::signature::{ECDSA_P521_SHA512_FIXED, UnparsedPublicKey};
 use base64::Engine;
@@ -49,7 +49,7 @@ fn section(token: &str, index: usize) -> Value {
     serde_json::from_slice(&URL_SAFE_NO_PAD.decode(text).unwrap()).unwrap()
 }
 
-fn only(signer: &Signer) -> Value {
+fn only_jwk(signer: &Signer) -> Value {
     let set: Value = serde_json::from_str(signer.key_set()).unwrap();
     assert_eq!(set["keys"].as_array().unwrap().len(), 1);
     set["keys"][0].clone()
@@ -61,18 +61,22 @@ fn only(signer: &Signer) -> Value {
 #[case::p384(&rcgen::PKCS_ECDSA_P384_SHA384, &["ES384"])]
 #[case::p521(&rcgen::PKCS_ECDSA_P521_SHA512, &["ES512"])]
 #[case::ed25519(&rcgen::PKCS_ED25519, &["EdDSA"])]
-fn each_kind_of_key_has_its_algorithms_and_verifiers_accept_its_tokens(
+fn each_key_type_signs_verifiable_tokens_with_its_algorithms(
     #[case] kind: &'static SignatureAlgorithm,
-    #[case] fitting: &[&str],
+    #[case] supported: &[&str],
 ) {
     let (key, foreign) = (key(kind), key(kind));
     for algorithm in [
         "RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "ES512", "EdDSA",
     ] {
-        let loaded = Signer::load(parts(&key, fitting[0]), options(algorithm));
-        assert_eq!(loaded.is_ok(), fitting.contains(&algorithm), "{algorithm}");
+        let loaded = Signer::load(parts(&key, supported[0]), options(algorithm));
+        assert_eq!(
+            loaded.is_ok(),
+            supported.contains(&algorithm),
+            "{algorithm}"
+        );
         match loaded {
-            // jsonwebtoken does not know it.
+            // The jsonwebtoken crate does not support ES512.
             Ok(signer) if algorithm == "ES512" => verify_es512(&key, &sign(&signer, &["public"])),
             Ok(_) => verify(&key, &foreign, algorithm),
             Err(error) => assert!(error.to_string().ends_with(algorithm), "{error}"),
@@ -103,9 +107,9 @@ fn verify_es512(key: &KeyPair, token: &str) {
 }
 
 #[test]
-fn says_what_dapr_says() {
+fn header_and_claims_match_dapr() {
     let signer = signer(&key(&rcgen::PKCS_ED25519), "EdDSA");
-    let (token, jwk) = (sign(&signer, &["public", "a", "a"]), only(&signer));
+    let (token, jwk) = (sign(&signer, &["public", "a", "a"]), only_jwk(&signer));
     let header = json!({"alg": "EdDSA", "typ": "JWT", "kid": jwk["kid"]});
     assert_eq!(section(&token, 0), header);
     let at = now().as_second();
@@ -118,7 +122,7 @@ fn says_what_dapr_says() {
 }
 
 #[test]
-fn names_the_issuer_if_one_is_given() {
+fn sets_issuer_claim_if_configured() {
     let key = key(&rcgen::PKCS_ED25519);
     for issuer in [None, Some(""), Some("https://a")] {
         let options = Options {
@@ -132,13 +136,13 @@ fn names_the_issuer_if_one_is_given() {
 }
 
 #[test]
-fn names_a_key_by_its_thumbprint_in_padded_base64() {
+fn key_id_defaults_to_padded_base64_thumbprint() {
     for (kind, algorithm) in [
         (&rcgen::PKCS_RSA_SHA256, "RS256"),
         (&rcgen::PKCS_ECDSA_P521_SHA512, "ES512"),
         (&rcgen::PKCS_ED25519, "EdDSA"),
     ] {
-        let members = only(&signer(&key(kind), algorithm));
+        let members = only_jwk(&signer(&key(kind), algorithm));
         let jwk: Jwk = serde_json::from_value(members.clone()).unwrap();
         let expected = jwk.thumbprint(ThumbprintHash::SHA256).unwrap();
         let expected = STANDARD.encode(URL_SAFE_NO_PAD.decode(expected).unwrap());
@@ -157,12 +161,12 @@ fn generates_a_key_that_it_can_load() {
     assert!(parts.key.starts_with(b"-----BEGIN PRIVATE KEY-----\n"));
     check(&parts, Some("mine")).unwrap();
     let signer = Signer::load(parts, options).unwrap();
-    assert_eq!(only(&signer)["kid"], "mine");
+    assert_eq!(only_jwk(&signer)["kid"], "mine");
     assert_eq!(section(&sign(&signer, &["a"]), 0)["kid"], "mine");
 }
 
 #[test]
-fn publishes_nothing_private() {
+fn strips_private_members_from_jwks() {
     let mut parts = parts(&key(&rcgen::PKCS_ED25519), "EdDSA");
     let mut set: Value = serde_json::from_slice(&parts.key_set).unwrap();
     for name in ["d", "p", "q", "dp", "dq", "qi", "oth", "k"] {
@@ -182,7 +186,7 @@ fn publishes_nothing_private() {
 }
 
 #[test]
-fn refuses_a_set_that_verifiers_could_not_use() {
+fn rejects_unusable_jwks() {
     let [own, foreign] = [(); 2].map(|()| parts(&key(&rcgen::PKCS_ED25519), "EdDSA"));
     let encrypts = String::from_utf8(own.key_set.clone()).unwrap();
     let encrypts = encrypts.replace("\"sig\"", "\"enc\"").into_bytes();
@@ -191,27 +195,31 @@ fn refuses_a_set_that_verifiers_could_not_use() {
     for (key_set, key_id, expected) in [
         (b"".to_vec(), None, "is malformed"),
         (b"{}".to_vec(), None, "is malformed"),
-        (br#"{"keys":[]}"#.to_vec(), None, "holds no key"),
-        (foreign.key_set.clone(), None, "lacks the public key"),
-        (encrypts, None, "lacks the public key"),
+        (br#"{"keys":[]}"#.to_vec(), None, "contains no key"),
+        (
+            foreign.key_set.clone(),
+            None,
+            "does not contain the public key",
+        ),
+        (encrypts, None, "does not contain the public key"),
         (own.key_set, Some("x"), "no key with the ID \"x\""),
-        (foreign.key_set, id, "is not that of the JWT signing key"),
+        (foreign.key_set, id, "does not match the JWT signing key"),
     ] {
         let key = own.key.clone();
-        let refused = check(&Parts { key, key_set }, key_id).unwrap_err();
-        assert!(refused.to_string().contains(expected), "{refused}");
+        let error = check(&Parts { key, key_set }, key_id).unwrap_err();
+        assert!(error.to_string().contains(expected), "{error}");
     }
 }
 
 #[test]
-fn refuses_what_is_no_key() {
+fn rejects_invalid_signing_key() {
     let garbage = trilby_sentry_core::pem::encode("PRIVATE KEY", b"hello");
     for (text, expected) in [
         ("", "not a private key"),
         (&garbage, "neither RSA nor ECDSA"),
     ] {
-        let refused = complete(Zeroizing::new(text.into()), &options("RS256"));
-        let refused = refused.unwrap_err().to_string();
-        assert!(refused.contains(expected), "{refused}");
+        let error = complete(Zeroizing::new(text.into()), &options("RS256"));
+        let error = error.unwrap_err().to_string();
+        assert!(error.contains(expected), "{error}");
     }
 }

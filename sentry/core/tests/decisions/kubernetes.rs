@@ -1,4 +1,4 @@
-//! The decisions of the kubernetes validator (Dapr: `pkg/sentry/server/validator/kubernetes`).
+//! Tests for the Kubernetes validator's checks (Dapr: `pkg/sentry/server/validator/kubernetes`).
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use proptest::prelude::*;
@@ -26,7 +26,7 @@ fn account(namespace: &str) -> ServiceAccount {
     }
 }
 
-/// A pod with these annotations, of `dapr.io`.
+/// Returns a pod with the given annotations, each prefixed with `dapr.io/`.
 fn pod(namespace: &str, annotations: &[(&str, &str)]) -> Pod {
     let mut pod = Pod {
         namespace: namespace.to_owned(),
@@ -41,7 +41,8 @@ fn pod(namespace: &str, annotations: &[(&str, &str)]) -> Pod {
     pod
 }
 
-/// The trust domain that the pod gets for this app ID, or the Configuration to ask for it.
+/// Authorizes the pod for `app_id`. Returns the pod's trust domain, or the Configuration that
+/// defines the trust domain.
 fn decide(app_id: &str, namespace: &str, account: &ServiceAccount, pod: &Pod) -> Result<String> {
     let own = ControlPlane {
         namespace: "dapr-system".to_owned(),
@@ -60,30 +61,33 @@ fn decide(app_id: &str, namespace: &str, account: &ServiceAccount, pod: &Pod) ->
 #[case::long(&"a".repeat(65), "ns", "app ID must be 64 characters or less")]
 #[case::bytes(&"é".repeat(33), "ns", "app ID must be 64 characters or less")]
 #[case::no_request("no request", "ns", "CSR is required")]
-fn refuses_flawed_calls(#[case] app_id: &str, #[case] namespace: &str, #[case] text: &str) {
+fn rejects_malformed_requests(#[case] app_id: &str, #[case] namespace: &str, #[case] text: &str) {
     let mut caller = caller(app_id, namespace);
     if app_id == "no request" {
         caller.signing_request = b"";
     }
-    let refusal = caller.check().unwrap_err();
-    assert_eq!(refusal.to_string(), format!("invalid request: {text}"));
+    let error = caller.check().unwrap_err();
+    assert_eq!(error.to_string(), format!("invalid request: {text}"));
 }
 
 #[rstest]
 #[case::none("", Some("public"))]
 #[case::some("corp.example", Some("corp.example"))]
 #[case::wrong("a b", None)]
-fn believes_everything_when_insecure(#[case] wanted: &str, #[case] expected: Option<&str>) {
+fn insecure_validator_grants_requested_trust_domain(
+    #[case] requested: &str,
+    #[case] expected: Option<&str>,
+) {
     let long = "a".repeat(64);
     let mut caller = caller(&long, "ns");
-    caller.trust_domain = wanted;
+    caller.trust_domain = requested;
     match (insecure(&caller), expected) {
         (Ok(grant), Some(expected)) => {
             assert_eq!(grant.trust_domain.as_str(), expected);
             assert!(grant.images.is_empty());
         }
         (Err(Error::TrustDomain(_)), None) => {}
-        (refused, _) => unreachable!("{refused:?}"),
+        (result, _) => unreachable!("{result:?}"),
     }
 }
 
@@ -97,13 +101,13 @@ fn believes_everything_when_insecure(#[case] wanted: &str, #[case] expected: Opt
     "provided token is not a properly structured service account token")]
 #[case::other(json!({"authenticated": true, "user": {"username": "x:serviceaccount:ns:sa"}}),
     "provided token is not a properly structured service account token")]
-fn refuses_reviews(#[case] review: Value, #[case] text: &str) {
-    let refusal = service_account(&serde_json::from_value(review).unwrap());
-    assert_eq!(refusal.unwrap_err().to_string(), text);
+fn rejects_failed_token_reviews(#[case] review: Value, #[case] text: &str) {
+    let result = service_account(&serde_json::from_value(review).unwrap());
+    assert_eq!(result.unwrap_err().to_string(), text);
 }
 
 #[test]
-fn reads_the_service_account_and_the_pod_of_a_review() {
+fn reads_service_account_and_pod_uid_from_review() {
     let review = json!({"authenticated": true, "user": {
         "username": "system:serviceaccount:ns:sa",
         "extra": {"authentication.kubernetes.io/pod-uid": ["uid-1"]},
@@ -116,15 +120,15 @@ fn reads_the_service_account_and_the_pod_of_a_review() {
 #[rstest]
 #[case::bare(r#"{"kubernetes.io":{"pod":{"name":"pod-1"}}}"#.to_owned(), Some("pod-1"))]
 #[case::jwt(jwt(&json!({"kubernetes.io": {"pod": {"name": "pod-1", "uid": "x"}}, "aud": ["x", "sentry"]})), Some("pod-1"))]
-#[case::ended(jwt(&json!({"kubernetes.io": {"pod": {"name": "pod-1"}}, "exp": 1_500_000_000})), None)]
-#[case::for_another(jwt(&json!({"kubernetes.io": {"pod": {"name": "pod-1"}}, "aud": "vault"})), None)]
+#[case::expired(jwt(&json!({"kubernetes.io": {"pod": {"name": "pod-1"}}, "exp": 1_500_000_000})), None)]
+#[case::other_audience(jwt(&json!({"kubernetes.io": {"pod": {"name": "pod-1"}}, "aud": "vault"})), None)]
 #[case::empty(jwt(&json!({"kubernetes.io": {"pod": {"name": ""}}})), None)]
 #[case::no_pod(jwt(&json!({"kubernetes.io": {}})), None)]
 #[case::no_claim(jwt(&json!({})), None)]
 #[case::two_parts("a.b".to_owned(), None)]
 #[case::text("hello".to_owned(), None)]
 #[case::nothing(String::new(), None)]
-fn reads_the_pod_of_a_token(#[case] token: String, #[case] expected: Option<&str>) {
+fn reads_pod_name_from_token(#[case] token: String, #[case] expected: Option<&str>) {
     let name = pod_name(&token, &["sentry".to_owned()], now());
     assert_eq!(name.ok().as_deref(), expected);
 }
@@ -145,13 +149,13 @@ fn jwt(payload: &Value) -> String {
 #[case::injector("dapr-injector", "dapr-system", &[("control-plane", "injector")], "cluster.local")]
 #[case::sentry("dapr-sentry", "dapr-system", &[("control-plane", "sentry")], "cluster.local")]
 #[case::scheduler("dapr-scheduler", "dapr-system", &[("control-plane", "scheduler"), ("config", "ignored")], "cluster.local")]
-#[case::elsewhere("dapr-operator", "ns", &[("control-plane", "operator")],
+#[case::other_namespace("dapr-operator", "ns", &[("control-plane", "operator")],
     "control plane service in namespace 'ns' is not allowed")]
 #[case::unknown("dapr-dashboard", "dapr-system", &[("control-plane", "dashboard")],
     "unknown control plane service 'pod-1'")]
 #[case::both("app", "dapr-system", &[("control-plane", "operator"), ("app-id", "app")],
     "control plane service 'pod-1' cannot have annotation 'dapr.io/app-id'")]
-fn grants_what_the_annotations_say(
+fn derives_identity_from_pod_annotations(
     #[case] app_id: &str,
     #[case] namespace: &str,
     #[case] annotations: &[(&str, &str)],
@@ -159,37 +163,38 @@ fn grants_what_the_annotations_say(
 ) {
     let (account, pod) = (account(namespace), pod(namespace, annotations));
     let decided = decide(app_id, namespace, &account, &pod);
-    let decided = decided.unwrap_or_else(|refusal| refusal.to_string());
+    let decided = decided.unwrap_or_else(|error| error.to_string());
     assert_eq!(decided, expected);
 }
 
 #[test]
-fn refuses_other_identities() {
+fn rejects_mismatched_identity() {
     let (mut pod, mut account) = (pod("ns", &[]), account("ns"));
-    let refused = |namespace, account: &_, pod: &_| {
-        let refused = decide("pod-1", namespace, account, pod);
-        refused.unwrap_err().to_string()
+    let error_for = |namespace, account: &_, pod: &_| {
+        let result = decide("pod-1", namespace, account, pod);
+        result.unwrap_err().to_string()
     };
     let text = "namespace mismatch; received namespace: else";
-    assert_eq!(refused("else", &account, &pod), text);
+    assert_eq!(error_for("else", &account, &pod), text);
     (account.pod_uid, pod.uid) = (Some("1".to_owned()), Some("2".to_owned()));
     let text = "pod of identity was replaced since the token was issued";
-    assert_eq!(refused("ns", &account, &pod), text);
+    assert_eq!(error_for("ns", &account, &pod), text);
     (pod.uid, pod.service_account) = (account.pod_uid.clone(), "other".to_owned());
     let text = "pod service account mismatch";
-    assert_eq!(refused("ns", &account, &pod), text);
+    assert_eq!(error_for("ns", &account, &pod), text);
 }
 
 #[test]
 fn reads_the_trust_domain_of_a_configuration() {
     assert_eq!(configured_trust_domain("").unwrap().as_str(), "public");
     assert_eq!(configured_trust_domain("corp").unwrap().as_str(), "corp");
-    let refused = configured_trust_domain("a b").unwrap_err().to_string();
-    assert_eq!(refused, "failed to parse trust domain \"a b\"");
+    let error = configured_trust_domain("a b").unwrap_err().to_string();
+    assert_eq!(error, "failed to parse trust domain \"a b\"");
 }
 
 proptest! {
-    /// An ID is granted only to a pod of the claimed namespace whose annotations give that ID.
+    /// Checks that a pod is granted only its own app ID. The pod must be in the claimed namespace,
+    /// and its annotation or name must match the app ID.
     #[test]
     fn grants_only_the_pods_own_id(
         app_id in "[a-b]{1,2}",

@@ -1,6 +1,6 @@
-//! What sentry decides, seen from outside.
+//! Tests of the public API of `trilby-sentry-core`.
 
-#![expect(clippy::unwrap_used, reason = "a test may fail loudly")]
+#![expect(clippy::unwrap_used, reason = "tests may panic")]
 
 mod bundle;
 mod common;

@@ -5,7 +5,7 @@ use serde_json::json;
 use super::*;
 use crate::observed::Counts;
 
-fn wanted(kind: ObjectKind, name: &str) -> DesiredObject {
+fn desired(kind: ObjectKind, name: &str) -> DesiredObject {
     DesiredObject {
         key: ObjectKey {
             kind,
@@ -15,7 +15,7 @@ fn wanted(kind: ObjectKind, name: &str) -> DesiredObject {
     }
 }
 
-fn seen(owner: Option<&str>, fields: &Value) -> ObservedObject {
+fn observed(owner: Option<&str>, fields: &Value) -> ObservedObject {
     ObservedObject {
         uid: "uid".into(),
         owner: owner.map(Into::into),
@@ -26,47 +26,47 @@ fn seen(owner: Option<&str>, fields: &Value) -> ObservedObject {
 
 fn steps(
     applied: &AppliedObjects,
-    wanted: &[DesiredObject],
-    seen: &[(&DesiredObject, ObservedObject)],
+    desired: &[DesiredObject],
+    observed: &[(&DesiredObject, ObservedObject)],
 ) -> Vec<Step> {
-    let known = seen
+    let known = observed
         .iter()
-        .map(|(wanted, seen)| (wanted.key.clone(), seen.clone()));
-    applied.steps("owner", wanted.to_vec(), &known.collect())
+        .map(|(desired, observed)| (desired.key.clone(), observed.clone()));
+    applied.steps("owner", desired.to_vec(), &known.collect())
 }
 
 #[test]
-fn what_is_as_it_was_applied_is_left() {
-    let (mut applied, service) = (AppliedObjects::default(), wanted(ObjectKind::Service, "a"));
-    let ours = seen(Some("owner"), &json!({"f:spec": {}}));
+fn skips_object_unchanged_since_last_apply() {
+    let (mut applied, service) = (AppliedObjects::default(), desired(ObjectKind::Service, "a"));
+    let owned = observed(Some("owner"), &json!({"f:spec": {}}));
     let all = [service.clone()];
     let new = Step::Apply {
-        wanted: service.clone(),
-        known: false,
+        desired: service.clone(),
+        is_owned: false,
     };
     assert_eq!(steps(&applied, &all, &[]), [new]);
     let again = Step::Apply {
-        wanted: service.clone(),
-        known: true,
+        desired: service.clone(),
+        is_owned: true,
     };
-    assert_eq!(steps(&applied, &all, &[(&service, ours.clone())]), [again]);
-    applied.insert(service.clone(), ours.clone());
-    assert_eq!(steps(&applied, &all, &[(&service, ours.clone())]), []);
+    assert_eq!(steps(&applied, &all, &[(&service, owned.clone())]), [again]);
+    applied.insert(service.clone(), owned.clone());
+    assert_eq!(steps(&applied, &all, &[(&service, owned.clone())]), []);
 }
 
 #[test]
-fn what_others_changed_or_replaced_is_applied_again() {
-    let (mut applied, service) = (AppliedObjects::default(), wanted(ObjectKind::Service, "a"));
-    let ours = seen(Some("owner"), &json!({"f:spec": {"f:type": {}}}));
-    applied.insert(service.clone(), ours.clone());
-    let taken = seen(Some("owner"), &json!({"f:spec": {}}));
+fn reapplies_changed_or_replaced_object() {
+    let (mut applied, service) = (AppliedObjects::default(), desired(ObjectKind::Service, "a"));
+    let owned = observed(Some("owner"), &json!({"f:spec": {"f:type": {}}}));
+    applied.insert(service.clone(), owned.clone());
+    let taken = observed(Some("owner"), &json!({"f:spec": {}}));
     assert_eq!(
         steps(&applied, from_ref(&service), &[(&service, taken)]).len(),
         1
     );
     let replaced = ObservedObject {
         uid: "other".into(),
-        ..ours.clone()
+        ..owned.clone()
     };
     assert_eq!(
         steps(&applied, from_ref(&service), &[(&service, replaced)]).len(),
@@ -74,59 +74,59 @@ fn what_others_changed_or_replaced_is_applied_again() {
     );
     let mut changed = service.clone();
     changed.body["spec"] = json!({});
-    assert_eq!(steps(&applied, &[changed], &[(&service, ours)]).len(), 1);
+    assert_eq!(steps(&applied, &[changed], &[(&service, owned)]).len(), 1);
 }
 
 #[test]
-fn what_is_not_the_instances_is_never_touched() {
+fn never_touches_objects_of_other_owners() {
     let applied = AppliedObjects::default();
     let (service, other) = (
-        wanted(ObjectKind::Service, "a"),
-        wanted(ObjectKind::Role, "b"),
+        desired(ObjectKind::Service, "a"),
+        desired(ObjectKind::Role, "b"),
     );
     for owner in [None, Some("another")] {
-        let foreign = seen(owner, &json!({}));
-        let seen = [(&service, foreign.clone()), (&other, foreign)];
+        let foreign = observed(owner, &json!({}));
+        let observed = [(&service, foreign.clone()), (&other, foreign)];
         let expected = [Step::Blocked(service.key.clone())];
-        assert_eq!(steps(&applied, from_ref(&service), &seen), expected);
+        assert_eq!(steps(&applied, from_ref(&service), &observed), expected);
     }
 }
 
 #[test]
-fn what_is_not_wanted_any_more_goes() {
+fn deletes_unneeded_objects_except_secret() {
     let applied = AppliedObjects::default();
     let (service, secret) = (
-        wanted(ObjectKind::Service, "a"),
-        wanted(ObjectKind::Secret, "s"),
+        desired(ObjectKind::Service, "a"),
+        desired(ObjectKind::Secret, "s"),
     );
-    let ours = seen(Some("owner"), &json!({}));
-    let seen = [(&service, ours.clone()), (&secret, ours)];
+    let owned = observed(Some("owner"), &json!({}));
+    let observed = [(&service, owned.clone()), (&secret, owned)];
     let expected = [Step::Delete {
         key: service.key.clone(),
         uid: "uid".into(),
     }];
-    assert_eq!(steps(&applied, &[], &seen), expected);
+    assert_eq!(steps(&applied, &[], &observed), expected);
 }
 
 #[test]
-fn the_former_workload_stays_until_the_next_serves() {
+fn keeps_old_workload_until_new_one_has_ready_pod() {
     let mut applied = AppliedObjects::default();
     let (former, next) = (
-        wanted(ObjectKind::Deployment, "a"),
-        wanted(ObjectKind::DaemonSet, "a"),
+        desired(ObjectKind::Deployment, "a"),
+        desired(ObjectKind::DaemonSet, "a"),
     );
-    let ours = seen(Some("owner"), &json!({}));
-    applied.insert(next.clone(), ours.clone());
+    let owned = observed(Some("owner"), &json!({}));
+    applied.insert(next.clone(), owned.clone());
     let all = [next.clone()];
-    let starting = [(&former, ours.clone()), (&next, ours.clone())];
+    let starting = [(&former, owned.clone()), (&next, owned.clone())];
     assert_eq!(steps(&applied, &all, &starting), []);
     let counts = Counts {
         ready: 1,
         desired: 2,
     };
     let serving = [
-        (&former, ours.clone()),
-        (&next, ObservedObject { counts, ..ours }),
+        (&former, owned.clone()),
+        (&next, ObservedObject { counts, ..owned }),
     ];
     let expected = [Step::Delete {
         key: former.key.clone(),

@@ -40,16 +40,16 @@ fn workload(kind: BoundKind) -> Value {
 }
 
 #[test]
-fn every_kind_is_read() {
+fn reads_every_workload_kind() {
     for kind in BoundKind::ALL {
         let binding = Binding::read(kind, &workload(kind)).unwrap();
         assert_eq!(&*binding.app_id, "checkout", "{kind:?}");
         assert_eq!(binding.mode.as_deref(), Some("shared-deployment"));
         assert_eq!(&*binding.account, "clerk");
         assert_eq!(binding.settings["dapr.io/app-port"], "8080");
-        let own = |key: &String| key.starts_with("dapr.io/app-port");
+        let is_app_port = |key: &String| key.starts_with("dapr.io/app-port");
         assert_eq!(
-            binding.settings.keys().all(own),
+            binding.settings.keys().all(is_app_port),
             kind != BoundKind::Function
         );
         assert_eq!(
@@ -60,7 +60,7 @@ fn every_kind_is_read() {
 }
 
 #[test]
-fn what_is_not_said_has_a_default() {
+fn uses_defaults_for_missing_fields() {
     let mut object = workload(BoundKind::Deployment);
     object["spec"]["template"] = json!({"metadata": {"annotations": {ENABLED: "True"}}});
     let binding = Binding::read(BoundKind::Deployment, &object).unwrap();
@@ -69,7 +69,7 @@ fn what_is_not_said_has_a_default() {
 }
 
 #[test]
-fn functions_are_apps_of_their_own_name() {
+fn derives_app_id_from_function_name() {
     let mut object = workload(BoundKind::Deployment);
     object["spec"]["template"] = json!({
         "metadata": {"annotations": {
@@ -88,14 +88,14 @@ fn functions_are_apps_of_their_own_name() {
 
 #[rstest]
 #[case::not_enabled(json!({"spec": {"template": {"metadata": {"annotations": {APP_ID: "a"}}}}}))]
-#[case::off(json!({"spec": {"template": {"metadata": {"annotations": {ENABLED: "false"}}}}}))]
-#[case::an_instance(json!({"spec": {"template": {"metadata": {
+#[case::disabled(json!({"spec": {"template": {"metadata": {"annotations": {ENABLED: "false"}}}}}))]
+#[case::shared_instance(json!({"spec": {"template": {"metadata": {
     "annotations": annotations(), "labels": {INSTANCE: "checkout"}}}}}))]
-#[case::odd(json!({"spec": {"template": {"metadata": {"annotations": {ENABLED: true}}}}}))]
-#[case::leaving(json!({"metadata": {"name": "checkout", "namespace": "shop", "uid": "u1",
+#[case::non_string_annotation(json!({"spec": {"template": {"metadata": {"annotations": {ENABLED: true}}}}}))]
+#[case::terminating(json!({"metadata": {"name": "checkout", "namespace": "shop", "uid": "u1",
     "deletionTimestamp": "2026-01-02T03:04:05Z"}}))]
 #[case::nameless(json!({"metadata": {"namespace": "shop", "uid": "u1"}}))]
-fn what_needs_no_instance_is_passed_over(#[case] fields: Value) {
+fn skips_workload_that_needs_no_instance(#[case] fields: Value) {
     let mut object = workload(BoundKind::Deployment);
     for (key, value) in fields.as_object().unwrap() {
         object[key] = value.clone();
@@ -104,8 +104,8 @@ fn what_needs_no_instance_is_passed_over(#[case] fields: Value) {
 }
 
 #[rstest]
-#[case::replicas(BoundKind::ReplicaSet, "apps/v1", "Deployment", true, false)]
-#[case::run(BoundKind::Job, "batch/v1", "CronJob", true, false)]
+#[case::owned_by_deployment(BoundKind::ReplicaSet, "apps/v1", "Deployment", true, false)]
+#[case::owned_by_cron_job(BoundKind::Job, "batch/v1", "CronJob", true, false)]
 #[case::revision(
     BoundKind::Deployment,
     "serving.knative.dev/v1",
@@ -120,9 +120,9 @@ fn what_needs_no_instance_is_passed_over(#[case] fields: Value) {
     true,
     false
 )]
-#[case::no_maker(BoundKind::ReplicaSet, "apps/v1", "Deployment", false, true)]
-#[case::namesake(BoundKind::Job, "example.com/v1", "CronJob", true, true)]
-fn what_a_workload_makes_is_left_to_it(
+#[case::owner_is_not_controller(BoundKind::ReplicaSet, "apps/v1", "Deployment", false, true)]
+#[case::same_kind_in_other_group(BoundKind::Job, "example.com/v1", "CronJob", true, true)]
+fn skips_workload_controlled_by_tracked_workload(
     #[case] kind: BoundKind,
     #[case] version: &str,
     #[case] owner: &str,
@@ -142,7 +142,7 @@ fn what_a_workload_makes_is_left_to_it(
 #[case(BoundKind::Job, "Suspended", "True", true)]
 #[case(BoundKind::Job, "Complete", "False", true)]
 #[case(BoundKind::Rollout, "Complete", "True", true)]
-fn jobs_that_ended_use_nothing(
+fn skips_finished_jobs(
     #[case] kind: BoundKind,
     #[case] condition: &str,
     #[case] status: &str,

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use super::*;
 use crate::fixtures::{at, instance, key, managed, named, planned, shared, template, workload};
 use crate::kind::BoundKind;
-use crate::{Apps, ObjectKind, Settings, Source};
+use crate::{Apps, ObjectKind, Settings, WatchedKind};
 
 const NOW: i64 = 1_000_000;
 
@@ -25,8 +25,9 @@ fn names(decision: &Decision) -> Vec<&'static str> {
 }
 
 fn reasons(decision: &Decision) -> Vec<(String, &'static str)> {
-    let told = decision.notices.iter();
-    told.map(|notice| (notice.regarding.name.clone().unwrap(), notice.reason))
+    let notices = decision.notices.iter();
+    notices
+        .map(|notice| (notice.regarding.name.clone().unwrap(), notice.reason))
         .collect()
 }
 
@@ -43,7 +44,7 @@ fn condition(decision: &Decision, type_: &str) -> (String, String, String) {
     let conditions = status.unwrap().conditions.unwrap();
     let found = conditions
         .into_iter()
-        .find(|one| one.type_ == type_)
+        .find(|condition| condition.type_ == type_)
         .unwrap();
     (found.status, found.reason, found.message)
 }
@@ -64,27 +65,28 @@ fn pod(name: &str, seconds: i64) -> Value {
 #[case(BoundKind::Deployment, "shared-deployment", Strategy::Deployment)]
 #[case(BoundKind::CronJob, "shared-deployment", Strategy::Deployment)]
 #[case(BoundKind::StatefulSet, "shared-daemonset", Strategy::DaemonSet)]
-fn an_annotated_workload_gets_an_instance(
+fn creates_instance_for_annotated_workload(
     #[case] kind: BoundKind,
     #[case] mode: &str,
     #[case] strategy: Strategy,
 ) {
     let mut registry = Registry::default();
-    let look = registry.apply_workload(workload(kind, "web", 0, &json!({"trilby.dev/mode": mode})));
-    assert_eq!(look, [key()].into());
+    let affected =
+        registry.apply_workload(workload(kind, "web", 0, &json!({"trilby.dev/mode": mode})));
+    assert_eq!(affected, [key()].into());
     let decision = decide(&registry);
-    let [Action::Create(made)] = decision.actions.as_slice() else {
+    let [Action::Create(created)] = decision.actions.as_slice() else {
         panic!("{decision:?}")
     };
-    assert_eq!(made.metadata.name.as_deref(), Some("checkout"));
-    assert!(is_managed(made));
-    assert_eq!(made.spec.as_ref().unwrap().strategy, Some(strategy));
+    assert_eq!(created.metadata.name.as_deref(), Some("checkout"));
+    assert!(is_managed(created));
+    assert_eq!(created.spec.as_ref().unwrap().strategy, Some(strategy));
     registry.apply_instance(managed(&json!({"strategy": strategy})));
     assert_eq!(names(&decide(&registry)), ["apply"]);
 }
 
 #[test]
-fn a_sidecar_needs_none() {
+fn creates_no_instance_for_sidecar_workload() {
     let mut registry = Registry::default();
     registry.apply_workload(sidecar("web"));
     let decision = decide(&registry);
@@ -92,7 +94,7 @@ fn a_sidecar_needs_none() {
 }
 
 #[test]
-fn namespaces_and_the_cluster_say_it_too() {
+fn inherits_mode_from_namespace_and_cluster() {
     let mut registry = Registry::new(Settings {
         mode: Some("shared-deployment".to_owned()),
         ..Settings::default()
@@ -101,18 +103,18 @@ fn namespaces_and_the_cluster_say_it_too() {
     assert_eq!(names(&decide(&registry)), ["create"]);
     let annotations = json!({"trilby.dev/mode": "sidecar"});
     let namespace = json!({"metadata": {"name": "shop", "annotations": annotations}});
-    let apps = registry.apply(Source::Namespaces, &namespace);
+    let apps = registry.apply(WatchedKind::Namespaces, &namespace);
     assert_eq!(apps, [key()].into());
     assert_eq!(names(&decide(&registry)), [""; 0]);
-    let again = registry.apply(Source::Namespaces, &namespace);
+    let again = registry.apply(WatchedKind::Namespaces, &namespace);
     assert_eq!(again, Apps::new());
-    registry.begin_list(Source::Namespaces);
-    assert_eq!(registry.end_list(Source::Namespaces), [key()].into());
+    registry.begin_list(WatchedKind::Namespaces);
+    assert_eq!(registry.end_list(WatchedKind::Namespaces), [key()].into());
     assert_eq!(names(&decide(&registry)), ["create"]);
 }
 
 #[test]
-fn an_instance_of_a_person_is_kept_without_workloads_and_never_remade() {
+fn keeps_user_created_instance_and_its_strategy() {
     let mut registry = Registry::default();
     registry.apply_instance(instance(&json!({"strategy": "Deployment", "replicas": 3})));
     assert_eq!(names(&decide(&registry)), ["apply"]);
@@ -122,7 +124,7 @@ fn an_instance_of_a_person_is_kept_without_workloads_and_never_remade() {
 }
 
 #[test]
-fn an_instance_made_for_annotations_follows_them() {
+fn managed_instance_strategy_follows_annotations() {
     let mut registry = Registry::default();
     registry.apply_instance(managed(&json!({"strategy": "Deployment"})));
     let annotations = json!({"trilby.dev/mode": "shared-daemonset"});
@@ -132,34 +134,37 @@ fn an_instance_made_for_annotations_follows_them() {
 }
 
 #[rstest]
-#[case::ours(json!([{"manager": "trilby-shared", "fieldsV1": {"f:spec": {"f:strategy": {}}}}]), true)]
-#[case::a_persons(json!([{"manager": "kubectl", "fieldsV1": {"f:spec": {"f:strategy": {}}}}]), false)]
+#[case::owned_by_trilby(json!([{"manager": "trilby-shared", "fieldsV1": {"f:spec": {"f:strategy": {}}}}]), true)]
+#[case::owned_by_user(json!([{"manager": "kubectl", "fieldsV1": {"f:spec": {"f:strategy": {}}}}]), false)]
 #[case::another_field(json!([{"manager": "kubectl", "fieldsV1": {"f:spec": {"f:replicas": {}}}}]), true)]
-#[case::shared(
+#[case::co_owned(
     json!([{"manager": "trilby-shared", "fieldsV1": {"f:spec": {"f:strategy": {}}}},
            {"manager": "kubectl", "fieldsV1": {"f:spec": {"f:strategy": {}}}}]), false
 )]
-fn a_strategy_that_a_person_set_is_theirs(#[case] entries: Value, #[case] expected: bool) {
+fn may_set_strategy_only_if_no_other_manager_owns_it(
+    #[case] entries: Value,
+    #[case] expected: bool,
+) {
     let entries: Vec<ManagedFieldsEntry> = serde_json::from_value(entries).unwrap();
-    assert_eq!(strategy_is_ours(&entries), expected);
+    assert_eq!(may_set_strategy(&entries), expected);
 }
 
 #[test]
-fn what_was_told_is_not_told_again() {
+fn skips_update_of_unchanged_status() {
     let mut registry = Registry::default();
     registry.apply_instance(idle(Some(NOW), None));
     let decision = decide(&registry);
     let [Action::UpdateStatus { status, .. }] = decision.actions.as_slice() else {
         panic!("{decision:?}")
     };
-    let mut told = idle(Some(NOW), None);
-    told.status = Some((**status).clone());
-    registry.apply_instance(told);
+    let mut updated = idle(Some(NOW), None);
+    updated.status = Some((**status).clone());
+    registry.apply_instance(updated);
     assert_eq!(names(&decide(&registry)), [""; 0]);
 }
 
 #[test]
-fn what_a_person_set_wins_over_the_workload() {
+fn instance_spec_overrides_workload_annotations() {
     let mut registry = Registry::default();
     registry.apply_workload(shared("web", 0));
     let spec = json!({
@@ -178,7 +183,7 @@ fn what_a_person_set_wins_over_the_workload() {
 }
 
 #[test]
-fn of_workloads_that_differ_the_oldest_has_its_way() {
+fn oldest_workload_wins_settings_conflict() {
     let mut registry = Registry::default();
     registry.apply_workload(shared("old", 100));
     let annotations = json!({"trilby.dev/mode": "shared-daemonset", "dapr.io/app-port": "9"});
@@ -207,29 +212,29 @@ fn of_workloads_that_differ_the_oldest_has_its_way() {
 }
 
 #[rstest]
-#[case::not_made(None, &[])]
-#[case::not_changed(Some(managed(&json!({"strategy": "DaemonSet"}))), &["update status"])]
-#[case::nor_a_persons(Some(instance(&json!({}))), &["update status"])]
-fn sidecar_and_shared_at_once_are_refused(
+#[case::instance_not_created(None, &[])]
+#[case::managed_instance_not_changed(Some(managed(&json!({"strategy": "DaemonSet"}))), &["update status"])]
+#[case::user_instance_not_changed(Some(instance(&json!({}))), &["update status"])]
+fn rejects_app_id_used_by_sidecar_and_shared_instance(
     #[case] existing: Option<SharedInstance>,
     #[case] expected: &[&str],
 ) {
     let mut registry = Registry::default();
     registry.apply_workload(shared("web", 10));
     registry.apply_workload(sidecar("worker"));
-    let told = existing.is_some();
+    let has_instance = existing.is_some();
     if let Some(existing) = existing {
         registry.apply_instance(existing);
     }
     let decision = decide(&registry);
     assert_eq!(names(&decision), expected);
-    let about: Vec<String> = reasons(&decision)
+    let subjects: Vec<String> = reasons(&decision)
         .into_iter()
         .map(|(name, _)| name)
         .collect();
-    assert_eq!(about[..2], ["web", "worker"]);
-    assert_eq!(about.len(), if told { 3 } else { 2 });
-    if told {
+    assert_eq!(subjects[..2], ["web", "worker"]);
+    assert_eq!(subjects.len(), if has_instance { 3 } else { 2 });
+    if has_instance {
         let (status, reason, _) = condition(&decision, "Conflict");
         assert_eq!(
             (status.as_str(), reason.as_str()),
@@ -249,14 +254,14 @@ fn sidecar_and_shared_at_once_are_refused(
     json!({"trilby.dev/mode": "shared-deployment", "dapr.io/app-id": ""}), "InvalidAppId",
     "set dapr.io/app-id"
 )]
-fn mistakes_are_told_with_their_remedy(
+fn reports_invalid_annotations_with_remedy(
     #[case] annotations: Value,
     #[case] reason: &str,
-    #[case] says: &str,
+    #[case] expected_text: &str,
 ) {
     let mut registry = Registry::default();
-    let look = registry.apply_workload(workload(BoundKind::Job, "run", 0, &annotations));
-    let app = look.first().unwrap();
+    let affected = registry.apply_workload(workload(BoundKind::Job, "run", 0, &annotations));
+    let app = affected.first().unwrap();
     let decision = registry.decide(app, at(NOW));
     assert_eq!(names(&decision), [""; 0]);
     let [notice] = decision.notices.as_slice() else {
@@ -266,7 +271,7 @@ fn mistakes_are_told_with_their_remedy(
         (notice.reason, notice.regarding.kind.as_deref()),
         (reason, Some("Job"))
     );
-    assert!(notice.note.contains(says), "{}", notice.note);
+    assert!(notice.note.contains(expected_text), "{}", notice.note);
 }
 
 fn idle(since: Option<i64>, after: Option<&str>) -> SharedInstance {
@@ -281,22 +286,25 @@ fn idle(since: Option<i64>, after: Option<&str>) -> SharedInstance {
 }
 
 #[rstest]
-#[case::begins(None, None, &["update status"], Some(600))]
-#[case::goes_on(Some(NOW - 599), None, &["update status"], Some(1))]
-#[case::ends(Some(NOW - 600), None, &["delete"], None)]
-#[case::own_time(Some(NOW - 600), Some("11m"), &["update status"], Some(60))]
-#[case::at_once(None, Some("0s"), &["delete"], None)]
-fn an_instance_that_nothing_uses_is_collected_in_time(
+#[case::timeout_starts(None, None, &["update status"], Some(600))]
+#[case::timeout_running(Some(NOW - 599), None, &["update status"], Some(1))]
+#[case::timeout_expired(Some(NOW - 600), None, &["delete"], None)]
+#[case::custom_timeout(Some(NOW - 600), Some("11m"), &["update status"], Some(60))]
+#[case::zero_timeout(None, Some("0s"), &["delete"], None)]
+fn deletes_instance_after_idle_timeout(
     #[case] since: Option<i64>,
     #[case] after: Option<&str>,
     #[case] expected: &[&str],
-    #[case] again: Option<i64>,
+    #[case] requeue_after: Option<i64>,
 ) {
     let mut registry = Registry::default();
     registry.apply_instance(idle(since, after));
     let decision = decide(&registry);
     assert_eq!(names(&decision), expected);
-    assert_eq!(decision.again.map(|left| left.as_secs()), again);
+    assert_eq!(
+        decision.requeue_after.map(|remaining| remaining.as_secs()),
+        requeue_after
+    );
     if let Some(Action::UpdateStatus { status, .. }) = decision.actions.first() {
         assert_eq!(
             status.idle_since.as_ref().unwrap().0,
@@ -306,24 +314,25 @@ fn an_instance_that_nothing_uses_is_collected_in_time(
 }
 
 #[test]
-fn pods_and_workloads_keep_an_instance() {
+fn pods_and_workloads_prevent_idle_deletion() {
     let mut registry = Registry::default();
     registry.apply_instance(idle(Some(0), None));
-    registry.apply(Source::Pods, &pod("run-1", 5));
+    registry.apply(WatchedKind::Pods, &pod("run-1", 5));
     let decision = decide(&registry);
     assert_eq!(names(&decision), ["update status"]);
     let Action::UpdateStatus { status, .. } = &decision.actions[0] else {
         panic!("{decision:?}")
     };
     assert_eq!((status.bound_pods, &status.idle_since), (Some(1), &None));
-    registry.delete(Source::Pods, &pod("run-1", 5));
+    registry.delete(WatchedKind::Pods, &pod("run-1", 5));
     assert_eq!(names(&decide(&registry)), ["delete"]);
     registry.apply_workload(shared("web", 0));
     assert_eq!(names(&decide(&registry)), ["apply"]);
 }
 
-/// One that was made for annotations, whose workload has sidecars now, with its Services.
-fn followed(idle_since: Option<i64>) -> Registry {
+/// Returns a registry for an app that has switched to sidecars. The registry still holds the shared
+/// instance that Trilby created, and that instance's Services.
+fn switched_to_sidecars(idle_since: Option<i64>) -> Registry {
     let mut registry = Registry::default();
     registry.apply_instance(idle(idle_since, None));
     registry.apply_workload(sidecar("web"));
@@ -333,30 +342,36 @@ fn followed(idle_since: Option<i64>) -> Registry {
             "name": name, "namespace": "shop", "uid": name, "ownerReferences": [owner],
             "labels": {"trilby.dev/instance": "checkout"},
         }});
-        registry.apply(Source::Objects(ObjectKind::Service), &service);
+        registry.apply(WatchedKind::Objects(ObjectKind::Service), &service);
     }
     registry
 }
 
 #[test]
-fn an_instance_whose_app_has_sidecars_stays_until_callers_have_forgotten_it() {
-    let mut registry = followed(None);
-    registry.apply(Source::Pods, &pod("web-1", 5));
+fn keeps_instance_after_switch_to_sidecars_until_address_caches_expire() {
+    let mut registry = switched_to_sidecars(None);
+    registry.apply(WatchedKind::Pods, &pod("web-1", 5));
     assert_eq!(names(&decide(&registry)), ["update status"]);
-    let mut leaving = pod("web-1", 5);
-    leaving["metadata"]["deletionTimestamp"] = json!(at(NOW).to_string());
-    registry.apply(Source::Pods, &leaving);
+    let mut terminating = pod("web-1", 5);
+    terminating["metadata"]["deletionTimestamp"] = json!(at(NOW).to_string());
+    registry.apply(WatchedKind::Pods, &terminating);
     let decision = decide(&registry);
     assert_eq!(names(&decision), ["hand over", "update status"]);
-    assert_eq!(decision.again.map(|left| left.as_secs()), Some(60));
-    let soon = decide(&followed(Some(NOW - 59)));
+    assert_eq!(
+        decision.requeue_after.map(|remaining| remaining.as_secs()),
+        Some(60)
+    );
+    let soon = decide(&switched_to_sidecars(Some(NOW - 59)));
     assert_eq!(names(&soon), ["hand over", "update status"]);
-    assert_eq!(names(&decide(&followed(Some(NOW - 60)))), ["delete"]);
+    assert_eq!(
+        names(&decide(&switched_to_sidecars(Some(NOW - 60)))),
+        ["delete"]
+    );
 }
 
 #[test]
-fn callers_are_led_to_the_sidecars_and_the_instance_to_their_pods() {
-    let decision = decide(&followed(None));
+fn handover_points_services_at_sidecar_pods() {
+    let decision = decide(&switched_to_sidecars(None));
     let Some(Action::HandOver(patches)) = decision.actions.first() else {
         panic!("{decision:?}")
     };
@@ -376,8 +391,8 @@ fn callers_are_led_to_the_sidecars_and_the_instance_to_their_pods() {
 }
 
 #[test]
-fn an_instance_whose_workload_can_not_be_listed_is_left_as_it_is() {
-    let rollouts = Source::Workloads(BoundKind::Rollout);
+fn leaves_instance_unchanged_if_its_workload_kind_cannot_be_listed() {
+    let rollouts = WatchedKind::Workloads(BoundKind::Rollout);
     let mut registry = Registry::new(Settings::default());
     let mut instance = idle(Some(0), None);
     let status = instance.status.as_mut().unwrap();
@@ -391,23 +406,29 @@ fn an_instance_whose_workload_can_not_be_listed_is_left_as_it_is() {
 }
 
 #[test]
-fn nothing_is_decided_before_all_was_listed_that_can_be() {
+fn registry_is_not_ready_until_required_kinds_are_listed() {
     let mut registry = Registry::new(Settings::default());
-    let missing = [Source::Pods, Source::Workloads(BoundKind::Rollout)];
-    for source in Source::all().filter(|source| !missing.contains(source)) {
+    let missing = [
+        WatchedKind::Pods,
+        WatchedKind::Workloads(BoundKind::Rollout),
+    ];
+    for source in WatchedKind::all().filter(|source| !missing.contains(source)) {
         registry.begin_list(source);
         registry.end_list(source);
     }
     for source in missing {
         registry.skip(source);
     }
-    assert!(!registry.is_ready(), "who uses an instance is not known");
-    registry.end_list(Source::Pods);
+    assert!(
+        !registry.is_ready(),
+        "pods must be listed to know which instances are in use"
+    );
+    registry.end_list(WatchedKind::Pods);
     assert!(registry.is_ready());
 }
 
 #[test]
-fn of_two_instances_for_an_app_the_older_is_it() {
+fn uses_older_of_two_instances_with_same_app_id() {
     let mut registry = Registry::default();
     let mut younger = named("another", &json!({"appId": "checkout"}));
     younger.metadata.creation_timestamp =
@@ -422,42 +443,43 @@ fn of_two_instances_for_an_app_the_older_is_it() {
 }
 
 #[test]
-fn an_instance_that_is_leaving_is_left_alone() {
+fn ignores_terminating_instance() {
     let mut registry = Registry::default();
-    let mut leaving = instance(&json!({}));
-    leaving.metadata.deletion_timestamp = leaving.metadata.creation_timestamp.clone();
-    registry.apply_instance(leaving);
+    let mut terminating = instance(&json!({}));
+    terminating.metadata.deletion_timestamp = terminating.metadata.creation_timestamp.clone();
+    registry.apply_instance(terminating);
     registry.apply_workload(shared("web", 0));
     assert_eq!(names(&decide(&registry)), [""; 0]);
 }
 
-/// As a sidecar would have them from its pod.
+/// Checks that the shared instance's pods inherit the app's image pull secrets and scheduling
+/// settings, as a sidecar would.
 #[test]
-fn pods_of_instances_are_pulled_and_placed_like_those_of_the_app() {
-    let like = |strategy: &str, spec: &Value| {
+fn instance_pods_inherit_pull_secrets_and_scheduling_from_app() {
+    let pod_spec = |strategy: &str, spec: &Value| {
         let mut registry = Registry::default();
         let mut web = shared("web", 10);
-        web.pods = Pods::read(&json!({
+        web.pods = PodSettings::read(&json!({
             "imagePullSecrets": [{"name": "registry"}], "priorityClassName": "high",
             "tolerations": [{"key": "gpu"}], "nodeSelector": {"zone": "a"},
         }));
         registry.apply_workload(web);
-        let mut said = json!({"strategy": strategy});
+        let mut instance_spec = json!({"strategy": strategy});
         for (key, value) in spec.as_object().unwrap() {
-            said[key] = value.clone();
+            instance_spec[key] = value.clone();
         }
-        registry.apply_instance(instance(&said));
+        registry.apply_instance(instance(&instance_spec));
         let spec = template(&planned(registry.decide(&key(), at(1_000_000))))
             .spec
             .unwrap();
         serde_json::to_value(spec).unwrap()
     };
-    let spec = like("DaemonSet", &json!({}));
+    let spec = pod_spec("DaemonSet", &json!({}));
     assert_eq!(spec["imagePullSecrets"], json!([{"name": "registry"}]));
     assert_eq!(spec["priorityClassName"], "high");
     assert_eq!(spec["tolerations"], json!([{"key": "gpu"}]));
     assert_eq!(spec["nodeSelector"]["zone"], "a");
-    let spec = like(
+    let spec = pod_spec(
         "Deployment",
         &json!({"imagePullSecrets": [{"name": "own"}], "tolerations": []}),
     );

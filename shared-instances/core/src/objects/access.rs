@@ -1,11 +1,15 @@
-//! What the instances may ask the API server.
+//! Builds the service account and RBAC objects of a shared instance.
 //!
-//! The proxy follows the endpoints of the app and the Lease of the instance, which it may write, and
-//! no other one. daprd needs nothing for itself; its built-in secret
-//! store reads Secrets with the account of its pod, as that of a sidecar does with the account of
-//! the app. So the instance gets `get` on the Secrets of the namespace only where the account of
-//! every bound workload has it, and nothing where one of them may read no more than some, or where the account
-//! is not its own.
+//! The proxy watches the app's endpoints. It also watches and updates the instance's Lease, but has
+//! no access to other Leases.
+//!
+//! daprd needs no permissions of its own. However, its built-in secret store reads Secrets with the
+//! pod's service account. In a sidecar, this would be the app's account. The instance must not get
+//! more access than the app has. It receives the `get` permission on the namespace's Secrets only
+//! if every workload that uses the instance has that permission.
+//!
+//! The instance receives no access to Secrets in two cases: if any workload's account is limited to
+//! specific Secrets, or if the instance runs with a user-provided service account.
 
 use k8s_openapi::api::core::v1::ServiceAccount;
 use k8s_openapi::api::rbac::v1::{PolicyRule, Role, RoleBinding, RoleRef, Subject};
@@ -15,10 +19,11 @@ use super::{TemplateInputs, metadata};
 
 const GROUP: &str = "rbac.authorization.k8s.io";
 
-/// Tokens of it are mounted only where pods ask for them.
+/// Builds the instance's service account, unless the user provided one. The account's token is
+/// mounted only in pods that explicitly request the token.
 pub(super) fn account(plan: &Plan) -> Option<ServiceAccount> {
-    let own = plan.spec.service_account_name.is_none();
-    own.then(|| ServiceAccount {
+    let is_needed = plan.spec.service_account_name.is_none();
+    is_needed.then(|| ServiceAccount {
         metadata: metadata(plan, plan.names.instance()),
         automount_service_account_token: Some(false),
         ..ServiceAccount::default()
@@ -38,7 +43,7 @@ pub(super) fn role(plan: &Plan, inputs: &TemplateInputs) -> Role {
             ..rule("coordination.k8s.io", "leases", &verbs)
         });
     }
-    // An account of somebody else would gain it for all that it is used for.
+    // A user-provided service account would gain this permission in every pod that uses it.
     if inputs.secrets && plan.spec.service_account_name.is_none() {
         rules.push(rule("", "secrets", &["get"]));
     }

@@ -1,4 +1,5 @@
-//! By what the instances agree on who delivers what all of them get.
+//! Builds the Lease that the pods of a shared instance use to elect a leader. The leader delivers
+//! the events of exclusive bindings.
 
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -7,8 +8,11 @@ use trilby_proxy_core::exclusive::EXCLUSIVE;
 use super::super::plan::Plan;
 use super::{TemplateInputs, metadata};
 
-/// Who leads is written by the instances. Which bindings are exclusive stands here, too: they
-/// follow the Lease, so they hear of it at once, without a restart and without a further right.
+/// Builds the Lease of a shared instance, or returns `None` if the instance has no app to call.
+///
+/// The spec is left empty, because the instance's pods record the leader there. An annotation on
+/// the Lease lists the exclusive bindings. The pods already watch the Lease, so they see changes to
+/// this list immediately. They need no restart and no extra permissions.
 pub(super) fn lease(
     plan: &Plan,
     inputs: &TemplateInputs,

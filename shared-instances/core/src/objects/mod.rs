@@ -1,4 +1,4 @@
-//! The objects that an instance is made of.
+//! Builds the Kubernetes objects that make up a shared instance.
 
 mod access;
 mod lease;
@@ -18,44 +18,50 @@ use super::exclusive::ExclusiveBindings;
 use super::kind::ObjectKind;
 use super::observed::ObjectKey;
 use super::plan::Plan;
-use super::tokens::{TIMES, Tokens};
+use super::tokens::{TIMES_ANNOTATION, Tokens};
 
 pub use policy::Peers;
 
-/// An object as it is wanted, for server-side apply.
+/// The desired state of a Kubernetes object, for server-side apply.
 #[derive(Clone, Debug, PartialEq)]
 pub struct DesiredObject {
-    /// Which.
+    /// Kind and name of the object.
     pub key: ObjectKey,
-    /// All of it.
+    /// The complete object as JSON.
     pub body: Value,
 }
 
-/// What objects depend on beside the plan.
+/// The cluster state that is needed, in addition to the [`Plan`], to build the objects of a shared
+/// instance.
 #[derive(Clone, Debug, Default)]
 pub struct TemplateInputs {
-    /// Whether daprds talk to each other over TLS.
+    /// True if traffic between daprd processes uses mTLS.
     pub mtls: bool,
-    /// Version of the API server: major, minor.
+    /// Major and minor version of the Kubernetes API server.
     pub kubernetes: (u32, u32),
-    /// Whether a sidecar of every bound workload could read any Secret of the namespace.
+    /// True if every workload that uses the instance has a service account that can read all
+    /// Secrets in the namespace.
     pub secrets: bool,
-    /// A digest of the Configuration of daprd, which is read at its start; a new one makes new pods.
+    /// Digest of daprd's Configuration. A new digest triggers a rollout, because daprd reads the
+    /// Configuration at startup.
     pub configuration: Option<String>,
-    /// The revision of the app that the instances ask for, if it changed since there are any.
+    /// The revision of the app's configuration, or `None` until the revision first changes. The
+    /// instance's pods request a restart by writing a new revision to their Lease.
     pub revision: Option<Box<str>>,
-    /// Of which bindings each instance gets a copy.
+    /// The exclusive input bindings. Only one pod of the shared instance delivers the events of
+    /// these bindings.
     pub exclusive: ExclusiveBindings,
-    /// Who may connect to the instances beside the pods that use them; none for no policy.
+    /// Additional clients that may connect to the shared instance. The app's pods that use the
+    /// instance may always connect. If `None`, no `NetworkPolicy` is created.
     pub peers: Option<Peers>,
 }
 
-/// The objects of an instance but its Secret, in the order in which they are made. `template` is
-/// for the instance's pods.
+/// Builds all objects of a shared instance except its Secret, in creation order. `template` is the
+/// template of the instance's pods.
 ///
 /// # Errors
 ///
-/// If one can't be written as JSON.
+/// Returns an error if an object cannot be serialized to JSON.
 pub fn objects(
     plan: &Plan,
     template: PodTemplateSpec,
@@ -64,52 +70,52 @@ pub fn objects(
     use ObjectKind as Kind;
     let mut objects = Vec::new();
     if let Some(account) = access::account(plan) {
-        objects.push(wanted(Kind::ServiceAccount, &account)?);
+        objects.push(desired(Kind::ServiceAccount, &account)?);
     }
-    objects.push(wanted(Kind::Role, &access::role(plan, inputs))?);
-    objects.push(wanted(Kind::RoleBinding, &access::binding(plan))?);
+    objects.push(desired(Kind::Role, &access::role(plan, inputs))?);
+    objects.push(desired(Kind::RoleBinding, &access::binding(plan))?);
     if let Some(lease) = lease::lease(plan, inputs)? {
-        objects.push(wanted(Kind::Lease, &lease)?);
+        objects.push(desired(Kind::Lease, &lease)?);
     }
     for service in services::services(plan, inputs) {
-        objects.push(wanted(Kind::Service, &service)?);
+        objects.push(desired(Kind::Service, &service)?);
     }
     if let Some(peers) = &inputs.peers {
-        objects.push(wanted(Kind::NetworkPolicy, &policy::network(plan, peers))?);
+        objects.push(desired(Kind::NetworkPolicy, &policy::network(plan, peers))?);
     }
     if let Some(budget) = policy::disruption(plan) {
-        objects.push(wanted(Kind::PodDisruptionBudget, &budget)?);
+        objects.push(desired(Kind::PodDisruptionBudget, &budget)?);
     }
     let template = workload::template(template, inputs);
     objects.push(match plan.workload_kind() {
-        Kind::DaemonSet => wanted(Kind::DaemonSet, &workload::daemon_set(plan, template))?,
-        _ => wanted(Kind::Deployment, &workload::deployment(plan, template))?,
+        Kind::DaemonSet => desired(Kind::DaemonSet, &workload::daemon_set(plan, template))?,
+        _ => desired(Kind::Deployment, &workload::deployment(plan, template))?,
     });
     if let Some(autoscaler) = workload::autoscaler(plan) {
-        objects.push(wanted(Kind::HorizontalPodAutoscaler, &autoscaler)?);
+        objects.push(desired(Kind::HorizontalPodAutoscaler, &autoscaler)?);
     }
     Ok(objects)
 }
 
-/// The Secret of an instance.
+/// Builds the Secret that holds the tokens of a shared instance.
 ///
 /// # Errors
 ///
-/// If it can't be written as JSON.
+/// Returns an error if the Secret cannot be serialized to JSON.
 pub fn secret(plan: &Plan, tokens: &Tokens) -> Result<DesiredObject, serde_json::Error> {
     let secret = Secret {
         metadata: ObjectMeta {
-            annotations: Some([(TIMES.to_owned(), tokens.times())].into()),
+            annotations: Some([(TIMES_ANNOTATION.to_owned(), tokens.times())].into()),
             ..metadata(plan, plan.names.token_secret())
         },
         data: Some(tokens.data()),
         type_: Some("Opaque".to_owned()),
         ..Secret::default()
     };
-    wanted(ObjectKind::Secret, &secret)
+    desired(ObjectKind::Secret, &secret)
 }
 
-fn wanted(kind: ObjectKind, object: &impl Serialize) -> Result<DesiredObject, serde_json::Error> {
+fn desired(kind: ObjectKind, object: &impl Serialize) -> Result<DesiredObject, serde_json::Error> {
     let body = serde_json::to_value(object)?;
     let name = body["metadata"]["name"].as_str().unwrap_or_default().into();
     Ok(DesiredObject {
@@ -128,7 +134,7 @@ fn metadata(plan: &Plan, name: String) -> ObjectMeta {
     }
 }
 
-/// Labels of the instance's objects; its pods have them, too.
+/// Returns the labels of the shared instance's objects and pods.
 fn labels(plan: &Plan) -> BTreeMap<String, String> {
     BTreeMap::from([(INSTANCE.to_owned(), plan.names.app_id().to_owned())])
 }

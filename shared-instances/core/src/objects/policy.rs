@@ -1,4 +1,4 @@
-//! Who may connect to the instances, and how many of them a drain may stop at once.
+//! Builds the `NetworkPolicy` and the `PodDisruptionBudget` of a shared instance.
 
 use k8s_openapi::api::networking::v1::{
     NetworkPolicy, NetworkPolicyIngressRule, NetworkPolicyPeer, NetworkPolicyPort,
@@ -14,23 +14,29 @@ use trilby_model::shared::{BOUND_TO, GRPC_PORT, HTTP_PORT, PROXY_HEALTH_PORT, PR
 use super::super::plan::Plan;
 use super::{metadata, selector};
 
-/// daprd's own, whatever `dapr.io/internal-grpc-port` and `dapr.io/metrics-port` say: who chooses them may
-/// not open ports in a namespace that is closed.
+/// daprd's default internal gRPC port. The network policy ignores the annotations
+/// `dapr.io/internal-grpc-port` and `dapr.io/metrics-port`. Otherwise, these annotations could open
+/// other ports in a namespace that denies ingress by default.
 const INTERNAL_PORT: i32 = 50002;
 const METRICS_PORT: i32 = 9090;
 
-/// Who may connect to instances beside the pods that use them. Nobody may where a list is empty.
+/// Additional clients that may connect to a shared instance. The app's pods that use the instance
+/// may always connect. An empty list allows no additional clients.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Peers {
-    /// Those that call apps: daprds, to the port at which they speak mTLS to each other.
+    /// Peers that may connect to daprd's internal mTLS port. Other daprd processes call the app
+    /// through this port.
     pub callers: Vec<NetworkPolicyPeer>,
-    /// Those that read metrics.
+    /// Peers that may connect to the metrics ports and to the proxy's health port.
     pub monitoring: Vec<NetworkPolicyPeer>,
 }
 
-/// daprd's public port stays shut: it tells about components without a token, and the kubelet,
-/// who asks it, is let in by every implementation of these policies.
+/// Builds the `NetworkPolicy` of a shared instance.
+///
+/// daprd's public port stays closed because it exposes component metadata without a token. The
+/// kubelet can still probe that port, because every network policy implementation allows traffic
+/// from the kubelet.
 pub(super) fn network(plan: &Plan, peers: &Peers) -> NetworkPolicy {
     let monitoring = [
         METRICS_PORT,
@@ -53,7 +59,8 @@ pub(super) fn network(plan: &Plan, peers: &Peers) -> NetworkPolicy {
     }
 }
 
-/// One at a time. A drain never waits for a single instance for ever.
+/// Builds the `PodDisruptionBudget` for the Deployment strategy. The budget allows one eviction at
+/// a time. Even an instance with a single replica therefore cannot block a node drain indefinitely.
 pub(super) fn disruption(plan: &Plan) -> Option<PodDisruptionBudget> {
     (plan.strategy() == Strategy::Deployment).then(|| PodDisruptionBudget {
         metadata: metadata(plan, plan.names.instance()),
@@ -67,7 +74,8 @@ pub(super) fn disruption(plan: &Plan) -> Option<PodDisruptionBudget> {
     })
 }
 
-/// Pods of the same namespace.
+/// Returns a network policy peer for the pods that use the instance. The peer selects pods only in
+/// the instance's namespace.
 fn bound(plan: &Plan) -> NetworkPolicyPeer {
     let labels = [(BOUND_TO.to_owned(), plan.names.app_id().to_owned())];
     NetworkPolicyPeer {
@@ -79,7 +87,8 @@ fn bound(plan: &Plan) -> NetworkPolicyPeer {
     }
 }
 
-/// None without peers: to Kubernetes an empty list would mean everybody.
+/// Builds an ingress rule. Returns `None` if there are no peers, because Kubernetes treats an empty
+/// `from` list as allowing all clients.
 fn rule(from: &[NetworkPolicyPeer], ports: &[i32]) -> Option<NetworkPolicyIngressRule> {
     let port = |port: &i32| NetworkPolicyPort {
         port: Some(IntOrString::Int(*port)),

@@ -1,4 +1,4 @@
-//! The ways to the instances, and to the app.
+//! Builds the Services that route traffic to a shared instance and to its app.
 
 use k8s_openapi::api::core::v1::{Service, ServicePort, ServiceSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -11,13 +11,15 @@ use trilby_model::{
 use super::super::plan::Plan;
 use super::{TemplateInputs, labels, metadata};
 
-/// First versions of Kubernetes with these preferences on by default. The first two came together,
-/// and the third was the second's name until then.
-const SAME: (u32, u32) = (1, 34);
-const CLOSE: (u32, u32) = (1, 31);
+/// First Kubernetes version that enables `PreferSameNode` and `PreferSameZone` by default.
+const PREFER_SAME_VERSION: (u32, u32) = (1, 34);
+/// First Kubernetes version that enables `PreferClose` by default. `PreferClose` is the old name of
+/// `PreferSameZone`.
+const PREFER_CLOSE_VERSION: (u32, u32) = (1, 31);
 
-/// The way for the app's pods to the instances, the way for the proxies to the app's pods, and the
-/// way for other apps' daprds.
+/// Builds up to three Services. The first carries calls from the app's pods to the shared instance.
+/// The second carries calls from the daprd of other apps to the shared instance. The third lets the
+/// proxy find the app's pods.
 pub(super) fn services(plan: &Plan, inputs: &TemplateInputs) -> Vec<Service> {
     let mut services = vec![for_apps(plan, inputs), for_daprds(plan, inputs)];
     services.extend(to_app(plan));
@@ -47,19 +49,20 @@ fn for_apps(plan: &Plan, inputs: &TemplateInputs) -> Service {
     }
 }
 
-/// The nearest instance is a preference: where it is away, another one serves. Clusters that don't
-/// know the preference would refuse the Service for it.
+/// Returns the `trafficDistribution` value that prefers the nearest pod and falls back to other
+/// pods. Returns `None` if this Kubernetes version would reject the field.
 fn distribution(strategy: Strategy, kubernetes: (u32, u32)) -> Option<String> {
     let preference = match strategy {
-        Strategy::DaemonSet if kubernetes >= SAME => "PreferSameNode",
-        Strategy::Deployment if kubernetes >= SAME => "PreferSameZone",
-        _ if kubernetes >= CLOSE => "PreferClose",
+        Strategy::DaemonSet if kubernetes >= PREFER_SAME_VERSION => "PreferSameNode",
+        Strategy::Deployment if kubernetes >= PREFER_SAME_VERSION => "PreferSameZone",
+        _ if kubernetes >= PREFER_CLOSE_VERSION => "PreferClose",
         _ => return None,
     };
     Some(preference.to_owned())
 }
 
-/// The same as for an app with sidecars, whose pods these are for others.
+/// Builds the `<app-id>-dapr` Service. An app with sidecars has an equivalent Service. Callers
+/// therefore need not know whether an app uses sidecars or a shared instance.
 fn for_daprds(plan: &Plan, inputs: &TemplateInputs) -> Service {
     let spec = WorkloadSpec {
         selector: labels(plan),
@@ -67,9 +70,9 @@ fn for_daprds(plan: &Plan, inputs: &TemplateInputs) -> Service {
     };
     let (name, app_id) = (plan.names.dapr_service(), plan.names.app_id());
     let mut service = service::build(name, app_id, &spec, inputs.mtls);
-    let ours = metadata(plan, String::new());
-    service.metadata.namespace = ours.namespace;
-    service.metadata.owner_references = ours.owner_references;
+    let instance_metadata = metadata(plan, String::new());
+    service.metadata.namespace = instance_metadata.namespace;
+    service.metadata.owner_references = instance_metadata.owner_references;
     service
         .metadata
         .labels

@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::*;
 use crate::fixtures::{at, plan, template};
-use crate::{AppliedObjects, ENTROPY, ObservedObject, Step};
+use crate::{AppliedObjects, ENTROPY_BYTES, ObservedObject, Step};
 
 fn inputs() -> TemplateInputs {
     TemplateInputs {
@@ -37,8 +37,8 @@ fn build(spec: &Value, inputs: &TemplateInputs) -> Vec<DesiredObject> {
 fn find<'a>(objects: &'a [DesiredObject], kind: ObjectKind, name: &str) -> Option<&'a Value> {
     let found = objects
         .iter()
-        .find(|it| it.key.kind == kind && &*it.key.name == name);
-    found.map(|wanted| &wanted.body)
+        .find(|object| object.key.kind == kind && &*object.key.name == name);
+    found.map(|desired| &desired.body)
 }
 
 fn get(objects: &[DesiredObject], kind: ObjectKind) -> Value {
@@ -53,7 +53,13 @@ fn labels() -> Value {
 fn every_object_belongs_to_the_instance() {
     let plan = plan(&json!({"autoscaling": {"min": 1, "max": 2}}));
     let mut all = objects(&plan, template(&plan), &inputs()).unwrap();
-    all.push(secret(&plan, &Tokens::new([[0; ENTROPY], [1; ENTROPY]], at(0))).unwrap());
+    all.push(
+        secret(
+            &plan,
+            &Tokens::new([[0; ENTROPY_BYTES], [1; ENTROPY_BYTES]], at(0)),
+        )
+        .unwrap(),
+    );
     for DesiredObject { key, body } in &all {
         let resource = key.kind.resource_type();
         assert_eq!(body["apiVersion"], json!(resource.api_version()), "{key:?}");
@@ -70,7 +76,7 @@ fn every_object_belongs_to_the_instance() {
             (&json!("SharedInstance"), &json!(true))
         );
     }
-    let kinds: BTreeSet<ObjectKind> = all.iter().map(|wanted| wanted.key.kind).collect();
+    let kinds: BTreeSet<ObjectKind> = all.iter().map(|desired| desired.key.kind).collect();
     let expected = ObjectKind::ALL
         .into_iter()
         .filter(|kind| *kind != ObjectKind::DaemonSet);
@@ -78,7 +84,7 @@ fn every_object_belongs_to_the_instance() {
 }
 
 #[test]
-fn a_new_instance_is_ready_before_an_old_one_goes() {
+fn rollout_starts_new_pod_before_stopping_old_one() {
     let all = build(&json!({}), &inputs());
     let spec = get(&all, ObjectKind::Deployment)["spec"].clone();
     assert_eq!(
@@ -112,7 +118,7 @@ fn a_new_instance_is_ready_before_an_old_one_goes() {
 }
 
 #[test]
-fn instances_agree_on_a_leader_by_a_lease_and_may_write_no_other() {
+fn instance_gets_lease_and_may_update_only_that_lease() {
     let routes = [("tick".to_owned(), "every/second".to_owned())];
     let inputs = TemplateInputs {
         exclusive: ExclusiveBindings {
@@ -127,7 +133,7 @@ fn instances_agree_on_a_leader_by_a_lease_and_may_write_no_other() {
         lease["metadata"]["annotations"]["trilby.dev/exclusive-bindings"],
         r#"{"tick":"every/second"}"#
     );
-    // What the instances write there stays theirs.
+    // The instance's pods own the spec, so the controller must not apply it.
     assert_eq!(lease["spec"], Value::Null);
     let rules = get(&all, ObjectKind::Role)["rules"].clone();
     let rule = rules
@@ -148,8 +154,8 @@ fn instances_agree_on_a_leader_by_a_lease_and_may_write_no_other() {
 }
 
 #[test]
-fn another_revision_of_the_app_makes_new_pods() {
-    let of = |revision: Option<&str>| {
+fn new_app_revision_changes_pod_template() {
+    let annotation_for = |revision: Option<&str>| {
         let inputs = TemplateInputs {
             revision: revision.map(Into::into),
             ..inputs()
@@ -157,11 +163,14 @@ fn another_revision_of_the_app_makes_new_pods() {
         let deployment = get(&build(&json!({}), &inputs), ObjectKind::Deployment);
         deployment["spec"]["template"]["metadata"]["annotations"]["trilby.dev/app-revision"].clone()
     };
-    assert_eq!((of(None), of(Some("a"))), (Value::Null, json!("a")));
+    assert_eq!(
+        (annotation_for(None), annotation_for(Some("a"))),
+        (Value::Null, json!("a"))
+    );
 }
 
 #[test]
-fn an_autoscaler_has_the_replicas_to_itself() {
+fn omits_replicas_when_autoscaling() {
     let spec = json!({"autoscaling": {"min": 2, "max": 6, "targetInFlight": 40}});
     let all = build(&spec, &inputs());
     assert_eq!(
@@ -187,7 +196,7 @@ fn an_autoscaler_has_the_replicas_to_itself() {
 #[case("Deployment", (1, 30), json!(null))]
 #[case("DaemonSet", (1, 36), json!("PreferSameNode"))]
 #[case("DaemonSet", (1, 33), json!("PreferClose"))]
-fn the_nearest_instance_is_preferred(
+fn service_prefers_nearest_pod(
     #[case] strategy: &str,
     #[case] kubernetes: (u32, u32),
     #[case] expected: Value,
@@ -204,7 +213,7 @@ fn the_nearest_instance_is_preferred(
         .as_array()
         .unwrap()
         .iter()
-        .map(|it| &it["port"])
+        .map(|port| &port["port"])
         .collect();
     assert_eq!(ports, [&json!(3500), &json!(50001)]);
 }
@@ -212,30 +221,34 @@ fn the_nearest_instance_is_preferred(
 #[rstest]
 #[case::bound(json!({}), Some(json!({"trilby.dev/bound-to": "checkout"})))]
 #[case::selected(json!({"app": {"selector": {"app": "web"}}}), Some(json!({"app": "web"})))]
-#[case::elsewhere(json!({"app": {"host": "legacy", "port": 80}}), None)]
-#[case::none(json!({"annotations": {"dapr.io/app-port": "0"}}), None)]
-fn the_apps_pods_have_a_service_and_proxies_may_follow_it(
+#[case::external_host(json!({"app": {"host": "legacy", "port": 80}}), None)]
+#[case::no_app(json!({"annotations": {"dapr.io/app-port": "0"}}), None)]
+fn creates_app_service_and_allows_watching_its_endpoints(
     #[case] spec: Value,
     #[case] expected: Option<Value>,
 ) {
     let all = build(&spec, &inputs());
     let service = find(&all, ObjectKind::Service, "checkout-shared-app");
-    assert_eq!(service.map(|it| it["spec"]["selector"].clone()), expected);
+    assert_eq!(
+        service.map(|service| service["spec"]["selector"].clone()),
+        expected
+    );
     if let Some(service) = service {
         assert_eq!(service["spec"]["clusterIP"], "None");
         assert_eq!(service["spec"]["ports"][0]["port"], 8080);
     }
-    let may_follow = get(&all, ObjectKind::Role)["rules"]
+    let may_watch = get(&all, ObjectKind::Role)["rules"]
         .as_array()
-        .is_some_and(|it| {
-            it.iter()
+        .is_some_and(|rules| {
+            rules
+                .iter()
                 .any(|rule| rule["resources"][0] == "endpointslices")
         });
-    assert_eq!(may_follow, expected.is_some());
+    assert_eq!(may_watch, expected.is_some());
 }
 
 #[test]
-fn others_find_the_instances_as_they_find_sidecars() {
+fn dapr_service_matches_that_of_sidecars() {
     let all = build(&json!({}), &inputs());
     let service = find(&all, ObjectKind::Service, "checkout-dapr").unwrap();
     assert_eq!(service["metadata"]["labels"]["dapr.io/enabled"], "true");
@@ -247,7 +260,10 @@ fn others_find_the_instances_as_they_find_sidecars() {
 #[rstest]
 #[case(false, &["endpointslices", "leases"])]
 #[case(true, &["endpointslices", "leases", "secrets"])]
-fn secrets_are_read_only_where_sidecars_could(#[case] secrets: bool, #[case] expected: &[&str]) {
+fn grants_secret_access_only_if_sidecars_would_have_it(
+    #[case] secrets: bool,
+    #[case] expected: &[&str],
+) {
     let all = build(
         &json!({}),
         &TemplateInputs {
@@ -275,7 +291,7 @@ fn secrets_are_read_only_where_sidecars_could(#[case] secrets: bool, #[case] exp
 }
 
 #[test]
-fn an_account_of_a_person_gains_no_secrets() {
+fn user_service_account_gets_no_secret_access() {
     let inputs = TemplateInputs {
         secrets: true,
         ..inputs()
@@ -286,7 +302,7 @@ fn an_account_of_a_person_gains_no_secrets() {
 }
 
 #[test]
-fn an_account_of_a_person_is_used_and_not_made() {
+fn uses_user_service_account_without_creating_one() {
     let all = build(&json!({"serviceAccountName": "clerk"}), &inputs());
     assert_eq!(
         find(&all, ObjectKind::ServiceAccount, "checkout-shared"),
@@ -300,21 +316,22 @@ fn an_account_of_a_person_is_used_and_not_made() {
     assert_eq!(pod["serviceAccountName"], "clerk");
 }
 
-/// The ports of each rule, and who may connect to them.
-fn doors(policy: &Value) -> Vec<(Vec<i64>, Value)> {
+/// Returns the ports and the allowed peers of each ingress rule.
+fn ingress_rules(policy: &Value) -> Vec<(Vec<i64>, Value)> {
     let rules = policy["spec"]["ingress"].as_array().unwrap().iter();
     let ports = |rule: &Value| {
         let ports = rule["ports"].as_array().unwrap().iter();
-        ports.map(|it| it["port"].as_i64().unwrap()).collect()
+        ports.map(|port| port["port"].as_i64().unwrap()).collect()
     };
     rules
         .map(|rule| (ports(rule), rule["from"].clone()))
         .collect()
 }
 
-/// In a namespace that is closed nobody opens a port by an annotation.
+/// Checks that the network policy ignores port annotations. Annotations must not open ports in a
+/// namespace that denies ingress by default.
 #[test]
-fn who_may_connect_is_not_for_the_app_to_say() {
+fn network_policy_ignores_port_annotations() {
     let annotations = json!({"annotations": {
         "dapr.io/internal-grpc-port": "6000", "dapr.io/metrics-port": "8080",
     }});
@@ -326,23 +343,23 @@ fn who_may_connect_is_not_for_the_app_to_say() {
         (vec![50002], json!([{"namespaceSelector": {}}])),
         (vec![9090, 9091, 3511], json!([{"podSelector": {}}])),
     ];
-    assert_eq!(doors(&policy), expected);
+    assert_eq!(ingress_rules(&policy), expected);
 }
 
 #[test]
-fn a_policy_lets_nobody_in_for_an_empty_list_and_may_be_left_out() {
+fn empty_peer_lists_add_no_rules_and_unset_peers_disable_policy() {
     let policy = |peers| {
         let inputs = TemplateInputs { peers, ..inputs() };
         let all = build(&json!({}), &inputs);
         find(&all, ObjectKind::NetworkPolicy, "checkout-shared").cloned()
     };
     let closed = policy(Some(Peers::default())).unwrap();
-    assert_eq!(doors(&closed).len(), 1, "{closed}");
+    assert_eq!(ingress_rules(&closed).len(), 1, "{closed}");
     assert_eq!(policy(None), None);
 }
 
 #[test]
-fn another_configuration_makes_other_pods() {
+fn new_configuration_changes_pod_template() {
     let pods = |digest: Option<&str>| {
         let configuration = digest.map(str::to_owned);
         let all = build(
@@ -363,18 +380,19 @@ fn another_configuration_makes_other_pods() {
 }
 
 #[test]
-fn the_secret_keeps_its_times() {
-    let tokens = Tokens::new([[0; ENTROPY], [1; ENTROPY]], at(0));
-    let wanted = secret(&plan(&json!({})), &tokens).unwrap();
-    assert_eq!(&*wanted.key.name, "checkout-shared-token");
-    let read: Secret = serde_json::from_value(wanted.body).unwrap();
+fn secret_round_trips_tokens_and_timestamps() {
+    let tokens = Tokens::new([[0; ENTROPY_BYTES], [1; ENTROPY_BYTES]], at(0));
+    let desired = secret(&plan(&json!({})), &tokens).unwrap();
+    assert_eq!(&*desired.key.name, "checkout-shared-token");
+    let read: Secret = serde_json::from_value(desired.body).unwrap();
     assert_eq!(Tokens::read(&read, Timestamp::MAX), Some(tokens));
 }
 
 proptest! {
-    /// The same spec makes the same objects, and once they are there nothing is left to do.
+    /// Checks that the same spec produces the same objects, so that a second reconciliation has
+    /// nothing to do.
     #[test]
-    fn objects_are_settled_once_applied(
+    fn applying_objects_is_idempotent(
         daemon_set: bool, scaled: bool, selector: bool, secrets: bool, minor in 28..40_u32
     ) {
         let mut spec = json!({"strategy": if daemon_set { "DaemonSet" } else { "Deployment" }});
@@ -390,12 +408,12 @@ proptest! {
             let steps = applied.steps("uid-checkout", build(&spec, &inputs), &observed);
             prop_assert!(round == 0 || steps.is_empty(), "{steps:?}");
             for step in steps {
-                let Step::Apply { wanted, .. } = step else { panic!("{step:?}") };
-                let became = ObservedObject {
+                let Step::Apply { desired, .. } = step else { panic!("{step:?}") };
+                let result = ObservedObject {
                     uid: "uid".into(), owner: Some("uid-checkout".into()), ..ObservedObject::default()
                 };
-                observed.insert(wanted.key.clone(), became.clone());
-                applied.insert(wanted, became);
+                observed.insert(desired.key.clone(), result.clone());
+                applied.insert(desired, result);
             }
         }
     }

@@ -1,4 +1,5 @@
-//! What the instances run in. A new one is ready before an old one goes.
+//! Builds the Deployment, DaemonSet and autoscaler of a shared instance. Rollouts wait for a new
+//! pod to be ready before they stop an old one.
 
 use k8s_openapi::api::apps::v1::{
     DaemonSet, DaemonSetSpec, DaemonSetUpdateStrategy, Deployment, DeploymentSpec,
@@ -16,32 +17,39 @@ use trilby_model::shared::APP_REVISION;
 use super::super::plan::Plan;
 use super::{TemplateInputs, metadata, selector};
 
-/// What the proxy counts and metrics adapters read: calls that run, to the app and to daprd.
-const IN_FLIGHT: &str = "trilby_proxy_in_flight";
-/// Calls that run at once in an instance, if nobody says.
-const TARGET: i32 = 100;
-/// How long an instance must have been ready before the next one is replaced, in seconds.
-const SETTLED: i32 = 5;
-const HISTORY: i32 = 3;
+/// Proxy metric that counts in-flight requests to the app and to daprd. The autoscaler reads it
+/// through a metrics adapter.
+const IN_FLIGHT_METRIC: &str = "trilby_proxy_in_flight";
+/// Default autoscaling target, in in-flight requests per pod.
+const DEFAULT_TARGET_IN_FLIGHT: i32 = 100;
+/// Time that a new pod must be ready before the rollout replaces the next one, in seconds.
+const MIN_READY_SECONDS: i32 = 5;
+const REVISION_HISTORY_LIMIT: i32 = 3;
 
-/// Annotation of the pods with the digest of their Configuration.
+/// Pod annotation that holds the digest of daprd's Configuration.
 const CONFIGURATION: &str = "trilby.dev/configuration";
 
-/// The template with what stands for all that daprd reads and asks when it starts.
+/// Annotates the pod template with the Configuration digest and the app revision. A change to
+/// either value then triggers a rollout. The rollout is needed because daprd reads its
+/// Configuration and queries the app at startup.
 pub(super) fn template(mut template: PodTemplateSpec, inputs: &TemplateInputs) -> PodTemplateSpec {
-    let known = [
+    let annotations = [
         (CONFIGURATION, inputs.configuration.as_deref()),
         (APP_REVISION, inputs.revision.as_deref()),
     ];
-    let known = known
+    let annotations = annotations
         .into_iter()
         .filter_map(|(key, value)| Some((key.to_owned(), value?.to_owned())));
     let metadata = template.metadata.get_or_insert_default();
-    metadata.annotations.get_or_insert_default().extend(known);
+    metadata
+        .annotations
+        .get_or_insert_default()
+        .extend(annotations);
     template
 }
 
-/// With an autoscaler the number of replicas is its business.
+/// Builds the Deployment. With autoscaling, `replicas` is left unset so that the autoscaler owns
+/// that field.
 pub(super) fn deployment(plan: &Plan, template: PodTemplateSpec) -> Deployment {
     let replicas = plan.spec.replicas.unwrap_or(1);
     let strategy = RollingUpdateDeployment {
@@ -53,8 +61,8 @@ pub(super) fn deployment(plan: &Plan, template: PodTemplateSpec) -> Deployment {
         spec: Some(DeploymentSpec {
             replicas: plan.spec.autoscaling.is_none().then_some(replicas),
             selector: selector(plan),
-            min_ready_seconds: Some(SETTLED),
-            revision_history_limit: Some(HISTORY),
+            min_ready_seconds: Some(MIN_READY_SECONDS),
+            revision_history_limit: Some(REVISION_HISTORY_LIMIT),
             strategy: Some(DeploymentStrategy {
                 type_: Some("RollingUpdate".to_owned()),
                 rolling_update: Some(strategy),
@@ -75,8 +83,8 @@ pub(super) fn daemon_set(plan: &Plan, template: PodTemplateSpec) -> DaemonSet {
         metadata: metadata(plan, plan.names.instance()),
         spec: Some(DaemonSetSpec {
             selector: selector(plan),
-            min_ready_seconds: Some(SETTLED),
-            revision_history_limit: Some(HISTORY),
+            min_ready_seconds: Some(MIN_READY_SECONDS),
+            revision_history_limit: Some(REVISION_HISTORY_LIMIT),
             update_strategy: Some(DaemonSetUpdateStrategy {
                 type_: Some("RollingUpdate".to_owned()),
                 rolling_update: Some(strategy),
@@ -89,7 +97,7 @@ pub(super) fn daemon_set(plan: &Plan, template: PodTemplateSpec) -> DaemonSet {
 
 pub(super) fn autoscaler(plan: &Plan) -> Option<HorizontalPodAutoscaler> {
     let bounds = plan.spec.autoscaling.as_ref()?;
-    let target = bounds.target_in_flight.unwrap_or(TARGET);
+    let target = bounds.target_in_flight.unwrap_or(DEFAULT_TARGET_IN_FLIGHT);
     let kind = plan.workload_kind().resource_type();
     Some(HorizontalPodAutoscaler {
         metadata: metadata(plan, plan.names.instance()),
@@ -113,7 +121,7 @@ fn in_flight(target: i32) -> MetricSpec {
         type_: "Pods".to_owned(),
         pods: Some(PodsMetricSource {
             metric: MetricIdentifier {
-                name: IN_FLIGHT.to_owned(),
+                name: IN_FLIGHT_METRIC.to_owned(),
                 selector: None,
             },
             target: MetricTarget {

@@ -10,14 +10,14 @@ fn at(seconds: i64) -> Timestamp {
     Timestamp::from_second(seconds).unwrap()
 }
 
-fn entropy(seed: u8) -> [[u8; ENTROPY]; 2] {
-    [[seed; ENTROPY], [seed ^ 0xff; ENTROPY]]
+fn entropy(seed: u8) -> [[u8; ENTROPY_BYTES]; 2] {
+    [[seed; ENTROPY_BYTES], [seed ^ 0xff; ENTROPY_BYTES]]
 }
 
 fn secret(tokens: &Tokens) -> Secret {
     Secret {
         metadata: ObjectMeta {
-            annotations: Some([(TIMES.to_owned(), tokens.times())].into()),
+            annotations: Some([(TIMES_ANNOTATION.to_owned(), tokens.times())].into()),
             ..ObjectMeta::default()
         },
         data: Some(tokens.data()),
@@ -30,38 +30,42 @@ fn value(secret: &Secret, key: &str) -> String {
 }
 
 fn step(tokens: &Tokens, seed: u8, now: i64, oldest_pod: Option<i64>) -> Tokens {
-    let circumstances = RotationInputs {
+    let inputs = RotationInputs {
         now: at(now),
         rotate_after: DAY,
         oldest_pod: oldest_pod.map(at),
     };
-    tokens.clone().step(entropy(seed), circumstances)
+    tokens.clone().step(entropy(seed), inputs)
 }
 
 #[test]
-fn a_token_is_accepted_before_it_is_given_and_after_it_was() {
+fn accepts_token_before_and_after_it_is_issued() {
     let first = Tokens::new(entropy(1), at(0));
-    let (day, spread) = (DAY.as_secs(), SPREAD.as_secs());
+    let (day, delay) = (DAY.as_secs(), PROPAGATION_DELAY.as_secs());
     assert_eq!(step(&first, 2, day - 1, None), first);
     let added = step(&first, 2, day, None);
-    assert_eq!(added.given(), first.given());
+    assert_eq!(added.issued(), first.issued());
     assert_eq!(added.tokens.len(), 2);
-    assert_eq!(step(&added, 3, day + spread - 1, None), added);
-    let given = step(&added, 3, day + spread, Some(0));
-    assert_ne!(given.given(), first.given());
-    let switched = day + spread;
-    let known = switched + 2 * spread;
-    assert_eq!(step(&given, 4, known - 1, None), given);
-    assert_eq!(step(&given, 4, known, Some(switched + spread - 1)), given);
-    let dropped = step(&given, 4, known, Some(switched + spread));
+    assert_eq!(step(&added, 3, day + delay - 1, None), added);
+    let issued = step(&added, 3, day + delay, Some(0));
+    assert_ne!(issued.issued(), first.issued());
+    let switched = day + delay;
+    let droppable = switched + 2 * delay;
+    assert_eq!(step(&issued, 4, droppable - 1, None), issued);
+    assert_eq!(
+        step(&issued, 4, droppable, Some(switched + delay - 1)),
+        issued
+    );
+    let dropped = step(&issued, 4, droppable, Some(switched + delay));
     assert_eq!(dropped.tokens.len(), 1);
-    assert_eq!(dropped.given(), given.given());
+    assert_eq!(dropped.issued(), issued.issued());
     assert_eq!(dropped.app, first.app);
 }
 
-/// docs/concepts/shared-instances.md describes this way to replace the token.
+/// Checks that rotation keeps the app token after a user has replaced that token in the Secret.
+/// `docs/concepts/shared-instances.md` instructs users to replace the token this way.
 #[test]
-fn an_app_token_that_was_replaced_by_hand_is_kept() {
+fn keeps_manually_replaced_app_token() {
     let mut edited = secret(&Tokens::new(entropy(1), at(0)));
     let data = edited.data.as_mut().unwrap();
     data.insert(APP_TOKEN.to_owned(), ByteString(b"replaced".to_vec()));
@@ -71,15 +75,18 @@ fn an_app_token_that_was_replaced_by_hand_is_kept() {
 }
 
 #[test]
-fn steps_come_when_they_are_due() {
+fn due_returns_time_of_next_step() {
     let first = Tokens::new(entropy(1), at(0));
     assert_eq!(first.due(DAY), at(DAY.as_secs()));
     let added = step(&first, 2, DAY.as_secs(), None);
-    assert_eq!(added.due(DAY), at(DAY.as_secs() + SPREAD.as_secs()));
+    assert_eq!(
+        added.due(DAY),
+        at(DAY.as_secs() + PROPAGATION_DELAY.as_secs())
+    );
 }
 
 #[test]
-fn an_old_pod_bounds_the_list() {
+fn limits_token_count_while_old_pod_exists() {
     let mut tokens = Tokens::new(entropy(0), at(0));
     for step_number in 0..100_u8 {
         let now = i64::from(step_number) * DAY.as_secs();
@@ -87,20 +94,24 @@ fn an_old_pod_bounds_the_list() {
     }
     assert_eq!(tokens.tokens.len(), MAX_TOKENS);
     assert!(tokens.data()[ACCEPTED].0.len() < 1024);
+    assert!(
+        tokens.due(DAY) > at(100 * DAY.as_secs()),
+        "a due time in the past makes the controller reconcile in a tight loop"
+    );
 }
 
 #[rstest]
 #[case::no_times("")]
-#[case::odd_times("soon,-never")]
-#[case::few_times("2026-01-01T00:00:00Z")]
-fn what_is_accepted_stays_so_whatever_the_times_say(#[case] times: &str) {
+#[case::invalid_times("soon,-never")]
+#[case::too_few_times("2026-01-01T00:00:00Z")]
+fn keeps_accepted_tokens_despite_bad_timestamps(#[case] times: &str) {
     let mut secret = secret(&Tokens::new(entropy(1), at(0)));
     let data = secret.data.as_mut().unwrap();
     data.insert(ACCEPTED.to_owned(), ByteString(b"one\n\ntwo\n".to_vec()));
     data.insert(TOKEN.to_owned(), ByteString(b"two".to_vec()));
-    secret.metadata.annotations = Some([(TIMES.to_owned(), times.to_owned())].into());
+    secret.metadata.annotations = Some([(TIMES_ANNOTATION.to_owned(), times.to_owned())].into());
     let read = Tokens::read(&secret, at(7)).unwrap();
-    assert_eq!(read.given(), "two");
+    assert_eq!(read.issued(), "two");
     let accepted = String::from_utf8(read.data()[ACCEPTED].0.clone()).unwrap();
     assert!(
         accepted.contains("one\n") && accepted.contains("two\n"),
@@ -109,25 +120,25 @@ fn what_is_accepted_stays_so_whatever_the_times_say(#[case] times: &str) {
 }
 
 #[test]
-fn a_secret_without_token_is_none() {
+fn read_returns_none_for_secret_without_token() {
     let mut secret = secret(&Tokens::new(entropy(1), at(0)));
     secret.data.as_mut().unwrap().remove(TOKEN);
     assert_eq!(Tokens::read(&secret, at(0)), None);
 }
 
 #[test]
-fn nothing_of_a_token_is_printed() {
+fn debug_output_omits_tokens() {
     let tokens = Tokens::new(entropy(1), at(0));
     let printed = format!("{tokens:?}");
     assert!(
-        !printed.contains(tokens.given()) && !printed.contains(&tokens.app),
+        !printed.contains(tokens.issued()) && !printed.contains(&tokens.app),
         "{printed}"
     );
 }
 
 proptest! {
     #[test]
-    fn reads_what_it_wrote(seeds in prop::collection::vec((1..200_i64, any::<bool>()), 0..30)) {
+    fn tokens_round_trip_through_secret(seeds in prop::collection::vec((1..200_i64, any::<bool>()), 0..30)) {
         let (mut now, mut tokens) = (0, Tokens::new(entropy(0), at(0)));
         for (number, (hours, pod)) in seeds.into_iter().enumerate() {
             now += hours * 3600;
@@ -138,17 +149,18 @@ proptest! {
         }
     }
 
-    /// Pods start with any copy of the Secret that is not older than the spread, containers start
-    /// again in them, and proxies know of the Secret as late: every call is let in.
+    /// Checks that the proxies accept every pod's token at every rotation step. Pods, restarted
+    /// containers and proxies can each see a stale copy of the Secret. A copy is at most one
+    /// propagation delay old.
     #[test]
-    fn every_pod_is_let_in_at_every_step(
+    fn accepts_token_of_every_pod_at_every_rotation_step(
         events in prop::collection::vec((0..3_u8, 1..40_i64, 0..300_i64, 0..20_usize), 1..200)
     ) {
         let mut history = vec![(0_i64, secret(&Tokens::new(entropy(0), at(0))))];
         let mut pods: Vec<(i64, String)> = Vec::new();
         let (mut now, mut seed) = (0_i64, 0_u8);
-        for (event, hours, staleness, which) in events {
-            let long = event == 0 && which % 2 == 0;
+        for (event, hours, staleness, pod_index) in events {
+            let long = event == 0 && pod_index % 2 == 0;
             now += if long { hours * 3600 } else { hours };
             seed = seed.wrapping_add(1);
             let copy = |age: i64| {
@@ -158,20 +170,20 @@ proptest! {
             match event {
                 0 => {
                     let known = Tokens::read(&history.last().unwrap().1, at(now)).unwrap();
-                    let oldest = pods.iter().map(|(made, _)| *made).min();
+                    let oldest = pods.iter().map(|(created, _)| *created).min();
                     history.push((now, secret(&step(&known, seed, now, oldest))));
                 }
                 1 => pods.push((now, value(&copy(staleness), TOKEN))),
-                _ if which < pods.len() && staleness % 2 == 0 => drop(pods.remove(which)),
-                _ if which < pods.len() => pods[which].1 = value(&copy(staleness), TOKEN),
+                _ if pod_index < pods.len() && staleness % 2 == 0 => drop(pods.remove(pod_index)),
+                _ if pod_index < pods.len() => pods[pod_index].1 = value(&copy(staleness), TOKEN),
                 _ => {}
             }
-            for age in [0, staleness, SPREAD.as_secs() - 1] {
+            for age in [0, staleness, PROPAGATION_DELAY.as_secs() - 1] {
                 let known = history.iter().rev().find(|(time, _)| *time <= now - age);
                 let accepted = value(&known.unwrap_or(&history[0]).1, ACCEPTED);
-                for (made, token) in &pods {
-                    let good = accepted.lines().any(|line| line == token);
-                    prop_assert!(good, "pod of {made} at {now}, copy {age} s old");
+                for (created, token) in &pods {
+                    let is_accepted = accepted.lines().any(|line| line == token);
+                    prop_assert!(is_accepted, "pod created at {created} rejected at {now} by a Secret copy {age} s old");
                 }
             }
         }

@@ -1,11 +1,11 @@
-//! What becomes of each value.
+//! Maps each value of the Dapr Shared chart to a field of the `SharedInstance` spec.
 
 use serde_json::{Map, Value, json};
 
 use super::{Values, ValuesError, invalid};
 
-/// Annotations with the value of a key, and what the chart has where the value is left out, as far
-/// as that differs from what sidecars have.
+/// Chart values that become annotations, as (chart key, annotation, chart default). The default is
+/// listed only if it differs from the default for sidecars.
 const SETTINGS: [(&str, &str, Option<&str>); 13] = [
     ("shared.log.level", "dapr.io/log-level", None),
     ("shared.log.json", "dapr.io/log-as-json", Some("true")),
@@ -36,7 +36,7 @@ const SETTINGS: [(&str, &str, Option<&str>); 13] = [
         "dapr.io/app-health-check-path",
         None,
     ),
-    // The chart's values name the key above, its template reads this one.
+    // The chart's values.yaml documents the key above, but its template reads this one.
     (
         "shared.daprd.appHealth.checkPath",
         "dapr.io/app-health-check-path",
@@ -59,21 +59,21 @@ const SETTINGS: [(&str, &str, Option<&str>); 13] = [
     ),
 ];
 
-const ADDRESSES: &str = "the operator tells instances where the control plane is";
-const IMAGE: &str = "instances have the image that sidecars have; for another one, set \
-                     dapr.io/sidecar-image in spec.annotations";
-const INIT: &str =
-    "there is no init container any more, and no key of the authority outside sentry";
-const PORTS: &str = "apps reach instances on 3500 and 50001";
-const TOKENS: &str = "tokens are made, and followed by others, by the operator; for one of your own, \
-                      name its Secret by dapr.io/api-token-secret in spec.annotations";
-const APP_TOKEN: &str = "a token is made by the operator; for one of your own, name its Secret by \
-                         dapr.io/app-token-secret in spec.annotations";
-const NAMES: &str = "all names follow from the app ID";
-const SECURITY: &str = "instances pass the restricted Pod Security Standard as they are";
+const ADDRESSES: &str =
+    "the shared-instances controller configures the connection to the control plane";
+const IMAGE: &str = "shared instances use the same image as sidecars; to use a different one, set \
+     dapr.io/sidecar-image in spec.annotations";
+const INIT: &str = "the init container is no longer used, and the CA key never leaves sentry";
+const PORTS: &str = "apps always reach shared instances on ports 3500 and 50001";
+const TOKENS: &str = "the shared-instances controller generates and rotates API tokens; to use your own, set \
+     dapr.io/api-token-secret in spec.annotations to the name of its Secret";
+const APP_TOKEN: &str = "the shared-instances controller generates the app token; to use your own, set \
+     dapr.io/app-token-secret in spec.annotations to the name of its Secret";
+const NAMES: &str = "all object names are derived from the app ID";
+const SECURITY: &str = "shared instances already meet the restricted Pod Security Standard";
 
-/// Keys that have no place, and why.
-const LEFT_OUT: [(&str, &str); 34] = [
+/// Chart keys that have no equivalent in a `SharedInstance`, each with the warning to show.
+const UNSUPPORTED: [(&str, &str); 34] = [
     ("shared.controlPlane.namespace", ADDRESSES),
     ("shared.controlPlane.trustDomain", ADDRESSES),
     ("shared.controlPlane.operatorAddress", ADDRESSES),
@@ -88,7 +88,8 @@ const LEFT_OUT: [(&str, &str); 34] = [
     ("shared.scheduler.address", ADDRESSES),
     (
         "shared.serviceAccount.annotations",
-        "make the account with its annotations, and set spec.serviceAccountName",
+        "create the service account with these annotations yourself, and set \
+         spec.serviceAccountName",
     ),
     ("shared.initContainer.image.registry", INIT),
     ("shared.initContainer.image.name", INIT),
@@ -114,7 +115,7 @@ const LEFT_OUT: [(&str, &str); 34] = [
     ("shared.daprd.image.pullPolicy", IMAGE),
     (
         "shared.daprd.mtls.enabled",
-        "instances speak mTLS where the cluster's sidecars do",
+        "shared instances use mTLS if the cluster's sidecars do",
     ),
     ("podSecurityContext", SECURITY),
     ("securityContext", SECURITY),
@@ -125,7 +126,7 @@ const LEFT_OUT: [(&str, &str); 34] = [
 // === impl Values ===
 
 impl Values {
-    /// The spec, of all values that have a place in it.
+    /// Builds the `SharedInstance` spec from all chart values that have an equivalent.
     pub(super) fn spec(&mut self) -> Result<Value, ValuesError> {
         let mut spec = json!({});
         self.strategy(&mut spec)?;
@@ -144,12 +145,12 @@ impl Values {
         Ok(spec)
     }
 
-    /// Takes out all that has no place, and says so.
-    pub(super) fn left_out(&mut self) {
-        for (key, why) in LEFT_OUT {
+    /// Removes all values that have no equivalent, and records a warning for each non-empty one.
+    pub(super) fn drop_unsupported(&mut self) {
+        for (key, reason) in UNSUPPORTED {
             let taken = self.take(key);
             if taken.is_some_and(|value| !is_empty(&value)) {
-                self.remark(key, why);
+                self.warn(key, reason);
             }
         }
     }
@@ -161,8 +162,8 @@ impl Values {
             None | Some("daemonset") => {
                 spec["strategy"] = "DaemonSet".into();
                 if replicas.is_some() {
-                    let why = "a DaemonSet has one instance on each node";
-                    self.remark("shared.deployment.replicas", why);
+                    let reason = "ignored because a DaemonSet runs one pod on each node";
+                    self.warn("shared.deployment.replicas", reason);
                 }
             }
             Some("deployment") => {
@@ -181,7 +182,7 @@ impl Values {
         Ok(())
     }
 
-    /// Without a port daprd calls nobody.
+    /// Converts the app's host, port and protocol. Without a port, daprd has no app to call.
     fn app(&mut self, spec: &mut Value) -> Result<(), ValuesError> {
         const PORT: &str = "shared.remotePort";
         let host = self.text("shared.remoteURL")?;
@@ -211,14 +212,14 @@ impl Values {
                     spec["app"]["protocol"] = protocol.into();
                 }
             }
-            Some(_) => self.remark(
+            Some(_) => self.warn(
                 "shared.remoteURL",
-                "without shared.remotePort there is no app",
+                "ignored because daprd calls no app without shared.remotePort",
             ),
             None if port > 0 => {
-                self.remark(
+                self.warn(
                     PORT,
-                    "without shared.remoteURL it is that of the bound pods",
+                    "used as the port of the bound pods because shared.remoteURL is not set",
                 );
                 spec["app"] = json!({"port": port});
             }
@@ -227,17 +228,19 @@ impl Values {
         Ok(())
     }
 
-    /// The chart's own tests give a URL, which daprd can't use.
+    /// Extracts the host from `shared.remoteURL`. The value may be a full URL, as in the chart's
+    /// own tests. daprd cannot use a full URL, so only the host is kept.
     fn host(&mut self, text: &str) -> String {
         const KEY: &str = "shared.remoteURL";
         let host = text.split_once("://").map_or(text, |(_, rest)| rest);
         let host = host.split('/').next().unwrap_or_default();
         if host != text {
-            self.remark(KEY, format!("taken over as the host {host:?}"));
+            self.warn(KEY, format!("converted to the host {host:?}"));
         }
-        let why = "calls go where this name leads; to have them spread over the app's pods, with \
-                   actors kept in one, replace spec.app.host by spec.app.selector with their labels";
-        self.remark(KEY, why);
+        let advice = "all requests go to this host; to balance them across the app's pods and keep each \
+             actor on one pod, replace spec.app.host with a spec.app.selector that matches those \
+             pods";
+        self.warn(KEY, advice);
         host.to_owned()
     }
 
@@ -245,7 +248,7 @@ impl Values {
         const NAME: &str = "shared.serviceAccount.name";
         let create = self.flag("shared.serviceAccount.create")?.unwrap_or(true);
         match self.text(NAME)? {
-            Some(_) if create => self.remark(NAME, NAMES),
+            Some(_) if create => self.warn(NAME, NAMES),
             Some(name) => spec["serviceAccountName"] = name.into(),
             None if create => {}
             None => spec["serviceAccountName"] = "default".into(),
@@ -266,14 +269,14 @@ impl Values {
             spec["imagePullSecrets"] = secrets.into();
         }
         let tolerations = self.parsed("tolerations", "a list", list)?;
-        spec["tolerations"] = tolerations.unwrap_or_else(control_plane).into();
+        spec["tolerations"] = tolerations.unwrap_or_else(control_plane_tolerations).into();
         Ok(())
     }
 
     fn annotations(&mut self, spec: &mut Value) -> Result<(), ValuesError> {
         let mut settings = Map::new();
         for (key, annotation, default) in SETTINGS {
-            let value = self.parsed(key, "a text, a number or true or false", scalar)?;
+            let value = self.parsed(key, "a string, a number or a boolean", scalar)?;
             let value = value.filter(|text| !text.is_empty());
             if let Some(value) = value.or_else(|| default.map(str::to_owned)) {
                 settings.insert(annotation.to_owned(), value.into());
@@ -289,12 +292,12 @@ impl Values {
         }
         let mut others = Map::new();
         for (key, value) in self.object("podAnnotations")?.unwrap_or_default() {
-            let place = if key.starts_with("dapr.io/") {
+            let target = if key.starts_with("dapr.io/") {
                 &mut settings
             } else {
                 &mut others
             };
-            place.insert(key, value);
+            target.insert(key, value);
         }
         spec["annotations"] = settings.into();
         if !others.is_empty() {
@@ -304,8 +307,8 @@ impl Values {
     }
 }
 
-/// What the chart bears where nothing else is said.
-fn control_plane() -> Vec<Value> {
+/// Returns the chart's default tolerations, which allow scheduling on control plane nodes.
+fn control_plane_tolerations() -> Vec<Value> {
     let toleration = |key: &str| json!({"key": key, "operator": "Exists", "effect": "NoSchedule"});
     vec![
         toleration("node-role.kubernetes.io/control-plane"),

@@ -3,18 +3,18 @@ use rstest::rstest;
 use super::*;
 
 fn converted(values: &Value) -> (Value, Vec<String>) {
-    let (instance, remarks) = convert(values.clone(), None).unwrap();
+    let (instance, warnings) = convert(values.clone(), None).unwrap();
     let typed: SharedInstance = serde_json::from_value(instance.clone()).unwrap();
     assert_eq!(typed.app_id(), values["shared"]["appId"]);
     (
         instance["spec"].clone(),
-        remarks.into_iter().map(|remark| remark.key).collect(),
+        warnings.into_iter().map(|warning| warning.key).collect(),
     )
 }
 
 #[test]
-fn what_the_chart_has_by_default_stays() {
-    let (spec, remarks) = converted(&json!({"shared": {"appId": "till"}}));
+fn preserves_chart_defaults() {
+    let (spec, warnings) = converted(&json!({"shared": {"appId": "till"}}));
     let expected = json!({
         "strategy": "DaemonSet",
         "tolerations": [
@@ -24,11 +24,11 @@ fn what_the_chart_has_by_default_stays() {
         "annotations": {"dapr.io/log-as-json": "true", "dapr.io/enable-api-logging": "true"},
     });
     assert_eq!(spec, expected);
-    assert_eq!(remarks, ["shared.appId"]);
+    assert_eq!(warnings, ["shared.appId"]);
 }
 
 #[test]
-fn both_states_of_the_chart_are_read() {
+fn converts_values_of_both_chart_versions() {
     let values = json!({
         "shared": {
             "appId": "till", "remoteURL": "till.bank.svc", "remotePort": "8080",
@@ -49,7 +49,7 @@ fn both_states_of_the_chart_are_read() {
         "affinity": {"nodeAffinity": {}},
         "podAnnotations": {"dapr.io/max-body-size": "8Mi", "example.com/a": "b"},
     });
-    let (spec, remarks) = converted(&values);
+    let (spec, warnings) = converted(&values);
     let expected = json!({
         "strategy": "Deployment", "replicas": 3,
         "app": {"host": "till.bank.svc", "port": 8080, "protocol": "grpc"},
@@ -71,7 +71,7 @@ fn both_states_of_the_chart_are_read() {
         "podAnnotations": {"example.com/a": "b"},
     });
     assert_eq!(spec, expected);
-    assert_eq!(remarks, ["shared.remoteURL", "shared.appId"]);
+    assert_eq!(warnings, ["shared.remoteURL", "shared.appId"]);
 }
 
 #[rstest]
@@ -86,16 +86,16 @@ fn both_states_of_the_chart_are_read() {
     &["shared.daprd.image.registry", "shared.daprd.image.tag"])]
 #[case::replicas(json!({"deployment": {"replicas": 2}}), &["shared.deployment.replicas"])]
 #[case::no_port(json!({"remoteURL": "h", "remotePort": 0}), &["shared.remoteURL"])]
-fn what_has_no_place_is_named(#[case] shared: Value, #[case] expected: &[&str]) {
+fn warns_about_unsupported_values(#[case] shared: Value, #[case] expected: &[&str]) {
     let mut values = json!({"shared": shared});
     values["shared"]["appId"] = "till".into();
-    let (_, mut remarks) = converted(&values);
-    assert_eq!(remarks.pop().as_deref(), Some("shared.appId"));
-    assert_eq!(remarks, expected);
+    let (_, mut warnings) = converted(&values);
+    assert_eq!(warnings.pop().as_deref(), Some("shared.appId"));
+    assert_eq!(warnings, expected);
 }
 
 #[test]
-fn of_a_url_the_host_is_taken() {
+fn extracts_host_from_remote_url() {
     let values = json!({"shared": {
         "appId": "till", "remoteURL": "http://till.bank/api", "remotePort": 80,
     }});
@@ -104,17 +104,17 @@ fn of_a_url_the_host_is_taken() {
 }
 
 #[rstest]
-#[case::list(json!([]), "no YAML mapping")]
-#[case::no_app_id(json!({}), "shared.appId can't be used: dapr.io/app-id is missing")]
-#[case::app_id(json!({"shared": {"appId": "A"}}), "shared.appId can't be used")]
+#[case::list(json!([]), "not a YAML mapping")]
+#[case::no_app_id(json!({}), "invalid shared.appId: dapr.io/app-id is missing")]
+#[case::app_id(json!({"shared": {"appId": "A"}}), "invalid shared.appId")]
 #[case::unknown(json!({"shared": {"appId": "a", "dapr": {"x": 1}}, "y": null, "z": true}),
-    "not known: shared.dapr.x, y, z;")]
+    "unknown keys: shared.dapr.x, y, z;")]
 #[case::strategy(json!({"shared": {"appId": "a", "strategy": "x"}}), "daemonset or deployment")]
 #[case::port(json!({"shared": {"appId": "a", "remotePort": 65536}}), "shared.remotePort is 65536")]
 #[case::protocol(json!({"shared": {"appId": "a", "daprd": {"app": {"protocol": "tcp"}}}}), "h2c")]
 #[case::service(json!({"shared": {"appId": "a", "service": {"type": "x"}}}), "NodePort")]
-#[case::shape(json!({"shared": {"appId": "a", "log": {"level": {}}}}), "shared.log.level is {}")]
-fn what_the_chart_could_not_use_is_refused(#[case] values: Value, #[case] says: &str) {
+#[case::wrong_type(json!({"shared": {"appId": "a", "log": {"level": {}}}}), "shared.log.level is {}")]
+fn rejects_invalid_values(#[case] values: Value, #[case] expected: &str) {
     let error = convert(values, None).unwrap_err().to_string();
-    assert!(error.contains(says), "{error}");
+    assert!(error.contains(expected), "{error}");
 }

@@ -1,23 +1,24 @@
-//! Which endpoint hosts an actor, and when the actor may move to another.
+//! Tracks which endpoint hosts each actor, and decides when an actor may move to another endpoint.
 //!
 //! The owner of an actor is chosen by rendezvous hashing over the ready endpoints. When the owner
 //! changes:
 //!
-//! 1. calls that run at the old endpoint end there; so do calls of the same turn, which reentrant
-//!    actors make;
-//! 2. other calls of the actor wait until then;
-//! 3. the old endpoint, while it is still listed, deactivates the actor, so that no stale state
-//!    is found there later;
-//! 4. then the calls go to the new owner.
+//! 1. Calls in flight complete at the old endpoint. Reentrant calls of the same turn also go there.
+//! 2. Other calls to the actor wait until those calls have completed.
+//! 3. If the old endpoint is still listed, the actor is deactivated there. The old endpoint then
+//!    keeps no stale state.
+//! 4. The waiting calls go to the new owner.
 //!
-//! daprd's own deactivation goes to where the actor is, not to who would own it now.
+//! A deactivation request from daprd goes to the endpoint that hosts the actor, even if the owner
+//! has changed.
 
 use std::{collections::HashMap, net::SocketAddr};
 
-/// Actors that are tracked; at 40 bytes each that is less than 4 MiB.
+/// Maximum number of tracked actors. At 40 bytes each, they use less than 4 MiB.
 const MAX_ACTORS: usize = 65_536;
 
-/// The actors that were called, each by the [hash](crate::rendezvous::hash) of type and id.
+/// Tracks the location of each actor that has been called. The key is the
+/// [hash](crate::rendezvous::hash) of the actor's type and ID.
 #[derive(Debug)]
 pub struct Actors {
     actors: HashMap<u64, Actor>,
@@ -34,24 +35,25 @@ struct Actor {
 /// How a call relates to the current turn of the actor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Turn {
-    /// It begins a turn of its own.
+    /// The call starts a new turn.
     New,
-    /// It may be part of the turn that runs: daprd let it pass its lock on the actor.
+    /// The call may belong to the actor's current turn. daprd has let this call bypass the actor's
+    /// lock.
     Reentrant,
-    /// It ends the actor.
+    /// The call deactivates the actor.
     Deactivation,
 }
 
-/// What to do with a call.
+/// The next step for an actor call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CallStep {
-    /// Send it there; [`Actors::done`] when it ended.
+    /// Send the call to this endpoint, and call [`Actors::done`] when it completes.
     Send(SocketAddr),
-    /// Retry when a call of this actor has ended.
+    /// Retry after another call to this actor has completed.
     Wait,
-    /// Deactivate the actor there, then call [`Actors::moved`] and retry.
+    /// Deactivate the actor at its old endpoint, then call [`Actors::moved`] and retry.
     Move {
-        /// The endpoint that has the actor.
+        /// The endpoint that currently hosts the actor.
         from: SocketAddr,
     },
 }
@@ -65,7 +67,8 @@ impl Default for Actors {
 }
 
 impl Actors {
-    /// Tracks about `max` actors; beyond that idle ones are removed, and move without step 3.
+    /// Creates a tracker for about `max` actors. Above that number, the tracker forgets idle
+    /// actors. If a forgotten actor moves later, it is not deactivated at its old endpoint.
     pub fn with_capacity(max: usize) -> Self {
         Self {
             actors: HashMap::new(),
@@ -73,7 +76,7 @@ impl Actors {
         }
     }
 
-    /// Decides on a call of `actor`, which belongs to `owner` now.
+    /// Decides the next step for a call to `actor`, whose current owner is `owner`.
     pub fn begin(&mut self, actor: u64, owner: SocketAddr, turn: Turn) -> CallStep {
         if self.actors.len() >= self.max && !self.actors.contains_key(&actor) {
             self.actors.retain(|_, actor| actor.is_busy());
@@ -86,8 +89,8 @@ impl Actors {
         actor.begin(owner, turn)
     }
 
-    /// Records the end of a call. True if the actor is idle now, so that held calls should be
-    /// retried.
+    /// Records that a call has completed. Returns true if the actor is now idle. The calls that are
+    /// waiting for the actor should then be retried.
     pub fn done(&mut self, actor: u64, turn: Turn) -> bool {
         let Some(known) = self.actors.get_mut(&actor) else {
             return false;
@@ -100,8 +103,9 @@ impl Actors {
         idle
     }
 
-    /// Records that the actor has moved, whether or not its former endpoint deactivated it; with
-    /// `None` the move was cancelled and is still due.
+    /// Records that the actor has moved to the endpoint `to`. The move counts even if the
+    /// deactivation at the old endpoint failed. If `to` is `None`, the move was canceled and must
+    /// be repeated.
     pub fn moved(&mut self, actor: u64, to: Option<SocketAddr>) {
         if let Some(known) = self.actors.get_mut(&actor) {
             known.moving = false;
@@ -109,7 +113,7 @@ impl Actors {
         }
     }
 
-    /// Removes idle actors of endpoints that are no longer listed.
+    /// Forgets the idle actors whose endpoint is no longer listed.
     pub fn retain(&mut self, listed: impl Fn(SocketAddr) -> bool) {
         self.actors
             .retain(|_, actor| actor.is_busy() || listed(actor.at));

@@ -1,11 +1,14 @@
-//! How long a connection may live, so that clients spread over instances again.
+//! Limits the age of connections, so that clients periodically rebalance across instances.
 
 use std::time::Duration;
 
-/// The life of one connection: `longest` give or take a tenth, by a number of any randomness, so
-/// that connections of one moment do not all end in one moment. Nothing means for ever.
-pub fn lifetime(longest: Duration, random: u64) -> Option<Duration> {
+/// Returns the lifetime of a connection: `max_age` with up to 10% jitter in either direction.
+/// Without jitter, connections that opened at the same time would also close at the same time.
+/// `random` can be any random number.
+///
+/// Returns `None`, meaning no limit, if `max_age` is zero.
+pub fn lifetime(max_age: Duration, random: u64) -> Option<Duration> {
     const STEPS: u32 = 1_000;
     let step = u32::try_from(random % u64::from(STEPS)).unwrap_or(0);
-    (!longest.is_zero()).then(|| longest * 9 / 10 + longest / 5 * step / STEPS)
+    (!max_age.is_zero()).then(|| max_age * 9 / 10 + max_age / 5 * step / STEPS)
 }

@@ -1,8 +1,9 @@
-//! Detects that the app's configuration differs from the one that daprd read at its start.
+//! Detects that the app's configuration differs from the one that daprd read at startup.
 //!
-//! daprd reads routes, subscriptions and actor types only once. When all ready endpoints return the
-//! same new responses, as after a rollout of the app, it has to restart. While they differ from each
-//! other, during a rollout, it does not: which response it would get is random.
+//! daprd reads routes, subscriptions and actor types only once. daprd must restart when all ready
+//! endpoints return the same new responses, for example after a rollout of the app. While the
+//! endpoints disagree during a rollout, daprd is not restarted. A restart at that time could read
+//! either the old or the new configuration.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -13,14 +14,15 @@ use std::{
 use fnv::FnvHasher;
 use serde_json::Value;
 
-/// Annotation of an instance's Lease that changes when its daprds have to restart.
+/// Annotation on a shared instance's Lease. Its value changes when the daprd pods must restart.
 pub const REVISION: &str = "trilby.dev/app-revision";
 
-/// A digest of a response, the same for equivalent responses.
+/// Digest of a response. Equivalent responses have the same digest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Digest(u64);
 
-/// The responses that daprd read, by request, and the current ones of the endpoints.
+/// The app's responses to configuration requests, keyed by request. Holds both the responses that
+/// daprd read at startup and each endpoint's current responses.
 #[derive(Debug)]
 pub struct AppConfigDrift<R> {
     daprd: BTreeMap<R, Digest>,
@@ -30,20 +32,20 @@ pub struct AppConfigDrift<R> {
 // === impl Digest ===
 
 impl Digest {
-    /// Of an HTTP response. Lists in JSON count as sets.
+    /// Computes the digest of an HTTP response. The order of JSON arrays is ignored.
     pub fn of_http(status: u16, body: &[u8]) -> Self {
         let ordered = serde_json::from_slice(body).map(ordered);
         let text = ordered.map_or_else(|_| body.to_vec(), |value| value.to_string().into_bytes());
         Self::of(&[&status.to_be_bytes(), &text])
     }
 
-    /// Of a gRPC response; `status` is `None` if it was successful.
+    /// Computes the digest of a gRPC response. `status` is `None` if the call succeeded.
     pub fn of_grpc(status: Option<&[u8]>, message: &[u8]) -> Self {
         let message = fields(message).unwrap_or_else(|| message.to_vec());
         Self::of(&[status.unwrap_or_default(), &message])
     }
 
-    /// Of several byte strings.
+    /// Computes the digest of a sequence of byte strings.
     fn of(parts: &[&[u8]]) -> Self {
         let mut hasher = FnvHasher::default();
         for part in parts {
@@ -53,7 +55,8 @@ impl Digest {
         Self(hasher.finish())
     }
 
-    /// The revision that follows `before` with these responses, the same on all instances.
+    /// Derives the next revision of the app's configuration from this digest and the previous
+    /// revision, `before`. All instances compute the same value.
     pub fn next_revision(self, before: &str) -> String {
         let Self(next) = Self::of(&[before.as_bytes(), &self.0.to_be_bytes()]);
         format!("{next:016x}")
@@ -72,7 +75,7 @@ impl<R> Default for AppConfigDrift<R> {
 }
 
 impl<R: Clone + Ord> AppConfigDrift<R> {
-    /// Records the response that daprd got.
+    /// Records the response that daprd received.
     pub fn record_daprd(&mut self, request: R, response: Digest) {
         self.daprd.insert(request, response);
     }
@@ -85,14 +88,16 @@ impl<R: Clone + Ord> AppConfigDrift<R> {
             .insert(request, response);
     }
 
-    /// Ignores the responses of an endpoint to this request.
+    /// Ignores this endpoint's response to this request, by treating it as equal to the response
+    /// that daprd received.
     pub fn ignore(&mut self, endpoint: SocketAddr, request: R) {
         if let Some(response) = self.daprd.get(&request).copied() {
             self.record_endpoint(endpoint, request, response);
         }
     }
 
-    /// The requests without a response of these ready endpoints. Other endpoints are removed.
+    /// Returns each (endpoint, request) pair that has no recorded response yet. Discards the
+    /// responses of endpoints that are not in `ready`.
     pub fn missing(&mut self, ready: &[SocketAddr]) -> Vec<(SocketAddr, R)> {
         self.endpoints
             .retain(|endpoint, _| ready.contains(endpoint));
@@ -109,7 +114,8 @@ impl<R: Clone + Ord> AppConfigDrift<R> {
             .collect()
     }
 
-    /// A digest of the current responses, if all ready endpoints agree on others than daprd read.
+    /// Returns a digest of the app's new configuration. Returns `None` if the ready endpoints
+    /// return different responses, or if they all return what daprd read at startup.
     pub fn drift(&self, ready: &[SocketAddr]) -> Option<Digest> {
         let mut all = Vec::with_capacity(self.daprd.len() * 8);
         let mut differs = false;
@@ -128,7 +134,7 @@ impl<R: Clone + Ord> AppConfigDrift<R> {
     }
 }
 
-/// JSON with its lists sorted.
+/// Sorts all arrays in a JSON value, recursively.
 fn ordered(value: Value) -> Value {
     match value {
         Value::Array(items) => {
@@ -144,9 +150,11 @@ fn ordered(value: Value) -> Value {
     }
 }
 
-/// The fields of a protobuf message in an order of their own, since the entries of maps come in any;
-/// none if it is no such message. What only looks like a message inside is ordered just as well,
-/// each time in the same way.
+/// Returns the fields of a protobuf message in a canonical order, because map entries can be
+/// encoded in any order. Returns `None` if `bytes` is not a protobuf message.
+///
+/// A string or bytes field that happens to parse as a message is sorted too. The result is still
+/// deterministic.
 fn fields(mut bytes: &[u8]) -> Option<Vec<u8>> {
     let mut all = Vec::new();
     while !bytes.is_empty() {

@@ -2,37 +2,38 @@
 
 use std::{net::SocketAddr, sync::Arc};
 
-/// One pod of the app, or one address of a host that is no pod.
+/// An endpoint of the app: either a pod, or one address of an external host that runs the app.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Endpoint {
-    /// Where it listens.
+    /// Address on which the endpoint listens.
     pub address: SocketAddr,
-    /// The pod's name, or the address as text: by which actors are distributed, so that a pod of a
-    /// `StatefulSet` gets its actors back under a new address.
+    /// The pod's name, or the address as text if there is no pod. Actors are assigned to endpoints
+    /// by this name. A `StatefulSet` pod keeps its name when its address changes, so it gets the
+    /// same actors back.
     pub name: Arc<str>,
-    /// The node it runs on.
+    /// Node on which the pod runs.
     pub node: Option<Arc<str>>,
-    /// The zone of that node.
+    /// Zone of the pod's node.
     pub zone: Option<Arc<str>>,
-    /// Whether it takes calls.
+    /// Readiness of the endpoint.
     pub state: State,
 }
 
-/// Whether an endpoint takes calls.
+/// Readiness of an endpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State {
-    /// New calls may be sent.
+    /// The endpoint accepts new calls.
     Ready,
-    /// Not yet, or not now.
+    /// The endpoint is starting, or is failing its readiness probe.
     Unready,
-    /// Its running calls end; it gets no new ones.
+    /// The endpoint completes its calls in flight, but receives no new calls.
     Terminating,
 }
 
 // === impl Endpoint ===
 
 impl Endpoint {
-    /// A ready endpoint of which only the address is known.
+    /// Creates a ready endpoint with no pod name, node or zone.
     pub fn bare(address: SocketAddr) -> Self {
         Self {
             address,

@@ -1,15 +1,18 @@
-//! Input bindings of which each instance gets its own copy of an event, and calls that carry one.
+//! Recognizes events of exclusive bindings.
+//!
+//! An exclusive binding is an input binding that sends a copy of each event to every instance. Only
+//! one instance should deliver the event to the app.
 
 use std::collections::BTreeMap;
 
-/// Annotation of an instance's Lease that says which bindings are exclusive: an object with the
-/// route of each binding, by its name.
+/// Annotation on a shared instance's Lease that lists the exclusive bindings. Its value is a JSON
+/// object that maps each binding's name to its route.
 pub const EXCLUSIVE: &str = "trilby.dev/exclusive-bindings";
 
-/// The method of `dapr/proto/runtime/v1/appcallback.proto`.
+/// gRPC method that delivers binding events (`dapr/proto/runtime/v1/appcallback.proto`).
 const ON_BINDING_EVENT: &str = "/dapr.proto.runtime.v1.AppCallback/OnBindingEvent";
 
-/// Whether a gRPC call is an event of some binding; which one is in its message.
+/// Returns true if a gRPC call is a binding event. The binding's name is in the request message.
 pub fn is_grpc_event(path: &str) -> bool {
     path == ON_BINDING_EVENT
 }
@@ -20,54 +23,56 @@ pub struct Bindings {
     routes: BTreeMap<String, String>,
 }
 
-/// The name of the binding in the part of a gRPC message that was read.
+/// The result of reading the binding's name from the start of a gRPC message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BindingName<'a> {
     /// More bytes are needed.
     Incomplete,
-    /// The event is of this binding.
+    /// The event belongs to the binding with this name.
     Known(&'a str),
-    /// daprd does not send such a message.
+    /// The message is not in the format that daprd sends.
     Invalid,
 }
 
 // === impl Bindings ===
 
 impl Bindings {
-    /// By name, with the route of each.
+    /// Creates the set from a map of binding names to routes.
     pub fn new(routes: BTreeMap<String, String>) -> Self {
         Self { routes }
     }
 
-    /// Whether there is none.
+    /// Returns true if there are no exclusive bindings.
     pub fn is_empty(&self) -> bool {
         self.routes.is_empty()
     }
 
-    /// Whether an event of the binding is exclusive.
+    /// Returns true if the binding with this name is exclusive.
     pub fn has(&self, name: &str) -> bool {
         self.routes.contains_key(name)
     }
 
-    /// Whether an HTTP request is an event of one of them, if it is not a call of another app.
+    /// Returns true if an HTTP request matches the route of an exclusive binding. A service
+    /// invocation can use the same route, so the caller must first check that the request is not an
+    /// invocation.
     pub fn has_route(&self, method: &str, path: &str) -> bool {
         let route = path.trim_matches('/');
         method == "POST"
             && self
                 .routes
                 .values()
-                .any(|one| one.trim_matches('/') == route)
+                .any(|candidate| candidate.trim_matches('/') == route)
     }
 }
 
 // === impl BindingName ===
 
 impl<'a> BindingName<'a> {
-    /// Longest name of a Kubernetes object, and so of a binding.
+    /// Maximum length of a Kubernetes object name, and therefore of a binding name, in bytes.
     const MAX_LEN: usize = 253;
 
-    /// Reads the name of the binding: field 1 of `BindingEventRequest`, which comes first, after
-    /// the five bytes before each message.
+    /// Reads the binding's name, which is field 1 of `BindingEventRequest`. That field directly
+    /// follows the five-byte gRPC message prefix.
     pub fn read(bytes: &'a [u8]) -> Self {
         let (Some(compressed), Some(message)) = (bytes.first(), bytes.get(5..)) else {
             return Self::Incomplete;

@@ -1,82 +1,84 @@
-//! Holds calls that cannot be delivered yet, with limits on their number and time.
+//! Queues calls that cannot be delivered yet. Limits the number of these calls and their waiting
+//! time.
 
 use std::time::{Duration, Instant};
 
 use crate::pool::Unavailable;
 
-/// How long a call is held while all endpoints refuse connections.
+/// How long a call may wait while all endpoints refuse connections.
 pub const REFUSED_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The limits of the queue. Bodies are not read while a call is held, so that held calls cost
-/// their headers and what the connection's window lets in.
+/// Limits for calls that wait for an endpoint. The proxy does not read the body of a waiting call.
+/// Such a call uses memory only for its headers and for at most one flow-control window of data.
 #[derive(Clone, Copy, Debug)]
 pub struct Bounds {
-    /// Calls that are held at once.
+    /// Maximum number of calls that may wait for an endpoint.
     pub calls: usize,
-    /// The timeout of a call while there is no endpoint.
+    /// Maximum time that a call waits for an endpoint.
     pub call: Duration,
-    /// The timeout of calls that daprd makes once and does not retry.
+    /// Maximum waiting time for calls that daprd makes only once and does not retry.
     pub once: Duration,
 }
 
-/// The number of held calls, and their limits.
+/// Counts the calls that are waiting for an endpoint, and enforces their limits.
 #[derive(Debug)]
 pub struct HoldQueue {
     bounds: Bounds,
     held: usize,
 }
 
-/// How long one call has been held.
+/// Tracks how long one call has been waiting for an endpoint.
 #[derive(Debug)]
 pub struct HoldTimer {
     once: bool,
     started: Instant,
-    /// Since when all endpoints refuse connections.
+    /// The start of the current period in which all endpoints refuse connections.
     refused_since: Option<Instant>,
 }
 
-/// Why a held call failed.
+/// Why a call failed while waiting for an endpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HoldError {
     /// The queue is full.
-    #[error("the app has no ready endpoint, and too many calls wait for one")]
+    #[error("the app has no ready endpoint, and too many calls are already waiting for one")]
     Full,
-    /// There was no endpoint before the timeout.
+    /// No endpoint became ready before the timeout.
     #[error("the app has no ready endpoint")]
     NoEndpoint,
     /// All endpoints refused connections until the timeout.
-    #[error("no endpoint of the app accepts connections")]
+    #[error("all endpoints of the app are refusing connections")]
     Refused,
-    /// The call belongs to a turn of an actor whose endpoint is no longer listed and accepts no
-    /// connections. No other endpoint can serve it.
-    #[error("the endpoint that has the actor is gone")]
+    /// The call continues an actor's turn at an endpoint that is gone. That endpoint is no longer
+    /// listed and refuses connections. No other endpoint can continue the turn.
+    #[error("the endpoint that hosts the actor no longer exists")]
     ActorGone,
-    /// The actor's calls at its former endpoint did not end.
-    #[error("the actor's calls at its former endpoint have not ended")]
+    /// The actor's calls at its previous endpoint did not complete before the timeout.
+    #[error("timed out waiting for the actor's calls at its previous endpoint to complete")]
     ActorBusy,
 }
 
-/// Why a call is held.
+/// Why a call must wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reason {
-    /// There is no endpoint.
+    /// No endpoint is available.
     Unavailable(Unavailable),
-    /// The actor's calls at its former endpoint have not ended.
+    /// The actor still has calls in flight at its previous endpoint.
     ActorBusy,
 }
 
 // === impl HoldQueue ===
 
 impl HoldQueue {
-    /// An empty queue.
+    /// Creates an empty queue.
     pub fn new(bounds: Bounds) -> Self {
         Self { bounds, held: 0 }
     }
 
-    /// Adds a call. Those that daprd makes `once` are few, and not limited.
+    /// Adds a call to the queue. `once` is true for a call that daprd makes only once. Such calls
+    /// are rare and are exempt from the queue's size limit.
     ///
     /// # Errors
-    /// If the queue is full.
+    /// Returns [`HoldError::Full`] if the queue is full.
     pub fn enter(&mut self, once: bool) -> Result<(), HoldError> {
         if self.held >= self.bounds.calls && !once {
             return Err(HoldError::Full);
@@ -90,36 +92,37 @@ impl HoldQueue {
         self.held = self.held.saturating_sub(1);
     }
 
-    /// How many calls are held.
+    /// Returns the number of waiting calls.
     pub fn held(&self) -> usize {
         self.held
     }
 
-    /// Until when a call is held before the next attempt, unless the endpoints change before.
+    /// Returns the time at which a waiting call should be retried. The caller should retry earlier
+    /// if the endpoints change.
     ///
     /// # Errors
-    /// If its timeout has passed.
+    /// Fails if the call's timeout has expired.
     pub fn wait(
         &self,
         timer: &mut HoldTimer,
         reason: Reason,
         now: Instant,
     ) -> Result<Instant, HoldError> {
-        let end = timer.started + self.timeout(timer.once);
+        let deadline = timer.started + self.timeout(timer.once);
         match reason {
-            Reason::ActorBusy => before(end, now, HoldError::ActorBusy),
+            Reason::ActorBusy => before(deadline, now, HoldError::ActorBusy),
             Reason::Unavailable(Unavailable::Empty) => {
                 timer.refused_since = None;
-                before(end, now, HoldError::NoEndpoint)
+                before(deadline, now, HoldError::NoEndpoint)
             }
             Reason::Unavailable(Unavailable::Refusing { until }) => {
                 let since = *timer.refused_since.get_or_insert(now);
-                let end = if timer.once {
-                    end
+                let deadline = if timer.once {
+                    deadline
                 } else {
-                    end.min(since + REFUSED_TIMEOUT)
+                    deadline.min(since + REFUSED_TIMEOUT)
                 };
-                before(end, now, HoldError::Refused).map(|end| end.min(until))
+                before(deadline, now, HoldError::Refused).map(|deadline| deadline.min(until))
             }
         }
     }
@@ -133,14 +136,15 @@ impl HoldQueue {
     }
 }
 
-fn before(end: Instant, now: Instant, otherwise: HoldError) -> Result<Instant, HoldError> {
-    (now < end).then_some(end).ok_or(otherwise)
+fn before(deadline: Instant, now: Instant, otherwise: HoldError) -> Result<Instant, HoldError> {
+    (now < deadline).then_some(deadline).ok_or(otherwise)
 }
 
 // === impl HoldTimer ===
 
 impl HoldTimer {
-    /// For a call that is held from now on; `once` if daprd does not retry it.
+    /// Starts the timer for a call that begins to wait at `now`. `once` is true if daprd does not
+    /// retry the call.
     pub fn new(once: bool, now: Instant) -> Self {
         Self {
             once,

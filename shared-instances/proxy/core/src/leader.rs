@@ -1,32 +1,34 @@
-//! Which instance delivers an event of which each instance gets a copy.
+//! Decides which instance delivers an event when every instance receives a copy of the event.
 //!
 //! ```text
-//!            | it leads        | another leads                        | none leads
-//! its copy   | is delivered    | waits for a later renewal of that    | waits
-//!            |                 | leader's Lease, and is dropped       |
+//! this instance leads     deliver the copy
+//! another instance leads  wait until that leader renews the Lease again, then drop the copy
+//! no instance leads       wait
 //! ```
 //!
-//! A copy is dropped only if the leader was alive after it arrived, and so has got its own.
-//! Otherwise the next leader delivers the copy that it kept. Delivery is at least once: a leader
-//! continues while the API server is unreachable.
+//! An instance drops its copy only if the leader was alive after that copy arrived. In that case,
+//! the leader has received a copy too. Otherwise the instance keeps its copy, and the next leader
+//! delivers the event. An event may be delivered more than once, because a leader keeps delivering
+//! while the API server is unreachable.
 
 use std::time::{Duration, Instant};
 
-/// The longest time between the copies of an event at two instances, by clocks and latency.
+/// Maximum difference between the times at which two instances receive the same event. The
+/// difference comes from clock skew and latency.
 pub const MAX_SKEW: Duration = Duration::from_millis(500);
 
-/// What to do with a copy of an event.
+/// The action to take for a copy of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Decision {
-    /// Send it to the app.
+    /// Send the copy to the app.
     Deliver,
-    /// The leader delivers its own copy.
+    /// Drop the copy, because the leader delivers its own copy.
     Drop,
-    /// Not known yet.
+    /// Keep the copy until the leader is known.
     Wait,
 }
 
-/// Who leads, as one instance knows it.
+/// One instance's view of the leader election.
 #[derive(Debug, Default)]
 pub struct Leadership {
     leads: bool,
@@ -39,12 +41,13 @@ pub struct Leadership {
 // === impl Leadership ===
 
 impl Leadership {
-    /// Whether this instance leads, as far as it knows.
+    /// Returns true if this instance was the leader when it last observed the Lease.
     pub fn leads(&self) -> bool {
         self.leads
     }
 
-    /// Updates whether this instance leads, and when another leader last renewed the Lease.
+    /// Records the observed state of the Lease. `leads` is true if this instance is the leader.
+    /// `other_alive` is the time at which another leader last renewed the Lease.
     pub fn observe(&mut self, leads: bool, other_alive: Option<Instant>, now: Instant) {
         if self.leads && !leads {
             self.lost = Some(now);
@@ -53,13 +56,16 @@ impl Leadership {
         self.other_alive = other_alive;
     }
 
-    /// What to do with a copy that came at `arrived`.
+    /// Decides what to do with this instance's copy of an event. `arrived` is the time at which the
+    /// copy was received.
     pub fn decide(&self, arrived: Instant) -> Decision {
-        // The others may have dropped their copies before this one lost its leadership.
+        // The other instances may have dropped their copies before this instance lost its
+        // leadership.
         let came_in_time = |lost: Instant| arrived < lost + MAX_SKEW;
-        let was_there = |alive: Instant| arrived + MAX_SKEW <= alive;
-        // Also if this instance leads by now: the previous leader has got its copy.
-        if self.other_alive.is_some_and(was_there) {
+        let alive_after_arrival = |alive: Instant| arrived + MAX_SKEW <= alive;
+        // Drop the copy even if this instance leads now, because the previous leader received its
+        // own.
+        if self.other_alive.is_some_and(alive_after_arrival) {
             Decision::Drop
         } else if self.leads || self.lost.is_some_and(came_in_time) {
             Decision::Deliver

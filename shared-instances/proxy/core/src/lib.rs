@@ -1,16 +1,26 @@
-//! The rules of the proxy beside a shared daprd, without I/O or clock.
+//! Decision logic of the proxy that runs next to a shared daprd.
 //!
-//! ```text
-//! towards the app                          towards the apps
-//!   EndpointSlice -> slices -> pool          source, limits: who may connect, how much
-//!   route: what kind of call it is           token:          who may call
-//!   pool: least outstanding, near first      route:          what never reaches daprd
-//!   actors: which pod has the actor          age:            when a connection has to go
-//!   streams: which connection takes a call
-//!   hold_queue: how long a call is held
-//!   exclusive, leader: which instance delivers an event that all of them get
-//!   app_config_drift: whether daprd has to restart to read the app's configuration
-//! ```
+//! A shared instance is a daprd that runs in its own pod and serves all pods of an app. This crate
+//! performs no I/O and reads no clock. The I/O is in `trilby-proxy`.
+//!
+//! Calls from daprd to the app:
+//!
+//! - [`slices`] converts `EndpointSlice`s to endpoints.
+//! - [`route`] classifies each call.
+//! - [`pool`] chooses an endpoint by load and distance.
+//! - [`actors`] tracks which pod hosts each actor.
+//! - [`streams`] chooses the HTTP/2 connection for a call.
+//! - [`hold_queue`] limits how long a call waits for an endpoint.
+//! - [`exclusive`] and [`leader`] choose one instance to deliver an event that all instances
+//!   receive.
+//! - [`app_config_drift`] detects when daprd must restart to read the app's configuration.
+//!
+//! Calls from apps to daprd:
+//!
+//! - [`source`] and [`limits`] restrict client addresses and the load of each client.
+//! - [`token`] validates API tokens.
+//! - [`route`] recognizes requests that must not reach daprd.
+//! - [`age`] limits the lifetime of connections.
 
 pub mod actors;
 pub mod age;

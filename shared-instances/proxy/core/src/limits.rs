@@ -1,17 +1,17 @@
-//! Limits of each client, so that none starves the others.
+//! Per-client limits, which prevent one client from starving the others.
 
 use std::{collections::HashMap, net::IpAddr};
 
-/// The bounds of each client.
+/// Limits that apply to each client address.
 #[derive(Clone, Copy, Debug)]
 pub struct Bounds {
-    /// Connections at once.
+    /// Maximum number of open connections.
     pub connections: u32,
-    /// Requests and streams at once.
+    /// Maximum number of concurrent requests and streams.
     pub requests: u32,
 }
 
-/// The usage of all clients.
+/// Tracks each client's usage and enforces the limits.
 #[derive(Debug)]
 pub struct Limits {
     bounds: Bounds,
@@ -26,13 +26,13 @@ struct Usage {
 
 /// The client has reached a limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("too many {0} from this client at once")]
-pub struct TooMany(pub &'static str);
+#[error("too many concurrent {0} from this client")]
+pub struct LimitExceeded(pub &'static str);
 
 // === impl Limits ===
 
 impl Limits {
-    /// Without usage.
+    /// Creates a tracker with no clients.
     pub fn new(bounds: Bounds) -> Self {
         Self {
             bounds,
@@ -40,46 +40,46 @@ impl Limits {
         }
     }
 
-    /// One connection more.
+    /// Records a new connection from `client`.
     ///
     /// # Errors
-    /// If the client has reached its limit.
-    pub fn connect(&mut self, client: IpAddr) -> Result<(), TooMany> {
+    /// Fails if the client has reached its connection limit.
+    pub fn connect(&mut self, client: IpAddr) -> Result<(), LimitExceeded> {
         let max = self.bounds.connections;
         let usage = self.clients.entry(client).or_default();
         acquire(&mut usage.connections, max, "connections")
     }
 
-    /// One connection less.
+    /// Records that a connection from `client` has closed.
     pub fn disconnect(&mut self, client: IpAddr) {
         self.release(client, |usage| &mut usage.connections);
     }
 
-    /// One request more.
+    /// Records a new request from `client`.
     ///
     /// # Errors
-    /// If the client has reached its limit.
-    pub fn begin(&mut self, client: IpAddr) -> Result<(), TooMany> {
+    /// Fails if the client has reached its request limit.
+    pub fn begin(&mut self, client: IpAddr) -> Result<(), LimitExceeded> {
         let max = self.bounds.requests;
         let usage = self.clients.entry(client).or_default();
         acquire(&mut usage.requests, max, "requests")
     }
 
-    /// One request less.
+    /// Records that a request from `client` has completed.
     pub fn end(&mut self, client: IpAddr) {
         self.release(client, |usage| &mut usage.requests);
     }
 
-    /// How many clients there are.
+    /// Returns the number of tracked clients.
     pub fn clients(&self) -> usize {
         self.clients.len()
     }
 
-    fn release(&mut self, client: IpAddr, of: impl Fn(&mut Usage) -> &mut u32) {
+    fn release(&mut self, client: IpAddr, counter: impl Fn(&mut Usage) -> &mut u32) {
         let Some(usage) = self.clients.get_mut(&client) else {
             return;
         };
-        let used = of(usage);
+        let used = counter(usage);
         *used = used.saturating_sub(1);
         if usage.connections == 0 && usage.requests == 0 {
             self.clients.remove(&client);
@@ -87,9 +87,9 @@ impl Limits {
     }
 }
 
-fn acquire(used: &mut u32, max: u32, what: &'static str) -> Result<(), TooMany> {
+fn acquire(used: &mut u32, max: u32, resource: &'static str) -> Result<(), LimitExceeded> {
     if *used >= max {
-        return Err(TooMany(what));
+        return Err(LimitExceeded(resource));
     }
     *used += 1;
     Ok(())

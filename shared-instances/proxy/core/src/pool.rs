@@ -1,4 +1,4 @@
-//! The endpoints of the app, their load, and the choice of the next one.
+//! Tracks the app's endpoints and their load, and chooses an endpoint for each call.
 
 use std::{
     net::SocketAddr,
@@ -11,42 +11,43 @@ use crate::{
     rendezvous,
 };
 
-/// How long an endpoint gets no calls after it refused a connection. The kubelet's next probe then
-/// updates its readiness.
+/// How long an endpoint receives no calls after it refuses a connection. The kubelet's next probe
+/// is expected to update the endpoint's readiness.
 pub const REFUSED_BACKOFF: Duration = Duration::from_secs(1);
 
-/// How near endpoints are preferred.
+/// Settings for preferring nearby endpoints.
 #[derive(Clone, Debug, Default)]
 pub struct Locality {
     /// The node this process runs on.
     pub node: Option<Arc<str>>,
-    /// Its zone; if it isn't told, that of an endpoint on the same node.
+    /// The zone of this process. If unset, the zone is taken from an endpoint on the same node.
     pub zone: Option<Arc<str>>,
-    /// An endpoint one step farther (node, zone, elsewhere) is taken once every nearer one has
-    /// this many calls more to do.
+    /// The load difference at which calls go to a farther endpoint. A farther endpoint is chosen if
+    /// every nearer endpoint has this many more calls in flight. From near to far, the tiers are:
+    /// same node, same zone, elsewhere.
     pub spill: u32,
 }
 
 /// Why no endpoint can be chosen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unavailable {
-    /// There is none that is ready.
+    /// No endpoint is ready.
     Empty,
-    /// All that are ready refused connections; the next may be tried then.
+    /// All ready endpoints have recently refused a connection.
     Refusing {
-        /// When the first of them may be tried again.
+        /// The earliest time at which one of the endpoints may be tried again.
         until: Instant,
     },
 }
 
-/// How many endpoints there are of each state.
+/// Number of endpoints in each state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// Those that calls may be sent to.
+    /// Endpoints that can receive calls.
     pub ready: usize,
-    /// Those that are not ready, or whose health checks fail.
+    /// Endpoints that are not ready or are failing their health checks.
     pub unready: usize,
-    /// Those that end.
+    /// Endpoints that are terminating.
     pub terminating: usize,
 }
 
@@ -72,8 +73,8 @@ struct Member {
 // === impl Pool ===
 
 impl Pool {
-    /// An empty pool. With `checked`, an endpoint counts only after its health check succeeded
-    /// ([`set_health`](Self::set_health)).
+    /// Creates an empty pool. If `checked` is true, an endpoint receives calls only after a
+    /// successful health check (see [`set_health`](Self::set_health)).
     pub fn new(locality: Locality, checked: bool) -> Self {
         Self {
             locality,
@@ -83,7 +84,7 @@ impl Pool {
         }
     }
 
-    /// The endpoints as they are now. What is known of those that stay is kept.
+    /// Replaces the endpoints. Endpoints that remain keep their load, health and backoff.
     pub fn update(&mut self, mut endpoints: Vec<Endpoint>) {
         endpoints.sort_by_key(|endpoint| endpoint.address);
         let zone = self.zone(&endpoints);
@@ -102,38 +103,42 @@ impl Pool {
     }
 
     fn zone(&self, endpoints: &[Endpoint]) -> Option<Arc<str>> {
-        let here =
+        let on_this_node =
             |endpoint: &&Endpoint| endpoint.node.is_some() && endpoint.node == self.locality.node;
-        let told = self.locality.zone.clone();
-        told.or_else(|| endpoints.iter().find(here)?.zone.clone())
+        let configured = self.locality.zone.clone();
+        configured.or_else(|| endpoints.iter().find(on_this_node)?.zone.clone())
     }
 
-    /// The next endpoint, with one call more to do. The nearest tier that is worth its distance
-    /// is taken ([`Locality::spill`]); in it an idle endpoint, or one that has no more than the
-    /// average to do. Those are used round-robin: always the least busy one would be the one that
-    /// responded last, and under steady load the same one every time.
+    /// Chooses an endpoint for a call, and increments that endpoint's count of calls in flight.
+    ///
+    /// First, a tier (same node, same zone or elsewhere) is chosen by distance and load (see
+    /// [`Locality::spill`]). The idle endpoints in that tier are used round-robin. If none is idle,
+    /// the endpoints with at most the average load are used instead.
+    ///
+    /// The pool does not simply choose the least busy endpoint. That rule would favor the endpoint
+    /// that responded last. Under steady load, the same endpoint would get every call.
     ///
     /// # Errors
-    /// If none can be chosen.
+    /// Fails if no endpoint is ready, or all ready endpoints are refusing connections.
     pub fn choose(&mut self, now: Instant) -> Result<SocketAddr, Unavailable> {
         let spill = self.locality.spill;
-        let able = || self.members.iter().filter(|member| member.takes_calls(now));
-        let Some(cheapest) = able().min_by_key(|member| member.cost(spill)) else {
+        let available = || self.members.iter().filter(|member| member.takes_calls(now));
+        let Some(cheapest) = available().min_by_key(|member| member.cost(spill)) else {
             return Err(self.unavailable());
         };
         let (distance, least) = (cheapest.distance, cheapest.outstanding);
-        let tier = || able().filter(|member| member.distance == distance);
+        let tier = || available().filter(|member| member.distance == distance);
         let busy = tier().fold(0, |sum: u32, member| sum.saturating_add(member.outstanding));
         let average = busy.div_ceil(u32::try_from(tier().count()).unwrap_or(u32::MAX));
-        let most = if least == 0 { 0 } else { average };
+        let max_load = if least == 0 { 0 } else { average };
         let is_next = |member: &Member| {
-            member.takes_calls(now) && member.distance == distance && member.outstanding <= most
+            member.takes_calls(now) && member.distance == distance && member.outstanding <= max_load
         };
         let count = self.members.len();
         let index = (self.next..self.next + count)
             .map(|index| index % count)
             .find(|index| is_next(&self.members[*index]));
-        // Some member is not busier than the average.
+        // At least one member has no more than the average load, so the search always succeeds.
         let Some(index) = index else {
             return Err(self.unavailable());
         };
@@ -149,11 +154,12 @@ impl Pool {
         until.map_or(Unavailable::Empty, |until| Unavailable::Refusing { until })
     }
 
-    /// The endpoint that the key belongs to, by rendezvous over those that are ready; distance
-    /// and load don't count, so that every proxy gives the same answer.
+    /// Returns the endpoint that owns `key`, by rendezvous hashing over the ready endpoints.
+    /// Distance and load are ignored, so that every proxy chooses the same owner.
     ///
     /// # Errors
-    /// If there is none, or if it refused a connection just now: a key does not move for that.
+    /// Fails if no endpoint is ready, or the owner recently refused a connection. A refused
+    /// connection does not move the key to another endpoint.
     pub fn owner(&self, key: u64, now: Instant) -> Result<SocketAddr, Unavailable> {
         let ready = self.members.iter().filter(|member| member.is_ready());
         let owner = ready.max_by_key(|member| rendezvous::weight(key, member.hash));
@@ -161,10 +167,11 @@ impl Pool {
         self.is_open(address, now).map(|()| address)
     }
 
-    /// Whether a connection to `address`, whatever its state, is worth a try.
+    /// Checks whether the proxy is allowed to connect to `address`. This check ignores the
+    /// readiness of the endpoint.
     ///
     /// # Errors
-    /// If it refused one just now.
+    /// Fails if the endpoint recently refused a connection.
     pub fn is_open(&self, address: SocketAddr, now: Instant) -> Result<(), Unavailable> {
         let member = self
             .index(address)
@@ -175,53 +182,54 @@ impl Pool {
         }
     }
 
-    /// One call more at `address`, whatever its state.
+    /// Counts a new call to `address`, regardless of the endpoint's readiness.
     pub fn begin(&mut self, address: SocketAddr) {
         if let Some(member) = self.member(address) {
             member.outstanding += 1;
         }
     }
 
-    /// One call less at `address`.
+    /// Records that a call to `address` has completed.
     pub fn end(&mut self, address: SocketAddr) {
         if let Some(member) = self.member(address) {
             member.outstanding = member.outstanding.saturating_sub(1);
         }
     }
 
-    /// A connection to `address` failed.
+    /// Records a failed connection to `address`, which then receives no calls for
+    /// [`REFUSED_BACKOFF`].
     pub fn refused(&mut self, address: SocketAddr, now: Instant) {
         if let Some(member) = self.member(address) {
             member.refused_until = Some(now + REFUSED_BACKOFF);
         }
     }
 
-    /// What a health check of `address` found. True if that changes anything.
+    /// Records the result of a health check of `address`. Returns true if its health changed.
     pub fn set_health(&mut self, address: SocketAddr, healthy: bool) -> bool {
         self.member(address)
             .is_some_and(|member| std::mem::replace(&mut member.healthy, healthy) != healthy)
     }
 
-    /// Whether the endpoint is known, whatever its state.
+    /// Returns true if the endpoint is in the pool, in any state.
     pub fn knows(&self, address: SocketAddr) -> bool {
         self.index(address).is_some()
     }
 
-    /// The endpoints that are ready, healthy or not.
+    /// Returns the endpoints that are ready, including those that fail their health checks.
     pub fn ready(&self) -> Vec<SocketAddr> {
         let ready = |member: &&Member| member.endpoint.state == State::Ready;
         let members = self.members.iter().filter(ready);
         members.map(|member| member.endpoint.address).collect()
     }
 
-    /// The result of daprd's health check of the app. An app that is scaled to zero is healthy:
-    /// daprd has to go on receiving the events that scale it up.
+    /// Returns the result for daprd's health check of the app. An app that is scaled to zero counts
+    /// as healthy. daprd must keep receiving events, because these events scale the app up.
     pub fn app_is_healthy(&self) -> bool {
         let Counts { ready, .. } = self.counts();
         ready > 0 || self.ready().is_empty()
     }
 
-    /// How many endpoints there are.
+    /// Returns the number of endpoints in each state.
     pub fn counts(&self) -> Counts {
         let mut counts = Counts::default();
         for member in &self.members {
@@ -234,7 +242,7 @@ impl Pool {
         counts
     }
 
-    /// Whether any endpoint has this IP address.
+    /// Returns true if any endpoint has this IP address.
     pub fn has_ip(&self, ip: std::net::IpAddr) -> bool {
         let mut members = self.members.iter();
         members.any(|member| member.endpoint.address.ip() == ip)
@@ -256,7 +264,7 @@ impl Pool {
 impl Member {
     fn new(endpoint: Endpoint, distance: u32, known: Option<Self>, healthy: bool) -> Self {
         let hash = rendezvous::hash(&[&endpoint.name]);
-        // The same address under another name is another pod.
+        // An endpoint with the same address but a different name is a different pod.
         let known = known.filter(|known| known.endpoint.name == endpoint.name);
         Self {
             endpoint,
@@ -285,7 +293,8 @@ impl Member {
 // === impl Locality ===
 
 impl Locality {
-    /// 0 on the same node, 1 in the same zone, 2 elsewhere.
+    /// Returns the distance to an endpoint: 0 if it is on the same node, 1 if it is in the same
+    /// zone, and 2 otherwise.
     fn distance(&self, zone: Option<&str>, endpoint: &Endpoint) -> u32 {
         if self.node.is_some() && self.node == endpoint.node {
             0

@@ -1,4 +1,4 @@
-//! What kind of call a request is, from its method and path.
+//! Classifies requests by their method, path and headers.
 
 use std::borrow::Cow;
 
@@ -7,54 +7,55 @@ use percent_encoding::percent_decode_str;
 
 use crate::{actors::Turn, rendezvous};
 
-/// The header by which daprd marks calls of one chain of reentrant actor calls
+/// Header that daprd adds to each call in a chain of reentrant actor calls
 /// (`pkg/actors/targets/app/lock/lock.go`).
 pub const REENTRANCY: &str = "dapr-reentrancy-id";
 
-/// The header that carries the token in both directions (`pkg/security/consts/consts.go`).
+/// Header that carries the API token, both to and from daprd (`pkg/security/consts/consts.go`).
 pub const TOKEN: &str = "dapr-api-token";
 
-/// The header by which daprd names the app that calls (`pkg/messaging/v1/util.go`).
-const CALLER: &str = "dapr-caller-app-id";
+/// Header in which daprd sends the caller's app ID (`pkg/messaging/v1/util.go`).
+const CALLER_APP_ID: &str = "dapr-caller-app-id";
 
-/// The header by which an app may say whom it calls (`pkg/api/http/directmessaging.go`).
-const CALLED: &str = "dapr-app-id";
+/// Header in which an app can specify the app ID to invoke (`pkg/api/http/directmessaging.go`).
+const TARGET_APP_ID: &str = "dapr-app-id";
 
-/// The header that we put on calls of apps by apps, which daprd passes on. Without it a call that
-/// an app makes to itself looks like an event.
+/// Header that the proxy adds to service invocations. daprd forwards the header to the app. Without
+/// this header, a call from an app to itself would look like an event.
 pub const INVOKED: &str = "trilby-invoked";
 
-/// Whether what daprd sends to the app is a call of an app, and so no event.
+/// Returns true if a request from daprd to the app is a service invocation and not an event.
 pub fn is_call(headers: &HeaderMap) -> bool {
-    headers.contains_key(CALLER) || headers.contains_key(INVOKED)
+    headers.contains_key(CALLER_APP_ID) || headers.contains_key(INVOKED)
 }
 
-/// Whether what an app sends to daprd is a call of an app.
+/// Returns true if a request from an app to daprd is a service invocation.
 pub fn is_invocation(path: &str, headers: &HeaderMap) -> bool {
-    path.contains("/invoke/") || path == GRPC_INVOKE || headers.contains_key(CALLED)
+    path.contains("/invoke/") || path == GRPC_INVOKE || headers.contains_key(TARGET_APP_ID)
 }
 
-/// What daprd asks of the app.
+/// The kind of a request from daprd to the app.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AppCall<'a> {
-    /// Any endpoint may answer it.
+    /// A request that any endpoint can handle.
     Any,
-    /// Any endpoint may answer it, and daprd asks only once in its life.
+    /// A request that any endpoint can handle, and that daprd sends only once after it starts.
     Once,
-    /// Whether the app is healthy; answered here.
+    /// A health check of the app. The proxy answers this request instead of forwarding it.
     Health,
-    /// Only the endpoint that has the actor may answer it.
+    /// An actor call. It must go to the endpoint that hosts the actor.
     Actor(ActorCall<'a>),
 }
 
-/// A call of an actor, over HTTP; over gRPC the app opens a stream to daprd for them.
+/// An actor call over HTTP. gRPC apps do not receive such calls. They open a stream to daprd and
+/// receive actor calls on that stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ActorCall<'a> {
-    /// Type and id as they stand in the path.
+    /// The actor's type and ID as they appear in the request path: `{type}/{id}`.
     pub path: &'a str,
-    /// What stands for the actor in [`Actors`](crate::actors::Actors).
+    /// The actor's key in [`Actors`](crate::actors::Actors).
     pub actor: u64,
-    /// What the call is to the actor.
+    /// How the call relates to the actor's current turn.
     pub turn: Turn,
 }
 
@@ -68,8 +69,9 @@ const SHUTDOWN: &str = "v1.0/shutdown";
 const ACTORS: &str = "/actors/";
 const METHOD: &str = "/method/";
 
-/// Reads what daprd sends to the app. `health` is the path of daprd's health checks, if they are
-/// answered here; `reentrant` says that the request has the [`REENTRANCY`] header.
+/// Classifies a request from daprd to the app. `health` is the path of daprd's health checks. It is
+/// set only if the proxy answers these checks. `reentrant` is true if the request has the
+/// [`REENTRANCY`] header.
 pub fn app_call<'a>(
     method: &str,
     path: &'a str,
@@ -82,20 +84,20 @@ pub fn app_call<'a>(
     match health {
         Some(_) if path == GRPC_HEALTH => AppCall::Health,
         Some(health) if path == health && method == "GET" => AppCall::Health,
-        _ if is_asked_once(method, path) => AppCall::Once,
+        _ if is_sent_once(method, path) => AppCall::Once,
         _ => AppCall::Any,
     }
 }
 
-fn is_asked_once(method: &str, path: &str) -> bool {
+fn is_sent_once(method: &str, path: &str) -> bool {
     let callback = path.strip_prefix(CALLBACK);
     (method == "GET" && (path == CONFIG || path == SUBSCRIBE))
         || callback
             .is_some_and(|name| matches!(name, "ListTopicSubscriptions" | "ListInputBindings"))
 }
 
-/// `PUT /actors/{type}/{id}/method/...`, and `DELETE /actors/{type}/{id}` to deactivate it
-/// (`pkg/actors/targets/app/transport/http/http.go`). An id may hold slashes.
+/// Parses `PUT /actors/{type}/{id}/method/...`, or `DELETE /actors/{type}/{id}` for a deactivation
+/// (`pkg/actors/targets/app/transport/http/http.go`). An ID may contain slashes.
 fn actor_call<'a>(method: &str, path: &'a str, reentrant: bool) -> Option<ActorCall<'a>> {
     let rest = path.strip_prefix(ACTORS)?;
     // The type is split off first, because the ID itself may be `method`.
@@ -114,24 +116,25 @@ fn actor_call<'a>(method: &str, path: &'a str, reentrant: bool) -> Option<ActorC
 // === impl ActorCall ===
 
 impl ActorCall<'_> {
-    /// The path that deactivates the actor.
+    /// Returns the request path that deactivates the actor.
     pub fn deactivation(&self) -> String {
         format!("{ACTORS}{}", self.path)
     }
 }
 
-/// What an app asks of daprd.
+/// The kind of a request from an app to daprd.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ApiCall {
-    /// Needs a token.
+    /// An ordinary API call, which requires a token.
     Call,
-    /// Needs a token, and would end the daprd that others use too.
+    /// A shutdown request, which requires a token. If forwarded, the request would stop a daprd
+    /// that other pods also use.
     Shutdown,
-    /// Needs no token, as in daprd (`pkg/api/http/middlewares.go`).
+    /// A health check. As in daprd, it requires no token (`pkg/api/http/middlewares.go`).
     Health,
 }
 
-/// Reads what an app sends to daprd.
+/// Classifies a request from an app to daprd.
 pub fn api_call(method: &str, path: &str) -> ApiCall {
     let health = || {
         matches!(
@@ -148,8 +151,8 @@ pub fn api_call(method: &str, path: &str) -> ApiCall {
     }
 }
 
-/// The path as a lenient router reads it, so that no spelling of it gets past us: daprd cleans
-/// paths before it routes.
+/// Normalizes a path as a lenient router would. daprd also normalizes paths before routing. If the
+/// proxy did not, a client could bypass the proxy's checks by spelling a path differently.
 fn cleaned(path: &str) -> String {
     let decoded: Cow<'_, str> = percent_decode_str(path).decode_utf8_lossy();
     let mut segments = Vec::new();

@@ -1,4 +1,4 @@
-//! From the `EndpointSlice`s of a Service to endpoints.
+//! Converts the `EndpointSlice`s of a Service to endpoints.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -12,7 +12,7 @@ use k8s_openapi::api::discovery::v1::{
 
 use crate::endpoint::{Endpoint, State};
 
-/// What is known of one Service, slice by slice.
+/// The endpoints of one Service, keyed by slice name.
 #[derive(Debug)]
 pub struct Slices {
     port: Option<u16>,
@@ -22,7 +22,7 @@ pub struct Slices {
 // === impl Slices ===
 
 impl Slices {
-    /// Endpoints listen on `port`; on the slice's first port if there is none.
+    /// Creates an empty set. Endpoints use `port`, or their slice's first port if `port` is `None`.
     pub fn new(port: Option<u16>) -> Self {
         Self {
             port,
@@ -30,18 +30,18 @@ impl Slices {
         }
     }
 
-    /// A slice as it is now.
+    /// Adds or updates a slice.
     pub fn apply(&mut self, slice: &EndpointSlice) {
         let endpoints = endpoints(slice, self.port);
         self.slices.insert(name(slice), endpoints);
     }
 
-    /// A slice that is gone.
+    /// Removes a slice.
     pub fn delete(&mut self, slice: &EndpointSlice) {
         self.slices.remove(&name(slice));
     }
 
-    /// All slices; others are gone.
+    /// Replaces all slices.
     pub fn reset(&mut self, slices: &[EndpointSlice]) {
         self.slices.clear();
         for slice in slices {
@@ -49,8 +49,8 @@ impl Slices {
         }
     }
 
-    /// Every endpoint once. A pod with addresses of both families counts by its IPv4 address, so
-    /// that it does not get twice its share.
+    /// Returns the endpoints without duplicates. A dual-stack pod is listed only with its IPv4
+    /// address. Listing both addresses would give the pod twice its share of calls.
     pub fn endpoints(&self) -> Vec<Endpoint> {
         let all = || self.slices.values().flatten();
         let by_ipv4: BTreeSet<&str> = all()
@@ -59,7 +59,7 @@ impl Slices {
             .collect();
         let counts =
             |endpoint: &&Endpoint| endpoint.address.is_ipv4() || !by_ipv4.contains(&*endpoint.name);
-        // The same address may be in two slices for a moment, while it moves between them.
+        // An address can briefly appear in two slices while it moves between them.
         let by_address: BTreeMap<SocketAddr, Endpoint> = all()
             .filter(counts)
             .map(|endpoint| (endpoint.address, endpoint.clone()))
@@ -85,7 +85,8 @@ fn number(port: &EndpointPort) -> Option<u16> {
     port.port.and_then(|port| u16::try_from(port).ok())
 }
 
-/// All addresses of an endpoint are interchangeable; the first is used.
+/// Converts an entry of an `EndpointSlice` to an endpoint. The entry's addresses are
+/// interchangeable, so the first one is used.
 fn endpoint(listed: &Listed, port: u16) -> Option<Endpoint> {
     let ip: IpAddr = listed.addresses.first()?.parse().ok()?;
     let address = SocketAddr::new(ip, port);
@@ -100,13 +101,14 @@ fn endpoint(listed: &Listed, port: u16) -> Option<Endpoint> {
     })
 }
 
-/// A Service may publish pods that are not ready; what terminates gets no calls even then.
+/// Converts endpoint conditions. Terminating takes precedence over ready, because a Service with
+/// `publishNotReadyAddresses` reports terminating pods as ready.
 fn state(conditions: Option<&EndpointConditions>) -> State {
     let terminating = conditions.and_then(|conditions| conditions.terminating);
     let ready = conditions.and_then(|conditions| conditions.ready);
     match (terminating, ready) {
         (Some(true), _) => State::Terminating,
-        // By the API's definition unknown means ready.
+        // The Kubernetes API defines an unknown condition as ready.
         (_, None | Some(true)) => State::Ready,
         (_, Some(false)) => State::Unready,
     }

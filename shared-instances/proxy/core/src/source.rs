@@ -1,23 +1,23 @@
-//! Which addresses may connect.
+//! IP address ranges that restrict which clients may connect.
 
 use std::{net::IpAddr, str::FromStr};
 
-/// A range of addresses, such as `10.244.0.0/16` or one address.
+/// A CIDR range such as `10.244.0.0/16`, or a single IP address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Range {
+pub struct IpRange {
     first: IpAddr,
     prefix: u8,
 }
 
-/// The text is no range of addresses.
+/// Error for a string that is neither an IP address nor a CIDR range.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("\"{0}\" is not an IP address or a range of them such as 10.244.0.0/16")]
-pub struct InvalidRange(String);
+#[error("\"{0}\" is not an IP address or a CIDR range such as 10.244.0.0/16")]
+pub struct InvalidIpRange(String);
 
 // === impl Range ===
 
-impl Range {
-    /// Whether `ip`, as [`canonical`], is in the range.
+impl IpRange {
+    /// Returns true if `ip` is in the range. `ip` must be in [`canonical`] form.
     pub fn contains(&self, ip: IpAddr) -> bool {
         let differing = match (self.first, ip) {
             (IpAddr::V4(first), IpAddr::V4(ip)) => (first.to_bits() ^ ip.to_bits()).leading_zeros(),
@@ -28,26 +28,26 @@ impl Range {
     }
 }
 
-impl FromStr for Range {
-    type Err = InvalidRange;
+impl FromStr for IpRange {
+    type Err = InvalidIpRange;
 
-    fn from_str(text: &str) -> Result<Self, InvalidRange> {
-        let invalid = || InvalidRange(text.into());
+    fn from_str(text: &str) -> Result<Self, InvalidIpRange> {
+        let invalid = || InvalidIpRange(text.into());
         let (address, prefix) = text
             .split_once('/')
             .map_or((text, None), |(address, prefix)| (address, Some(prefix)));
         let first: IpAddr = address.parse().map_err(|_| invalid())?;
-        let longest = if first.is_ipv4() { 32 } else { 128 };
+        let max_prefix = if first.is_ipv4() { 32 } else { 128 };
         let prefix = prefix
-            .map_or(Ok(longest), str::parse)
+            .map_or(Ok(max_prefix), str::parse)
             .map_err(|_| invalid())?;
         let range = Self { first, prefix };
-        (prefix <= longest).then_some(range).ok_or_else(invalid)
+        (prefix <= max_prefix).then_some(range).ok_or_else(invalid)
     }
 }
 
-/// The address as its own family writes it: a socket for both families shows IPv4 clients as
-/// IPv6.
+/// Converts an IPv4-mapped IPv6 address to IPv4. A dual-stack socket reports IPv4 clients in the
+/// mapped form.
 pub fn canonical(ip: IpAddr) -> IpAddr {
     ip.to_canonical()
 }

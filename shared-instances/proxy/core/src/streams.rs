@@ -1,19 +1,22 @@
-//! How many HTTP/2 connections an endpoint needs, and which of them carries a call.
+//! Distributes calls across HTTP/2 connections. Each endpoint gets as many connections as its calls
+//! need.
 
 use std::{collections::HashMap, net::SocketAddr};
 
-/// Concurrent calls on one connection. Servers that allow fewer than unlimited streams
-/// allow this many (RFC 9113, 6.5.2); further calls would wait unseen. daprd does the same.
+/// Maximum number of concurrent calls on one connection. daprd uses the same limit. RFC 9113,
+/// section 6.5.2, recommends that servers allow at least this many streams. Calls beyond a server's
+/// limit would be queued silently.
 pub const MAX_STREAMS: u32 = 100;
 
-/// The calls that run, by endpoint and connection.
+/// Number of calls in flight, by endpoint and connection.
 #[derive(Debug, Default)]
 pub struct Streams(HashMap<SocketAddr, Vec<u32>>);
 
 // === impl Streams ===
 
 impl Streams {
-    /// The number of the first connection to `address` with room, which has one call more now.
+    /// Assigns a call to a connection to `address`, and returns the index of that connection. The
+    /// first connection with spare capacity is chosen.
     pub fn begin(&mut self, address: SocketAddr) -> usize {
         let connections = self.0.entry(address).or_default();
         let free = connections.iter().position(|calls| *calls < MAX_STREAMS);
@@ -25,7 +28,7 @@ impl Streams {
         connection
     }
 
-    /// A call over this connection has ended.
+    /// Records that a call on this connection has completed.
     pub fn end(&mut self, address: SocketAddr, connection: usize) {
         let Some(connections) = self.0.get_mut(&address) else {
             return;
@@ -44,18 +47,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_connection_carries_more_than_servers_allow() {
+    fn opens_another_connection_at_stream_limit() {
         let address: SocketAddr = "10.0.0.1:80".parse().unwrap();
         let mut streams = Streams::default();
-        let begun: Vec<_> = (0..=MAX_STREAMS).map(|_| streams.begin(address)).collect();
+        let started: Vec<_> = (0..=MAX_STREAMS).map(|_| streams.begin(address)).collect();
         assert_eq!(
-            begun.iter().filter(|connection| **connection == 0).count(),
+            started
+                .iter()
+                .filter(|connection| **connection == 0)
+                .count(),
             100
         );
-        assert_eq!(begun.last(), Some(&1));
+        assert_eq!(started.last(), Some(&1));
         streams.end(address, 0);
-        assert_eq!(streams.begin(address), 0, "there is room again");
-        for connection in begun {
+        assert_eq!(
+            streams.begin(address),
+            0,
+            "the first connection has capacity again"
+        );
+        for connection in started {
             streams.end(address, connection);
         }
         assert!(streams.0.is_empty());

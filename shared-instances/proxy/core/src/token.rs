@@ -1,11 +1,11 @@
-//! Which API tokens are valid.
+//! Validates API tokens.
 
 use std::time::{Duration, Instant};
 
 use secrecy::{ExposeSecret, SecretString};
 use subtle::ConstantTimeEq;
 
-/// The valid tokens, with those that were replaced recently.
+/// The valid API tokens, including recently replaced tokens that are still in their grace period.
 #[derive(Debug)]
 pub struct Tokens {
     grace: Duration,
@@ -16,7 +16,7 @@ pub struct Tokens {
 // === impl Tokens ===
 
 impl Tokens {
-    /// Without tokens. One that is replaced stays valid for `grace`.
+    /// Creates an empty set. A replaced token stays valid for `grace`.
     pub fn new(grace: Duration) -> Self {
         Self {
             grace,
@@ -25,8 +25,8 @@ impl Tokens {
         }
     }
 
-    /// The tokens of `text`, one a line; blank lines don't count. Those that are no longer in it
-    /// become former ones.
+    /// Replaces the tokens with those in `text`, one per line, ignoring blank lines. Tokens that
+    /// are no longer listed start their grace period.
     pub fn replace(&mut self, text: &str, now: Instant) {
         let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
         let current: Vec<SecretString> = lines.map(SecretString::from).collect();
@@ -39,20 +39,20 @@ impl Tokens {
         }
     }
 
-    /// Whether there is a token to be had at all.
+    /// Returns true if there are no current tokens. Tokens in their grace period are not counted.
     pub fn is_empty(&self) -> bool {
         self.current.is_empty()
     }
 
-    /// Whether `shown` is valid, in constant time.
-    pub fn accepts(&self, shown: &[u8], now: Instant) -> bool {
+    /// Returns true if `presented` is a valid token. The comparison takes constant time.
+    pub fn accepts(&self, presented: &[u8], now: Instant) -> bool {
         let former = self.former.iter();
         let former = former
             .filter(|(_, until)| *until > now)
             .map(|(token, _)| token);
-        let good = self.current.iter().chain(former);
-        // All are compared, so that the time does not depend on which one matches.
-        good.fold(false, |met, token| met | equal(token, shown))
+        let valid = self.current.iter().chain(former);
+        // Compare all tokens, so that the timing does not reveal which one matches.
+        valid.fold(false, |matched, token| matched | equal(token, presented))
     }
 }
 
@@ -61,6 +61,6 @@ fn is_among(tokens: &[SecretString], token: &SecretString) -> bool {
     tokens.iter().any(|other| equal(other, token))
 }
 
-fn equal(token: &SecretString, shown: &[u8]) -> bool {
-    token.expose_secret().as_bytes().ct_eq(shown).into()
+fn equal(token: &SecretString, presented: &[u8]) -> bool {
+    token.expose_secret().as_bytes().ct_eq(presented).into()
 }

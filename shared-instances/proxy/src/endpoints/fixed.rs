@@ -1,4 +1,4 @@
-//! A host outside of the cluster, resolved periodically.
+//! Discovers the endpoints of an app outside the cluster by periodically resolving its hostname.
 
 use std::{collections::BTreeSet, net::SocketAddr, str::FromStr, sync::Arc, time::Duration};
 
@@ -12,9 +12,9 @@ use crate::forwarder::Forwarder;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Host(String);
 
-/// The text is no host and port.
+/// Error for a string that is not in `host:port` format.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("\"{0}\" is not a host and a port, such as orders.example.org:8080, without a scheme")]
+#[error("\"{0}\" is not in host:port format without a scheme, such as orders.example.org:8080")]
 pub struct HostError(String);
 
 impl FromStr for Host {
@@ -29,8 +29,8 @@ impl FromStr for Host {
     }
 }
 
-/// Updates the forwarder's endpoints until `stopping`. If the name can't be resolved, the last
-/// addresses remain.
+/// Resolves `host` periodically and updates the forwarder's endpoints, until `stopping` is
+/// canceled. If a lookup fails, the previous addresses are kept.
 pub async fn follow(
     forwarder: Arc<Forwarder>,
     host: Host,
@@ -47,7 +47,7 @@ pub async fn follow(
                     known = found;
                 }
             }
-            Err(error) => tracing::warn!(%error, host = host.0, "the app's host has no address"),
+            Err(error) => tracing::warn!(%error, host = host.0, "failed to resolve the app's host"),
         }
     }
 }

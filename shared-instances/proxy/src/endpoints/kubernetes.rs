@@ -1,4 +1,5 @@
-//! The `EndpointSlice`s of a Service of the own namespace.
+//! Discovers the app's endpoints by watching the `EndpointSlice`s of a Service in the proxy's
+//! namespace.
 
 use std::{pin::pin, sync::Arc};
 
@@ -11,11 +12,11 @@ use trilby_proxy_core::slices::Slices;
 
 use crate::forwarder::Forwarder;
 
-/// The label that says whose slice it is.
+/// Label that names the Service to which an `EndpointSlice` belongs.
 const SERVICE: &str = "kubernetes.io/service-name";
 
-/// Updates the forwarder's endpoints until `stopping`. Endpoints listen on `port`; on the
-/// slice's if there is none.
+/// Watches the Service's slices and updates the forwarder's endpoints, until `stopping` is
+/// canceled. Endpoints use `port`, or their slice's port if `port` is `None`.
 pub async fn follow(
     forwarder: Arc<Forwarder>,
     client: Client,

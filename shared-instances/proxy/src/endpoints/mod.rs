@@ -1,4 +1,4 @@
-//! Where the app is: the pods behind a Service, or a host.
+//! Discovers the app's endpoints, from a Service or from a hostname.
 
 mod fixed;
 mod kubernetes;

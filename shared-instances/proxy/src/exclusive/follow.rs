@@ -1,4 +1,4 @@
-//! Follows the Lease of an instance, which has the leader and the exclusive bindings.
+//! Watches the shared instance's Lease, which records the leader and the exclusive bindings.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -14,12 +14,15 @@ use trilby_runtime::Health;
 
 use super::Exclusive;
 
-/// How long after its last renewal the Lease expires. Events wait up to this while the leader is
-/// unknown.
+/// How long the Lease stays valid after its last renewal. Events may have to wait this long for a
+/// new leader.
 const LEASE_DURATION: Duration = Duration::from_secs(10);
 
-/// Follows the Lease until `stopping`. Acquires it if it is free and there are exclusive bindings,
-/// and releases it when `draining` begins. Lets it expire while `health` is not live.
+/// Watches the Lease until `stopping` is canceled.
+///
+/// If there are exclusive bindings, acquires the Lease whenever it is free. Releases the Lease when
+/// `draining` is canceled. Stops renewing the Lease while `health` reports that the process is not
+/// live.
 pub async fn follow(
     exclusive: Arc<Exclusive>,
     api: Api<Lease>,
@@ -46,7 +49,7 @@ pub async fn follow(
         tokio::select! {
             () = lease => {}
             () = draining.cancelled(), if !is_draining => {}
-            // The sender is part of `exclusive`.
+            // This cannot fail, because `exclusive` owns the sender.
             _ = drift.changed() => {}
             () = stopping.cancelled() => {}
         }
@@ -54,8 +57,9 @@ pub async fn follow(
     election.release().await;
 }
 
-/// The next revision, if daprd has to restart and no instance has requested that yet. Once the Lease
-/// has another revision than this instance started with, the instance is about to be replaced.
+/// Returns the app revision that requests a restart of daprd when it is written to the Lease.
+/// Returns `None` if no restart is needed, or if an instance has already requested one. An earlier
+/// request is detected by comparing the Lease's revision with this instance's initial revision.
 fn revision(exclusive: &Exclusive, lease: Option<&Lease>) -> Option<String> {
     let (own, drift) = (&exclusive.revision, *exclusive.drift.borrow());
     let current = lease?
@@ -70,14 +74,15 @@ fn revision(exclusive: &Exclusive, lease: Option<&Lease>) -> Option<String> {
     Some(next)
 }
 
-/// Bindings that can't be parsed are not exclusive: an event is delivered at least once.
+/// Parses the exclusive bindings from the Lease. If the annotation is invalid, no binding is
+/// treated as exclusive. Each event is then still delivered at least once.
 fn bindings(lease: &Lease) -> Bindings {
     let Some(text) = lease.annotations().get(EXCLUSIVE) else {
         return Bindings::default();
     };
     let routes: Result<BTreeMap<String, String>, _> = serde_json::from_str(text);
     let routes = routes.inspect_err(|error| {
-        tracing::warn!(%error, "the annotation with the exclusive bindings can't be parsed");
+        tracing::warn!(%error, "failed to parse the exclusive bindings annotation of the Lease");
     });
     Bindings::new(routes.unwrap_or_default())
 }

@@ -1,8 +1,11 @@
-//! What the instances of an app coordinate by their Lease: which of them delivers events of which
-//! each gets a copy, and that daprd has to restart to read the app's configuration.
+//! Coordinates the instances of an app through their Lease.
 //!
-//! The leader delivers its copy of an event; the others acknowledge theirs once the leader is known
-//! to have got its own.
+//! Every instance receives a copy of each event from an exclusive binding. The Lease determines
+//! which instance delivers the event. The Lease also signals when daprd must restart to read the
+//! app's configuration.
+//!
+//! The leader delivers its copy of an event. The other instances acknowledge their copies once they
+//! know that the leader has received the event too.
 
 mod follow;
 
@@ -25,25 +28,26 @@ use crate::{body::ReplayBody, metrics::Metrics};
 
 pub use follow::follow;
 
-/// The limits of events that wait while the leader is unknown.
+/// Limits for events that wait while the leader is unknown.
 #[derive(Clone, Copy, Debug)]
 pub struct Bounds {
-    /// Events at once.
+    /// Maximum number of waiting events.
     pub events: usize,
-    /// The timeout of each.
+    /// Maximum time that an event waits.
     pub event: Duration,
 }
 
-/// Which bindings are exclusive, and who leads.
+/// This instance's view of the exclusive bindings and the leader election.
 #[derive(Debug)]
 pub struct Exclusive {
-    /// Unique among all instances.
+    /// Identity of this instance in the leader election. It is unique among all instances.
     name: String,
     state: Mutex<State>,
     changes: watch::Sender<()>,
-    /// The revision of the app that this instance started with.
+    /// The revision of the app's configuration at the time when this instance started.
     revision: String,
-    /// The responses of the app since, if they differ.
+    /// Digest of the app's current configuration, if it differs from the configuration that daprd
+    /// read. Otherwise `None`.
     drift: watch::Sender<Option<Digest>>,
     bounds: Bounds,
     metrics: Metrics,
@@ -56,25 +60,25 @@ struct State {
     pending: usize,
 }
 
-/// What happens to an event.
+/// The outcome for an event of an exclusive binding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Delivery {
-    /// This instance delivers it.
+    /// This instance delivers the event.
     Deliver,
-    /// The leader delivers its own copy.
+    /// This instance drops the event, because the leader delivers its own copy.
     Drop,
-    /// The leader is unknown; daprd may retry.
+    /// The leader is unknown. The event fails, and daprd may retry it.
     Unknown,
 }
 
-/// An event that waits for a leader, counted until it is dropped.
+/// An event that is waiting for a leader. It counts toward the limit until this value is dropped.
 struct PendingEvent<'a>(&'a Exclusive);
 
 // === impl Exclusive ===
 
 impl Exclusive {
-    /// Without exclusive bindings. `name` is unique among all instances, `revision` is that of the
-    /// app at the start of this instance.
+    /// Creates the state, initially without exclusive bindings. `name` must be unique among all
+    /// instances. `revision` is the app revision that this instance started with.
     pub fn new(name: &str, revision: String, bounds: Bounds, metrics: Metrics) -> Arc<Self> {
         let state = State {
             leadership: Leadership::default(),
@@ -92,24 +96,24 @@ impl Exclusive {
         })
     }
 
-    /// Whether this instance leads, as far as it knows.
+    /// Returns true if this instance was the leader when it last observed the Lease.
     pub fn leads(&self) -> bool {
         self.state.lock().leadership.leads()
     }
 
-    /// The exclusive bindings, as far as they are known.
+    /// Returns the exclusive bindings that were last read from the Lease.
     pub fn bindings(&self) -> Bindings {
         self.state.lock().bindings.clone()
     }
 
-    /// Requests a restart of daprd, since the app returns other responses now.
+    /// Requests a restart of daprd, because the app's configuration has changed.
     pub(crate) fn request_restart(&self, responses: Digest) {
         self.drift
             .send_if_modified(|drift| drift.replace(responses) != Some(responses));
     }
 
-    /// Updates the exclusive bindings, whether this instance leads, and when another leader last
-    /// renewed the Lease.
+    /// Records the current state of the Lease: the exclusive bindings, whether this instance is the
+    /// leader, and the time of another leader's last renewal.
     fn observe(&self, bindings: Bindings, leads: bool, other_alive: Option<tokio::time::Instant>) {
         let mut state = self.state.lock();
         state.bindings = bindings;
@@ -118,16 +122,13 @@ impl Exclusive {
         state.leadership.observe(leads, other_alive, Instant::now());
         drop(state);
         if was_leading != leads {
-            tracing::info!(
-                leads,
-                "the leader among the instances of the app has changed"
-            );
+            tracing::info!(leads, "leadership of this instance changed");
             self.metrics.leading.set(leads.into());
         }
         self.changes.send_replace(());
     }
 
-    /// Whether a request of daprd is an event of an exclusive binding.
+    /// Returns true if a request from daprd is an event of an exclusive binding.
     pub(crate) async fn is_exclusive(&self, parts: &Parts, body: &ReplayBody) -> bool {
         let path = parts.uri.path();
         if self.state.lock().bindings.is_empty() || route::is_call(&parts.headers) {
@@ -152,7 +153,7 @@ impl Exclusive {
         }
     }
 
-    /// Decides what happens to an event that has just arrived; waits while the leader is unknown.
+    /// Decides the outcome for an event that has just arrived. Waits while the leader is unknown.
     pub(crate) async fn delivery(&self) -> Delivery {
         let arrived = Instant::now();
         let mut changes = self.changes.subscribe();
@@ -165,7 +166,7 @@ impl Exclusive {
                 match decision {
                     Decision::Deliver => return Delivery::Deliver,
                     Decision::Drop => return Delivery::Drop,
-                    // The sender is part of self.
+                    // This cannot fail, because `self` owns the sender.
                     Decision::Wait => drop(changes.changed().await),
                 }
             }
@@ -173,7 +174,7 @@ impl Exclusive {
         let delivery = timeout(self.bounds.event, decided).await;
         let delivery = delivery.unwrap_or(Delivery::Unknown);
         if delivery == Delivery::Drop {
-            self.metrics.left_to_leader.inc();
+            self.metrics.deferred_to_leader.inc();
         }
         delivery
     }

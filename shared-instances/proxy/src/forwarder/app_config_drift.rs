@@ -1,4 +1,5 @@
-//! Repeats daprd's requests for the app's configuration, which it sends once, at each new endpoint.
+//! Detects changes in the app's configuration. daprd requests this configuration only once, so the
+//! proxy repeats daprd's requests for each new endpoint.
 
 use std::{collections::BTreeMap, net::SocketAddr, sync::Arc, time::Duration};
 
@@ -15,15 +16,15 @@ use super::Forwarder;
 use crate::{
     body::{Body, ReplayBody},
     headers,
-    response::Refusal,
+    response::Rejection,
 };
 
-/// The timeout of a request to an endpoint.
+/// Timeout for a configuration request to an endpoint.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long until failed requests are repeated.
+/// Delay before failed requests are retried.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The requests of daprd for the app's configuration, by path, with digests of the responses.
+/// daprd's requests for the app's configuration, keyed by path, and the digests of the responses.
 #[derive(Debug, Default)]
 pub(super) struct AppConfigRequests {
     requests: Mutex<BTreeMap<String, Parts>>,
@@ -54,7 +55,8 @@ impl FullResponse {
 // === impl Forwarder ===
 
 impl Forwarder {
-    /// Records a response with the app's configuration, and returns it for daprd.
+    /// Records a response that contains the app's configuration. Returns the response so that the
+    /// caller can send it to daprd.
     pub(super) async fn record_config(
         &self,
         parts: &Parts,
@@ -67,7 +69,8 @@ impl Forwarder {
         }) = FullResponse::read(response).await
         else {
             let grpc = headers::is_grpc(&parts.headers);
-            return Refusal::Broken.response(grpc, "the app's endpoint broke off");
+            return Rejection::Broken
+                .response(grpc, "the connection to the app's endpoint was lost");
         };
         if let Some(digest) = digest(&head, &bytes, trailers.as_ref()) {
             let path = parts.uri.path().to_owned();
@@ -84,8 +87,8 @@ impl Forwarder {
         Response::from_parts(head, body.map_err(|never| match never {}).boxed_unsync())
     }
 
-    /// Repeats daprd's requests at every endpoint until `stopping`, and requests a restart of daprd
-    /// when all endpoints agree on other responses.
+    /// Replays daprd's configuration requests to every endpoint until `stopping` is canceled.
+    /// Requests a restart of daprd when all endpoints agree on a new configuration.
     pub async fn watch_config(self: Arc<Self>, stopping: CancellationToken) {
         let Some(exclusive) = self.exclusive.clone() else {
             return stopping.cancelled().await;
@@ -103,14 +106,15 @@ impl Forwarder {
             }
             tokio::select! {
                 () = stopping.cancelled() => return,
-                // The sender is part of the forwarder, which this holds.
+                // This cannot fail, because the forwarder owns the sender.
                 _ = changes.changed() => {}
                 () = sleep(RETRY_INTERVAL), if !is_complete => {}
             }
         }
     }
 
-    /// Returns whether all endpoints responded.
+    /// Sends the unanswered configuration requests to each endpoint in `ready`. Returns true if all
+    /// of these endpoints responded.
     async fn poll_all(&self, ready: &[SocketAddr]) -> bool {
         let missing = self.config_requests.drift.lock().missing(ready);
         let mut is_complete = true;
@@ -118,7 +122,7 @@ impl Forwarder {
             let Some(parts) = self.config_requests.requests.lock().get(&path).cloned() else {
                 continue;
             };
-            // Twice, to detect apps that respond differently each time.
+            // Send the request twice, to detect apps that respond differently each time.
             let (one, other) = (
                 self.poll(endpoint, &parts).await,
                 self.poll(endpoint, &parts).await,
@@ -132,7 +136,8 @@ impl Forwarder {
                     tracing::warn!(
                         %endpoint,
                         path,
-                        "the app responds differently each time: changes are ignored"
+                        "the app returns a different configuration on each request; ignoring \
+                         changes to it"
                     );
                     drift.ignore(endpoint, path);
                 }
@@ -144,7 +149,7 @@ impl Forwarder {
 
     async fn poll(&self, endpoint: SocketAddr, parts: &Parts) -> Option<Digest> {
         let body = if headers::is_grpc(&parts.headers) {
-            // An empty message: not compressed, no bytes long.
+            // An empty gRPC message: uncompressed, with length zero.
             ReplayBody::Own(Bytes::from_static(&[0; 5]).into())
         } else {
             ReplayBody::empty()
@@ -158,7 +163,7 @@ impl Forwarder {
     }
 }
 
-/// `None` if the app failed.
+/// Returns the digest of a response, or `None` if the app returned an error.
 fn digest(head: &Head, bytes: &Bytes, trailers: Option<&HeaderMap>) -> Option<Digest> {
     if !headers::is_grpc(&head.headers) {
         let succeeded = !head.status.is_server_error();
@@ -170,7 +175,7 @@ fn digest(head: &Head, bytes: &Bytes, trailers: Option<&HeaderMap>) -> Option<Di
         .or_else(|| status(&head.headers))?;
     match status.as_bytes() {
         b"0" => Some(Digest::of_grpc(None, bytes.get(5..)?)),
-        // The app has no such method.
+        // UNIMPLEMENTED: the app does not have this method.
         b"12" => Some(Digest::of_grpc(Some(b"12"), &[])),
         _ => None,
     }

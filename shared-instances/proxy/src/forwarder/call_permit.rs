@@ -1,5 +1,5 @@
-//! Guards for running calls, moving actors and held calls, released when they are dropped, also if
-//! the caller disconnects.
+//! Drop guards that track calls in flight, actor moves and waiting calls. The guards clean up even
+//! if the client disconnects.
 
 use std::{net::SocketAddr, sync::Arc, time::Instant};
 
@@ -12,25 +12,26 @@ use trilby_proxy_core::{
 use super::Forwarder;
 use crate::metrics::{GaugeGuard, Side};
 
-/// The permit of a call that runs at an endpoint.
+/// Counts a call as in flight at an endpoint until this value is dropped.
 pub(super) struct CallPermit {
     pub(super) forwarder: Arc<Forwarder>,
     pub(super) address: SocketAddr,
-    /// The number of the HTTP/2 connection that carries it.
+    /// Index of the HTTP/2 connection that carries the call.
     pub(super) connection: usize,
     pub(super) actor: Option<(u64, Turn)>,
     _running: GaugeGuard,
 }
 
-/// An actor that moves to another endpoint.
+/// Marks an actor as moving to another endpoint until this value is dropped.
 pub(super) struct ActorMove {
     pub(super) forwarder: Arc<Forwarder>,
     pub(super) actor: u64,
-    /// The new endpoint; `None` until the old one was asked to deactivate the actor.
+    /// The new endpoint. It is `None` until the deactivation at the old endpoint has been
+    /// attempted.
     pub(super) to: Option<SocketAddr>,
 }
 
-/// A held call.
+/// Keeps a call in the queue of waiting calls until this value is dropped.
 pub(super) struct HeldCall {
     forwarder: Arc<Forwarder>,
     timer: HoldTimer,
@@ -65,7 +66,8 @@ impl Drop for CallPermit {
         let idle = self
             .actor
             .is_some_and(|(actor, turn)| state.actors.done(actor, turn));
-        // A call that is held from now on retries first, so it needs no notification.
+        // A call that is held after this point retries before it waits, so it needs no
+        // notification.
         let wake = idle && state.hold_queue.held() > 0;
         drop(state);
         if wake {
@@ -90,8 +92,10 @@ impl Drop for ActorMove {
 // === impl HeldCall ===
 
 impl HeldCall {
+    /// Adds a call to the queue of calls that wait for an endpoint.
+    ///
     /// # Errors
-    /// If the queue is full.
+    /// Fails if the queue is full.
     pub(super) fn new(forwarder: &Arc<Forwarder>, once: bool) -> Result<Self, HoldError> {
         forwarder.state.lock().hold_queue.enter(once)?;
         forwarder.metrics.held.inc();
@@ -106,7 +110,7 @@ impl HeldCall {
     /// Waits until the endpoints or actors change, or until the next attempt is due.
     ///
     /// # Errors
-    /// If its timeout has passed.
+    /// Fails if the call's timeout has expired.
     pub(super) async fn wait(&mut self, reason: Reason) -> Result<(), HoldError> {
         let now = Instant::now();
         let until = {
@@ -114,7 +118,7 @@ impl HeldCall {
             state.hold_queue.wait(&mut self.timer, reason, now)?
         };
         tokio::select! {
-            // The sender is part of the forwarder, which this holds.
+            // This cannot fail, because the forwarder owns the sender.
             _ = self.changes.changed() => {}
             () = sleep_until(until.into()) => {}
         }

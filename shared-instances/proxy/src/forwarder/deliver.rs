@@ -1,4 +1,4 @@
-//! Sends a call to an endpoint, and retries it.
+//! Sends a call to an endpoint, and retries the call if the connection cannot be established.
 
 use std::{
     net::SocketAddr,
@@ -22,21 +22,21 @@ use super::{
 };
 use crate::{
     body::{Body, ReplayBody},
-    response::Refusal,
+    response::Rejection,
     upstream::Upstream,
 };
 
-/// The timeout for the deactivation of an actor that moves.
+/// Timeout for deactivating a moving actor at its old endpoint.
 const DEACTIVATION_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Why daprd gets no response of the app.
+/// The reason why a call from daprd received no response from the app.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Failure {
-    /// Nothing was sent.
+    /// The request was never sent.
     #[error(transparent)]
     Held(#[from] HoldError),
     /// The request was sent, so the app may have processed it.
-    #[error("the app's endpoint broke off")]
+    #[error("the connection to the app's endpoint was lost")]
     Broken(#[source] legacy::Error),
 }
 
@@ -49,7 +49,7 @@ enum Step {
 // === impl Failure ===
 
 impl Failure {
-    /// The reason as metrics name it.
+    /// Returns the value of the `reason` metric label.
     pub(super) fn reason(&self) -> &'static str {
         match self {
             Self::Held(HoldError::Full) => "hold_full",
@@ -61,23 +61,23 @@ impl Failure {
     }
 
     pub(super) fn response(&self, grpc: bool) -> Response<Body> {
-        let refusal = match self {
-            Self::Held(_) => Refusal::Unavailable,
+        let rejection = match self {
+            Self::Held(_) => Rejection::Unavailable,
             Self::Broken(error) => {
                 let error = trilby_runtime::chain(error);
                 tracing::debug!(error, "an endpoint closed the connection during a call");
-                Refusal::Broken
+                Rejection::Broken
             }
         };
-        refusal.response(grpc, &self.to_string())
+        rejection.response(grpc, &self.to_string())
     }
 }
 
 // === impl Forwarder ===
 
 impl Forwarder {
-    /// Sends the call. Retries as long as nothing was sent, and holds it in between until its
-    /// timeout.
+    /// Sends a call to the app. Retries only if the request was not sent. If no endpoint is
+    /// available, waits for one until the call's timeout expires.
     pub(super) async fn deliver(
         self: &Arc<Self>,
         parts: &Parts,
@@ -97,7 +97,8 @@ impl Forwarder {
                 }
                 (Ok(Step::Move { from, to }), _) => self.move_actor(parts, call, from, to).await,
                 (Err(reason), Some(held)) => held.wait(reason).await?,
-                // It is held first and retried at once, so that no change in between is missed.
+                // Enter the hold queue and retry immediately, so that no change in between is
+                // missed.
                 (Err(_), None) => held = Some(HeldCall::new(self, *call == AppCall::Once)?),
             }
         }
@@ -143,8 +144,8 @@ impl Forwarder {
     /// Records a refused connection.
     ///
     /// # Errors
-    /// If no other endpoint can take the call: a turn continues where the actor is, and an endpoint
-    /// that is no longer listed does not return.
+    /// Fails if the call continues an actor's turn at an endpoint that is no longer listed. That
+    /// endpoint will not come back, and no other endpoint can continue the turn.
     fn refused(&self, permit: &CallPermit) -> Result<(), HoldError> {
         self.metrics.retries.inc();
         let mut state = self.state.lock();
@@ -156,8 +157,9 @@ impl Forwarder {
         Ok(())
     }
 
-    /// Deactivates the actor at its former endpoint, and moves it. It moves also if the deactivation
-    /// fails, since that endpoint has ended or is about to.
+    /// Deactivates the actor at its old endpoint, then moves the actor. The actor moves even if the
+    /// deactivation fails. Such a failure means that the old endpoint has terminated or is about to
+    /// terminate.
     async fn move_actor(
         self: &Arc<Self>,
         parts: &Parts,
@@ -182,19 +184,19 @@ impl Forwarder {
         if !deactivated
             .is_ok_and(|result| result.is_ok_and(|response| response.status().is_success()))
         {
-            tracing::debug!(%from, "the former endpoint of an actor did not deactivate it");
+            tracing::debug!(%from, "failed to deactivate actor at its previous endpoint");
         }
         self.metrics.actor_moves.inc();
         actor_move.to = Some(to);
     }
 }
 
-/// The request that daprd would send, with its API token for the app.
+/// Builds the deactivation request that daprd would send, including the app's API token.
 fn deactivation(parts: &Parts, call: &ActorCall<'_>) -> Parts {
     let (mut request, ()) = Request::new(()).into_parts();
     request.method = Method::DELETE;
     request.version = parts.version;
-    // It is part of a path that was parsed before.
+    // Parsing cannot fail, because this is a prefix of a path that was already parsed.
     request.uri = call.deactivation().parse().unwrap_or_default();
     for name in [TOKEN, CONTENT_TYPE.as_str()] {
         if let (Some(value), Ok(name)) = (parts.headers.get(name), name.parse::<http::HeaderName>())

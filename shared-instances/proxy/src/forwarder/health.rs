@@ -1,5 +1,5 @@
-//! Health checks of each endpoint, by the rules of daprd's checks of an app: healthy after one
-//! success, unhealthy after so many failures in a row.
+//! Checks the health of each endpoint with the same rules as daprd's app health checks. An endpoint
+//! is healthy after one success, and unhealthy after a configured number of consecutive failures.
 
 use std::{collections::HashMap, net::SocketAddr, sync::Arc, time::Duration};
 
@@ -18,22 +18,22 @@ use tokio_util::sync::CancellationToken;
 use super::Forwarder;
 use crate::body::ReplayBody;
 
-/// How endpoints are checked.
+/// Settings for the health checks of endpoints.
 #[derive(Clone, Debug)]
 pub struct Checks {
-    /// The path; over gRPC the method of daprd's contract.
+    /// HTTP path of the health check. gRPC uses Dapr's `HealthCheck` method instead.
     pub path: String,
-    /// The version of HTTP the app speaks, and whether it is gRPC.
+    /// Protocol of the app.
     pub protocol: Protocol,
-    /// The pause between checks.
+    /// Interval between checks.
     pub interval: Duration,
-    /// The timeout of a check.
+    /// Timeout for each check.
     pub timeout: Duration,
-    /// How many failures in a row make an endpoint unhealthy.
+    /// Number of consecutive failures after which an endpoint is unhealthy.
     pub threshold: u32,
 }
 
-/// What the app speaks.
+/// Protocol of the app.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Protocol {
     /// HTTP/1.1.
@@ -44,13 +44,14 @@ pub enum Protocol {
     Grpc,
 }
 
-/// The method of `dapr/proto/runtime/v1/appcallback.proto`.
+/// gRPC method for app health checks (`dapr/proto/runtime/v1/appcallback.proto`).
 const GRPC_HEALTH: &str = "/dapr.proto.runtime.v1.AppCallbackHealthCheck/HealthCheck";
 
 // === impl Forwarder ===
 
 impl Forwarder {
-    /// Checks every endpoint periodically, and new ones at once.
+    /// Checks all endpoints periodically, and new endpoints immediately, until `stopping` is
+    /// canceled.
     pub async fn check(self: Arc<Self>, stopping: CancellationToken) {
         let Some(checks) = &self.checks else {
             return stopping.cancelled().await;
@@ -59,7 +60,8 @@ impl Forwarder {
         let (mut known, mut next) = (Vec::new(), Instant::now());
         loop {
             let endpoints = self.state.lock().pool.ready();
-            // Before the first check of an endpoint no call can be sent to it.
+            // Check new endpoints immediately, because they receive no calls until their first
+            // check.
             if endpoints.iter().any(|endpoint| !known.contains(endpoint)) || Instant::now() >= next
             {
                 self.check_all(checks, &endpoints, &mut failures).await;
@@ -69,7 +71,7 @@ impl Forwarder {
             tokio::select! {
                 () = stopping.cancelled() => return,
                 () = sleep_until(next) => {}
-                // The sender is part of the forwarder, which this holds.
+                // This cannot fail, because the forwarder owns the sender.
                 _ = changes.changed() => {}
             }
         }
@@ -82,11 +84,11 @@ impl Forwarder {
         failures: &mut HashMap<SocketAddr, u32>,
     ) {
         failures.retain(|endpoint, _| endpoints.contains(endpoint));
-        let answers = endpoints
+        let results = endpoints
             .iter()
             .map(|endpoint| self.is_healthy(checks, *endpoint));
         let mut changed = false;
-        for (endpoint, healthy) in endpoints.iter().zip(join_all(answers).await) {
+        for (endpoint, healthy) in endpoints.iter().zip(join_all(results).await) {
             let failed = failures.entry(*endpoint).or_default();
             *failed = if healthy { 0 } else { failed.saturating_add(1) };
             if healthy || *failed >= checks.threshold {
@@ -102,9 +104,9 @@ impl Forwarder {
     async fn is_healthy(&self, checks: &Checks, endpoint: SocketAddr) -> bool {
         let request = checks.request();
         let check = async {
-            let answer = self.upstream.send(endpoint, &request, checks.body()).await;
-            match answer {
-                Ok(answer) => is_success(answer, checks.protocol).await,
+            let response = self.upstream.send(endpoint, &request, checks.body()).await;
+            match response {
+                Ok(response) => is_success(response, checks.protocol).await,
                 Err(_) => false,
             }
         };
@@ -137,16 +139,17 @@ impl Checks {
 
     fn body(&self) -> ReplayBody {
         match self.protocol {
-            // An empty message: not compressed, no bytes long.
+            // An empty gRPC message: uncompressed, with length zero.
             Protocol::Grpc => ReplayBody::Own(Bytes::from_static(&[0; 5]).into()),
             Protocol::Http | Protocol::H2c => ReplayBody::empty(),
         }
     }
 }
 
-/// gRPC says how a call ended in its trailers, or in the headers of an answer without a body.
-async fn is_success(answer: Response<Incoming>, protocol: Protocol) -> bool {
-    let (head, body) = answer.into_parts();
+/// Returns true if a health check succeeded. gRPC reports its status in the trailers, or in the
+/// headers if the response has no body.
+async fn is_success(response: Response<Incoming>, protocol: Protocol) -> bool {
+    let (head, body) = response.into_parts();
     if protocol != Protocol::Grpc {
         return head.status.is_success();
     }

@@ -1,4 +1,5 @@
-//! The port that daprd uses as the app's, with the app's endpoints behind it.
+//! The listener that daprd uses as its app port. It forwards each call to one of the app's
+//! endpoints.
 
 mod app_config_drift;
 mod call_permit;
@@ -34,21 +35,22 @@ use app_config_drift::AppConfigRequests;
 
 pub use health::{Checks, Protocol};
 
-/// daprd opens a connection for every 100 gRPC calls at once; held calls have to fit in too.
-const STREAMS: u32 = 1_024;
+/// Maximum number of concurrent HTTP/2 streams per connection from daprd. daprd opens one
+/// connection per 100 concurrent gRPC calls. Calls that wait for an endpoint also occupy streams.
+const MAX_STREAMS: u32 = 1_024;
 
 /// The forwarder's settings.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// Which endpoints are near.
+    /// Settings for preferring nearby endpoints.
     pub locality: Locality,
-    /// The limits of held calls.
+    /// Limits for calls that wait for an endpoint.
     pub hold: Bounds,
-    /// The timeout of a connection to an endpoint.
+    /// Timeout for connecting to an endpoint.
     pub connect: Duration,
-    /// How endpoints are checked, if they are.
+    /// Health check settings. `None` disables health checks.
     pub checks: Option<Checks>,
-    /// Which instance delivers the events of exclusive bindings, if there can be any.
+    /// Coordination with the other instances. `None` if no Lease is configured.
     pub exclusive: Option<Arc<Exclusive>>,
 }
 
@@ -56,10 +58,10 @@ pub struct Settings {
 #[derive(Debug)]
 pub struct Forwarder {
     state: Mutex<State>,
-    /// Notifies held calls to retry.
+    /// Notifies waiting calls that they should retry.
     changes: watch::Sender<()>,
     upstream: Upstream,
-    /// For calls: each has its own HTTP/2 connection to every endpoint.
+    /// Clients for forwarded calls. Each client has its own HTTP/2 connection to every endpoint.
     connections: Mutex<Vec<Upstream>>,
     checks: Option<Checks>,
     exclusive: Option<Arc<Exclusive>>,
@@ -78,7 +80,7 @@ struct State {
 // === impl Forwarder ===
 
 impl Forwarder {
-    /// A forwarder without endpoints.
+    /// Creates a forwarder without endpoints.
     pub fn new(settings: Settings, metrics: Metrics) -> Arc<Self> {
         let Settings {
             locality,
@@ -106,13 +108,13 @@ impl Forwarder {
         })
     }
 
-    /// Serves daprd on a port until it is stopping.
+    /// Serves daprd's calls on `listener` until shutdown.
     pub async fn serve(self: Arc<Self>, listener: Listener, lifetime: ConnectionLifetime) {
         let server = Server {
             app: self,
             tls: None,
-            streams: STREAMS,
-            // Only daprd reaches this port.
+            streams: MAX_STREAMS,
+            // Only daprd can reach this port, so unused connections need no short timeout.
             first_call: IDLE_TIMEOUT,
             lifetime,
         };
@@ -130,22 +132,22 @@ impl Forwarder {
         self.changes.send_replace(());
     }
 
-    /// How many endpoints there are.
+    /// Returns the number of endpoints in each state.
     pub fn counts(&self) -> Counts {
         self.state.lock().pool.counts()
     }
 
-    /// How many calls wait for an endpoint.
+    /// Returns the number of calls that are waiting for an endpoint.
     pub fn pending(&self) -> usize {
         self.state.lock().hold_queue.held()
     }
 
-    /// Whether any endpoint has this address.
+    /// Returns true if any endpoint has this IP address.
     pub fn knows_ip(&self, ip: std::net::IpAddr) -> bool {
         self.state.lock().pool.has_ip(ip)
     }
 
-    /// Which instance delivers the events of exclusive bindings, if there can be any.
+    /// Returns the state shared with the other instances, or `None` if no Lease is configured.
     pub fn exclusive(&self) -> Option<&Arc<Exclusive>> {
         self.exclusive.as_ref()
     }
@@ -172,13 +174,14 @@ impl Forwarder {
             }
             Ok((response, permit)) => response.map(|body| GuardedBody::boxed(body, permit)),
             Err(failure) => {
-                self.metrics.refused(Side::App, failure.reason());
+                self.metrics.rejected(Side::App, failure.reason());
                 failure.response(grpc)
             }
         }
     }
 
-    /// The response to an event that this instance does not deliver.
+    /// Returns the proxy's own response to an exclusive binding's event that this instance does not
+    /// deliver. Returns `None` if the request should be forwarded to the app.
     async fn exclusive_response(
         &self,
         parts: &Parts,
@@ -192,23 +195,24 @@ impl Forwarder {
         match exclusive.delivery().await {
             Delivery::Deliver => None,
             Delivery::Drop if grpc => Some(response::done(true)),
-            // To daprd anything but 200 is a failure.
+            // daprd treats any status other than 200 as a failure.
             Delivery::Drop => Some(response::empty(StatusCode::OK)),
             Delivery::Unknown => {
-                self.metrics.refused(Side::App, "no_leader");
+                self.metrics.rejected(Side::App, "no_leader");
                 let message =
-                    "the event can't be delivered: the instances of this app have no leader";
-                Some(response::Refusal::Unavailable.response(grpc, message))
+                    "failed to deliver the event: the instances of this app have no leader";
+                Some(response::Rejection::Unavailable.response(grpc, message))
             }
         }
     }
 
-    /// To daprd the app is healthy as long as any endpoint is.
+    /// Responds to daprd's health check. The app counts as healthy if it has a healthy endpoint or
+    /// is scaled to zero.
     fn health(&self, grpc: bool) -> Response<Body> {
         if self.state.lock().pool.app_is_healthy() {
             return response::done(grpc);
         }
-        response::Refusal::Unavailable.response(grpc, "no endpoint of the app is healthy")
+        response::Rejection::Unavailable.response(grpc, "no endpoint of the app is healthy")
     }
 }
 
@@ -227,12 +231,12 @@ impl App for Arc<Forwarder> {
         let protocol = protocol(&request);
         let response = self.respond(request).await;
         let status = response.status();
-        self.metrics.answered(Side::App, protocol, status);
+        self.metrics.responded(Side::App, protocol, status);
         response
     }
 }
 
-/// The protocol of a request, as metrics name it.
+/// Returns the value of the `protocol` metric label for a request.
 pub(crate) fn protocol(request: &Request<Incoming>) -> &'static str {
     match request.version() {
         Version::HTTP_2 if headers::is_grpc(request.headers()) => "grpc",

@@ -1,4 +1,4 @@
-//! One request of an app.
+//! Handles a request from an app to daprd.
 
 use std::{
     net::{IpAddr, SocketAddr},
@@ -15,10 +15,10 @@ use crate::{
     body::{Body, GuardedBody, ReplayBody},
     headers,
     metrics::{GaugeGuard, Side},
-    response::{self, Refusal},
+    response::{self, Rejection},
 };
 
-/// A request that runs, counted until it is dropped.
+/// Counts a request as in flight until this value is dropped.
 struct Running {
     guard: Arc<Guard>,
     ip: IpAddr,
@@ -35,35 +35,39 @@ impl Guard {
         request: Request<Incoming>,
     ) -> Response<Body> {
         let grpc = headers::is_grpc(request.headers());
-        let refuse = |refusal: Refusal, reason: &'static str, message: &str| {
-            self.metrics.refused(Side::Api, reason);
-            refusal.response(grpc, message)
+        let reject = |rejection: Rejection, reason: &'static str, message: &str| {
+            self.metrics.rejected(Side::Api, reason);
+            rejection.response(grpc, message)
         };
         let Ok(running) = Running::begin(self, client.ip) else {
-            let message = "too many requests of this client run at once";
-            return refuse(Refusal::Exhausted, "requests", message);
+            let message = "too many concurrent requests from this client";
+            return reject(Rejection::Exhausted, "requests", message);
         };
         let call = route::api_call(request.method().as_str(), request.uri().path());
-        if call != ApiCall::Health && !self.is_authentic(request.headers()) {
-            return refuse(
-                Refusal::Unauthenticated,
+        if call != ApiCall::Health && !self.is_authenticated(request.headers()) {
+            return reject(
+                Rejection::Unauthenticated,
                 "token",
-                "the API token is missing or wrong",
+                "the API token is missing or invalid",
             );
         }
         if call == ApiCall::Shutdown {
-            tracing::info!(client = %client.ip, "ignored a request to shut the shared daprd down");
-            self.metrics.refused(Side::Api, "shutdown");
+            tracing::info!(client = %client.ip, "ignored a request to shut down the shared daprd");
+            self.metrics.rejected(Side::Api, "shutdown");
             return response::done(grpc);
         }
         match self.forward(client, to, request).await {
             Ok(response) => response.map(|body| GuardedBody::boxed(body, running)),
-            Err(error) if error.is_connect() => refuse(
-                Refusal::Unavailable,
+            Err(error) if error.is_connect() => reject(
+                Rejection::Unavailable,
                 "unreachable",
-                "daprd accepts no connections",
+                "failed to connect to daprd",
             ),
-            Err(_) => refuse(Refusal::Broken, "broken", "daprd broke off"),
+            Err(_) => reject(
+                Rejection::Broken,
+                "broken",
+                "the connection to daprd was lost",
+            ),
         }
     }
 
@@ -74,7 +78,7 @@ impl Guard {
         request: Request<Incoming>,
     ) -> Result<Response<Incoming>, hyper_util::client::legacy::Error> {
         let (mut parts, body) = request.into_parts();
-        self.set_own_token(&mut parts.headers);
+        self.set_daprd_token(&mut parts.headers);
         if route::is_invocation(parts.uri.path(), &parts.headers) {
             let mark = HeaderValue::from_static("1");
             parts.headers.insert(route::INVOKED, mark);
@@ -85,19 +89,22 @@ impl Guard {
             .await
     }
 
-    fn is_authentic(&self, headers: &HeaderMap) -> bool {
+    fn is_authenticated(&self, headers: &HeaderMap) -> bool {
         let Some(tokens) = &self.settings.tokens else {
             return true;
         };
-        let shown = headers.get(TOKEN).map_or(&[][..], |shown| shown.as_bytes());
-        tokens.accepts(shown, Instant::now())
+        let presented = headers
+            .get(TOKEN)
+            .map_or(&[][..], |presented| presented.as_bytes());
+        tokens.accepts(presented, Instant::now())
     }
 
-    /// Replaces the client's token by that of daprd. A daprd without a token would forward the
-    /// client's to the apps that it calls.
-    fn set_own_token(&self, headers: &mut HeaderMap) {
-        match self.settings.own.header() {
-            Some(own) => drop(headers.insert(TOKEN, own)),
+    /// Replaces the client's API token with daprd's token. If daprd has no token and the proxy
+    /// checks tokens, the client's token is removed instead. Otherwise, daprd would forward the
+    /// client's token to the apps that daprd calls.
+    fn set_daprd_token(&self, headers: &mut HeaderMap) {
+        match self.settings.daprd_token.header() {
+            Some(token) => drop(headers.insert(TOKEN, token)),
             None if self.settings.tokens.is_some() => drop(headers.remove(TOKEN)),
             None => {}
         }
@@ -107,7 +114,10 @@ impl Guard {
 // === impl Running ===
 
 impl Running {
-    fn begin(guard: &Arc<Guard>, ip: IpAddr) -> Result<Self, trilby_proxy_core::limits::TooMany> {
+    fn begin(
+        guard: &Arc<Guard>,
+        ip: IpAddr,
+    ) -> Result<Self, trilby_proxy_core::limits::LimitExceeded> {
         guard.limits.lock().begin(ip)?;
         Ok(Self {
             guard: guard.clone(),

@@ -1,4 +1,5 @@
-//! The ports for apps, which check and limit requests to daprd's API.
+//! The listeners through which apps reach daprd's API. These listeners authenticate clients and
+//! enforce per-client limits.
 
 mod call;
 mod tokens;
@@ -16,7 +17,7 @@ use tokio_rustls::TlsAcceptor;
 use trilby_net::Listener;
 use trilby_proxy_core::{
     limits::{Bounds, Limits},
-    source::Range,
+    source::IpRange,
 };
 
 use crate::{
@@ -27,27 +28,30 @@ use crate::{
     upstream::Upstream,
 };
 
-pub use tokens::{OwnToken, TokenFile};
+pub use tokens::{DaprdToken, TokenFile};
 
-/// The timeout of the first request on a connection: some clients connect early.
+/// Timeout for the first request on a connection. It is long because some clients connect well
+/// before they send a request.
 const FIRST_CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The guard's settings.
+/// Settings that control access to daprd's API.
 #[derive(Debug)]
 pub struct Settings {
-    /// The limits of each client.
+    /// Limits for each client.
     pub bounds: Bounds,
-    /// Which addresses may connect; all if there are none and `app` is not set either.
-    pub sources: Vec<Range>,
-    /// Also allows the addresses of the app's endpoints.
+    /// Address ranges that may connect. If this list is empty and `app` is `None`, all addresses
+    /// may connect.
+    pub sources: Vec<IpRange>,
+    /// If set, the app's pods may also connect. This forwarder provides the addresses of these
+    /// pods.
     pub app: Option<Arc<Forwarder>>,
-    /// The valid API tokens; without, none is required.
+    /// The valid API tokens. If `None`, no token is required.
     pub tokens: Option<TokenFile>,
-    /// The token for daprd.
-    pub own: OwnToken,
+    /// The API token that is sent to daprd.
+    pub daprd_token: DaprdToken,
 }
 
-/// Checks and limits the calls of daprd's API.
+/// Authenticates and limits calls to daprd's API.
 #[derive(Debug)]
 pub struct Guard {
     settings: Settings,
@@ -56,14 +60,14 @@ pub struct Guard {
     upstream: Upstream,
 }
 
-/// A port for apps in front of one of daprd's.
+/// A listener that accepts requests from apps and forwards them to one of daprd's ports.
 #[derive(Clone, Debug)]
 struct GuardedPort {
     guard: Arc<Guard>,
     to: SocketAddr,
 }
 
-/// A client's connection, counted until it is dropped.
+/// A client's connection. It counts toward the client's limit until it is dropped.
 #[derive(Debug)]
 pub(crate) struct Client {
     guard: Arc<Guard>,
@@ -75,7 +79,8 @@ pub(crate) struct Client {
 // === impl Guard ===
 
 impl Guard {
-    /// A guard without connections.
+    /// Creates the access control for daprd's API. `connect` is the timeout for connecting to
+    /// daprd.
     pub fn new(settings: Settings, connect: Duration, metrics: Metrics) -> Arc<Self> {
         Arc::new(Self {
             limits: Mutex::new(Limits::new(settings.bounds)),
@@ -85,7 +90,7 @@ impl Guard {
         })
     }
 
-    /// Serves the apps on a port, with daprd's at `to` behind it, until it is stopping.
+    /// Serves apps on `listener` until shutdown, and forwards their requests to daprd at `to`.
     pub async fn serve(
         self: Arc<Self>,
         listener: Listener,
@@ -121,11 +126,11 @@ impl App for GuardedPort {
     fn accept(&self, ip: IpAddr) -> Option<Client> {
         let guard = &self.guard;
         if !guard.allows(ip) {
-            guard.metrics.refused(Side::Api, "source");
+            guard.metrics.rejected(Side::Api, "source");
             return None;
         }
         if guard.limits.lock().connect(ip).is_err() {
-            guard.metrics.refused(Side::Api, "connections");
+            guard.metrics.rejected(Side::Api, "connections");
             return None;
         }
         Some(Client {
@@ -140,7 +145,7 @@ impl App for GuardedPort {
         let protocol = protocol(&request);
         let response = self.guard.respond(&client, self.to, request).await;
         let status = response.status();
-        self.guard.metrics.answered(Side::Api, protocol, status);
+        self.guard.metrics.responded(Side::Api, protocol, status);
         response
     }
 }
@@ -148,7 +153,8 @@ impl App for GuardedPort {
 // === impl Client ===
 
 impl Client {
-    /// Each client has its own HTTP/2 connection to daprd.
+    /// Returns the HTTP clients that forward this connection's requests to daprd. For each incoming
+    /// connection, the proxy opens a separate HTTP/2 connection to daprd.
     fn upstream(&self) -> &Upstream {
         self.upstream
             .get_or_init(|| self.guard.upstream.with_own_http2())

@@ -1,4 +1,4 @@
-//! Tokens in mounted files.
+//! Loads API tokens from mounted files.
 
 use std::{
     path::PathBuf,
@@ -13,37 +13,38 @@ use trilby_proxy_core::token::Tokens;
 
 use crate::files;
 
-/// The valid API tokens: every line of every file. Clones share them.
+/// The valid API tokens, one per line in each file. Clones share the same tokens.
 #[derive(Clone, Debug)]
 pub struct TokenFile {
     paths: Vec<PathBuf>,
     tokens: Arc<RwLock<Tokens>>,
 }
 
-/// The API token of daprd itself, if any. Clones share it.
+/// The API token that daprd requires, if any. Clones share the same token.
 #[derive(Clone, Debug, Default)]
-pub struct OwnToken(Arc<RwLock<Option<HeaderValue>>>);
+pub struct DaprdToken(Arc<RwLock<Option<HeaderValue>>>);
 
 // === impl TokenFile ===
 
 impl TokenFile {
-    /// Without tokens until the files are read. A removed token stays valid for `grace`.
+    /// Creates a token set that is empty until the files are read. If a token is removed from the
+    /// files, it stays valid for `grace`.
     pub fn new(paths: Vec<PathBuf>, grace: Duration) -> Self {
         let tokens = Arc::new(RwLock::new(Tokens::new(grace)));
         Self { paths, tokens }
     }
 
-    /// Reads the files once. Without them all requests are refused until they exist.
+    /// Reads the files once. If that fails, requests are rejected until the files can be read.
     pub async fn read(&self) {
         match files::read(&self.paths).await {
             Ok(contents) => self.update(&contents),
             Err(error) => {
-                tracing::warn!(%error, paths = ?self.paths, "no API tokens: requests are refused");
+                tracing::warn!(%error, paths = ?self.paths, "failed to read API token files; rejecting requests");
             }
         }
     }
 
-    /// Follows the files until it is stopping.
+    /// Reloads the files when they change, until `stopping` is canceled.
     pub async fn follow(self, stopping: CancellationToken) {
         files::follow(self.paths.clone(), stopping, |contents| {
             self.update(contents);
@@ -60,20 +61,21 @@ impl TokenFile {
         tokens.replace(&texts.join("\n"), Instant::now());
         if tokens.is_empty() {
             tracing::warn!(
-                "the API token files are empty: only replaced tokens are accepted, for a while"
+                "the API token files are empty; only removed tokens are accepted, until their \
+                 grace period expires"
             );
         }
     }
 
-    pub(super) fn accepts(&self, shown: &[u8], now: Instant) -> bool {
-        self.tokens.read().accepts(shown, now)
+    pub(super) fn accepts(&self, presented: &[u8], now: Instant) -> bool {
+        self.tokens.read().accepts(presented, now)
     }
 }
 
-// === impl OwnToken ===
+// === impl DaprdToken ===
 
-impl OwnToken {
-    /// Sets the token; `None` if it is empty or not valid in a header.
+impl DaprdToken {
+    /// Sets the token. Clears it if `token` is empty or is not a valid header value.
     pub fn set(&self, token: &str) {
         let header = HeaderValue::from_str(token.trim()).ok();
         let header = header
@@ -85,15 +87,15 @@ impl OwnToken {
         *self.0.write() = header;
     }
 
-    /// Reads a file once.
+    /// Reads the token from a file once.
     pub async fn read(&self, path: PathBuf) {
         match files::read(&[path]).await {
             Ok(contents) => self.update(&contents),
-            Err(error) => tracing::warn!(%error, "daprd's own token could not be read"),
+            Err(error) => tracing::warn!(%error, "failed to read daprd's API token file"),
         }
     }
 
-    /// Follows a file until it is stopping.
+    /// Reloads the token when the file changes, until `stopping` is canceled.
     pub async fn follow(self, path: PathBuf, stopping: CancellationToken) {
         files::follow(vec![path], stopping, |contents| self.update(contents)).await;
     }

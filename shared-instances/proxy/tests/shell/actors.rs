@@ -10,9 +10,9 @@ use tokio::{net::TcpStream, sync::Semaphore, time::timeout};
 use trilby_proxy_core::endpoint::{Endpoint, State};
 
 use crate::{
-    backend::{Backend, nobody, reply},
+    backend::{Backend, reply, unused_address},
     client::{Caller, Http},
-    setup::{bare, before, until},
+    setup::{bare, forwarder_for, until},
 };
 
 async fn pods() -> Vec<Backend> {
@@ -28,11 +28,11 @@ fn addresses(pods: &[Backend]) -> Vec<std::net::SocketAddr> {
 }
 
 #[tokio::test]
-async fn an_actor_is_in_one_pod_whichever_instance_calls_it() {
+async fn all_instances_route_actor_to_same_pod() {
     let pods = pods().await;
     let instances = [
-        before(&addresses(&pods)).await,
-        before(&addresses(&pods)).await,
+        forwarder_for(&addresses(&pods)).await,
+        forwarder_for(&addresses(&pods)).await,
     ];
     let callers = instances
         .each_ref()
@@ -58,7 +58,8 @@ async fn an_actor_is_in_one_pod_whichever_instance_calls_it() {
     assert!(seen.values().all(|counts| counts[..] == [6]), "{seen:?}");
 }
 
-/// A pod that answers as many calls as it is let.
+/// Starts a pod that delays its responses to actor calls. Each response needs one permit from the
+/// semaphore `gate`.
 async fn gated(gate: &Arc<Semaphore>) -> Backend {
     let gate = gate.clone();
     Backend::start(move |request: Request<Incoming>| {
@@ -76,17 +77,17 @@ async fn gated(gate: &Arc<Semaphore>) -> Backend {
 const CALL: &str = "/actors/Counter/1/method/add";
 
 #[tokio::test]
-async fn hands_an_actor_over_after_its_call_and_its_end() {
+async fn moves_actor_after_calls_complete_and_it_is_deactivated() {
     let gate = Arc::new(Semaphore::new(0));
     let (old, new) = (gated(&gate).await, Backend::echo().await);
-    let proxy = before(&[old.address]).await;
+    let proxy = forwarder_for(&[old.address]).await;
     let caller = Caller::new(proxy.address, Http::One);
     let call = |headers: &'static [(&str, &str)]| {
         let caller = caller.clone();
         tokio::spawn(async move { caller.call("PUT", CALL, headers, "").await })
     };
     let running = call(&[("dapr-api-token", "of the app")]);
-    until("the call", async || old.asked().len() == 1).await;
+    until("the call arrives", async || old.requests().len() == 1).await;
     let unready = Endpoint {
         state: State::Unready,
         ..Endpoint::bare(old.address)
@@ -95,34 +96,41 @@ async fn hands_an_actor_over_after_its_call_and_its_end() {
         .forwarder
         .set_endpoints(vec![unready, Endpoint::bare(new.address)]);
 
-    // The next turn waits; a call of the same turn does not.
+    // A new turn waits, but a reentrant call of the current turn does not.
     let next = call(&[("dapr-api-token", "of the app")]);
-    until("waiting", async || proxy.forwarder.pending() == 1).await;
+    until("the new turn is held", async || {
+        proxy.forwarder.pending() == 1
+    })
+    .await;
     let chained = call(&[("dapr-reentrancy-id", "1")]);
-    until("the same turn", async || old.asked().len() == 2).await;
-    assert!(new.asked().is_empty());
+    until("the reentrant call arrives", async || {
+        old.requests().len() == 2
+    })
+    .await;
+    assert!(new.requests().is_empty());
 
     gate.add_permits(2);
     assert_eq!(running.await.unwrap().status, 200);
     assert_eq!(chained.await.unwrap().status, 200);
     assert_eq!(next.await.unwrap().status, 207);
     assert_eq!(old.paths()[2..], ["DELETE /actors/Counter/1"]);
-    assert_eq!(old.asked()[2].headers["dapr-api-token"], "of the app");
+    assert_eq!(old.requests()[2].headers["dapr-api-token"], "of the app");
     assert_eq!(new.paths(), [format!("PUT {CALL}")]);
 }
 
-/// Its turn waits for it, and nobody else can go on with that.
+/// Checks that a reentrant call fails if the actor's pod was removed and refuses connections. The
+/// actor's turn is waiting for that call, and no other pod can continue the turn.
 #[tokio::test]
-async fn a_call_within_a_turn_fails_when_the_pod_takes_none_any_more() {
+async fn reentrant_call_fails_when_removed_pod_refuses_connections() {
     let gate = Arc::new(Semaphore::new(0));
     let (old, new) = (gated(&gate).await, Backend::echo().await);
-    let proxy = before(&[old.address]).await;
+    let proxy = forwarder_for(&[old.address]).await;
     let caller = Caller::new(proxy.address, Http::One);
     let turn = caller.clone();
     let turn = tokio::spawn(async move { turn.call("PUT", CALL, &[], "").await });
-    until("the call", async || old.asked().len() == 1).await;
+    until("the call arrives", async || old.requests().len() == 1).await;
     old.stop_listening();
-    until("a closed port", async || {
+    until("the port is closed", async || {
         TcpStream::connect(old.address).await.is_err()
     })
     .await;
@@ -130,34 +138,38 @@ async fn a_call_within_a_turn_fails_when_the_pod_takes_none_any_more() {
 
     let within = [("dapr-reentrancy-id", "1")];
     let call = caller.call("PUT", CALL, &within, "");
-    let answer = timeout(Duration::from_secs(10), call).await;
-    assert_eq!(answer.expect("an answer").status, 503);
+    let response = timeout(Duration::from_secs(10), call).await;
+    assert_eq!(response.expect("the call should not time out").status, 503);
     gate.add_permits(1);
     assert_eq!(turn.await.unwrap().status, 200);
 }
 
 #[tokio::test]
-async fn an_actor_whose_pod_is_gone_starts_elsewhere_at_once() {
+async fn actor_of_removed_pod_moves_immediately() {
     let pods = pods().await;
-    let proxy = before(&addresses(&pods)).await;
+    let proxy = forwarder_for(&addresses(&pods)).await;
     let caller = Caller::new(proxy.address, Http::One);
     caller.call("PUT", CALL, &[], "").await;
     let (with, without): (Vec<_>, Vec<_>) =
-        pods.into_iter().partition(|pod| !pod.asked().is_empty());
+        pods.into_iter().partition(|pod| !pod.requests().is_empty());
     proxy.forwarder.set_endpoints(bare(&addresses(&without)));
     for _ in 0..3 {
         assert_eq!(caller.call("PUT", CALL, &[], "").await.status, 207);
     }
-    assert_eq!(with[0].asked().len(), 1, "it is told nothing");
-    let mut counts: Vec<_> = without.iter().map(|pod| pod.asked().len()).collect();
+    assert_eq!(
+        with[0].requests().len(),
+        1,
+        "the removed pod receives no deactivation"
+    );
+    let mut counts: Vec<_> = without.iter().map(|pod| pod.requests().len()).collect();
     counts.sort_unstable();
     assert_eq!(counts, [0, 3]);
 }
 
 #[tokio::test]
-async fn daprd_ends_an_actor_where_it_is() {
+async fn deactivation_goes_to_hosting_pod() {
     let pods = pods().await;
-    let proxy = before(&[pods[0].address]).await;
+    let proxy = forwarder_for(&[pods[0].address]).await;
     let caller = Caller::new(proxy.address, Http::One);
     caller.call("PUT", CALL, &[], "").await;
     let unready = Endpoint {
@@ -172,15 +184,15 @@ async fn daprd_ends_an_actor_where_it_is() {
         pods[0].paths(),
         [format!("PUT {CALL}"), "DELETE /actors/Counter/1".into()]
     );
-    assert!(pods[1].asked().is_empty());
+    assert!(pods[1].requests().is_empty());
 }
 
 #[tokio::test]
-async fn an_end_that_finds_nobody_is_not_tried_for_ever() {
+async fn deactivation_falls_back_to_owner_when_old_pod_is_down() {
     let other = Backend::echo().await;
-    let dead = nobody().await;
-    let proxy = before(&[dead]).await;
-    // The actor is remembered at an address that nobody listens at any more.
+    let dead = unused_address().await;
+    let proxy = forwarder_for(&[dead]).await;
+    // The actor is tracked at an address that then stops listening.
     let caller = Caller::new(proxy.address, Http::One);
     let listening = Backend::at(dead, crate::backend::echo).await;
     caller.call("PUT", CALL, &[], "").await;
@@ -192,14 +204,14 @@ async fn an_end_that_finds_nobody_is_not_tried_for_ever() {
     proxy
         .forwarder
         .set_endpoints(vec![unready, Endpoint::bare(other.address)]);
-    let answer = caller.call("DELETE", "/actors/Counter/1", &[], "").await;
-    assert_eq!(answer.status, 207);
+    let response = caller.call("DELETE", "/actors/Counter/1", &[], "").await;
+    assert_eq!(response.status, 207);
     assert_eq!(other.paths(), ["DELETE /actors/Counter/1"]);
 }
 
 type Memory = Arc<Mutex<BTreeMap<String, u32>>>;
 
-/// A pod with counters in its memory.
+/// Starts a pod that keeps a counter per actor in `memory`.
 async fn counting(memory: &Memory) -> Backend {
     let memory = memory.clone();
     Backend::start(move |request: Request<Incoming>| {
@@ -217,19 +229,19 @@ async fn counting(memory: &Memory) -> Backend {
 }
 
 #[tokio::test]
-async fn an_actors_memory_is_never_in_two_pods_while_pods_come_and_go() {
+async fn actor_state_is_in_one_pod_while_readiness_changes() {
     let memories: [Memory; 4] = Default::default();
     let mut pods = Vec::new();
     for memory in &memories {
         pods.push(counting(memory).await);
     }
-    let instances = [before(&[]).await, before(&[]).await];
+    let instances = [forwarder_for(&[]).await, forwarder_for(&[]).await];
     let callers = instances
         .each_ref()
         .map(|proxy| Caller::new(proxy.address, Http::One));
     for call in 0..4_000_usize {
         if call % 100 == 0 {
-            // Each pod in turn is not ready, one of them at a time.
+            // The pods take turns being unready, one at a time.
             let unready = call / 100 % 5;
             let endpoints = pods.iter().enumerate().map(|(index, pod)| Endpoint {
                 state: if index == unready {

@@ -1,4 +1,4 @@
-//! Servers that stand for pods of the app, or for daprd.
+//! Test servers that stand in for the app's pods or for daprd.
 
 use std::{
     convert::Infallible,
@@ -21,22 +21,22 @@ use tokio_util::sync::CancellationToken;
 pub(crate) type Reply = Response<BoxBody<Bytes, hyper::Error>>;
 type Handler = Arc<dyn Fn(Request<Incoming>) -> BoxFuture<'static, Reply> + Send + Sync>;
 
-/// What a backend was asked.
+/// A request that a backend received.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Asked {
+pub(crate) struct ReceivedRequest {
     pub(crate) method: String,
     pub(crate) path: String,
     pub(crate) headers: HeaderMap,
 }
 
-/// One server with both versions of HTTP.
+/// A test server for HTTP/1.1 and HTTP/2.
 #[derive(Clone)]
 pub(crate) struct Backend {
     pub(crate) address: SocketAddr,
-    asked: Arc<Mutex<Vec<Asked>>>,
+    requests: Arc<Mutex<Vec<ReceivedRequest>>>,
     stopped: CancellationToken,
-    /// Its child.
-    deaf: CancellationToken,
+    /// Cancellation token that closes only the listener. It is a child token of `stopped`.
+    listener_closed: CancellationToken,
 }
 
 impl Backend {
@@ -57,8 +57,8 @@ impl Backend {
         let stopped = CancellationToken::new();
         let backend = Self {
             address: listener.local_addr().unwrap(),
-            asked: Arc::default(),
-            deaf: stopped.child_token(),
+            requests: Arc::default(),
+            listener_closed: stopped.child_token(),
             stopped,
         };
         let handler: Handler = Arc::new(move |request| handler(request).boxed());
@@ -66,12 +66,12 @@ impl Backend {
         backend
     }
 
-    /// A server that answers every request with its own body.
+    /// Starts a server that echoes the body of each request.
     pub(crate) async fn echo() -> Self {
         Self::start(echo).await
     }
 
-    /// A server that answers with `text`; on `/slow` only when it is told to `go`.
+    /// Starts a server that responds with `text`. Requests for `/slow` wait until `go` is notified.
     pub(crate) async fn slow(go: &Arc<Notify>, text: &'static str) -> Self {
         let go = go.clone();
         Self::start(move |request: Request<Incoming>| {
@@ -86,22 +86,26 @@ impl Backend {
         .await
     }
 
-    /// Listens no more, and goes on with its connections.
+    /// Closes the listener, but keeps serving existing connections.
     pub(crate) fn stop_listening(&self) {
-        self.deaf.cancel();
+        self.listener_closed.cancel();
     }
 
-    /// Listens no more, and ends its connections.
+    /// Closes the listener and all connections.
     pub(crate) fn stop(&self) {
         self.stopped.cancel();
     }
 
     async fn serve(self, listener: TcpListener, handler: Handler) {
-        while let Some(accepted) = self.deaf.run_until_cancelled(listener.accept()).await {
+        while let Some(accepted) = self
+            .listener_closed
+            .run_until_cancelled(listener.accept())
+            .await
+        {
             let (stream, _) = accepted.unwrap();
             let (backend, handler) = (self.clone(), handler.clone());
             let service = service_fn(move |request: Request<Incoming>| {
-                backend.asked.lock().unwrap().push(Asked {
+                backend.requests.lock().unwrap().push(ReceivedRequest {
                     method: request.method().to_string(),
                     path: request.uri().path().into(),
                     headers: request.headers().clone(),
@@ -118,22 +122,23 @@ impl Backend {
         }
     }
 
-    pub(crate) fn asked(&self) -> Vec<Asked> {
-        self.asked.lock().unwrap().clone()
+    pub(crate) fn requests(&self) -> Vec<ReceivedRequest> {
+        self.requests.lock().unwrap().clone()
     }
 
-    /// Methods and paths, in order.
+    /// Returns the method and path of each received request, in order.
     pub(crate) fn paths(&self) -> Vec<String> {
-        let asked = self.asked();
-        asked
+        let requests = self.requests();
+        requests
             .iter()
-            .map(|asked| format!("{} {}", asked.method, asked.path))
+            .map(|request| format!("{} {}", request.method, request.path))
             .collect()
     }
 }
 
-/// An address that nobody listens at: other tests that run meanwhile take ports of 127.0.0.1.
-pub(crate) async fn nobody() -> SocketAddr {
+/// Returns an address on which nothing listens. The IP is 127.0.0.9, because a concurrent test
+/// could bind the same port on 127.0.0.1.
+pub(crate) async fn unused_address() -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.9:0").await.unwrap();
     listener.local_addr().unwrap()
 }
@@ -145,7 +150,8 @@ pub(crate) fn reply(status: u16, text: impl Into<Bytes>) -> Reply {
     Response::builder().status(status).body(body).unwrap()
 }
 
-/// The request's body, its `traceparent` and trailers, and a status nobody makes up.
+/// Echoes the request's body, `traceparent` and `x-` headers, and adds a trailer. The response has
+/// status 207, because the proxy never generates that status itself.
 pub(crate) async fn echo(request: Request<Incoming>) -> Reply {
     let (head, body) = request.into_parts();
     let mut response = Response::builder().status(207);
@@ -155,7 +161,7 @@ pub(crate) async fn echo(request: Request<Incoming>) -> Reply {
         }
     }
     if head.version < http::Version::HTTP_2 {
-        // Only chunks can be followed by trailers.
+        // HTTP/1.1 supports trailers only with chunked encoding.
         response = response
             .header("trailer", "x-checksum")
             .header("transfer-encoding", "chunked");

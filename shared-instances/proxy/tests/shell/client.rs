@@ -1,4 +1,4 @@
-//! Clients of both versions of HTTP.
+//! Test clients for HTTP/1.1 and HTTP/2.
 
 use std::net::SocketAddr;
 
@@ -11,7 +11,7 @@ use hyper_util::{
     rt::TokioExecutor,
 };
 
-/// A version of HTTP.
+/// An HTTP version.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Http {
     One,
@@ -24,9 +24,9 @@ pub(crate) struct Caller {
     client: Client<HttpConnector, Full<Bytes>>,
 }
 
-/// An answer that was read to its end.
+/// A response whose body and trailers have been read completely.
 #[derive(Debug)]
-pub(crate) struct Answer {
+pub(crate) struct FullResponse {
     pub(crate) status: StatusCode,
     pub(crate) headers: HeaderMap,
     pub(crate) body: Bytes,
@@ -38,7 +38,7 @@ impl Caller {
         Self::from(to, http, None)
     }
 
-    /// A caller at another address of this machine, as another pod would be.
+    /// Creates a client that connects from another local address, to simulate a different pod.
     pub(crate) fn from(to: SocketAddr, http: Http, from: Option<[u8; 4]>) -> Self {
         let mut connector = HttpConnector::new();
         connector.set_local_address(from.map(Into::into));
@@ -70,10 +70,10 @@ impl Caller {
         path: &str,
         headers: &[(&str, &str)],
         body: impl Into<Bytes>,
-    ) -> Answer {
+    ) -> FullResponse {
         let (head, body) = self.send(method, path, headers, body).await.into_parts();
         let body = body.collect().await.unwrap();
-        Answer {
+        FullResponse {
             status: head.status,
             headers: head.headers,
             trailers: body.trailers().cloned().unwrap_or_default(),
@@ -81,7 +81,7 @@ impl Caller {
         }
     }
 
-    pub(crate) async fn get(&self, path: &str) -> Answer {
+    pub(crate) async fn get(&self, path: &str) -> FullResponse {
         self.call("GET", path, &[], "").await
     }
 }

@@ -16,12 +16,12 @@ use trilby_proxy::server::ConnectionLifetime;
 use crate::{
     backend::{Backend, reply},
     client::{Caller, Http},
-    setup::{before, guarding, no_end, open_guard, until},
+    setup::{forwarder_for, guarding, no_max_age, open_guard, until},
 };
 
 type Sender = http2::SendRequest<Full<Bytes>>;
 
-/// One HTTP/2 connection, and the task that ends with it.
+/// Opens an HTTP/2 connection. The returned task finishes when the connection closes.
 async fn connect(to: std::net::SocketAddr) -> (Sender, JoinHandle<hyper::Result<()>>) {
     let stream = TokioIo::new(TcpStream::connect(to).await.unwrap());
     let handshake = http2::handshake(TokioExecutor::new(), stream).await;
@@ -37,12 +37,12 @@ fn request(path: &str) -> Request<Full<Bytes>> {
 fn aged(max_age: Duration) -> ConnectionLifetime {
     ConnectionLifetime {
         max_age,
-        ..no_end()
+        ..no_max_age()
     }
 }
 
 #[tokio::test]
-async fn an_old_http2_connection_ends_after_its_calls() {
+async fn expired_http2_connection_closes_after_its_calls_complete() {
     let go = Arc::new(Notify::new());
     let daprd = Backend::slow(&go, "late").await;
     let age = Duration::from_millis(100);
@@ -50,12 +50,12 @@ async fn an_old_http2_connection_ends_after_its_calls() {
     let (mut sender, connection) = connect(address).await;
     let call = sender.send_request(request("/slow"));
     let call = tokio::spawn(call);
-    until("the call", async || daprd.asked().len() == 1).await;
+    until("the call arrives", async || daprd.requests().len() == 1).await;
     let another = async || sender.clone().send_request(request("/another")).await;
-    until("the farewell", async || another().await.is_err()).await;
-    // What runs is not cut off.
+    until("the server sends GOAWAY", async || another().await.is_err()).await;
+    // The call in flight is not aborted.
     go.notify_one();
-    let answer = call
+    let response = call
         .await
         .unwrap()
         .unwrap()
@@ -63,12 +63,12 @@ async fn an_old_http2_connection_ends_after_its_calls() {
         .collect()
         .await
         .unwrap();
-    assert_eq!(answer.to_bytes(), "late");
-    until("the end", async || connection.is_finished()).await;
+    assert_eq!(response.to_bytes(), "late");
+    until("the connection closes", async || connection.is_finished()).await;
 }
 
 #[tokio::test]
-async fn an_old_http1_connection_is_closed_with_an_answer() {
+async fn expired_http1_connection_closes_with_next_response() {
     let daprd = Backend::echo().await;
     let address = guarding(
         open_guard(),
@@ -82,13 +82,13 @@ async fn an_old_http1_connection_is_closed_with_an_answer() {
     assert_eq!(caller.get("/").await.headers["connection"], "close");
     assert!(
         caller.get("/").await.headers.get("connection").is_none(),
-        "a new connection"
+        "the next request uses a new connection"
     );
 }
 
 #[tokio::test(start_paused = true)]
-async fn headers_that_do_not_come_are_not_waited_for() {
-    let address = guarding(open_guard(), Backend::echo().await.address, no_end()).await;
+async fn closes_connection_with_incomplete_headers() {
+    let address = guarding(open_guard(), Backend::echo().await.address, no_max_age()).await;
     let mut slow = TcpStream::connect(address).await.unwrap();
     slow.write_all(b"GET / HTTP/1.1\r\nhost:").await.unwrap();
     let mut byte = [0; 1];
@@ -97,24 +97,24 @@ async fn headers_that_do_not_come_are_not_waited_for() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_http2_client_that_never_calls_is_told_to_leave() {
-    let address = guarding(open_guard(), Backend::echo().await.address, no_end()).await;
+async fn closes_http2_connection_without_requests() {
+    let address = guarding(open_guard(), Backend::echo().await.address, no_max_age()).await;
     let (_sender, connection) = connect(address).await;
     let end = tokio::time::timeout(Duration::from_hours(1), connection);
     end.await.unwrap().unwrap().unwrap();
 }
 
 #[tokio::test]
-async fn a_drain_sends_clients_elsewhere_and_still_serves() {
-    let (daprd, ends) = (Backend::echo().await, no_end());
-    let address = guarding(open_guard(), daprd.address, ends.clone()).await;
+async fn drain_closes_existing_connections_and_serves_new_ones() {
+    let (daprd, lifetime) = (Backend::echo().await, no_max_age());
+    let address = guarding(open_guard(), daprd.address, lifetime.clone()).await;
     let (mut sender, connection) = connect(address).await;
     sender.send_request(request("/")).await.unwrap();
     let caller = Caller::new(address, Http::One);
     caller.get("/").await;
-    ends.draining.cancel();
+    lifetime.draining.cancel();
     connection.await.unwrap().unwrap();
-    until("the end of the old connection", async || {
+    until("the old connection is closed", async || {
         caller.get("/").await.headers.get("connection").is_some()
     })
     .await;
@@ -126,7 +126,7 @@ async fn a_drain_sends_clients_elsewhere_and_still_serves() {
 }
 
 #[tokio::test]
-async fn a_stop_lets_calls_end() {
+async fn shutdown_lets_calls_in_flight_complete() {
     let go = Arc::new(Notify::new());
     let waits = go.clone();
     let backend = Backend::start(move |_| {
@@ -137,12 +137,12 @@ async fn a_stop_lets_calls_end() {
         }
     })
     .await;
-    let proxy = before(&[backend.address]).await;
+    let proxy = forwarder_for(&[backend.address]).await;
     let caller = Caller::new(proxy.address, Http::One);
     let call = tokio::spawn(async move { caller.get("/").await });
-    until("the call", async || backend.asked().len() == 1).await;
+    until("the call arrives", async || backend.requests().len() == 1).await;
     proxy.stopping.cancel();
-    until("the end of the port", async || {
+    until("the listener is closed", async || {
         TcpStream::connect(proxy.address).await.is_err()
     })
     .await;

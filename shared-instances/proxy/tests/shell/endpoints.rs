@@ -10,8 +10,8 @@ use trilby_proxy::endpoints;
 use trilby_proxy_core::pool::Counts;
 
 use crate::{
-    backend::{Backend, Reply, nobody, reply},
-    setup::{before, until},
+    backend::{Backend, Reply, reply, unused_address},
+    setup::{forwarder_for, until},
 };
 
 const SLICES: &str = "/apis/discovery.k8s.io/v1/namespaces/shop/endpointslices";
@@ -27,7 +27,7 @@ fn slice(pods: &Value, version: u32) -> Value {
     })
 }
 
-/// An API server with one slice at first, and with what `events` says later.
+/// Starts a fake API server that lists the slice `first`, and sends `events` to watchers.
 async fn api_server(first: Value, events: watch::Receiver<Value>) -> Backend {
     Backend::start(move |request: Request<Incoming>| {
         let (first, events) = (first.clone(), events.clone());
@@ -53,13 +53,13 @@ async fn api_server(first: Value, events: watch::Receiver<Value>) -> Backend {
 }
 
 fn watched(events: watch::Receiver<Value>) -> Reply {
-    let told = WatchStream::from_changes(events);
-    let lines = told.map(|event| Ok(Frame::data(format!("{event}\n").into())));
+    let changes = WatchStream::from_changes(events);
+    let lines = changes.map(|event| Ok(Frame::data(format!("{event}\n").into())));
     Response::new(BodyExt::boxed(StreamBody::new(lines)))
 }
 
 #[tokio::test]
-async fn follows_the_slices_of_a_service() {
+async fn watches_endpoint_slices_of_service() {
     trilby_identity::install_crypto_provider();
     let both = json!([
         { "addresses": ["10.0.0.1"], "conditions": { "ready": true } },
@@ -69,7 +69,7 @@ async fn follows_the_slices_of_a_service() {
     let server = api_server(slice(&both, 1), events).await;
     let config = kube::Config::new(format!("http://{}", server.address).parse().unwrap());
     let client = kube::Client::try_from(config).unwrap();
-    let proxy = before(&[]).await;
+    let proxy = forwarder_for(&[]).await;
     let (namespace, service) = ("shop".into(), "orders".into());
     let stopping = CancellationToken::new();
     let following = endpoints::follow_service(
@@ -87,7 +87,10 @@ async fn follows_the_slices_of_a_service() {
             unready,
             terminating,
         };
-        until("the endpoints", async || proxy.forwarder.counts() == counts).await;
+        until("the endpoint counts match", async || {
+            proxy.forwarder.counts() == counts
+        })
+        .await;
     };
     counts(1, 1, 0).await;
     assert!(
@@ -102,7 +105,7 @@ async fn follows_the_slices_of_a_service() {
         { "addresses": ["10.0.0.2"], "conditions": { "ready": true } },
         { "addresses": ["10.0.0.3"] },
     ]);
-    until("the watch", async || server.asked().len() >= 2).await;
+    until("the watch starts", async || server.requests().len() >= 2).await;
     event.send_replace(json!({ "type": "MODIFIED", "object": slice(&changed, 2) }));
     counts(2, 0, 1).await;
     event.send_replace(json!({ "type": "DELETED", "object": slice(&changed, 3) }));
@@ -113,8 +116,8 @@ async fn follows_the_slices_of_a_service() {
 
 #[tokio::test]
 async fn resolves_a_host() {
-    let proxy = before(&[]).await;
-    let host = format!("localhost:{}", nobody().await.port());
+    let proxy = forwarder_for(&[]).await;
+    let host = format!("localhost:{}", unused_address().await.port());
     let pause = std::time::Duration::from_secs(1);
     let stopping = CancellationToken::new();
     let following = endpoints::follow_host(
@@ -124,7 +127,10 @@ async fn resolves_a_host() {
         stopping,
     );
     tokio::spawn(following);
-    until("an address", async || proxy.forwarder.counts().ready > 0).await;
+    until("the host is resolved", async || {
+        proxy.forwarder.counts().ready > 0
+    })
+    .await;
 }
 
 #[rstest::rstest]
@@ -132,6 +138,6 @@ async fn resolves_a_host() {
 #[case::no_port("orders")]
 #[case::port_zero("orders:0")]
 #[case::no_host(":80")]
-fn other_text_is_no_host(#[case] text: &str) {
+fn rejects_invalid_host(#[case] text: &str) {
     assert!(text.parse::<endpoints::Host>().is_err());
 }

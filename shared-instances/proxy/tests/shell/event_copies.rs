@@ -1,4 +1,5 @@
-//! Who delivers an event of which every instance gets a copy: decided by the Lease alone.
+//! Tests events that all instances receive. The Lease alone must determine which instance delivers
+//! such an event.
 
 use std::{
     collections::BTreeMap,
@@ -10,11 +11,11 @@ use proptest::prelude::*;
 use trilby_k8s::lease::{Candidate, Step};
 use trilby_proxy_core::leader::{Decision, Leadership, MAX_SKEW};
 
-/// Others may lead this long after the last renewal.
+/// How long after the last renewal of the Lease another instance may become the leader.
 const DURATION: Duration = Duration::from_secs(10);
 const SECOND: Duration = Duration::from_secs(1);
 
-/// What one instance knows.
+/// One instance's view of the leader election.
 struct Instance {
     name: String,
     candidate: Candidate,
@@ -41,7 +42,8 @@ impl Instance {
     }
 }
 
-/// The transitions make it unlike the one before, as the time of a renewal does.
+/// Returns a Lease that is held by `holder`. Stores `renewed` as the transition count, so that each
+/// renewal looks different. In a real Lease, the timestamp distinguishes the renewals.
 fn lease(holder: &str, renewed: usize) -> LeaseSpec {
     LeaseSpec {
         holder_identity: Some(holder.to_owned()),
@@ -51,42 +53,55 @@ fn lease(holder: &str, renewed: usize) -> LeaseSpec {
 }
 
 #[test]
-fn a_copy_is_dropped_only_when_the_leader_was_there_after_it() {
-    let (mut other, begun) = (Instance::new("other"), Instant::now());
-    assert_eq!(other.decide(begun), Decision::Wait, "nothing is known");
-    other.observe(&lease("one", 1), begun);
-    assert_eq!(other.decide(begun), Decision::Wait, "that one may be gone");
-    other.observe(&lease("one", 2), begun + MAX_SKEW / 2);
+fn drops_copy_only_if_leader_was_alive_after_it_arrived() {
+    let (mut other, started) = (Instance::new("other"), Instant::now());
     assert_eq!(
-        other.decide(begun),
+        other.decide(started),
         Decision::Wait,
-        "its copy may come later"
+        "no leader has been observed"
     );
-    other.observe(&lease("one", 3), begun + MAX_SKEW);
-    assert_eq!(other.decide(begun), Decision::Drop);
-    let (late, end) = (begun + 3 * SECOND, begun + 3 * SECOND + MAX_SKEW);
+    other.observe(&lease("one", 1), started);
+    assert_eq!(
+        other.decide(started),
+        Decision::Wait,
+        "the leader may have died"
+    );
+    other.observe(&lease("one", 2), started + MAX_SKEW / 2);
+    assert_eq!(
+        other.decide(started),
+        Decision::Wait,
+        "the leader's copy may arrive later"
+    );
+    other.observe(&lease("one", 3), started + MAX_SKEW);
+    assert_eq!(other.decide(started), Decision::Drop);
+    let (late, end) = (started + 3 * SECOND, started + 3 * SECOND + MAX_SKEW);
     other.observe(&lease("", 4), end);
     assert_eq!(other.decide(late), Decision::Drop);
     assert_eq!(other.decide(end), Decision::Wait);
     other.observe(&lease("other", 5), end);
-    assert_eq!(other.decide(late), Decision::Drop, "the one before had it");
+    assert_eq!(
+        other.decide(late),
+        Decision::Drop,
+        "the previous leader received the event"
+    );
     assert_eq!(other.decide(end), Decision::Deliver);
 }
 
 #[test]
-fn a_former_leader_delivers_what_comes_late() {
-    let (mut one, begun) = (Instance::new("one"), Instant::now());
-    one.observe(&lease("one", 1), begun);
-    one.observe(&lease("", 2), begun + 3 * SECOND);
-    assert_eq!(one.decide(begun + 3 * SECOND), Decision::Deliver);
-    assert_eq!(one.decide(begun + 3 * SECOND + MAX_SKEW), Decision::Wait);
+fn former_leader_delivers_late_copies() {
+    let (mut one, started) = (Instance::new("one"), Instant::now());
+    one.observe(&lease("one", 1), started);
+    one.observe(&lease("", 2), started + 3 * SECOND);
+    assert_eq!(one.decide(started + 3 * SECOND), Decision::Deliver);
+    assert_eq!(one.decide(started + 3 * SECOND + MAX_SKEW), Decision::Wait);
 }
 
-/// A machine with one instance, which hears of the lease late and gets its copies late.
-struct Machine {
+/// A simulated host with one instance. The instance sees both Lease changes and events after a
+/// delay.
+struct SimulatedHost {
     instance: Instance,
-    hears_after: u64,
-    is_late_by: u64,
+    lease_delay: u64,
+    event_delay: u64,
     ends: Option<(u64, bool)>,
     held: Vec<(u64, Instant)>,
     delivered: Vec<u64>,
@@ -96,50 +111,51 @@ const STEP: u64 = 50;
 const EVENT: u64 = 1_000;
 const LENGTH: u64 = 60_000;
 
-/// How often each event was delivered. Each instance has at most one that is on its way out.
-fn simulate(mut machines: Vec<Machine>) -> BTreeMap<u64, usize> {
-    let begun = Instant::now();
+/// Runs the simulation and returns how often each event was delivered. At most one instance is
+/// terminating.
+fn simulate(mut hosts: Vec<SimulatedHost>) -> BTreeMap<u64, usize> {
+    let started = Instant::now();
     let mut history = vec![(0, lease("", 0))];
     for time in (0..LENGTH).step_by(usize::try_from(STEP).unwrap()) {
-        let instant = begun + Duration::from_millis(time);
-        for machine in &mut machines {
-            if machine
+        let instant = started + Duration::from_millis(time);
+        for host in &mut hosts {
+            if host
                 .ends
-                .is_some_and(|(end, gracious)| end <= time && !gracious)
+                .is_some_and(|(end, graceful)| end <= time && !graceful)
             {
                 continue;
             }
-            let heard = history
+            let observed = history
                 .iter()
                 .rev()
-                .find(|(at, _)| *at == 0 || at + machine.hears_after <= time);
-            let heard = heard.unwrap().1.clone();
-            machine.instance.observe(&heard, instant);
-            let leaves = machine.ends.is_some_and(|(end, _)| end <= time);
-            let holder = match machine.instance.candidate.next(!leaves, instant) {
-                Step::Hold => Some(machine.instance.name.clone()),
+                .find(|(at, _)| *at == 0 || at + host.lease_delay <= time);
+            let observed = observed.unwrap().1.clone();
+            host.instance.observe(&observed, instant);
+            let leaves = host.ends.is_some_and(|(end, _)| end <= time);
+            let holder = match host.instance.candidate.next(!leaves, instant) {
+                Step::Hold => Some(host.instance.name.clone()),
                 Step::Release => Some(String::new()),
                 Step::Wait(_) => None,
             };
             let newest = history.last().unwrap().1.clone();
-            if let Some(holder) = holder.filter(|_| newest == heard) {
+            if let Some(holder) = holder.filter(|_| newest == observed) {
                 let written = lease(&holder, history.len());
-                machine.instance.observe(&written, instant);
-                machine.instance.candidate.renewed(instant);
+                host.instance.observe(&written, instant);
+                host.instance.candidate.renewed(instant);
                 history.push((time, written));
             }
-            // Its daprd takes no events any more soon after it was told to end.
-            let takes = machine.ends.is_none_or(|(end, _)| time < end + 100);
-            if takes && time >= machine.is_late_by && (time - machine.is_late_by) % EVENT == 0 {
-                machine.held.push((time - machine.is_late_by, instant));
+            // daprd stops accepting events shortly after it is asked to terminate.
+            let takes = host.ends.is_none_or(|(end, _)| time < end + 100);
+            if takes && time >= host.event_delay && (time - host.event_delay) % EVENT == 0 {
+                host.held.push((time - host.event_delay, instant));
             }
-            let Machine {
-                instance: knows,
+            let SimulatedHost {
+                instance: current,
                 held,
                 delivered,
                 ..
-            } = machine;
-            held.retain(|(event, arrived)| match knows.decide(*arrived) {
+            } = host;
+            held.retain(|(event, arrived)| match current.decide(*arrived) {
                 Decision::Wait => true,
                 Decision::Drop => false,
                 Decision::Deliver => {
@@ -152,17 +168,17 @@ fn simulate(mut machines: Vec<Machine>) -> BTreeMap<u64, usize> {
     let mut counts: BTreeMap<u64, usize> = (0..LENGTH / EVENT)
         .map(|event| (event * EVENT, 0))
         .collect();
-    for event in machines.iter().flat_map(|machine| &machine.delivered) {
+    for event in hosts.iter().flat_map(|host| &host.delivered) {
         *counts.get_mut(event).unwrap() += 1;
     }
     counts
 }
 
-fn machine(name: &str, late: (u64, u64), ends: Option<(u64, bool)>) -> Machine {
-    Machine {
+fn host(name: &str, late: (u64, u64), ends: Option<(u64, bool)>) -> SimulatedHost {
+    SimulatedHost {
         instance: Instance::new(name),
-        hears_after: late.0 * STEP,
-        is_late_by: late.1 * STEP,
+        lease_delay: late.0 * STEP,
+        event_delay: late.1 * STEP,
         ends,
         held: Vec::new(),
         delivered: Vec::new(),
@@ -171,16 +187,16 @@ fn machine(name: &str, late: (u64, u64), ends: Option<(u64, bool)>) -> Machine {
 
 proptest! {
     #[test]
-    fn every_event_is_delivered_and_once_unless_the_leader_changes(
+    fn delivers_each_event_once_or_twice_during_failover(
         late in proptest::collection::vec((0_u64..4, 0_u64..9), 3),
         end in 5_000_u64..40_000,
-        gracious: bool,
+        graceful: bool,
     ) {
-        let ends = [Some((end / STEP * STEP, gracious)), None, None];
+        let ends = [Some((end / STEP * STEP, graceful)), None, None];
         let names = ["one", "two", "three"];
-        let machines = names.iter().zip(late).zip(ends).map(|((name, late), ends)| machine(name, late, ends));
-        let counts = simulate(machines.collect());
-        // The last ones may wait at the end.
+        let hosts = names.iter().zip(late).zip(ends).map(|((name, late), ends)| host(name, late, ends));
+        let counts = simulate(hosts.collect());
+        // Skip the last events, which may still be waiting when the simulation ends.
         let settled = counts.iter().filter(|(event, _)| **event < LENGTH - 15_000);
         for (event, count) in settled {
             let changes = event.abs_diff(end) < 15_000;
@@ -190,12 +206,12 @@ proptest! {
 }
 
 #[test]
-fn a_leader_that_says_goodbye_leaves_next_to_nothing_to_do_twice() {
-    let one = machine("one", (0, 0), Some((20_000, true)));
+fn graceful_handover_duplicates_at_most_one_event() {
+    let one = host("one", (0, 0), Some((20_000, true)));
     let counts = simulate(vec![
         one,
-        machine("two", (1, 1), None),
-        machine("three", (2, 2), None),
+        host("two", (1, 1), None),
+        host("three", (2, 2), None),
     ]);
     let twice = counts.values().filter(|count| **count > 1).count();
     assert!(twice <= 1, "{counts:?}");

@@ -1,4 +1,4 @@
-//! Events that every instance gets: delivered by one of them.
+//! Tests events that all instances receive. Only one instance may deliver such an event.
 
 use std::{sync::Arc, time::Duration};
 
@@ -18,17 +18,17 @@ use trilby_proxy::{
 
 use crate::{
     backend::{Backend, Reply, reply},
-    client::{Answer, Caller, Http},
-    setup::{Forwarding, Told, bare, forwarding, until},
+    client::{Caller, FullResponse, Http},
+    setup::{ForwarderOptions, Forwarding, bare, forwarding, until},
 };
 
 const LEASES: &str = "/apis/coordination.k8s.io/v1/namespaces/shop/leases";
 
-/// The Lease of an instance, in an API server of its own.
+/// The Lease of a shared instance, served by a fake API server.
 #[derive(Clone)]
 struct Store(watch::Sender<Value>);
 
-/// An instance before an app.
+/// A proxy instance that forwards to an app.
 struct Instance {
     proxy: Forwarding,
     exclusive: Arc<Exclusive>,
@@ -49,17 +49,17 @@ impl Store {
         let serving = store.clone();
         let server = Backend::start(move |request: Request<Incoming>| {
             let store = serving.clone();
-            async move { store.answer(request).await }
+            async move { store.respond(request).await }
         });
         (store, server.await)
     }
 
-    async fn answer(&self, request: Request<Incoming>) -> Reply {
+    async fn respond(&self, request: Request<Incoming>) -> Reply {
         let (head, body) = request.into_parts();
         let query = head.uri.query().unwrap_or_default();
         if query.contains("watch=true") {
-            let told = WatchStream::new(self.0.subscribe());
-            let events = told.map(|lease| json!({"type": "MODIFIED", "object": lease}));
+            let leases = WatchStream::new(self.0.subscribe());
+            let events = leases.map(|lease| json!({"type": "MODIFIED", "object": lease}));
             let lines = events.map(|event| Ok(Frame::data(format!("{event}\n").into())));
             return http::Response::new(BodyExt::boxed(StreamBody::new(lines)));
         }
@@ -112,10 +112,10 @@ impl Instance {
             event: Duration::from_secs(20),
         };
         let exclusive = Exclusive::new(name, String::new(), bounds, Metrics::default());
-        let proxy = forwarding(Told {
+        let proxy = forwarding(ForwarderOptions {
             endpoints: bare(&[app.address]),
             exclusive: Some(exclusive.clone()),
-            ..Told::default()
+            ..ForwarderOptions::default()
         })
         .await;
         let config = kube::Config::new(format!("http://{}", server.address).parse().unwrap());
@@ -134,14 +134,20 @@ impl Instance {
     }
 
     async fn leads(&self) {
-        until("leadership", async || self.exclusive.leads()).await;
+        until("the instance is the leader", async || {
+            self.exclusive.leads()
+        })
+        .await;
     }
 
-    async fn knows(&self) {
-        until("the Lease", async || !self.exclusive.bindings().is_empty()).await;
+    async fn wait_for_lease(&self) {
+        until("the instance has read the Lease", async || {
+            !self.exclusive.bindings().is_empty()
+        })
+        .await;
     }
 
-    async fn event(&self, path: &str, headers: &[(&str, &str)]) -> Answer {
+    async fn event(&self, path: &str, headers: &[(&str, &str)]) -> FullResponse {
         Caller::new(self.proxy.address, Http::One)
             .call("POST", path, headers, "{}")
             .await
@@ -151,7 +157,7 @@ impl Instance {
 const GRPC: [(&str, &str); 2] = [("content-type", "application/grpc"), ("te", "trailers")];
 
 impl Instance {
-    async fn grpc_event(&self, message: &'static [u8]) -> Answer {
+    async fn grpc_event(&self, message: &'static [u8]) -> FullResponse {
         let path = "/dapr.proto.runtime.v1.AppCallback/OnBindingEvent";
         Caller::new(self.proxy.address, Http::Two)
             .call("POST", path, &GRPC, message)
@@ -160,12 +166,12 @@ impl Instance {
 }
 
 #[tokio::test]
-async fn an_event_that_both_get_is_delivered_by_the_leader_and_answered_by_the_other() {
+async fn leader_delivers_event_and_follower_acknowledges_it() {
     let ((_, server), app) = (Store::start().await, Backend::echo().await);
     let one = Instance::start("one", &server, &app).await;
     one.leads().await;
     let other = Instance::start("other", &server, &app).await;
-    other.knows().await;
+    other.wait_for_lease().await;
     let (from_one, from_other) = tokio::join!(
         one.event("/every/second", &[]),
         other.event("/every/second", &[])
@@ -181,7 +187,7 @@ async fn an_event_that_both_get_is_delivered_by_the_leader_and_answered_by_the_o
     assert_eq!(
         &from_one.body[..],
         message,
-        "what was read of it is sent all the same"
+        "the bytes buffered to read the binding name are still forwarded"
     );
     assert_eq!(
         (
@@ -190,16 +196,16 @@ async fn an_event_that_both_get_is_delivered_by_the_leader_and_answered_by_the_o
         ),
         (&[0; 5][..], &b"0"[..])
     );
-    assert_eq!(app.asked().len(), 2);
+    assert_eq!(app.requests().len(), 2);
 }
 
 #[tokio::test]
-async fn everything_else_is_delivered_by_both() {
+async fn follower_delivers_other_requests() {
     let ((_, server), app) = (Store::start().await, Backend::echo().await);
     let one = Instance::start("one", &server, &app).await;
     one.leads().await;
     let other = Instance::start("other", &server, &app).await;
-    other.knows().await;
+    other.wait_for_lease().await;
     for (path, headers) in [
         ("/tick", &[][..]),
         ("/every/second", &[("dapr-caller-app-id", "shop")][..]),
@@ -207,46 +213,46 @@ async fn everything_else_is_delivered_by_both() {
     ] {
         assert_eq!(other.event(path, headers).await.status, 207, "{path}");
     }
-    let answer = other.grpc_event(b"\0\0\0\0\x06\x0a\x04tock").await;
-    assert_eq!(&answer.body[..], b"\0\0\0\0\x06\x0a\x04tock");
-    let asked = app.asked();
-    assert_eq!(asked.len(), 4);
+    let response = other.grpc_event(b"\0\0\0\0\x06\x0a\x04tock").await;
+    assert_eq!(&response.body[..], b"\0\0\0\0\x06\x0a\x04tock");
+    let requests = app.requests();
+    assert_eq!(requests.len(), 4);
     assert!(
-        asked
+        requests
             .iter()
-            .all(|asked| !asked.headers.contains_key("trilby-invoked"))
+            .all(|request| !request.headers.contains_key("trilby-invoked"))
     );
 }
 
 #[tokio::test]
-async fn the_next_leader_delivers_what_the_last_one_did_not() {
+async fn next_leader_delivers_event_that_dead_leader_missed() {
     let ((store, server), app) = (Store::start().await, Backend::echo().await);
     let one = Instance::start("one", &server, &app).await;
     one.leads().await;
     let other = Instance::start("other", &server, &app).await;
-    other.knows().await;
-    // It dies without a word, and gets no copy.
+    other.wait_for_lease().await;
+    // The leader dies without releasing the Lease, and receives no copy of the event.
     one.following.abort();
     assert_eq!(store.0.borrow()["spec"]["holderIdentity"], "one");
-    let answer = other.event("/every/second", &[]).await;
-    assert_eq!(answer.status, 207);
+    let response = other.event("/every/second", &[]).await;
+    assert_eq!(response.status, 207);
     assert!(other.exclusive.leads());
-    assert_eq!(app.asked().len(), 1);
+    assert_eq!(app.requests().len(), 1);
 }
 
 #[tokio::test]
-async fn a_leader_that_drains_hands_over_at_once() {
+async fn draining_leader_hands_over_immediately() {
     let ((_, server), app) = (Store::start().await, Backend::echo().await);
     let one = Instance::start("one", &server, &app).await;
     one.leads().await;
     let other = Instance::start("other", &server, &app).await;
-    other.knows().await;
+    other.wait_for_lease().await;
     one.draining.cancel();
-    let begun = std::time::Instant::now();
+    let started = std::time::Instant::now();
     other.leads().await;
     assert!(
-        begun.elapsed() < Duration::from_secs(3),
-        "nobody waits until the lease runs out"
+        started.elapsed() < Duration::from_secs(3),
+        "the handover does not wait for the Lease to expire"
     );
     assert!(!one.exclusive.leads());
     let paths = server.paths();
@@ -260,11 +266,11 @@ async fn a_leader_that_drains_hands_over_at_once() {
 }
 
 #[tokio::test]
-async fn nothing_is_answered_while_nobody_knows_who_leads() {
+async fn delivers_events_while_lease_is_unreadable() {
     let app = Backend::echo().await;
     let dead = Backend::start(async |_| reply(500, "")).await;
     let one = Instance::start("one", &dead, &app).await;
-    // Which bindings are exclusive is not known either: rather twice than never.
+    // The exclusive bindings are unknown too, and a duplicate event is better than a lost one.
     assert_eq!(one.event("/every/second", &[]).await.status, 207);
 }
 
@@ -290,34 +296,40 @@ impl Store {
 }
 
 #[tokio::test]
-async fn asks_for_new_instances_once_the_whole_app_subscribes_to_something_else() {
+async fn requests_restart_when_all_pods_change_subscriptions() {
     let ((store, server), old) = (Store::start().await, subscribing("orders").await);
     let one = Instance::start("one", &server, &old).await;
-    let ask = async |path: &str| Caller::new(one.proxy.address, Http::One).get(path).await;
-    let learnt = ask("/dapr/subscribe").await;
+    let get = async |path: &str| Caller::new(one.proxy.address, Http::One).get(path).await;
+    let subscriptions = get("/dapr/subscribe").await;
     assert!(
-        String::from_utf8_lossy(&learnt.body).contains("orders"),
-        "daprd gets it all the same"
+        String::from_utf8_lossy(&subscriptions.body).contains("orders"),
+        "daprd still receives the recorded response"
     );
-    assert_eq!(ask("/dapr/config").await.status, 404);
+    assert_eq!(get("/dapr/config").await.status, 404);
 
-    // In the middle of a roll-out, and after one that changed nothing.
+    // No restart is requested during a rollout, or after a rollout that changed nothing.
     let new = subscribing("refunds").await;
     let same = subscribing("orders").await;
     for app in [&[&old, &new][..], &[&same][..]] {
         let addresses: Vec<_> = app.iter().map(|app| app.address).collect();
         one.proxy.forwarder.set_endpoints(bare(&addresses));
-        let asked = async || app.iter().all(|app| app.asked().len() >= 4);
-        until("questions to all", asked).await;
+        let polled = async || app.iter().all(|app| app.requests().len() >= 4);
+        until("all pods are polled", polled).await;
     }
     assert_eq!(store.revision(), None);
 
     one.proxy.forwarder.set_endpoints(bare(&[new.address]));
-    until("the wish", async || store.revision().is_some()).await;
-    let wished = store.revision();
-    // What begins with that revision and learns the same has nothing to wish for.
+    until("a restart is requested", async || {
+        store.revision().is_some()
+    })
+    .await;
+    let requested = store.revision();
+    // Observing the same new configuration again does not request another restart.
     one.proxy.forwarder.set_endpoints(bare(&[old.address]));
     one.proxy.forwarder.set_endpoints(bare(&[new.address]));
-    until("no more questions", async || new.asked().len() >= 4).await;
-    assert_eq!(store.revision(), wished);
+    until("the new pod has been polled", async || {
+        new.requests().len() >= 4
+    })
+    .await;
+    assert_eq!(store.revision(), requested);
 }

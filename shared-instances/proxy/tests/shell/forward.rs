@@ -12,81 +12,82 @@ use tokio::{
 use trilby_proxy_core::endpoint::{Endpoint, State};
 
 use crate::{
-    backend::{Backend, nobody, reply},
+    backend::{Backend, reply, unused_address},
     client::{Caller, Http},
-    setup::{Told, bare, before, forwarding, until},
+    setup::{ForwarderOptions, bare, forwarder_for, forwarding, until},
 };
 
 #[rstest]
 #[case::http1(Http::One)]
 #[case::http2(Http::Two)]
 #[tokio::test]
-async fn passes_everything_on_unchanged(#[case] http: Http) {
+async fn forwards_requests_and_responses_unchanged(#[case] http: Http) {
     let backend = Backend::echo().await;
-    let proxy = before(&[backend.address]).await;
+    let proxy = forwarder_for(&[backend.address]).await;
     let trace = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
     let headers = [("traceparent", trace), ("x-one", "1"), ("te", "trailers")];
     let caller = Caller::new(proxy.address, http);
-    let answer = caller
+    let response = caller
         .call("PATCH", "/a%2Fb?c=d", &headers, "payload")
         .await;
-    assert_eq!(answer.status, 207);
-    assert_eq!(answer.body, "payload");
-    assert_eq!(answer.headers["traceparent"], trace);
-    assert_eq!(answer.headers["x-one"], "1");
-    assert_eq!(answer.trailers["x-checksum"], "42");
+    assert_eq!(response.status, 207);
+    assert_eq!(response.body, "payload");
+    assert_eq!(response.headers["traceparent"], trace);
+    assert_eq!(response.headers["x-one"], "1");
+    assert_eq!(response.trailers["x-checksum"], "42");
     assert_eq!(backend.paths(), ["PATCH /a%2Fb"]);
 }
 
 #[tokio::test]
-async fn keeps_headers_of_one_connection_to_it() {
+async fn strips_hop_by_hop_headers() {
     let backend = Backend::echo().await;
-    let proxy = before(&[backend.address]).await;
+    let proxy = forwarder_for(&[backend.address]).await;
     let headers = [("connection", "x-hop"), ("x-hop", "1"), ("x-end", "1")];
     Caller::new(proxy.address, Http::One)
         .call("POST", "/", &headers, "")
         .await;
-    let seen = &backend.asked()[0].headers;
+    let seen = &backend.requests()[0].headers;
     assert!(seen.get("x-hop").is_none() && seen.get("connection").is_none());
     assert_eq!(seen["x-end"], "1");
 }
 
 #[rstest]
-#[case::of_a_get("GET / HTTP/1.1\r\n")]
-#[case::that_contradict_a_length("POST / HTTP/1.1\r\ncontent-length: 2\r\n")]
+#[case::get_request("GET / HTTP/1.1\r\n")]
+#[case::conflicting_content_length("POST / HTTP/1.1\r\ncontent-length: 2\r\n")]
 #[tokio::test]
-async fn passes_all_chunks_of_a_body_on(#[case] head: &str) {
+async fn forwards_chunked_body(#[case] head: &str) {
     let backend = Backend::echo().await;
-    let proxy = before(&[backend.address]).await;
+    let proxy = forwarder_for(&[backend.address]).await;
     let mut stream = TcpStream::connect(proxy.address).await.unwrap();
     let headers = "host: a\r\nconnection: close\r\ntransfer-encoding: chunked\r\n\r\n";
     let request = format!("{head}{headers}5\r\nhello\r\n0\r\n\r\n");
     stream.write_all(request.as_bytes()).await.unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await.unwrap();
-    assert!(answer.contains("hello"), "{answer}");
+    let mut response = String::new();
+    stream.read_to_string(&mut response).await.unwrap();
+    assert!(response.contains("hello"), "{response}");
 }
 
-/// Who reads the body has to know how to.
+/// Checks that the proxy forwards transfer codings other than `chunked`. The recipient needs these
+/// codings to decode the body.
 #[tokio::test]
-async fn says_how_a_body_is_coded_beside_its_chunks() {
+async fn keeps_transfer_codings_other_than_chunked() {
     let backend = Backend::start(async |request: Request<Incoming>| {
         let coding = request.headers().get_all("transfer-encoding").iter();
-        let codings: Vec<_> = coding.map(|it| it.to_str().unwrap()).collect();
+        let codings: Vec<_> = coding.map(|value| value.to_str().unwrap()).collect();
         let mut response = reply(200, codings.join(", "));
         let codings = HeaderValue::from_static("gzip, chunked");
         response.headers_mut().insert("transfer-encoding", codings);
         response
     })
     .await;
-    let proxy = before(&[backend.address]).await;
+    let proxy = forwarder_for(&[backend.address]).await;
     let mut stream = TcpStream::connect(proxy.address).await.unwrap();
     let request = "POST / HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\
                    transfer-encoding: gzip, chunked\r\n\r\n2\r\nxx\r\n0\r\n\r\n";
     stream.write_all(request.as_bytes()).await.unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await.unwrap();
-    let (head, body) = answer.split_once("\r\n\r\n").unwrap();
+    let mut response = String::new();
+    stream.read_to_string(&mut response).await.unwrap();
+    let (head, body) = response.split_once("\r\n\r\n").unwrap();
     assert!(head.contains("transfer-encoding: gzip, chunked"), "{head}");
     assert!(body.contains("gzip, chunked"), "{body}");
 }
@@ -95,21 +96,27 @@ async fn says_how_a_body_is_coded_beside_its_chunks() {
 #[case::http1(Http::One)]
 #[case::http2(Http::Two)]
 #[tokio::test]
-async fn tries_another_endpoint_when_nothing_was_sent(#[case] http: Http) {
+async fn retries_another_endpoint_when_connection_fails(#[case] http: Http) {
     let backend = Backend::echo().await;
-    let proxy = before(&[nobody().await, backend.address, nobody().await]).await;
+    let proxy = forwarder_for(&[
+        unused_address().await,
+        backend.address,
+        unused_address().await,
+    ])
+    .await;
     let (caller, body) = (Caller::new(proxy.address, http), vec![7; 200_000]);
     for _ in 0..10 {
-        let answer = caller.call("POST", "/event", &[], body.clone()).await;
+        let response = caller.call("POST", "/event", &[], body.clone()).await;
         assert_eq!(
-            (answer.status.as_u16(), answer.body.to_vec()),
+            (response.status.as_u16(), response.body.to_vec()),
             (207, body.clone())
         );
     }
-    assert_eq!(backend.asked().len(), 10);
+    assert_eq!(backend.requests().len(), 10);
 }
 
-/// A server that reads something and hangs up; says how often.
+/// Starts a server that closes each connection after one read. Returns the server's address and a
+/// counter of its connections.
 async fn hangs_up() -> (std::net::SocketAddr, Arc<std::sync::atomic::AtomicUsize>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (address, count) = (listener.local_addr().unwrap(), Arc::default());
@@ -128,12 +135,12 @@ async fn hangs_up() -> (std::net::SocketAddr, Arc<std::sync::atomic::AtomicUsize
 #[case::http1(Http::One)]
 #[case::http2(Http::Two)]
 #[tokio::test]
-async fn repeats_nothing_that_was_sent(#[case] http: Http) {
+async fn does_not_retry_request_that_was_sent(#[case] http: Http) {
     let (broken, count) = hangs_up().await;
-    let proxy = before(&[broken]).await;
+    let proxy = forwarder_for(&[broken]).await;
     let caller = Caller::new(proxy.address, http);
-    let answer = caller.call("POST", "/event", &[], "once").await;
-    assert_eq!(answer.status, 502);
+    let response = caller.call("POST", "/event", &[], "once").await;
+    assert_eq!(response.status, 502);
     assert_eq!(count.load(std::sync::atomic::Ordering::SeqCst), 1);
 }
 
@@ -147,15 +154,15 @@ async fn spreads_over_ten_endpoints(#[case] http: Http) {
         .collect()
         .await;
     let addresses: Vec<_> = backends.iter().map(|backend| backend.address).collect();
-    let (half, proxy) = (&addresses[..5], before(&addresses[..5]).await);
+    let (half, proxy) = (&addresses[..5], forwarder_for(&addresses[..5]).await);
     let caller = Caller::new(proxy.address, http);
     let calls = async |count: usize| {
         let calls = stream::iter(0..count).map(|_| caller.call("POST", "/", &[], "x"));
-        let answers: Vec<_> = calls.buffer_unordered(20).collect().await;
-        assert!(answers.iter().all(|answer| answer.status == 207));
+        let responses: Vec<_> = calls.buffer_unordered(20).collect().await;
+        assert!(responses.iter().all(|response| response.status == 207));
     };
     calls(500).await;
-    // The app is scaled up while the connections stay.
+    // Scale the app up while the connections stay open.
     proxy.forwarder.set_endpoints(bare(&addresses));
     calls(1_000).await;
     for backend in &backends {
@@ -164,51 +171,55 @@ async fn spreads_over_ten_endpoints(#[case] http: Http) {
         } else {
             0
         };
-        let count = backend.asked().len() - more;
+        let count = backend.requests().len() - more;
         assert!(
             (80..=120).contains(&count),
-            "{count} of 1000 calls, not a tenth"
+            "an endpoint received {count} of 1000 calls, expected about 100"
         );
     }
 }
 
-/// The backend takes 200 on a connection, as others take 100.
+/// Checks that 250 concurrent HTTP/2 calls all reach the app, although one connection cannot carry
+/// that many. The test server allows 200 streams per connection, and other servers allow 100.
 #[tokio::test]
 async fn calls_over_http2_do_not_wait_for_each_other() {
     let backend = Backend::start(async |_| std::future::pending().await).await;
-    let proxy = before(&[backend.address]).await;
+    let proxy = forwarder_for(&[backend.address]).await;
     let caller = Caller::new(proxy.address, Http::Two);
     let calls = tokio::spawn(async move {
         let calls = (0..250).map(|_| caller.get("/"));
         futures::future::join_all(calls).await
     });
-    until("all calls at once", async || backend.asked().len() == 250).await;
+    until("all calls are in flight", async || {
+        backend.requests().len() == 250
+    })
+    .await;
     calls.abort();
 }
 
 #[tokio::test]
-async fn the_same_node_comes_first() {
+async fn prefers_endpoint_on_same_node() {
     let (near, far) = (Backend::echo().await, Backend::echo().await);
     let on = |backend: &Backend, node: &str| Endpoint {
         node: Some(node.into()),
         ..Endpoint::bare(backend.address)
     };
     let endpoints = vec![on(&near, "here"), on(&far, "there")];
-    let proxy = forwarding(Told {
+    let proxy = forwarding(ForwarderOptions {
         endpoints,
         node: "here",
-        ..Told::default()
+        ..ForwarderOptions::default()
     })
     .await;
     let caller = Caller::new(proxy.address, Http::One);
     for _ in 0..20 {
         caller.get("/").await;
     }
-    assert_eq!((near.asked().len(), far.asked().len()), (20, 0));
+    assert_eq!((near.requests().len(), far.requests().len()), (20, 0));
 }
 
 #[tokio::test]
-async fn an_endpoint_that_terminates_ends_its_calls_and_gets_no_more() {
+async fn terminating_endpoint_completes_its_calls_and_gets_no_new_ones() {
     let go = Arc::new(Notify::new());
     let waits = go.clone();
     let old = Backend::start(move |_| {
@@ -220,48 +231,51 @@ async fn an_endpoint_that_terminates_ends_its_calls_and_gets_no_more() {
     })
     .await;
     let new = Backend::start(async |_| reply(200, "new")).await;
-    let proxy = before(&[old.address]).await;
+    let proxy = forwarder_for(&[old.address]).await;
     let caller = Caller::new(proxy.address, Http::Two);
     let running = tokio::spawn({
         let caller = caller.clone();
         async move { caller.get("/slow").await }
     });
-    until("the call", async || old.asked().len() == 1).await;
-    let ends = Endpoint {
+    until("the call arrives", async || old.requests().len() == 1).await;
+    let terminating = Endpoint {
         state: State::Terminating,
         ..Endpoint::bare(old.address)
     };
     proxy
         .forwarder
-        .set_endpoints(vec![ends, Endpoint::bare(new.address)]);
+        .set_endpoints(vec![terminating, Endpoint::bare(new.address)]);
     for _ in 0..5 {
         assert_eq!(caller.get("/").await.body, "new");
     }
     go.notify_one();
     assert_eq!(running.await.unwrap().body, "old");
-    assert_eq!(old.asked().len(), 1);
+    assert_eq!(old.requests().len(), 1);
 }
 
 #[tokio::test]
-async fn a_first_dial_is_answered_at_once() {
-    let proxy = before(&[]).await;
+async fn accepts_connections_without_endpoints() {
+    let proxy = forwarder_for(&[]).await;
     let mut stream = tokio::net::TcpStream::connect(proxy.address).await.unwrap();
     stream.shutdown().await.unwrap();
 }
 
 #[tokio::test]
-async fn who_is_busy_is_spared() {
+async fn avoids_busy_endpoint() {
     let stuck = async |request: Request<Incoming>| match request.uri().path() {
         "/stuck" => std::future::pending().await,
         _ => reply(200, "done"),
     };
     let pods = [Backend::start(stuck).await, Backend::start(stuck).await];
-    let proxy = before(&pods.each_ref().map(|pod| pod.address)).await;
+    let proxy = forwarder_for(&pods.each_ref().map(|pod| pod.address)).await;
     let caller = Caller::new(proxy.address, Http::Two);
     let call = caller.clone();
     let call = tokio::spawn(async move { call.get("/stuck").await });
-    let counts = || pods.each_ref().map(|pod| pod.asked().len());
-    until("a first call", async || counts().iter().sum::<usize>() == 1).await;
+    let counts = || pods.each_ref().map(|pod| pod.requests().len());
+    until("the first call arrives", async || {
+        counts().iter().sum::<usize>() == 1
+    })
+    .await;
     for _ in 0..10 {
         assert_eq!(caller.get("/").await.status, 200);
     }

@@ -22,16 +22,16 @@ use trilby_proto::{
     },
 };
 
-use crate::setup::{Told, before, forwarding};
+use crate::setup::{ForwarderOptions, forwarder_for, forwarding};
 
-/// An app that speaks gRPC.
+/// A test app that uses gRPC.
 struct App;
 
-type Answer<T> = Result<Response<T>, Status>;
+type RpcResult<T> = Result<Response<T>, Status>;
 
 #[tonic::async_trait]
 impl AppCallback for App {
-    async fn on_invoke(&self, request: Request<InvokeRequest>) -> Answer<InvokeResponse> {
+    async fn on_invoke(&self, request: Request<InvokeRequest>) -> RpcResult<InvokeResponse> {
         let trace = request.metadata().get("traceparent").cloned();
         let InvokeRequest { method, data, .. } = request.into_inner();
         if method == "fail" {
@@ -54,26 +54,27 @@ impl AppCallback for App {
     async fn list_topic_subscriptions(
         &self,
         _request: Request<()>,
-    ) -> Answer<ListTopicSubscriptionsResponse> {
+    ) -> RpcResult<ListTopicSubscriptionsResponse> {
         Ok(Response::new(ListTopicSubscriptionsResponse::default()))
     }
 
     async fn on_topic_event(
         &self,
         _request: Request<TopicEventRequest>,
-    ) -> Answer<TopicEventResponse> {
+    ) -> RpcResult<TopicEventResponse> {
         Ok(Response::new(TopicEventResponse::default()))
     }
 
     async fn list_input_bindings(
         &self,
         _request: Request<()>,
-    ) -> Answer<ListInputBindingsResponse> {
+    ) -> RpcResult<ListInputBindingsResponse> {
         Ok(Response::new(ListInputBindingsResponse::default()))
     }
 }
 
-/// Any service with a stream both ways will do: this one answers each message.
+/// Responds to each message. The placement API is used here only as an example of a bidirectional
+/// stream.
 #[tonic::async_trait]
 impl Placement for App {
     type ReportDaprStatusStream =
@@ -82,7 +83,7 @@ impl Placement for App {
     async fn report_dapr_status(
         &self,
         request: Request<Streaming<Host>>,
-    ) -> Answer<Self::ReportDaprStatusStream> {
+    ) -> RpcResult<Self::ReportDaprStatusStream> {
         let orders = request.into_inner().map(|host| {
             let host = host?;
             if host.name == "end" {
@@ -120,16 +121,16 @@ fn invoke(method: &str) -> InvokeRequest {
 }
 
 #[tokio::test]
-async fn passes_calls_and_their_verdicts() {
-    let proxy = before(&[app().await]).await;
+async fn forwards_calls_metadata_and_status() {
+    let proxy = forwarder_for(&[app().await]).await;
     let mut client = AppCallbackClient::new(channel(proxy.address).await);
     let mut request = Request::new(invoke("orders"));
     request
         .metadata_mut()
         .insert("traceparent", "00-1-2-01".parse().unwrap());
-    let answer = client.on_invoke(request).await.unwrap();
-    assert_eq!(answer.metadata().get("traceparent").unwrap(), "00-1-2-01");
-    assert_eq!(answer.into_inner().content_type, "orders");
+    let response = client.on_invoke(request).await.unwrap();
+    assert_eq!(response.metadata().get("traceparent").unwrap(), "00-1-2-01");
+    assert_eq!(response.into_inner().content_type, "orders");
 
     let status = client.on_invoke(invoke("fail")).await.unwrap_err();
     assert_eq!(
@@ -140,8 +141,8 @@ async fn passes_calls_and_their_verdicts() {
 }
 
 #[tokio::test]
-async fn passes_streams_both_ways_message_by_message() {
-    let proxy = before(&[app().await]).await;
+async fn forwards_bidirectional_streams_message_by_message() {
+    let proxy = forwarder_for(&[app().await]).await;
     let mut client = PlacementClient::new(channel(proxy.address).await);
     let (hosts, sent) = mpsc::channel(1);
     let host = |name: &str| Host {
@@ -149,16 +150,19 @@ async fn passes_streams_both_ways_message_by_message() {
         ..Host::default()
     };
     hosts.send(host("first")).await.unwrap();
-    let answers = client.report_dapr_status(ReceiverStream::new(sent)).await;
-    let mut answers = answers.unwrap().into_inner();
-    assert_eq!(answers.message().await.unwrap().unwrap().operation, "first");
+    let responses = client.report_dapr_status(ReceiverStream::new(sent)).await;
+    let mut responses = responses.unwrap().into_inner();
+    assert_eq!(
+        responses.message().await.unwrap().unwrap().operation,
+        "first"
+    );
     for index in 0..100 {
         hosts.send(host(&index.to_string())).await.unwrap();
-        let order = answers.message().await.unwrap().unwrap();
+        let order = responses.message().await.unwrap().unwrap();
         assert_eq!(order.operation, index.to_string());
     }
     hosts.send(host("end")).await.unwrap();
-    let status = answers.message().await.unwrap_err();
+    let status = responses.message().await.unwrap_err();
     assert_eq!(
         (status.code(), status.message()),
         (Code::Aborted, "as asked")
@@ -166,23 +170,23 @@ async fn passes_streams_both_ways_message_by_message() {
 }
 
 #[tokio::test]
-async fn a_stream_that_the_client_ends_is_ended() {
-    let proxy = before(&[app().await]).await;
+async fn stream_closes_when_client_closes_it() {
+    let proxy = forwarder_for(&[app().await]).await;
     let mut client = PlacementClient::new(channel(proxy.address).await);
     let hosts = stream::iter(["a", "b"].map(|name| Host {
         name: name.into(),
         ..Host::default()
     }));
-    let answers = client.report_dapr_status(hosts).await.unwrap().into_inner();
-    assert_eq!(answers.count().await, 2);
+    let responses = client.report_dapr_status(hosts).await.unwrap().into_inner();
+    assert_eq!(responses.count().await, 2);
 }
 
 #[tokio::test]
-async fn without_endpoints_a_call_is_unavailable_in_the_end() {
+async fn returns_unavailable_after_hold_timeout() {
     let hold = std::time::Duration::from_millis(50);
-    let proxy = forwarding(Told {
+    let proxy = forwarding(ForwarderOptions {
         hold,
-        ..Told::default()
+        ..ForwarderOptions::default()
     })
     .await;
     let mut client = AppCallbackClient::new(channel(proxy.address).await);

@@ -2,34 +2,35 @@ use std::time::Duration;
 
 use rstest::rstest;
 use tokio_util::sync::CancellationToken;
-use trilby_proxy::guard::{self, OwnToken, TokenFile};
+use trilby_proxy::guard::{self, DaprdToken, TokenFile};
 
 use crate::{
-    backend::{Backend, nobody},
+    backend::{Backend, unused_address},
     client::{Caller, Http},
-    setup::{before, guarding, no_end, open_guard, until},
+    setup::{forwarder_for, guarding, no_max_age, open_guard, until},
 };
 
 const GRPC: (&str, &str) = ("content-type", "application/grpc");
 const PUBLISH: &str = "/dapr.proto.runtime.v1.Dapr/PublishEvent";
 
-/// A guard that wants the tokens of a file, before a daprd that wants `own`.
-async fn tokens(text: &str, own: &str) -> (Backend, Caller, tempfile::NamedTempFile) {
+/// Starts a proxy in front of daprd's API. The proxy requires one of the tokens in `text`, and
+/// sends `daprd_token` to daprd.
+async fn tokens(text: &str, daprd_token: &str) -> (Backend, Caller, tempfile::NamedTempFile) {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(file.path(), text).unwrap();
     let tokens = TokenFile::new(vec![file.path().into()], Duration::from_mins(1));
     tokio::spawn(tokens.clone().follow(CancellationToken::new()));
     let settings = guard::Settings {
         tokens: Some(tokens),
-        own: OwnToken::default(),
+        daprd_token: DaprdToken::default(),
         ..open_guard()
     };
-    settings.own.set(own);
+    settings.daprd_token.set(daprd_token);
     let daprd = Backend::echo().await;
-    let address = guarding(settings, daprd.address, no_end()).await;
+    let address = guarding(settings, daprd.address, no_max_age()).await;
     let caller = Caller::new(address, Http::Two);
     let first = text.lines().next().unwrap_or_default().to_owned();
-    until("reading the tokens", async || {
+    until("the tokens are loaded", async || {
         caller
             .call("GET", "/probe", &[("dapr-api-token", &first)], "")
             .await
@@ -41,9 +42,9 @@ async fn tokens(text: &str, own: &str) -> (Backend, Caller, tempfile::NamedTempF
 }
 
 #[tokio::test]
-async fn nobody_passes_without_a_token() {
+async fn rejects_requests_without_valid_token() {
     let (daprd, caller, _file) = tokens("right", "").await;
-    let before = daprd.asked().len();
+    let before = daprd.requests().len();
     for headers in [
         &[][..],
         &[("dapr-api-token", "wrong")],
@@ -57,17 +58,17 @@ async fn nobody_passes_without_a_token() {
             401
         );
         let headers = [headers, &[GRPC]].concat();
-        let answer = caller.call("POST", PUBLISH, &headers, "").await;
+        let response = caller.call("POST", PUBLISH, &headers, "").await;
         assert_eq!(
-            (answer.status.as_u16(), &answer.headers["grpc-status"]),
+            (response.status.as_u16(), &response.headers["grpc-status"]),
             (200, &"16".parse().unwrap())
         );
     }
-    assert_eq!(daprd.asked().len(), before, "daprd saw nothing of it");
+    assert_eq!(daprd.requests().len(), before, "no request reached daprd");
 }
 
 #[tokio::test]
-async fn health_needs_no_token() {
+async fn health_checks_need_no_token() {
     let (_daprd, caller, _file) = tokens("right", "").await;
     assert_eq!(caller.get("/v1.0/healthz").await.status, 207);
     assert_eq!(caller.get("/v1.0/healthz/outbound").await.status, 207);
@@ -75,39 +76,43 @@ async fn health_needs_no_token() {
 }
 
 #[rstest]
-#[case::its_own("of daprd", Some("of daprd"))]
-#[case::none("", None)]
+#[case::with_token("of daprd", Some("of daprd"))]
+#[case::without_token("", None)]
 #[tokio::test]
-async fn daprd_sees_its_own_token_or_none(#[case] own: &str, #[case] seen: Option<&str>) {
-    let (daprd, caller, _file) = tokens("right", own).await;
+async fn replaces_client_token_with_daprd_token(
+    #[case] daprd_token: &str,
+    #[case] seen: Option<&str>,
+) {
+    let (daprd, caller, _file) = tokens("right", daprd_token).await;
     caller
         .call("POST", PUBLISH, &[GRPC, ("dapr-api-token", "right")], "")
         .await;
-    let asked = daprd.asked();
-    let token = asked.last().unwrap().headers.get("dapr-api-token");
+    let received = daprd.requests();
+    let token = received.last().unwrap().headers.get("dapr-api-token");
     assert_eq!(token.map(|token| token.to_str().unwrap()), seen);
 }
 
 #[tokio::test]
-async fn a_guard_without_tokens_leaves_them_alone() {
+async fn forwards_client_token_when_authentication_is_disabled() {
     let daprd = Backend::echo().await;
-    let address = guarding(open_guard(), daprd.address, no_end()).await;
+    let address = guarding(open_guard(), daprd.address, no_max_age()).await;
     let caller = Caller::new(address, Http::One);
     caller
         .call("GET", "/v1.0/metadata", &[("dapr-api-token", "x")], "")
         .await;
-    assert_eq!(daprd.asked()[0].headers["dapr-api-token"], "x");
+    assert_eq!(daprd.requests()[0].headers["dapr-api-token"], "x");
 }
 
-/// What a client names in `connection` is not passed on, except for what daprd has to see.
+/// Checks that daprd receives the headers `dapr-api-token` and `trilby-invoked`, even if they are
+/// listed in the `connection` header. The proxy normally removes any header that is listed there.
 #[rstest]
-#[case::of_the_client("", "x")]
-#[case::of_daprd("of daprd", "of daprd")]
+#[case::client_token("", "x")]
+#[case::configured_token("of daprd", "of daprd")]
 #[tokio::test]
-async fn no_connection_option_keeps_a_token_from_daprd(#[case] own: &str, #[case] seen: &str) {
+async fn connection_header_cannot_strip_token(#[case] daprd_token: &str, #[case] seen: &str) {
     let (daprd, settings) = (Backend::echo().await, open_guard());
-    settings.own.set(own);
-    let address = guarding(settings, daprd.address, no_end()).await;
+    settings.daprd_token.set(daprd_token);
+    let address = guarding(settings, daprd.address, no_max_age()).await;
     let headers = [
         ("connection", "dapr-api-token, trilby-invoked"),
         ("dapr-api-token", "x"),
@@ -115,13 +120,13 @@ async fn no_connection_option_keeps_a_token_from_daprd(#[case] own: &str, #[case
     Caller::new(address, Http::One)
         .call("POST", "/v1.0/invoke/orders/method/tick", &headers, "")
         .await;
-    let asked = &daprd.asked()[0].headers;
-    assert_eq!(asked["dapr-api-token"], seen);
-    assert!(asked.contains_key("trilby-invoked"));
+    let received = &daprd.requests()[0].headers;
+    assert_eq!(received["dapr-api-token"], seen);
+    assert!(received.contains_key("trilby-invoked"));
 }
 
 #[tokio::test]
-async fn during_a_rotation_both_tokens_are_good() {
+async fn accepts_both_tokens_during_rotation() {
     let (_daprd, caller, file) = tokens("old", "").await;
     let status = async |token: &str| {
         let headers = [("dapr-api-token", token)];
@@ -131,20 +136,23 @@ async fn during_a_rotation_both_tokens_are_good() {
             .status
     };
     std::fs::write(file.path(), "new").unwrap();
-    until("the new token", async || status("new").await == 207).await;
+    until("the new token is accepted", async || {
+        status("new").await == 207
+    })
+    .await;
     assert_eq!(status("old").await, 207);
     assert_eq!(status("other").await, 401);
 }
 
 #[tokio::test]
-async fn without_its_token_file_nobody_passes() {
+async fn rejects_requests_when_token_file_is_missing() {
     let tokens = TokenFile::new(vec!["/nowhere/token".into()], Duration::ZERO);
     tokio::spawn(tokens.clone().follow(CancellationToken::new()));
     let settings = guard::Settings {
         tokens: Some(tokens),
         ..open_guard()
     };
-    let address = guarding(settings, Backend::echo().await.address, no_end()).await;
+    let address = guarding(settings, Backend::echo().await.address, no_max_age()).await;
     let caller = Caller::new(address, Http::One);
     assert_eq!(
         caller
@@ -156,9 +164,9 @@ async fn without_its_token_file_nobody_passes() {
 }
 
 #[tokio::test]
-async fn shutdown_is_answered_and_harms_nobody() {
+async fn shutdown_succeeds_without_reaching_daprd() {
     let (daprd, caller, _file) = tokens("right", "").await;
-    let before = daprd.asked().len();
+    let before = daprd.requests().len();
     let token = ("dapr-api-token", "right");
     let path = "/dapr.proto.runtime.v1.Dapr/Shutdown";
     assert_eq!(
@@ -168,21 +176,21 @@ async fn shutdown_is_answered_and_harms_nobody() {
             .status,
         204
     );
-    let answer = caller.call("POST", path, &[token, GRPC], vec![0; 5]).await;
+    let response = caller.call("POST", path, &[token, GRPC], vec![0; 5]).await;
     assert_eq!(
-        (&answer.body[..], &answer.trailers["grpc-status"]),
+        (&response.body[..], &response.trailers["grpc-status"]),
         (&[0; 5][..], &"0".parse().unwrap())
     );
     assert_eq!(
         caller.call("POST", "/v1.0/shutdown", &[], "").await.status,
         401
     );
-    assert_eq!(daprd.asked().len(), before);
+    assert_eq!(daprd.requests().len(), before);
 }
 
 #[tokio::test]
-async fn grpc_shutdown_is_a_success_for_a_real_client() {
-    let address = guarding(open_guard(), nobody().await, no_end()).await;
+async fn grpc_shutdown_succeeds_with_tonic_client() {
+    let address = guarding(open_guard(), unused_address().await, no_max_age()).await;
     let mut client = tonic::client::Grpc::new(crate::grpc::channel(address).await);
     client.ready().await.unwrap();
     let codec = tonic_prost::ProstCodec::<(), ()>::default();
@@ -194,42 +202,42 @@ async fn grpc_shutdown_is_a_success_for_a_real_client() {
 }
 
 #[tokio::test]
-async fn a_daprd_that_is_away_is_unavailable() {
-    let address = guarding(open_guard(), nobody().await, no_end()).await;
+async fn returns_unavailable_when_daprd_is_down() {
+    let address = guarding(open_guard(), unused_address().await, no_max_age()).await;
     let caller = Caller::new(address, Http::Two);
     assert_eq!(caller.get("/v1.0/metadata").await.status, 503);
-    let answer = caller.call("POST", PUBLISH, &[GRPC], "").await;
-    assert_eq!(answer.headers["grpc-status"], "14");
+    let response = caller.call("POST", PUBLISH, &[GRPC], "").await;
+    assert_eq!(response.headers["grpc-status"], "14");
 }
 
 #[rstest]
 #[case::inside("127.0.0.0/8", true)]
 #[case::outside("10.0.0.0/8", false)]
 #[tokio::test]
-async fn only_sources_that_are_let_in_connect(#[case] range: &str, #[case] lets_in: bool) {
+async fn accepts_only_allowed_source_addresses(#[case] range: &str, #[case] allowed: bool) {
     let settings = guard::Settings {
         sources: vec![range.parse().unwrap()],
         ..open_guard()
     };
-    let address = guarding(settings, Backend::echo().await.address, no_end()).await;
-    assert_eq!(is_served(address).await, lets_in);
+    let address = guarding(settings, Backend::echo().await.address, no_max_age()).await;
+    assert_eq!(is_served(address).await, allowed);
 }
 
 #[tokio::test]
-async fn the_apps_pods_can_be_the_only_ones_let_in() {
-    let app = before(&[]).await;
+async fn can_accept_only_app_pods() {
+    let app = forwarder_for(&[]).await;
     let settings = guard::Settings {
         app: Some(app.forwarder.clone()),
         ..open_guard()
     };
-    let address = guarding(settings, Backend::echo().await.address, no_end()).await;
+    let address = guarding(settings, Backend::echo().await.address, no_max_age()).await;
     assert!(!is_served(address).await);
     app.forwarder
         .set_endpoints(crate::setup::bare(&["127.0.0.1:80".parse().unwrap()]));
     assert!(is_served(address).await);
 }
 
-/// Whether a request gets any answer.
+/// Returns true if a request to `address` receives any response.
 async fn is_served(address: std::net::SocketAddr) -> bool {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     let mut stream = tokio::net::TcpStream::connect(address).await.unwrap();
@@ -237,23 +245,24 @@ async fn is_served(address: std::net::SocketAddr) -> bool {
     stream.read(&mut [0; 1]).await.is_ok_and(|read| read == 1)
 }
 
-/// So that daprd's own call of the app is not taken for an event.
+/// Checks that the proxy adds the `trilby-invoked` header only to service invocations. Without this
+/// header, daprd's resulting call to the app could be mistaken for an event.
 #[rstest]
 #[case("/v1.0/invoke/orders/method/tick", &[], true)]
 #[case("/tick", &[("dapr-app-id", "orders")], true)]
 #[case("/dapr.proto.runtime.v1.Dapr/InvokeService", &[GRPC], true)]
 #[case("/v1.0/publish/broker/orders", &[], false)]
 #[tokio::test]
-async fn calls_of_apps_are_marked(
+async fn marks_service_invocations(
     #[case] path: &str,
     #[case] headers: &[(&str, &str)],
     #[case] expected: bool,
 ) {
     let daprd = Backend::echo().await;
-    let address = guarding(open_guard(), daprd.address, no_end()).await;
+    let address = guarding(open_guard(), daprd.address, no_max_age()).await;
     Caller::new(address, Http::Two)
         .call("POST", path, headers, "")
         .await;
-    let asked = daprd.asked().pop().unwrap();
-    assert_eq!(asked.headers.contains_key("trilby-invoked"), expected);
+    let request = daprd.requests().pop().unwrap();
+    assert_eq!(request.headers.contains_key("trilby-invoked"), expected);
 }

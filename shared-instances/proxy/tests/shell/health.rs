@@ -14,7 +14,7 @@ use trilby_proxy::forwarder::{Checks, Protocol};
 use crate::{
     backend::{Backend, Reply, echo, reply},
     client::{Caller, Http},
-    setup::{Forwarding, Told, bare, forwarding, until},
+    setup::{ForwarderOptions, Forwarding, bare, forwarding, until},
 };
 
 fn checks(protocol: Protocol) -> Checks {
@@ -27,30 +27,33 @@ fn checks(protocol: Protocol) -> Checks {
     }
 }
 
-/// A pod whose health check answers as it is told.
-async fn pod(well: &Arc<AtomicBool>) -> Backend {
-    let well = well.clone();
-    Backend::start(move |request: Request<Incoming>| answer(well.clone(), request)).await
+/// Starts a pod whose health check succeeds while `healthy` is true.
+async fn pod(healthy: &Arc<AtomicBool>) -> Backend {
+    let healthy = healthy.clone();
+    Backend::start(move |request: Request<Incoming>| respond(healthy.clone(), request)).await
 }
 
-async fn answer(well: Arc<AtomicBool>, request: Request<Incoming>) -> Reply {
-    let well = well.load(Ordering::SeqCst);
+async fn respond(healthy: Arc<AtomicBool>, request: Request<Incoming>) -> Reply {
+    let healthy = healthy.load(Ordering::SeqCst);
     match request.uri().path() {
-        "/healthz" => reply(if well { 204 } else { 500 }, ""),
+        "/healthz" => reply(if healthy { 204 } else { 500 }, ""),
         "/dapr.proto.runtime.v1.AppCallbackHealthCheck/HealthCheck" => {
-            let mut answer = reply(200, "");
-            let status = if well { "0" } else { "14" };
-            answer
+            let mut response = reply(200, "");
+            let status = if healthy { "0" } else { "14" };
+            response
                 .headers_mut()
                 .insert("grpc-status", status.parse().unwrap());
-            answer
+            response
         }
         _ => echo(request).await,
     }
 }
 
 async fn ready(proxy: &Forwarding, count: usize) {
-    until("health", async || proxy.forwarder.counts().ready == count).await;
+    until("the ready count matches", async || {
+        proxy.forwarder.counts().ready == count
+    })
+    .await;
 }
 
 #[rstest]
@@ -59,16 +62,16 @@ async fn ready(proxy: &Forwarding, count: usize) {
 #[case::grpc(Protocol::Grpc)]
 #[tokio::test]
 async fn only_healthy_endpoints_are_chosen(#[case] protocol: Protocol) {
-    let (well, ill) = (
+    let (healthy, recovering) = (
         Arc::new(AtomicBool::new(true)),
         Arc::new(AtomicBool::new(false)),
     );
-    let (good, bad) = (pod(&well).await, pod(&ill).await);
-    let told = Told {
+    let (good, bad) = (pod(&healthy).await, pod(&recovering).await);
+    let options = ForwarderOptions {
         checks: Some(checks(protocol)),
-        ..Told::default()
+        ..ForwarderOptions::default()
     };
-    let proxy = forwarding(told).await;
+    let proxy = forwarding(options).await;
     proxy
         .forwarder
         .set_endpoints(bare(&[good.address, bad.address]));
@@ -77,31 +80,31 @@ async fn only_healthy_endpoints_are_chosen(#[case] protocol: Protocol) {
         assert_eq!(caller.get("/orders").await.status, 207);
     }
     assert!(!bad.paths().contains(&"GET /orders".into()));
-    ill.store(true, Ordering::SeqCst);
+    recovering.store(true, Ordering::SeqCst);
     ready(&proxy, 2).await;
-    well.store(false, Ordering::SeqCst);
+    healthy.store(false, Ordering::SeqCst);
     ready(&proxy, 1).await;
 }
 
 #[tokio::test]
-async fn daprd_sees_one_app() {
-    let well = Arc::new(AtomicBool::new(true));
-    let told = Told {
+async fn reports_combined_health_to_daprd() {
+    let healthy = Arc::new(AtomicBool::new(true));
+    let options = ForwarderOptions {
         checks: Some(checks(Protocol::Http)),
-        ..Told::default()
+        ..ForwarderOptions::default()
     };
-    let proxy = forwarding(told).await;
+    let proxy = forwarding(options).await;
     let caller = Caller::new(proxy.address, Http::One);
     assert_eq!(
         caller.get("/healthz").await.status,
         204,
-        "an app at zero is asleep"
+        "an app that is scaled to zero is healthy"
     );
-    let backend = pod(&well).await;
+    let backend = pod(&healthy).await;
     proxy.forwarder.set_endpoints(bare(&[backend.address]));
     ready(&proxy, 1).await;
     assert_eq!(caller.get("/healthz").await.status, 204);
-    well.store(false, Ordering::SeqCst);
+    healthy.store(false, Ordering::SeqCst);
     ready(&proxy, 0).await;
     assert_eq!(caller.get("/healthz").await.status, 503);
 }

@@ -1,9 +1,9 @@
 use std::time::Duration;
 
 use crate::{
-    backend::{Backend, echo, nobody},
-    client::{Answer, Caller, Http},
-    setup::{Forwarding, Told, bare, before, forwarding, until},
+    backend::{Backend, echo, unused_address},
+    client::{Caller, FullResponse, Http},
+    setup::{ForwarderOptions, Forwarding, bare, forwarder_for, forwarding, until},
 };
 
 const SHORT: Duration = Duration::from_millis(100);
@@ -12,51 +12,54 @@ fn spawn(
     proxy: &Forwarding,
     method: &'static str,
     path: &'static str,
-) -> tokio::task::JoinHandle<Answer> {
+) -> tokio::task::JoinHandle<FullResponse> {
     let caller = Caller::new(proxy.address, Http::One);
     tokio::spawn(async move { caller.call(method, path, &[], "held").await })
 }
 
 async fn pending(proxy: &Forwarding, count: usize) {
-    until("holding", async || proxy.forwarder.pending() == count).await;
+    until("the number of held calls matches", async || {
+        proxy.forwarder.pending() == count
+    })
+    .await;
 }
 
 #[tokio::test]
-async fn held_calls_are_delivered_once_when_the_app_wakes() {
-    let proxy = before(&[]).await;
+async fn delivers_held_calls_once_when_app_scales_up() {
+    let proxy = forwarder_for(&[]).await;
     let calls: Vec<_> = (0..5).map(|_| spawn(&proxy, "POST", "/event")).collect();
     pending(&proxy, 5).await;
     let backend = Backend::echo().await;
     proxy.forwarder.set_endpoints(bare(&[backend.address]));
     for call in calls {
-        let answer = call.await.unwrap();
+        let response = call.await.unwrap();
         assert_eq!(
-            (answer.status.as_u16(), &answer.body[..]),
+            (response.status.as_u16(), &response.body[..]),
             (207, &b"held"[..])
         );
     }
-    assert_eq!(backend.asked().len(), 5);
+    assert_eq!(backend.requests().len(), 5);
     assert_eq!(proxy.forwarder.pending(), 0);
 }
 
 #[tokio::test]
-async fn gives_up_with_an_error_that_can_be_repeated() {
-    let proxy = forwarding(Told {
+async fn returns_retryable_error_after_hold_timeout() {
+    let proxy = forwarding(ForwarderOptions {
         hold: SHORT,
-        ..Told::default()
+        ..ForwarderOptions::default()
     })
     .await;
-    let answer = spawn(&proxy, "POST", "/event").await.unwrap();
-    assert_eq!(answer.status, 503);
-    assert_eq!(answer.headers["retry-after"], "1");
+    let response = spawn(&proxy, "POST", "/event").await.unwrap();
+    assert_eq!(response.status, 503);
+    assert_eq!(response.headers["retry-after"], "1");
     assert_eq!(proxy.forwarder.pending(), 0);
 }
 
 #[tokio::test]
-async fn holds_no_more_than_it_may() {
-    let proxy = forwarding(Told {
+async fn rejects_calls_beyond_hold_limit() {
+    let proxy = forwarding(ForwarderOptions {
         held: 2,
-        ..Told::default()
+        ..ForwarderOptions::default()
     })
     .await;
     let _held = [spawn(&proxy, "POST", "/a"), spawn(&proxy, "POST", "/b")];
@@ -65,11 +68,11 @@ async fn holds_no_more_than_it_may() {
 }
 
 #[tokio::test]
-async fn what_is_asked_once_waits_longer() {
-    let proxy = forwarding(Told {
+async fn holds_one_time_calls_longer() {
+    let proxy = forwarding(ForwarderOptions {
         hold: SHORT,
         held: 0,
-        ..Told::default()
+        ..ForwarderOptions::default()
     })
     .await;
     let once = [
@@ -88,8 +91,8 @@ async fn what_is_asked_once_waits_longer() {
 }
 
 #[tokio::test]
-async fn a_caller_that_went_away_is_no_longer_held() {
-    let proxy = before(&[]).await;
+async fn releases_held_call_when_client_disconnects() {
+    let proxy = forwarder_for(&[]).await;
     let call = spawn(&proxy, "POST", "/event");
     pending(&proxy, 1).await;
     call.abort();
@@ -98,11 +101,11 @@ async fn a_caller_that_went_away_is_no_longer_held() {
 
 #[tokio::test]
 async fn waits_for_an_endpoint_that_does_not_listen_yet() {
-    let address = nobody().await;
-    let proxy = before(&[address]).await;
+    let address = unused_address().await;
+    let proxy = forwarder_for(&[address]).await;
     let call = spawn(&proxy, "POST", "/event");
     pending(&proxy, 1).await;
     let backend = Backend::at(address, echo).await;
     assert_eq!(call.await.unwrap().status, 207);
-    assert_eq!(backend.asked().len(), 1);
+    assert_eq!(backend.requests().len(), 1);
 }

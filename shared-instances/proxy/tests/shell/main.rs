@@ -1,9 +1,9 @@
-//! The proxy's shell over loopback, between real clients and real servers.
+//! Integration tests that run the proxy between real clients and servers on the loopback interface.
 
-#![expect(clippy::unwrap_used, reason = "a test may fail loudly")]
+#![expect(clippy::unwrap_used, reason = "tests may panic")]
 #![expect(
     clippy::disallowed_methods,
-    reason = "spawned tasks end with the test's runtime"
+    reason = "spawned tasks stop with the test's runtime"
 )]
 
 mod actors;

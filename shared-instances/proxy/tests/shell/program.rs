@@ -7,12 +7,12 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
 use crate::{
-    backend::{Backend, nobody},
+    backend::{Backend, unused_address},
     client::{Caller, Http},
     setup::until,
 };
 
-/// The proxy's program, ended with this value.
+/// A running proxy process, which is killed when this value is dropped.
 struct Program(Child);
 
 impl Drop for Program {
@@ -22,9 +22,9 @@ impl Drop for Program {
     }
 }
 
-/// An address of the machine's own whose port was free a moment ago.
+/// Returns a loopback address whose port was recently free.
 async fn port() -> SocketAddr {
-    SocketAddr::from(([127, 0, 0, 1], nobody().await.port()))
+    SocketAddr::from(([127, 0, 0, 1], unused_address().await.port()))
 }
 
 fn program() -> Command {
@@ -52,33 +52,37 @@ async fn runs_drains_and_stops() {
         .unwrap();
     let mut running = Program(child);
     let connects = async |to| tokio::net::TcpStream::connect(to).await.is_ok();
-    until("the ports", async || {
+    until("the ports are open", async || {
         connects(guard).await && connects(health).await
     })
     .await;
     let health = Caller::new(health, Http::One);
-    until("readiness", async || {
+    until("the proxy is ready", async || {
         health.get("/healthz").await.status == 200
     })
     .await;
 
-    // Through the guard, then through the forwarder, to the app.
+    // The request passes through the guard and then the forwarder to the app.
     let caller = Caller::new(guard, Http::Two);
     assert_eq!(caller.get("/orders").await.status, 207);
     let scale: Value = serde_json::from_slice(&health.get("/scale").await.body).unwrap();
     assert_eq!(scale, json!({ "pending": 0, "ready": 1 }));
 
     let process = running.0.id();
-    let asked = program()
+    let drain_status = program()
         .arg(format!("--drain={process}"))
         .status()
         .unwrap();
-    assert!(asked.success());
-    until("unreadiness", async || {
+    assert!(drain_status.success());
+    until("the proxy is not ready", async || {
         health.get("/healthz").await.status == 503
     })
     .await;
-    assert_eq!(caller.get("/orders").await.status, 207, "it still serves");
+    assert_eq!(
+        caller.get("/orders").await.status,
+        207,
+        "the proxy still serves while draining"
+    );
 
     let pid = Pid::from_raw(i32::try_from(process).unwrap()).unwrap();
     kill_process(pid, Signal::TERM).unwrap();
@@ -87,7 +91,7 @@ async fn runs_drains_and_stops() {
 }
 
 #[test]
-fn tells_what_it_does_not_understand() {
+fn rejects_invalid_flags() {
     for wrong in [
         "--app-address=http://orders",
         "--allow-from=pods",
@@ -99,7 +103,7 @@ fn tells_what_it_does_not_understand() {
 }
 
 #[test]
-fn nobody_can_be_asked_to_drain_who_is_not_there() {
+fn drain_fails_for_invalid_process_id() {
     let status = program().arg("--drain=0").stderr(Stdio::null()).status();
     assert_eq!(status.unwrap().code(), Some(1));
 }

@@ -1,4 +1,5 @@
-//! A forwarder or a guard on a free port.
+//! Helpers that start one side of the proxy on a free port: the forwarder (calls to the app) or the
+//! guard (calls to daprd).
 
 use std::{
     net::SocketAddr,
@@ -12,17 +13,18 @@ use trilby_net::Listener;
 use trilby_proxy::{
     exclusive::Exclusive,
     forwarder::{Checks, Forwarder, Settings},
-    guard::{self, Guard, OwnToken},
+    guard::{self, DaprdToken, Guard},
     metrics::Metrics,
     server::ConnectionLifetime,
 };
 use trilby_proxy_core::{endpoint::Endpoint, hold_queue::Bounds, limits, pool::Locality};
 
-/// Longer than anything takes that works.
+/// Timeout for operations that are expected to succeed.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(20);
 
-/// What a test says; the rest is as in production or shorter.
-pub(crate) struct Told {
+/// Forwarder settings that tests can override. The other settings match production, or use shorter
+/// timeouts.
+pub(crate) struct ForwarderOptions {
     pub(crate) endpoints: Vec<Endpoint>,
     pub(crate) node: &'static str,
     pub(crate) hold: Duration,
@@ -31,7 +33,7 @@ pub(crate) struct Told {
     pub(crate) exclusive: Option<Arc<Exclusive>>,
 }
 
-impl Default for Told {
+impl Default for ForwarderOptions {
     fn default() -> Self {
         Self {
             endpoints: Vec::new(),
@@ -44,7 +46,7 @@ impl Default for Told {
     }
 }
 
-/// A forwarder that serves.
+/// A running forwarder.
 pub(crate) struct Forwarding {
     pub(crate) forwarder: Arc<Forwarder>,
     pub(crate) address: SocketAddr,
@@ -55,38 +57,38 @@ pub(crate) fn bare(addresses: &[SocketAddr]) -> Vec<Endpoint> {
     addresses.iter().copied().map(Endpoint::bare).collect()
 }
 
-/// A forwarder before these endpoints.
-pub(crate) async fn before(addresses: &[SocketAddr]) -> Forwarding {
+/// Starts a forwarder for these endpoints.
+pub(crate) async fn forwarder_for(addresses: &[SocketAddr]) -> Forwarding {
     let endpoints = bare(addresses);
-    forwarding(Told {
+    forwarding(ForwarderOptions {
         endpoints,
-        ..Told::default()
+        ..ForwarderOptions::default()
     })
     .await
 }
 
-pub(crate) async fn forwarding(told: Told) -> Forwarding {
+pub(crate) async fn forwarding(options: ForwarderOptions) -> Forwarding {
     let settings = Settings {
         locality: Locality {
-            node: (!told.node.is_empty()).then(|| told.node.into()),
+            node: (!options.node.is_empty()).then(|| options.node.into()),
             zone: None,
             spill: 8,
         },
         hold: Bounds {
-            calls: told.held,
-            call: told.hold,
+            calls: options.held,
+            call: options.hold,
             once: DEADLINE,
         },
         connect: Duration::from_secs(1),
-        checks: told.checks,
-        exclusive: told.exclusive,
+        checks: options.checks,
+        exclusive: options.exclusive,
     };
     let forwarder = Forwarder::new(settings, Metrics::default());
-    forwarder.set_endpoints(told.endpoints);
+    forwarder.set_endpoints(options.endpoints);
     let (listener, stopping) = (port(100), CancellationToken::new());
     let address = listener.address().unwrap();
-    let ends = ConnectionLifetime::until_stopped(stopping.clone(), DEADLINE);
-    tokio::spawn(forwarder.clone().serve(listener, ends));
+    let lifetime = ConnectionLifetime::until_stopped(stopping.clone(), DEADLINE);
+    tokio::spawn(forwarder.clone().serve(listener, lifetime));
     tokio::spawn(forwarder.clone().check(stopping.clone()));
     tokio::spawn(forwarder.clone().watch_config(stopping.clone()));
     Forwarding {
@@ -96,7 +98,8 @@ pub(crate) async fn forwarding(told: Told) -> Forwarding {
     }
 }
 
-/// What a guard is told: nothing is checked, and nobody uses more than this.
+/// Returns [`guard::Settings`] without access checks. The limits are so high that tests never reach
+/// them.
 pub(crate) fn open_guard() -> guard::Settings {
     guard::Settings {
         bounds: limits::Bounds {
@@ -106,57 +109,60 @@ pub(crate) fn open_guard() -> guard::Settings {
         sources: Vec::new(),
         app: None,
         tokens: None,
-        own: OwnToken::default(),
+        daprd_token: DaprdToken::default(),
     }
 }
 
-/// Connections that live for ever.
-pub(crate) fn no_end() -> ConnectionLifetime {
+/// Returns connection settings without a maximum age.
+pub(crate) fn no_max_age() -> ConnectionLifetime {
     ConnectionLifetime::until_stopped(CancellationToken::new(), DEADLINE)
 }
 
-/// A guard before daprd, which is at `to`.
+/// Starts the proxy's listener for API calls, which forwards to daprd at `to`.
 pub(crate) async fn guarding(
     settings: guard::Settings,
     to: SocketAddr,
-    ends: ConnectionLifetime,
+    lifetime: ConnectionLifetime,
 ) -> SocketAddr {
-    guarding_with(settings, to, ends, None).await
+    guarding_with(settings, to, lifetime, None).await
 }
 
 pub(crate) async fn guarding_with(
     settings: guard::Settings,
     to: SocketAddr,
-    ends: ConnectionLifetime,
+    lifetime: ConnectionLifetime,
     tls: Option<TlsAcceptor>,
 ) -> SocketAddr {
-    guarding_at(port(1_000), settings, to, ends, tls)
+    guarding_at(port(1_000), settings, to, lifetime, tls)
 }
 
-/// The same on this port.
+/// Serves the proxy's API side (calls to daprd) on the given listener.
 pub(crate) fn guarding_at(
     listener: Listener,
     settings: guard::Settings,
     to: SocketAddr,
-    ends: ConnectionLifetime,
+    lifetime: ConnectionLifetime,
     tls: Option<TlsAcceptor>,
 ) -> SocketAddr {
     let guard = Guard::new(settings, Duration::from_secs(1), Metrics::default());
     let address = listener.address().unwrap();
-    tokio::spawn(guard.serve(listener, tls, to, ends));
+    tokio::spawn(guard.serve(listener, tls, to, lifetime));
     address
 }
 
-/// A free port on which so many connections may wait for their clients.
-pub(crate) fn port(most_waiting: usize) -> Listener {
-    Listener::bind(&["127.0.0.1:0".parse().unwrap()], most_waiting).unwrap()
+/// Returns a listener on a free port. The listener allows at most `max_idle` idle connections.
+pub(crate) fn port(max_idle: usize) -> Listener {
+    Listener::bind(&["127.0.0.1:0".parse().unwrap()], max_idle).unwrap()
 }
 
-/// Waits until it is so.
-pub(crate) async fn until(what: &str, is_so: impl AsyncFn() -> bool) {
-    let begun = Instant::now();
-    while !is_so().await {
-        assert!(begun.elapsed() < DEADLINE, "{what} did not happen");
+/// Polls `condition` until it is true. Panics after [`DEADLINE`].
+pub(crate) async fn until(what: &str, condition: impl AsyncFn() -> bool) {
+    let started = Instant::now();
+    while !condition().await {
+        assert!(
+            started.elapsed() < DEADLINE,
+            "timed out waiting until {what}"
+        );
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }

@@ -10,10 +10,10 @@ use trilby_identity::FileCertificate;
 
 use crate::{
     backend::Backend,
-    setup::{guarding_with, no_end, open_guard, until},
+    setup::{guarding_with, no_max_age, open_guard, until},
 };
 
-/// Writes a self-signed certificate and gives its roots.
+/// Writes a self-signed certificate and its key. Returns a root store that trusts the certificate.
 fn write(folder: &Path) -> RootCertStore {
     let made = rcgen::generate_simple_self_signed(["orders-dapr".into()]).unwrap();
     std::fs::write(folder.join("tls.crt"), made.cert.pem()).unwrap();
@@ -23,8 +23,8 @@ fn write(folder: &Path) -> RootCertStore {
     roots
 }
 
-/// Whether a client that believes `roots` gets an answer.
-async fn answers(address: std::net::SocketAddr, roots: &RootCertStore) -> bool {
+/// Returns true if a client that trusts `roots` receives a response.
+async fn is_served(address: std::net::SocketAddr, roots: &RootCertStore) -> bool {
     let config = ClientConfig::builder().with_root_certificates(roots.clone());
     let connector = TlsConnector::from(Arc::new(config.with_no_client_auth()));
     let stream = TcpStream::connect(address).await.unwrap();
@@ -34,13 +34,13 @@ async fn answers(address: std::net::SocketAddr, roots: &RootCertStore) -> bool {
     };
     let request = b"GET / HTTP/1.1\r\nhost: a\r\n\r\n";
     stream.write_all(request).await.unwrap();
-    let mut answer = [0; 12];
-    stream.read_exact(&mut answer).await.unwrap();
-    answer == *b"HTTP/1.1 207"
+    let mut response = [0; 12];
+    stream.read_exact(&mut response).await.unwrap();
+    response == *b"HTTP/1.1 207"
 }
 
 #[tokio::test]
-async fn shows_the_certificate_of_its_files_also_after_they_changed() {
+async fn reloads_certificate_when_files_change() {
     trilby_identity::install_crypto_provider();
     let folder = tempfile::tempdir().unwrap();
     let old = write(folder.path());
@@ -49,17 +49,20 @@ async fn shows_the_certificate_of_its_files_also_after_they_changed() {
     let certificate = FileCertificate::read(chain, key).await.unwrap();
     let (settings, daprd) = (open_guard(), Backend::echo().await);
     let tls = certificate.server(&[b"http/1.1"]).unwrap();
-    let address = guarding_with(settings, daprd.address, no_end(), Some(tls.into())).await;
-    assert!(answers(address, &old).await);
+    let address = guarding_with(settings, daprd.address, no_max_age(), Some(tls.into())).await;
+    assert!(is_served(address, &old).await);
 
     tokio::spawn(certificate.follow());
     let new = write(folder.path());
-    until("the new certificate", async || answers(address, &new).await).await;
-    assert!(!answers(address, &old).await);
+    until("the new certificate is served", async || {
+        is_served(address, &new).await
+    })
+    .await;
+    assert!(!is_served(address, &old).await);
 }
 
 #[tokio::test]
-async fn a_certificate_that_is_none_is_refused() {
+async fn rejects_invalid_certificate() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("tls.crt");
     std::fs::write(&path, "nothing").unwrap();

@@ -8,7 +8,7 @@ metadata:
     {{- include "trilby.labels" . | nindent 4 }}
 spec:
   mtls:
-    # The dapr CLI reads this field without asking whether it is there.
+    # Always set this field, because the dapr CLI reads it without checking that it exists.
     enabled: {{ .Values.global.mtls.enabled }}
     workloadCertTTL: {{ .Values.global.mtls.workloadCertTTL | quote }}
     allowedClockSkew: {{ .Values.global.mtls.allowedClockSkew | quote }}

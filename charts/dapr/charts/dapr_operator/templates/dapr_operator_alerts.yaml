@@ -1,5 +1,5 @@
 {{- if .Values.alerts.enabled }}
-{{ include "trilby.rule" (dict "root" . "app" "dapr-operator") }}
+{{ include "trilby.prometheusRuleHeader" (dict "root" . "app" "dapr-operator") }}
 spec:
   groups:
     - name: dapr-operator
@@ -9,6 +9,6 @@ spec:
           for: 10m
           labels: {severity: warning}
           annotations:
-            summary: {{ `"The Service of app {{ $labels.app_id }} is changed again and again"` }}
-            description: Something else writes to it. See the managedFields of the Service.
+            summary: {{ `"The Dapr Service of app {{ $labels.app_id }} is being updated repeatedly"` }}
+            description: Another controller keeps overwriting the operator's changes to the Service. Check the Service's managedFields to identify it.
 {{- end }}

@@ -1,7 +1,7 @@
 {{- $namespaced := .Values.global.rbac.namespaced }}
-{{- /* What concerns the whole cluster is done by the control plane without a revision. */}}
-{{- $beside := not (empty .Values.global.revision) }}
-{{- $watched := .Values.watchNamespace | default (ternary .Release.Namespace "" $namespaced) }}
+{{- /* Only the control plane without a revision runs the cluster-wide controllers. */}}
+{{- $hasRevision := not (empty .Values.global.revision) }}
+{{- $watchNamespace := .Values.watchNamespace | default (ternary .Release.Namespace "" $namespaced) }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -20,8 +20,8 @@ spec:
       {{- include "trilby.podMetadata" (dict "root" . "app" "dapr-operator" "service" "operator" "annotations" .Values.deploymentAnnotations) | nindent 6 }}
     spec:
       serviceAccountName: dapr-operator
-      {{- include "trilby.put" (list "trilby.placing" (dict "root" . "app" "dapr-operator" "spread" .Values.global.ha.enabled) 6) }}
-      {{- with include "trilby.extra" (list .Values.global.initContainers "operator") }}
+      {{- include "trilby.includeIndented" (list "trilby.podScheduling" (dict "root" . "app" "dapr-operator" "spread" .Values.global.ha.enabled) 6) }}
+      {{- with include "trilby.serviceEntries" (list .Values.global.initContainers "operator") }}
       initContainers:
         {{- . | nindent 8 }}
       {{- end }}
@@ -31,7 +31,7 @@ spec:
           command: ["/operator"]
           args:
             - --watch-interval
-            - {{ ternary "0" .Values.watchInterval $beside | quote }}
+            - {{ ternary "0" .Values.watchInterval $hasRevision | quote }}
             - --max-pod-restarts-per-minute
             - {{ .Values.maxPodRestartsPerMinute | quote }}
             {{- include "trilby.logArgs" . | nindent 12 }}
@@ -43,21 +43,21 @@ spec:
             - --port
             - {{ .Values.ports.targetPort | quote }}
             {{- end }}
-            {{- with $watched }}
+            {{- with $watchNamespace }}
             - --watch-namespace
             - {{ . | quote }}
             {{- end }}
-            {{- if or $beside (not .Values.resourceStatus.enabled) }}
+            {{- if or $hasRevision (not .Values.resourceStatus.enabled) }}
             - --disable-resource-status
             {{- end }}
-            {{- if or $namespaced $beside (not .Values.resourceValidation.enabled) }}
+            {{- if or $namespaced $hasRevision (not .Values.resourceValidation.enabled) }}
             - --disable-resource-validation
             {{- end }}
-            {{- /* CRDs are cluster-wide. */}}
-            {{- if or $namespaced $beside (not .Values.crdUpdates.enabled) }}
+            {{- /* CRDs are cluster-scoped, so a namespaced or revisioned operator cannot update them. */}}
+            {{- if or $namespaced $hasRevision (not .Values.crdUpdates.enabled) }}
             - --disable-crd-updates
             {{- end }}
-            {{- if or $beside (not .Values.serviceReconciler.enabled) }}
+            {{- if or $hasRevision (not .Values.serviceReconciler.enabled) }}
             - --disable-service-reconciler
             {{- end }}
             {{- if include "trilby.runsSharedInstances" . }}
@@ -71,21 +71,21 @@ spec:
             - --watchdog-can-patch-pod-labels
             {{- end }}
           env:
-            {{- /* CRDs are cluster-wide: without a right to them the conversion webhook can't be kept. */}}
-            {{- include "trilby.env" (dict "root" . "env" (ternary (dict "ENABLE_WEBHOOKS" "false") (dict) (or $namespaced $beside))) | nindent 12 }}
+            {{- /* Without access to the CRDs, the operator cannot maintain their conversion webhook. */}}
+            {{- include "trilby.env" (dict "root" . "env" (ternary (dict "ENABLE_WEBHOOKS" "false") (dict) (or $namespaced $hasRevision))) | nindent 12 }}
           ports:
             - containerPort: {{ .Values.ports.targetPort }}
               protocol: {{ .Values.ports.protocol }}
-            {{- include "trilby.put" (list "trilby.metricsPort" . 12) }}
+            {{- include "trilby.includeIndented" (list "trilby.metricsPort" . 12) }}
           {{- include "trilby.container" (dict "root" . "healthz" 8080) | nindent 10 }}
           volumeMounts:
             {{- include "trilby.identityMounts" . | nindent 12 }}
             - name: dapr-operator-tmp
               mountPath: /tmp
-            {{- with include "trilby.extra" (list .Values.global.extraVolumeMounts "operator") }}
+            {{- with include "trilby.serviceEntries" (list .Values.global.extraVolumeMounts "operator") }}
             {{- . | nindent 12 }}
             {{- end }}
-        {{- with include "trilby.extra" (list .Values.global.extraContainers "operator") }}
+        {{- with include "trilby.serviceEntries" (list .Values.global.extraContainers "operator") }}
         {{- . | nindent 8 }}
         {{- end }}
       volumes:
@@ -94,6 +94,6 @@ spec:
           emptyDir:
             medium: Memory
             sizeLimit: 64Mi
-        {{- with include "trilby.extra" (list .Values.global.extraVolumes "operator") }}
+        {{- with include "trilby.serviceEntries" (list .Values.global.extraVolumes "operator") }}
         {{- . | nindent 8 }}
         {{- end }}

@@ -11,7 +11,7 @@ metadata:
   {{- end }}
 spec:
   type: {{ .Values.apiService.type }}
-  {{- include "trilby.put" (list "trilby.ipFamilies" . 2) }}
+  {{- include "trilby.includeIndented" (list "trilby.ipFamilies" . 2) }}
   selector:
     app: dapr-operator
   ports:
@@ -20,7 +20,7 @@ spec:
       targetPort: {{ .Values.ports.targetPort }}
       protocol: {{ .Values.ports.protocol }}
       appProtocol: tls
-    {{- /* Sidecars injected by very old releases still call port 80. */}}
+    {{- /* Sidecars injected by very old releases still connect to port 80. */}}
     {{- if ne (int64 .Values.ports.port) 80 }}
     - name: legacy
       port: 80
@@ -28,7 +28,7 @@ spec:
       protocol: {{ .Values.ports.protocol }}
       appProtocol: tls
     {{- end }}
-    {{- include "trilby.put" (list "trilby.metricsServicePort" . 4) }}
+    {{- include "trilby.includeIndented" (list "trilby.metricsServicePort" . 4) }}
 ---
 apiVersion: v1
 kind: Service
@@ -39,11 +39,11 @@ metadata:
     {{- include "trilby.labels" . | nindent 4 }}
   {{- with .Values.webhookService.annotations }}
   annotations:
-    {{- include "trilby.put" (list "trilby.texts" . 4) }}
+    {{- include "trilby.includeIndented" (list "trilby.stringMap" . 4) }}
   {{- end }}
 spec:
   type: {{ .Values.webhookService.type }}
-  {{- include "trilby.put" (list "trilby.ipFamilies" . 2) }}
+  {{- include "trilby.includeIndented" (list "trilby.ipFamilies" . 2) }}
   selector:
     app: dapr-operator
   ports:

@@ -8,7 +8,7 @@ metadata:
     {{- include "trilby.labels" . | nindent 4 }}
 webhooks:
   - name: resources.dapr.io
-    # No caBundle: the operator writes it, and Helm leaves alone what no manifest ever had.
+    # The operator sets caBundle at run time. Helm preserves fields that were never in a manifest.
     clientConfig:
       service:
         name: dapr-webhook

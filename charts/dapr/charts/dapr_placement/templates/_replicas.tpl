@@ -1,15 +1,17 @@
-{{- /* How many there are: three in HA, unless said otherwise. An even number would bear no more losses than one less. */}}
+{{- /* Returns the number of placement replicas: replicaCount if set, otherwise 3 in HA mode and 1
+without it. Even counts are rejected, because they tolerate no more failures than one replica
+fewer. */}}
 {{- define "placement.replicas" -}}
 {{- $replicas := ternary 3 1 (or .Values.global.ha.enabled .Values.ha) }}
 {{- if not (kindIs "invalid" .Values.replicaCount) }}{{ $replicas = int .Values.replicaCount }}{{ end }}
 {{- if .Values.scaleZero }}{{ $replicas = 0 }}{{ end }}
 {{- if and (gt (int $replicas) 1) (eq (mod $replicas 2) 0) }}
-{{- fail (printf "dapr_placement.replicaCount is %d; a majority of its replicas elects a leader, so write an odd number such as 3" (int $replicas)) }}
+{{- fail (printf "dapr_placement.replicaCount is %d, but leader election needs a majority of the replicas: use an odd number such as 3" (int $replicas)) }}
 {{- end }}
 {{- $replicas }}
 {{- end }}
 
-{{- /* All replicas by name and address. */}}
+{{- /* Returns all placement replicas as a comma-separated list of name=host:port. */}}
 {{- define "placement.peers" -}}
 {{- $peers := list }}
 {{- range $number := until (include "placement.replicas" . | int) }}

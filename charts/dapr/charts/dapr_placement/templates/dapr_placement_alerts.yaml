@@ -1,5 +1,5 @@
 {{- if and .Values.alerts.enabled .Values.global.actors.enabled (eq .Values.global.actors.serviceName "placement") }}
-{{ include "trilby.rule" (dict "root" . "app" "dapr-placement-server") }}
+{{ include "trilby.prometheusRuleHeader" (dict "root" . "app" "dapr-placement-server") }}
 spec:
   groups:
     - name: dapr-placement-server
@@ -9,13 +9,13 @@ spec:
           for: 1m
           labels: {severity: critical}
           annotations:
-            summary: No placement replica leads
-            description: Calls to actors wait. See whether a majority of the replicas runs and reaches the others at port 8201.
+            summary: Dapr placement has no leader
+            description: Actor calls are blocked. Check that a majority of the placement replicas is running and that they can reach each other on port 8201.
         - alert: DaprPlacementTableNearLimit
           expr: max by (host_namespace) (dapr_placement_table_size_bytes) > 3 * 1024 * 1024
           for: 10m
           labels: {severity: warning}
           annotations:
-            summary: {{ `"The actor table of namespace {{ $labels.host_namespace }} is large"` }}
-            description: Sidecars refuse one above 4 MiB. Spread the actor hosts over namespaces, or lower dapr_placement.replicationFactor.
+            summary: {{ `"The placement table of namespace {{ $labels.host_namespace }} is near its size limit"` }}
+            description: Sidecars reject a placement table larger than 4 MiB. Spread the actor hosts across more namespaces, or lower dapr_placement.replicationFactor.
 {{- end }}

@@ -13,10 +13,11 @@ metadata:
   {{- end }}
 spec:
   clusterIP: None
-  # Several replicas find each other by it before any is ready. A single one has to leave DNS before it stops: sidecars of Dapr's injector
-  # use this Service, and wait 20 s at the address of a pod that is gone.
+  # Multiple replicas use this Service to find each other before they are ready. A single replica
+  # must instead leave DNS before it stops, because sidecars injected by Dapr's injector use this
+  # Service and wait 20 s when they connect to a deleted pod.
   publishNotReadyAddresses: {{ gt (include "placement.replicas" . | int) 1 }}
-  {{- include "trilby.put" (list "trilby.ipFamilies" . 2) }}
+  {{- include "trilby.includeIndented" (list "trilby.ipFamilies" . 2) }}
   selector:
     app: dapr-placement-server
   ports:
@@ -30,10 +31,11 @@ spec:
       targetPort: {{ .Values.ports.raftRPCPort }}
       protocol: {{ .Values.ports.protocol }}
       appProtocol: tls
-    {{- include "trilby.put" (list "trilby.metricsServicePort" . 4) }}
+    {{- include "trilby.includeIndented" (list "trilby.metricsServicePort" . 4) }}
 ---
-# Where sidecars are sent. Names of pods keep leading to an address that is gone for a moment, or as long as a DNS server remembers it, and daprd
-# waits 20 s for an answer from there. The address of this Service stays, and refuses connections at once while there is no pod.
+# Sidecars connect to this Service. A pod's DNS name can resolve to a stale address until DNS caches
+# expire, and daprd waits 20 s for a response from such an address. This Service has a stable
+# cluster IP, which refuses connections immediately while no pod is ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -43,10 +45,10 @@ metadata:
     app: dapr-placement-server
     {{- include "trilby.labels" . | nindent 4 }}
   annotations:
-    # Sidecars know it for as long as they run, also under Dapr's own chart.
+    # Running sidecars keep using this Service, even after a switch back to Dapr's chart.
     helm.sh/resource-policy: keep
 spec:
-  {{- include "trilby.put" (list "trilby.ipFamilies" . 2) }}
+  {{- include "trilby.includeIndented" (list "trilby.ipFamilies" . 2) }}
   selector:
     app: dapr-placement-server
   ports:

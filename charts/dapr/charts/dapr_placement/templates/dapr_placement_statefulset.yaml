@@ -24,8 +24,8 @@ spec:
       securityContext:
         fsGroup: {{ .Values.fsGroup | int64 }}
       {{- end }}
-      {{- include "trilby.put" (list "trilby.placing" (dict "root" . "app" "dapr-placement-server" "spread" (gt $replicas 1)) 6) }}
-      {{- with include "trilby.extra" (list .Values.global.initContainers "placement") }}
+      {{- include "trilby.includeIndented" (list "trilby.podScheduling" (dict "root" . "app" "dapr-placement-server" "spread" (gt $replicas 1)) 6) }}
+      {{- with include "trilby.serviceEntries" (list .Values.global.initContainers "placement") }}
       initContainers:
         {{- . | nindent 8 }}
       {{- end }}
@@ -55,7 +55,7 @@ spec:
             {{- with .Values.unreachableHostTimeout }}
             - --unreachable-host-timeout={{ . }}
             {{- end }}
-            {{- /* Until the kubelet finds the pod not ready, and the nodes have heard of it. */}}
+            {{- /* Delay shutdown until the pod is marked not ready and all nodes have seen that. */}}
             {{- with .Values.readinessProbe }}
             - --shutdown-delay-duration={{ add 3 (mul (.periodSeconds | default 10) (.failureThreshold | default 3)) | min 15 }}s
             {{- end }}
@@ -86,7 +86,7 @@ spec:
             - name: raft-node
               containerPort: {{ .Values.ports.raftRPCPort }}
               protocol: {{ .Values.ports.protocol }}
-            {{- include "trilby.put" (list "trilby.metricsPort" . 12) }}
+            {{- include "trilby.includeIndented" (list "trilby.metricsPort" . 12) }}
           {{- include "trilby.container" (dict "root" . "healthz" 8080) | nindent 10 }}
           volumeMounts:
             {{- include "trilby.identityMounts" . | nindent 12 }}
@@ -95,10 +95,10 @@ spec:
               mountPath: /var/run/secrets/dapr.io/metadata
               readOnly: true
             {{- end }}
-            {{- with include "trilby.extra" (list .Values.global.extraVolumeMounts "placement") }}
+            {{- with include "trilby.serviceEntries" (list .Values.global.extraVolumeMounts "placement") }}
             {{- . | nindent 12 }}
             {{- end }}
-        {{- with include "trilby.extra" (list .Values.global.extraContainers "placement") }}
+        {{- with include "trilby.serviceEntries" (list .Values.global.extraContainers "placement") }}
         {{- . | nindent 8 }}
         {{- end }}
       volumes:
@@ -108,7 +108,7 @@ spec:
           secret:
             secretName: {{ . }}
         {{- end }}
-        {{- with include "trilby.extra" (list .Values.global.extraVolumes "placement") }}
+        {{- with include "trilby.serviceEntries" (list .Values.global.extraVolumes "placement") }}
         {{- . | nindent 8 }}
         {{- end }}
 {{- end }}

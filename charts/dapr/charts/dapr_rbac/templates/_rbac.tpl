@@ -1,4 +1,4 @@
-{{- /* Service account of a service; takes dict root, name, annotations. */}}
+{{- /* Renders a ServiceAccount. Takes a dict with root, name and annotations. */}}
 {{- define "rbac.account" -}}
 apiVersion: v1
 kind: ServiceAccount
@@ -9,16 +9,17 @@ metadata:
     {{- include "trilby.labels" .root | nindent 4 }}
   {{- with .annotations }}
   annotations:
-    {{- include "trilby.put" (list "trilby.texts" . 4) }}
+    {{- include "trilby.includeIndented" (list "trilby.stringMap" . 4) }}
   {{- end }}
 {{- end }}
 
-{{- /* A role and its binding to an account; takes dict root, name, account, rules (YAML text), and namespaced. The pair
-of names is a contract: a binding's role can't be changed in place. */}}
+{{- /* Renders a Role or ClusterRole and its binding to a service account. Takes a dict with root,
+name, account, rules (YAML text) and namespaced. Keep the names stable, because the roleRef of an
+existing binding is immutable. */}}
 {{- define "rbac.role" -}}
 {{- $kind := ternary "Role" "ClusterRole" .namespaced -}}
 {{- $name := .name }}
-{{- if not .namespaced }}{{ $name = include "trilby.clusterName" (list .root .name) }}{{ end -}}
+{{- if not .namespaced }}{{ $name = include "trilby.clusterScopedName" (list .root .name) }}{{ end -}}
 apiVersion: rbac.authorization.k8s.io/v1
 kind: {{ $kind }}
 metadata:
@@ -54,7 +55,8 @@ roleRef:
   name: {{ $name }}
 {{- end }}
 
-{{- /* The roots, as soon as sentry has published them: a kubelet may take a minute to bring them into the volume. */}}
+{{- /* Allows a service to read the root certificates as soon as sentry publishes them. The kubelet
+can take a minute to update the mounted volume. */}}
 {{- define "rbac.trustBundleRules" -}}
 - apiGroups: [""]
   resources: [configmaps]

@@ -2,17 +2,18 @@
 - apiGroups: [""]
   resources: [serviceaccounts]
   verbs: [get, list]
-{{- /* Metadata alone: the defaults that a namespace has in its annotations. */}}
+{{- /* The injector reads only namespace metadata, for the defaults in the annotations. */}}
 - apiGroups: [""]
   resources: [namespaces]
   verbs: [list, watch]
 - apiGroups: [admissionregistration.k8s.io]
   resources: [mutatingwebhookconfigurations]
-  resourceNames: [{{ include "trilby.clusterName" (list . "dapr-sidecar-injector") }}]
+  resourceNames: [{{ include "trilby.clusterScopedName" (list . "dapr-sidecar-injector") }}]
   verbs: [get, list, watch, patch]
 {{- end }}
 
-{{- /* Looks for pods that were let through without a sidecar, their metadata alone, and tells why. */}}
+{{- /* Allows the injector to find pods that were admitted without a sidecar, and to report the
+reason in an Event. It reads only pod metadata. */}}
 {{- define "rbac.injectorEventRules" -}}
 - apiGroups: [""]
   resources: [pods]
@@ -22,14 +23,14 @@
   verbs: [create, patch]
 {{- end }}
 
-{{- /* For pods that ask for pluggable components. */}}
+{{- /* Allows the injector to read Components, for pods that request pluggable components. */}}
 {{- define "rbac.injectorComponentRules" -}}
 - apiGroups: [dapr.io]
   resources: [components]
   verbs: [get, list]
 {{- end }}
 
-{{- /* The default Configuration says whether sidecars use mTLS. */}}
+{{- /* Allows the injector to read the mTLS setting from the default Configuration. */}}
 {{- define "rbac.injectorConfigurationRules" -}}
 - apiGroups: [dapr.io]
   resources: [configurations]

@@ -1,4 +1,4 @@
-{{- /* What the operator reads and writes where applications live. */}}
+{{- /* Permissions that the operator needs in the namespaces of apps. */}}
 {{- define "rbac.operatorRules" -}}
 - apiGroups: [dapr.io]
   resources: [components, configurations, httpendpoints, mcpservers, resiliencies, subscriptions, workflowaccesspolicies]
@@ -6,11 +6,11 @@
 - apiGroups: [dapr.io]
   resources: [components/status, configurations/status, httpendpoints/status, mcpservers/status, resiliencies/status, subscriptions/status, workflowaccesspolicies/status]
   verbs: [patch]
-# What it tells people about their resources.
+# Report problems with users' resources as Events.
 - apiGroups: [events.k8s.io]
   resources: [events]
   verbs: [create, patch]
-# By name only, where a resource refers to one.
+# Get the Secrets that Dapr resources refer to, by name only.
 - apiGroups: [""]
   resources: [secrets]
   verbs: [get]
@@ -20,21 +20,21 @@
 - apiGroups: [""]
   resources: [pods]
   verbs: [get, list, watch{{ if .Values.global.operator.watchdogCanPatchPodLabels }}, patch{{ end }}]
-# Of pods that asked for a sidecar and have none.
+# Evict pods that requested a sidecar but have none.
 - apiGroups: [""]
   resources: [pods/eviction]
   verbs: [create]
 - apiGroups: [apps]
   resources: [deployments, statefulsets]
   verbs: [get, list, watch]
-# To tell their authors of mistakes in pod templates.
+# Report mistakes in the pod templates of these workloads.
 - apiGroups: [apps]
   resources: [daemonsets]
   verbs: [list, watch]
 - apiGroups: [batch]
   resources: [jobs, cronjobs]
   verbs: [list, watch]
-# A Service may hold up the deletion of its owner only with this right.
+# Required to set blockOwnerDeletion in the owner reference of a Service.
 - apiGroups: [apps]
   resources: [deployments/finalizers, statefulsets/finalizers]
   verbs: [update]
@@ -48,7 +48,8 @@
 {{- end }}
 {{- end }}
 
-{{- /* The kinds of resources, the conversion of Subscriptions and the validation; not to be had in a Role. */}}
+{{- /* Permissions to update the CRDs, the conversion webhook for Subscriptions and the validating
+webhook. These resources are cluster-scoped, so a Role cannot grant them. */}}
 {{- define "rbac.operatorCRDRules" -}}
 - apiGroups: [apiextensions.k8s.io]
   resources: [customresourcedefinitions]
@@ -62,7 +63,7 @@
     - workflowaccesspolicies.dapr.io
     - sharedinstances.trilby.dev
   verbs: [get, list, watch, patch]
-# Creation can't be limited to a name.
+# RBAC cannot restrict `create` to a resource name.
 - apiGroups: [apiextensions.k8s.io]
   resources: [customresourcedefinitions]
   verbs: [create]
@@ -72,14 +73,15 @@
   verbs: [get, patch]
 {{- end }}
 
-{{- /* Whether the workloads of a namespace share their daprd, which then has another Service. */}}
+{{- /* Allows the operator to read the default mode of a namespace. Workloads that use a shared
+instance need a different Service. */}}
 {{- define "rbac.operatorNamespaceRules" -}}
 - apiGroups: [""]
   resources: [namespaces]
   verbs: [list, watch]
 {{- end }}
 
-{{- /* Leader election. Creation can't be limited to a name. */}}
+{{- /* Permissions for leader election. RBAC cannot restrict `create` to a resource name. */}}
 {{- define "rbac.operatorLeaseRules" -}}
 - apiGroups: [coordination.k8s.io]
   resources: [leases]

@@ -1,4 +1,5 @@
-{{- /* Pods that are being deleted lose their actors while their sidecars still answer. */}}
+{{- /* Allows placement to watch pods, so that it can move actors off a terminating pod while the
+pod's sidecar still responds. */}}
 {{- define "rbac.placementRules" -}}
 - apiGroups: [""]
   resources: [pods]

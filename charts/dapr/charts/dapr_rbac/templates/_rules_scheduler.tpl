@@ -1,11 +1,11 @@
-{{- /* Jobs of a namespace that is gone go with it. */}}
+{{- /* Allows the scheduler to watch namespaces, so that it can delete the jobs of deleted ones. */}}
 {{- define "rbac.schedulerRules" -}}
 - apiGroups: [""]
   resources: [namespaces]
   verbs: [get, list, watch]
 {{- end }}
 
-{{- /* A replica reads the desired replica count before it adds or removes an etcd member. */}}
+{{- /* Allows the scheduler to read its replica count before it adds or removes an etcd member. */}}
 {{- define "rbac.schedulerScalingRules" -}}
 - apiGroups: [apps]
   resources: [statefulsets]

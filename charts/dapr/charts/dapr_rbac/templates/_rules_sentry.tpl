@@ -1,4 +1,5 @@
-{{- /* The proof of who asks for a certificate; not to be had in a Role. */}}
+{{- /* Allows sentry to authenticate clients that request a certificate. TokenReviews are
+cluster-scoped, so a Role cannot grant this. */}}
 {{- define "rbac.sentryClusterRules" -}}
 - apiGroups: [authentication.k8s.io]
   resources: [tokenreviews]
@@ -9,7 +10,7 @@
 - apiGroups: [""]
   resources: [pods]
   verbs: [get, list, watch]
-{{- /* The mark of a pod that will outlive the last root it knows. */}}
+{{- /* Sentry sets a condition on pods whose trusted root certificates are about to expire. */}}
 - apiGroups: [""]
   resources: [pods/status]
   verbs: [patch]
@@ -18,7 +19,7 @@
   verbs: [get, list, watch]
 {{- end }}
 
-{{- /* Restarts of workloads, where a namespace says when. */}}
+{{- /* Allows sentry to restart workloads in namespaces that define a restart window. */}}
 {{- define "rbac.sentryRestartRules" -}}
 - apiGroups: [""]
   resources: [namespaces]
@@ -36,13 +37,13 @@
   resources: [secrets, configmaps]
   resourceNames: [dapr-trust-bundle]
   verbs: [get, list, watch, update, patch]
-# To make them again where somebody deleted them. Creation can't be limited to a name.
+# Recreate the trust bundle if it is deleted. RBAC cannot restrict `create` to a resource name.
 - apiGroups: [""]
   resources: [secrets, configmaps]
   verbs: [create]
 {{- end }}
 
-{{- /* What it tells those who look at the bundle's objects. */}}
+{{- /* Allows sentry to publish Events, for example about changes to the trust bundle. */}}
 {{- define "rbac.sentryEventRules" -}}
 - apiGroups: [events.k8s.io]
   resources: [events]

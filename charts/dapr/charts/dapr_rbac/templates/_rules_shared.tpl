@@ -1,5 +1,6 @@
-{{- /* Shared instances: who asks for one, what one is made of, and what it may read in its namespace, since only rights that one has can
-be granted. */}}
+{{- /* Allows the shared instances controller to watch the workloads that request an instance and to
+manage the objects of each instance. The rules include every permission that an instance needs in
+its namespace, because RBAC lets the controller grant only permissions that it holds itself. */}}
 {{- define "rbac.sharedRules" -}}
 - apiGroups: [trilby.dev]
   resources: [sharedinstances]
@@ -7,7 +8,7 @@ be granted. */}}
 - apiGroups: [trilby.dev]
   resources: [sharedinstances/status]
   verbs: [patch]
-# What it makes may hold up the deletion of a SharedInstance only with this right.
+# Required to set blockOwnerDeletion on the objects that a SharedInstance owns.
 - apiGroups: [trilby.dev]
   resources: [sharedinstances/finalizers]
   verbs: [update]
@@ -44,31 +45,32 @@ be granted. */}}
 - apiGroups: [autoscaling]
   resources: [horizontalpodautoscalers]
   verbs: [get, list, watch, create, patch, delete]
-# Each instance may write its own one.
+# Each instance gets permission to update its own Lease.
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
   verbs: [get, list, watch, create, update, patch, delete]
 - apiGroups: [networking.k8s.io]
   resources: [networkpolicies]
   verbs: [get, list, watch, create, patch, delete]
-# These go with their instance.
+# No `delete`: Roles and RoleBindings are garbage collected with their instance.
 - apiGroups: [rbac.authorization.k8s.io]
   resources: [roles, rolebindings]
   verbs: [get, list, watch, create, patch]
-# Never listed.
+# The controller accesses Secrets by name and never lists them.
 - apiGroups: [""]
   resources: [secrets]
   verbs: [get, create, patch]
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
   verbs: [get, list, watch]
-# What it tells people about their workloads.
+# Report problems with users' workloads as Events.
 - apiGroups: [events.k8s.io]
   resources: [events]
   verbs: [create, patch]
 {{- end }}
 
-{{- /* Not to be had in a Role: the defaults of namespaces, and what the accounts of workloads may do. */}}
+{{- /* Allows the controller to read namespace defaults and to check the permissions of the
+workloads' service accounts. These resources are cluster-scoped, so a Role cannot grant them. */}}
 {{- define "rbac.sharedClusterRules" -}}
 - apiGroups: [""]
   resources: [namespaces]
@@ -78,7 +80,7 @@ be granted. */}}
   verbs: [create]
 {{- end }}
 
-{{- /* Leader election. Creation can't be limited to a name. */}}
+{{- /* Permissions for leader election. RBAC cannot restrict `create` to a resource name. */}}
 {{- define "rbac.sharedLeaseRules" -}}
 - apiGroups: [coordination.k8s.io]
   resources: [leases]

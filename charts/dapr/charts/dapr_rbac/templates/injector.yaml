@@ -1,13 +1,13 @@
-{{- $cluster := include "rbac.injectorClusterRules" . }}
-{{- $served := printf "%s\n%s" (include "rbac.injectorComponentRules" .) (include "rbac.injectorEventRules" .) }}
-{{- $here := printf "%s\n%s" (include "rbac.injectorConfigurationRules" .) (include "rbac.trustBundleRules" .) }}
+{{- $clusterRules := include "rbac.injectorClusterRules" . }}
+{{- $workloadRules := printf "%s\n%s" (include "rbac.injectorComponentRules" .) (include "rbac.injectorEventRules" .) }}
+{{- $releaseRules := printf "%s\n%s" (include "rbac.injectorConfigurationRules" .) (include "rbac.trustBundleRules" .) }}
 {{- if .Values.global.rbac.namespaced }}
-{{- $here = printf "%s\n%s" $here $served }}
+{{- $releaseRules = printf "%s\n%s" $releaseRules $workloadRules }}
 {{- else }}
-{{- $cluster = printf "%s\n%s" $cluster $served }}
+{{- $clusterRules = printf "%s\n%s" $clusterRules $workloadRules }}
 {{- end }}
 {{ include "rbac.account" (dict "root" . "name" "dapr-injector" "annotations" .Values.serviceAccount.injector.annotations) }}
 ---
-{{ include "rbac.role" (dict "root" . "name" "dapr-injector" "account" "dapr-injector" "namespaced" false "rules" $cluster) }}
+{{ include "rbac.role" (dict "root" . "name" "dapr-injector" "account" "dapr-injector" "namespaced" false "rules" $clusterRules) }}
 ---
-{{ include "rbac.role" (dict "root" . "name" "dapr-injector" "account" "dapr-injector" "namespaced" true "rules" $here) }}
+{{ include "rbac.role" (dict "root" . "name" "dapr-injector" "account" "dapr-injector" "namespaced" true "rules" $releaseRules) }}

@@ -1,19 +1,19 @@
 {{- $namespaced := .Values.global.rbac.namespaced }}
-{{- $everywhere := include "rbac.operatorRules" . }}
-{{- $cluster := $everywhere }}
+{{- $workloadRules := include "rbac.operatorRules" . }}
+{{- $clusterRules := $workloadRules }}
 {{- if not .Values.global.revision }}
-{{- $cluster = printf "%s\n%s" $cluster (include "rbac.operatorCRDRules" .) }}
+{{- $clusterRules = printf "%s\n%s" $clusterRules (include "rbac.operatorCRDRules" .) }}
 {{- end }}
 {{- if include "trilby.runsSharedInstances" . }}
-{{- $cluster = printf "%s\n%s" $cluster (include "rbac.operatorNamespaceRules" .) }}
+{{- $clusterRules = printf "%s\n%s" $clusterRules (include "rbac.operatorNamespaceRules" .) }}
 {{- end }}
-{{- $here := printf "%s\n%s" (include "rbac.operatorLeaseRules" .) (include "rbac.trustBundleRules" .) }}
+{{- $releaseRules := printf "%s\n%s" (include "rbac.operatorLeaseRules" .) (include "rbac.trustBundleRules" .) }}
 {{ include "rbac.account" (dict "root" . "name" "dapr-operator" "annotations" .Values.serviceAccount.operator.annotations) }}
 {{- if not $namespaced }}
 ---
-{{ include "rbac.role" (dict "root" . "name" "dapr-operator-admin" "account" "dapr-operator" "namespaced" false "rules" $cluster) }}
+{{ include "rbac.role" (dict "root" . "name" "dapr-operator-admin" "account" "dapr-operator" "namespaced" false "rules" $clusterRules) }}
 {{- else }}
-{{- $here = printf "%s\n%s" $here $everywhere }}
+{{- $releaseRules = printf "%s\n%s" $releaseRules $workloadRules }}
 {{- end }}
 ---
-{{ include "rbac.role" (dict "root" . "name" "dapr-operator" "account" "dapr-operator" "namespaced" true "rules" $here) }}
+{{ include "rbac.role" (dict "root" . "name" "dapr-operator" "account" "dapr-operator" "namespaced" true "rules" $releaseRules) }}

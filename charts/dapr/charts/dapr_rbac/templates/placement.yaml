@@ -1,8 +1,8 @@
 {{- if and .Values.global.actors.enabled (eq .Values.global.actors.serviceName "placement") }}
 {{- $pods := include "rbac.placementRules" . }}
-{{- $here := list (include "rbac.trustBundleRules" .) (include "rbac.podEventRules" .) | join "\n" }}
+{{- $releaseRules := list (include "rbac.trustBundleRules" .) (include "rbac.podEventRules" .) | join "\n" }}
 {{- if .Values.global.rbac.namespaced }}
-{{- $here = printf "%s\n%s" $here $pods }}
+{{- $releaseRules = printf "%s\n%s" $releaseRules $pods }}
 {{- end }}
 {{ include "rbac.account" (dict "root" . "name" "dapr-placement" "annotations" .Values.serviceAccount.placement.annotations) }}
 {{- if not .Values.global.rbac.namespaced }}
@@ -10,5 +10,5 @@
 {{ include "rbac.role" (dict "root" . "name" "dapr-placement" "account" "dapr-placement" "namespaced" false "rules" $pods) }}
 {{- end }}
 ---
-{{ include "rbac.role" (dict "root" . "name" "dapr-placement" "account" "dapr-placement" "namespaced" true "rules" $here) }}
+{{ include "rbac.role" (dict "root" . "name" "dapr-placement" "account" "dapr-placement" "namespaced" true "rules" $releaseRules) }}
 {{- end }}

@@ -1,4 +1,5 @@
-{{- /* Some clusters admit pods of the system classes only where a quota for them exists. */}}
+{{- /* Some clusters admit pods with a system priority class only in namespaces that have a
+ResourceQuota for that class. */}}
 {{- if has .Values.global.priorityClassName (list "system-node-critical" "system-cluster-critical") }}
 apiVersion: v1
 kind: ResourceQuota

@@ -1,14 +1,14 @@
 {{- if include "trilby.runsSharedInstances" . }}
 {{- $namespaced := .Values.global.rbac.namespaced }}
-{{- $everywhere := include "rbac.sharedRules" . }}
-{{- $here := include "rbac.sharedLeaseRules" . }}
+{{- $workloadRules := include "rbac.sharedRules" . }}
+{{- $releaseRules := include "rbac.sharedLeaseRules" . }}
 {{ include "rbac.account" (dict "root" . "name" "dapr-shared-instances" "annotations" .Values.serviceAccount.sharedInstances.annotations) }}
 {{- if not $namespaced }}
 ---
-{{ include "rbac.role" (dict "root" . "name" "dapr-shared-instances" "account" "dapr-shared-instances" "namespaced" false "rules" (printf "%s\n%s" $everywhere (include "rbac.sharedClusterRules" .))) }}
+{{ include "rbac.role" (dict "root" . "name" "dapr-shared-instances" "account" "dapr-shared-instances" "namespaced" false "rules" (printf "%s\n%s" $workloadRules (include "rbac.sharedClusterRules" .))) }}
 {{- else }}
-{{- $here = printf "%s\n%s" $here $everywhere }}
+{{- $releaseRules = printf "%s\n%s" $releaseRules $workloadRules }}
 {{- end }}
 ---
-{{ include "rbac.role" (dict "root" . "name" "dapr-shared-instances" "account" "dapr-shared-instances" "namespaced" true "rules" $here) }}
+{{ include "rbac.role" (dict "root" . "name" "dapr-shared-instances" "account" "dapr-shared-instances" "namespaced" true "rules" $releaseRules) }}
 {{- end }}

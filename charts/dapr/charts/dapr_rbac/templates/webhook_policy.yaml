@@ -1,7 +1,8 @@
-{{- /* RBAC cannot limit a patch to one field. Without this policy, a stolen token of the injector could send every new pod
-to another webhook, and a token of the operator every Secret. Kubernetes has such policies since 1.30. */}}
+{{- /* RBAC cannot limit a patch to one field. Without this policy, an attacker with the injector's
+token could redirect every new pod to another webhook. With the operator's token, the attacker could
+do the same for every Secret. ValidatingAdmissionPolicy requires Kubernetes 1.30. */}}
 {{- if and (dig "webhookPolicy" "enabled" true .Values.AsMap) (semverCompare ">=1.30-0" .Capabilities.KubeVersion.Version) }}
-{{- $name := include "trilby.clusterName" (list . "dapr-webhook-configurations") }}
+{{- $name := include "trilby.clusterScopedName" (list . "dapr-webhook-configurations") }}
 {{- $account := printf "system:serviceaccount:%s" .Release.Namespace }}
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy

@@ -1,9 +1,11 @@
-{{- /* The replica count. The value is absent after `helm upgrade --reuse-values` from an older release. */}}
+{{- /* Returns the number of scheduler replicas. The value is missing after
+`helm upgrade --reuse-values` from an older release. */}}
 {{- define "scheduler.replicas" -}}
 {{- .Values.replicaCount | default 3 }}
 {{- end }}
 
-{{- /* Members of the embedded etcd. The scheduler always listens for its peers on 2380. */}}
+{{- /* Returns the members of the embedded etcd cluster as a comma-separated list of name=URL. The
+peer port is always 2380. */}}
 {{- define "scheduler.peers" -}}
 {{- $peers := list }}
 {{- range $number := until (include "scheduler.replicas" . | int) }}
@@ -13,7 +15,7 @@
 {{- join "," $peers }}
 {{- end }}
 
-{{- /* An etcd that someone else runs. */}}
+{{- /* Renders the arguments for connecting to an external etcd. */}}
 {{- define "scheduler.clientArgs" -}}
 - --etcd-embed={{ .etcdEmbed }}
 {{- with .etcdClientEndpoints }}
@@ -24,7 +26,7 @@
 - --etcd-client-username
 - {{ . | quote }}
 {{- end }}
-{{- /* Dapr's integration suite requires this value to become an argument. */}}
+{{- /* Dapr's integration suite requires the password to be passed as an argument. */}}
 {{- if and .etcdClientPassword (not .etcdClientPasswordSecret) }}
 - --etcd-client-password
 - {{ .etcdClientPassword | quote }}
@@ -36,7 +38,8 @@
 {{- end }}
 {{- end }}
 
-{{- /* The password should come from a Secret, because every user who can read pods can read their arguments. */}}
+{{- /* Renders the environment variable that reads the etcd password from a Secret. This is safer
+than an argument, which every user who can read pods can see. */}}
 {{- define "scheduler.passwordEnv" -}}
 {{- with .etcdClientPasswordSecret }}
 - name: ETCD_CLIENT_PASSWORD
@@ -62,7 +65,8 @@
 - --etcd-metrics={{ .etcdMetrics }}
 {{- end }}
 
-{{- /* An empty value leaves the scheduler's default; 0 removes the limit. */}}
+{{- /* Renders the arguments for the per-namespace limits. An empty value keeps the scheduler's
+default, and 0 removes the limit. */}}
 {{- define "scheduler.limitArgs" -}}
 {{- range $limit := list "SpaceQuota" "LargeJobQuota" "WriteRate" "ReadRate" "ResponseQuota" "InFlightQuota" }}
 {{- $value := index $ (print "namespace" $limit) }}

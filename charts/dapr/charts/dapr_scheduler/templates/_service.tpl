@@ -1,4 +1,5 @@
-{{- /* One of the scheduler's two Services; takes dict root, name, port (of the API), headless. */}}
+{{- /* Renders one of the scheduler's two Services. Takes a dict with root, name, port (the API
+port) and headless. */}}
 {{- define "scheduler.service" -}}
 {{- $ports := .root.Values.ports -}}
 apiVersion: v1
@@ -19,9 +20,10 @@ spec:
   {{- else }}
   type: ClusterIP
   {{- end }}
-  # Members find each other before they are ready, and replicas without space for new jobs still deliver the others.
+  # etcd members must find each other before they are ready. Also, a replica that has no space for
+  # new jobs must stay reachable to deliver the existing ones.
   publishNotReadyAddresses: true
-  {{- include "trilby.put" (list "trilby.ipFamilies" .root 2) }}
+  {{- include "trilby.includeIndented" (list "trilby.ipFamilies" .root 2) }}
   selector:
     app: dapr-scheduler-server
   ports:
@@ -40,5 +42,5 @@ spec:
       targetPort: {{ $ports.etcdGRPCPeerPort }}
       protocol: {{ $ports.protocol }}
       appProtocol: tls
-    {{- include "trilby.put" (list "trilby.metricsServicePort" .root 4) }}
+    {{- include "trilby.includeIndented" (list "trilby.metricsServicePort" .root 4) }}
 {{- end }}

@@ -1,5 +1,5 @@
 {{- if and .Values.alerts.enabled .Values.global.scheduler.enabled }}
-{{ include "trilby.rule" (dict "root" . "app" "dapr-scheduler-server") }}
+{{ include "trilby.prometheusRuleHeader" (dict "root" . "app" "dapr-scheduler-server") }}
 spec:
   groups:
     - name: dapr-scheduler-server
@@ -9,13 +9,13 @@ spec:
           for: 1m
           labels: {severity: critical}
           annotations:
-            summary: The scheduler delivers nothing
-            description: Jobs, reminders and workflows wait. See whether a majority of its pods is ready, and what their logs say of etcd.
+            summary: The Dapr scheduler has no quorum and cannot deliver jobs
+            description: Jobs, reminders and workflows are blocked. Check that a majority of the scheduler pods is ready, and look for etcd errors in their logs.
         - alert: DaprJobsNotDelivered
           expr: sum by (job_namespace, target) (trilby_scheduler_jobs{state=~"overdue|undeliverable"}) > 0
           for: 10m
           labels: {severity: warning}
           annotations:
-            summary: {{ `"{{ $value }} jobs or reminders of {{ $labels.job_namespace }}/{{ $labels.target }} are not delivered"` }}
-            description: The app answers too slowly, or none of its sidecars is connected. If it is gone for good, delete its jobs.
+            summary: {{ `"{{ $value }} jobs or reminders of {{ $labels.job_namespace }}/{{ $labels.target }} are not being delivered"` }}
+            description: The app responds too slowly, or none of its sidecars is connected to the scheduler. If the app was removed permanently, delete its jobs.
 {{- end }}

@@ -15,7 +15,7 @@ spec:
     matchLabels:
       app: dapr-scheduler-server
   {{- if not .Values.cluster.inMemoryStorage }}
-  {{- /* Immutable: on an existing release the size has to stay what it was. */}}
+  {{- /* volumeClaimTemplates is immutable, so an existing release must keep its storage size. */}}
   volumeClaimTemplates:
     - apiVersion: v1
       kind: PersistentVolumeClaim
@@ -39,8 +39,8 @@ spec:
       securityContext:
         fsGroup: {{ .Values.securityContext.fsGroup | int64 }}
       {{- end }}
-      {{- include "trilby.put" (list "trilby.placing" (dict "root" . "app" "dapr-scheduler-server" "spread" true) 6) }}
-      {{- with include "trilby.extra" (list .Values.global.initContainers "scheduler") }}
+      {{- include "trilby.includeIndented" (list "trilby.podScheduling" (dict "root" . "app" "dapr-scheduler-server" "spread" true) 6) }}
+      {{- with include "trilby.serviceEntries" (list .Values.global.initContainers "scheduler") }}
       initContainers:
         {{- . | nindent 8 }}
       {{- end }}
@@ -61,14 +61,14 @@ spec:
             - "2379"
             - --etcd-data-dir={{ .Values.cluster.etcdDataDirPath }}/{{ .Release.Namespace }}/$(SCHEDULER_ID)
             {{- include "scheduler.etcdArgs" .Values | nindent 12 }}
-            {{- include "trilby.put" (list "scheduler.limitArgs" .Values 12) }}
+            {{- include "trilby.includeIndented" (list "scheduler.limitArgs" .Values 12) }}
             - --tls-enabled
             - --trust-domain={{ .Values.global.mtls.controlPlaneTrustDomain }}
             - --trust-anchors-file=/var/run/secrets/dapr.io/tls/ca.crt
             - --sentry-address={{ include "trilby.sentryAddress" . }}
             - --mode=kubernetes
             - --etcd-stateful-set=dapr-scheduler-server
-            {{- /* No Role lets it see namespaces. */}}
+            {{- /* Namespaces are cluster-scoped, so a Role cannot let the scheduler watch them. */}}
             {{- if .Values.global.rbac.namespaced }}
             - --follow-namespaces=false
             {{- end }}
@@ -84,7 +84,7 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
-            {{- include "trilby.put" (list "scheduler.passwordEnv" .Values 12) }}
+            {{- include "trilby.includeIndented" (list "scheduler.passwordEnv" .Values 12) }}
             {{- include "trilby.podIdentityEnv" . | nindent 12 }}
             {{- include "trilby.env" (dict "root" . "env" dict) | nindent 12 }}
           ports:
@@ -96,7 +96,7 @@ spec:
             - name: etcd-peer
               containerPort: {{ .Values.ports.etcdGRPCPeerPort }}
               protocol: {{ .Values.ports.protocol }}
-            {{- include "trilby.put" (list "trilby.metricsPort" . 12) }}
+            {{- include "trilby.includeIndented" (list "trilby.metricsPort" . 12) }}
           {{- include "trilby.container" (dict "root" . "healthz" 8080) | nindent 10 }}
           volumeMounts:
             {{- include "trilby.identityMounts" . | nindent 12 }}
@@ -109,10 +109,10 @@ spec:
               mountPath: /var/run/secrets/dapr.io/etcd
               readOnly: true
             {{- end }}
-            {{- with include "trilby.extra" (list .Values.global.extraVolumeMounts "scheduler") }}
+            {{- with include "trilby.serviceEntries" (list .Values.global.extraVolumeMounts "scheduler") }}
             {{- . | nindent 12 }}
             {{- end }}
-        {{- with include "trilby.extra" (list .Values.global.extraContainers "scheduler") }}
+        {{- with include "trilby.serviceEntries" (list .Values.global.extraContainers "scheduler") }}
         {{- . | nindent 8 }}
         {{- end }}
       volumes:
@@ -130,7 +130,7 @@ spec:
           secret:
             secretName: {{ . }}
         {{- end }}
-        {{- with include "trilby.extra" (list .Values.global.extraVolumes "scheduler") }}
+        {{- with include "trilby.serviceEntries" (list .Values.global.extraVolumes "scheduler") }}
         {{- . | nindent 8 }}
         {{- end }}
 {{- end }}

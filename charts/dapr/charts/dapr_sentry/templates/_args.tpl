@@ -1,4 +1,4 @@
-{{- /* One flag per value that was given; takes a list of flag and value. */}}
+{{- /* Renders one --flag=value argument, or nothing for an empty value. Takes (list flag value). */}}
 {{- define "sentry.flag" -}}
 {{- with index . 1 }}
 - {{ printf "--%s=%v" (index $ 0) . | quote }}

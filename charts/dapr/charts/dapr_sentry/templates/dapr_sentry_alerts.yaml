@@ -1,5 +1,5 @@
 {{- if .Values.alerts.enabled }}
-{{ include "trilby.rule" (dict "root" . "app" "dapr-sentry") }}
+{{ include "trilby.prometheusRuleHeader" (dict "root" . "app" "dapr-sentry") }}
 spec:
   groups:
     - name: dapr-sentry
@@ -9,20 +9,20 @@ spec:
           for: 5m
           labels: {severity: critical}
           annotations:
-            summary: The authority that signs all certificates ends within a week
-            description: Nothing is signed past its end. See docs/concepts/certificates.md, and the Events of ConfigMap dapr-trust-bundle.
+            summary: The Dapr CA expires within 7 days
+            description: Sentry cannot issue certificates after the CA expires. Check the Events of the dapr-trust-bundle ConfigMap, and see docs/concepts/certificates.md.
         - alert: DaprSidecarTrustAnchorsExpiring
           expr: max by (within) (trilby_sentry_sidecars_with_expiring_trust_anchors{within=~"Within7Days|Expired"}) > 0
           for: 5m
           labels: {severity: warning}
           annotations:
-            summary: {{ `"{{ $value }} sidecars know no root that lasts ({{ $labels.within }})"` }}
-            description: Their pods have the condition trilby.dev/TrustAnchorsExpiring. Restart them.
+            summary: {{ `"{{ $value }} sidecars trust only expiring or expired root certificates ({{ $labels.within }})"` }}
+            description: Restart the affected pods. They have the condition trilby.dev/TrustAnchorsExpiring.
         - alert: DaprSigningFailing
           expr: sum by (reason) (rate(dapr_sentry_cert_sign_failure_total[5m])) > 0
           for: 10m
           labels: {severity: warning}
           annotations:
-            summary: {{ `"Sentry refuses certificates ({{ $labels.reason }})"` }}
-            description: New sidecars may not start. Sentry's log names the callers.
+            summary: {{ `"Sentry is failing to issue certificates ({{ $labels.reason }})"` }}
+            description: New sidecars may fail to start. Check sentry's log to see which clients are affected.
 {{- end }}

@@ -17,8 +17,8 @@ spec:
       {{- include "trilby.podMetadata" (dict "root" . "app" "dapr-sentry" "service" "sentry" "annotations" .Values.deploymentAnnotations) | nindent 6 }}
     spec:
       serviceAccountName: dapr-sentry
-      {{- include "trilby.put" (list "trilby.placing" (dict "root" . "app" "dapr-sentry" "spread" .Values.global.ha.enabled) 6) }}
-      {{- with include "trilby.extra" (list .Values.global.initContainers "sentry") }}
+      {{- include "trilby.includeIndented" (list "trilby.podScheduling" (dict "root" . "app" "dapr-sentry" "spread" .Values.global.ha.enabled) 6) }}
+      {{- with include "trilby.serviceEntries" (list .Values.global.initContainers "sentry") }}
       initContainers:
         {{- . | nindent 8 }}
       {{- end }}
@@ -54,9 +54,9 @@ spec:
             - --issuer-key-filename
             - {{ . | quote }}
             {{- end }}
-            {{- include "trilby.put" (list "sentry.rotationArgs" .Values.rotation 12) }}
-            {{- include "trilby.put" (list "sentry.jwtArgs" .Values.jwt 12) }}
-            {{- include "trilby.put" (list "sentry.oidcArgs" .Values.oidc 12) }}
+            {{- include "trilby.includeIndented" (list "sentry.rotationArgs" .Values.rotation 12) }}
+            {{- include "trilby.includeIndented" (list "sentry.jwtArgs" .Values.jwt 12) }}
+            {{- include "trilby.includeIndented" (list "sentry.oidcArgs" .Values.oidc 12) }}
             {{- range .Values.extraArgs }}
             - {{ . | quote }}
             {{- end }}
@@ -65,7 +65,7 @@ spec:
           ports:
             - containerPort: {{ .Values.ports.targetPort }}
               protocol: {{ .Values.ports.protocol }}
-            {{- include "trilby.put" (list "trilby.metricsPort" . 12) }}
+            {{- include "trilby.includeIndented" (list "trilby.metricsPort" . 12) }}
             {{- if .Values.oidc.enabled }}
             - name: oidc
               containerPort: 9080
@@ -76,18 +76,18 @@ spec:
             - name: credentials
               mountPath: /var/run/secrets/dapr.io/credentials
               readOnly: true
-            {{- with include "trilby.extra" (list .Values.global.extraVolumeMounts "sentry") }}
+            {{- with include "trilby.serviceEntries" (list .Values.global.extraVolumeMounts "sentry") }}
             {{- . | nindent 12 }}
             {{- end }}
-        {{- with include "trilby.extra" (list .Values.global.extraContainers "sentry") }}
+        {{- with include "trilby.serviceEntries" (list .Values.global.extraContainers "sentry") }}
         {{- . | nindent 8 }}
         {{- end }}
       volumes:
-        {{- /* It is made again where somebody deleted it. */}}
+        {{- /* The Secret is optional, so that sentry can start and recreate it after a deletion. */}}
         - name: credentials
           secret:
             secretName: dapr-trust-bundle
             optional: true
-        {{- with include "trilby.extra" (list .Values.global.extraVolumes "sentry") }}
+        {{- with include "trilby.serviceEntries" (list .Values.global.extraVolumes "sentry") }}
         {{- . | nindent 8 }}
         {{- end }}

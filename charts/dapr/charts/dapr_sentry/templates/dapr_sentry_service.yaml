@@ -11,7 +11,7 @@ metadata:
   {{- end }}
 spec:
   type: {{ .Values.service.type }}
-  {{- include "trilby.put" (list "trilby.ipFamilies" . 2) }}
+  {{- include "trilby.includeIndented" (list "trilby.ipFamilies" . 2) }}
   selector:
     app: dapr-sentry
   ports:
@@ -20,7 +20,7 @@ spec:
       targetPort: {{ .Values.ports.targetPort }}
       protocol: {{ .Values.ports.protocol }}
       appProtocol: tls
-    {{- include "trilby.put" (list "trilby.metricsServicePort" . 4) }}
+    {{- include "trilby.includeIndented" (list "trilby.metricsServicePort" . 4) }}
     {{- if .Values.oidc.enabled }}
     - name: oidc
       port: {{ .Values.oidc.server.port }}

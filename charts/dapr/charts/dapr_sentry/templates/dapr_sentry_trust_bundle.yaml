@@ -1,14 +1,18 @@
-{{- /* Sentry fills and keeps these two; Helm only makes them, and puts PEM texts into the Secret when all three are given.
-Keys that no manifest ever had survive every upgrade, as long as there is a map: `data` left out would have Helm remove all of
-it after a release that had one, and with it what sentry remembers. Keys that an earlier release put in are removed by a release
-without the values: sentry then writes them back. The ConfigMap has one writer, sentry, so that it always holds the roots of
-authorities before too. */}}
+{{- /* Helm creates the trust bundle Secret and ConfigMap, and sentry fills and maintains them. Helm
+writes to the Secret only if all three PEM values are set.
+
+Keys that were never in a manifest survive upgrades, as long as the manifest has a `data` map. If
+`data` were omitted after a release that had it, Helm would remove the whole map, including the
+state that sentry stores there. A release without the PEM values removes the keys that an earlier
+release set, and sentry then restores them.
+
+Only sentry writes to the ConfigMap, so that it always retains the roots of previous CAs. */}}
 {{- $root := .Values.tls.root.certPEM }}
 {{- $chain := .Values.tls.issuer.certPEM }}
 {{- $key := .Values.tls.issuer.keyPEM }}
-{{- $given := compact (list $root $chain $key) | len }}
-{{- if and $given (ne $given 3) }}
-{{- fail "dapr_sentry.tls.root.certPEM, dapr_sentry.tls.issuer.certPEM and dapr_sentry.tls.issuer.keyPEM belong together: give all three or none" }}
+{{- $pemCount := compact (list $root $chain $key) | len }}
+{{- if and $pemCount (ne $pemCount 3) }}
+{{- fail "dapr_sentry.tls.root.certPEM, dapr_sentry.tls.issuer.certPEM and dapr_sentry.tls.issuer.keyPEM must be set together: set all three or none" }}
 {{- end -}}
 apiVersion: v1
 kind: Secret
@@ -21,7 +25,7 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
 type: Opaque
-{{- if $given }}
+{{- if $pemCount }}
 data:
   ca.crt: {{ $root | b64enc | quote }}
   issuer.crt: {{ $chain | b64enc | quote }}

@@ -1,5 +1,7 @@
-{{- /* Takes dict root, env. What shapes daprd are values of the injector, which only the parent chart can see; a change of them is a
-change of this pod template, so the pods are replaced as at any upgrade. */}}
+{{- /* Renders the Deployment of the shared instances controller. Takes a dict with root and env.
+The parent chart includes this template, because env contains the injector's daprd settings, which
+this subchart cannot read. Changing those settings changes the pod template and triggers a
+rollout. */}}
 {{- define "shared.deployment" -}}
 {{- $env := .env }}
 {{- with .root -}}
@@ -21,8 +23,8 @@ spec:
       {{- include "trilby.podMetadata" (dict "root" . "app" "dapr-shared-instances" "service" "shared-instances" "annotations" .Values.deploymentAnnotations) | nindent 6 }}
     spec:
       serviceAccountName: dapr-shared-instances
-      {{- include "trilby.put" (list "trilby.placing" (dict "root" . "app" "dapr-shared-instances" "spread" .Values.global.ha.enabled) 6) }}
-      {{- with include "trilby.extra" (list .Values.global.initContainers "sharedInstances") }}
+      {{- include "trilby.includeIndented" (list "trilby.podScheduling" (dict "root" . "app" "dapr-shared-instances" "spread" .Values.global.ha.enabled) 6) }}
+      {{- with include "trilby.serviceEntries" (list .Values.global.initContainers "sharedInstances") }}
       initContainers:
         {{- . | nindent 8 }}
       {{- end }}
@@ -49,17 +51,17 @@ spec:
             - name: dapr-trust-bundle
               mountPath: /var/run/secrets/dapr.io/tls
               readOnly: true
-            {{- with include "trilby.extra" (list .Values.global.extraVolumeMounts "sharedInstances") }}
+            {{- with include "trilby.serviceEntries" (list .Values.global.extraVolumeMounts "sharedInstances") }}
             {{- . | nindent 12 }}
             {{- end }}
-        {{- with include "trilby.extra" (list .Values.global.extraContainers "sharedInstances") }}
+        {{- with include "trilby.serviceEntries" (list .Values.global.extraContainers "sharedInstances") }}
         {{- . | nindent 8 }}
         {{- end }}
       volumes:
         - name: dapr-trust-bundle
           configMap:
             name: dapr-trust-bundle
-        {{- with include "trilby.extra" (list .Values.global.extraVolumes "sharedInstances") }}
+        {{- with include "trilby.serviceEntries" (list .Values.global.extraVolumes "sharedInstances") }}
         {{- . | nindent 8 }}
         {{- end }}
 {{- end }}

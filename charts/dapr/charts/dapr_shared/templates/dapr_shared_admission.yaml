@@ -1,4 +1,6 @@
-{{- /* A SharedInstance runs any image as any account of its namespace, as a pod does. Kubernetes has such policies since 1.30. */}}
+{{- /* Like a pod, a SharedInstance can run any image with any service account in its namespace, so
+this policy requires permission to create pods. ValidatingAdmissionPolicy requires
+Kubernetes 1.30. */}}
 {{- if and (include "trilby.runsSharedInstances" .) (semverCompare ">=1.30-0" .Capabilities.KubeVersion.Version) }}
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -16,23 +18,24 @@ spec:
         resources: [sharedinstances]
         operations: [CREATE, UPDATE]
   matchConditions:
-    # Those for annotated workloads: who made the workload makes pods.
+    # Exempt the instances that the controller creates for annotated workloads. A user who can
+    # create such a workload can already run pods.
     - name: not-made-for-annotations
       expression: >-
         request.userInfo.username != 'system:serviceaccount:{{ .Release.Namespace }}:dapr-shared-instances'
-    # Finalizers and labels change no pod.
+    # Skip metadata-only updates, such as finalizers and labels, which do not affect pods.
     - name: changes-spec
       expression: >-
         request.operation == 'CREATE' || has(object.spec) != has(oldObject.spec)
         || has(object.spec) && object.spec != oldObject.spec
   validations:
     - expression: authorizer.group('').resource('pods').namespace(request.namespace).check('create').allowed()
-      message: a SharedInstance runs pods, so whoever creates or changes one needs the right to create pods in its namespace
+      message: a SharedInstance runs pods, so creating or changing one requires permission to create pods in its namespace
       reason: Forbidden
     - expression: >-
         object.?spec.?service.?type.orValue('ClusterIP') == 'ClusterIP'
         || authorizer.group('').resource('services').namespace(request.namespace).check('create').allowed()
-      message: spec.service.type exposes a Service, which needs the right to create Services in this namespace; leave it out, or ask for that right
+      message: spec.service.type exposes a Service, which requires permission to create Services in this namespace; remove the field or request that permission
       reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -1,4 +1,4 @@
-{{- /* The injector is configured by environment; a map of names to texts. */}}
+{{- /* Returns the environment variables that configure the injector, as a YAML map of strings. */}}
 {{- define "injector.env" -}}
 DAPR_TRUST_ANCHORS_FILE: /var/run/secrets/dapr.io/tls/ca.crt
 DAPR_CONTROL_PLANE_TRUST_DOMAIN: {{ .Values.global.mtls.controlPlaneTrustDomain | quote }}

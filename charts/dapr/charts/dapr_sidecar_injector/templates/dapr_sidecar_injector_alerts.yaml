@@ -1,5 +1,5 @@
 {{- if and .Values.enabled .Values.alerts.enabled }}
-{{ include "trilby.rule" (dict "root" . "app" "dapr-sidecar-injector") }}
+{{ include "trilby.prometheusRuleHeader" (dict "root" . "app" "dapr-sidecar-injector") }}
 spec:
   groups:
     - name: dapr-sidecar-injector
@@ -9,6 +9,6 @@ spec:
           for: 5m
           labels: {severity: warning}
           annotations:
-            summary: {{ `"Pods that asked for a sidecar have none ({{ $labels.reason }})"` }}
-            description: Their owners have an Event with the cause, FailedCreate or SidecarSkipped.
+            summary: {{ `"Pods that requested a Dapr sidecar did not get one ({{ $labels.reason }})"` }}
+            description: To find the cause, look for a FailedCreate or SidecarSkipped Event on the owners of the pods.
 {{- end }}

@@ -21,8 +21,8 @@ spec:
       hostNetwork: true
       dnsPolicy: ClusterFirstWithHostNet
       {{- end }}
-      {{- include "trilby.put" (list "trilby.placing" (dict "root" . "app" "dapr-sidecar-injector" "spread" .Values.global.ha.enabled) 6) }}
-      {{- with include "trilby.extra" (list .Values.global.initContainers "injector") }}
+      {{- include "trilby.includeIndented" (list "trilby.podScheduling" (dict "root" . "app" "dapr-sidecar-injector" "spread" .Values.global.ha.enabled) 6) }}
+      {{- with include "trilby.serviceEntries" (list .Values.global.initContainers "injector") }}
       initContainers:
         {{- . | nindent 8 }}
       {{- end }}
@@ -38,7 +38,7 @@ spec:
             - {{ .Values.healthzPort | quote }}
             - --scheduler-enabled={{ .Values.global.scheduler.enabled }}
             {{- if .Values.global.revision }}
-            - --webhook-name={{ include "trilby.clusterName" (list . "dapr-sidecar-injector") }}
+            - --webhook-name={{ include "trilby.clusterScopedName" (list . "dapr-sidecar-injector") }}
             {{- end }}
           env:
             {{- include "trilby.env" (dict "root" . "env" (include "injector.env" . | fromYaml)) | nindent 12 }}
@@ -46,19 +46,19 @@ spec:
             - name: https
               containerPort: 4000
               protocol: TCP
-            {{- include "trilby.put" (list "trilby.metricsPort" . 12) }}
+            {{- include "trilby.includeIndented" (list "trilby.metricsPort" . 12) }}
           {{- include "trilby.container" (dict "root" . "healthz" .Values.healthzPort) | nindent 10 }}
           volumeMounts:
             {{- include "trilby.identityMounts" . | nindent 12 }}
-            {{- with include "trilby.extra" (list .Values.global.extraVolumeMounts "injector") }}
+            {{- with include "trilby.serviceEntries" (list .Values.global.extraVolumeMounts "injector") }}
             {{- . | nindent 12 }}
             {{- end }}
-        {{- with include "trilby.extra" (list .Values.global.extraContainers "injector") }}
+        {{- with include "trilby.serviceEntries" (list .Values.global.extraContainers "injector") }}
         {{- . | nindent 8 }}
         {{- end }}
       volumes:
         {{- include "trilby.identityVolumes" . | nindent 8 }}
-        {{- with include "trilby.extra" (list .Values.global.extraVolumes "injector") }}
+        {{- with include "trilby.serviceEntries" (list .Values.global.extraVolumes "injector") }}
         {{- . | nindent 8 }}
         {{- end }}
 {{- end }}

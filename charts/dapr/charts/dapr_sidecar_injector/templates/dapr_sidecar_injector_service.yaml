@@ -12,7 +12,7 @@ metadata:
   {{- end }}
 spec:
   type: {{ .Values.service.type }}
-  {{- include "trilby.put" (list "trilby.ipFamilies" . 2) }}
+  {{- include "trilby.includeIndented" (list "trilby.ipFamilies" . 2) }}
   selector:
     app: dapr-sidecar-injector
   ports:
@@ -21,5 +21,5 @@ spec:
       targetPort: https
       protocol: TCP
       appProtocol: https
-    {{- include "trilby.put" (list "trilby.metricsServicePort" . 4) }}
+    {{- include "trilby.includeIndented" (list "trilby.metricsServicePort" . 4) }}
 {{- end }}

@@ -1,28 +1,30 @@
 {{- if .Values.enabled }}
-{{- /* matchConditions came with Kubernetes 1.28. Without them Fail would let a dead injector block every pod. */}}
+{{- /* matchConditions requires Kubernetes 1.28. Without it, failurePolicy Fail would block every
+pod while the injector is unavailable. */}}
 {{- $conditions := semverCompare ">=1.28-0" .Capabilities.KubeVersion.Version }}
 {{- $namespaces := deepCopy .Values.namespaceSelector }}
-{{- $served := dict "key" "kubernetes.io/metadata.name" "operator" "NotIn" "values" (list "kube-system" .Release.Namespace | uniq) }}
+{{- $namespaceMatch := dict "key" "kubernetes.io/metadata.name" "operator" "NotIn" "values" (list "kube-system" .Release.Namespace | uniq) }}
 {{- if .Values.global.rbac.namespaced }}
-{{- /* Only the release namespace can be served; its control plane is exempt by the condition alone. */}}
-{{- $served = dict "key" "kubernetes.io/metadata.name" "operator" "In" "values" (list .Release.Namespace) }}
+{{- /* With namespaced RBAC, the injector serves only the release namespace. Only matchConditions
+then excludes the control plane's own pods. */}}
+{{- $namespaceMatch = dict "key" "kubernetes.io/metadata.name" "operator" "In" "values" (list .Release.Namespace) }}
 {{- end }}
-{{- /* A namespace belongs to one control plane. */}}
-{{- $chosen := dict "key" "trilby.dev/revision" "operator" "DoesNotExist" }}
+{{- /* The revision label assigns each namespace to exactly one control plane. */}}
+{{- $revisionMatch := dict "key" "trilby.dev/revision" "operator" "DoesNotExist" }}
 {{- with .Values.global.revision }}
-{{- $chosen = dict "key" "trilby.dev/revision" "operator" "In" "values" (list .) }}
+{{- $revisionMatch = dict "key" "trilby.dev/revision" "operator" "In" "values" (list .) }}
 {{- end }}
-{{- $_ := set $namespaces "matchExpressions" (concat ($namespaces.matchExpressions | default list) (list $served $chosen)) }}
+{{- $_ := set $namespaces "matchExpressions" (concat ($namespaces.matchExpressions | default list) (list $namespaceMatch $revisionMatch)) }}
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingWebhookConfiguration
 metadata:
-  name: {{ include "trilby.clusterName" (list . "dapr-sidecar-injector") }}
+  name: {{ include "trilby.clusterScopedName" (list . "dapr-sidecar-injector") }}
   labels:
     app: dapr-sidecar-injector
     {{- include "trilby.labels" . | nindent 4 }}
 webhooks:
   - name: sidecar-injector.dapr.io
-    # No caBundle: the injector writes it, and Helm leaves alone what no manifest ever had.
+    # The injector sets caBundle at run time. Helm preserves fields that were never in a manifest.
     clientConfig:
       service:
         name: dapr-sidecar-injector
@@ -34,7 +36,8 @@ webhooks:
         resources: [pods]
         operations: [CREATE]
       {{- if (include "trilby.sharedInstances" . | fromYaml).enabled }}
-      # Functions of OpenFunction, which would run a proxy of its own for them.
+      # The injector annotates OpenFunction Functions, so that OpenFunction does not run its own
+      # Dapr proxy for them.
       - apiGroups: [core.openfunction.io]
         apiVersions: [v1beta2]
         resources: [functions]
@@ -60,7 +63,7 @@ webhooks:
     {{- end }}
     failurePolicy: {{ ternary .Values.webhookFailurePolicy "Ignore" $conditions }}
     reinvocationPolicy: IfNeeded
-    # Events, never about a dry run.
+    # The injector publishes Events, except for dry-run requests.
     sideEffects: NoneOnDryRun
     admissionReviewVersions: [v1, v1beta1]
 {{- end }}

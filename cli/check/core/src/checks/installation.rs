@@ -1,4 +1,4 @@
-//! Whether the control plane is there, and runs.
+//! Checks that the control plane is installed and running.
 
 use std::collections::BTreeMap;
 
@@ -13,14 +13,14 @@ use trilby_diagnostics::{
 use trilby_model::{Kind, Release};
 use trilby_operator_core::status::is_actor_store;
 
-use crate::facts::{Coverage, NEEDED, OPERATOR, SCHEDULER, Service};
+use crate::facts::{Coverage, OPERATOR, REQUIRED_SERVICES, SCHEDULER, Service};
 use crate::finding::Findings;
-use crate::{Facts, ObjectKey, Source};
+use crate::{FactSource, Facts, ObjectKey};
 
-/// Since this release sidecars have the scheduler keep reminders.
-const WITH_SCHEDULER: (u16, u16) = (1, 15);
+/// First Dapr release in which sidecars store reminders in the scheduler.
+const SCHEDULER_REMINDERS_SINCE: (u16, u16) = (1, 15);
 
-/// The services of each control plane, by its namespace.
+/// Returns the services of each control plane, by namespace.
 fn control_planes(facts: &Facts) -> BTreeMap<&str, Vec<Service<'_>>> {
     let mut all = BTreeMap::<_, Vec<_>>::new();
     for service in facts.services() {
@@ -30,84 +30,94 @@ fn control_planes(facts: &Facts) -> BTreeMap<&str, Vec<Service<'_>>> {
     all
 }
 
-pub(super) fn missing(facts: &Facts, found: &mut Findings) {
+pub(super) fn missing(facts: &Facts, findings: &mut Findings) {
     if let Some((major, minor)) = facts.kubernetes.filter(|version| *version < (1, 28)) {
         let key = ObjectKey::new("Cluster", "", "kubernetes");
-        found.add(KubernetesTooOld, &key, format!("it is {major}.{minor}"));
+        findings.add(
+            KubernetesTooOld,
+            &key,
+            format!("the cluster runs Kubernetes {major}.{minor}"),
+        );
     }
     let all = control_planes(facts);
     if all.is_empty() {
-        let message = "there is no control plane of Dapr in this cluster";
+        let message = "no Dapr control plane is installed in this cluster";
         let key = ObjectKey::of_namespace("dapr-system");
-        found.add(ControlPlaneMissing, &key, message);
+        findings.add(ControlPlaneMissing, &key, message);
     }
     for (namespace, services) in all {
-        let is_missing = |name: &&str| services.iter().all(|it| it.name != *name);
-        for name in NEEDED.into_iter().filter(is_missing) {
-            let message = format!("{name} is missing beside {}", services[0].name);
+        let is_missing = |name: &&str| services.iter().all(|service| service.name != *name);
+        for name in REQUIRED_SERVICES.into_iter().filter(is_missing) {
+            let message = format!("{name} is not installed, although {} is", services[0].name);
             let key = ObjectKey::of_namespace(namespace);
-            found.add(ControlPlaneMissing, &key, message);
+            findings.add(ControlPlaneMissing, &key, message);
         }
     }
 }
 
-pub(super) fn scheduler(facts: &Facts, found: &mut Findings) {
+pub(super) fn scheduler(facts: &Facts, findings: &mut Findings) {
     let mut resources = facts.resources.iter();
-    let Some((store, _)) = resources.find(|(_, it)| is_actor_store(it)) else {
+    let Some((store, _)) = resources.find(|(_, resource)| is_actor_store(resource)) else {
         return;
     };
     for services in control_planes(facts).into_values() {
-        let operator = services.iter().find(|it| it.name == OPERATOR);
-        let release = operator.and_then(|it| Release::of(it.image()));
-        let needs_one = release.is_some_and(|it| it.minor() >= WITH_SCHEDULER);
-        if needs_one && services.iter().all(|it| it.name != SCHEDULER) {
+        let operator = services.iter().find(|service| service.name == OPERATOR);
+        let release = operator.and_then(|operator| Release::of(operator.image()));
+        let needs_one = release.is_some_and(|release| release.minor() >= SCHEDULER_REMINDERS_SINCE);
+        if needs_one && services.iter().all(|service| service.name != SCHEDULER) {
             let key = ObjectKey::of_namespace(&services[0].key.namespace);
-            let message = format!("{SCHEDULER} is missing, and {store} keeps the state of actors");
-            found.add(SchedulerMissing, &key, message);
+            let message =
+                format!("{SCHEDULER} is not installed, although {store} is an actor state store");
+            findings.add(SchedulerMissing, &key, message);
         }
     }
 }
 
-/// The API server says so when it is asked for them.
-pub(super) fn conversion(facts: &Facts, found: &mut Findings) {
-    let coverage = facts.coverage.get(&Source::Resources(Kind::Subscription));
+/// Reports a failing conversion webhook. The check detects the failure from the API server's error
+/// response to listing Subscriptions.
+pub(super) fn conversion(facts: &Facts, findings: &mut Findings) {
+    let coverage = facts
+        .coverage
+        .get(&FactSource::Resources(Kind::Subscription));
     if let Some(Coverage::Unread(cause)) = coverage
         && cause.contains("conversion webhook")
     {
         let key = ObjectKey::new("CustomResourceDefinition", "", "subscriptions.dapr.io");
-        let finding = found.add(ConversionFailing, &key, cause);
-        if let Some(operator) = facts.services().find(|it| it.name == OPERATOR) {
+        let finding = findings.add(ConversionFailing, &key, cause);
+        if let Some(operator) = facts.services().find(|service| service.name == OPERATOR) {
             finding.remedy = operator.key.restart().into();
         }
     }
 }
 
-/// Dapr's own definitions don't say their release, so nothing is known beside its control plane.
-pub(super) fn definitions(facts: &Facts, found: &mut Findings) {
+/// Checks that the CRDs are not older than the operator. The check is skipped for Dapr's control
+/// plane, because Dapr's CRDs do not record which release they belong to.
+pub(super) fn crds(facts: &Facts, findings: &mut Findings) {
     let mut operators = facts.services();
-    let Some(operator) = operators.find(|it| it.name == OPERATOR && it.is_ours()) else {
+    let Some(operator) = operators.find(|service| service.name == OPERATOR && service.is_trilby())
+    else {
         return;
     };
-    let (definitions, version) = (facts.objects(Source::Definitions), operator.version());
-    for (key, _) in definitions.filter(|(_, it)| is_older(it, version)) {
-        let message = format!("it is older than the operator, which is of {version}");
-        found.add(CrdsOutdated, key, message);
+    let (crds, version) = (facts.objects(FactSource::Crds), operator.version());
+    for (key, _) in crds.filter(|(_, crd)| is_older(crd, version)) {
+        let message = format!("the CRD is older than the operator (version {version})");
+        findings.add(CrdsOutdated, key, message);
     }
 }
 
-pub(super) fn unready(facts: &Facts, found: &mut Findings) {
+pub(super) fn unready(facts: &Facts, findings: &mut Findings) {
     for service in facts.services() {
         let status = &service.workload["status"];
         let ready = service.ready_replicas();
-        let is_needed = NEEDED.contains(&service.name);
-        let wanted = service.replicas().max(i64::from(is_needed));
-        // A file has no status: what it declares is yet to come.
-        if ready < wanted && status.is_object() {
+        let is_needed = REQUIRED_SERVICES.contains(&service.name);
+        let desired = service.replicas().max(i64::from(is_needed));
+        // A workload from a manifest file has no status, because it has not been applied yet.
+        if ready < desired && status.is_object() {
             let mut pods = facts.pods_of(service);
-            let cause = pods.find_map(|(_, pod)| pod.trouble());
+            let cause = pods.find_map(|(_, pod)| pod.failure_cause());
             let cause = cause.map_or_else(String::new, |cause| format!(": {cause}"));
-            let message = format!("{ready} of {wanted} pods are ready{cause}");
-            let finding = found.add(ServiceNotReady, service.key, message);
+            let message = format!("{ready} of {desired} pods are ready{cause}");
+            let finding = findings.add(ServiceNotReady, service.key, message);
             let (works, namespace) = (service.works_with(ready), &service.key.namespace);
             finding.severity = if works { Warning } else { Critical };
             finding.remedy = format!(
@@ -115,39 +125,47 @@ pub(super) fn unready(facts: &Facts, found: &mut Findings) {
                 service.name
             ).into();
         }
-        restarts(facts, service, found);
+        restarts(facts, service, findings);
     }
 }
 
-fn restarts(facts: &Facts, service: Service<'_>, found: &mut Findings) {
+fn restarts(facts: &Facts, service: Service<'_>, findings: &mut Findings) {
     for (key, pod) in facts.pods_of(service) {
-        for container in pod.containers.iter().filter(|it| it.restarts > 2) {
+        for container in pod
+            .containers
+            .iter()
+            .filter(|container| container.restarts > 2)
+        {
             let failure = container.last_failure.as_ref();
             let is_recent = |at| facts.time.duration_since(at).as_hours() < 1;
-            if let Some(failure) = failure.filter(|it| it.at.is_some_and(is_recent)) {
+            if let Some(failure) = failure.filter(|failure| failure.at.is_some_and(is_recent)) {
                 let (number, cause) = (container.restarts, &failure.cause);
-                let message = format!("it restarted {number} times, last because of: {cause}");
-                found.add(ServiceRestarting, key, message);
+                let message =
+                    format!("a container has restarted {number} times; last failure: {cause}");
+                findings.add(ServiceRestarting, key, message);
             }
         }
     }
 }
 
-pub(super) fn versions(facts: &Facts, found: &mut Findings) {
+pub(super) fn versions(facts: &Facts, findings: &mut Findings) {
     for services in control_planes(facts).into_values() {
         for service in &services {
             if ["", "latest", "edge", "nightly"].contains(&service.tag()) {
-                let message = format!("its image is {:?}", service.image());
-                found.add(MutableImageTag, service.key, message);
+                let message = format!("image {:?} is not pinned to a version", service.image());
+                findings.add(MutableImageTag, service.key, message);
             }
         }
-        let tags: BTreeMap<_, _> = services.iter().map(|it| (it.tag(), it)).collect();
+        let tags: BTreeMap<_, _> = services
+            .iter()
+            .map(|service| (service.tag(), service))
+            .collect();
         if tags.len() > 1 {
             let each = tags
                 .iter()
-                .map(|(tag, it)| format!("{} runs {tag:?}", it.name));
+                .map(|(tag, service)| format!("{} runs {tag:?}", service.name));
             let message = each.collect::<Vec<_>>().join(", ");
-            found.add(VersionsMixed, services[0].key, message);
+            findings.add(VersionsMixed, services[0].key, message);
         }
     }
 }

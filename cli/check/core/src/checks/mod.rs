@@ -1,4 +1,5 @@
-//! What is looked for, from what, and where.
+//! The tables of rules. A rule consists of a check function, the findings that the function can
+//! report, and the kinds of objects that the function reads.
 
 mod availability;
 mod installation;
@@ -20,23 +21,25 @@ use trilby_model::Kind::{
     WorkflowAccessPolicy,
 };
 
-use crate::Source::{
-    BundleRepairs, CronJobs, DaemonSets, Definitions, Deployments, DiskClaims, DisruptionBudgets,
-    Jobs, Namespaces, NetworkPolicies, Nodes, Pods, Resources, SecretReaders, Services,
+use crate::FactSource::{
+    BundleRepairs, Crds, CronJobs, DaemonSets, Deployments, DisruptionBudgets, Jobs, Namespaces,
+    NetworkPolicies, Nodes, Pods, Resources, SchedulerClaims, SecretReaders, Services,
     SharedInstances, StatefulSets, StorageClasses, TrustBundles, Webhooks,
 };
 use crate::finding::Findings;
-use crate::{Facts, Source};
+use crate::{FactSource, Facts};
 
-pub(crate) use trust::ends as roots_expire;
+pub(crate) use trust::roots_expire;
 
-/// Things that are looked for together.
+/// A check function, with the findings it can report and the sources it reads.
 pub(crate) struct Rule {
+    /// The types of findings that the rule can report.
     pub(crate) finds: &'static [Reason],
-    /// What it checks: as much of it as is known.
-    pub(crate) checks: &'static [Source],
-    /// What it has to know completely.
-    pub(crate) needs: &'static [Source],
+    /// The kinds of objects that the rule examines. Unlike the kinds in `needs`, these kinds do not
+    /// have to be read completely.
+    pub(crate) checks: &'static [FactSource],
+    /// The kinds of objects that must have been read completely before the rule can run.
+    pub(crate) needs: &'static [FactSource],
     pub(crate) run: fn(&Facts, &mut Findings),
 }
 
@@ -54,15 +57,15 @@ macro_rules! rules {
 rules! {
     ALWAYS:
 
-    // Without the namespaces only one of them was read.
+    // Requiring `Namespaces` skips this rule when only one namespace was read.
     installation::missing finds [ControlPlaneMissing, KubernetesTooOld]
         checks [] needs [Namespaces, Deployments];
     installation::scheduler finds [SchedulerMissing]
         checks [Resources(Component)] needs [Deployments, StatefulSets];
-    // Files are not converted.
+    // Requiring `Deployments` skips this rule for manifest files, which are never converted.
     installation::conversion finds [ConversionFailing] checks [] needs [Deployments];
-    installation::definitions finds [CrdsOutdated]
-        checks [Definitions] needs [Deployments, Webhooks];
+    installation::crds finds [CrdsOutdated]
+        checks [Crds] needs [Deployments, Webhooks];
     installation::unready finds [ServiceNotReady, ServiceRestarting]
         checks [Deployments, StatefulSets] needs [Pods];
     installation::versions finds [VersionsMixed, MutableImageTag]
@@ -81,11 +84,11 @@ rules! {
         checks [Deployments, StatefulSets] needs [DisruptionBudgets];
     availability::pod_specs finds [NoResourceRequests, NoPriorityClass, SchedulerInMemory]
         checks [Deployments, StatefulSets] needs [];
-    availability::disks finds [SchedulerVolumeSmall] checks [DiskClaims] needs [];
-    availability::disk_classes finds [StorageClassNotFound, SchedulerVolumeNotExpandable]
-        checks [DiskClaims] needs [StorageClasses, StatefulSets];
+    availability::volume_sizes finds [SchedulerVolumeSmall] checks [SchedulerClaims] needs [];
+    availability::storage_classes finds [StorageClassNotFound, SchedulerVolumeNotExpandable]
+        checks [SchedulerClaims] needs [StorageClasses, StatefulSets];
 
-    trust::authority finds [CaExpiring] checks [TrustBundles] needs [];
+    trust::ca_expiry finds [CaExpiring] checks [TrustBundles] needs [];
     trust::anchors finds [TrustAnchorsExpiring] checks [Pods] needs [];
     trust::rotation finds [RotationDisabled] checks [Deployments] needs [];
     trust::mutual_tls finds [MutualTlsDisabled] checks [Resources(Configuration)] needs [Deployments];
@@ -93,7 +96,7 @@ rules! {
     trust::repairs finds [TrustBundleRepaired] checks [BundleRepairs] needs [TrustBundles];
     trust::clocks finds [ClockSkewed] checks [Nodes] needs [];
 
-    // Before what follows from it: pods that are refused, and sidecars that crash.
+    // This rule must run before the rules for its symptoms: rejected pods and crashing sidecars.
     workloads::templates finds [InvalidAnnotation, ConfigurationNotFound]
         checks [Deployments, StatefulSets, DaemonSets, Jobs, CronJobs, Pods] needs [];
 
@@ -107,7 +110,7 @@ rules! {
 
     workloads::deprecated finds [AnnotationDeprecated]
         checks [Deployments, StatefulSets, DaemonSets, Jobs, CronJobs, Pods] needs [];
-    workloads::refused_pods finds [FailedCreate] checks [Deployments] needs [];
+    workloads::rejected_pods finds [FailedCreate] checks [Deployments] needs [];
     workloads::middleware finds [MiddlewareNotFound]
         checks [Deployments, StatefulSets, DaemonSets, Jobs, CronJobs, Pods]
         needs [Resources(Configuration), Resources(Component)];
@@ -148,7 +151,7 @@ rules! {
         checks [Deployments, StatefulSets, DaemonSets, Jobs, CronJobs, Pods] needs [];
 
     shared::conditions
-        finds [InstancesNotReady, Refused, NameTaken, AppIdTaken, SettingsConflict, SidecarWithSameAppId]
+        finds [InstancesNotReady, InvalidSpec, NameTaken, AppIdTaken, SettingsConflict, SidecarWithSameAppId]
         checks [SharedInstances] needs [];
 
     security::settings finds [ApiExposed, DebugEnabled, NoApiToken, NoAppToken]
@@ -179,7 +182,7 @@ rules! {
 }
 
 rules! {
-    BY_ASKING_PODS:
+    PROBE_RULES:
 
     runtime::services finds [MemoryNearLimit, ActorTableLarge, SigningFailing] checks [] needs [Pods];
     runtime::sidecars
@@ -187,12 +190,12 @@ rules! {
         checks [] needs [Pods, Resources(Component)];
 }
 
-/// What there is to look for.
+/// Returns the rules that apply to `facts`, in the order in which they run.
 pub(crate) fn rules(facts: &Facts) -> impl Iterator<Item = &'static Rule> {
     let upgrade = facts.target.iter().flat_map(|_| BEFORE_UPGRADES);
-    let by_asking = facts.pods_unreachable().is_none().then_some(BY_ASKING_PODS);
+    let probe_rules = facts.pods_unreachable().is_none().then_some(PROBE_RULES);
     ALWAYS
         .iter()
         .chain(upgrade)
-        .chain(by_asking.into_iter().flatten())
+        .chain(probe_rules.into_iter().flatten())
 }

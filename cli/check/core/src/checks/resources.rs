@@ -1,4 +1,4 @@
-//! Components, Subscriptions and the rest: whether sidecars can use them.
+//! Checks that sidecars can use Components, Subscriptions and other Dapr resources.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,75 +15,93 @@ use trilby_operator_core::{
 };
 
 use crate::finding::Findings;
-use crate::{Facts, ObjectKey, Source};
+use crate::{FactSource, Facts, ObjectKey};
 
-/// What only the operator finds out: Secrets are not read here, and an app may come later.
-const WRITTEN: [Reason; 4] = [
+/// The finding reasons that the checks copy from the operator's status conditions. The checks
+/// cannot determine these reasons themselves. They never read Secrets and cannot tell whether a
+/// missing app will be deployed later.
+const OPERATOR_ONLY_REASONS: [Reason; 4] = [
     Reason::SecretNotFound,
     Reason::SecretKeyNotFound,
     Reason::SecretForbidden,
     Reason::AppNotFound,
 ];
 
-/// What the operator writes into the status, also where it does not run.
-pub(super) fn conditions(facts: &Facts, found: &mut Findings) {
+/// Reports the same problems that the operator writes to the status of a resource. This check
+/// detects most of these problems itself, so it also works if the operator is not running.
+pub(super) fn conditions(facts: &Facts, findings: &mut Findings) {
     let components = facts.components();
     for (key, resource) in &facts.resources {
-        let near = components.get(resource.namespace());
-        let faults = faults(facts, resource, near.map_or(&[], Vec::as_slice));
+        let neighbors = components.get(resource.namespace());
+        let faults = faults(facts, resource, neighbors.map_or(&[], Vec::as_slice));
         let written = resource.conditions().iter();
-        let named = |it: &Condition| Some((Reason::named(&it.reason)?, it.message.clone()));
+        let named = |condition: &Condition| {
+            Some((Reason::named(&condition.reason)?, condition.message.clone()))
+        };
         let written = written
             .filter_map(named)
-            .filter(|it| WRITTEN.contains(&it.0));
+            .filter(|(reason, _)| OPERATOR_ONLY_REASONS.contains(reason));
         for (reason, message) in faults.iter().filter_map(named).chain(written) {
-            found.add(reason, key, message);
+            findings.add(reason, key, message);
         }
     }
 }
 
-/// Components that are missing are told by `references`. A secret store is only where all are known.
+/// Computes the conditions that report a problem with `resource`.
+///
+/// References to missing Components are not reported here, because `references` reports them. A
+/// missing secret store is reported only if all Components are known.
 fn faults(facts: &Facts, resource: &Resource, components: &[&Resource]) -> Vec<Condition> {
     let inputs = StatusInputs {
         secrets: &BTreeMap::new(),
         components,
         apps: None,
     };
-    let is_known = facts.is_complete(Source::Resources(Kind::Component));
-    let is_missing = |it: &Condition| it.reason == Reason::SecretStoreNotFound.name();
+    let is_known = facts.is_complete(FactSource::Resources(Kind::Component));
+    let is_missing = |condition: &Condition| condition.reason == Reason::SecretStoreNotFound.name();
     let mut faults = status::conditions(resource, inputs, facts.time);
-    faults.retain(|it| is_fault(it) && it.type_ != REFERENCES && (is_known || !is_missing(it)));
+    faults.retain(|condition| {
+        is_fault(condition) && condition.type_ != REFERENCES && (is_known || !is_missing(condition))
+    });
     faults
 }
 
-pub(super) fn references(facts: &Facts, found: &mut Findings) {
+pub(super) fn references(facts: &Facts, findings: &mut Findings) {
     let components = facts.components();
     for (key, resource) in &facts.resources {
-        let near = components
+        let neighbors = components
             .get(&*key.namespace)
             .map_or(&[][..], Vec::as_slice);
-        for (reason, message) in missing_components(resource, near) {
-            found.add(reason, key, message);
+        for (reason, message) in missing_components(resource, neighbors) {
+            findings.add(reason, key, message);
         }
     }
 }
 
-pub(super) fn components(facts: &Facts, found: &mut Findings) {
+pub(super) fn components(facts: &Facts, findings: &mut Findings) {
     for (key, spec) in facts.specs(Kind::Component) {
         let kind = spec["type"].as_str().unwrap_or_default();
         if ["state.in-memory", "pubsub.in-memory"].contains(&kind) {
-            found.add(InMemoryComponent, key, format!("its type is {kind}"));
+            findings.add(
+                InMemoryComponent,
+                key,
+                format!("the Component has the in-memory type {kind}"),
+            );
         }
         let entries = spec["metadata"].as_array().into_iter().flatten();
-        for entry in entries.filter(|it| is_plain_secret(it)) {
-            let message = format!("spec.metadata: {} has a value", entry["name"]);
-            found.add(PlaintextSecret, key, message);
+        for entry in entries.filter(|entry| is_plain_secret(entry)) {
+            let message = format!(
+                "spec.metadata: {} contains a secret in plain text",
+                entry["name"]
+            );
+            findings.add(PlaintextSecret, key, message);
         }
     }
 }
 
-/// In a namespace with one app there is nobody to keep out, and nobody to call.
-pub(super) fn scopes(facts: &Facts, found: &mut Findings) {
+/// Reports Components without scopes and namespaces without a Resiliency. A namespace with a single
+/// app is skipped, because there is no other app to exclude or to call.
+pub(super) fn scopes(facts: &Facts, findings: &mut Findings) {
     let mut apps = BTreeMap::<_, usize>::new();
     for (namespace, _) in facts.apps() {
         *apps.entry(namespace).or_default() += 1;
@@ -91,24 +109,34 @@ pub(super) fn scopes(facts: &Facts, found: &mut Findings) {
     for (key, component) in &facts.resources {
         if component.kind() == Kind::Component && component.scopes().is_empty() {
             match apps.get(&*key.namespace) {
-                None => drop(found.add(ResourceNeverLoaded, key, "its namespace has no app")),
+                None => drop(findings.add(
+                    ResourceNeverLoaded,
+                    key,
+                    "no app in the namespace loads the Component",
+                )),
                 Some(1) => {}
-                Some(apps) => drop(found.add(NoScopes, key, format!("{apps} apps load it"))),
+                Some(apps) => drop(findings.add(
+                    NoScopes,
+                    key,
+                    format!("the Component has no scopes, so {apps} apps load it"),
+                )),
             }
         }
     }
     let resiliencies = facts.resources.values();
-    for resiliency in resiliencies.filter(|it| it.kind() == Kind::Resiliency) {
+    for resiliency in resiliencies.filter(|resource| resource.kind() == Kind::Resiliency) {
         apps.remove(resiliency.namespace());
     }
     for (namespace, apps) in apps.into_iter().filter(|(_, apps)| *apps > 1) {
-        let message = format!("it has {apps} apps, and no Resiliency");
-        found.add(NoResiliency, &ObjectKey::of_namespace(namespace), message);
+        let message = format!("the namespace has {apps} apps but no Resiliency");
+        findings.add(NoResiliency, &ObjectKey::of_namespace(namespace), message);
     }
 }
 
-/// By the names that Dapr's components have for passwords and keys, and by what connection strings
-/// have. Values are never shown.
+/// Returns true if a Component metadata entry holds a secret in plain text.
+///
+/// Matches the names that Dapr components use for passwords and keys, and credentials in connection
+/// strings. Findings never include the value.
 fn is_plain_secret(entry: &Value) -> bool {
     const NAMES: [&str; 8] = [
         "password",
@@ -127,8 +155,9 @@ fn is_plain_secret(entry: &Value) -> bool {
     !value.is_empty() && (is_secret || PARTS.iter().any(|part| value.contains(part)))
 }
 
-/// Callers name the app alone, in whichever namespace it is, and `HTTPEndpoint`s in the same way.
-pub(super) fn targets(facts: &Facts, found: &mut Findings) {
+/// Checks that the target apps of each Resiliency exist. Targets do not specify a namespace, so
+/// they can match an app in any namespace. A target can also be the name of an `HTTPEndpoint`.
+pub(super) fn targets(facts: &Facts, findings: &mut Findings) {
     let apps: BTreeSet<&str> = facts.apps().into_iter().map(|(_, id)| id).collect();
     // Collected separately, so that they cannot displace findings that tenants see.
     let mut missing = Findings::default();
@@ -137,11 +166,11 @@ pub(super) fn targets(facts: &Facts, found: &mut Findings) {
         let exists = |name: &str| apps.contains(name) || endpoint(name).is_some();
         let names = spec["targets"]["apps"].as_object().into_iter().flatten();
         for (name, _) in names.filter(|(name, _)| !exists(name)) {
-            let message = format!("spec.targets.apps: there is no app {name:?}");
+            let message = format!("spec.targets.apps: app {name:?} does not exist");
             missing
                 .add(PolicyWithoutTarget, key, message)
                 .reveals_other_namespaces = true;
         }
     }
-    found.0.append(&mut missing.0);
+    findings.0.append(&mut missing.0);
 }

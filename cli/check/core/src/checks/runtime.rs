@@ -1,4 +1,5 @@
-//! What only running sidecars and services can tell.
+//! The checks that examine the metadata of running sidecars and the metrics of control plane
+//! services.
 
 use std::collections::BTreeSet;
 
@@ -11,31 +12,34 @@ use trilby_model::Kind;
 use trilby_operator_core::status::is_actor_store;
 
 use super::subscriptions::{Topics, topics};
-use crate::facts::{Answer, Metadata, Metrics};
+use crate::facts::{Metadata, Metrics, ProbeResult};
 use crate::finding::Findings;
 use crate::{Facts, ObjectKey, Pod, Service};
 
-/// Sidecars accept actor tables of 4 MiB (gRPC's default); in KiB.
-const LARGE_TABLE: i64 = 3 << 10;
-/// Fewer refusals are usual: a pod may be deleted while its sidecar asks.
-const FEW_REFUSALS: i64 = 10;
+/// Size threshold for reporting a large actor table, in KiB. Sidecars accept tables of up to 4 MiB,
+/// which is the default gRPC message limit.
+const LARGE_TABLE_KIB: i64 = 3 << 10;
+/// Minimum number of rejected certificate requests that causes a finding. A few rejections are
+/// normal, because a pod can be deleted while its sidecar requests a certificate.
+const MIN_REJECTIONS: i64 = 10;
 
-/// Runs after all other checks: where one of them has the cause, this would be a second entry for it.
-pub(super) fn sidecars(facts: &Facts, found: &mut Findings) {
-    let explained = found.explained();
+/// Checks the metadata of running sidecars. This check runs last, so that it can skip problems
+/// whose cause another check has already reported.
+pub(super) fn sidecars(facts: &Facts, findings: &mut Findings) {
+    let explained = findings.explained();
     let declared = topics(facts);
-    for (key, pod, answer) in facts.answers_of_apps() {
-        match answer {
-            Answer::Sidecar(said) => {
-                not_loaded(facts, (key, pod), said, &explained, found);
-                actor_store(facts, pod, said, found);
-                subscriptions(facts, &declared, pod, said, found);
+    for (key, pod, result) in facts.app_probe_results() {
+        match result {
+            ProbeResult::Sidecar(metadata) => {
+                not_loaded(facts, (key, pod), metadata, &explained, findings);
+                actor_store(facts, pod, metadata, findings);
+                subscriptions(facts, &declared, pod, metadata, findings);
             }
-            Answer::Failed(cause) => {
+            ProbeResult::Failed(cause) => {
                 let message = format!("pod {}: {cause}", key.name);
-                found.add(SidecarUnreachable, &pod.owner, message);
+                findings.add(SidecarUnreachable, &pod.owner, message);
             }
-            Answer::Service(_) => {}
+            ProbeResult::Service(_) => {}
         }
     }
 }
@@ -43,20 +47,23 @@ pub(super) fn sidecars(facts: &Facts, found: &mut Findings) {
 fn not_loaded(
     facts: &Facts,
     (key, pod): (&ObjectKey, &Pod),
-    said: &Metadata,
+    metadata: &Metadata,
     explained: &BTreeSet<ObjectKey>,
-    found: &mut Findings,
+    findings: &mut Findings,
 ) {
     let app = pod.app_id.as_deref().unwrap_or_default();
-    for name in &said.not_loaded {
+    for name in &metadata.not_loaded {
         let component = ObjectKey::new("Component", &key.namespace, name);
         let resource = facts.resources.get(&component);
-        if resource.is_some_and(|it| it.is_visible_to(app)) && !explained.contains(&component) {
-            let message = format!("pod {} runs without Component {name}", key.name);
+        if resource.is_some_and(|resource| resource.is_visible_to(app))
+            && !explained.contains(&component)
+        {
+            let message = format!("pod {} has not loaded Component {name}", key.name);
             let (logs, restart) = (key.kubectl("logs"), pod.owner.restart());
-            let finding = found.add(ResourceNotLoaded, &pod.owner, message);
+            let finding = findings.add(ResourceNotLoaded, &pod.owner, message);
             finding.remedy = format!(
-                "`{logs} -c daprd | grep {name}` says why; correct that, and if it is not loaded then, `{restart}`"
+                "run `{logs} -c daprd | grep {name}` to find the cause and fix it; if the \
+                 Component is still not loaded, run `{restart}`"
             )
             .into();
             finding.related = Some(component.into());
@@ -64,12 +71,14 @@ fn not_loaded(
     }
 }
 
-fn actor_store(facts: &Facts, pod: &Pod, said: &Metadata, found: &mut Findings) {
+fn actor_store(facts: &Facts, pod: &Pod, metadata: &Metadata, findings: &mut Findings) {
     let app = pod.app_id.as_deref().unwrap_or_default();
     let mut components = facts.components_in(&pod.owner.namespace);
-    if said.has_actors && !components.any(|it| it.is_visible_to(app) && is_actor_store(it)) {
-        let message = format!("app {app} has actors or workflows, and no state store for them");
-        found.add(ActorStoreMissing, &pod.owner, message);
+    if metadata.has_actors
+        && !components.any(|component| component.is_visible_to(app) && is_actor_store(component))
+    {
+        let message = format!("app {app} uses actors or workflows but has no actor state store");
+        findings.add(ActorStoreMissing, &pod.owner, message);
     }
 }
 
@@ -77,70 +86,83 @@ fn subscriptions(
     facts: &Facts,
     declared: &Topics<'_>,
     pod: &Pod,
-    said: &Metadata,
-    found: &mut Findings,
+    metadata: &Metadata,
+    findings: &mut Findings,
 ) {
     let (app, namespace) = (
         pod.app_id.as_deref().unwrap_or_default(),
         &*pod.owner.namespace,
     );
-    for (pubsub, topic) in &said.subscriptions {
+    for (pubsub, topic) in &metadata.subscriptions {
         let component = facts.resource(Kind::Component, namespace, pubsub);
-        if !component.is_some_and(|it| it.is_visible_to(app)) {
-            let message =
-                format!("its code subscribes to {topic:?} of {pubsub:?}, which it does not have");
-            found.add(PubsubNotFound, &pod.owner, message).remedy =
-                "correct the name in the app, create the Component, or add the app to its `scopes`"
+        if !component.is_some_and(|component| component.is_visible_to(app)) {
+            let message = format!(
+                "the app subscribes to topic {topic:?} in code, but has no pub/sub Component \
+                     {pubsub:?}"
+            );
+            findings.add(PubsubNotFound, &pod.owner, message).remedy =
+                "fix the pub/sub name in the app, create the Component, or add the app to the \
+                 Component's `scopes`"
                     .into();
         }
         let others = declared.get(&(namespace, pubsub.clone(), topic.clone()));
         let mut others = others.into_iter().flatten();
-        if let Some((key, _)) = others.find(|(_, it)| it.is_visible_to(app)) {
+        if let Some((key, _)) = others.find(|(_, subscription)| subscription.is_visible_to(app)) {
             let message = format!(
-                "its code subscribes to {topic:?}, so Subscription {} has no effect",
+                "the app subscribes to topic {topic:?} in code, so Subscription {} has no effect",
                 key.name
             );
-            found
+            findings
                 .add(DuplicateSubscription, &pod.owner, message)
                 .related = Some((*key).clone().into());
         }
     }
 }
 
-pub(super) fn services(facts: &Facts, found: &mut Findings) {
+pub(super) fn services(facts: &Facts, findings: &mut Findings) {
     for service in facts.services() {
         let pods = facts.pods_of(service);
         for (key, metrics) in pods.filter_map(|(key, _)| Some((key, facts.metrics(key)?))) {
-            memory(service, key, metrics, found);
-            actor_table(metrics, found);
-            refusals(facts, key, metrics, found);
+            memory(service, key, metrics, findings);
+            actor_table(metrics, findings);
+            rejections(facts, key, metrics, findings);
         }
     }
 }
 
-fn memory(service: Service<'_>, key: &ObjectKey, metrics: &Metrics, found: &mut Findings) {
+fn memory(service: Service<'_>, key: &ObjectKey, metrics: &Metrics, findings: &mut Findings) {
     let limit = service.container()["resources"]["limits"]["memory"].as_str();
-    let limit = limit.and_then(|it| Some(it.parse::<Quantity>().ok()?.units()? >> 20));
+    let limit = limit.and_then(|limit| Some(limit.parse::<Quantity>().ok()?.units()? >> 20));
     if let Some(limit) = limit.filter(|limit| metrics.memory * 10 > limit * 9) {
-        let message = format!("it uses {} of {limit} MiB", metrics.memory);
-        found.add(MemoryNearLimit, key, message);
+        let message = format!(
+            "the pod uses {} MiB of its {limit} MiB memory limit",
+            metrics.memory
+        );
+        findings.add(MemoryNearLimit, key, message);
     }
 }
 
-fn actor_table(metrics: &Metrics, found: &mut Findings) {
+fn actor_table(metrics: &Metrics, findings: &mut Findings) {
     let large = metrics.largest_table.as_ref();
-    if let Some((size, namespace)) = large.filter(|(size, _)| *size > LARGE_TABLE) {
+    if let Some((size, namespace)) = large.filter(|(size, _)| *size > LARGE_TABLE_KIB) {
         let key = ObjectKey::of_namespace(namespace);
-        found.add(ActorTableLarge, &key, format!("its table has {size} KiB"));
+        findings.add(
+            ActorTableLarge,
+            &key,
+            format!("the actor table of the namespace is {size} KiB"),
+        );
     }
 }
 
-/// More than one a minute.
-fn refusals(facts: &Facts, key: &ObjectKey, metrics: &Metrics, found: &mut Findings) {
-    let (count, since) = metrics.recent_refusals();
-    if count >= FEW_REFUSALS && count > facts.time.duration_since(since).as_mins() {
-        let message = format!("it has refused {count} requests since {since:.0}");
-        found.add(SigningFailing, key, message).remedy =
-            format!("`{}` names the callers and the causes", key.kubectl("logs")).into();
+/// Reports a sentry pod that rejects more than one certificate request per minute.
+fn rejections(facts: &Facts, key: &ObjectKey, metrics: &Metrics, findings: &mut Findings) {
+    let (count, since) = metrics.recent_rejections();
+    if count >= MIN_REJECTIONS && count > facts.time.duration_since(since).as_mins() {
+        let message = format!("sentry has rejected {count} certificate requests since {since:.0}");
+        findings.add(SigningFailing, key, message).remedy = format!(
+            "run `{}` to see which clients were rejected and why",
+            key.kubectl("logs")
+        )
+        .into();
     }
 }

@@ -1,4 +1,4 @@
-//! Whether pods have their sidecar, and it runs.
+//! Checks that pods have a sidecar and that the sidecar is running.
 
 use std::collections::BTreeMap;
 
@@ -18,11 +18,12 @@ use crate::facts::{Container, INJECTOR, Pod};
 use crate::finding::Findings;
 use crate::{Facts, ObjectKey};
 
-/// A sidecar that is not ready for so long is not just starting.
-const START_TIME: SignedDuration = SignedDuration::from_mins(2);
+/// Time that a sidecar may take to become ready before it is reported.
+const STARTUP_GRACE_PERIOD: SignedDuration = SignedDuration::from_mins(2);
 
-/// Pods of one workload with the same fault are told together.
-pub(super) fn pods(facts: &Facts, found: &mut Findings) {
+/// Reports missing, failing and misconfigured sidecars. Pods of one workload that have the same
+/// problem share one finding.
+pub(super) fn pods(facts: &Facts, findings: &mut Findings) {
     let mut all = BTreeMap::<_, usize>::new();
     let mut faulty = BTreeMap::<_, (usize, String, &Pod)>::new();
     for pod in facts.pods.values().filter(|pod| pod.service.is_none()) {
@@ -32,11 +33,11 @@ pub(super) fn pods(facts: &Facts, found: &mut Findings) {
             entry.or_insert((0, detail, pod)).0 += 1;
         }
     }
-    let explained = found.explained();
+    let explained = findings.explained();
     faulty.retain(|(owner, reason), _| *reason != SidecarCrashing || !explained.contains(owner));
     for ((owner, reason), (pods, detail, first)) in faulty {
-        let message = format!("{pods} of {} pods{detail}", all[owner]);
-        let finding = found.add(reason, owner, message);
+        let message = format!("{pods} of {} pods affected{detail}", all[owner]);
+        let finding = findings.add(reason, owner, message);
         if let Some(component) = failed_component(facts, owner, &detail) {
             finding.remedy = component_remedy(facts, &component, first).into();
             finding.related = Some(component.into());
@@ -46,12 +47,17 @@ pub(super) fn pods(facts: &Facts, found: &mut Findings) {
     }
 }
 
-/// The kubelet waits up to five minutes before it starts a container again.
+/// Returns the remedy for a sidecar that crashes because of `component`.
+///
+/// If the Component has changed since the crash, the remedy is to restart the pod. Without a manual
+/// restart, the kubelet may wait up to five minutes before it restarts the container.
 fn component_remedy(facts: &Facts, component: &ObjectKey, pod: &Pod) -> String {
-    let failed = pod.sidecar().and_then(|it| it.last_failure.as_ref()?.at);
+    let failed = pod
+        .sidecar()
+        .and_then(|daprd| daprd.last_failure.as_ref()?.at);
     if failed.is_some() && facts.resources[component].written() > failed {
         format!(
-            "the Component has changed since; to try it at once: `{}`",
+            "the Component has changed since the last crash; to retry now, run `{}`",
             pod.owner.restart()
         )
     } else {
@@ -59,39 +65,43 @@ fn component_remedy(facts: &Facts, component: &ObjectKey, pod: &Pod) -> String {
     }
 }
 
-/// The Component that the last error of a sidecar names.
+/// Returns the Component that is named in a sidecar's last error, if the Component exists.
 fn failed_component(facts: &Facts, owner: &ObjectKey, error: &str) -> Option<ObjectKey> {
     let mut keys =
-        component_names(error).map(|it| ObjectKey::new("Component", &owner.namespace, it));
+        component_names(error).map(|name| ObjectKey::new("Component", &owner.namespace, name));
     keys.find(|key| facts.resources.contains_key(key))
 }
 
-/// Where more is known than the usual remedy of the reason says.
+/// Returns a remedy that is more specific than the default remedy of `reason`, if there is one.
 fn remedy(facts: &Facts, reason: Reason, pod: &Pod, detail: &str) -> Option<String> {
     let owner = &pod.owner;
     match reason {
-        SecretNotFound | SecretKeyNotFound => {
-            Some("create the Secret or its key, or correct the annotation that names it".to_owned())
-        }
-        SidecarCrashing if detail.contains("OOMKilled") => {
-            Some("raise `dapr.io/sidecar-memory-limit`".to_owned())
-        }
-        SidecarWaitingForApp if pod.trouble().is_some() => {
-            Some(format!("`{} --all-containers` says why", owner.kubectl("logs")))
-        }
-        SidecarMissing => Some(owner.restart()),
-        SidecarCrashing if detail.contains("failed to get configuration") => Some(
-            "create the Configuration that `dapr.io/config` names, or correct the name".to_owned(),
+        SecretNotFound | SecretKeyNotFound => Some(
+            "create the Secret or the missing key, or fix the annotation that refers to it"
+                .to_owned(),
         ),
+        SidecarCrashing if detail.contains("OOMKilled") => {
+            Some("increase `dapr.io/sidecar-memory-limit`".to_owned())
+        }
+        SidecarWaitingForApp if pod.failure_cause().is_some() => Some(format!(
+            "run `{} --all-containers` to find the cause",
+            owner.kubectl("logs")
+        )),
+        SidecarMissing => Some(owner.restart()),
+        SidecarCrashing if detail.contains("failed to get configuration") => {
+            Some("create the Configuration named in `dapr.io/config`, or fix the name".to_owned())
+        }
         SidecarCrashing if detail.contains("ImagePull") => Some(
-            "correct `dapr.io/sidecar-image` or `dapr_sidecar_injector.image.name`, or add a pull secret".to_owned(),
+            "fix `dapr.io/sidecar-image` or `dapr_sidecar_injector.image.name`, or add an image \
+             pull secret"
+                .to_owned(),
         ),
         SidecarWaitingForApp => {
             let down = facts
                 .services()
-                .find(|it| !it.works_with(it.ready_replicas()))?;
+                .find(|service| !service.works_with(service.ready_replicas()))?;
             Some(format!(
-                "daprd may be waiting for {}, which is down; else {}",
+                "daprd may be waiting for {}, which is down; otherwise, {}",
                 down.name,
                 reason.remedy()
             ))
@@ -100,22 +110,23 @@ fn remedy(facts: &Facts, reason: Reason, pod: &Pod, detail: &str) -> Option<Stri
     }
 }
 
-/// The worst that is wrong with a pod, and a detail of it.
+/// Returns the most severe problem of a pod, and a detail to append to the message.
 fn fault(facts: &Facts, pod: &Pod) -> Option<(Reason, String)> {
     let Some(daprd) = pod.sidecar() else {
         return pod.lacks_sidecar.then(|| (SidecarMissing, String::new()));
     };
-    if let Some(trouble) = daprd.trouble() {
+    if let Some(failure_cause) = daprd.failure_cause() {
         return Some((
-            failure_reason(trouble),
-            format!(": {}", without_repeats(trouble)),
+            failure_reason(failure_cause),
+            format!(": {}", without_repeats(failure_cause)),
         ));
     }
-    if &*pod.owner.kind == "Job" && has_ended_but_for(pod, daprd) {
+    if &*pod.owner.kind == "Job" && only_daprd_is_running(pod, daprd) {
         return Some((JobNeverCompletes, String::new()));
     }
     let since = daprd.running_since.filter(|_| !daprd.is_ready);
-    let is_late = since.is_some_and(|since| facts.time.duration_since(since) > START_TIME);
+    let is_late =
+        since.is_some_and(|since| facts.time.duration_since(since) > STARTUP_GRACE_PERIOD);
     match &pod.app_port {
         Some(port) if is_late => Some((SidecarWaitingForApp, app_port(pod, port))),
         _ if !daprd.has_memory_limit => Some((NoSidecarResources, String::new())),
@@ -124,60 +135,67 @@ fn fault(facts: &Facts, pod: &Pod) -> Option<(Reason, String)> {
     }
 }
 
-/// As the operator's Event on the workload has it, by the words of the kubelet.
-fn failure_reason(trouble: &str) -> Reason {
-    match trouble.strip_prefix("CreateContainerConfigError: ") {
-        Some(it) if it.starts_with("secret ") => SecretNotFound,
-        Some(it) if it.starts_with("couldn't find key") => SecretKeyNotFound,
+/// Returns the finding reason for the kubelet's failure message. The operator uses the same reasons
+/// in the Event that it publishes on the workload.
+fn failure_reason(failure_cause: &str) -> Reason {
+    match failure_cause.strip_prefix("CreateContainerConfigError: ") {
+        Some(message) if message.starts_with("secret ") => SecretNotFound,
+        Some(message) if message.starts_with("couldn't find key") => SecretKeyNotFound,
         _ => SidecarCrashing,
     }
 }
 
-/// daprd wraps the error of a Component in the same words several times.
-fn without_repeats(trouble: &str) -> &str {
-    let innermost = trouble.rsplit_once("[INIT_COMPONENT_FAILURE]: ");
+/// Returns the innermost message of a Component error, without the prefix that daprd adds several
+/// times.
+fn without_repeats(failure_cause: &str) -> &str {
+    let innermost = failure_cause.rsplit_once("[INIT_COMPONENT_FAILURE]: ");
     let innermost = innermost.filter(|(_, rest)| component_names(rest).next().is_some());
-    innermost.map_or(trouble, |(_, rest)| rest)
+    innermost.map_or(failure_cause, |(_, rest)| rest)
 }
 
 fn app_port(pod: &Pod, port: &str) -> String {
-    if let Some(trouble) = pod.trouble() {
-        return format!(": the app does not run: {trouble}");
+    if let Some(failure_cause) = pod.failure_cause() {
+        return format!(": the app is not running: {failure_cause}");
     }
     let declared: Vec<_> = pod.ports.iter().map(i32::to_string).collect();
-    if declared.is_empty() || declared.iter().any(|it| it == port) {
-        return format!(": it expects the app at port {port}");
+    if declared.is_empty() || declared.iter().any(|number| number == port) {
+        return format!(": daprd is waiting for the app on port {port}");
     }
     format!(
-        ": it expects the app at port {port}, but the pod declares {}",
+        ": daprd is waiting for the app on port {port}, but the pod declares these ports: {}",
         declared.join(", ")
     )
 }
 
-fn has_ended_but_for(pod: &Pod, daprd: &Container) -> bool {
-    let mut apps = pod.containers.iter().filter(|it| it.name != daprd.name);
-    daprd.running_since.is_some() && apps.all(|it| it.has_ended)
+fn only_daprd_is_running(pod: &Pod, daprd: &Container) -> bool {
+    let mut apps = pod
+        .containers
+        .iter()
+        .filter(|container| container.name != daprd.name);
+    daprd.running_since.is_some() && apps.all(|container| container.has_terminated)
 }
 
-/// Beside what the injectors of the cluster give to new pods; with several, the oldest and the newest.
-pub(super) fn versions(facts: &Facts, found: &mut Findings) {
-    let injectors = facts.services().filter(|it| it.name == INJECTOR);
-    let given = injectors.filter_map(|it| Release::of(it.variable("SIDECAR_IMAGE")?));
-    let given: Vec<Release> = given.collect();
-    let (Some(oldest), Some(newest)) = (given.iter().min(), given.iter().max()) else {
+/// Compares each workload's daprd version with the version that the injector adds to new pods. If
+/// injectors add different versions, any version from the oldest to the newest is accepted.
+pub(super) fn versions(facts: &Facts, findings: &mut Findings) {
+    let injectors = facts.services().filter(|service| service.name == INJECTOR);
+    let injected =
+        injectors.filter_map(|injector| Release::of(injector.variable("SIDECAR_IMAGE")?));
+    let injected: Vec<Release> = injected.collect();
+    let (Some(oldest), Some(newest)) = (injected.iter().min(), injected.iter().max()) else {
         return;
     };
     for (owner, release) in releases(facts) {
-        let (reason, given) = if release < *oldest {
+        let (reason, injected) = if release < *oldest {
             (SidecarOutdated, oldest)
         } else if release.minor() > newest.minor() {
             (SidecarTooNew, newest)
         } else {
             continue;
         };
-        let message = format!("it runs daprd {release}, and new pods get {given}");
-        let finding = found.add(reason, owner, message);
-        if release.minor() == given.minor() {
+        let message = format!("the workload runs daprd {release}, but new pods get {injected}");
+        let finding = findings.add(reason, owner, message);
+        if release.minor() == injected.minor() {
             finding.severity = Advice;
         }
         if reason == SidecarOutdated {
@@ -186,11 +204,11 @@ pub(super) fn versions(facts: &Facts, found: &mut Findings) {
     }
 }
 
-/// The oldest sidecar of each workload.
+/// Returns the oldest daprd release that each workload runs.
 pub(super) fn releases(facts: &Facts) -> BTreeMap<&ObjectKey, Release> {
     let mut oldest = BTreeMap::new();
     for pod in facts.pods.values() {
-        if let Some(release) = pod.sidecar().and_then(|it| Release::of(&it.image)) {
+        if let Some(release) = pod.sidecar().and_then(|daprd| Release::of(&daprd.image)) {
             let known = oldest.entry(&pod.owner).or_insert(release);
             *known = release.min(*known);
         }

@@ -1,4 +1,4 @@
-//! Subscriptions: whether their messages arrive.
+//! Checks that the messages of a Subscription can be delivered.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use trilby_operator_core::resource::Resource;
 use crate::finding::Findings;
 use crate::{Facts, ObjectKey};
 
-/// Subscriptions by namespace, pub/sub and topic.
+/// Subscriptions, grouped by namespace, pub/sub Component and topic.
 pub(super) type Topics<'a> =
     BTreeMap<(&'a str, SmolStr, SmolStr), Vec<(&'a ObjectKey, &'a Resource)>>;
 
@@ -24,44 +24,55 @@ pub(super) fn topics(facts: &Facts) -> Topics<'_> {
     topics
 }
 
-pub(super) fn dead_letters(facts: &Facts, found: &mut Findings) {
+pub(super) fn dead_letters(facts: &Facts, findings: &mut Findings) {
     for (key, spec) in facts.specs(Kind::Subscription) {
         if spec["deadLetterTopic"].as_str().is_none_or(str::is_empty) {
-            found.add(NoDeadLetterTopic, key, "it has no dead letter topic");
+            findings.add(NoDeadLetterTopic, key, "spec.deadLetterTopic is not set");
         }
     }
 }
 
-pub(super) fn duplicates(facts: &Facts, found: &mut Findings) {
+pub(super) fn duplicates(facts: &Facts, findings: &mut Findings) {
     for ((_, _, topic), subscriptions) in topics(facts) {
-        // Without scopes it is for every app, which is none here.
+        // The key is an app ID. `None` stands for a Subscription without scopes, which applies to
+        // every app.
         let mut first_of = BTreeMap::<Option<&str>, &ObjectKey>::new();
         for (key, subscription) in subscriptions {
-            let mut apps: Vec<_> = subscription.scopes().iter().map(|it| Some(&**it)).collect();
+            let mut apps: Vec<_> = subscription
+                .scopes()
+                .iter()
+                .map(|app| Some(&**app))
+                .collect();
             let other = if apps.is_empty() {
                 apps.push(None);
                 first_of.values().next()
             } else {
-                apps.iter().chain([&None]).find_map(|it| first_of.get(it))
+                apps.iter().chain([&None]).find_map(|app| first_of.get(app))
             };
             if let Some(other) = other {
-                let message = format!("Subscription {} is for {topic:?} too", other.name);
-                found.add(DuplicateSubscription, key, message);
+                let message = format!(
+                    "Subscription {} also subscribes to topic {topic:?}",
+                    other.name
+                );
+                findings.add(DuplicateSubscription, key, message);
             }
             first_of.extend(apps.into_iter().map(|app| (app, key)));
         }
     }
 }
 
-/// One without scopes is also loaded by apps that are not meant.
-pub(super) fn app_ports(facts: &Facts, found: &mut Findings) {
+/// Reports apps that are in the scopes of a Subscription but have no app port. Subscriptions
+/// without scopes are skipped. Every app loads such a Subscription, including apps that are not
+/// meant to subscribe.
+pub(super) fn app_ports(facts: &Facts, findings: &mut Findings) {
     let mut subscribers = BTreeMap::new();
-    for (key, it) in facts
+    for (key, subscription) in facts
         .resources()
-        .filter(|it| it.1.kind() == Kind::Subscription)
+        .filter(|(_, resource)| resource.kind() == Kind::Subscription)
     {
         subscribers.extend(
-            it.scopes()
+            subscription
+                .scopes()
                 .iter()
                 .map(|app| ((&*key.namespace, &**app), key)),
         );
@@ -71,10 +82,10 @@ pub(super) fn app_ports(facts: &Facts, found: &mut Findings) {
         let has_port = || facts.settings(key).contains_key("dapr.io/app-port");
         if let Some(subscription) = subscribers.get(&app).filter(|_| !has_port()) {
             let message = format!(
-                "Subscription {} is for this app, which has no dapr.io/app-port",
+                "the app is in the scopes of Subscription {}, but dapr.io/app-port is not set",
                 subscription.name
             );
-            found.add(NoAppPort, key, message).related = Some((*subscription).clone().into());
+            findings.add(NoAppPort, key, message).related = Some((*subscription).clone().into());
         }
     }
 }

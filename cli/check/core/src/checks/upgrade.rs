@@ -1,4 +1,5 @@
-//! What would go wrong with an upgrade: to a version, with values. From Dapr's chart to ours too.
+//! Finds problems that an upgrade would cause, given the target chart version and Helm values. A
+//! migration from Dapr's chart to Trilby's also counts as an upgrade.
 
 use serde_json::Value;
 use trilby_diagnostics::Reason::{
@@ -8,70 +9,74 @@ use trilby_diagnostics::Reason::{
 use trilby_model::{Kind, Release};
 
 use super::sidecars::releases;
-use super::trust::is_of_helm;
+use super::trust::is_written_by_helm;
 use crate::facts::{OPERATOR, PLACEMENT, SCHEDULER, SENTRY, Service, Target};
 use crate::finding::Findings;
-use crate::{Facts, Source};
+use crate::{FactSource, Facts};
 
-/// What both charts ask for unless a value says otherwise.
-const DISK: &str = "16Gi";
+/// Default size of a scheduler volume in both Trilby's and Dapr's chart.
+const DEFAULT_VOLUME_SIZE: &str = "16Gi";
 
-/// The default of our chart, and the only count of Dapr's.
+/// Number of scheduler replicas. This is the default in Trilby's chart and is fixed in Dapr's.
 const SCHEDULER_REPLICAS: i64 = 3;
 
-/// Algorithm `id-Ed25519` in a certificate (RFC 8410).
+/// DER encoding of the algorithm identifier `id-Ed25519` (RFC 8410).
 const ED25519: [u8; 5] = [6, 3, 0x2b, 0x65, 0x70];
 
-/// Older ones can't read a bundle with Ed25519 keys.
+/// First Dapr release that can read a trust bundle with Ed25519 keys.
 const READS_ED25519: &str = "dapr:1.17.7";
 
-/// Kinds that came with Dapr 1.18.
+/// Resource kinds that were added in Dapr 1.18.
 const SINCE_1_18: [Kind; 2] = [Kind::McpServer, Kind::WorkflowAccessPolicy];
 
-pub(super) fn services(facts: &Facts, found: &mut Findings) {
+pub(super) fn services(facts: &Facts, findings: &mut Findings) {
     let Some(target) = &facts.target else { return };
     for service in facts.services() {
         match service.name {
-            OPERATOR => skipped(target, service, found),
-            SCHEDULER => scheduler(target, service, found),
-            PLACEMENT => placement(target, service, found),
+            OPERATOR => skipped(target, service, findings),
+            SCHEDULER => scheduler(target, service, findings),
+            PLACEMENT => placement(target, service, findings),
             _ => {}
         }
     }
 }
 
-fn skipped(target: &Target, operator: Service<'_>, found: &mut Findings) {
+fn skipped(target: &Target, operator: Service<'_>, findings: &mut Findings) {
     if let (Some(from), Some(to)) = (Release::of(operator.image()), target.release())
         && to.minor() > (from.minor().0, from.minor().1 + 1)
     {
-        found.add(ReleaseSkipped, operator.key, format!("from {from} to {to}"));
+        findings.add(
+            ReleaseSkipped,
+            operator.key,
+            format!("the upgrade from {from} to {to} skips a minor release"),
+        );
     }
 }
 
-fn scheduler(target: &Target, scheduler: Service<'_>, found: &mut Findings) {
+fn scheduler(target: &Target, scheduler: Service<'_>, findings: &mut Findings) {
     if *target.value("/global/scheduler/enabled") == false {
-        let message = "the values have global.scheduler.enabled=false";
-        found.add(SchedulerWillStop, scheduler.key, message);
+        let message = "the new values set global.scheduler.enabled=false";
+        findings.add(SchedulerWillStop, scheduler.key, message);
         return;
     }
-    scheduler_replicas(target, scheduler, found);
+    scheduler_replicas(target, scheduler, findings);
     let claim = &scheduler.claim_template()["spec"];
-    let there = claim["resources"]["requests"]["storage"].as_str();
+    let current = claim["resources"]["requests"]["storage"].as_str();
     let in_memory = *target.value("/dapr_scheduler/cluster/inMemoryStorage") == true;
     let size = target.value("/dapr_scheduler/cluster/storageSize");
-    let wanted = (!in_memory).then(|| size.as_str().unwrap_or(DISK));
-    if there != wanted {
+    let desired = (!in_memory).then(|| size.as_str().unwrap_or(DEFAULT_VOLUME_SIZE));
+    if current != desired {
         let text = |size| match size {
-            Some(size) => format!("disks of {size}"),
-            None => "no disks".to_owned(),
+            Some(size) => format!("{size} volumes"),
+            None => "no volumes".to_owned(),
         };
         let message = format!(
-            "it has {}, and the values ask for {}",
-            text(there),
-            text(wanted)
+            "the scheduler has {}, but the new values request {}",
+            text(current),
+            text(desired)
         );
-        let finding = found.add(VolumeClaimsDiffer, scheduler.key, message);
-        finding.remedy = there
+        let finding = findings.add(VolumeClaimsDiffer, scheduler.key, message);
+        finding.remedy = current
             .map_or_else(
                 || "dapr_scheduler.cluster.inMemoryStorage=true".to_owned(),
                 |size| format!("dapr_scheduler.cluster.storageSize={size}"),
@@ -80,73 +85,95 @@ fn scheduler(target: &Target, scheduler: Service<'_>, found: &mut Findings) {
     }
 }
 
-/// The replica count of an embedded etcd can change only if both releases manage its members.
-fn scheduler_replicas(target: &Target, scheduler: Service<'_>, found: &mut Findings) {
+/// Reports an upgrade that would resize the scheduler's embedded etcd cluster when resizing is not
+/// supported. The scheduler's replica count can change only if both the current release and the
+/// target release manage etcd membership.
+fn scheduler_replicas(target: &Target, scheduler: Service<'_>, findings: &mut Findings) {
     let count = target.value("/dapr_scheduler/replicaCount").as_i64();
-    let wanted = count
-        .filter(|_| target.is_ours())
+    let desired = count
+        .filter(|_| target.is_trilby())
         .unwrap_or(SCHEDULER_REPLICAS);
     let current = scheduler.replicas();
-    let can_scale = target.is_ours() && scheduler.flag("etcd-stateful-set").is_some();
+    let can_scale = target.is_trilby() && scheduler.flag("etcd-stateful-set").is_some();
     let is_external = scheduler.switch("etcd-embed") == Some(false);
-    if ![0, wanted].contains(&current) && !can_scale && !is_external {
-        let message = format!("the upgrade changes its replicas from {current} to {wanted}");
-        found.add(SchedulerCannotScale, scheduler.key, message);
+    if ![0, desired].contains(&current) && !can_scale && !is_external {
+        let message = format!(
+            "the upgrade changes the scheduler's replica count from {current} to {desired}"
+        );
+        findings.add(SchedulerCannotScale, scheduler.key, message);
     }
 }
 
-/// Dapr's placement has disks with high availability, ours never.
-fn placement(target: &Target, placement: Service<'_>, found: &mut Findings) {
-    if target.is_ours() && placement.claim_template().is_object() {
-        let message = "it has disks, and the new one has none";
+/// Reports placement volumes that the upgrade would remove. Dapr's placement service has volumes in
+/// high availability mode. Trilby's placement service never has volumes.
+fn placement(target: &Target, placement: Service<'_>, findings: &mut Findings) {
+    if target.is_trilby() && placement.claim_template().is_object() {
+        let message = "placement has volume claim templates, but the new release has none";
         let delete = placement.key.kubectl("delete");
-        found.add(VolumeClaimsDiffer, placement.key, message).remedy =
-            format!("right before the upgrade: {delete} --cascade=orphan").into();
+        findings
+            .add(VolumeClaimsDiffer, placement.key, message)
+            .remedy =
+            format!("immediately before the upgrade, run `{delete} --cascade=orphan`").into();
     }
 }
 
-pub(super) fn sidecars(facts: &Facts, found: &mut Findings) {
+pub(super) fn sidecars(facts: &Facts, findings: &mut Findings) {
     let target = facts.target.as_ref().and_then(Target::release);
     let Some((major, minor)) = target.map(Release::minor) else {
         return;
     };
     for (owner, release) in releases(facts) {
         if release.minor() < (major, minor.saturating_sub(1)) {
-            let finding = found.add(SidecarsTooOld, owner, format!("it runs daprd {release}"));
+            let finding = findings.add(
+                SidecarsTooOld,
+                owner,
+                format!("the workload runs daprd {release}"),
+            );
             finding.remedy = owner.restart().into();
         }
     }
 }
 
-pub(super) fn resources(facts: &Facts, found: &mut Findings) {
+pub(super) fn resources(facts: &Facts, findings: &mut Findings) {
     let Some(target) = &facts.target else { return };
-    let is_older = target.release().is_some_and(|it| it.minor() < (1, 18));
+    let is_older = target
+        .release()
+        .is_some_and(|release| release.minor() < (1, 18));
     let resources = facts.resources();
-    let newer = resources.filter(|(_, it)| is_older && SINCE_1_18.contains(&it.kind()));
-    let ours = facts.shared_instances().filter(|_| !target.is_ours());
-    for key in newer.map(|it| it.0).chain(ours.map(|it| it.0)) {
-        let message = format!("{} does not know this kind", target.version);
-        found.add(ResourceWillBeIgnored, key, message);
+    let newer = resources.filter(|(_, resource)| is_older && SINCE_1_18.contains(&resource.kind()));
+    let trilby_only = facts.shared_instances().filter(|_| !target.is_trilby());
+    for key in newer
+        .map(|(key, _)| key)
+        .chain(trilby_only.map(|(key, _)| key))
+    {
+        let message = format!(
+            "version {} does not support this resource kind",
+            target.version
+        );
+        findings.add(ResourceWillBeIgnored, key, message);
     }
 }
 
-pub(super) fn trust_bundles(facts: &Facts, found: &mut Findings) {
+pub(super) fn trust_bundles(facts: &Facts, findings: &mut Findings) {
     let Some(target) = &facts.target else { return };
-    for (key, bundle) in facts.objects(Source::TrustBundles) {
+    for (key, bundle) in facts.objects(FactSource::TrustBundles) {
         if target.release() < Release::of(READS_ED25519) && has_ed25519(bundle) {
             let version = &target.version;
-            let message = format!("it holds an Ed25519 key, and {version} can't read that");
-            found.add(RollbackImpossible, key, message);
+            let message = format!(
+                "the trust bundle contains an Ed25519 key, which version {version} cannot read"
+            );
+            findings.add(RollbackImpossible, key, message);
         }
         let mut services = facts.services();
-        // Ours restores what it held.
-        let is_restored = services
-            .any(|it| it.name == SENTRY && it.key.namespace == key.namespace && it.is_ours());
+        // Trilby's sentry restores the contents of an emptied trust bundle.
+        let is_restored = services.any(|service| {
+            service.name == SENTRY && service.key.namespace == key.namespace && service.is_trilby()
+        });
         let is_given = target.value("/dapr_sentry/tls/root/certPEM").is_string();
-        if is_of_helm(bundle) && !is_given && !is_restored {
-            let message =
-                "its certificates are values of the Helm release, and the new values lack them";
-            found.add(TrustBundleWillBeEmptied, key, message);
+        if is_written_by_helm(bundle) && !is_given && !is_restored {
+            let message = "the certificates in the trust bundle come from the Helm release's values, and \
+                 the new values do not include them";
+            findings.add(TrustBundleWillBeEmptied, key, message);
         }
     }
 }
@@ -165,8 +192,8 @@ impl Target {
         Release::of(&format!("dapr:{}", self.version))
     }
 
-    /// Whether it is this project's chart.
-    fn is_ours(&self) -> bool {
+    /// Returns true if the target is a version of Trilby's chart.
+    fn is_trilby(&self) -> bool {
         self.version.contains("trilby")
     }
 

@@ -1,4 +1,4 @@
-//! Whether the API server asks the injector about pods.
+//! Checks that the API server calls the injector's admission webhook for new pods.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,11 +17,11 @@ use trilby_sentry_core::rotation::KnownRoots;
 
 use crate::facts::{INJECTOR, OPERATOR};
 use crate::finding::Findings;
-use crate::{Facts, ObjectKey, Source};
+use crate::{FactSource, Facts, ObjectKey};
 
-/// A webhook that leads to an injector.
+/// An admission webhook that points to an injector.
 struct Webhook<'a> {
-    /// The object that it is in.
+    /// The `MutatingWebhookConfiguration` that contains the webhook.
     key: &'a ObjectKey,
     /// The namespace of the injector.
     namespace: &'a str,
@@ -29,90 +29,106 @@ struct Webhook<'a> {
 }
 
 fn all(facts: &Facts) -> Vec<Webhook<'_>> {
-    let webhooks = facts.objects(Source::Webhooks).flat_map(|(key, object)| {
-        let webhooks = object["webhooks"].as_array().into_iter().flatten();
-        webhooks.filter_map(move |value| {
-            let service = &value["clientConfig"]["service"];
-            let namespace = service["namespace"].as_str()?;
-            (service["name"] == INJECTOR).then_some(Webhook {
-                key,
-                namespace,
-                value,
+    let webhooks = facts
+        .objects(FactSource::Webhooks)
+        .flat_map(|(key, object)| {
+            let webhooks = object["webhooks"].as_array().into_iter().flatten();
+            webhooks.filter_map(move |value| {
+                let service = &value["clientConfig"]["service"];
+                let namespace = service["namespace"].as_str()?;
+                (service["name"] == INJECTOR).then_some(Webhook {
+                    key,
+                    namespace,
+                    value,
+                })
             })
-        })
-    });
+        });
     webhooks.collect()
 }
 
-pub(super) fn settings(facts: &Facts, found: &mut Findings) {
+pub(super) fn settings(facts: &Facts, findings: &mut Findings) {
     let webhooks = all(facts);
-    for injector in facts.services().filter(|it| it.name == INJECTOR) {
-        let is_own = |it: &&Webhook<'_>| *it.namespace == *injector.key.namespace;
-        if !webhooks.iter().any(|it| is_own(&it)) {
-            let message = "no MutatingWebhookConfiguration leads to it";
-            found.add(WebhookMissing, injector.key, message);
+    for injector in facts.services().filter(|service| service.name == INJECTOR) {
+        let is_own = |webhook: &&Webhook<'_>| *webhook.namespace == *injector.key.namespace;
+        if !webhooks.iter().any(|webhook| is_own(&webhook)) {
+            let message = "no MutatingWebhookConfiguration points to this injector";
+            findings.add(WebhookMissing, injector.key, message);
         }
         for webhook in webhooks.iter().filter(is_own) {
             if webhook.is_untrusted(facts) {
-                let message = "caBundle has none of the roots in ConfigMap dapr-trust-bundle";
-                let finding = found.add(WebhookUntrusted, webhook.key, message);
+                let message = "caBundle contains none of the root certificates in ConfigMap \
+                     dapr-trust-bundle";
+                let finding = findings.add(WebhookUntrusted, webhook.key, message);
                 finding.remedy = injector.key.restart().into();
             }
             if webhook.is_optional(facts) {
-                let message = "failurePolicy is Ignore, and the operator's watchdog is off";
-                found.add(InjectionOptional, webhook.key, message);
+                let message = "failurePolicy is Ignore, and the operator's watchdog is disabled";
+                findings.add(InjectionOptional, webhook.key, message);
             }
         }
     }
 }
 
-/// Namespaces with workloads that ask for sidecars.
-fn asking(facts: &Facts) -> impl Iterator<Item = (&ObjectKey, &Value)> {
+/// Returns the namespaces that contain workloads with sidecar injection enabled.
+fn namespaces_with_sidecars(facts: &Facts) -> impl Iterator<Item = (&ObjectKey, &Value)> {
     let workloads = facts.with_sidecar();
-    let wanted: BTreeSet<&str> = workloads.map(|(key, _)| &*key.namespace).collect();
-    let all = facts.objects(Source::Namespaces);
-    all.filter(move |(key, _)| wanted.contains(&*key.name))
+    let names: BTreeSet<&str> = workloads.map(|(key, _)| &*key.namespace).collect();
+    let all = facts.objects(FactSource::Namespaces);
+    all.filter(move |(key, _)| names.contains(&*key.name))
 }
 
-/// Dapr's chart leaves capabilities to sidecars unless it is told otherwise.
-pub(super) fn pod_security(facts: &Facts, found: &mut Findings) {
-    const DEMANDED: [&str; 2] = ["SIDECAR_DROP_ALL_CAPABILITIES", "SIDECAR_RUN_AS_NON_ROOT"];
-    let injectors = facts.services().filter(|it| it.name == INJECTOR);
-    let mut settings = injectors.flat_map(|it| DEMANDED.map(|name| (name, it.variable(name))));
-    let is_off = |value: Option<&str>| value.is_some_and(|it| !truthy(it));
+/// Reports namespaces in which the `restricted` Pod Security Standard would reject sidecars. By
+/// default, Dapr's chart does not drop the Linux capabilities of sidecar containers.
+pub(super) fn pod_security(facts: &Facts, findings: &mut Findings) {
+    const REQUIRED: [&str; 2] = ["SIDECAR_DROP_ALL_CAPABILITIES", "SIDECAR_RUN_AS_NON_ROOT"];
+    let injectors = facts.services().filter(|service| service.name == INJECTOR);
+    let mut settings =
+        injectors.flat_map(|injector| REQUIRED.map(|name| (name, injector.variable(name))));
+    let is_off = |value: Option<&str>| value.is_some_and(|value| !truthy(value));
     let Some((setting, _)) = settings.find(|(_, value)| is_off(*value)) else {
         return;
     };
-    for (key, namespace) in asking(facts) {
+    for (key, namespace) in namespaces_with_sidecars(facts) {
         let labels = &namespace["metadata"]["labels"];
         if labels["pod-security.kubernetes.io/enforce"] == "restricted" {
-            let message = format!("it enforces the standard, and the injector has {setting}=false");
-            found.add(PodSecurityViolated, key, message);
+            let message = format!(
+                "the namespace enforces the restricted Pod Security Standard, but the injector \
+                 has {setting}=false"
+            );
+            findings.add(PodSecurityViolated, key, message);
         }
     }
 }
 
-pub(super) fn namespaces(facts: &Facts, found: &mut Findings) {
+pub(super) fn namespaces(facts: &Facts, findings: &mut Findings) {
     let webhooks = all(facts);
-    // That there is none is told of the injector.
+    // A missing webhook is reported on the injector, as `WebhookMissing`.
     if webhooks.is_empty() {
         return;
     }
-    for (key, namespace) in asking(facts) {
+    for (key, namespace) in namespaces_with_sidecars(facts) {
         let labels = &namespace["metadata"]["labels"];
         let labels = BTreeMap::deserialize(labels).unwrap_or_default();
-        let serving = webhooks.iter().filter(|it| it.selector().matches(&labels));
-        let serving: BTreeSet<&str> = serving.map(|it| it.namespace).collect();
+        let serving = webhooks
+            .iter()
+            .filter(|webhook| webhook.selector().matches(&labels));
+        let serving: BTreeSet<&str> = serving.map(|webhook| webhook.namespace).collect();
         if serving.is_empty() {
             let message = labels.get("trilby.dev/revision").map_or_else(
-                || "no injector serves it".to_owned(),
-                |name| format!("no control plane has the revision {name:?} that it asks for"),
+                || "no injector webhook selects the namespace".to_owned(),
+                |name| {
+                    format!(
+                        "the namespace requests revision {name:?}, but no control plane has that \
+                     revision"
+                    )
+                },
             );
-            found.add(NamespaceNotServed, key, message);
+            findings.add(NamespaceNotServed, key, message);
         } else if serving.len() > 1 {
             let all = serving.into_iter().collect::<Vec<_>>().join(" and ");
-            let message = format!("the control planes in {all} both serve it");
-            found.add(NamespaceServedTwice, key, message);
+            let message =
+                format!("the control planes in {all} both inject sidecars into the namespace");
+            findings.add(NamespaceServedTwice, key, message);
         }
     }
 }
@@ -120,7 +136,8 @@ pub(super) fn namespaces(facts: &Facts, found: &mut Findings) {
 // === impl Webhook ===
 
 impl Webhook<'_> {
-    /// Whether the API server is given none of the roots that the injector's certificate may have.
+    /// Returns true if `caBundle` contains none of the root certificates from the injector's trust
+    /// bundle.
     fn is_untrusted(&self, facts: &Facts) -> bool {
         let bundle = self.value["clientConfig"]["caBundle"].as_str();
         let bundle = STANDARD.decode(bundle.unwrap_or_default());
@@ -128,20 +145,23 @@ impl Webhook<'_> {
         let known = KnownRoots::from_pem(&known);
         let mut roots = facts
             .roots()
-            .filter(|it| *it.0.namespace == *self.namespace);
-        roots.any(|(_, roots)| known.within(&roots).end().is_none())
+            .filter(|(key, _)| *key.namespace == *self.namespace);
+        roots.any(|(_, roots)| known.within(&roots).not_after().is_none())
     }
 
-    /// Where the operator evicts pods without a sidecar, their replacements get one.
+    /// Returns true if a pod can start and keep running without a sidecar. Returns false if the
+    /// operator's watchdog is enabled. The watchdog evicts such pods so that their replacements get
+    /// a sidecar.
     fn is_optional(&self, facts: &Facts) -> bool {
         let mut services = facts.services();
-        let operator =
-            services.find(|it| it.name == OPERATOR && *it.key.namespace == *self.namespace);
-        let interval = operator.and_then(|it| it.flag("watch-interval"));
+        let operator = services
+            .find(|service| service.name == OPERATOR && *service.key.namespace == *self.namespace);
+        let interval = operator.and_then(|operator| operator.flag("watch-interval"));
         self.value["failurePolicy"] == "Ignore" && matches!(interval, None | Some("0"))
     }
 
-    /// An absent selector takes all; so does one that can't be read, which no API server accepts.
+    /// Returns the webhook's namespace selector. A missing or invalid selector matches all
+    /// namespaces. An API server would not accept an invalid selector.
     fn selector(&self) -> Selector {
         let selector = LabelSelector::deserialize(&self.value["namespaceSelector"]).ok();
         let selector = selector.and_then(|selector| selector.try_into().ok());

@@ -1,4 +1,4 @@
-//! What the annotations of workloads ask for.
+//! Checks the Dapr annotations of workloads.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -21,14 +21,16 @@ use trilby_operator_core::{resource::Resource, service::ServiceIndex};
 use crate::exceptions::IGNORE;
 use crate::facts::{AppService, OPERATOR};
 use crate::finding::Findings;
-use crate::{Facts, ObjectKey, Source};
+use crate::{FactSource, Facts, ObjectKey};
 
-/// How long daprd finishes calls unless an annotation says otherwise, in seconds (Dapr: `cmd/daprd/options`).
-const FINISH: u64 = 5;
+/// Default time that daprd allows for in-flight calls at shutdown, in seconds (Dapr:
+/// `cmd/daprd/options`).
+const DEFAULT_GRACEFUL_SHUTDOWN_SECS: u64 = 5;
 
-/// What the operator says in Events. Secrets are not read.
-pub(super) fn templates(facts: &Facts, found: &mut Findings) {
-    let knows_all = facts.is_complete(Source::Resources(Kind::Configuration));
+/// Reports problems in pod templates. The operator publishes the same problems as Events.
+/// References to Secrets are not checked, because the checks never read Secrets.
+pub(super) fn templates(facts: &Facts, findings: &mut Findings) {
+    let knows_all = facts.is_complete(FactSource::Resources(Kind::Configuration));
     for (key, workload) in &facts.workloads {
         let (namespace, template) = (&*key.namespace, &workload.template);
         let exists = |name| {
@@ -37,7 +39,7 @@ pub(super) fn templates(facts: &Facts, found: &mut Findings) {
         };
         let has_configuration = !knows_all || template.configuration().is_none_or(exists);
         for problem in template.problems(namespace, has_configuration, &BTreeMap::new()) {
-            let finding = found.add(problem.reason, key, problem.text);
+            let finding = findings.add(problem.reason, key, problem.text);
             if problem.is_fatal {
                 finding.severity = Critical;
             }
@@ -45,9 +47,12 @@ pub(super) fn templates(facts: &Facts, found: &mut Findings) {
     }
 }
 
-pub(super) fn deprecated(facts: &Facts, found: &mut Findings) {
+pub(super) fn deprecated(facts: &Facts, findings: &mut Findings) {
     const DEPRECATED: [(&str, &str); 3] = [
-        ("dapr.io/app-ssl", "dapr.io/app-protocol: https, or grpcs"),
+        (
+            "dapr.io/app-ssl",
+            "dapr.io/app-protocol set to https or grpcs",
+        ),
         (
             "dapr.io/http-max-request-size",
             "dapr.io/max-body-size, with a unit such as Mi",
@@ -60,84 +65,96 @@ pub(super) fn deprecated(facts: &Facts, found: &mut Findings) {
     for (key, workload) in facts.with_sidecar() {
         for (old, new) in DEPRECATED {
             if workload.annotation(old).is_some() {
-                found.add(AnnotationDeprecated, key, format!("{old} is now {new}"));
+                findings.add(
+                    AnnotationDeprecated,
+                    key,
+                    format!("{old} is deprecated; use {new}"),
+                );
             }
         }
     }
 }
 
-pub(super) fn refused_pods(facts: &Facts, found: &mut Findings) {
-    let explained = found.explained();
+pub(super) fn rejected_pods(facts: &Facts, findings: &mut Findings) {
+    let explained = findings.explained();
     let workloads = facts.with_sidecar();
     for (key, workload) in workloads.filter(|(key, _)| !explained.contains(key)) {
         if let Some(message) = &workload.replica_failure {
-            found.add(FailedCreate, key, &**message);
+            findings.add(FailedCreate, key, &**message);
         }
     }
 }
 
-/// Middleware that is there, but not for this app.
-pub(super) fn middleware(facts: &Facts, found: &mut Findings) {
+/// Reports middleware Components that an app's Configuration references but whose scopes exclude
+/// that app.
+pub(super) fn middleware(facts: &Facts, findings: &mut Findings) {
     for (key, workload, handlers) in facts.with_configuration(handlers) {
         let Some((handlers, app)) = handlers.zip(workload.app_id()) else {
             continue;
         };
         let components = handlers
             .iter()
-            .filter_map(|it| facts.resource(Kind::Component, &key.namespace, it));
+            .filter_map(|name| facts.resource(Kind::Component, &key.namespace, name));
         for name in components
-            .filter(|it| !it.is_visible_to(app))
+            .filter(|component| !component.is_visible_to(app))
             .map(Resource::name)
         {
-            let message =
-                format!("its Configuration names Component {name:?}, whose scopes leave it out");
-            found.add(MiddlewareNotFound, key, message).remedy =
-                format!("add {app:?} to the `scopes` of that Component").into();
+            let message = format!(
+                "the app's Configuration uses Component {name:?}, but the app is not in the \
+                     Component's scopes"
+            );
+            findings.add(MiddlewareNotFound, key, message).remedy =
+                format!("add {app:?} to the `scopes` of the Component").into();
         }
     }
 }
 
-/// The Components in the pipelines of a Configuration.
+/// Returns the names of the Components in the HTTP pipelines of a Configuration.
 fn handlers(spec: &Value) -> Rc<[String]> {
-    let pipelines = ["httpPipeline", "appHttpPipeline"].map(|it| spec[it]["handlers"].as_array());
+    let pipelines =
+        ["httpPipeline", "appHttpPipeline"].map(|field| spec[field]["handlers"].as_array());
     let handlers = pipelines.into_iter().flatten().flatten();
     handlers
-        .filter_map(|it| it["name"].as_str().map(str::to_owned))
+        .filter_map(|handler| handler["name"].as_str().map(str::to_owned))
         .collect()
 }
 
-/// What daprd is asked to wait for before it ends, and how long it may then finish calls.
-pub(super) fn shutdown(facts: &Facts, found: &mut Findings) {
+/// Reports workloads whose termination grace period is shorter than the time that daprd needs to
+/// shut down. The shutdown takes up to `dapr.io/block-shutdown-duration` plus
+/// `dapr.io/graceful-shutdown-seconds`.
+pub(super) fn shutdown(facts: &Facts, findings: &mut Findings) {
     for (key, workload) in facts.with_sidecar() {
         let block = workload.annotation("dapr.io/block-shutdown-duration");
-        let block = block.and_then(|it| it.parse::<GoDuration>().ok()?.as_std());
+        let block = block.and_then(|value| value.parse::<GoDuration>().ok()?.as_std());
         let finish = workload.annotation("dapr.io/graceful-shutdown-seconds");
-        let finish = finish.and_then(|it| it.parse().ok());
+        let finish = finish.and_then(|value| value.parse().ok());
         let needed = block.unwrap_or_default().as_secs();
-        let needed = needed.saturating_add(finish.unwrap_or(FINISH));
-        if (block.is_some() || finish.is_some()) && needed > workload.grace {
+        let needed = needed.saturating_add(finish.unwrap_or(DEFAULT_GRACEFUL_SHUTDOWN_SECS));
+        if (block.is_some() || finish.is_some()) && needed > workload.grace_period_secs {
             let message = format!(
-                "daprd may take {needed} s to end, and is killed after {} s",
-                workload.grace
+                "daprd may need {needed}s to shut down, but is killed after {}s",
+                workload.grace_period_secs
             );
-            found.add(GracePeriodTooShort, key, message);
+            findings.add(GracePeriodTooShort, key, message);
         }
     }
 }
 
-/// The operator's own index tells who has which Service.
-pub(super) fn service_names(facts: &Facts, found: &mut Findings) {
-    let mut operators = facts.services().filter(|it| it.name == OPERATOR);
-    let mode = operators.find_map(|it| it.flag("default-mode"));
+/// Reports workloads for which the operator cannot create a Service because the Service name is
+/// taken. Uses the operator's Service index to decide which workload owns each Service.
+pub(super) fn service_names(facts: &Facts, findings: &mut Findings) {
+    let mut operators = facts.services().filter(|service| service.name == OPERATOR);
+    let mode = operators.find_map(|operator| operator.flag("default-mode"));
     let mut index = ServiceIndex::new(true, Modes::new(mode.map(str::to_owned)));
-    for (key, namespace) in facts.objects(Source::Namespaces) {
+    for (key, namespace) in facts.objects(FactSource::Namespaces) {
         let mode = namespace["metadata"]["annotations"][MODE].as_str();
         index.apply_namespace(&key.name, mode.map(str::to_owned));
     }
     for (name, keys) in workloads_by_service(facts) {
         let service = facts.app_services.get(&name);
-        // As nearly all are. The index takes kilobytes for each.
-        if keys.len() == 1 && service.is_none_or(|it| it.is_ours) {
+        // Skip Services that cannot conflict, which is nearly all of them. Each index entry takes
+        // kilobytes of memory.
+        if keys.len() == 1 && service.is_none_or(|service| service.is_operator_managed) {
             continue;
         }
         if let Some(service) = service.and_then(AppService::to_service) {
@@ -145,7 +162,7 @@ pub(super) fn service_names(facts: &Facts, found: &mut Findings) {
         }
         for workload in keys
             .into_iter()
-            .filter_map(|it| facts.workloads[it].to_service_workload(it))
+            .filter_map(|key| facts.workloads[key].to_service_workload(key))
         {
             index.apply_workload(workload);
         }
@@ -154,7 +171,7 @@ pub(super) fn service_names(facts: &Facts, found: &mut Findings) {
         for conflict in index.conflicts(&service) {
             let owner = conflict.workload;
             let key = ObjectKey::new(&owner.kind, &service.namespace, &owner.name);
-            found.add(ServiceNameTaken, &key, conflict.message);
+            findings.add(ServiceNameTaken, &key, conflict.message);
         }
     }
 }
@@ -170,12 +187,12 @@ fn workloads_by_service(facts: &Facts) -> BTreeMap<ObjectKey, Vec<&ObjectKey>> {
     services
 }
 
-pub(super) fn exceptions(facts: &Facts, found: &mut Findings) {
+pub(super) fn exceptions(facts: &Facts, findings: &mut Findings) {
     for (key, exceptions) in &facts.exceptions {
         let names = exceptions.names.iter();
         for name in names.filter(|name| Reason::named(name).is_none()) {
-            let message = format!("{IGNORE}: there is no finding {name:?}");
-            found.add(UnknownReasonIgnored, key, message);
+            let message = format!("{IGNORE}: {name:?} is not a known finding reason");
+            findings.add(UnknownReasonIgnored, key, message);
         }
     }
 }

@@ -1,15 +1,16 @@
-//! Services that are named like those of apps. There is one for each app, and few are looked at.
+//! Services named `<app ID>-dapr`. Every app has such a Service, but the checks examine only a few
+//! of these Services. A compact representation therefore saves memory.
 
 use k8s_openapi::api::core::v1::Service;
 use serde_json::Value;
-use trilby_operator_core::service::is_ours;
+use trilby_operator_core::service::is_operator_managed;
 
-/// A Service `<app ID>-dapr`, reduced to whose it is.
+/// A Service named `<app ID>-dapr`, reduced to the metadata that identifies its owner.
 #[derive(Debug)]
 pub(crate) struct AppService {
-    /// Whether an operator made it for a workload.
-    pub(crate) is_ours: bool,
-    /// JSON, which takes a tenth of the memory of its tree.
+    /// True if an operator created the Service for a workload.
+    pub(crate) is_operator_managed: bool,
+    /// The Service as JSON text, which takes a tenth of the memory of the parsed form.
     manifest: Box<str>,
 }
 
@@ -26,12 +27,12 @@ impl AppService {
             annotations.retain(|name, _| name == trilby_model::APP_ID);
         }
         Some(Self {
-            is_ours: is_ours(&service),
+            is_operator_managed: is_operator_managed(&service),
             manifest: serde_json::to_string(&service).ok()?.as_str().into(),
         })
     }
 
-    /// Its metadata, as the operator reads them.
+    /// Returns a Service that contains only the metadata, for the operator's Service index.
     pub(crate) fn to_service(&self) -> Option<Service> {
         serde_json::from_str(&self.manifest).ok()
     }

@@ -1,4 +1,4 @@
-//! What is known of a cluster, reduced to what checks look at.
+//! Facts: the state of a cluster, reduced to the fields that checks use.
 
 mod app_service;
 mod metadata;
@@ -25,56 +25,59 @@ pub(crate) use app_service::AppService;
 pub(crate) use metadata::Metadata;
 pub(crate) use metrics::Metrics;
 pub use pod::{Container, Pod};
-pub(crate) use probes::Answer;
+pub(crate) use probes::ProbeResult;
 pub use service::Service;
-pub(crate) use service::{INJECTOR, NEEDED, OPERATOR, PLACEMENT, SCHEDULER, SENTRY};
-pub use source::Source;
+pub(crate) use service::{INJECTOR, OPERATOR, PLACEMENT, REQUIRED_SERVICES, SCHEDULER, SENTRY};
+pub use source::FactSource;
 pub use workload::Workload;
 
-/// How much is known of a source.
+/// How completely the objects of one kind (a [`FactSource`]) have been read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Coverage {
-    /// All there is.
+    /// All objects of the source were read.
     Complete,
-    /// What some files say.
+    /// Only objects from manifest files are known.
     Partial,
-    /// Nothing, and why.
+    /// Reading the source failed with this error.
     Unread(String),
 }
 
-/// What a control plane is to become.
+/// The target of a planned control plane upgrade.
 #[derive(Debug)]
 pub(crate) struct Target {
-    /// The version of the chart.
+    /// The chart version.
     pub(crate) version: String,
-    /// Its values.
+    /// The Helm values for the upgrade.
     pub(crate) values: Value,
 }
 
-/// What is known of a cluster, or of files. Objects may be applied again when they change.
+/// The known state of a cluster or of a set of manifest files. Call [`Self::apply`] again whenever
+/// an object changes.
 #[derive(Debug, Default)]
 pub struct Facts {
     pub(crate) time: Timestamp,
-    /// Major and minor version.
+    /// The major and minor version of Kubernetes.
     pub(crate) kubernetes: Option<(u32, u32)>,
     pub(crate) target: Option<Target>,
-    pub(crate) coverage: BTreeMap<Source, Coverage>,
-    /// Boxed, for the nodes of a map that is filled in order stay half empty.
+    pub(crate) coverage: BTreeMap<FactSource, Coverage>,
+    /// The pods, by key. B-tree nodes stay half empty when keys are inserted in order. Boxing each
+    /// pod keeps the empty slots small.
     pub(crate) pods: BTreeMap<ObjectKey, Box<Pod>>,
-    /// Those of apps.
+    /// The workloads of apps. Control plane workloads are in `others`.
     pub(crate) workloads: BTreeMap<ObjectKey, Workload>,
     pub(crate) resources: BTreeMap<ObjectKey, Resource>,
     pub(crate) app_services: BTreeMap<ObjectKey, AppService>,
-    /// Those of which there are few, as they are; checks also ask who wrote them.
+    /// All other objects, as JSON. There are few such objects, so most are stored with all their
+    /// fields. Some checks read `managedFields`.
     others: BTreeMap<ObjectKey, Value>,
-    /// By pod.
+    /// The latest metadata or metrics request to each pod, with its result.
     probes: BTreeMap<ObjectKey, probes::Probe>,
     pub(crate) exceptions: BTreeMap<ObjectKey, Exceptions>,
     pub(crate) places: BTreeMap<ObjectKey, FileLocation>,
 }
 
 impl Facts {
-    /// Nothing is known yet, as of this time.
+    /// Creates an empty set of facts. The checks treat `time` as the current time.
     pub fn new(time: Timestamp) -> Self {
         Self {
             time,
@@ -82,39 +85,41 @@ impl Facts {
         }
     }
 
-    /// Takes note of the version of Kubernetes; some append a sign to the minor part.
+    /// Sets the Kubernetes version. Ignores a suffix of the minor version, such as the `+` in
+    /// `27+`.
     pub fn set_kubernetes(&mut self, major: &str, minor: &str) {
         let minor = minor.trim_end_matches(|c: char| !c.is_ascii_digit());
         self.kubernetes = major.parse().ok().zip(minor.parse().ok());
     }
 
-    /// What was found before is checked as of this time.
+    /// Sets the time that the checks treat as the current time.
     pub fn set_time(&mut self, time: Timestamp) {
         self.time = time;
     }
 
-    /// The control plane is to be upgraded to this version of the chart, with these values.
+    /// Sets the chart version and values of a planned upgrade, which enables the upgrade checks.
     pub fn set_target(&mut self, version: String, values: Value) {
         self.target = Some(Target { version, values });
     }
 
-    /// All objects of the source were applied.
-    pub fn complete(&mut self, source: Source) {
+    /// Records that all objects of `source` have been added to the facts.
+    pub fn complete(&mut self, source: FactSource) {
         self.coverage.insert(source, Coverage::Complete);
     }
 
-    /// The source could not be read, for this reason.
-    pub fn fail(&mut self, source: Source, cause: String) {
+    /// Records that reading `source` failed with the error `cause`.
+    pub fn fail(&mut self, source: FactSource, cause: String) {
         self.coverage.insert(source, Coverage::Unread(cause));
     }
 
-    /// Adds or replaces an object, as the API server has it. Returns whether checks may find something else now.
-    pub fn apply(&mut self, source: Source, object: Value) -> bool {
+    /// Adds or replaces an object from the API server. Returns true if the findings may have
+    /// changed.
+    pub fn apply(&mut self, source: FactSource, object: Value) -> bool {
         let key = ObjectKey::of(source.resource_type().kind, &object);
         self.insert(source, &key, object)
     }
 
-    /// Forgets an object that was deleted.
+    /// Removes a deleted object.
     pub fn delete(&mut self, key: &ObjectKey) {
         self.pods.remove(key);
         self.workloads.remove(key);
@@ -125,11 +130,11 @@ impl Facts {
         self.exceptions.remove(key);
     }
 
-    /// Forgets all objects of the source but these, since there are no others.
-    pub fn prune(&mut self, source: Source, there: &BTreeSet<ObjectKey>) {
+    /// Removes all objects of `source` that are not in `existing`.
+    pub fn prune(&mut self, source: FactSource, existing: &BTreeSet<ObjectKey>) {
         let kind = source.resource_type().kind;
         let known = self.keys().chain(self.exceptions.keys());
-        let gone = known.filter(|it| it.kind == kind && !there.contains(it));
+        let gone = known.filter(|key| key.kind == kind && !existing.contains(key));
         for key in gone.cloned().collect::<Vec<_>>() {
             self.delete(&key);
         }
@@ -143,10 +148,10 @@ impl Facts {
             .chain(self.others.keys())
     }
 
-    /// Adds or replaces an object, as a file has it; `namespace` is for those that name none. What no
-    /// check looks at is passed over.
+    /// Adds or replaces an object from a manifest file. If the object specifies no namespace,
+    /// `namespace` is used. Skips the object if no check uses it.
     pub fn declare(&mut self, mut object: Value, namespace: &str, place: FileLocation) {
-        let Some(source) = Source::of(&object) else {
+        let Some(source) = FactSource::of(&object) else {
             return;
         };
         if source.is_namespaced() && object["metadata"]["namespace"].is_null() {
@@ -158,39 +163,39 @@ impl Facts {
         self.insert(source, &key, object);
     }
 
-    fn insert(&mut self, source: Source, key: &ObjectKey, object: Value) -> bool {
-        if !source.wants(&key.name) {
+    fn insert(&mut self, source: FactSource, key: &ObjectKey, object: Value) -> bool {
+        if !source.is_relevant(&key.name) {
             return false;
         }
         let exceptions = Exceptions::read(&object);
         let has_exceptions = exceptions.is_some() || self.exceptions.contains_key(key);
         replace(&mut self.exceptions, key, exceptions);
         match source {
-            Source::Nodes => {
+            FactSource::Nodes => {
                 let node = node::reduce(&object);
                 return self.others.insert(key.clone(), node.clone()) != Some(node)
                     || has_exceptions;
             }
-            // That they are there is all that matters.
-            Source::NetworkPolicies => replace(&mut self.others, key, Some(Value::Null)),
-            Source::Definitions => {
+            // The checks only need to know that the policy exists.
+            FactSource::NetworkPolicies => replace(&mut self.others, key, Some(Value::Null)),
+            FactSource::Crds => {
                 let metadata = json!({"annotations": {VERSION_ANNOTATION: object["metadata"]["annotations"][VERSION_ANNOTATION]}});
                 replace(&mut self.others, key, Some(json!({"metadata": metadata})));
             }
-            Source::Pods if object["status"].is_null() => {
-                // Of a file: nothing runs yet.
+            FactSource::Pods if object["status"].is_null() => {
+                // A pod without a status comes from a manifest file, so treat it as a workload.
                 replace(&mut self.workloads, key, Workload::read(key, object));
             }
-            Source::Pods => {
+            FactSource::Pods => {
                 let pod = serde_json::from_value(object).ok();
-                let pod = pod.and_then(|it| Pod::read(key, &it));
-                if pod.as_ref().is_none_or(|it| !it.is_ready()) {
+                let pod = pod.and_then(|pod| Pod::read(key, &pod));
+                if pod.as_ref().is_none_or(|pod| !pod.is_ready()) {
                     self.probes.remove(key);
                 }
                 replace(&mut self.pods, key, pod.map(Box::new));
             }
-            Source::Services => replace(&mut self.app_services, key, AppService::read(object)),
-            Source::Resources(kind) => {
+            FactSource::Services => replace(&mut self.app_services, key, AppService::read(object)),
+            FactSource::Resources(kind) => {
                 replace(&mut self.resources, key, Resource::new(kind, object));
             }
             _ if source.has_templates() && Service::read(key, &object).is_none() => {

@@ -1,4 +1,5 @@
-//! Pods, reduced to what checks look at: there may be tens of thousands.
+//! Pods, reduced to the fields that checks use. This saves memory in clusters with tens of
+//! thousands of pods.
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{self as core, ContainerStatus, PodSpec, PodStatus};
@@ -15,11 +16,11 @@ use trilby_sentry_core::rotation::KnownRoots;
 use super::service::SERVICES;
 use crate::ObjectKey;
 
-/// In it, the roots that the sidecar knows.
-const ROOTS: &str = "DAPR_TRUST_ANCHORS";
+/// Environment variable that holds the root certificates that a sidecar trusts.
+const TRUST_ANCHORS_VAR: &str = "DAPR_TRUST_ANCHORS";
 
-/// The kinds that are accepted as the owner of a pod. All of them are namespaced, so a command that
-/// names an owner affects only the namespace of the pod.
+/// The kinds that are accepted as the owner of a pod. Remedies suggest commands that act on the
+/// owner. All these kinds are namespaced, so such a command affects only the pod's namespace.
 const OWNER_KINDS: [&str; 6] = [
     "DaemonSet",
     "Deployment",
@@ -29,84 +30,87 @@ const OWNER_KINDS: [&str; 6] = [
     "StatefulSet",
 ];
 
-/// A pod that should run, and has to do with Dapr.
+/// A pod that is expected to run and is related to Dapr. The pod has a sidecar, should have one, or
+/// belongs to the control plane.
 #[derive(Debug)]
 pub struct Pod {
-    /// The workload that created the pod: a Deployment rather than its `ReplicaSet`. The pod itself
-    /// if no built-in workload owns it.
+    /// The workload that created the pod, such as a Deployment (not its `ReplicaSet`). If no
+    /// built-in workload owns the pod, this is the pod's own key.
     pub owner: ObjectKey,
-    /// The service of the control plane that it is of.
+    /// The control plane service that the pod belongs to, if any.
     pub service: Option<&'static str>,
-    /// Empty until it has one.
+    /// The name of the pod's node. Empty until the pod is scheduled.
     pub node: SmolStr,
-    /// Why it has none, if the scheduler of Kubernetes says so.
+    /// The message from kube-scheduler that explains why the pod is not scheduled.
     pub pending: Option<SmolStr>,
-    /// Its IP address; empty until it has one.
+    /// The pod's IP address. Empty until one is assigned.
     pub address: SmolStr,
-    /// Its app, if it has one.
+    /// The pod's app ID, if it has one.
     pub app_id: Option<SmolStr>,
-    /// The port at which its sidecar expects the app.
+    /// The port on which the sidecar connects to the app.
     pub app_port: Option<SmolStr>,
-    /// The ports that its other containers declare.
+    /// The ports declared by the containers other than daprd.
     pub(crate) ports: Box<[i32]>,
-    /// Whether it should have a sidecar, and has none.
+    /// True if the pod should have a sidecar but has none.
     pub lacks_sidecar: bool,
-    /// Its containers, and a native sidecar.
+    /// The pod's containers, including daprd if it runs as a native sidecar.
     pub containers: Box<[Container]>,
-    /// Those that its sidecar knows.
+    /// The root certificates that the sidecar trusts.
     pub roots: Option<KnownRoots>,
 }
 
-/// A container of a pod, and how it is.
+/// A container of a pod, with its status.
 #[derive(Debug)]
-#[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 pub struct Container {
-    /// Its name, such as `daprd`.
+    /// The container name, such as `daprd`.
     pub name: SmolStr,
-    /// Its image, as the pod names it.
+    /// The image reference from the pod spec.
     pub image: SmolStr,
-    /// Whether it may not take all memory of its node.
+    /// True if the container has a memory limit.
     pub has_memory_limit: bool,
-    /// Whether Go's garbage collector is told a limit.
+    /// True if `GOMEMLIMIT` is set for Go's garbage collector.
     pub(crate) has_go_memory_limit: bool,
-    /// Whether it is ready.
+    /// True if the container is ready.
     pub is_ready: bool,
-    /// How often it was started again.
+    /// The restart count.
     pub restarts: i32,
-    /// Since when it runs, if it does.
+    /// The time at which the container started, if it is running.
     pub running_since: Option<Timestamp>,
-    /// Whether it ended, and is not started again.
-    pub has_ended: bool,
-    /// Why it could not be started, if that is so.
+    /// True if the container is in the terminated state.
+    pub has_terminated: bool,
+    /// The error that prevents the container from starting, if any.
     pub start_failure: Option<String>,
-    /// How it failed last, whether or not it runs again.
+    /// The container's most recent failure. It is kept even if the container is running again.
     pub last_failure: Option<Box<Failure>>,
 }
 
 // === impl Pod ===
 
 impl Pod {
-    /// None for pods that have ended, or that have nothing to do with Dapr.
+    /// Extracts the fields that checks use from a pod. Returns `None` if the pod has finished, is
+    /// being deleted, or is unrelated to Dapr.
     pub(super) fn read(key: &ObjectKey, pod: &core::Pod) -> Option<Self> {
         let (metadata, spec) = (&pod.metadata, pod.spec.as_ref()?);
         let status = pod.status.as_ref();
-        let phase = status.and_then(|it| it.phase.as_deref());
+        let phase = status.and_then(|status| status.phase.as_deref());
         if metadata.deletion_timestamp.is_some() || matches!(phase, Some("Succeeded" | "Failed")) {
             return None;
         }
         let label = |name: &str| Some(metadata.labels.as_ref()?.get(name)?.as_str());
         let annotation = |name: &str| Some(metadata.annotations.as_ref()?.get(name)?.as_str());
         let containers = containers(pod, spec);
-        let service = label("app").and_then(|app| SERVICES.into_iter().find(|it| *it == app));
+        let service =
+            label("app").and_then(|app| SERVICES.into_iter().find(|service| *service == app));
         let lacks_sidecar = matches!(plan(pod), PodPlan::Missing(_));
-        let has_sidecar = containers.iter().any(|it| &*it.name == DAPRD);
+        let has_sidecar = containers.iter().any(|container| &*container.name == DAPRD);
         (service.is_some() || lacks_sidecar || has_sidecar).then(|| Self {
             owner: owner(key, pod),
             service,
             node: spec.node_name.as_deref().unwrap_or_default().into(),
             pending: status.and_then(pending),
             address: status
-                .and_then(|it| it.pod_ip.as_deref())
+                .and_then(|status| status.pod_ip.as_deref())
                 .unwrap_or_default()
                 .into(),
             app_id: label(APP_ID)
@@ -122,41 +126,47 @@ impl Pod {
         })
     }
 
-    /// Its daprd.
+    /// Returns the daprd container, if the pod has one.
     pub fn sidecar(&self) -> Option<&Container> {
-        self.containers.iter().find(|it| &*it.name == DAPRD)
+        self.containers
+            .iter()
+            .find(|container| &*container.name == DAPRD)
     }
 
-    /// Whether all its containers are.
+    /// Returns true if all containers are ready.
     pub fn is_ready(&self) -> bool {
-        self.containers.iter().all(|it| it.is_ready)
+        self.containers.iter().all(|container| container.is_ready)
     }
 
-    /// Why it does not run, if it does not just start.
-    pub fn trouble(&self) -> Option<&str> {
+    /// Returns the reason why the pod is not running. Returns `None` if it is running or still
+    /// starting.
+    pub fn failure_cause(&self) -> Option<&str> {
         let mut containers = self
             .containers
             .iter()
-            .filter(|it| it.running_since.is_none());
+            .filter(|container| container.running_since.is_none());
         let pending = self.pending.as_deref();
-        pending.or_else(|| containers.find_map(Container::trouble))
+        pending.or_else(|| containers.find_map(Container::failure_cause))
     }
 }
 
-/// What the scheduler of Kubernetes says, such as that a disk is missing.
+/// Returns the message from kube-scheduler for a pod that cannot be scheduled, for example because
+/// a volume is missing.
 fn pending(status: &PodStatus) -> Option<SmolStr> {
     let mut conditions = status.conditions.iter().flatten();
-    let pending = conditions.find(|it| it.type_ == "PodScheduled" && it.status == "False")?;
+    let pending = conditions
+        .find(|condition| condition.type_ == "PodScheduled" && condition.status == "False")?;
     pending.message.as_deref().map(SmolStr::from)
 }
 
-/// Of a `ReplicaSet` only the hash distinguishes the name from that of its Deployment.
+/// Returns the workload that owns a pod. A Deployment's name is derived by removing the pod
+/// template hash from the name of the `ReplicaSet`.
 fn owner(key: &ObjectKey, pod: &core::Pod) -> ObjectKey {
     let mut owners = pod.metadata.owner_references.iter().flatten();
     // Remedies name the owner in commands, and the API server accepts any kind and name here.
     let is_valid =
         |owner: &OwnerReference| is_subdomain(&owner.name) && OWNER_KINDS.contains(&&*owner.kind);
-    let Some(owner) = owners.find(|it| it.controller == Some(true) && is_valid(it)) else {
+    let Some(owner) = owners.find(|owner| owner.controller == Some(true) && is_valid(owner)) else {
         return key.clone();
     };
     let labels = pod.metadata.labels.as_ref();
@@ -170,12 +180,12 @@ fn owner(key: &ObjectKey, pod: &core::Pod) -> ObjectKey {
     }
 }
 
-/// A native sidecar is an init container.
+/// Returns the regular containers, plus daprd if it is an init container (a native sidecar).
 fn all_containers(spec: &PodSpec) -> impl Iterator<Item = &core::Container> {
     let inits = spec.init_containers.iter().flatten();
     spec.containers
         .iter()
-        .chain(inits.filter(|it| it.name == DAPRD))
+        .chain(inits.filter(|container| container.name == DAPRD))
 }
 
 fn containers(pod: &core::Pod, spec: &PodSpec) -> Box<[Container]> {
@@ -186,14 +196,21 @@ fn containers(pod: &core::Pod, spec: &PodSpec) -> Box<[Container]> {
 }
 
 fn ports(spec: &PodSpec) -> Box<[i32]> {
-    let apps = spec.containers.iter().filter(|it| it.name != DAPRD);
-    let ports = apps.flat_map(|it| it.ports.iter().flatten());
-    ports.map(|it| it.container_port).collect()
+    let apps = spec
+        .containers
+        .iter()
+        .filter(|container| container.name != DAPRD);
+    let ports = apps.flat_map(|container| container.ports.iter().flatten());
+    ports.map(|port| port.container_port).collect()
 }
 
 fn roots(spec: &PodSpec) -> Option<KnownRoots> {
-    let daprd = all_containers(spec).find(|it| it.name == DAPRD)?;
-    let variable = daprd.env.iter().flatten().find(|it| it.name == ROOTS)?;
+    let daprd = all_containers(spec).find(|container| container.name == DAPRD)?;
+    let variable = daprd
+        .env
+        .iter()
+        .flatten()
+        .find(|variable| variable.name == TRUST_ANCHORS_VAR)?;
     let text = variable.value.as_deref().filter(|text| !text.is_empty())?;
     Some(KnownRoots::from_pem(text))
 }
@@ -205,9 +222,9 @@ impl Container {
         let limits = container
             .resources
             .as_ref()
-            .and_then(|it| it.limits.as_ref());
-        let state = status.and_then(|it| it.state.as_ref());
-        let running = state.and_then(|it| it.running.as_ref());
+            .and_then(|resources| resources.limits.as_ref());
+        let state = status.and_then(|status| status.state.as_ref());
+        let running = state.and_then(|state| state.running.as_ref());
         Self {
             name: container.name.as_str().into(),
             image: container.image.as_deref().unwrap_or_default().into(),
@@ -216,21 +233,24 @@ impl Container {
                 .env
                 .iter()
                 .flatten()
-                .any(|it| it.name == "GOMEMLIMIT"),
-            is_ready: status.is_some_and(|it| it.ready),
-            restarts: status.map_or(0, |it| it.restart_count),
-            running_since: running.and_then(|it| Some(it.started_at.as_ref()?.0)),
-            has_ended: state.is_some_and(|it| it.terminated.is_some()),
+                .any(|variable| variable.name == "GOMEMLIMIT"),
+            is_ready: status.is_some_and(|status| status.ready),
+            restarts: status.map_or(0, |status| status.restart_count),
+            running_since: running.and_then(|running| Some(running.started_at.as_ref()?.0)),
+            has_terminated: state.is_some_and(|state| state.terminated.is_some()),
             start_failure: status.and_then(start_failure),
             last_failure: status.and_then(last_failure).map(Box::new),
         }
     }
 
-    /// Why it does not run, if it does not just start: it could not be started, or it fails again
-    /// and again.
-    pub fn trouble(&self) -> Option<&str> {
-        let failure = self.last_failure.as_ref().map(|it| it.cause.as_str());
-        let is_down = (!self.is_ready && self.restarts > 0) || self.has_ended;
+    /// Returns the reason why the container cannot start or keeps failing. Returns `None` if it is
+    /// healthy or still starting.
+    pub fn failure_cause(&self) -> Option<&str> {
+        let failure = self
+            .last_failure
+            .as_ref()
+            .map(|failure| failure.cause.as_str());
+        let is_down = (!self.is_ready && self.restarts > 0) || self.has_terminated;
         self.start_failure
             .as_deref()
             .or_else(|| failure.filter(|_| is_down))

@@ -1,4 +1,5 @@
-//! Which pods are asked what only they know, and what is kept of their answers.
+//! Schedules probes and stores their results. A probe is a request for the metadata of a sidecar or
+//! the metrics of a control plane pod.
 
 use std::collections::BTreeMap;
 
@@ -10,124 +11,141 @@ use super::metadata::Metadata;
 use super::metrics::Metrics;
 use crate::{Facts, ObjectKey, Pod, PodRequest, PodResponse};
 
-/// So long after a Component was written, the sidecars of an app have loaded it.
+/// Time that sidecars are given to load a Component after it was written.
 const LOAD_TIME: SignedDuration = SignedDuration::from_secs(15);
-/// A sidecar of which nothing is wrong is asked again after so long for each app, which is ten minutes with 5,000.
+/// The probe interval of a healthy sidecar is this value multiplied by the number of apps in the
+/// cluster. With 5,000 apps, each app is probed every ten minutes.
 const INTERVAL_PER_APP: SignedDuration = SignedDuration::from_millis(120);
-/// A pod that did not answer is.
+/// Minimum time before a failed probe is retried.
 const RETRY_INTERVAL: SignedDuration = SignedDuration::from_mins(2);
-/// No pod is asked more often, unless a Component was written.
-const SHORT_INTERVAL: SignedDuration = SignedDuration::from_secs(20);
+/// Minimum time between two probes of a pod, unless a Component was written in between.
+const MIN_INTERVAL: SignedDuration = SignedDuration::from_secs(20);
 
-/// The last time that a pod was asked.
+/// The most recent probe of a pod.
 #[derive(Debug)]
 pub(crate) struct Probe {
     at: Timestamp,
-    pub(crate) answer: Answer,
+    pub(crate) result: ProbeResult,
 }
 
-/// What it said.
+/// The result of a probe.
 #[derive(Debug)]
-pub(crate) enum Answer {
+pub(crate) enum ProbeResult {
     Sidecar(Metadata),
     Service(Box<Metrics>),
-    /// Why there is none.
+    /// The probe failed with this error.
     Failed(Box<str>),
 }
 
 // === impl Facts ===
 
 impl Facts {
-    /// What is to be asked now, the most overdue first: the metrics of the control plane, and what one
-    /// sidecar of each app has loaded.
+    /// Returns the probes that are due: first the metrics of control plane pods, then the metadata
+    /// of one sidecar per app, most overdue first.
     pub fn probes(&self, now: Timestamp) -> Vec<PodRequest> {
         let (loaded, mut sidecars) = (self.load_times(now), self.one_pod_per_app());
-        let usual = INTERVAL_PER_APP.saturating_mul(sidecars.len().try_into().unwrap_or(i32::MAX));
+        let base_interval =
+            INTERVAL_PER_APP.saturating_mul(sidecars.len().try_into().unwrap_or(i32::MAX));
         let is_due = |key: &ObjectKey| {
             let loaded = loaded.get(&*key.namespace).copied();
             self.probes
                 .get(key)
-                .is_none_or(|it| it.is_due(now, usual, loaded))
+                .is_none_or(|probe| probe.is_due(now, base_interval, loaded))
         };
-        let services = self.services().filter(|it| it.has_metrics());
+        let services = self.services().filter(|service| service.has_metrics());
         let services = services.flat_map(|service| {
             let pods = self.pods_of(service);
             let pods = pods.filter(|(key, pod)| pod.is_ready() && is_due(key));
             pods.map(move |(key, pod)| PodRequest::metrics(service, key, pod))
         });
         sidecars.retain(|(key, _)| is_due(key));
-        sidecars.sort_by_cached_key(|(key, _)| self.probes.get(key).map(|it| it.at));
-        let sidecars = sidecars.iter().map(|it| PodRequest::metadata(it.0, it.1));
+        sidecars.sort_by_cached_key(|(key, _)| self.probes.get(key).map(|probe| probe.at));
+        let sidecars = sidecars
+            .iter()
+            .map(|(key, pod)| PodRequest::metadata(key, pod));
         services.chain(sidecars).collect()
     }
 
-    /// Takes note of an answer to one of [`Self::probes`] at that time. Returns whether the sidecar lacks
-    /// other Components than before: all else that an answer tells can wait for the next check.
+    /// Records the response to a request from [`Self::probes`]. `at` is the time at which the
+    /// response was received.
+    ///
+    /// Returns true if the sidecar's set of missing Components has changed. All other changes can
+    /// wait for the next run of the checks.
     pub fn record(&mut self, response: &PodResponse, at: Timestamp) -> bool {
         let key = ObjectKey::new("Pod", &response.request.namespace, &response.request.pod);
-        let Some(pod) = self.pods.get(&key).filter(|it| it.is_ready()) else {
+        let Some(pod) = self.pods.get(&key).filter(|pod| pod.is_ready()) else {
             return false;
         };
-        let before = self.probes.get(&key).map(|it| &it.answer);
-        let answer = match (&response.text, before) {
-            (Err(cause), _) => Answer::Failed(cause.as_str().into()),
+        let before = self.probes.get(&key).map(|probe| &probe.result);
+        let result = match (&response.text, before) {
+            (Err(cause), _) => ProbeResult::Failed(cause.as_str().into()),
             (Ok(text), _) if pod.service.is_none() => self.read_metadata(&key, pod, text, at),
-            (Ok(text), Some(Answer::Service(it))) => Answer::Service(it.next(text, at).into()),
-            (Ok(text), _) => Answer::Service(Metrics::first(text, pod).into()),
+            (Ok(text), Some(ProbeResult::Service(metrics))) => {
+                ProbeResult::Service(metrics.next(text, at).into())
+            }
+            (Ok(text), _) => ProbeResult::Service(Metrics::first(text, pod).into()),
         };
-        let is_news = before.map_or(&[][..], Answer::not_loaded) != answer.not_loaded();
-        self.probes.insert(key, Probe { at, answer });
-        is_news
+        let has_changed = before.map_or(&[][..], ProbeResult::not_loaded) != result.not_loaded();
+        self.probes.insert(key, Probe { at, result });
+        has_changed
     }
 
-    /// Why no pod has answered, if some were asked.
+    /// Returns the first error if at least one pod was probed and all probes failed.
     pub(crate) fn pods_unreachable(&self) -> Option<&str> {
-        let mut causes = self.probes.values().map(|probe| match &probe.answer {
-            Answer::Failed(cause) => Some(&**cause),
+        let mut causes = self.probes.values().map(|probe| match &probe.result {
+            ProbeResult::Failed(cause) => Some(&**cause),
             _ => None,
         });
         let first = causes.next()??;
-        causes.all(|it| it.is_some()).then_some(first)
+        causes.all(|cause| cause.is_some()).then_some(first)
     }
 
-    /// The last answer of the pod of each app that is asked.
-    pub(crate) fn answers_of_apps(&self) -> impl Iterator<Item = (&ObjectKey, &Pod, &Answer)> {
+    /// Returns the latest probe result for the probed pod of each app.
+    pub(crate) fn app_probe_results(
+        &self,
+    ) -> impl Iterator<Item = (&ObjectKey, &Pod, &ProbeResult)> {
         let pods = self.one_pod_per_app().into_iter();
-        pods.filter_map(|(key, pod)| Some((key, pod, &self.probes.get(key)?.answer)))
+        pods.filter_map(|(key, pod)| Some((key, pod, &self.probes.get(key)?.result)))
     }
 
-    /// The last metrics of a pod of the control plane.
+    /// Returns the latest metrics of a control plane pod.
     pub(crate) fn metrics(&self, pod: &ObjectKey) -> Option<&Metrics> {
-        match &self.probes.get(pod)?.answer {
-            Answer::Service(metrics) => Some(metrics),
+        match &self.probes.get(pod)?.result {
+            ProbeResult::Service(metrics) => Some(metrics),
             _ => None,
         }
     }
 
-    fn read_metadata(&self, key: &ObjectKey, pod: &Pod, text: &str, at: Timestamp) -> Answer {
+    fn read_metadata(&self, key: &ObjectKey, pod: &Pod, text: &str, at: Timestamp) -> ProbeResult {
         let app = pod.app_id.as_deref().unwrap_or_default();
         let expected = self.components_in(&key.namespace);
-        let expected = expected.filter(|it| it.is_visible_to(app) && load_time(it) <= at);
+        let expected =
+            expected.filter(|component| component.is_visible_to(app) && load_time(component) <= at);
         let metadata = Metadata::read(text, expected.map(Resource::name));
-        metadata.map_or_else(|| Answer::Failed("it is no daprd".into()), Answer::Sidecar)
+        metadata.map_or_else(
+            || ProbeResult::Failed("the response is not daprd metadata".into()),
+            ProbeResult::Sidecar,
+        )
     }
 
-    /// Of each namespace, when its sidecars had to have loaded a Component last.
+    /// Returns, for each namespace, the latest time by which sidecars should have loaded a
+    /// Component. Times after `now` are ignored.
     fn load_times(&self, now: Timestamp) -> BTreeMap<&str, Timestamp> {
         let namespaces = self.components().into_iter();
         let times = namespaces.filter_map(|(namespace, components)| {
             let times = components.into_iter().map(load_time);
-            Some((namespace, times.filter(|it| *it <= now).max()?))
+            Some((namespace, times.filter(|time| *time <= now).max()?))
         });
         times.collect()
     }
 
-    /// The ready one whose sidecar has run longest: it is the first to miss a Component.
+    /// Returns one ready pod per app. Picks the pod with the longest-running sidecar, because that
+    /// sidecar is the most likely to lack a Component.
     fn one_pod_per_app(&self) -> Vec<(&ObjectKey, &Pod)> {
         let mut apps = BTreeMap::new();
         for (key, pod) in self
             .pods()
-            .filter(|it| it.1.service.is_none() && it.1.is_ready())
+            .filter(|(_, pod)| pod.service.is_none() && pod.is_ready())
         {
             if let Some((app, daprd)) = pod.app_id.as_ref().zip(pod.sidecar()) {
                 let since = daprd.running_since;
@@ -147,12 +165,12 @@ fn load_time(component: &Resource) -> Timestamp {
     written.checked_add(LOAD_TIME).unwrap_or(Timestamp::MAX)
 }
 
-// === impl Answer ===
+// === impl ProbeResult ===
 
-impl Answer {
+impl ProbeResult {
     fn not_loaded(&self) -> &[SmolStr] {
         match self {
-            Self::Sidecar(it) => &it.not_loaded,
+            Self::Sidecar(metadata) => &metadata.not_loaded,
             _ => &[],
         }
     }
@@ -161,11 +179,18 @@ impl Answer {
 // === impl Probe ===
 
 impl Probe {
-    fn is_due(&self, now: Timestamp, usual: SignedDuration, loaded: Option<Timestamp>) -> bool {
-        let interval = match &self.answer {
-            Answer::Sidecar(it) if it.not_loaded.is_empty() => usual.max(SHORT_INTERVAL),
-            Answer::Failed(_) => usual.max(RETRY_INTERVAL),
-            _ => SHORT_INTERVAL,
+    fn is_due(
+        &self,
+        now: Timestamp,
+        base_interval: SignedDuration,
+        loaded: Option<Timestamp>,
+    ) -> bool {
+        let interval = match &self.result {
+            ProbeResult::Sidecar(metadata) if metadata.not_loaded.is_empty() => {
+                base_interval.max(MIN_INTERVAL)
+            }
+            ProbeResult::Failed(_) => base_interval.max(RETRY_INTERVAL),
+            _ => MIN_INTERVAL,
         };
         now.duration_since(self.at) >= interval || Some(self.at) < loaded
     }

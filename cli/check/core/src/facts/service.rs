@@ -1,4 +1,5 @@
-//! The services of the control plane, as their workloads tell: ours or Dapr's own.
+//! Control plane services, read from their workloads. Both Trilby's and Dapr's control plane are
+//! recognized.
 
 use serde_json::Value;
 
@@ -10,7 +11,7 @@ pub(crate) const INJECTOR: &str = "dapr-sidecar-injector";
 pub(crate) const PLACEMENT: &str = "dapr-placement-server";
 pub(crate) const SCHEDULER: &str = "dapr-scheduler-server";
 
-/// Labels `app` of the services.
+/// Values of the `app` label that identify control plane services.
 pub(crate) const SERVICES: [&str; 6] = [
     OPERATOR,
     SENTRY,
@@ -20,24 +21,25 @@ pub(crate) const SERVICES: [&str; 6] = [
     "dapr-shared-instances",
 ];
 
-/// Without these no pod gets a sidecar that works.
-pub(crate) const NEEDED: [&str; 3] = [OPERATOR, SENTRY, INJECTOR];
+/// The control plane services that every pod needs in order to get a working sidecar.
+pub(crate) const REQUIRED_SERVICES: [&str; 3] = [OPERATOR, SENTRY, INJECTOR];
 
 /// A service of the control plane.
 #[derive(Clone, Copy, Debug)]
 pub struct Service<'a> {
-    /// Its label `app`.
+    /// The value of the service's `app` label.
     pub name: &'static str,
-    /// Its Deployment or StatefulSet.
+    /// The key of the service's Deployment or StatefulSet.
     pub key: &'a ObjectKey,
-    /// The same as the API server has it.
+    /// The Deployment or StatefulSet, as returned by the API server.
     pub workload: &'a Value,
 }
 
 // === impl Service ===
 
 impl<'a> Service<'a> {
-    /// None if a workload is something else.
+    /// Reads a control plane service from its workload. Returns `None` if the workload is not a
+    /// control plane service.
     pub(crate) fn read(key: &'a ObjectKey, workload: &'a Value) -> Option<Self> {
         let app = &workload["spec"]["selector"]["matchLabels"]["app"];
         let is_workload = ["Deployment", "StatefulSet"].contains(&&*key.kind);
@@ -51,22 +53,23 @@ impl<'a> Service<'a> {
         })
     }
 
-    /// How many pods it should have.
+    /// Returns the desired number of replicas.
     pub fn replicas(self) -> i64 {
         self.workload["spec"]["replicas"].as_i64().unwrap_or(1)
     }
 
-    /// How many of them are ready.
+    /// Returns the number of ready replicas.
     pub fn ready_replicas(self) -> i64 {
         self.workload["status"]["readyReplicas"]
             .as_i64()
             .unwrap_or_default()
     }
 
-    /// Whether so many of its pods are enough for it to work: of placement and scheduler a majority.
+    /// Returns true if the service is available when it has the given number of ready pods.
+    /// Placement and the scheduler need a majority of their replicas. Other services need one pod.
     pub fn works_with(self, pods: i64) -> bool {
-        let has_majority = [PLACEMENT, SCHEDULER].contains(&self.name);
-        if has_majority {
+        let needs_majority = [PLACEMENT, SCHEDULER].contains(&self.name);
+        if needs_majority {
             pods * 2 > self.replicas()
         } else {
             pods > 0
@@ -77,16 +80,16 @@ impl<'a> Service<'a> {
         &self.workload["spec"]["template"]["spec"]
     }
 
-    /// Of the disk that each of its pods claims; null if they have none.
+    /// Returns the first volume claim template, or null if there is none.
     pub(crate) fn claim_template(self) -> &'a Value {
         &self.workload["spec"]["volumeClaimTemplates"][0]
     }
 
-    /// The container of the service itself.
+    /// Returns the container that is named after the service, or else the first container.
     pub fn container(self) -> &'a Value {
         let containers = &self.pod_spec()["containers"];
         let mut all = containers.as_array().into_iter().flatten();
-        all.find(|it| it["name"] == self.name)
+        all.find(|container| container["name"] == self.name)
             .unwrap_or(&containers[0])
     }
 
@@ -94,13 +97,13 @@ impl<'a> Service<'a> {
         self.container()["image"].as_str().unwrap_or_default()
     }
 
-    /// What says which image it is; empty if nothing does.
+    /// Returns the tag or digest of the image, or an empty string if it has neither.
     pub fn tag(self) -> &'a str {
         let name = self.image().rsplit('/').next().unwrap_or_default();
         name.split_once([':', '@']).map_or("", |(_, tag)| tag)
     }
 
-    /// The value of a flag, whichever way it is written.
+    /// Returns the value of a command-line flag, written as `--flag=value` or `--flag value`.
     pub fn flag(self, flag: &str) -> Option<&'a str> {
         let args = self.container()["args"].as_array().into_iter().flatten();
         let mut args = args.filter_map(Value::as_str);
@@ -114,11 +117,11 @@ impl<'a> Service<'a> {
         None
     }
 
-    /// Whether a switch is on; none if it is not given.
+    /// Returns the value of a boolean flag, or `None` if the flag is not set.
     pub(crate) fn switch(self, flag: &str) -> Option<bool> {
         let args = self.container()["args"].as_array()?.iter();
         let mut args =
-            args.filter_map(|it| it.as_str()?.trim_start_matches('-').strip_prefix(flag));
+            args.filter_map(|arg| arg.as_str()?.trim_start_matches('-').strip_prefix(flag));
         args.find_map(|rest| match rest {
             "" => Some(true),
             rest => rest.strip_prefix('=').map(trilby_config::truthy),
@@ -129,20 +132,21 @@ impl<'a> Service<'a> {
         self.switch("enable-metrics").unwrap_or(true)
     }
 
-    /// Whether it is of this project: the chart labels it with its version.
-    pub(crate) fn is_ours(self) -> bool {
+    /// Returns true if the service is Trilby's, according to the version label that the chart sets.
+    pub(crate) fn is_trilby(self) -> bool {
         self.version().contains("trilby")
     }
 
-    /// That of its chart; empty if it does not say.
+    /// Returns the chart version from the workload's label, or an empty string if the label is
+    /// missing.
     pub(crate) fn version(self) -> &'a str {
         let version = &self.workload["metadata"]["labels"]["app.kubernetes.io/version"];
         version.as_str().unwrap_or_default()
     }
 
-    /// The value of an environment variable.
+    /// Returns the value of an environment variable of the service's container.
     pub(crate) fn variable(self, name: &str) -> Option<&'a str> {
         let mut all = self.container()["env"].as_array().into_iter().flatten();
-        all.find(|it| it["name"] == name)?["value"].as_str()
+        all.find(|variable| variable["name"] == name)?["value"].as_str()
     }
 }

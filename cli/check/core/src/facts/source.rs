@@ -1,69 +1,70 @@
-//! What is read of a cluster.
+//! The kinds of objects that are read from a cluster.
 
 use serde_json::Value;
 use trilby_crds::ResourceType;
 use trilby_model::Kind;
 use trilby_operator_core::service::WorkloadKind;
 
-/// Objects that are read together, and may not be readable.
+/// A kind of object that facts are read from. Each source is listed separately and can fail
+/// separately.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Source {
-    /// Namespaces, with their labels and exceptions.
+pub enum FactSource {
+    /// Namespaces, for their labels and annotations.
     Namespaces,
-    /// Pods with a sidecar, pods that lack one, and those of the control plane.
+    /// Pods that have a sidecar, should have a sidecar, or belong to the control plane.
     Pods,
-    /// Apps, and the control plane.
+    /// Deployments of apps and of the control plane.
     Deployments,
-    /// Apps, placement and scheduler.
+    /// `StatefulSet` objects of apps, placement and the scheduler.
     StatefulSets,
-    /// Apps.
+    /// `DaemonSet` objects of apps.
     DaemonSets,
-    /// Apps that end.
+    /// Jobs of apps.
     Jobs,
-    /// Apps that come again.
+    /// `CronJob` objects of apps.
     CronJobs,
-    /// What leads to apps.
+    /// The `<app ID>-dapr` Services of apps.
     Services,
-    /// Which apps share a daprd.
+    /// `SharedInstance` objects, which describe apps whose pods share a daprd.
     SharedInstances,
-    /// By which the API server asks the injector.
+    /// Mutating webhook configurations, through which the API server calls the injector.
     Webhooks,
-    /// The roots of the control plane.
+    /// The `dapr-trust-bundle` `ConfigMap` objects, which hold the root certificates.
     TrustBundles,
-    /// What a drain of a node respects.
+    /// `PodDisruptionBudget` objects, which limit evictions during a node drain.
     DisruptionBudgets,
-    /// Disks of the scheduler.
-    DiskClaims,
-    /// What kinds of disks there are.
+    /// The PVCs of the scheduler.
+    SchedulerClaims,
+    /// `StorageClass` objects, for checking the scheduler's PVCs.
     StorageClasses,
-    /// Their zones and clocks.
+    /// Nodes, for their zones and clock skew.
     Nodes,
-    /// Which release the definitions of Dapr's kinds are of.
-    Definitions,
-    /// Sentry's Events about a trust bundle that somebody else wrote to.
+    /// Dapr's CRDs, which are read to find out which release installed them.
+    Crds,
+    /// Events in which sentry reports that it repaired a modified trust bundle.
     BundleRepairs,
-    /// By which Dapr's chart lets pods read Secrets.
+    /// The `dapr-secret-reader` role bindings. Dapr's chart creates them to let pods read Secrets.
     SecretReaders,
-    /// Whether a namespace keeps other pods out.
+    /// `NetworkPolicy` objects, to detect namespaces that have none.
     NetworkPolicies,
-    /// A kind of Dapr.
+    /// Dapr resources of one kind, such as Components.
     Resources(Kind),
 }
 
-// === impl Source ===
+// === impl FactSource ===
 
-impl Source {
-    /// All that a cluster is asked for.
+impl FactSource {
+    /// Returns all sources. Checking a whole cluster requires reading every source.
     pub fn all() -> impl Iterator<Item = Self> {
         let of_cluster = [
             Self::Namespaces,
             Self::Webhooks,
             Self::TrustBundles,
             Self::DisruptionBudgets,
-            Self::DiskClaims,
+            Self::SchedulerClaims,
             Self::StorageClasses,
             Self::Nodes,
-            Self::Definitions,
+            Self::Crds,
             Self::BundleRepairs,
             Self::SecretReaders,
             Self::NetworkPolicies,
@@ -71,7 +72,7 @@ impl Source {
         of_cluster.into_iter().chain(Self::of_apps())
     }
 
-    /// What tells of the apps of one namespace.
+    /// Returns the sources that are read to check the apps of one namespace.
     pub fn of_apps() -> impl Iterator<Item = Self> {
         let workloads = [
             Self::Pods,
@@ -86,7 +87,7 @@ impl Source {
         workloads.into_iter().chain(Kind::ALL.map(Self::Resources))
     }
 
-    /// What the API server calls it.
+    /// Returns the Kubernetes resource type of the source.
     pub const fn resource_type(self) -> ResourceType {
         let (group, version, kind, plural) = match self {
             Self::Namespaces => ("", "v1", "Namespace", "namespaces"),
@@ -116,10 +117,10 @@ impl Source {
                 "PodDisruptionBudget",
                 "poddisruptionbudgets",
             ),
-            Self::DiskClaims => ("", "v1", "PersistentVolumeClaim", "persistentvolumeclaims"),
+            Self::SchedulerClaims => ("", "v1", "PersistentVolumeClaim", "persistentvolumeclaims"),
             Self::StorageClasses => ("storage.k8s.io", "v1", "StorageClass", "storageclasses"),
             Self::Nodes => ("", "v1", "Node", "nodes"),
-            Self::Definitions => (
+            Self::Crds => (
                 "apiextensions.k8s.io",
                 "v1",
                 "CustomResourceDefinition",
@@ -143,20 +144,22 @@ impl Source {
         ResourceType::new(group, version, kind, plural)
     }
 
-    /// Field and label selector of what is wanted, where that is little of much.
+    /// Returns the field selector and the label selector for listing the source. Selectors are set
+    /// only if most objects of the kind are irrelevant.
     pub const fn selectors(self) -> (Option<&'static str>, Option<&'static str>) {
         match self {
             Self::TrustBundles => (Some("metadata.name=dapr-trust-bundle"), None),
-            Self::DiskClaims => (None, Some("app=dapr-scheduler-server")),
-            Self::Definitions => (None, Some("app.kubernetes.io/part-of=dapr")),
+            Self::SchedulerClaims => (None, Some("app=dapr-scheduler-server")),
+            Self::Crds => (None, Some("app.kubernetes.io/part-of=dapr")),
             Self::BundleRepairs => (Some("reason=TrustBundleRepaired"), None),
             Self::SecretReaders => (Some("metadata.name=dapr-secret-reader"), None),
             _ => (None, None),
         }
     }
 
-    /// Whether an object is of interest; servers may pass over selectors.
-    pub(super) fn wants(self, name: &str) -> bool {
+    /// Returns true if the checks need the object with this name. This filter is needed because a
+    /// server may ignore the list selectors.
+    pub(super) fn is_relevant(self, name: &str) -> bool {
         match self {
             Self::TrustBundles => name == "dapr-trust-bundle",
             Self::SecretReaders => name == "dapr-secret-reader",
@@ -165,27 +168,24 @@ impl Source {
         }
     }
 
-    /// Whether its objects are in namespaces.
+    /// Returns true if the objects of the source are namespaced.
     pub const fn is_namespaced(self) -> bool {
         !matches!(
             self,
-            Self::Namespaces
-                | Self::Webhooks
-                | Self::StorageClasses
-                | Self::Nodes
-                | Self::Definitions
+            Self::Namespaces | Self::Webhooks | Self::StorageClasses | Self::Nodes | Self::Crds
         )
     }
 
-    /// Whether those of its objects that are kept as they are belong to a control plane.
-    pub(super) const fn is_of_control_plane(self) -> bool {
+    /// Returns true if every object that is stored as JSON for this source should belong to the
+    /// control plane.
+    pub(super) const fn belongs_to_control_plane(self) -> bool {
         matches!(
             self,
-            Self::Deployments | Self::StatefulSets | Self::TrustBundles | Self::DiskClaims
+            Self::Deployments | Self::StatefulSets | Self::TrustBundles | Self::SchedulerClaims
         )
     }
 
-    /// Whether they make pods.
+    /// Returns true if the objects of the source contain a pod template.
     pub(crate) const fn has_templates(self) -> bool {
         matches!(
             self,
@@ -193,7 +193,7 @@ impl Source {
         )
     }
 
-    /// That of an object as it is written; none for what no check looks at.
+    /// Returns the source for an object's API group and kind, or `None` if no check uses that kind.
     pub(crate) fn of(object: &Value) -> Option<Self> {
         let version = object["apiVersion"].as_str()?;
         let group = version.split_once('/').map_or("", |(group, _)| group);

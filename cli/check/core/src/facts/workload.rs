@@ -1,4 +1,4 @@
-//! Workloads whose pods have to do with Dapr.
+//! Workloads whose pods are related to Dapr.
 
 use std::collections::BTreeMap;
 
@@ -14,25 +14,27 @@ use trilby_sidecar::is_setting;
 
 use crate::ObjectKey;
 
-/// That of pods that don't say, in seconds.
-const GRACE: u64 = 30;
+/// The Kubernetes default for `terminationGracePeriodSeconds`.
+const DEFAULT_GRACE_PERIOD_SECS: u64 = 30;
 
-/// A workload, reduced to what checks look at.
+/// A workload, reduced to the fields that checks use.
 #[derive(Debug)]
 pub struct Workload {
-    /// What the operator finds wrong with its template.
+    /// The pod template, in the form that the operator validates.
     pub(crate) template: Template,
-    /// None unless the operator makes a Service for it.
+    /// The data that decides whether this workload owns its app's Service. `None` if the operator
+    /// creates no Service for the workload.
     pub(crate) service: Option<ServiceOwner>,
-    /// Dapr's annotations of its pods, and ours.
+    /// The Dapr and Trilby annotations of the pod template.
     pub(super) annotations: Box<[(SmolStr, SmolStr)]>,
-    /// How long its pods may take to end, in seconds.
-    pub(crate) grace: u64,
-    /// Why the API server refuses its pods, if it is a Deployment.
+    /// The termination grace period of the pods, in seconds.
+    pub(crate) grace_period_secs: u64,
+    /// The error message from the API server if it rejects the workload's pods. Set only for a
+    /// Deployment.
     pub(crate) replica_failure: Option<Box<str>>,
 }
 
-/// What decides which of several workloads owns a Service.
+/// The fields that decide which of several workloads owns a Service.
 #[derive(Debug)]
 pub(crate) struct ServiceOwner {
     /// The name of the Service.
@@ -47,7 +49,7 @@ pub(crate) struct ServiceOwner {
 impl ServiceOwner {
     fn read(key: &ObjectKey, object: &Value) -> Option<Self> {
         let mut kinds = [WorkloadKind::Deployment, WorkloadKind::StatefulSet].into_iter();
-        let kind = kinds.find(|it| it.resource_type().kind == key.kind)?;
+        let kind = kinds.find(|kind| kind.resource_type().kind == key.kind)?;
         let workload = service::Workload::read(kind, object)?;
         let created = object["metadata"]["creationTimestamp"].as_str();
         Some(Self {
@@ -62,8 +64,9 @@ impl ServiceOwner {
 // === impl Workload ===
 
 impl Workload {
-    /// None if there is nothing to tell of it, now or later. What is made by another workload is
-    /// known by that.
+    /// Extracts the fields that checks use from a workload. Returns `None` if no check applies to
+    /// the workload. Also returns `None` if the workload has an owner, because the owner is checked
+    /// instead.
     pub(super) fn read(key: &ObjectKey, object: Value) -> Option<Self> {
         if object["metadata"]["ownerReferences"][0].is_object() {
             return None;
@@ -72,8 +75,11 @@ impl Workload {
         let annotations = &object["spec"]["template"]["metadata"]["annotations"];
         let mut annotations = BTreeMap::deserialize(annotations).unwrap_or_default();
         annotations.retain(|name: &SmolStr, _: &mut SmolStr| is_setting(name));
-        let grace = &object["spec"]["template"]["spec"]["terminationGracePeriodSeconds"];
-        let grace = grace.as_u64().unwrap_or(GRACE);
+        let grace_period_secs =
+            &object["spec"]["template"]["spec"]["terminationGracePeriodSeconds"];
+        let grace_period_secs = grace_period_secs
+            .as_u64()
+            .unwrap_or(DEFAULT_GRACE_PERIOD_SECS);
         let service = ServiceOwner::read(key, &object);
         let replica_failure = replica_failure(&object);
         let template = Template::from(object);
@@ -81,18 +87,19 @@ impl Workload {
             template,
             service,
             annotations: annotations.into_iter().collect(),
-            grace,
+            grace_period_secs,
             replica_failure,
         })
     }
 
-    /// An annotation of its pods that says something.
+    /// Returns an annotation of the pod template, unless it is missing or empty.
     pub(crate) fn annotation(&self, name: &str) -> Option<&str> {
-        let (_, value) = self.annotations.iter().find(|it| it.0 == name)?;
+        let (_, value) = self.annotations.iter().find(|(key, _)| key == name)?;
         (!value.is_empty()).then_some(value)
     }
 
-    /// As the operator reads it to tell who owns a Service.
+    /// Converts the workload to the operator's own workload type. The operator uses that type to
+    /// decide which workload owns a Service.
     pub(crate) fn to_service_workload(&self, key: &ObjectKey) -> Option<service::Workload> {
         let owner = self.service.as_ref()?;
         let annotations: BTreeMap<_, _> = self.annotations.iter().cloned().collect();
@@ -103,17 +110,17 @@ impl Workload {
         service::Workload::read(owner.kind, &object)
     }
 
-    /// Whether its pods ask for a sidecar.
+    /// Returns true if sidecar injection is enabled for the pods.
     pub(crate) fn has_sidecar(&self) -> bool {
         self.annotation(ENABLED).is_some_and(enables_sidecar)
     }
 
-    /// The name of the Configuration of its sidecars.
+    /// Returns the name of the Configuration that the sidecars use.
     pub fn configuration(&self) -> Option<&str> {
         self.template.configuration()
     }
 
-    /// The app that it runs, if its pods have a sidecar.
+    /// Returns the app ID, if sidecar injection is enabled.
     pub fn app_id(&self) -> Option<&str> {
         self.annotation(APP_ID).filter(|_| self.has_sidecar())
     }
@@ -121,13 +128,14 @@ impl Workload {
 
 fn replica_failure(object: &Value) -> Option<Box<str>> {
     let mut conditions = object["status"]["conditions"].as_array()?.iter();
-    let failure = conditions.find(|it| it["reason"] == "FailedCreate" && it["status"] == "True")?;
+    let failure = conditions
+        .find(|condition| condition["reason"] == "FailedCreate" && condition["status"] == "True")?;
     failure["message"].as_str().map(Box::from)
 }
 
-/// The object with its template where a Deployment has it.
+/// Normalizes an object so that its pod template is at `spec.template`, as in a Deployment.
 fn with_template(kind: &str, mut object: Value) -> Value {
-    // A CronJob has it in that of its Jobs.
+    // A CronJob has the pod template inside its job template.
     if let Some(job) = object.pointer_mut("/spec/jobTemplate/spec") {
         let job = job.take();
         object["spec"] = job;

@@ -1,17 +1,18 @@
-//! A cluster in which all is well, until something is changed.
+//! A test cluster that is healthy until a test modifies it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use rcgen::{CertificateParams, KeyPair, SignatureAlgorithm, date_time_ymd};
 use serde_json::{Value, json};
-use trilby_check_core::{Facts, Report, Source, check};
+use trilby_check_core::{FactSource, Facts, Report, check};
 
 const NOW: &str = "2026-06-01T00:00:00Z";
 
-/// Objects by kind, namespace and name, as in `Pod shop/checkout`.
+/// Objects keyed by kind, namespace and name, such as `Pod shop/checkout`.
 pub(crate) struct Cluster(BTreeMap<String, Value>);
 
-/// A root certificate that begins with 2026, by the day on which it ends and its key.
+/// Returns a PEM root certificate with the given key algorithm. The certificate is valid from 2025
+/// until the given date.
 pub(crate) fn root(
     (year, month, day): (i32, u8, u8),
     algorithm: &'static SignatureAlgorithm,
@@ -23,15 +24,15 @@ pub(crate) fn root(
     params.self_signed(&key).unwrap().pem()
 }
 
-/// What a report says, by name.
+/// Returns the reason names of the findings in a report.
 pub(crate) fn names(report: &Report) -> BTreeSet<&'static str> {
     let findings = report.findings.iter();
-    findings.map(|it| it.reason.name()).collect()
+    findings.map(|finding| finding.reason.name()).collect()
 }
 
 fn name(object: &Value) -> String {
     let text = |field: &str| object["metadata"][field].as_str();
-    let namespace = text("namespace").map_or_else(String::new, |it| format!("{it}/"));
+    let namespace = text("namespace").map_or_else(String::new, |namespace| format!("{namespace}/"));
     format!(
         "{} {namespace}{}",
         object["kind"].as_str().unwrap(),
@@ -42,24 +43,30 @@ fn name(object: &Value) -> String {
 // === impl Cluster ===
 
 impl Cluster {
-    pub(crate) fn sound() -> Self {
+    pub(crate) fn healthy() -> Self {
         Self::with_roots(&root((2036, 1, 1), &rcgen::PKCS_ECDSA_P256_SHA256))
     }
 
-    /// The same with other roots.
+    /// Returns the healthy cluster with the given root certificates.
     pub(crate) fn with_roots(pem: &str) -> Self {
         use base64::{Engine, engine::general_purpose::STANDARD};
         let text = include_str!("sound.yaml").replace("@ROOTS@", &pem.replace(['\r', '\n'], "\\n"));
         let text = text.replace("@BUNDLE@", &STANDARD.encode(pem));
         let objects: Vec<Value> = trilby_config::yaml::documents(&text).unwrap();
-        Self(objects.into_iter().map(|it| (name(&it), it)).collect())
+        Self(
+            objects
+                .into_iter()
+                .map(|object| (name(&object), object))
+                .collect(),
+        )
     }
 
     pub(crate) fn get(&self, at: &str) -> Value {
         self.0[at].clone()
     }
 
-    /// Changes an object, or makes it; `null` deletes it.
+    /// Patches an object, or creates the object if it does not exist. A `null` patch deletes the
+    /// object.
     pub(crate) fn patch(&mut self, at: &str, patch: &Value) {
         if patch.is_null() {
             self.0.remove(at).unwrap();
@@ -68,21 +75,24 @@ impl Cluster {
         let (kind, rest) = at.split_once(' ').unwrap();
         let (namespace, name) = rest.split_once('/').unzip();
         let metadata = json!({"name": name.unwrap_or(rest), "namespace": namespace});
-        let made = || json!({"kind": kind, "metadata": metadata});
-        json_patch::merge(self.0.entry(at.to_owned()).or_insert_with(made), patch);
+        let new_object = || json!({"kind": kind, "metadata": metadata});
+        json_patch::merge(
+            self.0.entry(at.to_owned()).or_insert_with(new_object),
+            patch,
+        );
     }
 
     pub(crate) fn edit(&mut self, at: &str, edit: impl FnOnce(&mut Value)) {
         edit(self.0.get_mut(at).unwrap());
     }
 
-    /// As they are read of an API server by somebody who may read everything.
+    /// Returns the facts that a user with full read access would get from the API server.
     pub(crate) fn facts(&self) -> Facts {
         let mut facts = Facts::new(NOW.parse().unwrap());
         facts.set_kubernetes("1", "34");
-        for source in Source::all() {
+        for source in FactSource::all() {
             let kind = source.resource_type().kind;
-            for object in self.0.values().filter(|it| it["kind"] == kind) {
+            for object in self.0.values().filter(|object| object["kind"] == kind) {
                 facts.apply(source, object.clone());
             }
             facts.complete(source);
@@ -94,7 +104,7 @@ impl Cluster {
         check("c", &self.facts(), &[])
     }
 
-    /// What is found.
+    /// Runs the checks and returns the names of the reported reasons.
     pub(crate) fn names(&self) -> BTreeSet<&'static str> {
         names(&self.report())
     }

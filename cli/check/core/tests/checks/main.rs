@@ -1,6 +1,6 @@
-//! Each check on a cluster in which one thing is wrong, and nothing else.
+//! Tests each check against a cluster that has exactly one problem.
 
-#![expect(clippy::unwrap_used, reason = "a test may fail loudly")]
+#![expect(clippy::unwrap_used, reason = "tests may panic on failure")]
 
 mod cluster;
 mod probes;
@@ -12,15 +12,15 @@ use std::collections::BTreeSet;
 
 use rstest::rstest;
 use serde_json::{Value, json};
-use trilby_check_core::{Report, Source, check};
+use trilby_check_core::{FactSource, Report, check};
 use trilby_diagnostics::{Reason, Severity};
 use trilby_model::Kind;
 
 use cluster::{Cluster, names, root};
 
 #[test]
-fn a_sound_cluster_has_no_findings() {
-    let mut facts = Cluster::sound().facts();
+fn healthy_cluster_has_no_findings() {
+    let mut facts = Cluster::healthy().facts();
     facts.set_target("1.19.0-trilby.1".to_owned(), json!({}));
     let report = check("c", &facts, &[]);
     assert_eq!(report.findings, []);
@@ -43,19 +43,19 @@ const BROKER: &str = "Component shop/broker";
 const ORDERS: &str = "Subscription shop/orders";
 const SHARED: &str = "SharedInstance shop/cart";
 
-/// A condition that has held for months.
+/// Returns a patch that sets a status condition whose last transition was months ago.
 fn condition(type_: &str, status: &str, reason: &str) -> Value {
     json!({"status": {"conditions": [{"type": type_, "status": status, "reason": reason, "message": "m",
         "lastTransitionTime": "2026-01-01T00:00:00Z"}]}})
 }
 
-/// A container of placement with these arguments.
+/// Returns a patch that sets the arguments of the placement container.
 fn placement(args: &[&str]) -> Value {
     json!({"spec": {"template": {"spec": {"containers": [{"name": "dapr-placement-server", "args": args,
         "image": "placement:1.18.2-trilby.2", "resources": {"requests": {"cpu": 1}}}]}}}})
 }
 
-/// A status of daprd.
+/// Returns a patch that sets the status of the daprd container.
 fn daprd(fields: &Value) -> Value {
     let mut status =
         json!({"name": "daprd", "image": "i", "imageID": "i", "ready": false, "restartCount": 0});
@@ -63,7 +63,7 @@ fn daprd(fields: &Value) -> Value {
     json!({"status": {"containerStatuses": [status]}})
 }
 
-/// A container of daprd with this image.
+/// Returns a patch that sets the image of the daprd container.
 fn image(image: &str) -> Value {
     let limits = json!({"limits": {"memory": "1Mi"}});
     let env = json!([{"name": "GOMEMLIMIT"}]);
@@ -79,8 +79,8 @@ fn metadata(name: &str, value: &str) -> Value {
     json!({"spec": {"metadata": [{"name": name, "value": value}]}})
 }
 
-/// The first column is the only check that finds something, the second is the object that gets the merge
-/// patch; `null` deletes it.
+/// Each case lists the only expected reason, the object to modify, and a merge patch. A `null`
+/// patch deletes the object.
 #[rstest]
 // Installation
 #[case("ControlPlaneMissing", SENTRY, json!(null))]
@@ -220,12 +220,8 @@ fn metadata(name: &str, value: &str) -> Value {
 #[case("PolicyWithoutTarget", "Resiliency shop/usual", json!({"spec": {"targets": {"apps": {"x": {}}}}}))]
 #[case("PolicyWithoutTarget", "Resiliency shop/usual", json!({"spec": {"targets": {"components": {"x": {}}}}}))]
 #[case("UnknownReasonIgnored", APP, json!({"metadata": {"annotations": {"trilby.dev/ignore": "SidecarMising: x"}}}))]
-fn one_fault_is_found_and_nothing_else(
-    #[case] expected: &str,
-    #[case] at: &str,
-    #[case] patch: Value,
-) {
-    let mut cluster = Cluster::sound();
+fn reports_only_the_injected_fault(#[case] expected: &str, #[case] at: &str, #[case] patch: Value) {
+    let mut cluster = Cluster::healthy();
     cluster.patch(at, &patch);
     let report = cluster.report();
     assert_eq!(names(&report), [expected].into(), "{:#?}", report.findings);
@@ -234,8 +230,8 @@ fn one_fault_is_found_and_nothing_else(
 #[rstest]
 #[case("checkout", &[])]
 #[case("other", &["MiddlewareNotFound"])]
-fn middleware_has_to_be_in_scope(#[case] scope: &str, #[case] expected: &[&str]) {
-    let (mut cluster, kind) = (Cluster::sound(), "middleware.http.bearer");
+fn middleware_must_be_in_scope(#[case] scope: &str, #[case] expected: &[&str]) {
+    let (mut cluster, kind) = (Cluster::healthy(), "middleware.http.bearer");
     let pipeline = json!({"handlers": [{"name": "bearer", "type": kind}]});
     cluster.patch(
         "Configuration shop/strict",
@@ -250,11 +246,11 @@ fn middleware_has_to_be_in_scope(#[case] scope: &str, #[case] expected: &[&str])
 #[rstest]
 #[case("checkout", "second")]
 #[case("second", "checkout")]
-fn of_two_workloads_with_one_app_id_the_owner_keeps_the_service(
+fn owner_keeps_service_when_two_workloads_share_an_app_id(
     #[case] owner: &str,
     #[case] other: &str,
 ) {
-    let mut cluster = Cluster::sound();
+    let mut cluster = Cluster::healthy();
     let mut second = cluster.get(APP);
     second["metadata"] = json!({"name": "second", "namespace": "shop", "uid": "second"});
     cluster.patch("Deployment shop/second", &second);
@@ -266,28 +262,30 @@ fn of_two_workloads_with_one_app_id_the_owner_keeps_the_service(
     let findings = cluster.report().findings;
     let found = findings
         .iter()
-        .map(|it| (it.reason.name(), &*it.object.name));
+        .map(|finding| (finding.reason.name(), &*finding.object.name));
     assert_eq!(found.collect::<Vec<_>>(), [("ServiceNameTaken", other)]);
 }
 
-/// Secrets are not read here, and an app may come later.
+/// Checks that problems are copied from the operator's status conditions. The checks cannot compute
+/// these problems: they never read Secrets, and a missing app may be deployed later.
 #[rstest]
 #[case("SecretsResolved", "SecretNotFound")]
 #[case("SecretsResolved", "SecretKeyNotFound")]
 #[case("SecretsResolved", "SecretForbidden")]
 #[case("ScopesMatched", "AppNotFound")]
-fn the_word_of_the_operator_counts(#[case] type_: &str, #[case] reason: &str) {
-    let mut cluster = Cluster::sound();
+fn reports_conditions_written_by_the_operator(#[case] type_: &str, #[case] reason: &str) {
+    let mut cluster = Cluster::healthy();
     cluster.patch(BROKER, &condition(type_, "False", reason));
     assert_eq!(cluster.names(), [reason].into());
 }
 
-/// Jobs are delivered while two of three replicas are ready.
+/// Checks that unready scheduler replicas are a critical problem only if no majority of replicas is
+/// ready. Jobs are still delivered while two of three replicas are ready.
 #[rstest]
 #[case(2, Severity::Warning)]
 #[case(1, Severity::Critical)]
-fn the_scheduler_needs_a_majority(#[case] ready: i64, #[case] severity: Severity) {
-    let mut cluster = Cluster::sound();
+fn scheduler_needs_a_majority(#[case] ready: i64, #[case] severity: Severity) {
+    let mut cluster = Cluster::healthy();
     cluster.patch(SCHEDULER, &json!({"status": {"readyReplicas": ready}}));
     let unscheduled = json!({"type": "PodScheduled", "status": "False", "message": "no disk"});
     cluster.patch(
@@ -304,24 +302,24 @@ fn the_scheduler_needs_a_majority(#[case] ready: i64, #[case] severity: Severity
 }
 
 #[rstest]
-#[case::waits_for_its_provisioner(json!("standard"), "Pending", None)]
-#[case::volume_made_by_hand(json!(null), "Bound", None)]
-#[case::no_default(json!(null), "Pending", Some("it is Pending, and has no StorageClass"))]
+#[case::waiting_for_provisioner(json!("standard"), "Pending", None)]
+#[case::manually_provisioned_volume(json!(null), "Bound", None)]
+#[case::no_default(json!(null), "Pending", Some("the PVC is Pending and has no StorageClass"))]
 fn only_a_pending_claim_needs_a_class(
     #[case] class: Value,
     #[case] phase: &str,
     #[case] message: Option<&str>,
 ) {
-    let mut cluster = Cluster::sound();
+    let mut cluster = Cluster::healthy();
     let claim = json!({"spec": {"storageClassName": class}, "status": {"phase": phase}});
     cluster.patch("PersistentVolumeClaim dapr-system/data-0", &claim);
     let findings = cluster.report().findings;
-    assert_eq!(findings.first().map(|it| &*it.message), message);
+    assert_eq!(findings.first().map(|finding| &*finding.message), message);
 }
 
 #[test]
-fn a_claim_that_an_earlier_release_left_needs_no_class() {
-    let mut cluster = Cluster::sound();
+fn leftover_claim_needs_no_storage_class() {
+    let mut cluster = Cluster::healthy();
     let claim = json!({"spec": {"storageClassName": null}, "status": {"phase": "Pending"}});
     cluster.patch("PersistentVolumeClaim dapr-system/data-0", &claim);
     cluster.patch(SCHEDULER, &json!({"spec": {"volumeClaimTemplates": null}}));
@@ -329,8 +327,8 @@ fn a_claim_that_an_earlier_release_left_needs_no_class() {
 }
 
 #[test]
-fn moving_tags_are_found() {
-    let mut cluster = Cluster::sound();
+fn reports_mutable_image_tags() {
+    let mut cluster = Cluster::healthy();
     for (at, name) in [
         (OPERATOR, "dapr-operator"),
         (SENTRY, "dapr-sentry"),
@@ -349,22 +347,24 @@ fn moving_tags_are_found() {
 }
 
 #[test]
-fn pods_may_start_bare_where_injection_is_optional() {
-    let mut cluster = Cluster::sound();
-    cluster.edit(WEBHOOK, |it| {
-        it["webhooks"][0]["failurePolicy"] = "Ignore".into();
+fn reports_optional_injection_unless_watchdog_is_enabled() {
+    let mut cluster = Cluster::healthy();
+    cluster.edit(WEBHOOK, |webhook| {
+        webhook["webhooks"][0]["failurePolicy"] = "Ignore".into();
     });
     assert_eq!(cluster.names(), ["InjectionOptional"].into());
-    cluster.edit(OPERATOR, |it| {
-        it["spec"]["template"]["spec"]["containers"][0]["args"] = json!(["--watch-interval", "1m"]);
+    cluster.edit(OPERATOR, |operator| {
+        operator["spec"]["template"]["spec"]["containers"][0]["args"] =
+            json!(["--watch-interval", "1m"]);
     });
     assert_eq!(cluster.names(), BTreeSet::new());
 }
 
-/// Only apps with actors need it, and those since Dapr 1.15.
+/// Checks that a missing scheduler is reported only if an app uses actors. Actors need the
+/// scheduler only since Dapr 1.15.
 #[test]
 fn actors_need_a_scheduler() {
-    let mut cluster = Cluster::sound();
+    let mut cluster = Cluster::healthy();
     cluster.patch(SCHEDULER, &Value::Null);
     cluster.patch(
         "PodDisruptionBudget dapr-system/dapr-scheduler-server",
@@ -382,25 +382,25 @@ fn actors_need_a_scheduler() {
 }
 
 #[test]
-fn subscriptions_that_nobody_can_read_are_told() {
-    let mut facts = Cluster::sound().facts();
+fn reports_failing_subscription_conversion() {
+    let mut facts = Cluster::healthy().facts();
     let cause =
         "conversion webhook for dapr.io/v1alpha1, Kind=Subscription failed: connection refused";
-    facts.fail(Source::Resources(Kind::Subscription), cause.to_owned());
+    facts.fail(FactSource::Resources(Kind::Subscription), cause.to_owned());
     assert_eq!(
         names(&check("c", &facts, &[])),
         ["ConversionFailing"].into()
     );
     facts.fail(
-        Source::Resources(Kind::Subscription),
+        FactSource::Resources(Kind::Subscription),
         "forbidden".to_owned(),
     );
     assert_eq!(names(&check("c", &facts, &[])), BTreeSet::new());
 }
 
 #[test]
-fn two_control_planes_for_one_namespace_are_found() {
-    let mut cluster = Cluster::sound();
+fn reports_namespace_served_by_two_control_planes() {
+    let mut cluster = Cluster::healthy();
     let webhook = json!({"clientConfig": {"service": {"name": "dapr-sidecar-injector", "namespace": "other"}}});
     cluster.patch(
         "MutatingWebhookConfiguration other",
@@ -410,8 +410,8 @@ fn two_control_planes_for_one_namespace_are_found() {
 }
 
 #[test]
-fn many_apps_want_more_than_one_pod() {
-    let mut cluster = Cluster::sound();
+fn reports_single_replica_with_many_apps() {
+    let mut cluster = Cluster::healthy();
     for number in 0..21 {
         let at = format!("Deployment shop/app-{number}");
         let mut app = cluster.get(APP);
@@ -421,7 +421,7 @@ fn many_apps_want_more_than_one_pod() {
         cluster.patch(&at, &app);
     }
     assert_eq!(cluster.names(), ["SingleReplica"].into());
-    // One app alone is not kept from anything.
+    // Scopes and a Resiliency are expected only in a namespace with several apps.
     cluster.patch(BROKER, &json!({"scopes": null}));
     assert_eq!(cluster.names(), ["NoScopes", "SingleReplica"].into());
     cluster.patch("Resiliency shop/usual", &Value::Null);
@@ -433,7 +433,7 @@ fn many_apps_want_more_than_one_pod() {
 #[case(2026, 6, 25, Severity::Warning)]
 #[case(2026, 6, 5, Severity::Critical)]
 #[case(2026, 5, 5, Severity::Critical)]
-fn the_nearer_the_end_of_trust_the_worse(
+fn severity_increases_as_root_expiry_approaches(
     #[case] year: i32,
     #[case] month: u8,
     #[case] day: u8,
@@ -442,11 +442,14 @@ fn the_nearer_the_end_of_trust_the_worse(
     let mut cluster =
         Cluster::with_roots(&root((year, month, day), &rcgen::PKCS_ECDSA_P256_SHA256));
     let findings = cluster.report().findings;
-    let found: Vec<_> = findings.iter().map(|it| (it.reason, it.severity)).collect();
+    let found: Vec<_> = findings
+        .iter()
+        .map(|finding| (finding.reason, finding.severity))
+        .collect();
     let expected = [Reason::CaExpiring, Reason::TrustAnchorsExpiring];
     assert_eq!(found, expected.map(|reason| (reason, severity)));
-    // New roots help only new pods.
-    cluster.patch(BUNDLE, &Cluster::sound().get(BUNDLE));
+    // Running pods keep their old roots when the trust bundle is replaced.
+    cluster.patch(BUNDLE, &Cluster::healthy().get(BUNDLE));
     assert!(cluster.names().contains("TrustAnchorsExpiring"));
 }
 
@@ -457,14 +460,14 @@ fn the_nearer_the_end_of_trust_the_worse(
 #[case::both_can_scale(3, "--etcd-stateful-set=s", "1.19.0-trilby.1", 1, false)]
 #[case::dapr_ignores_the_value(3, "--etcd-embed=true", "1.19.0", 1, false)]
 #[case::back_to_dapr(1, "--etcd-stateful-set=s", "1.19.0", 1, true)]
-fn the_scheduler_is_scaled_only_between_releases_that_can_scale(
+fn scheduler_scales_only_if_both_releases_support_it(
     #[case] replicas: i64,
     #[case] argument: &str,
     #[case] version: &str,
     #[case] count: i64,
-    #[case] is_found: bool,
+    #[case] is_reported: bool,
 ) {
-    let mut cluster = Cluster::sound();
+    let mut cluster = Cluster::healthy();
     cluster.edit("StatefulSet dapr-system/dapr-scheduler-server", |set| {
         set["spec"]["replicas"] = json!(replicas);
         set["spec"]["template"]["spec"]["containers"][0]["args"] = json!([argument]);
@@ -473,18 +476,19 @@ fn the_scheduler_is_scaled_only_between_releases_that_can_scale(
     let values = json!({"dapr_scheduler": {"replicaCount": count}});
     facts.set_target(version.to_owned(), values);
     let found = names(&check("c", &facts, &[]));
-    assert_eq!(found.contains("SchedulerCannotScale"), is_found);
+    assert_eq!(found.contains("SchedulerCannotScale"), is_reported);
 }
 
-/// From 1.18 with disks of 16Gi.
+/// Checks the findings for each planned upgrade. The test cluster runs Dapr 1.18 with 16Gi
+/// scheduler volumes.
 #[rstest]
 #[case::next("1.19.0-trilby.1", json!({}), &[])]
 #[case::skipped("1.20.0-trilby.1", json!({}), &["ReleaseSkipped", "SidecarsTooOld"])]
 #[case::resized("1.19.0", json!({"dapr_scheduler": {"cluster": {"storageSize": "32Gi"}}}), &["VolumeClaimsDiffer"])]
 #[case::in_memory("1.19.0", json!({"dapr_scheduler": {"cluster": {"inMemoryStorage": true}}}), &["VolumeClaimsDiffer"])]
-#[case::without("1.19.0", json!({"global": {"scheduler": {"enabled": false}}}), &["SchedulerWillStop"])]
-#[case::back("1.17.6", json!({}), &["RollbackImpossible"])]
-fn an_upgrade_is_looked_at_before(
+#[case::scheduler_disabled("1.19.0", json!({"global": {"scheduler": {"enabled": false}}}), &["SchedulerWillStop"])]
+#[case::downgrade("1.17.6", json!({}), &["RollbackImpossible"])]
+fn reports_upgrade_problems(
     #[case] version: &str,
     #[case] values: Value,
     #[case] expected: &[&str],
@@ -501,19 +505,23 @@ fn an_upgrade_is_looked_at_before(
 #[case("WorkflowAccessPolicy shop/strict", "1.18.2", false)]
 #[case(SHARED, "1.18.2", true)]
 #[case(SHARED, "1.18.2-trilby.1", false)]
-fn another_release_may_not_know_a_kind(#[case] at: &str, #[case] to: &str, #[case] is_told: bool) {
-    let mut cluster = Cluster::sound();
+fn reports_kinds_unsupported_by_target_release(
+    #[case] at: &str,
+    #[case] to: &str,
+    #[case] is_reported: bool,
+) {
+    let mut cluster = Cluster::healthy();
     cluster.patch(at, &json!({"spec": {}}));
     let mut facts = cluster.facts();
     facts.set_target(to.to_owned(), json!({}));
     let found = names(&check("c", &facts, &[]));
-    assert_eq!(found.contains("ResourceWillBeIgnored"), is_told);
+    assert_eq!(found.contains("ResourceWillBeIgnored"), is_reported);
 }
 
 #[test]
-fn instances_have_time_to_start() {
+fn shared_instances_get_time_to_start() {
     let (mut cluster, mut status) = (
-        Cluster::sound(),
+        Cluster::healthy(),
         condition("Ready", "False", "InstancesNotReady"),
     );
     status["status"]["conditions"][0]["lastTransitionTime"] = "2026-05-31T23:59:00Z".into();
@@ -521,10 +529,10 @@ fn instances_have_time_to_start() {
     assert_eq!(cluster.names(), BTreeSet::new());
 }
 
-/// A release of Dapr's chart that becomes ours.
+/// Checks the findings for an upgrade from Dapr's chart to Trilby's chart.
 #[test]
-fn the_way_from_dapr_is_looked_at_before() {
-    let mut cluster = Cluster::sound();
+fn reports_problems_of_migration_from_dapr() {
+    let mut cluster = Cluster::healthy();
     let version = json!({"metadata": {"labels": {"app.kubernetes.io/version": "1.18.2"}}});
     cluster.patch(SENTRY, &version);
     cluster.patch(PLACEMENT, &json!({"spec": {"volumeClaimTemplates": [{}]}}));
@@ -543,8 +551,8 @@ fn the_way_from_dapr_is_looked_at_before() {
 }
 
 #[test]
-fn old_and_unreachable_clusters_are_told() {
-    let mut facts = Cluster::sound().facts();
+fn reports_old_and_unreachable_clusters() {
+    let mut facts = Cluster::healthy().facts();
     facts.set_kubernetes("1", "27+");
     assert_eq!(names(&check("c", &facts, &[])), ["KubernetesTooOld"].into());
     let report = Report::unreachable("c", "no route");
@@ -552,11 +560,12 @@ fn old_and_unreachable_clusters_are_told() {
     assert_eq!(names(&report), ["ClusterUnreachable"].into());
 }
 
-/// Silence is not health.
+/// Checks that the report lists each check that was skipped because its source could not be read.
+/// Without this list, the cluster would appear to be healthy.
 #[test]
-fn what_could_not_be_read_was_not_checked() {
-    let mut facts = Cluster::sound().facts();
-    facts.fail(Source::Pods, "forbidden".to_owned());
+fn lists_checks_skipped_for_unread_source() {
+    let mut facts = Cluster::healthy().facts();
+    facts.fail(FactSource::Pods, "forbidden".to_owned());
     let report = check("c", &facts, &[]);
     let gap = &report.not_read[0];
     assert_eq!((&*gap.source, &*gap.cause), ("pods", "forbidden"));
@@ -566,23 +575,24 @@ fn what_could_not_be_read_was_not_checked() {
 
 const WHY: &str = "NoDeadLetterTopic, InMemoryComponent: it is a test";
 
-/// Of an advice, and of what is critical.
+/// Checks that an annotation or `--ignore` suppresses a finding. The cases cover the severities
+/// `Advice` and `Critical`.
 #[rstest]
-#[case::at_the_object(ORDERS, WHY, &[], "it is a test", 0)]
-#[case::at_the_namespace("Namespace shop", WHY, &[], "it is a test", 0)]
-#[case::of_another_check(ORDERS, "InMemoryComponent", &[], "", 1)]
-#[case::by_a_flag(ORDERS, "", &[Reason::NoDeadLetterTopic], "--ignore", 0)]
-#[case::critical_by_a_flag(ORDERS, "NoDeadLetterTopic", &[Reason::PubsubNotFound], "", 1)]
-#[case::critical_at_the_namespace("Namespace shop", "NoDeadLetterTopic PubsubNotFound", &[], "", 1)]
-#[case::critical_at_the_object(ORDERS, "NoDeadLetterTopic PubsubNotFound", &[], "", 0)]
-fn people_may_ignore_findings(
+#[case::object_annotation(ORDERS, WHY, &[], "it is a test", 0)]
+#[case::namespace_annotation("Namespace shop", WHY, &[], "it is a test", 0)]
+#[case::different_reason(ORDERS, "InMemoryComponent", &[], "", 1)]
+#[case::flag(ORDERS, "", &[Reason::NoDeadLetterTopic], "--ignore", 0)]
+#[case::critical_with_flag(ORDERS, "NoDeadLetterTopic", &[Reason::PubsubNotFound], "", 1)]
+#[case::critical_with_namespace_annotation("Namespace shop", "NoDeadLetterTopic PubsubNotFound", &[], "", 1)]
+#[case::critical_with_object_annotation(ORDERS, "NoDeadLetterTopic PubsubNotFound", &[], "", 0)]
+fn ignores_findings_by_annotation_or_flag(
     #[case] at: &str,
     #[case] annotation: &str,
     #[case] flag: &[Reason],
     #[case] because: &str,
-    #[case] left: usize,
+    #[case] remaining: usize,
 ) {
-    let mut cluster = Cluster::sound();
+    let mut cluster = Cluster::healthy();
     let is_critical = annotation.contains("Pubsub") || flag.contains(&Reason::PubsubNotFound);
     let name = if is_critical { "none" } else { "broker" };
     cluster.patch(
@@ -594,15 +604,16 @@ fn people_may_ignore_findings(
         &json!({"metadata": {"annotations": {"trilby.dev/ignore": annotation}}}),
     );
     let report = check("c", &cluster.facts(), flag);
-    assert_eq!(report.findings.len(), left, "{:?}", report.findings);
+    assert_eq!(report.findings.len(), remaining, "{:?}", report.findings);
     let mut ignored = report.ignored.iter();
-    assert!(ignored.all(|it| it.because == because));
+    assert!(ignored.all(|ignored| ignored.because == because));
 }
 
-/// Reports go to chats, tickets and CI systems.
+/// Checks that the report contains no secret values. Users share reports in chats, tickets and CI
+/// systems.
 #[test]
-fn no_report_tells_a_secret() {
-    let mut cluster = Cluster::sound();
+fn report_contains_no_secret_values() {
+    let mut cluster = Cluster::healthy();
     let names = [
         "redisPassword",
         "url",
@@ -640,7 +651,7 @@ fn no_report_tells_a_secret() {
     assert!(!text.contains("hush"), "{text}");
 }
 
-/// Everything is found by a case here, so that none is a promise only.
+/// Checks that every documented finding reason is produced by a test case.
 #[test]
 fn every_reason_has_a_case() {
     let tests = [

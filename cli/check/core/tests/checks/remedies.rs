@@ -1,4 +1,4 @@
-//! A sidecar that crashes is one finding, with the remedy for its cause.
+//! Tests that a crashing sidecar produces one finding, with a remedy for the cause.
 
 use rstest::rstest;
 use serde_json::{Value, json};
@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::cluster::Cluster;
 use crate::{BROKER, POD, daprd};
 
-/// A status of daprd after it failed with these words.
+/// Returns a patch that marks daprd as crashed with this termination message.
 fn crashed(message: &str) -> Value {
     daprd(
         &json!({"restartCount": 4, "state": {"waiting": {"reason": "CrashLoopBackOff"}},
@@ -15,8 +15,8 @@ fn crashed(message: &str) -> Value {
 }
 
 #[test]
-fn a_crash_with_a_known_cause_is_told_by_that() {
-    let mut cluster = Cluster::sound();
+fn crash_with_known_cause_reports_only_the_cause() {
+    let mut cluster = Cluster::healthy();
     cluster.patch(POD, &crashed("failed to get configuration"));
     cluster.patch("Configuration shop/strict", &Value::Null);
     assert_eq!(cluster.names(), ["ConfigurationNotFound"].into());
@@ -25,8 +25,11 @@ fn a_crash_with_a_known_cause_is_told_by_that() {
 #[rstest]
 #[case("2026-05-30T00:00:00Z", "edit component/broker")]
 #[case("2026-05-31T00:00:09Z", "rollout restart deployment/checkout")]
-fn a_component_is_to_be_edited_unless_it_was(#[case] written: &str, #[case] remedy: &str) {
-    let mut cluster = Cluster::sound();
+fn suggests_editing_component_unless_changed_since_crash(
+    #[case] written: &str,
+    #[case] remedy: &str,
+) {
+    let mut cluster = Cluster::healthy();
     let error = "[INIT_COMPONENT_FAILURE]: error for broker (pubsub.redis/v1): ";
     cluster.patch(POD, &crashed(&format!("{error}{error}no such host")));
     cluster.patch(
@@ -36,7 +39,7 @@ fn a_component_is_to_be_edited_unless_it_was(#[case] written: &str, #[case] reme
     let [finding]: [_; 1] = cluster.report().findings.try_into().unwrap();
     assert_eq!(
         finding.message,
-        "1 of 1 pods: error for broker (pubsub.redis/v1): no such host"
+        "1 of 1 pods affected: error for broker (pubsub.redis/v1): no such host"
     );
     assert!(finding.remedy.contains(remedy), "{}", finding.remedy);
 }

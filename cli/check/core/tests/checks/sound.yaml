@@ -1,4 +1,4 @@
-# A cluster in which all is well. @ROOTS@ and @BUNDLE@ stand for certificates.
+# A healthy cluster. @ROOTS@ and @BUNDLE@ are placeholders for certificates.
 apiVersion: v1
 kind: Namespace
 metadata: {name: dapr-system, labels: {kubernetes.io/metadata.name: dapr-system}}

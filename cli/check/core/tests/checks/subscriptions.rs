@@ -1,4 +1,4 @@
-//! Subscriptions by which no message arrives.
+//! Tests the checks for Subscriptions that deliver no messages.
 
 use rstest::rstest;
 use serde_json::{Value, json};
@@ -12,24 +12,27 @@ use crate::{APP, ORDERS};
 #[case(json!(null), json!(["checkout"]), true)]
 #[case(json!(["checkout"]), json!(["other", "checkout"]), true)]
 #[case(json!(["checkout"]), json!(["other"]), false)]
-fn an_app_needs_one_subscription_to_a_topic(
+fn reports_duplicate_subscriptions_with_overlapping_scopes(
     #[case] one: Value,
     #[case] other: Value,
-    #[case] is_told: bool,
+    #[case] is_reported: bool,
 ) {
-    let mut cluster = Cluster::sound();
+    let mut cluster = Cluster::healthy();
     let spec = cluster.get(ORDERS)["spec"].take();
     cluster.patch(ORDERS, &json!({"scopes": one}));
     cluster.patch(
         "Subscription shop/second",
         &json!({"spec": spec, "scopes": other}),
     );
-    assert_eq!(cluster.names().contains("DuplicateSubscription"), is_told);
+    assert_eq!(
+        cluster.names().contains("DuplicateSubscription"),
+        is_reported
+    );
 }
 
 #[test]
-fn a_subscriber_needs_a_port() {
-    let mut cluster = Cluster::sound();
+fn subscriber_needs_an_app_port() {
+    let mut cluster = Cluster::healthy();
     let metadata = json!({"annotations": {"dapr.io/app-port": null}});
     cluster.patch(APP, &json!({"spec": {"template": {"metadata": metadata}}}));
     assert_eq!(cluster.report().findings, []);

@@ -1,4 +1,5 @@
-//! What a tenant writes reaches administrators, in their terminals and on their pages.
+//! Tests the handling of tenant-controlled input. Administrators see this input in their terminals
+//! and in the console.
 
 use rstest::rstest;
 use serde_json::{Map, Value, json};
@@ -12,8 +13,8 @@ use crate::{APP, BUNDLE, INJECTOR, POD, image};
 #[case("Namespace", "bank")]
 #[case("ClusterRoleBinding", "cluster-admin")]
 #[case("Deployment", "x\n\nCRITICAL")]
-fn no_owner_gets_into_a_command(#[case] kind: &str, #[case] name: &str) {
-    let mut cluster = Cluster::sound();
+fn untrusted_owner_is_not_used_in_commands(#[case] kind: &str, #[case] name: &str) {
+    let mut cluster = Cluster::healthy();
     let owner =
         json!({"apiVersion": "v1", "kind": kind, "name": name, "uid": "1", "controller": true});
     cluster.patch(POD, &json!({"metadata": {"ownerReferences": [owner]}}));
@@ -26,15 +27,15 @@ fn no_owner_gets_into_a_command(#[case] kind: &str, #[case] name: &str) {
 }
 
 #[test]
-fn one_object_has_few_findings() {
-    let mut cluster = Cluster::sound();
-    let names = (0..40_000).map(|it| format!("x{it}"));
+fn limits_findings_per_object() {
+    let mut cluster = Cluster::healthy();
+    let names = (0..40_000).map(|number| format!("x{number}"));
     let ignored = names.clone().collect::<Vec<_>>().join(",");
     cluster.patch(
         APP,
         &json!({"metadata": {"annotations": {"trilby.dev/ignore": ignored}}}),
     );
-    let apps: Map<String, Value> = names.map(|it| (it, json!({}))).collect();
+    let apps: Map<String, Value> = names.map(|name| (name, json!({}))).collect();
     cluster.patch(
         "Resiliency shop/usual",
         &json!({"spec": {"targets": {"apps": apps}}}),
@@ -43,8 +44,8 @@ fn one_object_has_few_findings() {
 }
 
 #[test]
-fn the_reason_for_an_exception_is_one_line() {
-    let mut cluster = Cluster::sound();
+fn ignore_justification_is_sanitized_to_one_line() {
+    let mut cluster = Cluster::healthy();
     cluster.patch(POD, &image("daprd:1.17.9"));
     let annotations = json!({"trilby.dev/ignore": "SidecarOutdated: a\nb\u{9b}c\u{202e}d"});
     cluster.patch(APP, &json!({"metadata": {"annotations": annotations}}));
@@ -52,15 +53,19 @@ fn the_reason_for_an_exception_is_one_line() {
 }
 
 #[test]
-fn copies_of_the_control_plane_are_none() {
-    let mut cluster = Cluster::sound();
+fn ignores_tenant_copies_of_the_control_plane() {
+    let mut cluster = Cluster::healthy();
     for at in [INJECTOR, BUNDLE] {
         let mut copy = cluster.get(at);
         copy["metadata"]["namespace"] = "shop".into();
         cluster.patch(&at.replace("dapr-system", "shop"), &copy);
     }
     let facts = cluster.facts();
-    assert!(facts.services().all(|it| it.key.namespace == "dapr-system"));
+    assert!(
+        facts
+            .services()
+            .all(|service| service.key.namespace == "dapr-system")
+    );
     assert_eq!(facts.roots().count(), 1);
     assert_eq!(cluster.report().findings, []);
 }

@@ -1,4 +1,4 @@
-//! Where do actors live?
+//! The Actors page: actor types, the apps that host them, and placement statistics.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,77 +6,91 @@ use serde_json::Value;
 use trilby_diagnostics::prometheus::series;
 
 use super::runtime::{MAX_NAME, items, pod_errors, text, truncate};
-use crate::content::{Cell, Choice, Content, Part, Table, Tone};
+use crate::content::{Cell, Content, FilterField, Part, Table, Tone};
 use crate::{PodEndpoint, PodRequest, PodResponse, Query, View, app};
 
-/// Apps that are asked; of more, a namespace has to be chosen.
-const APPS: usize = 100;
-/// Actor types of an app that are shown; its own page has all.
-const TYPES: usize = 50;
+/// Maximum number of apps to query. To see the remaining apps, the user must filter by namespace.
+const MAX_APPS: usize = 100;
+/// Maximum number of actor types shown per app. The app's Runtime tab lists all of them.
+const MAX_TYPES: usize = 50;
 const PLACEMENT: &str = "dapr-placement-server";
 const NAMESPACE: &str = "namespace";
 
-/// What placement counts, and which types one pod of each app hosts: all of an app host the same.
+/// Returns requests for the placement metrics and for the metadata of one sidecar per app. One
+/// sidecar is enough, because all pods of an app host the same actor types.
 pub(crate) fn requests(view: View<'_>, query: &Query) -> Vec<PodRequest> {
-    let placement = view.metrics(view.services().filter(|it| it.name == PLACEMENT));
-    let apps = asked(view, query).take(APPS);
+    let placement = view.metrics(view.services().filter(|service| service.name == PLACEMENT));
+    let apps = pods_to_query(view, query).take(MAX_APPS);
     let apps = apps.map(|(key, pod)| PodRequest::metadata(key, pod));
     placement.chain(apps).collect()
 }
 
-/// A pod of each app with a sidecar, one that is ready if there is one.
-fn asked<'a>(
+/// Picks one pod from each app in the selected namespace. The pod must have a sidecar, and pods
+/// with a ready sidecar are preferred.
+fn pods_to_query<'a>(
     view: View<'a>,
     query: &Query,
 ) -> impl Iterator<Item = (&'a trilby_check_core::ObjectKey, &'a trilby_check_core::Pod)> {
     let namespace = query.get(NAMESPACE).to_owned();
     let apps = app::all(view).into_iter();
-    let apps = apps.filter(move |((near, _), _)| namespace.is_empty() || *near == namespace);
+    let apps = apps
+        .filter(move |((app_namespace, _), _)| namespace.is_empty() || *app_namespace == namespace);
     apps.filter_map(|(_, app)| {
         let pods = app.pods.into_iter();
-        let pods = pods.filter_map(|it| Some((it, it.1.sidecar()?.is_ready)));
-        pods.max_by_key(|(_, is_ready)| *is_ready).map(|it| it.0)
+        let pods = pods.filter_map(|entry| Some((entry, entry.1.sidecar()?.is_ready)));
+        pods.max_by_key(|(_, is_ready)| *is_ready)
+            .map(|(entry, _)| entry)
     })
 }
 
-pub(crate) fn actors(view: View<'_>, query: &Query, answers: &[PodResponse]) -> Content {
+pub(crate) fn actors(view: View<'_>, query: &Query, responses: &[PodResponse]) -> Content {
     let mut parts = Vec::new();
-    let apps = asked(view, query).count();
-    if apps > APPS {
-        let text = format!("{APPS} of {apps} apps were asked. Choose a namespace to see others.");
+    let apps = pods_to_query(view, query).count();
+    if apps > MAX_APPS {
+        let text =
+            format!("Showing {MAX_APPS} of {apps} apps. Filter by namespace to see the others.");
         parts.push(Part::Note(Tone::Muted, text));
     }
-    parts.extend(pod_errors(view, answers));
-    parts.push(Part::Table(types(answers)));
+    parts.extend(pod_errors(view, responses));
+    parts.push(Part::Table(types(responses)));
     if view.is_cluster_wide() {
-        parts.push(Part::Table(placement(answers)));
+        parts.push(Part::Table(placement(responses)));
     }
     let mut content = Content::new("Actors", parts);
-    content.filter = vec![Choice {
+    content.filter = vec![FilterField {
         name: NAMESPACE.to_owned(),
         label: "Namespace".to_owned(),
-        options: Some(view.namespaces().map(|it| it.0.to_owned()).collect()),
+        options: Some(
+            view.namespaces()
+                .map(|(namespace, _)| namespace.to_owned())
+                .collect(),
+        ),
     }];
     content
 }
 
 fn texts(
-    answers: &[PodResponse],
-    is_of_placement: bool,
+    responses: &[PodResponse],
+    from_placement: bool,
 ) -> impl Iterator<Item = (&PodRequest, &str)> {
-    let of =
-        move |it: &&PodResponse| (it.request.endpoint != PodEndpoint::Metadata) == is_of_placement;
-    let answers = answers.iter().filter(of);
-    answers.filter_map(|it| Some((&it.request, it.text.as_deref().ok()?)))
+    let is_selected = move |response: &&PodResponse| {
+        (response.request.endpoint != PodEndpoint::Metadata) == from_placement
+    };
+    let responses = responses.iter().filter(is_selected);
+    responses.filter_map(|response| Some((&response.request, response.text.as_deref().ok()?)))
 }
 
-fn types(answers: &[PodResponse]) -> Table {
+fn types(responses: &[PodResponse]) -> Table {
     let mut hosts = BTreeSet::new();
-    for (request, answer) in texts(answers, false) {
-        let said: Value = serde_json::from_str(answer).unwrap_or_default();
-        let types = items(&said["actorRuntime"]["activeActors"]).take(TYPES);
-        hosts.extend(types.map(|it| {
-            let parts = [text(&it["type"]), &request.namespace, text(&said["id"])];
+    for (request, body) in texts(responses, false) {
+        let metadata: Value = serde_json::from_str(body).unwrap_or_default();
+        let types = items(&metadata["actorRuntime"]["activeActors"]).take(MAX_TYPES);
+        hosts.extend(types.map(|actor| {
+            let parts = [
+                text(&actor["type"]),
+                &request.namespace,
+                text(&metadata["id"]),
+            ];
             parts.map(|part| truncate(part, MAX_NAME).into_owned())
         }));
     }
@@ -89,22 +103,22 @@ fn types(answers: &[PodResponse]) -> Table {
         ]
     });
     Table::new(
-        "Types",
+        "Actor types",
         &["Type", "App", "Namespace"],
-        "No app that was asked hosts actors.",
+        "No actor types found in the queried apps.",
         rows,
     )
 }
 
-/// What its leader counts; the others count nothing.
-fn placement(answers: &[PodResponse]) -> Table {
+/// Builds the table of placement metrics per namespace. Only the leader reports these metrics.
+fn placement(responses: &[PodResponse]) -> Table {
     let names = ["runtimes_total", "actor_runtimes_total", "table_size_bytes"];
-    let names = names.map(|it| format!("dapr_placement_{it}"));
+    let names = names.map(|name| format!("dapr_placement_{name}"));
     let mut namespaces = BTreeMap::<&str, [i64; 3]>::new();
-    for (at, name) in names.iter().enumerate() {
-        for (labels, value) in texts(answers, true).flat_map(|it| series(it.1, name)) {
+    for (index, name) in names.iter().enumerate() {
+        for (labels, value) in texts(responses, true).flat_map(|(_, body)| series(body, name)) {
             if let Some(namespace) = labels.get("host_namespace") {
-                namespaces.entry(namespace).or_default()[at] += value;
+                namespaces.entry(namespace).or_default()[index] += value;
             }
         }
     }
@@ -114,8 +128,8 @@ fn placement(answers: &[PodResponse]) -> Table {
     });
     Table::new(
         "Placement",
-        &["Namespace", "Sidecars", "With actors", "Table in bytes"],
-        "Placement counts no sidecar, or did not answer.",
+        &["Namespace", "Sidecars", "Actor hosts", "Table size (bytes)"],
+        "No sidecars are connected to the placement service, or the service did not respond.",
         rows,
     )
 }

@@ -1,17 +1,17 @@
-//! What about this app?
+//! The details page of an app: the tab bar and the Summary tab.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use trilby_check_core::{Finding, ObjectKey, Pod};
 
-use super::{found, urgent};
+use super::{findings_part, urgent};
 use crate::app::{App, Name};
 use crate::app_index::AppSummary;
 use crate::content::{Cell, Content, Part, Table, Tone};
 use crate::{View, app, mask};
 
-/// Its pages.
+/// Path suffixes and labels of the tabs.
 const TABS: [(&str, &str); 4] = [
     ("", "Summary"),
     ("/runtime", "Runtime"),
@@ -19,12 +19,12 @@ const TABS: [(&str, &str); 4] = [
     ("/logs", "Logs"),
 ];
 
-/// One of the pages of an app, with links to the others.
+/// Builds an app's page from the app's title, the tab bar and the `parts` of one tab.
 pub(crate) fn with_tabs(namespace: &str, id: &str, parts: Vec<Part>) -> Content {
     let mut content = Content::new(format!("{id} in {namespace}"), parts);
     let path = app::path(namespace, id);
     content.tabs = TABS
-        .map(|(end, name)| (format!("{path}{end}"), name))
+        .map(|(suffix, name)| (format!("{path}{suffix}"), name))
         .into();
     content
 }
@@ -38,41 +38,50 @@ pub(crate) fn summary(view: View<'_>, name: Name<'_>, app: &App<'_>) -> Vec<Part
             Cell::of(format!("{} of {}", app.ready(), app.pods.len())),
         ),
         ("Workload", Cell::of(app.workload_names())),
-        ("Roots expire", Cell::time(app.roots_expire(), view.now())),
+        (
+            "Root CA expires",
+            Cell::time(app.roots_expire(), view.now()),
+        ),
     ];
     let mut parts = vec![Part::Summary(numbers)];
-    parts.extend(found(view, findings(view, name, app)));
+    parts.extend(findings_part(view, findings(view, name, app)));
     parts.push(Part::Table(pods(view, &app.pods)));
     parts.push(Part::Table(settings(view, app)));
     parts
 }
 
-/// Its own, and those of the resources that it uses: they are the usual cause.
+/// Returns the app's findings, plus the critical and warning findings of the resources that the app
+/// uses. A faulty resource is the usual cause of an app's problems.
 fn findings<'a>(view: View<'a>, name: Name<'_>, app: &App<'a>) -> Vec<&'a Finding> {
     let summary = AppSummary::of(view, name, app);
     let used = view
         .resources()
-        .filter(|(key, it)| key.namespace == name.0 && summary.uses(it));
-    let used: BTreeSet<_> = used.map(|it| it.0).collect();
-    let theirs = urgent(view).filter(|it| used.contains(&it.object));
-    let mut all: Vec<_> = app.findings.iter().copied().chain(theirs).collect();
-    all.sort_by_key(|it| (Reverse(it.severity), it.reason));
+        .filter(|(key, resource)| key.namespace == name.0 && summary.uses(resource));
+    let used: BTreeSet<_> = used.map(|(key, _)| key).collect();
+    let resource_findings = urgent(view).filter(|finding| used.contains(&finding.object));
+    let mut all: Vec<_> = app
+        .findings
+        .iter()
+        .copied()
+        .chain(resource_findings)
+        .collect();
+    all.sort_by_key(|finding| (Reverse(finding.severity), finding.reason));
     all
 }
 
-/// Pods of an app or of a service, and how each of them is.
+/// Builds a table of the given pods, with the state of each container in its own row.
 pub(super) fn pods(view: View<'_>, pods: &[(&ObjectKey, &Pod)]) -> Table {
     let rows = pods.iter().flat_map(|(key, pod)| {
         let containers = pod.containers.iter();
         containers.map(|container| {
-            let (state, tone) = match (container.is_ready, container.has_ended) {
+            let (state, tone) = match (container.is_ready, container.has_terminated) {
                 (true, _) => ("Ready", Tone::Good),
-                (_, true) => ("Ended", Tone::Muted),
+                (_, true) => ("Terminated", Tone::Muted),
                 _ => ("Not ready", Tone::Warning),
             };
             let failure = container.last_failure.as_ref();
             let cause = container.start_failure.as_deref();
-            let cause = cause.or(failure.map(|it| &*it.cause));
+            let cause = cause.or(failure.map(|failure| &*failure.cause));
             let cause = cause.or(pod.pending.as_deref());
             vec![
                 Cell::of(&key.name),
@@ -96,15 +105,15 @@ pub(super) fn pods(view: View<'_>, pods: &[(&ObjectKey, &Pod)]) -> Table {
             "Node",
             "Last failure",
         ],
-        "There are no pods.",
+        "No pods found.",
         rows,
     )
 }
 
-/// Annotations as they take effect.
+/// Builds a table that shows the app's effective annotations and the origin of each annotation.
 fn settings(view: View<'_>, app: &App<'_>) -> Table {
     let workloads = app.workloads.iter();
-    let settings: BTreeSet<_> = workloads.flat_map(|it| view.settings(it)).collect();
+    let settings: BTreeSet<_> = workloads.flat_map(|key| view.settings(key)).collect();
     let rows = settings.into_iter().map(|(name, value, source)| {
         let value = mask::text(&name, &value);
         vec![Cell::code(&name), Cell::of(source), Cell::code(value)]
@@ -112,7 +121,7 @@ fn settings(view: View<'_>, app: &App<'_>) -> Table {
     Table::new(
         "Settings",
         &["Annotation", "Set by", "Value"],
-        "No annotation says anything: all settings are Dapr's own.",
+        "No annotations are set. The app uses Dapr's default settings.",
         rows,
     )
 }

@@ -1,4 +1,4 @@
-//! Which apps are there, and how are they?
+//! The Apps page: all apps and their health.
 
 use crate::app::App;
 use crate::content::{Cell, Content, Table, Tone};
@@ -13,17 +13,18 @@ const COLUMNS: &[&str] = &[
     "Ready pods",
     "Workload",
     "Sidecar",
-    "Roots expire",
+    "Root CA expires",
 ];
 
-/// The worst first, unless the query says otherwise.
+/// Builds the Apps page. By default, the least healthy apps are listed first.
 pub(crate) fn apps(view: View<'_>, query: &Query) -> Content {
     let mut apps: Vec<_> = view.apps().collect();
     apps.sort_by_key(|app| app.state.1);
     let table = Table::new(
         "Apps",
         COLUMNS,
-        "No app has a sidecar, or asks for one by the annotation dapr.io/enabled.",
+        "No apps found. To enable Dapr for a workload, add the dapr.io/enabled annotation to its \
+         pod template.",
         [],
     );
     let rows = apps.iter().map(|app| &*app.row).collect();
@@ -51,13 +52,14 @@ pub(crate) fn row(view: View<'_>, (namespace, id): app::Name<'_>, app: &App<'_>)
     ]
 }
 
-/// The worst by name, and how many others there are. Advice is no matter here.
+/// Returns a cell that summarizes the app's findings. The cell shows the reason of the most severe
+/// finding and the number of other reasons. Findings with the severity "advice" are omitted.
 fn findings(app: &App<'_>) -> Cell {
     let urgent = app
         .findings
         .iter()
-        .filter(|it| Tone::of(it.severity) < Tone::Plain);
-    let mut names: Vec<&str> = urgent.map(|it| it.reason.name()).collect();
+        .filter(|finding| Tone::of(finding.severity) < Tone::Plain);
+    let mut names: Vec<&str> = urgent.map(|finding| finding.reason.name()).collect();
     names.dedup();
     match *names {
         [] => Cell::default(),

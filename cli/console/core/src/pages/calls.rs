@@ -1,4 +1,4 @@
-//! Who talks to whom? Sidecars count it, without tracing.
+//! The Calls tab of an app: call counts from sidecar metrics. Tracing is not required.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,74 +8,77 @@ use super::runtime::{MAX_NAME, pod_errors, truncate};
 use crate::content::{Cell, Part, Table, Tone};
 use crate::{PodResponse, View};
 
-/// Stands for apps that the reader may not see.
+/// Label of the row that combines all apps that the user cannot see.
 const OTHERS: &str = "other apps";
-/// Maximum number of named rows in a table. The row [`OVERFLOW`] sums up all further names.
+/// Maximum number of named rows in a table. The counts of all further names are added up in the
+/// [`OVERFLOW`] row.
 const MAX_ROWS: usize = 500;
 const OVERFLOW: &str = "all others";
 
-/// How often, and how often in vain.
+/// The total count and the number of failures.
 type Counts = (f64, f64);
 
-pub(crate) fn calls(view: View<'_>, answers: &[PodResponse]) -> Vec<Part> {
-    let mut parts = pod_errors(view, answers);
-    let ids: BTreeSet<&str> = view.apps().map(|it| &*it.id).collect();
-    if answers.iter().any(|it| it.text.is_ok()) {
+pub(crate) fn calls(view: View<'_>, responses: &[PodResponse]) -> Vec<Part> {
+    let mut parts = pod_errors(view, responses);
+    let ids: BTreeSet<&str> = view.apps().map(|app| &*app.id).collect();
+    if responses.iter().any(|response| response.text.is_ok()) {
         let to = peers(
-            answers,
+            responses,
             ["req_sent", "res_recv"],
             ["dst_app_id", "src_app_id"],
             &ids,
         );
         let from = peers(
-            answers,
+            responses,
             ["req_recv", "res_sent"],
             ["src_app_id", "dst_app_id"],
             &ids,
         );
         parts.extend([
             table(
-                "Calls to",
+                "Outbound calls",
                 &["App", "Calls", "Failed"],
                 to,
-                "It called no app.",
+                "No outbound service invocations recorded.",
             ),
             table(
-                "Calls from",
+                "Inbound calls",
                 &["App", "Calls", "Failed"],
                 from,
-                "No app called it.",
+                "No inbound service invocations recorded.",
             ),
             table(
                 "Components",
                 &["Component", "Operations", "Failed"],
-                components(answers),
-                "It used no component.",
+                components(responses),
+                "No component operations recorded.",
             ),
             table(
                 "Workflows",
                 &["Workflow or activity", "Runs", "Failed"],
-                workflows(answers),
-                "It ran no workflow.",
+                workflows(responses),
+                "No workflow runs recorded.",
             ),
             Part::Note(
                 Tone::Muted,
-                "Counted since the pods that run now started.".to_owned(),
+                "Counts are cumulative since the current pods started.".to_owned(),
             ),
         ]);
     }
     parts
 }
 
-/// Parses lazily, because a parsed sample takes many times the memory of its text.
-fn samples(answers: &[PodResponse]) -> impl Iterator<Item = Sample<'_>> {
-    let texts = answers
+/// Returns the metric samples of all responses. Parsing is lazy, because a parsed sample takes many
+/// times the memory of its text.
+fn samples(responses: &[PodResponse]) -> impl Iterator<Item = Sample<'_>> {
+    let texts = responses
         .iter()
-        .filter_map(|answer| answer.text.as_deref().ok());
+        .filter_map(|response| response.text.as_deref().ok());
     texts.flat_map(prometheus::samples)
 }
 
-/// Returns the counts of a name that a pod reported.
+/// Returns the counts in the row for `name`. The name comes from a pod's metrics. If the table is
+/// full and has no row for `name`, returns the counts in the overflow row.
 fn row<'a>(rows: &'a mut BTreeMap<String, Counts>, name: &str) -> &'a mut Counts {
     let name = truncate(name, MAX_NAME);
     let fits = rows.len() < MAX_ROWS || rows.contains_key(&*name);
@@ -83,29 +86,33 @@ fn row<'a>(rows: &'a mut BTreeMap<String, Counts>, name: &str) -> &'a mut Counts
     rows.entry(name.into_owned()).or_default()
 }
 
-/// Requests and answers of service invocation, by the app at the other end.
+/// Counts service invocation requests and failed responses per peer app. `names` selects the
+/// metrics, and `labels` selects the metric labels that identify the peer. Both arrays have the
+/// order `[request, response]`.
 fn peers(
-    answers: &[PodResponse],
+    responses: &[PodResponse],
     names: [&str; 2],
     labels: [&str; 2],
     ids: &BTreeSet<&str>,
 ) -> BTreeMap<String, Counts> {
-    let [requests, responses] =
-        names.map(|it| format!("dapr_runtime_service_invocation_{it}_total"));
+    let [request_metric, response_metric] =
+        names.map(|name| format!("dapr_runtime_service_invocation_{name}_total"));
     let mut peers = BTreeMap::<String, Counts>::new();
-    for (name, has, value) in samples(answers) {
-        let is_request = name == requests;
-        // A status of gRPC, of which 0 is well, or of HTTP.
-        let status = has.get("status").and_then(|it| it.parse::<u16>().ok());
-        let has_failed = status.is_some_and(|it| (1..100).contains(&it) || it >= 400);
-        let is_failure = name == responses && has_failed;
+    for (name, sample_labels, value) in samples(responses) {
+        let is_request = name == request_metric;
+        // The status is a gRPC code, where 0 is success, or an HTTP status code.
+        let status = sample_labels
+            .get("status")
+            .and_then(|status| status.parse::<u16>().ok());
+        let has_failed = status.is_some_and(|code| (1..100).contains(&code) || code >= 400);
+        let is_failure = name == response_metric && has_failed;
         if !(is_request || is_failure) {
             continue;
         }
         let label = labels[usize::from(!is_request)];
-        // Some name the namespace too, as in `orders.shop`.
-        let peer = has.get(label).and_then(|it| it.split('.').next());
-        let peer = peer.filter(|it| ids.contains(it)).unwrap_or(OTHERS);
+        // The label can include the namespace, as in `orders.shop`.
+        let peer = sample_labels.get(label).and_then(|id| id.split('.').next());
+        let peer = peer.filter(|id| ids.contains(id)).unwrap_or(OTHERS);
         let counts = peers.entry(peer.to_owned()).or_default();
         let count = if is_request {
             &mut counts.0
@@ -117,16 +124,18 @@ fn peers(
     peers
 }
 
-fn components(answers: &[PodResponse]) -> BTreeMap<String, Counts> {
+fn components(responses: &[PodResponse]) -> BTreeMap<String, Counts> {
     let mut components = BTreeMap::<String, Counts>::new();
-    for (name, has, value) in samples(answers) {
-        // The histograms count the same operations again.
+    for (name, labels, value) in samples(responses) {
+        // Skip the latency histograms, which count the same operations again.
         let is_count = name.starts_with("dapr_component_")
             && name.ends_with("_count")
             && !name.ends_with("_latencies_count");
-        if let Some(component) = has.get("component").filter(|_| is_count) {
-            let has_failed = has.get("success") == Some(&"false")
-                || has.get("process_status").is_some_and(|it| *it != "success");
+        if let Some(component) = labels.get("component").filter(|_| is_count) {
+            let has_failed = labels.get("success") == Some(&"false")
+                || labels
+                    .get("process_status")
+                    .is_some_and(|status| *status != "success");
             let counts = row(&mut components, component);
             counts.0 += value;
             counts.1 += if has_failed { value } else { 0.0 };
@@ -135,8 +144,9 @@ fn components(answers: &[PodResponse]) -> BTreeMap<String, Counts> {
     components
 }
 
-/// Runs that ended, by name. One that can be taken up again has not.
-fn workflows(answers: &[PodResponse]) -> BTreeMap<String, Counts> {
+/// Counts finished runs per workflow or activity name. A run with a recoverable error does not
+/// count as finished.
+fn workflows(responses: &[PodResponse]) -> BTreeMap<String, Counts> {
     let kinds = [
         ("dapr_runtime_workflow_execution_count", "workflow_name"),
         (
@@ -145,10 +155,11 @@ fn workflows(answers: &[PodResponse]) -> BTreeMap<String, Counts> {
         ),
     ];
     let mut workflows = BTreeMap::<String, Counts>::new();
-    for (name, has, value) in samples(answers) {
-        let label = kinds.iter().find(|it| it.0 == name).map(|it| it.1);
-        let status = has.get("status").copied().unwrap_or_default();
-        if let Some(workflow) = label.and_then(|it| has.get(it))
+    for (name, labels, value) in samples(responses) {
+        let kind = kinds.iter().find(|(metric, _)| *metric == name);
+        let label = kind.map(|(_, label)| *label);
+        let status = labels.get("status").copied().unwrap_or_default();
+        if let Some(workflow) = label.and_then(|label| labels.get(label))
             && status != "recoverable"
         {
             let counts = row(&mut workflows, workflow);
@@ -163,10 +174,13 @@ fn table(
     caption: &'static str,
     columns: &'static [&'static str],
     counts: BTreeMap<String, Counts>,
-    none: &'static str,
+    empty_text: &'static str,
 ) -> Part {
-    #[expect(clippy::cast_possible_truncation, reason = "no sidecar counts so far")]
-    let rows = counts.into_iter().map(|(name, (all, failed))| {
+    #[expect(
+        clippy::cast_possible_truncation,
+        reason = "sidecar counters stay far below `i64::MAX`"
+    )]
+    let rows = counts.into_iter().map(|(name, (total, failed))| {
         let tone = if failed > 0.0 {
             Tone::Critical
         } else {
@@ -174,9 +188,9 @@ fn table(
         };
         vec![
             Cell::of(name),
-            Cell::number(all as i64),
+            Cell::number(total as i64),
             Cell::number(failed as i64).tone(tone),
         ]
     });
-    Part::Table(Table::new(caption, columns, none, rows))
+    Part::Table(Table::new(caption, columns, empty_text, rows))
 }

@@ -1,4 +1,4 @@
-//! And the other clusters?
+//! The Clusters page: this cluster and the clusters that report to this console.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -6,7 +6,8 @@ use crate::cluster_report::Group;
 use crate::content::{Cell, Content, Part, Table, Tone};
 use crate::{ClusterReport, View};
 
-/// Consoles report every minute.
+/// Age of the latest report at which a cluster is shown as "not reporting". Consoles send a report
+/// every minute.
 const STALE_AFTER: SignedDuration = SignedDuration::from_mins(3);
 
 const CLUSTERS: &[&str] = &[
@@ -17,18 +18,19 @@ const CLUSTERS: &[&str] = &[
     "Apps",
     "Critical",
     "Warnings",
-    "Roots expire",
+    "Root CA expires",
 ];
-const FINDINGS: &[&str] = &["Reason", "Severity", "Cluster", "Objects", "First object"];
-const NO_RIGHT: &str = "This page requires permission to list pods in all namespaces.";
-const ALONE: &str = "No other cluster reports to this console. The values under reports of the chart dapr-dashboard set that up.";
+const FINDINGS: &[&str] = &["Reason", "Severity", "Cluster", "Objects", "Example"];
+const PERMISSION_REQUIRED: &str = "This page requires permission to list pods in all namespaces.";
+const NO_OTHER_CLUSTERS: &str = "No other clusters report to this console. To add clusters, set the reports.* values of the \
+     dapr-dashboard Helm chart.";
 
 pub(crate) fn clusters(view: View<'_>) -> Content {
     let all = view.clusters();
     if all.is_empty() {
         return Content::new(
             "Clusters",
-            vec![Part::Note(Tone::Muted, NO_RIGHT.to_owned())],
+            vec![Part::Note(Tone::Muted, PERMISSION_REQUIRED.to_owned())],
         );
     }
     let rows = all
@@ -37,23 +39,25 @@ pub(crate) fn clusters(view: View<'_>) -> Content {
     let reported = all
         .iter()
         .filter_map(|(name, last)| Some((name, &last.as_ref()?.1)));
-    let mut found: Vec<_> = reported.flat_map(|(name, it)| findings(name, it)).collect();
+    let mut found: Vec<_> = reported
+        .flat_map(|(name, report)| findings(name, report))
+        .collect();
     found.sort_by_cached_key(|row| (row[1].tone, row[0].text.clone()));
     let mut parts = vec![
         Part::Table(Table::new("Clusters", CLUSTERS, "", rows)),
         Part::Table(Table::new(
             "Findings",
             FINDINGS,
-            "None was reported.",
+            "No findings reported.",
             found,
         )),
     ];
-    parts.extend((all.len() == 1).then(|| Part::Note(Tone::Muted, ALONE.to_owned())));
+    parts.extend((all.len() == 1).then(|| Part::Note(Tone::Muted, NO_OTHER_CLUSTERS.to_owned())));
     Content::new("Clusters", parts)
 }
 
 fn row(name: &str, last: Option<&(Timestamp, ClusterReport)>, now: Timestamp) -> Vec<Cell> {
-    let Some((at, report)) = last else {
+    let Some((received_at, report)) = last else {
         let mut row = vec![
             Cell::of(name),
             Cell::of("No report yet").tone(Tone::Warning),
@@ -61,11 +65,16 @@ fn row(name: &str, last: Option<&(Timestamp, ClusterReport)>, now: Timestamp) ->
         row.resize(CLUSTERS.len(), Cell::default());
         return row;
     };
-    let count = |groups: &[Group]| groups.iter().map(|it| i64::from(it.objects)).sum::<i64>();
+    let count = |groups: &[Group]| {
+        groups
+            .iter()
+            .map(|group| i64::from(group.objects))
+            .sum::<i64>()
+    };
     vec![
         Cell::of(name),
-        state(report, now.duration_since(*at)),
-        Cell::time(Some(*at), now),
+        state(report, now.duration_since(*received_at)),
+        Cell::time(Some(*received_at), now),
         Cell::of(report.control_plane.as_deref().unwrap_or_default()),
         Cell::number(report.apps),
         Cell::number(count(&report.critical)),
@@ -78,7 +87,7 @@ fn state(report: &ClusterReport, age: SignedDuration) -> Cell {
     let (text, tone) = match () {
         () if age > STALE_AFTER => ("Not reporting", Tone::Critical),
         () if !report.critical.is_empty() => ("Critical", Tone::Critical),
-        () if !report.not_read.is_empty() => ("Partly checked", Tone::Warning),
+        () if !report.not_read.is_empty() => ("Partially checked", Tone::Warning),
         () if !report.warnings.is_empty() => ("Warning", Tone::Warning),
         () => ("OK", Tone::Good),
     };
@@ -86,22 +95,22 @@ fn state(report: &ClusterReport, age: SignedDuration) -> Cell {
 }
 
 fn findings(cluster: &str, report: &ClusterReport) -> Vec<Vec<Cell>> {
-    let row = |it: &Group, severity: &str, tone| {
+    let row = |group: &Group, severity: &str, tone| {
         vec![
-            Cell::of(&it.reason),
+            Cell::of(&group.reason),
             Cell::of(severity).tone(tone),
             Cell::of(cluster),
-            Cell::number(it.objects),
-            Cell::of(&it.example),
+            Cell::number(group.objects),
+            Cell::of(&group.example),
         ]
     };
     let critical = report
         .critical
         .iter()
-        .map(|it| row(it, "Critical", Tone::Critical));
+        .map(|group| row(group, "Critical", Tone::Critical));
     let warnings = report
         .warnings
         .iter()
-        .map(|it| row(it, "Warning", Tone::Warning));
+        .map(|group| row(group, "Warning", Tone::Warning));
     critical.chain(warnings).collect()
 }

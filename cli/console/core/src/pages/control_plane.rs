@@ -1,26 +1,33 @@
-//! Is Dapr itself well?
+//! The Control plane page: the health, pods and flags of the control plane services.
 
 use trilby_check_core::Service;
 
 use super::app::pods;
-use super::{found, urgent};
+use super::{findings_part, urgent};
 use crate::content::{Cell, Content, Part, Table, Tone};
 use crate::{View, mask};
 
 pub(crate) fn control_plane(view: View<'_>) -> Content {
-    let services_: Vec<Service<'_>> = view.services().collect();
-    let all: Vec<_> = services_.iter().flat_map(|it| view.pods_of(*it)).collect();
-    let is_own = |key| services_.iter().any(|it| it.key == key) || all.iter().any(|it| it.0 == key);
-    let findings = urgent(view).filter(|it| is_own(&it.object));
-    let mut parts: Vec<Part> = found(view, findings).into_iter().collect();
+    let visible_services: Vec<Service<'_>> = view.services().collect();
+    let all: Vec<_> = visible_services
+        .iter()
+        .flat_map(|service| view.pods_of(*service))
+        .collect();
+    let is_control_plane = |key| {
+        visible_services.iter().any(|service| service.key == key)
+            || all.iter().any(|(pod_key, _)| *pod_key == key)
+    };
+    let findings = urgent(view).filter(|finding| is_control_plane(&finding.object));
+    let mut parts: Vec<Part> = findings_part(view, findings).into_iter().collect();
     parts.push(Part::Table(services(view)));
-    if !services_.is_empty() {
-        parts.extend([pods(view, &all), flags(&services_)].map(Part::Table));
+    if !visible_services.is_empty() {
+        parts.extend([pods(view, &all), flags(&visible_services)].map(Part::Table));
     }
     Content::new("Control plane", parts)
 }
 
-/// The services, and whether enough of their pods are ready.
+/// Builds the table of control plane services. The state of each service depends on its number of
+/// ready pods.
 pub(super) fn services(view: View<'_>) -> Table {
     let rows = view.services().map(|service| {
         let ready = service.ready_replicas();
@@ -40,12 +47,12 @@ pub(super) fn services(view: View<'_>) -> Table {
     Table::new(
         "Services",
         &["Service", "Namespace", "State", "Ready pods", "Version"],
-        "There is no control plane that you may see.",
+        "No control plane found, or you do not have permission to view it.",
         rows,
     )
 }
 
-/// What the services were started with.
+/// Builds the table of each service's command-line flags, with secrets redacted.
 fn flags(services: &[Service<'_>]) -> Table {
     let rows = services.iter().map(|service| {
         let args = service.container()["args"].as_array().into_iter().flatten();

@@ -1,26 +1,27 @@
-//! What should I do?
+//! The Findings pages, which list findings and their remedies. A page shows either all findings or
+//! only the findings with one reason.
 
 use trilby_diagnostics::Reason;
 
-use super::{counted, found, gaps};
+use super::{findings_part, gaps, severity_counts};
 use crate::View;
 use crate::content::{Cell, Content, Part, Table, Tone};
 
 pub(crate) fn findings(view: View<'_>) -> Content {
     let mut parts: Vec<Part> = gaps(view).collect();
-    match found(view, view.findings()) {
+    match findings_part(view, view.findings()) {
         Some(found) => {
             let all: Vec<_> = view.findings().collect();
-            parts.push(Part::Note(Tone::Muted, counted(&all)));
+            parts.push(Part::Note(Tone::Muted, severity_counts(&all)));
             parts.push(found);
         }
-        None => parts.push(Part::Note(Tone::Good, "Nothing was found.".to_owned())),
+        None => parts.push(Part::Note(Tone::Good, "No findings.".to_owned())),
     }
     parts.push(Part::Table(ignored(view)));
     Content::new("Findings", parts)
 }
 
-/// What is meant to be as it is.
+/// Builds the table of findings that the `trilby.dev/ignore` annotation suppresses.
 fn ignored(view: View<'_>) -> Table {
     let rows = view.ignored().map(|ignored| {
         let finding = &ignored.finding;
@@ -31,21 +32,29 @@ fn ignored(view: View<'_>) -> Table {
         ]
     });
     Table::new(
-        "Ignored",
-        &["Finding", "Object", "Because"],
-        "Nothing is ignored. The annotation trilby.dev/ignore at an object or a namespace does that.",
+        "Ignored findings",
+        &["Finding", "Object", "Justification"],
+        "No ignored findings. To ignore a finding, add the trilby.dev/ignore annotation to its \
+         object or namespace.",
         rows,
     )
 }
 
-/// All objects of one reason.
+/// Builds the page that lists all findings with this reason.
 pub(crate) fn finding(view: View<'_>, reason: Reason) -> Content {
-    let all = view.findings().filter(|it| it.reason == reason);
-    let none = || {
+    let all = view.findings().filter(|finding| finding.reason == reason);
+    let empty_note = || {
         Part::Note(
             Tone::Good,
-            format!("Nothing was found. It would mean: {}.", reason.meaning()),
+            format!(
+                "No findings. This finding is reported when {}.",
+                reason.meaning()
+            ),
         )
     };
-    Content::new(reason.name(), vec![found(view, all).unwrap_or_else(none)])
+    let part = findings_part(view, all).unwrap_or_else(empty_note);
+    Content {
+        lists_all_objects: true,
+        ..Content::new(reason.name(), vec![part])
+    }
 }

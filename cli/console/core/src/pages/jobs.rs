@@ -1,4 +1,4 @@
-//! Are jobs, reminders and workflows delivered in time?
+//! The Jobs page: the delivery status of jobs, reminders and workflow steps.
 
 use std::collections::BTreeMap;
 
@@ -20,38 +20,44 @@ const COLUMNS: &[&str] = &[
     "Undeliverable",
     "Next due",
 ];
-/// The label `state` of the scheduler's metric, in the order of the columns.
+/// Values of the `state` label of the `trilby_scheduler_jobs` metric, in column order.
 const STATES: [(&str, Tone); 4] = [
     ("scheduled", Tone::Plain),
     ("retrying", Tone::Warning),
     ("overdue", Tone::Critical),
     ("undeliverable", Tone::Critical),
 ];
-const LEGEND: &str = "Overdue: due for more than a minute, and not acknowledged by the app. \
-    Undeliverable: due, and no sidecar that takes it is connected. dapr scheduler list -k names each job.";
+const LEGEND: &str = "Overdue jobs have been due for more than a minute and the app has not acknowledged them. \
+     Undeliverable jobs are due, but no sidecar that can receive them is connected. To list \
+     individual jobs, run: dapr scheduler list -k";
 
-/// Namespace, app ID or actor type, and the kind of its jobs.
+/// A job target, which consists of three values: the namespace, the app ID or actor type, and the
+/// job kind.
 type Target<'a> = (&'a str, &'a str, &'static str);
 
-/// Of all replicas together.
+/// Statistics of one job target across all scheduler replicas: the number of jobs in each state,
+/// and the next due time.
 #[derive(Default)]
 struct Counts {
     jobs: [i64; STATES.len()],
     due: Option<Timestamp>,
 }
 
-pub(crate) fn jobs(view: View<'_>, query: &Query, answers: &[PodResponse]) -> Content {
-    let mut counts = Vec::from_iter(count(answers));
+pub(crate) fn jobs(view: View<'_>, query: &Query, responses: &[PodResponse]) -> Content {
+    let mut counts = Vec::from_iter(count(responses));
     counts.retain(|((namespace, ..), _)| view.allows(Permission::Pods, namespace));
-    counts.sort_by_key(|(_, it)| it.jobs[1..].iter().all(|late| *late == 0));
-    let rows = counts.iter().map(|(target, it)| row(view, *target, it));
-    let errors = unanswered(view, answers);
-    let none = if errors.is_empty() {
-        "No jobs are reported. Only this project's scheduler reports them, not Dapr's."
+    counts.sort_by_key(|(_, counts)| counts.jobs[1..].iter().all(|late| *late == 0));
+    let rows = counts
+        .iter()
+        .map(|(target, counts)| row(view, *target, counts));
+    let errors = scheduler_errors(view, responses);
+    let empty_text = if errors.is_empty() {
+        "No jobs found. This page requires the Trilby scheduler, because Dapr's scheduler does \
+         not report job metrics."
     } else {
-        "Unknown: the scheduler could not be asked."
+        "Job status is unavailable because the scheduler could not be queried."
     };
-    let table = Table::new("Jobs", COLUMNS, none, rows);
+    let table = Table::new("Jobs", COLUMNS, empty_text, rows);
     let mut content = listing("Jobs", table, &["Namespace", "Kind"], query);
     content.parts.splice(0..0, errors);
     content
@@ -60,24 +66,28 @@ pub(crate) fn jobs(view: View<'_>, query: &Query, answers: &[PodResponse]) -> Co
     content
 }
 
-/// Not everybody may know the scheduler's pods.
-fn unanswered(view: View<'_>, answers: &[PodResponse]) -> Vec<Part> {
+/// Returns notes about scheduler replicas that did not respond. Only users with cluster-wide access
+/// see the pod names and errors.
+fn scheduler_errors(view: View<'_>, responses: &[PodResponse]) -> Vec<Part> {
     if view.is_cluster_wide() {
-        return pod_errors(view, answers);
+        return pod_errors(view, responses);
     }
-    let is_partial = answers.is_empty() || answers.iter().any(|it| it.text.is_err());
-    let text = "Jobs may be missing: not all replicas of the scheduler answered.";
+    let is_partial =
+        responses.is_empty() || responses.iter().any(|response| response.text.is_err());
+    let text = "This list may be incomplete because not all scheduler replicas responded.";
     Vec::from_iter(is_partial.then(|| Part::Note(Tone::Warning, text.to_owned())))
 }
 
-fn count(answers: &[PodResponse]) -> BTreeMap<Target<'_>, Counts> {
-    let texts = answers.iter().filter_map(|it| it.text.as_deref().ok());
+fn count(responses: &[PodResponse]) -> BTreeMap<Target<'_>, Counts> {
+    let texts = responses
+        .iter()
+        .filter_map(|response| response.text.as_deref().ok());
     let all = |name| texts.clone().flat_map(move |text| series(text, name));
     let mut counts = BTreeMap::<_, Counts>::new();
     for (labels, jobs) in all("trilby_scheduler_jobs") {
         let state = STATES
             .iter()
-            .position(|it| labels.get("state") == Some(&it.0));
+            .position(|(state, _)| labels.get("state") == Some(state));
         let sum = &mut counts.entry(target(&labels)).or_default().jobs[state.unwrap_or_default()];
         *sum = sum.saturating_add(jobs);
     }
@@ -88,13 +98,13 @@ fn count(answers: &[PodResponse]) -> BTreeMap<Target<'_>, Counts> {
     counts
 }
 
-/// Workflows are actors of the types `dapr.internal.<namespace>.<app ID>.workflow` and `.activity`
-/// (Dapr: `pkg/runtime/wfengine`).
+/// Derives the job target from metric labels. Workflow steps are reminders for the actor types
+/// `dapr.internal.<namespace>.<app ID>.workflow` and `.activity` (Dapr: `pkg/runtime/wfengine`).
 fn target<'a>(labels: &BTreeMap<&str, &'a str>) -> Target<'a> {
     let label = |name| labels.get(name).copied().unwrap_or_default();
     let (namespace, name) = (label("job_namespace"), label("target"));
     let internal = name.strip_prefix("dapr.internal.");
-    match internal.and_then(|it| it.split('.').nth(1)) {
+    match internal.and_then(|rest| rest.split('.').nth(1)) {
         _ if label("type") == "job" => (namespace, name, "Jobs"),
         Some(app) => (namespace, app, "Workflow steps"),
         None => (namespace, name, "Reminders"),

@@ -1,4 +1,4 @@
-//! The pages: each answers one question.
+//! Builds the content of each page. Each submodule covers one page or tab.
 
 mod actors;
 mod app;
@@ -22,7 +22,7 @@ use trilby_diagnostics::Severity;
 use crate::View;
 use crate::content::{Part, Tone};
 
-pub(crate) use actors::{actors, requests as requests_on_actors};
+pub(crate) use actors::{actors, requests as actor_requests};
 pub(crate) use app::{summary, with_tabs};
 pub(crate) use apps::{apps, row as app_row};
 pub(crate) use calls::calls;
@@ -38,41 +38,48 @@ pub(crate) use shared::shared;
 pub(crate) use trust::trust;
 pub(crate) use upgrade::upgrade;
 
-/// Findings that can't wait. Advice has a page of its own.
+/// Returns the critical and warning findings. Findings with the severity "advice" are omitted.
 fn urgent(view: View<'_>) -> impl Iterator<Item = &Finding> {
     let findings = view.findings();
-    findings.filter(|it| it.severity > Severity::Advice)
+    findings.filter(|finding| finding.severity > Severity::Advice)
 }
 
-/// Findings as a part of a page, if there are some.
-fn found<'a>(view: View<'_>, findings: impl IntoIterator<Item = &'a Finding>) -> Option<Part> {
+/// Returns a page part that lists `findings`, or `None` if there are none.
+fn findings_part<'a>(
+    view: View<'_>,
+    findings: impl IntoIterator<Item = &'a Finding>,
+) -> Option<Part> {
     let findings = findings.into_iter();
-    let findings = findings.map(|it| (it.clone(), view.link(&it.object)));
+    let findings = findings.map(|finding| (finding.clone(), view.link(&finding.object)));
     let findings: Vec<_> = findings.collect();
     (!findings.is_empty()).then_some(Part::Findings(findings))
 }
 
-/// What could not be looked at. Silence would look like health.
+/// Returns a warning for each data source that could not be read. Without these warnings, a cluster
+/// could look healthy only because checks were skipped.
 fn gaps(view: View<'_>) -> impl Iterator<Item = Part> {
     view.gaps().iter().map(move |gap| {
-        let names: Vec<&str> = gap.not_checked.iter().map(|it| it.name()).collect();
+        let names: Vec<&str> = gap.not_checked.iter().map(|reason| reason.name()).collect();
         let (source, cause, names) = (&gap.source, view.cause(&gap.cause), names.join(", "));
-        let text = format!("{source} could not be read: {cause}. Not checked: {names}");
+        let text = format!("Failed to read {source}: {cause}. Not checked: {names}");
         Part::Note(Tone::Warning, text)
     })
 }
 
-/// Such as `1 critical, 2 warnings`.
-fn counted(findings: &[&Finding]) -> String {
+/// Formats the number of findings per severity, such as `1 critical, 2 warnings`.
+fn severity_counts(findings: &[&Finding]) -> String {
     let severities = Severity::ALL.into_iter().rev();
     let counts = severities.filter_map(|severity| {
-        let count = findings.iter().filter(|it| it.severity == severity).count();
-        let end = if severity == Severity::Warning && count > 1 {
+        let count = findings
+            .iter()
+            .filter(|finding| finding.severity == severity)
+            .count();
+        let plural = if severity == Severity::Warning && count > 1 {
             "s"
         } else {
             ""
         };
-        (count > 0).then(|| format!("{count} {}{end}", severity.name()))
+        (count > 0).then(|| format!("{count} {}{plural}", severity.name()))
     });
     counts.collect::<Vec<_>>().join(", ")
 }

@@ -1,4 +1,4 @@
-//! Which resources are there, do they work, and who uses them?
+//! The Resources pages: the list of Dapr resources, and the details of one resource.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use trilby_check_core::{Finding, ObjectKey};
 use trilby_model::Kind;
 use trilby_operator_core::resource::Resource;
 
-use super::{found, urgent};
+use super::{findings_part, urgent};
 use crate::app_index::AppSummary;
 use crate::content::{Cell, Content, Part, Table, Tone};
 use crate::listing::listing;
@@ -15,15 +15,15 @@ use crate::{Query, View, app, mask};
 
 const COLUMNS: &[&str] = &["Name", "Kind", "Namespace", "State", "Type", "Used by"];
 
-/// The worst first, unless the query says otherwise.
+/// Builds the Resources page. By default, the least healthy resources are listed first.
 pub(crate) fn resources(view: View<'_>, query: &Query) -> Content {
     let apps = view.namespaces().collect();
     let findings = worst(view);
     let mut all: Vec<_> = view
         .resources()
-        .map(|it| (tone(&findings, it.0), it))
+        .map(|entry| (tone(&findings, entry.0), entry))
         .collect();
-    all.sort_by_key(|it| it.0);
+    all.sort_by_key(|(tone, _)| *tone);
     let rows = all.into_iter().map(|(tone, (key, resource))| {
         let state = match tone {
             Tone::Critical => "Critical",
@@ -44,45 +44,47 @@ pub(crate) fn resources(view: View<'_>, query: &Query) -> Content {
     let table = Table::new(
         "Resources",
         COLUMNS,
-        "There are no Components, Subscriptions or others that you may see.",
+        "No Dapr resources found, or you do not have permission to view them.",
         rows,
     );
     listing("Resources", table, &["Kind", "Namespace", "State"], query)
 }
 
-/// The worst finding of each object.
+/// Returns the most severe finding of each object. Only critical and warning findings are
+/// considered.
 fn worst(view: View<'_>) -> BTreeMap<&ObjectKey, &Finding> {
-    // The worst come first, and the last of a key counts.
+    // Findings are sorted most severe first. Reverse them, because the map keeps the last entry for
+    // each key.
     let findings: Vec<_> = urgent(view).collect();
     findings
         .into_iter()
         .rev()
-        .flat_map(|it| it.objects().map(move |key| (key, it)))
+        .flat_map(|finding| finding.objects().map(move |key| (key, finding)))
         .collect()
 }
 
 fn tone(findings: &BTreeMap<&ObjectKey, &Finding>, key: &ObjectKey) -> Tone {
-    let tone = findings.get(key).map(|it| Tone::of(it.severity));
+    let tone = findings.get(key).map(|finding| Tone::of(finding.severity));
     tone.unwrap_or(Tone::Good)
 }
 
-/// Apps that may read it.
+/// Returns the apps whose sidecars can load `resource`.
 fn users<'a>(
     apps: &BTreeMap<&str, &'a [AppSummary]>,
     resource: &Resource,
 ) -> impl Iterator<Item = &'a AppSummary> {
-    let near = apps.get(resource.namespace()).copied().unwrap_or_default();
-    near.iter().filter(|it| it.uses(resource))
+    let in_namespace = apps.get(resource.namespace()).copied().unwrap_or_default();
+    in_namespace.iter().filter(|app| app.uses(resource))
 }
 
 pub(crate) fn resource(view: View<'_>, kind: Kind, namespace: &str, name: &str) -> Option<Content> {
-    let wanted = ObjectKey::new(kind.name(), namespace, name);
-    let (key, resource) = view.resources().find(|it| *it.0 == wanted)?;
+    let requested = ObjectKey::new(kind.name(), namespace, name);
+    let (key, resource) = view.resources().find(|(key, _)| **key == requested)?;
     let apps = view.namespaces().collect();
     let findings = view
         .findings()
-        .filter(|it| it.objects().any(|it| it == key));
-    let mut parts: Vec<Part> = found(view, findings).into_iter().collect();
+        .filter(|finding| finding.objects().any(|object| object == key));
+    let mut parts: Vec<Part> = findings_part(view, findings).into_iter().collect();
     let rows = users(&apps, resource).map(|app| {
         let (id, (state, tone)) = (&app.id, app.state);
         vec![
@@ -91,9 +93,9 @@ pub(crate) fn resource(view: View<'_>, kind: Kind, namespace: &str, name: &str) 
         ]
     });
     parts.push(Part::Table(Table::new(
-        "Apps that may use it",
+        "Apps with access",
         &["App", "State"],
-        "No app of its namespace has it in scope, or names it.",
+        "No app in this namespace is in the scope of this resource or refers to it.",
         rows,
     )));
     parts.push(Part::Table(conditions(resource)));
@@ -101,30 +103,32 @@ pub(crate) fn resource(view: View<'_>, kind: Kind, namespace: &str, name: &str) 
     Some(Content::new(key.to_string(), parts))
 }
 
-/// What the operator wrote.
+/// Builds the table of the status conditions that the operator has set.
 fn conditions(resource: &Resource) -> Table {
-    let rows = resource.conditions().iter().map(|it| {
+    let rows = resource.conditions().iter().map(|condition| {
         vec![
-            Cell::of(&it.type_),
-            Cell::of(&it.status),
-            Cell::of(&it.reason),
-            Cell::of(&it.message),
+            Cell::of(&condition.type_),
+            Cell::of(&condition.status),
+            Cell::of(&condition.reason),
+            Cell::of(&condition.message),
         ]
     });
     Table::new(
         "Conditions",
         &["Condition", "Status", "Reason", "Message"],
-        "The operator wrote none: it is Dapr's own, or has not seen the resource yet.",
+        "No conditions. The Trilby operator has not reconciled this resource yet, or the cluster \
+         runs Dapr's operator, which does not set conditions.",
         rows,
     )
 }
 
-/// Without metadata: annotations may repeat the whole resource as it was applied.
+/// Returns the resource as YAML, with secrets redacted. The metadata is omitted, because an
+/// annotation can contain an unredacted copy of the applied manifest.
 fn manifest(resource: &Resource) -> String {
     let mut object = resource.to_value();
     let fields = ["auth", "spec", "scopes"].into_iter();
-    let fields = fields.map(|it| (it.to_owned(), object[it].take()));
-    let mut shown = Value::Object(fields.filter(|it| !it.1.is_null()).collect());
+    let fields = fields.map(|field| (field.to_owned(), object[field].take()));
+    let mut shown = Value::Object(fields.filter(|(_, value)| !value.is_null()).collect());
     mask::specification(&mut shown);
     trilby_config::yaml::to_string(&shown).unwrap_or_default()
 }

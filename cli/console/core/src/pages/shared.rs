@@ -1,4 +1,5 @@
-//! Do shared instances work, and who uses them?
+//! The Shared instances page. A shared instance is a daprd that serves several pods of an app.
+//! These pods are called bound pods.
 
 use serde_json::Value;
 
@@ -11,7 +12,7 @@ const COLUMNS: &[&str] = &[
     "Namespace",
     "State",
     "Ready",
-    "Pods that use it",
+    "Bound pods",
     "Strategy",
     "Cause",
 ];
@@ -27,7 +28,7 @@ pub(crate) fn shared(view: View<'_>, query: &Query) -> Content {
             Cell::of(id).link(app::path(&key.namespace, id)),
             Cell::of(&key.namespace),
             Cell::of(state).tone(tone),
-            Cell::of(ready.map(|it| it.to_string()).join("/")),
+            Cell::of(ready.map(|count| count.to_string()).join("/")),
             Cell::number(number("boundPods")),
             Cell::of(spec["strategy"].as_str().unwrap_or("Deployment")),
             Cell::of(cause),
@@ -36,30 +37,32 @@ pub(crate) fn shared(view: View<'_>, query: &Query) -> Content {
     let table = Table::new(
         "Shared instances",
         COLUMNS,
-        "No app shares a daprd. The annotation trilby.dev/mode does that.",
+        "No shared instances found. To share a daprd between an app's pods, set the \
+         trilby.dev/mode annotation.",
         rows,
     );
     listing("Shared instances", table, &["Namespace", "State"], query)
 }
 
-/// What its conditions come to, and what they say of it.
+/// Derives the state label, tone and cause of a shared instance from its status conditions.
 fn state(status: &Value) -> (&'static str, Tone, &str) {
     let conditions = || status["conditions"].as_array().into_iter().flatten();
     let find = |name: &str, value: &str| {
-        let condition = conditions().find(|it| it["type"] == name && it["status"] == value);
-        condition.map(|it| it["message"].as_str().unwrap_or_default())
+        let condition = conditions()
+            .find(|condition| condition["type"] == name && condition["status"] == value);
+        condition.map(|condition| condition["message"].as_str().unwrap_or_default())
     };
-    let bad = [
+    let problems = [
         ("Conflict", "True", "Conflict", Tone::Critical),
         ("Ready", "False", "Not ready", Tone::Critical),
         ("AppReady", "False", "App not ready", Tone::Warning),
     ];
-    let found = bad
+    let found = problems
         .into_iter()
         .find_map(|(name, value, state, tone)| Some((state, tone, find(name, value)?)));
-    let usual = match conditions().next() {
+    let fallback = match conditions().next() {
         Some(_) => ("OK", Tone::Good, ""),
         None => ("Unknown", Tone::Muted, "not reconciled yet"),
     };
-    found.unwrap_or(usual)
+    found.unwrap_or(fallback)
 }

@@ -1,4 +1,4 @@
-//! Which certificate ends when, and who trusts what?
+//! The Certificates page: the root certificates, their expiry, and the sidecars that trust them.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use trilby_diagnostics::Reason::{
     CaExpiring, MutualTlsDisabled, RotationDisabled, TrustAnchorsExpiring,
 };
 
-use super::found;
+use super::findings_part;
 use crate::View;
 use crate::content::{Cell, Content, Part, Table};
 
@@ -17,53 +17,57 @@ pub(crate) fn trust(view: View<'_>) -> Content {
         RotationDisabled,
         MutualTlsDisabled,
     ];
-    let findings = view.findings().filter(|it| reasons.contains(&it.reason));
-    let mut parts: Vec<Part> = found(view, findings).into_iter().collect();
+    let findings = view
+        .findings()
+        .filter(|finding| reasons.contains(&finding.reason));
+    let mut parts: Vec<Part> = findings_part(view, findings).into_iter().collect();
     parts.extend([roots(view), sidecars(view)].map(Part::Table));
-    Content::new("Trust", parts)
+    Content::new("Certificates", parts)
 }
 
 fn roots(view: View<'_>) -> Table {
     let bundles: Vec<_> = view.roots().collect();
     let rows = bundles.iter().flat_map(|(key, roots)| {
         let roots = roots.iter();
-        roots.map(|(fingerprint, begins, ends)| {
+        roots.map(|(fingerprint, not_before, not_after)| {
             vec![
                 Cell::code(fingerprint),
                 Cell::of(&key.namespace),
-                Cell::time(Some(begins), view.now()),
-                Cell::time(Some(ends), view.now()),
+                Cell::time(Some(not_before), view.now()),
+                Cell::time(Some(not_after), view.now()),
             ]
         })
     });
     Table::new(
         "Root certificates",
-        &["Fingerprint", "Control plane", "Begins", "Ends"],
-        "There is no trust bundle that you may see.",
+        &["Fingerprint", "Control plane", "Valid from", "Expires"],
+        "No trust bundle found, or you do not have permission to view it.",
         rows,
     )
 }
 
-/// Sidecars learn of roots only when they start.
+/// Builds a table that counts sidecars per root certificate. If a sidecar trusts several root
+/// certificates, it is counted only for the one that expires last. A sidecar reads its trust
+/// anchors only at startup.
 fn sidecars(view: View<'_>) -> Table {
-    let mut known = BTreeMap::<String, (usize, Cell)>::new();
+    let mut by_root = BTreeMap::<String, (usize, Cell)>::new();
     for (_, pod) in view.pods() {
         if let Some(roots) = &pod.roots {
             let name = roots.last_fingerprint().map(ToString::to_string);
-            let end = || Cell::time(roots.end(), view.now());
-            known
+            let expiry = || Cell::time(roots.not_after(), view.now());
+            by_root
                 .entry(name.unwrap_or_default())
-                .or_insert_with(|| (0, end()))
+                .or_insert_with(|| (0, expiry()))
                 .0 += 1;
         }
     }
-    let rows = known
-        .into_iter()
-        .map(|(fingerprint, (pods, end))| vec![Cell::code(fingerprint), end, Cell::number(pods)]);
+    let rows = by_root.into_iter().map(|(fingerprint, (pods, expiry))| {
+        vec![Cell::code(fingerprint), expiry, Cell::number(pods)]
+    });
     Table::new(
-        "Sidecars by the last root that they know",
-        &["Last root", "Ends", "Pods"],
-        "No sidecar knows a root certificate.",
+        "Sidecars by root CA",
+        &["Latest-expiring root CA", "Expires", "Pods"],
+        "No sidecars with root certificates found.",
         rows,
     )
 }

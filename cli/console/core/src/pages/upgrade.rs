@@ -1,4 +1,4 @@
-//! Who is behind, and can I upgrade?
+//! The Upgrade page: the sidecar versions in use, and the findings that affect an upgrade.
 
 use std::collections::BTreeMap;
 
@@ -7,11 +7,12 @@ use trilby_diagnostics::Reason::{
 };
 use trilby_model::Release;
 
-use super::found;
+use super::findings_part;
 use crate::View;
 use crate::content::{Cell, Content, Part, Table, Tone};
 
-/// What can be asked only with the values of the upgrade.
+/// The command that runs the upgrade checks that the console cannot run. These checks need the Helm
+/// values, which the console does not have.
 const COMMAND: &str = "trilby check --to VERSION --values values.yaml";
 
 pub(crate) fn upgrade(view: View<'_>) -> Content {
@@ -23,10 +24,13 @@ pub(crate) fn upgrade(view: View<'_>) -> Content {
         SidecarTooNew,
         SidecarOutdated,
     ];
-    let findings = view.findings().filter(|it| reasons.contains(&it.reason));
-    let mut parts: Vec<Part> = found(view, findings).into_iter().collect();
+    let findings = view
+        .findings()
+        .filter(|finding| reasons.contains(&finding.reason));
+    let mut parts: Vec<Part> = findings_part(view, findings).into_iter().collect();
     parts.push(Part::Table(versions(view)));
-    let text = "What an upgrade would meet depends on its values. This says it:";
+    let text =
+        "Some upgrade checks depend on your Helm values. To run them, use the following command.";
     parts.push(Part::Note(Tone::Plain, text.to_owned()));
     parts.push(Part::Text("Command", COMMAND.to_owned()));
     Content::new("Upgrade", parts)
@@ -34,7 +38,7 @@ pub(crate) fn upgrade(view: View<'_>) -> Content {
 
 fn versions(view: View<'_>) -> Table {
     let mut versions = BTreeMap::<Release, usize>::new();
-    for release in view.apps().flat_map(|it| &it.releases) {
+    for release in view.apps().flat_map(|app| &app.releases) {
         *versions.entry(*release).or_default() += 1;
     }
     let rows = versions.into_iter().rev().map(|(release, apps)| {
@@ -44,7 +48,7 @@ fn versions(view: View<'_>) -> Table {
     Table::new(
         "Sidecars in use",
         &["Version", "Apps"],
-        "No sidecar runs.",
+        "No sidecars found.",
         rows,
     )
 }

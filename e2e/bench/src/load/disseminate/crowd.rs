@@ -1,4 +1,4 @@
-//! Simulated sidecars of one namespace.
+//! A group of simulated sidecars in one namespace.
 
 use std::{
     cell::{Cell, RefCell},
@@ -24,16 +24,16 @@ use super::{
 };
 use crate::{dialer::Dialer, service::NAMESPACE};
 
-/// Longer than anything here takes; who takes longer is not waited for.
-const LIMIT: Duration = Duration::from_secs(30);
-/// Before a stream is opened again.
-const AGAIN: Duration = Duration::from_millis(5);
-const BUFFER: usize = 16 << 10;
+/// Maximum time to wait until all sidecars have received placement's unlock order.
+const UNLOCK_TIMEOUT: Duration = Duration::from_secs(30);
+/// Delay before a sidecar reopens a closed stream.
+const RECONNECT_DELAY: Duration = Duration::from_millis(5);
+const BUFFER_BYTES: usize = 16 << 10;
 
-/// How the server is reached.
-pub(super) enum Way {
+/// How the simulated sidecars connect to placement.
+pub(super) enum Transport {
     Plain(u16),
-    /// As sidecars of [`APP`].
+    /// The sidecars use mTLS and authenticate as the app [`APP`].
     Tls(Dialer),
 }
 
@@ -41,11 +41,12 @@ trait Socket: AsyncRead + AsyncWrite + Unpin {}
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Socket for S {}
 
-/// The sidecars, and what they have seen together.
+/// The simulated sidecars and their combined statistics.
 pub(super) struct Crowd {
-    way: Way,
+    transport: Transport,
     members: RefCell<Vec<Rc<Notify>>>,
-    /// The newest version that anybody was unlocked with, and how many were.
+    /// The table version in placement's newest UNLOCK message, and the number of sidecars that
+    /// received that message.
     latest: Cell<(u64, usize)>,
     bytes: Cell<u64>,
     lost: Cell<u32>,
@@ -55,9 +56,9 @@ pub(super) struct Crowd {
 // === impl Crowd ===
 
 impl Crowd {
-    pub(super) fn of(way: Way) -> Rc<Self> {
+    pub(super) fn new(transport: Transport) -> Rc<Self> {
         Rc::new(Self {
-            way,
+            transport,
             members: RefCell::default(),
             latest: Cell::default(),
             bytes: Cell::default(),
@@ -66,7 +67,7 @@ impl Crowd {
         })
     }
 
-    /// One more sidecar.
+    /// Starts one more simulated sidecar.
     pub(super) fn join(self: &Rc<Self>) {
         let leave = Rc::new(Notify::new());
         let index = self.members.borrow().len();
@@ -74,23 +75,23 @@ impl Crowd {
         let crowd = Rc::clone(self);
         spawn_local(async move {
             tokio::select! {
-                () = crowd.stay(index) => {}
+                () = crowd.run_sidecar(index) => {}
                 () = leave.notified() => {}
             }
         });
     }
 
-    /// Comes back whenever the server ends the stream, as a sidecar does.
-    async fn stay(&self, index: usize) {
+    /// Runs one sidecar and reconnects whenever the server closes the stream, as daprd does.
+    async fn run_sidecar(&self, index: usize) {
         loop {
-            // Why it ended does not matter here.
-            let _ = self.live(index).await;
+            // The reason for the disconnect does not affect the measurement.
+            let _ = self.run_stream(index).await;
             self.lost.set(self.lost.get() + 1);
-            sleep(AGAIN).await;
+            sleep(RECONNECT_DELAY).await;
         }
     }
 
-    /// The last that came goes.
+    /// Stops the sidecar that joined last.
     pub(super) fn leave(&self) {
         if let Some(leave) = self.members.borrow_mut().pop() {
             leave.notify_one();
@@ -101,17 +102,18 @@ impl Crowd {
         self.latest.get().0
     }
 
-    /// How many bytes were received.
+    /// Returns the total number of bytes that the sidecars have received.
     pub(super) fn bytes(&self) -> u64 {
         self.bytes.get()
     }
 
-    /// How many streams the server ended.
+    /// Returns the number of streams that failed or were closed by the server.
     pub(super) fn lost(&self) -> u32 {
         self.lost.get()
     }
 
-    /// Waits until all are unlocked with one version above this; false if that takes too long.
+    /// Waits until placement has sent UNLOCK to all sidecars for the same table version. That table
+    /// version must be newer than `version`. Returns false on timeout.
     pub(super) async fn unlocked_above(&self, version: u64) -> bool {
         let unlocked = async {
             loop {
@@ -123,21 +125,21 @@ impl Crowd {
                 changed.await;
             }
         };
-        timeout(LIMIT, unlocked).await.is_ok()
+        timeout(UNLOCK_TIMEOUT, unlocked).await.is_ok()
     }
 
-    async fn live(&self, index: usize) -> Result<()> {
-        let mut stream = self.way.dial().await?;
+    async fn run_stream(&self, index: usize) -> Result<()> {
+        let mut stream = self.transport.dial().await?;
         let report = self.report(index).encode_to_vec();
         stream.write_all(&http2::open(&report)).await?;
         stream.flush().await?;
-        let (mut connection, mut buffer) = (Connection::default(), vec![0; BUFFER]);
+        let (mut connection, mut buffer) = (Connection::default(), vec![0; BUFFER_BYTES]);
         let (mut out, mut events) = (Vec::new(), Vec::new());
         loop {
             let count = stream.read(&mut buffer).await?;
             let bytes = buffer.get(..count).filter(|bytes| !bytes.is_empty());
             connection.read(
-                bytes.context("the connection ended")?,
+                bytes.context("the connection was closed")?,
                 &mut out,
                 &mut events,
             );
@@ -146,8 +148,8 @@ impl Crowd {
                 let Event::Order { step, version } = event else {
                     return Ok(());
                 };
-                let answer = self.answer(index, step, version);
-                http2::message(&mut out, &answer.encode_to_vec());
+                let ack = self.acknowledgment(index, step, version);
+                http2::message(&mut out, &ack.encode_to_vec());
                 if step == Step::Unlock {
                     self.unlocked(version);
                 }
@@ -181,7 +183,7 @@ impl Crowd {
         }
     }
 
-    fn answer(&self, index: usize, step: Step, version: u64) -> Host {
+    fn acknowledgment(&self, index: usize, step: Step, version: u64) -> Host {
         let operation = match step {
             Step::Lock => HostOperation::Lock,
             Step::Update => HostOperation::Update,
@@ -195,9 +197,9 @@ impl Crowd {
 
     fn message(&self, index: usize, operation: HostOperation) -> Host {
         Host {
-            id: match self.way {
-                Way::Plain(_) => format!("app-{}", index / 10),
-                Way::Tls(_) => APP.into(),
+            id: match self.transport {
+                Transport::Plain(_) => format!("app-{}", index / 10),
+                Transport::Tls(_) => APP.into(),
             },
             namespace: NAMESPACE.into(),
             operation: operation.into(),
@@ -206,9 +208,9 @@ impl Crowd {
     }
 }
 
-// === impl Way ===
+// === impl Transport ===
 
-impl Way {
+impl Transport {
     async fn dial(&self) -> io::Result<Box<dyn Socket>> {
         Ok(match self {
             Self::Tls(dialer) => Box::new(dialer.connect().await?),

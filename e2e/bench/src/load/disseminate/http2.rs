@@ -1,9 +1,9 @@
-//! Just enough of HTTP/2 and gRPC to be a sidecar's stream, at next to no cost.
+//! A minimal HTTP/2 and gRPC client for a sidecar's placement stream.
 //!
-//! A client library would take more of the machine than the server that is measured: it would
-//! decode every table, thousands of times.
+//! A full client library would decode every table for thousands of sidecars, and would use more CPU
+//! than the server under test.
 
-/// What is read of an order.
+/// The operation of a placement order: lock, update or unlock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
     Lock,
@@ -11,16 +11,16 @@ pub(super) enum Step {
     Unlock,
 }
 
-/// What a connection tells.
+/// An event that was read from a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Event {
-    /// An order of the server.
+    /// The server sent a placement order (lock, update or unlock).
     Order { step: Step, version: u64 },
-    /// The server ended the stream or the connection.
-    Ended,
+    /// The server closed the stream or the connection.
+    Closed,
 }
 
-/// One connection with one stream.
+/// The parser state of an HTTP/2 connection with a single stream.
 #[derive(Default)]
 pub(super) struct Connection {
     frames: Vec<u8>,
@@ -40,16 +40,18 @@ const ACK: u8 = 1;
 const END_STREAM: u8 = 1;
 const END_HEADERS: u8 = 4;
 const STREAM: u32 = 1;
-/// What may be on its way to us.
+/// Size of the HTTP/2 receive window, in bytes.
 const WINDOW: u32 = 8 << 20;
-/// What is given back at once.
-const REPLENISH: usize = 1 << 20;
-/// The tags of an order's fields: its number and its kind.
+/// Number of received bytes after which the client sends a window update.
+const WINDOW_UPDATE_THRESHOLD: usize = 1 << 20;
+/// Protobuf tags of the `operation` and `version` fields in a placement order. A tag combines the
+/// field number and the wire type.
 const OPERATION: u64 = 2 << 3 | 2;
 const VERSION: u64 = 3 << 3;
 const SETTINGS_INITIAL_WINDOW_SIZE: [u8; 2] = [0, 4];
 
-/// The opening of a connection and its stream, with the first message.
+/// Returns the bytes that a client sends to open the connection and its stream. The bytes include
+/// `report` as the first message.
 pub(super) fn open(report: &[u8]) -> Vec<u8> {
     let mut out = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec();
     let mut setting = SETTINGS_INITIAL_WINDOW_SIZE.to_vec();
@@ -75,7 +77,7 @@ pub(super) fn open(report: &[u8]) -> Vec<u8> {
         ("content-type", "application/grpc"),
         ("grpc-accept-encoding", "gzip"),
     ] {
-        // A literal field that is not indexed, and not compressed.
+        // A literal header field without indexing or Huffman coding.
         headers.push(0);
         put_bytes(&mut headers, name);
         put_bytes(&mut headers, value);
@@ -85,7 +87,7 @@ pub(super) fn open(report: &[u8]) -> Vec<u8> {
     out
 }
 
-/// A gRPC message in a frame of its own.
+/// Appends a gRPC message to `out` as one DATA frame.
 pub(super) fn message(out: &mut Vec<u8>, message: &[u8]) {
     let mut body = vec![0];
     body.extend(length(message).to_be_bytes());
@@ -103,7 +105,8 @@ fn frame(out: &mut Vec<u8>, kind: u8, flags: u8, stream: u32, payload: &[u8]) {
 // === impl Connection ===
 
 impl Connection {
-    /// Takes in bytes; writes what HTTP/2 has to answer, and tells what gRPC had to say.
+    /// Parses received bytes. Appends the required HTTP/2 replies to `out` and the parsed events to
+    /// `events`.
     pub(super) fn read(&mut self, bytes: &[u8], out: &mut Vec<u8>, events: &mut Vec<Event>) {
         self.frames.extend_from_slice(bytes);
         let mut at = 0;
@@ -121,20 +124,20 @@ impl Connection {
                 }
                 SETTINGS if flags & ACK == 0 => frame(out, SETTINGS, ACK, 0, &[]),
                 PING if flags & ACK == 0 => frame(out, PING, ACK, 0, payload),
-                RST_STREAM | GOAWAY => events.push(Event::Ended),
+                RST_STREAM | GOAWAY => events.push(Event::Closed),
                 _ => {}
             }
             if kind == HEADERS && flags & END_STREAM != 0 {
-                events.push(Event::Ended);
+                events.push(Event::Closed);
             }
         }
         self.frames.drain(..at);
-        if self.unacknowledged > REPLENISH {
-            let given = u32::try_from(self.unacknowledged)
+        if self.unacknowledged > WINDOW_UPDATE_THRESHOLD {
+            let increment = u32::try_from(self.unacknowledged)
                 .unwrap_or(WINDOW)
                 .to_be_bytes();
-            frame(out, WINDOW_UPDATE, 0, 0, &given);
-            frame(out, WINDOW_UPDATE, 0, STREAM, &given);
+            frame(out, WINDOW_UPDATE, 0, 0, &increment);
+            frame(out, WINDOW_UPDATE, 0, STREAM, &increment);
             self.unacknowledged = 0;
         }
         self.orders(events);
@@ -150,7 +153,8 @@ impl Connection {
             };
             at += 5 + length;
             let (step, version) = if compressed {
-                // Only tables are worth it, and an answer to a table names the version locked.
+                // Only table updates are large enough to be compressed. Their acknowledgment
+                // carries the version of the preceding lock.
                 (Step::Update, self.locked)
             } else {
                 order(body)
@@ -167,7 +171,8 @@ impl Connection {
     }
 }
 
-/// The operation and version of an order, whose table is passed over.
+/// Decodes the operation (lock, update or unlock) and the version of a `PlacementOrder` message.
+/// Skips the placement table in the message.
 fn order(mut body: &[u8]) -> (Step, u64) {
     let (mut step, mut version) = (Step::Lock, 0);
     while !body.is_empty() {
@@ -204,7 +209,8 @@ fn varint(bytes: &mut &[u8]) -> u64 {
     value
 }
 
-/// Short texts alone, as all here are.
+/// Appends a length-prefixed HPACK string. Supports only short strings, whose length fits in the
+/// one-byte prefix.
 fn put_bytes(out: &mut Vec<u8>, text: &str) {
     out.push(u8::try_from(text.len()).unwrap_or(u8::MAX));
     out.extend(text.as_bytes());
@@ -219,7 +225,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reads_orders_and_answers_what_http_asks() {
+    fn parses_orders_and_acknowledges_settings() {
         let (mut bytes, mut out, mut events) = (vec![], vec![], vec![]);
         frame(&mut bytes, SETTINGS, 0, 0, &[]);
         message(&mut bytes, &[18, 4, b'l', b'o', b'c', b'k', 24, 7]);

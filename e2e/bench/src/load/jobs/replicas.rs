@@ -1,4 +1,5 @@
-//! Three replicas: how fast they deliver, and for how long no job is accepted when one dies.
+//! Measures three scheduler replicas: their delivery rate, and the outage after one replica is
+//! killed.
 
 use std::time::Duration;
 
@@ -6,73 +7,85 @@ use anyhow::Result;
 use futures::future::try_join_all;
 use tokio::time::{Instant, sleep};
 
-use super::{accept, due, launch};
-use crate::{dialer::Dialer, figures::Figure, running::Launch, service::Maker, stage::Stage};
+use super::{launch, measure_delivery, wait_until_accepting};
+use crate::{
+    dialer::Dialer, figures::Figure, running::Launch, service::Implementation, stage::Stage,
+};
 
 const REPLICAS: usize = 3;
-const DUE: usize = 10_000;
+const DUE_JOBS: usize = 10_000;
 const SIDECARS: usize = 10;
-/// After a death: until the lease of the original's replica has expired, and the others have agreed anew.
-const OBSERVED: Duration = Duration::from_secs(26);
-const BETWEEN_JOBS: Duration = Duration::from_millis(50);
+/// How long to keep measuring after a replica is killed. Within this time, the lease of a killed
+/// Dapr replica expires, and the remaining replicas agree on the new membership.
+const OBSERVATION_TIME: Duration = Duration::from_secs(26);
+const JOB_INTERVAL: Duration = Duration::from_millis(50);
 
-pub(super) async fn run(stage: &Stage, maker: Maker, dialer: &Dialer) -> Result<Vec<Figure>> {
-    let (launches, dialers) = cluster(stage, maker, dialer)?;
+pub(super) async fn run(
+    stage: &Stage,
+    implementation: Implementation,
+    dialer: &Dialer,
+) -> Result<Vec<Figure>> {
+    let (launches, dialers) = cluster(stage, implementation, dialer)?;
     let mut running = launches
         .iter()
         .map(Launch::start)
         .collect::<Result<Vec<_>>>()?;
-    try_join_all(dialers.iter().map(accept)).await?;
+    try_join_all(dialers.iter().map(wait_until_accepting)).await?;
     let replicas = running
         .iter()
         .zip(&dialers)
-        .map(|(it, dialer)| (it.pid(), dialer.clone()));
-    let mut figures = due(&replicas.collect::<Vec<_>>(), DUE, SIDECARS).await?;
-    // Each in turn, so that one of them is etcd's leader.
+        .map(|(process, dialer)| (process.pid(), dialer.clone()));
+    let mut figures = measure_delivery(&replicas.collect::<Vec<_>>(), DUE_JOBS, SIDECARS).await?;
+    // Kill each replica in turn, so that one of the kills hits the etcd leader.
     let mut longest = Duration::ZERO;
     for (index, launch) in launches.iter().enumerate() {
         drop(running.remove(0));
         longest = longest.max(longest_wait(&dialers[(index + 1) % REPLICAS]).await?);
         running.push(launch.start()?);
-        accept(&dialers[index]).await?;
+        wait_until_accepting(&dialers[index]).await?;
     }
-    let what = "kill -9 of one of 3 replicas, longest wait at another";
-    figures.push(Figure::millis(what, longest));
+    let measure = "kill -9 of one of 3 replicas, longest outage on another replica";
+    figures.push(Figure::millis(measure, longest));
     Ok(figures)
 }
 
-/// Their etcds speak without TLS: certificates name no address of loopback.
-fn cluster(stage: &Stage, maker: Maker, dialer: &Dialer) -> Result<(Vec<Launch>, Vec<Dialer>)> {
+/// Prepares three scheduler replicas. Their etcd members communicate without TLS, because the
+/// certificates are not valid for a loopback address.
+fn cluster(
+    stage: &Stage,
+    implementation: Implementation,
+    dialer: &Dialer,
+) -> Result<(Vec<Launch>, Vec<Dialer>)> {
     let ids = (0..REPLICAS).map(|index| format!("dapr-scheduler-server-{index}"));
-    let all = ids
-        .map(|id| Ok((launch(stage, maker, &id)?, id)))
+    let replicas = ids
+        .map(|id| Ok((launch(stage, implementation, &id)?, id)))
         .collect::<Result<Vec<_>>>()?;
-    let peers = all
+    let peers = replicas
         .iter()
-        .map(|((_, site), id)| format!("{id}=http://127.0.0.1:{}", site.second));
+        .map(|((_, site), id)| format!("{id}=http://127.0.0.1:{}", site.secondary));
     let peers = format!(
         "--etcd-initial-cluster={}",
         peers.collect::<Vec<_>>().join(",")
     );
-    let all = all.into_iter().map(|((mut launch, site), id)| {
+    let replicas = replicas.into_iter().map(|((mut launch, site), id)| {
         launch
             .arguments
-            .retain(|it| !it.starts_with("--etcd-initial-cluster"));
+            .retain(|argument| !argument.starts_with("--etcd-initial-cluster"));
         launch
             .arguments
             .extend([format!("--id={id}"), peers.clone()]);
         (launch, dialer.at(site.port))
     });
-    Ok(all.unzip())
+    Ok(replicas.unzip())
 }
 
 async fn longest_wait(dialer: &Dialer) -> Result<Duration> {
-    let (end, mut longest) = (Instant::now() + OBSERVED, Duration::ZERO);
+    let (end, mut longest) = (Instant::now() + OBSERVATION_TIME, Duration::ZERO);
     while Instant::now() < end {
-        let begun = Instant::now();
-        accept(dialer).await?;
-        longest = longest.max(begun.elapsed());
-        sleep(BETWEEN_JOBS).await;
+        let started_at = Instant::now();
+        wait_until_accepting(dialer).await?;
+        longest = longest.max(started_at.elapsed());
+        sleep(JOB_INTERVAL).await;
     }
     Ok(longest)
 }

@@ -1,4 +1,4 @@
-//! What sidecars do with the scheduler, each over a connection of its own.
+//! Simulated sidecars that call the scheduler, each over its own connection.
 
 use std::time::Duration;
 
@@ -12,25 +12,25 @@ use trilby_proto::scheduler::v1::{
     scheduler_client::SchedulerClient, watch_jobs_request::WatchJobRequestType,
 };
 
-use super::{super::callers::Caller, LISTED};
+use super::{super::callers::Caller, LISTED_JOBS};
 use crate::{dialer::Dialer, service::NAMESPACE};
 
-/// The app of all jobs.
+/// The app ID of all jobs.
 pub(super) const APP: &str = "shop";
-/// The app's part of it has a few fields (bytes).
-const DATA: usize = 100;
+/// Size of a job's payload, in bytes. A typical payload has a few fields.
+const PAYLOAD_BYTES: usize = 100;
 
-/// One that schedules jobs, each with a name of its own.
+/// A sidecar that schedules jobs with unique names.
 pub(super) struct Sidecar {
     client: SchedulerClient<Channel>,
     name: String,
     count: usize,
 }
 
-/// One that lists the jobs of its app.
+/// A sidecar that lists the jobs of its app.
 pub(super) struct Lister(SchedulerClient<Channel>);
 
-/// One that takes jobs, and says of each that it went well.
+/// A sidecar that receives jobs and acknowledges each one as successful.
 pub(super) struct Consumer {
     client: SchedulerClient<Channel>,
     results: mpsc::Sender<WatchJobsRequest>,
@@ -71,12 +71,12 @@ impl Sidecar {
         })
     }
 
-    /// Schedules one more job.
+    /// Schedules a new job. `due` is the delay until the job fires.
     pub(super) async fn schedule(&mut self, due: Duration) -> Result<()> {
         self.count += 1;
         let data = prost_types::Any {
             type_url: "type.googleapis.com/google.protobuf.BytesValue".into(),
-            value: vec![b'a'; DATA],
+            value: vec![b'a'; PAYLOAD_BYTES],
         };
         let job = Job {
             due_time: Some(format!("{}ms", due.as_millis())),
@@ -96,7 +96,7 @@ impl Sidecar {
 
 impl Caller for Sidecar {
     async fn call(&mut self) -> Result<()> {
-        self.schedule(super::LATER).await
+        self.schedule(super::LONG_DELAY).await
     }
 }
 
@@ -113,7 +113,10 @@ impl Caller for Lister {
         let metadata = Some(metadata());
         let listed = self.0.list_jobs(ListJobsRequest { metadata }).await?;
         let count = listed.into_inner().jobs.len();
-        ensure!(count == LISTED, "{count} jobs were listed");
+        ensure!(
+            count == LISTED_JOBS,
+            "expected {LISTED_JOBS} jobs in the list, got {count}"
+        );
         Ok(())
     }
 }
@@ -138,12 +141,13 @@ impl Consumer {
         })
     }
 
-    /// An item for each job, when it has come. The original answers the call with the first job.
+    /// Returns a stream that yields one item per received job. Dapr's scheduler sends no response
+    /// on the gRPC stream until it has a job to deliver.
     pub(super) fn jobs(mut self) -> impl Stream<Item = Result<()>> {
         try_stream! {
             let mut jobs = self.client.watch_jobs(self.sent).await?.into_inner();
             loop {
-                let job = jobs.message().await?.context("the stream of jobs ended")?;
+                let job = jobs.message().await?.context("the job stream was closed")?;
                 let result = WatchJobsRequestResult {
                     id: job.id,
                     ..WatchJobsRequestResult::default()

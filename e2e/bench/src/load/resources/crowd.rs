@@ -1,4 +1,4 @@
-//! Sidecars that wait for changes.
+//! Simulated sidecars that watch for Component updates.
 
 use anyhow::{Context, Result};
 use futures::{
@@ -13,19 +13,21 @@ use trilby_proto::operator::v1::{ComponentUpdateEvent, ComponentUpdateRequest};
 use super::Sidecars;
 use crate::service::NAMESPACE;
 
-/// A change takes longer only if it is lost.
-const PATIENCE: Duration = Duration::from_secs(30);
-/// Streams are there by then.
-const OPENING: Duration = Duration::from_secs(2);
+/// Time after which an update counts as lost.
+const UPDATE_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a new stream must be silent before the benchmark treats the stream as ready for
+/// updates.
+const OPEN_TIME: Duration = Duration::from_secs(2);
 
-/// Streams of changes, each on a connection of its own. The original answers a request with its
-/// first event, so that opening a stream is a part of waiting for it.
+/// The Component update streams of the simulated sidecars. Each stream has its own connection and
+/// is opened when it is first polled. Opening a stream earlier would block, because Dapr's operator
+/// responds only when it has an event to send.
 pub(super) struct Crowd(Vec<BoxStream<'static, Result<ComponentUpdateEvent, Status>>>);
 
 // === impl Crowd ===
 
 impl Crowd {
-    pub(super) async fn gather(sidecars: &Sidecars, size: usize) -> Result<Self> {
+    pub(super) async fn connect(sidecars: &Sidecars, size: usize) -> Result<Self> {
         let mut streams = Vec::new();
         for _ in 0..size {
             let mut client = sidecars.connect().await?;
@@ -40,26 +42,32 @@ impl Crowd {
         Ok(crowd)
     }
 
-    /// Asks for the streams, and drops what they are told at once, which is no change.
+    /// Opens the streams and discards their initial events. The initial events do not represent
+    /// updates.
     async fn open(&mut self) {
-        let each = self.0.iter_mut().map(async |stream| {
-            while timeout(OPENING, stream.next())
+        let waits = self.0.iter_mut().map(async |stream| {
+            while timeout(OPEN_TIME, stream.next())
                 .await
                 .is_ok_and(|event| event.is_some())
             {}
         });
-        join_all(each).await;
+        join_all(waits).await;
     }
 
-    /// Waits until every stream was told of so many changes.
-    pub(super) async fn told(&mut self, changes: usize) -> Result<()> {
-        let each = self.0.iter_mut().map(async |stream| {
+    /// Waits until every stream has received `changes` updates.
+    pub(super) async fn wait_for_updates(&mut self, changes: usize) -> Result<()> {
+        let waits = self.0.iter_mut().map(async |stream| {
             for _ in 0..changes {
-                stream.next().await.context("a stream ended")??;
+                stream
+                    .next()
+                    .await
+                    .context("an update stream was closed")??;
             }
             Ok(())
         });
-        let all = timeout(PATIENCE, try_join_all(each)).await;
-        all.context("not every stream was told")?.map(drop)
+        let result = timeout(UPDATE_TIMEOUT, try_join_all(waits)).await;
+        result
+            .context("timed out waiting for the updates on all streams")?
+            .map(drop)
     }
 }

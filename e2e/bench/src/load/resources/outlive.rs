@@ -1,4 +1,5 @@
-//! Sidecars outlive an operator that is killed while it tells them of changes.
+//! Tests that sidecars receive all Component updates, even if the operator is killed while sending
+//! the updates.
 
 use std::{collections::HashSet, path::Path, time::Duration};
 
@@ -13,33 +14,37 @@ use trilby_proto::operator::v1::{ComponentUpdateRequest, ListComponentsRequest};
 
 use super::{Sidecars, change, component, components, list};
 use crate::{
-    service::{Maker, NAMESPACE, Service},
+    service::{Implementation, NAMESPACE, Service},
     stage::Stage,
     usage,
 };
 
 const SIDECARS: usize = 2_000;
-/// Components, each of which changes once.
+/// Number of Components. Each one is updated once.
 const CHANGES: usize = 40;
-/// Before a sidecar dials again.
-const PAUSE: Duration = Duration::from_millis(200);
-/// It takes 90 s on two cores with a load of 20.
-const PATIENCE: Duration = Duration::from_mins(4);
+/// Delay before a sidecar reconnects.
+const RECONNECT_DELAY: Duration = Duration::from_millis(200);
+/// Timeout for the whole test. The test takes 90 s on a busy two-core host (load average 20).
+const TEST_TIMEOUT: Duration = Duration::from_mins(4);
 
 #[tokio::test]
-async fn streams_outlive_an_operator_that_is_killed_in_mid_update() {
+async fn sidecars_receive_all_updates_when_operator_is_killed() {
     trilby_identity::install_crypto_provider();
     let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let stage = Stage::set(&workspace, &[Maker::Ours]).await.unwrap();
+    let stage = Stage::start(&workspace, &[Implementation::Trilby])
+        .await
+        .unwrap();
     let unchanged: Vec<_> = (0..CHANGES).map(|number| component(number, 0)).collect();
     let unchanged = list(&unchanged).to_string();
     stage.apply("components", &unchanged).unwrap();
-    let (launch, site) = stage.launch(Service::Operator, Maker::Ours).unwrap();
+    let (launch, site) = stage
+        .launch(Service::Operator, Implementation::Trilby)
+        .unwrap();
     let (operator, _) = launch.start_healthy(site.healthz).await.unwrap();
     let sidecars = Sidecars::prepare(&stage, &site).await.unwrap();
-    let (following, mut count) = watch::channel(0);
-    let crowd = join_all((0..SIDECARS).map(|_| follow(&sidecars, &following)));
-    let story = async {
+    let (watching, mut count) = watch::channel(0);
+    let crowd = join_all((0..SIDECARS).map(|_| run_sidecar(&sidecars, &watching)));
+    let scenario = async {
         count.wait_for(|count| *count >= SIDECARS).await.unwrap();
         let api = components(&stage).await.unwrap();
         for number in 0..CHANGES / 2 {
@@ -51,51 +56,69 @@ async fn streams_outlive_an_operator_that_is_killed_in_mid_update() {
         }
         (Instant::now(), launch.start_healthy(site.healthz).await)
     };
-    let all = timeout(PATIENCE, async { tokio::join!(crowd, story) }).await;
-    let (lives, (restarted, again)) = all.expect("not every sidecar knows every change");
-    assert!(lives.iter().all(|lives| *lives > 1), "{lives:?}");
-    let memory = usage::memory(again.unwrap().0.pid()).unwrap();
-    let taken = restarted.elapsed();
-    println!("{SIDECARS} sidecars know all {taken:?} after the kill; {memory:?}");
+    let result = timeout(TEST_TIMEOUT, async { tokio::join!(crowd, scenario) }).await;
+    let (attempts, (restarted, new_operator)) =
+        result.expect("every sidecar should receive every update in time");
+    assert!(attempts.iter().all(|count| *count > 1), "{attempts:?}");
+    let memory = usage::memory(new_operator.unwrap().0.pid()).unwrap();
+    let elapsed = restarted.elapsed();
+    println!("{SIDECARS} sidecars received all updates {elapsed:?} after the kill; {memory:?}");
 }
 
-/// Lives until every change is known, as often as it takes; says how often it dialled.
-async fn follow(sidecars: &Sidecars, following: &watch::Sender<usize>) -> u32 {
-    let (mut changed, mut lives) = (HashSet::new(), 1);
-    while live(sidecars, following, &mut changed).await.is_err() {
-        lives += 1;
-        sleep(PAUSE).await;
+/// Runs one sidecar, reconnecting until it has seen every update. Returns the number of connection
+/// attempts.
+async fn run_sidecar(sidecars: &Sidecars, watching: &watch::Sender<usize>) -> u32 {
+    let (mut changed, mut attempts) = (HashSet::new(), 1);
+    while run_connection(sidecars, watching, &mut changed)
+        .await
+        .is_err()
+    {
+        attempts += 1;
+        sleep(RECONNECT_DELAY).await;
     }
-    lives
+    attempts
 }
 
-/// As daprd does it: listens first, so that what changes while it lists is heard.
-async fn live(
+/// Receives Component updates over one connection to the operator. Like daprd, this function starts
+/// watching Components before it lists them, so that no update is missed.
+async fn run_connection(
     sidecars: &Sidecars,
-    following: &watch::Sender<usize>,
+    watching: &watch::Sender<usize>,
     changed: &mut HashSet<String>,
 ) -> Result<()> {
     let mut client = sidecars.connect().await?;
     let namespace = || NAMESPACE.to_owned();
-    let all = ComponentUpdateRequest {
+    let request = ComponentUpdateRequest {
         namespace: namespace(),
     };
-    let mut events = client.component_update(all).await?.into_inner();
-    let all = ListComponentsRequest {
+    let mut events = client.component_update(request).await?.into_inner();
+    let request = ListComponentsRequest {
         namespace: namespace(),
     };
-    let known = client.list_components(all).await?.into_inner().components;
-    changed.extend(known.iter().filter_map(|each| name_of_changed(each)));
-    following.send_modify(|count| *count += 1);
+    let listed = client
+        .list_components(request)
+        .await?
+        .into_inner()
+        .components;
+    changed.extend(
+        listed
+            .iter()
+            .filter_map(|component| name_if_updated(component)),
+    );
+    watching.send_modify(|count| *count += 1);
     while changed.len() < CHANGES {
-        let event = events.message().await?.context("the stream ended")?;
-        changed.extend(name_of_changed(&event.component));
+        let event = events
+            .message()
+            .await?
+            .context("the update stream was closed")?;
+        changed.extend(name_if_updated(&event.component));
     }
     Ok(())
 }
 
-/// The name of a Component in its newer version.
-fn name_of_changed(encoded: &[u8]) -> Option<String> {
+/// Returns the name of the Component in `encoded`, or `None` if the test has not updated that
+/// Component yet.
+fn name_if_updated(encoded: &[u8]) -> Option<String> {
     let object: Value = serde_json::from_slice(encoded).ok()?;
     let mut items = object["spec"]["metadata"].as_array()?.iter();
     let version = items.find(|item| item["name"] == "version")?;

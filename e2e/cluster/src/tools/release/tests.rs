@@ -1,22 +1,25 @@
 use super::*;
 use crate::tools::build::{Build, DAPRD, HELM, KUBERNETES};
+use sha2::{Digest, Sha256};
 use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::PathBuf;
+use std::thread;
 
-/// A checkout that lacks helm, and a site that has it.
-struct Stage {
+/// A checkout in which Helm is not installed, and a release archive that contains Helm.
+struct Fixture {
     folder: tempfile::TempDir,
     archive: PathBuf,
+    has_fallback: bool,
 }
 
-impl Stage {
+impl Fixture {
     fn new() -> Self {
         let folder = tempfile::tempdir().unwrap();
         let packed = folder.path().join("linux");
-        paths::write(&packed.join("helm"), "a program").unwrap();
+        files::write(&packed.join("helm"), "a program").unwrap();
         for file in ["go.mod", "go.sum"] {
-            paths::write(&folder.path().join("e2e/tools/kubernetes").join(file), "").unwrap();
+            files::write(&folder.path().join("e2e/tools/kubernetes").join(file), "").unwrap();
         }
         let archive = folder.path().join("helm.tar.gz");
         let mut tar = Command::new("tar");
@@ -27,32 +30,44 @@ impl Stage {
                 .arg("./linux/helm"),
         )
         .unwrap();
-        Self { folder, archive }
+        Self {
+            folder,
+            archive,
+            has_fallback: true,
+        }
     }
 
-    /// What is in helm's place after the release was looked for at a site.
-    fn take(&self, site: &str, digest: &str) -> Option<String> {
+    /// Tries to install Helm from `site`. Returns the contents of the installed file, if any.
+    fn install(&self, site: &str, digest: &str) -> Result<Option<String>> {
         let list = serde_json::json!([{
             "address": "get/helm-ARCH", "programs": ["helm"], "digests": {architecture(): digest},
         }]);
         let paths = Paths::new(self.folder.path()).unwrap();
-        paths::write(&paths.source(LIST), list.to_string()).unwrap();
-        let programs = HELM[0].lacking(&paths);
-        take_from(site, &programs, &paths, Progress).unwrap();
-        let taken = HELM[0].lacking(&paths).is_empty();
-        taken.then(|| fs::read_to_string(paths.bin().join("helm")).unwrap())
+        files::write(&paths.source(LIST), list.to_string()).unwrap();
+        let programs = HELM[0].outdated(&paths);
+        let installer = Installer {
+            site: site.to_owned(),
+            has_fallback: self.has_fallback,
+            ..Installer::new(&paths, Progress)
+        };
+        installer.install_all(&programs)?;
+        let is_current = HELM[0].outdated(&paths).is_empty();
+        Ok(is_current.then(|| fs::read_to_string(paths.bin().join("helm")).unwrap()))
     }
 
     fn digest(&self) -> String {
-        format!("sha256:{:x}", digest::<Sha256>(&self.archive).unwrap())
+        format!(
+            "sha256:{:x}",
+            Sha256::digest(fs::read(&self.archive).unwrap())
+        )
     }
 }
 
-/// Answers one request by `answer`, at the address that is returned.
-fn site(answer: impl FnOnce(TcpStream) + Send + 'static) -> String {
+/// Starts a server that passes one connection to `handler`, and returns its URL.
+fn site(handler: impl FnOnce(TcpStream) + Send + 'static) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = format!("http://{}", listener.local_addr().unwrap());
-    thread::spawn(move || answer(listener.accept().unwrap().0));
+    thread::spawn(move || handler(listener.accept().unwrap().0));
     address
 }
 
@@ -75,37 +90,56 @@ fn serve(archive: &Path) -> impl FnOnce(TcpStream) + Send + use<> {
 }
 
 #[test]
-fn a_release_is_taken_if_it_is_what_was_published() {
-    let stage = Stage::new();
-    let taken = stage.take(&site(serve(&stage.archive)), &stage.digest());
-    assert_eq!(taken.as_deref(), Some("a program"));
+fn installs_release_with_matching_digest() {
+    let fixture = Fixture::new();
+    let installed = fixture.install(&site(serve(&fixture.archive)), &fixture.digest());
+    assert_eq!(installed.unwrap().as_deref(), Some("a program"));
 }
 
 #[test]
-fn another_file_than_the_published_one_is_not_taken() {
-    let stage = Stage::new();
+fn wrong_digest_is_fatal_even_with_fallback() {
+    let fixture = Fixture::new();
     let other = format!("sha512:{}", "0".repeat(128));
-    assert_eq!(stage.take(&site(serve(&stage.archive)), &other), None);
+    let installed = fixture.install(&site(serve(&fixture.archive)), &other);
+    let error = installed.unwrap_err().to_string();
+    assert!(error.starts_with("digest mismatch"), "{error}");
+    assert!(!fixture.folder.path().join(".cache/bin/helm").exists());
 }
 
 #[test]
-fn a_site_that_hangs_or_does_not_exist_is_done_without() {
-    let (stage, (let_go, held)) = (Stage::new(), std::sync::mpsc::channel::<()>());
+fn unreachable_site_is_fatal_without_fallback() {
+    let fixture = Fixture {
+        has_fallback: false,
+        ..Fixture::new()
+    };
+    let installed = fixture.install("http://127.0.0.1:1", &fixture.digest());
+    let error = installed.unwrap_err().to_string();
+    assert!(error.starts_with("failed to download"), "{error}");
+}
+
+#[test]
+fn skips_site_that_hangs_or_is_unreachable() {
+    let (fixture, (release, held)) = (Fixture::new(), std::sync::mpsc::channel::<()>());
     let silent = site(move |_stream| held.recv().unwrap_or_default());
-    assert_eq!(stage.take(&silent, &stage.digest()), None);
-    drop(let_go);
-    assert_eq!(stage.take("http://127.0.0.1:1", &stage.digest()), None);
+    assert_eq!(fixture.install(&silent, &fixture.digest()).unwrap(), None);
+    drop(release);
+    assert_eq!(
+        fixture
+            .install("http://127.0.0.1:1", &fixture.digest())
+            .unwrap(),
+        None
+    );
 }
 
-/// What is downloaded and what would be built must be the same.
+/// Checks that each downloaded release has the same version as the binary built from source.
 #[test]
-fn releases_are_of_the_versions_that_the_modules_pin() {
+fn release_versions_match_go_modules() {
     let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let list = fs::read(workspace.join(LIST)).unwrap();
     let list: Vec<Release> = serde_json::from_slice(&list).unwrap();
     let builds = || KUBERNETES.iter().chain(&DAPRD);
     for release in &list {
-        let program = builds().find(|it| it.programs().any(|program| release.has(&program)));
+        let program = builds().find(|build| build.programs().any(|program| release.has(&program)));
         let module = workspace.join("e2e/tools").join(program.unwrap().module);
         let pinned = fs::read_to_string(module.join("go.mod")).unwrap();
         let mut parts = release.address.split(['/', '-']);

@@ -9,7 +9,8 @@ use crate::{
 const ENABLED: &str = "dapr.io/enabled";
 const ENABLE: &str = "openfunction.io/enable-dapr";
 
-/// `pod` with further annotations, whose keys are whole; an empty value takes one away.
+/// Returns `pod` with additional annotations, given by their full keys. An empty value removes the
+/// annotation.
 fn annotated(mut pod: Value, annotations: &[(&str, &str)]) -> Value {
     let all = pod["metadata"]["annotations"].as_object_mut().unwrap();
     for (key, value) in annotations {
@@ -26,7 +27,7 @@ fn shared(annotations: &[(&str, &str)]) -> Value {
     )
 }
 
-/// The pod after it was bound, and the warnings.
+/// Binds the pod to its shared instance. Returns the patched pod and the warnings.
 fn bound(object: &Value) -> (Value, Vec<String>) {
     bound_in(&config(), object)
 }
@@ -56,7 +57,7 @@ fn mode(mode: &str) -> Defaults {
 }
 
 #[test]
-fn tells_all_containers_where_the_instance_is() {
+fn adds_instance_endpoints_to_all_containers() {
     let mut pod = shared(&[("dapr.io/app-protocol", "grpc")]);
     pod["spec"]["initContainers"] = json!([{"name": "prepare"}]);
     let (bound, warnings) = bound(&pod);
@@ -89,7 +90,7 @@ fn tells_all_containers_where_the_instance_is() {
 }
 
 #[test]
-fn an_instance_that_speaks_tls_is_told_by_its_scheme() {
+fn uses_https_endpoints_for_an_instance_with_tls() {
     let (bound, _) = bound(&shared(&[("trilby.dev/api-tls-secret", "cert")]));
     let env = &bound["spec"]["containers"][0]["env"];
     let host = "app1-shared.default.svc.cluster.local";
@@ -98,7 +99,7 @@ fn an_instance_that_speaks_tls_is_told_by_its_scheme() {
 }
 
 #[test]
-fn what_the_pod_says_stays() {
+fn keeps_existing_variables_and_app_id_label() {
     let mut pod = shared(&[]);
     let own = json!([{"name": "DAPR_HTTP_ENDPOINT", "value": "http://elsewhere"},
         {"name": "DAPR_API_TOKEN", "valueFrom": {"secretKeyRef": {"name": "mine", "key": "k"}}}]);
@@ -110,7 +111,7 @@ fn what_the_pod_says_stays() {
     assert_eq!(json!(env[..2]), own);
     let names: Vec<_> = env[2..]
         .iter()
-        .map(|one| one["name"].as_str().unwrap())
+        .map(|variable| variable["name"].as_str().unwrap())
         .collect();
     assert_eq!(
         names,
@@ -127,12 +128,12 @@ fn what_the_pod_says_stays() {
 }
 
 #[test]
-fn the_apps_own_token_is_told_to_it() {
+fn uses_the_annotated_app_token_secret() {
     let (bound, _) = bound(&shared(&[("dapr.io/app-token-secret", "mine")]));
     let env = bound["spec"]["containers"][0]["env"].as_array().unwrap();
     let token = env
         .iter()
-        .find(|one| one["name"] == "APP_API_TOKEN")
+        .find(|variable| variable["name"] == "APP_API_TOKEN")
         .unwrap();
     assert_eq!(
         token["valueFrom"],
@@ -141,13 +142,13 @@ fn the_apps_own_token_is_told_to_it() {
 }
 
 #[rstest]
-#[case::common(&[], Some(35), 0)]
-#[case::said(&[("trilby.dev/shutdown-delay-seconds", "9")], Some(39), 0)]
+#[case::default(&[], Some(35), 0)]
+#[case::annotated(&[("trilby.dev/shutdown-delay-seconds", "9")], Some(39), 0)]
 #[case::instance_blocks(&[("dapr.io/block-shutdown-duration", "1s")], Some(35), 0)]
 #[case::native_elsewhere(&[("dapr.io/enable-native-sidecar", "true")], Some(35), 0)]
 #[case::off(&[("trilby.dev/shutdown-delay-seconds", "0")], None, 0)]
 #[case::too_long(&[("trilby.dev/shutdown-delay-seconds", "30")], None, 1)]
-fn goes_on_until_the_instance_knows_that_it_leaves(
+fn adds_shutdown_delay_to_bound_pod(
     #[case] annotations: &[(&str, &str)],
     #[case] grace: Option<u64>,
     #[case] warned: usize,
@@ -166,12 +167,12 @@ fn goes_on_until_the_instance_knows_that_it_leaves(
     assert_eq!(
         bound_in(&config, &bound).0,
         bound,
-        "a second review changes nothing"
+        "a second admission must not change the pod"
     );
 }
 
 #[test]
-fn a_pod_is_refused_where_nobody_runs_shared_instances() {
+fn rejects_pod_if_shared_instances_are_disabled() {
     let off = SidecarConfig {
         shared_instances: false,
         ..config()
@@ -185,7 +186,7 @@ fn a_pod_is_refused_where_nobody_runs_shared_instances() {
 }
 
 #[test]
-fn wrong_settings_are_warned_of() {
+fn warns_about_invalid_settings() {
     let (_, warnings) = bound(&shared(&[("dapr.io/app-port", "x")]));
     assert!(
         warnings[0].starts_with("dapr.io/app-port: \"x\""),
@@ -196,38 +197,38 @@ fn wrong_settings_are_warned_of() {
 #[rstest]
 #[case::unknown(
     "shared",
-    "trilby.dev/mode: \"shared\" is not known; write \"sidecar\""
+    "trilby.dev/mode: \"shared\" is not a valid mode; use \"sidecar\""
 )]
-#[case::empty("\n", "trilby.dev/mode: \"\\n\" is not known")]
-fn a_pod_of_an_unknown_mode_is_refused(#[case] value: &str, #[case] says: &str) {
+#[case::empty("\n", "trilby.dev/mode: \"\\n\" is not a valid mode")]
+fn rejects_pod_with_unknown_mode(#[case] value: &str, #[case] expected: &str) {
     let text = denied(&shared(&[("trilby.dev/mode", value)]), &Defaults::default());
-    assert!(text.starts_with(says), "{text}");
+    assert!(text.starts_with(expected), "{text}");
 }
 
 #[test]
-fn the_refusal_says_where_the_mode_is() {
+fn rejection_names_the_origin_of_the_mode() {
     let text = denied(&pod(&[]), &mode("shared"));
     assert!(
-        text.ends_with("\"shared-daemonset\" (it is an annotation of the namespace)"),
+        text.ends_with("\"shared-daemonset\" (the mode is set on the namespace)"),
         "{text}"
     );
 }
 
 #[rstest]
 #[case::missing("", "is missing")]
-#[case::too_long(&"a".repeat(51), "50 are the most")]
+#[case::too_long(&"a".repeat(51), "the maximum is 50")]
 #[case::no_label("app-", "end with a letter or digit")]
-fn the_app_id_names_the_instance(#[case] app_id: &str, #[case] says: &str) {
+fn rejects_app_id_that_cannot_name_an_instance(#[case] app_id: &str, #[case] expected: &str) {
     let text = denied(&shared(&[("dapr.io/app-id", app_id)]), &Defaults::default());
-    assert!(text.contains(says), "{text}");
+    assert!(text.contains(expected), "{text}");
 }
 
 #[rstest]
 #[case::namespace(None, "shared-daemonset", true)]
 #[case::pod(Some("sidecar"), "shared-daemonset", false)]
 #[case::pod_too(Some("shared-deployment"), "sidecar", true)]
-#[case::mistake_elsewhere(Some("sidecar"), "mistake", false)]
-fn the_pod_wins_over_its_namespace(
+#[case::invalid_namespace_mode(Some("sidecar"), "mistake", false)]
+fn pod_mode_overrides_namespace_mode(
     #[case] own: Option<&str>,
     #[case] namespace: &str,
     #[case] expected: bool,
@@ -245,7 +246,7 @@ fn the_pod_wins_over_its_namespace(
 }
 
 #[test]
-fn an_instance_is_not_bound_in_a_namespace_that_shares() {
+fn does_not_bind_instance_pods_in_a_namespace_with_shared_mode() {
     let mut pod = pod(&[]);
     pod["spec"]["containers"] = json!([{"name": "daprd"}]);
     let admission = admitted_with(&pod, true, &config(), &mode("shared-deployment"));
@@ -256,7 +257,7 @@ fn an_instance_is_not_bound_in_a_namespace_that_shares() {
 }
 
 #[test]
-fn a_caller_without_the_right_is_not_bound() {
+fn does_not_bind_for_an_unauthorized_caller() {
     let admission = admitted(&shared(&[]), false, &config());
     assert!(matches!(
         admission.plan,
@@ -272,7 +273,7 @@ fn function(annotations: &[(&str, &str)]) -> Value {
 }
 
 #[test]
-fn a_function_is_bound_by_its_own_annotations() {
+fn binds_a_function_by_its_openfunction_annotations() {
     let (bound, _) = bound(&function(&[(ENABLE, "true")]));
     assert_eq!(
         bound["metadata"]["labels"]["trilby.dev/bound-to"],
@@ -281,7 +282,7 @@ fn a_function_is_bound_by_its_own_annotations() {
 }
 
 #[test]
-fn a_function_with_a_sidecar_is_known_to_sentry() {
+fn function_with_sidecar_gets_the_annotations_that_sentry_reads() {
     let pod = function(&[
         (ENABLE, "true"),
         ("openfunction.io/dapr-service-mode", "sidecar"),
@@ -295,19 +296,26 @@ fn a_function_with_a_sidecar_is_known_to_sentry() {
 
 #[rstest]
 #[case::no_function(&[("trilby.dev/mode", "shared-deployment")], Some("trilby.dev/mode: "))]
-#[case::off(&[(ENABLED, "true"), (ENABLE, "false")], Some("openfunction.io/enable-dapr: \"false\" keeps"))]
-#[case::neither(&[(ENABLED, "true"), ("openfunction.io/dapr-service-mode", "none")], Some("openfunction.io/dapr-service-mode: \"none\" keeps"))]
+#[case::off(&[(ENABLED, "true"), (ENABLE, "false")], Some("openfunction.io/enable-dapr: \"false\" disables"))]
+#[case::neither(&[(ENABLED, "true"), ("openfunction.io/dapr-service-mode", "none")], Some("openfunction.io/dapr-service-mode: \"none\" disables"))]
 #[case::all_off(&[(ENABLED, "false"), ("trilby.dev/mode", "shared-deployment")], None)]
 #[case::off_alone(&[(ENABLE, "false")], None)]
-fn who_almost_asks_is_told(#[case] annotations: &[(&str, &str)], #[case] says: Option<&str>) {
+fn warns_about_incomplete_or_conflicting_opt_in(
+    #[case] annotations: &[(&str, &str)],
+    #[case] expected: Option<&str>,
+) {
     let admission = admitted(&function(annotations), true, &config());
     let InjectionPlan::Skip(crate::Skip::NotEnabled, warnings) = admission.plan else {
         unreachable!("{admission:?}")
     };
-    assert_eq!(warnings.len(), usize::from(says.is_some()), "{warnings:?}");
+    assert_eq!(
+        warnings.len(),
+        usize::from(expected.is_some()),
+        "{warnings:?}"
+    );
     assert!(
         warnings
             .iter()
-            .all(|one| one.as_str().starts_with(says.unwrap_or_default()))
+            .all(|warning| warning.as_str().starts_with(expected.unwrap_or_default()))
     );
 }

@@ -1,4 +1,4 @@
-//! daprd of a shared instance, by the builder of all sidecars.
+//! Builds the daprd container of a shared instance, using the same builder as for sidecars.
 
 use std::collections::BTreeMap;
 
@@ -16,19 +16,20 @@ use crate::{
 const LOOPBACK: &str = "127.0.0.1";
 const SECCOMP: &str = "dapr.io/sidecar-seccomp-profile-type";
 const RUNTIME_DEFAULT: &str = "RuntimeDefault";
-/// Settings that shape a pod of the app, or say what the instance says otherwise; and what to do.
+/// Annotations that have no effect on a shared instance, each paired with advice for the user. Each
+/// annotation either applies only to the app's own pod, or is overridden by the shared instance.
 const WITHOUT_EFFECT: [(&str, &str); 7] = [
     (
         "dapr.io/sidecar-listen-addresses",
-        "remove it: apps reach daprd through the proxy",
+        "remove it, because apps reach daprd through the proxy",
     ),
     (
         "dapr.io/app-channel-address",
-        "set app.host of the SharedInstance",
+        "set app.host in the SharedInstance instead",
     ),
     (
         "dapr.io/unix-domain-socket-path",
-        "use DAPR_HTTP_ENDPOINT or DAPR_GRPC_ENDPOINT",
+        "use DAPR_HTTP_ENDPOINT or DAPR_GRPC_ENDPOINT instead",
     ),
     ("dapr.io/volume-mounts", NEEDS_SIDECAR),
     ("dapr.io/volume-mounts-rw", NEEDS_SIDECAR),
@@ -37,14 +38,14 @@ const WITHOUT_EFFECT: [(&str, &str); 7] = [
 ];
 const NEEDS_SIDECAR: &str = "remove it, or set trilby.dev/mode to \"sidecar\"";
 
-/// What daprd of an instance depends on.
+/// The inputs for building the daprd container of a shared instance.
 pub(super) struct Daprd<'a> {
     pub(super) instance: &'a Instance,
     pub(super) options: &'a Options,
     pub(super) channel: &'a Channel,
 }
 
-/// A warning for each annotation that a shared instance can't follow.
+/// Returns a warning for each annotation that has no effect on a shared instance.
 pub(super) fn without_effect(annotations: &BTreeMap<String, String>) -> Vec<Warning> {
     let problem = "has no effect on a shared instance";
     let given = |(key, remedy): &(&str, &str)| {
@@ -55,7 +56,7 @@ pub(super) fn without_effect(annotations: &BTreeMap<String, String>) -> Vec<Warn
         .get(SECCOMP)
         .filter(|profile| profile.as_str() != RUNTIME_DEFAULT);
     let profile = profile
-        .map(|profile| Warning::annotation(SECCOMP, profile, problem, "write \"RuntimeDefault\""));
+        .map(|profile| Warning::annotation(SECCOMP, profile, problem, "use \"RuntimeDefault\""));
     WITHOUT_EFFECT
         .iter()
         .filter_map(given)
@@ -83,7 +84,7 @@ impl Daprd<'_> {
             mounts,
             sockets_folder: None,
             ignore_entrypoint: false,
-            gates: false,
+            blocks_app_start: false,
             ready: Health::Apis,
             shutdown_delay: stop::delay(&options.shutdown),
             security: PodSecurity {
@@ -101,7 +102,7 @@ impl Daprd<'_> {
         container
     }
 
-    /// The settings as they are for a daprd that only the proxy can reach.
+    /// Returns the options, adjusted so that only the proxy can reach daprd's HTTP and gRPC APIs.
     fn options(&self) -> Options {
         let mut options = self.options.clone();
         options.listen.addresses = LOOPBACK.into();
@@ -117,7 +118,7 @@ impl Daprd<'_> {
         container.native = false;
         container.socket_path.clear();
         container.seccomp_profile.clear();
-        // Apps show their tokens to the proxy, which accepts this one among others.
+        // The proxy checks API tokens instead of daprd. It also accepts the token in this Secret.
         container.api_token_secret.clear();
         if let Some(resources) = &self.instance.resources {
             container.resources = resources.clone();
@@ -126,7 +127,8 @@ impl Daprd<'_> {
     }
 }
 
-/// The settings under which daprd passes the `restricted` standard and knows its address.
+/// Returns `config`, adjusted so that daprd passes the `restricted` Pod Security Standard and gets
+/// its pod IP from the downward API.
 fn hardened(config: &SidecarConfig) -> SidecarConfig {
     SidecarConfig {
         host_ip: true,

@@ -1,15 +1,18 @@
-//! The pods of a shared instance: daprd as everywhere, behind the proxy (`docs/adr/0009`).
+//! Builds the pod template of a shared instance: an unmodified daprd behind Trilby's proxy
+//! (`docs/adr/0009`).
 //!
 //! ```text
 //! apps ── 3500, 50001 ──> proxy ── loopback ──> daprd ── 3510, loopback ──> proxy ──> the app's pods
 //! other apps' daprds ──────────── 50002 ──────> daprd
 //! ```
 //!
-//! `--dapr-listen-addresses` moves only daprd's two APIs for apps to loopback; the internal gRPC
-//! port, the public port and the metrics have addresses of their own, all of the pod's by default
-//! (Dapr: `pkg/runtime/runtime.go`, `pkg/api/http/server.go`).
+//! daprd's HTTP and gRPC APIs for apps are bound to loopback with `--dapr-listen-addresses`. This
+//! flag does not affect the internal gRPC port, the public port or the metrics port. Those ports
+//! have separate listen addresses, which default to all interfaces (Dapr: `pkg/runtime/runtime.go`,
+//! `pkg/api/http/server.go`).
 //!
-//! All of it passes the `restricted` Pod Security Standard, whatever the settings of sidecars say.
+//! The pod always passes the `restricted` Pod Security Standard, regardless of the sidecar
+//! settings.
 
 mod daprd;
 mod pod;
@@ -31,96 +34,101 @@ use crate::{
     pod::Metadata,
 };
 
-/// What one instance is to be.
+/// The desired configuration of one shared instance.
 #[derive(Clone, Debug)]
 pub struct Instance {
-    /// Its app-id, and the names of its objects.
+    /// The instance's app ID and the names of its objects.
     pub names: Names,
-    /// Its namespace, which is the app's.
+    /// Namespace of the instance and its app.
     pub namespace: String,
-    /// Settings of daprd (`dapr.io/...`), as a pod with a sidecar would have them.
+    /// daprd settings, as the `dapr.io/...` annotations that a pod with a sidecar would have.
     pub annotations: BTreeMap<String, String>,
-    /// Further annotations of its pods; those above win.
+    /// Additional annotations for the instance's pods. On a conflict, the `dapr.io/...` keys in the
+    /// `annotations` field take precedence.
     pub pod_annotations: BTreeMap<String, String>,
-    /// Where the app is.
+    /// Location of the app that daprd calls.
     pub app: App,
-    /// Image of the proxy.
+    /// Container image of the proxy.
     pub proxy_image: String,
-    /// Further arguments of the proxy, such as `--hold-limit`, flag and value apart.
+    /// Additional proxy arguments, such as `--hold-limit`. A flag and its value are separate items.
     pub proxy_args: Vec<String>,
-    /// Service account, unless it is one of the instance's own.
+    /// Service account of the pods. If `None`, the pods use a dedicated service account for this
+    /// instance.
     pub service_account: Option<String>,
-    /// Resources of daprd, unless they are what the annotations say.
+    /// Resource requirements of daprd. If `None`, the requirements come from the annotations.
     pub resources: Option<ResourceRequirements>,
-    /// Resources of the proxy.
+    /// Resource requirements of the proxy.
     pub proxy_resources: Option<ResourceRequirements>,
-    /// Secrets that its images are pulled with, beside those of its account.
+    /// Image pull Secrets, in addition to those of the service account.
     pub pull_secrets: Vec<String>,
-    /// How important it is, if anybody says.
+    /// Priority class name of the pods, if any.
     pub priority_class: Option<String>,
-    /// Labels of the nodes that may run it; those of another system than Linux never do.
+    /// Node selector of the pods. `kubernetes.io/os` is always set to `linux`.
     pub node_selector: BTreeMap<String, String>,
-    /// Taints it bears.
+    /// Tolerations of the pods.
     pub tolerations: Vec<Toleration>,
-    /// Which nodes it prefers or needs.
+    /// Affinity rules of the pods.
     pub affinity: Option<Affinity>,
-    /// How its pods are spread; evenly over nodes, where possible, if nobody says.
+    /// Topology spread constraints of the pods. If `None`, the pods are spread evenly across nodes
+    /// where possible.
     pub topology_spread_constraints: Option<Vec<TopologySpreadConstraint>>,
 }
 
-/// Where the app of an instance is.
+/// Location of the app that a shared instance calls.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum App {
-    /// There is none: daprd calls nobody.
+    /// The instance has no app to call.
     None,
-    /// The pods behind [`Names::app_service`], at this port, or at that of `dapr.io/app-port`; if
-    /// that isn't there either, there is no app.
+    /// The app runs in the pods behind [`Names::app_service`]. The value is the app's port, which
+    /// defaults to the `dapr.io/app-port` annotation. If neither is set, there is no app to call.
     Pods(Option<u16>),
-    /// Somewhere else.
+    /// The app is at a fixed address.
     Address {
-        /// Name or address, without scheme.
+        /// Host name or IP address of the app, without a scheme.
         host: String,
-        /// Port, not 0.
+        /// Port of the app. Must not be 0.
         port: u16,
     },
 }
 
-/// The pods of an instance, and what to tell its owner about them.
+/// The pod template of a shared instance, and warnings to show to the user.
 #[derive(Clone, Debug)]
 pub struct Template {
-    /// What a workload makes them from.
+    /// The pod template for the instance's Deployment or DaemonSet.
     pub template: PodTemplateSpec,
-    /// Settings that could not be used.
+    /// Warnings about settings that are invalid or have no effect.
     pub warnings: Vec<Warning>,
-    /// Whether apps reach them by TLS.
+    /// True if apps connect to the instance over TLS.
     pub tls: bool,
 }
 
-/// Why an instance can't be. The text is shown to the user.
+/// The reason why a shared instance's pod template cannot be built. The message is shown to the
+/// user.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum TemplateError {
-    /// The proxy chooses a pod per call, for which it must read the calls.
+    /// The app's pods require TLS, which shared instances do not support. The proxy must read each
+    /// request from daprd in plaintext to choose an app pod for it.
     #[error(
-        "dapr.io/app-protocol: \"{0}\" needs TLS between daprd and the app's pods, which shared \
-         instances do not speak; let the app serve \"http\", \"h2c\" or \"grpc\", or set \
-         trilby.dev/mode to \"sidecar\""
+        "dapr.io/app-protocol: \"{0}\" requires TLS between daprd and the app's pods, which \
+         shared instances do not support; serve the app over \"http\", \"h2c\" or \"grpc\", or \
+         set trilby.dev/mode to \"sidecar\""
     )]
     Tls(&'static str),
-    /// Port 0.
+    /// The app's address has port 0.
     #[error("the app at \"{0}\" has no port; set it to a number from 1 to 65535")]
     NoPort(String),
 }
 
-/// How daprd reaches the app.
+/// The route from daprd to the app.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Channel {
     None,
-    /// Through the proxy, to the pods at this port.
+    /// daprd calls the proxy, which forwards to the app's pods on this port.
     Pods(u16),
-    /// Through the proxy.
+    /// daprd calls the proxy, which forwards to this `host:port`.
     Address(String),
-    /// By itself.
+    /// daprd calls the app directly, without the proxy.
     Direct {
         host: String,
         port: u16,
@@ -130,10 +138,11 @@ enum Channel {
 // === impl Instance ===
 
 impl Instance {
-    /// The pods of the instance. `namespace` has the defaults of its namespace.
+    /// Builds the instance's pod template. `namespace` holds the default annotations of the
+    /// instance's namespace.
     ///
     /// # Errors
-    /// The app can't be served that way.
+    /// Fails if the app's pods require TLS, or if the app's address has port 0.
     pub fn template(
         &self,
         config: &SidecarConfig,
@@ -194,7 +203,7 @@ impl App {
     }
 }
 
-/// `host:port`, with brackets around an IPv6 address.
+/// Formats `host:port`, with brackets around an IPv6 address.
 fn address(host: &str, port: u16) -> String {
     if host.contains(':') && !host.starts_with('[') {
         format!("[{host}]:{port}")

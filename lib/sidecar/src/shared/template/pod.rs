@@ -1,4 +1,4 @@
-//! What holds daprd and the proxy together.
+//! Assembles the daprd and proxy containers into the pod template of a shared instance.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,8 @@ use crate::{
     InjectionInputs, SidecarConfig, options::CONFIGURATION, patch::METRICS_ENABLED, volumes,
 };
 
-/// Readable for all users of the pod, since nobody knows which user an image has.
+/// File mode of Secret volumes. The files are world-readable, because the user ID that a container
+/// image runs as is not known in advance.
 const READABLE: i32 = 0o444;
 
 // === impl Instance ===
@@ -73,7 +74,8 @@ impl Instance {
         owned(labels)
     }
 
-    /// Sentry, the operator and Dapr's tools read settings from here.
+    /// Returns the annotations of the instance's pods. The daprd settings are included, because
+    /// sentry, the operator and Dapr's tools read these settings from the pod.
     fn pod_annotations(&self, daprd: &Daprd<'_>) -> BTreeMap<String, String> {
         let mut annotations = self.pod_annotations.clone();
         let settings = self
@@ -137,13 +139,14 @@ fn volumes(daprd: &Daprd<'_>, config: &SidecarConfig, inputs: &InjectionInputs) 
         &[ACCEPTED],
     );
     let container = &daprd.options.container;
-    let own = &container.api_token_secret;
-    let own = (!own.is_empty()).then(|| secret(proxy::OWN_TOKEN, own, &[TOKEN]));
+    let user_token = &container.api_token_secret;
+    let user_token =
+        (!user_token.is_empty()).then(|| secret(proxy::USER_TOKEN, user_token, &[TOKEN]));
     let tls = &container.api_tls_secret;
     let keys = [proxy::TLS_CERT, proxy::TLS_KEY];
     let tls = (!tls.is_empty()).then(|| secret(proxy::CERTIFICATE, tls, &keys));
-    let of_proxy = [tokens].into_iter().chain(own).chain(tls);
-    identity.into_iter().chain(of_proxy).collect()
+    let proxy_volumes = [tokens].into_iter().chain(user_token).chain(tls);
+    identity.into_iter().chain(proxy_volumes).collect()
 }
 
 fn secret(volume: &str, secret: &str, keys: &[&str]) -> Volume {

@@ -1,4 +1,4 @@
-//! The proxy of a shared instance.
+//! Builds the proxy container of a shared instance.
 
 use k8s_openapi::{
     api::core::v1::{
@@ -18,24 +18,26 @@ use crate::{
     volumes::mount,
 };
 
-/// Volume of the tokens that apps may show, and where the proxy has it.
+/// Name of the volume that contains the valid API tokens. The proxy uses these tokens to
+/// authenticate apps.
 pub(super) const TOKENS: &str = "trilby-tokens";
 pub(super) const TOKENS_PATH: &str = "/var/run/secrets/trilby.dev/token";
-/// The same for the token that the app's owner chose, `dapr.io/api-token-secret`.
-pub(super) const OWN_TOKEN: &str = "trilby-own-token";
-pub(super) const OWN_TOKEN_PATH: &str = "/var/run/secrets/trilby.dev/own-token";
-/// The same for the certificate that it shows to apps.
+/// Name of the volume with the user-provided API token from `dapr.io/api-token-secret`.
+pub(super) const USER_TOKEN: &str = "trilby-own-token";
+pub(super) const USER_TOKEN_PATH: &str = "/var/run/secrets/trilby.dev/own-token";
+/// Name of the volume with the TLS certificate that the proxy presents to apps.
 pub(super) const CERTIFICATE: &str = "trilby-api-tls";
 const CERTIFICATE_PATH: &str = "/var/run/secrets/trilby.dev/api-tls";
-/// Keys of a Secret of type `kubernetes.io/tls`.
+/// Key of the certificate in a `kubernetes.io/tls` Secret.
 pub(super) const TLS_CERT: &str = "tls.crt";
 pub(super) const TLS_KEY: &str = "tls.key";
 const PROXY: &str = "proxy";
 const PROGRAM: &str = "/proxy";
-/// The proxy starts in well under a second; a node under load may take much longer.
+/// How long the startup probe waits for the proxy to start, in seconds. The proxy normally starts
+/// in under a second, but can take much longer on a busy node.
 const START_SECONDS: i32 = 60;
-/// One late answer of a busy node is no reason to send clients elsewhere. A pod that leaves is
-/// unready by that alone.
+/// Failure threshold of the readiness probe. One slow response on a busy node should not make the
+/// pod unready. A terminating pod becomes unready regardless of this probe.
 const READY_FAILURES: i32 = 3;
 
 pub(super) fn container(daprd: &Daprd<'_>, config: &SidecarConfig) -> Container {
@@ -48,7 +50,7 @@ pub(super) fn container(daprd: &Daprd<'_>, config: &SidecarConfig) -> Container 
         args: Some(args(daprd)),
         env: Some(env()),
         ports: Some(ports()),
-        // The kubelet starts it before daprd and stops it after.
+        // As a native sidecar, the proxy starts before daprd and stops after it.
         restart_policy: Some("Always".into()),
         startup_probe: Some(probe(START_SECONDS)),
         readiness_probe: Some(probe(READY_FAILURES)),
@@ -73,7 +75,8 @@ fn env() -> Vec<EnvVar> {
     ]
 }
 
-/// The ports for apps are named by daprd's container, which has the same.
+/// Returns the proxy's health and metrics ports. The proxy's API ports are omitted, because the
+/// daprd container already declares the same port numbers.
 fn ports() -> Vec<ContainerPort> {
     let port = |name: &str, port: u16| ContainerPort {
         name: Some(name.into()),
@@ -89,14 +92,15 @@ fn ports() -> Vec<ContainerPort> {
 fn mounts(options: &Options) -> Vec<VolumeMount> {
     let accepted = mount(TOKENS, TOKENS_PATH);
     let container = &options.container;
-    let own = (!container.api_token_secret.is_empty()).then(|| mount(OWN_TOKEN, OWN_TOKEN_PATH));
+    let user_token =
+        (!container.api_token_secret.is_empty()).then(|| mount(USER_TOKEN, USER_TOKEN_PATH));
     let certificate =
         (!container.api_tls_secret.is_empty()).then(|| mount(CERTIFICATE, CERTIFICATE_PATH));
     let read_only = |mount| VolumeMount {
         read_only: Some(true),
         ..mount
     };
-    let mounts = [accepted].into_iter().chain(own).chain(certificate);
+    let mounts = [accepted].into_iter().chain(user_token).chain(certificate);
     mounts.map(read_only).collect()
 }
 
@@ -108,7 +112,7 @@ fn args(daprd: &Daprd<'_>) -> Vec<String> {
     add("--metrics-port", PROXY_METRICS_PORT.to_string());
     add("--api-token-file", format!("{TOKENS_PATH}/{ACCEPTED}"));
     if !options.container.api_token_secret.is_empty() {
-        add("--api-token-file", format!("{OWN_TOKEN_PATH}/{TOKEN}"));
+        add("--api-token-file", format!("{USER_TOKEN_PATH}/{TOKEN}"));
     }
     if !options.container.api_tls_secret.is_empty() {
         add("--tls-cert-file", format!("{CERTIFICATE_PATH}/{TLS_CERT}"));
@@ -126,7 +130,8 @@ fn args(daprd: &Daprd<'_>) -> Vec<String> {
     args
 }
 
-/// What is said of the app, if the proxy has to do with it.
+/// Returns the proxy arguments that describe the app. The list is empty if daprd does not call the
+/// app through the proxy.
 fn app(daprd: &Daprd<'_>) -> Vec<String> {
     let mut args = match daprd.channel {
         Channel::None | Channel::Direct { .. } => return Vec::new(),
@@ -171,7 +176,9 @@ fn health_endpoint(path: &str) -> HTTPGetAction {
     }
 }
 
-/// Restarts a stalled proxy, with the timing of the control plane's chart. A stalled proxy does not drain.
+/// Returns the liveness probe that restarts a stalled proxy. The probe has the same timing as the
+/// probes in the control plane's Helm chart. Its grace period is short, because a stalled proxy
+/// cannot finish its in-flight requests anyway.
 fn liveness_probe() -> Probe {
     Probe {
         http_get: Some(health_endpoint("/livez")),
@@ -183,7 +190,7 @@ fn liveness_probe() -> Probe {
     }
 }
 
-/// Asked each second.
+/// Returns a `/healthz` probe that runs every second and fails after `failures` attempts.
 fn probe(failures: i32) -> Probe {
     Probe {
         http_get: Some(health_endpoint("/healthz")),

@@ -1,36 +1,38 @@
-//! How a pod of a shared instance ends without a lost event.
+//! Shutdown timing that lets a shared instance's pod terminate without losing events.
 //!
 //! ```text
 //! deleted                              delay                grace            drain
 //!    | proxy: not ready, clients leave    |                   | SIGTERM        |
-//!    | daprd: preStop sleeps, serves on   | ends what it does | gone           | gone
+//!    | daprd: serves during preStop       | finishes requests | exited         | exited
 //! ```
 //!
-//! The kubelet stops the proxy, a native sidecar, when daprd has ended: what daprd still delivers
-//! reaches the app, and what apps still call reaches daprd.
+//! The proxy is a native sidecar, so the kubelet stops it only after daprd has exited. Until then,
+//! daprd can still deliver events to the app, and apps can still call daprd.
 
 use trilby_config::GoDuration;
 
 use crate::options::Shutdown;
 
-/// daprd goes on for so long where nobody says otherwise, in seconds: other apps' daprds remember
-/// its address for 20 (`docs/concepts/injection.md`).
+/// Default time that daprd keeps running after its pod is deleted, in seconds. The time must exceed
+/// 20 seconds, because the daprd processes of other apps cache the pod's address for that long
+/// (`docs/concepts/injection.md`).
 const DELAY: u32 = 25;
-/// What daprd takes for "nobody said" (Dapr: `pkg/runtime/config.go`), in seconds.
-const GRACE: u64 = 5;
-/// What the proxy takes at most for calls that still run (its `--drain-timeout`), in seconds.
+/// daprd's default graceful shutdown timeout, in seconds (Dapr: `pkg/runtime/config.go`).
+const DEFAULT_GRACE_SECONDS: u64 = 5;
+/// Maximum time that the proxy waits for in-flight requests (its `--drain-timeout`), in seconds.
 const DRAIN: u64 = 15;
-/// What processes take to end and the kubelet to notice, in seconds.
+/// Extra time for processes to exit and for the kubelet to detect their exit, in seconds.
 const MARGIN: u64 = 5;
 
-/// How long daprd of one instance goes on after its pod was deleted, in seconds. None where it
-/// blocks its shutdown by itself, because somebody says so, and before Kubernetes 1.30.
+/// Returns how long an instance's daprd keeps running after its pod is deleted, in seconds. Returns
+/// `None` if `dapr.io/block-shutdown-duration` is set, or if Kubernetes is older than 1.30.
 pub(super) fn delay(shutdown: &Shutdown) -> Option<u32> {
     let delay = shutdown.delay.filter(|_| shutdown.block.is_none())?;
     Some(if delay == 0 { DELAY } else { delay })
 }
 
-/// `terminationGracePeriodSeconds`: longer than all steps together.
+/// Returns the pod's `terminationGracePeriodSeconds`. The value is longer than all shutdown phases
+/// combined.
 pub(super) fn seconds(shutdown: &Shutdown) -> i64 {
     let block = shutdown.block.as_deref().unwrap_or_default();
     let block = block.parse::<GoDuration>().ok();
@@ -38,7 +40,7 @@ pub(super) fn seconds(shutdown: &Shutdown) -> i64 {
     let steps = [
         delay(shutdown).unwrap_or_default().into(),
         block.as_secs() + 1,
-        u64::try_from(shutdown.grace).unwrap_or(GRACE),
+        u64::try_from(shutdown.grace).unwrap_or(DEFAULT_GRACE_SECONDS),
         DRAIN,
         MARGIN,
     ];

@@ -33,21 +33,21 @@ fn instance(app: App, annotations: &[(&str, &str)]) -> Instance {
     }
 }
 
-/// The pods as JSON, and the warnings.
-fn made(instance: &Instance, config: &SidecarConfig) -> (Value, Vec<String>) {
+/// Returns the instance's pod template as JSON, and the warnings.
+fn built(instance: &Instance, config: &SidecarConfig) -> (Value, Vec<String>) {
     let inputs = InjectionInputs {
         identity_token: true,
         ..inputs()
     };
-    let made = instance
+    let built = instance
         .template(config, &inputs, &Defaults::default())
         .unwrap();
-    let warnings = made.warnings.iter().map(ToString::to_string).collect();
-    (serde_json::to_value(made.template).unwrap(), warnings)
+    let warnings = built.warnings.iter().map(ToString::to_string).collect();
+    (serde_json::to_value(built.template).unwrap(), warnings)
 }
 
 fn pods(app: App, annotations: &[(&str, &str)]) -> Value {
-    made(&instance(app, annotations), &config()).0
+    built(&instance(app, annotations), &config()).0
 }
 
 fn daprd(pods: &Value) -> &Value {
@@ -70,7 +70,7 @@ fn variable<'a>(container: &'a Value, name: &str) -> &'a Value {
     let env = container["env"].as_array().unwrap();
     let mut found = env.iter().filter(|variable| variable["name"] == name);
     let first = found.next().unwrap_or(&Value::Null);
-    assert_eq!(found.count(), 0, "{name} is there once");
+    assert_eq!(found.count(), 0, "{name} must be defined at most once");
     first
 }
 
@@ -83,7 +83,7 @@ fn daprd_listens_to_apps_on_loopback_and_calls_the_proxy() {
         (&json!("daprd"), &json!("daprd:test"))
     );
     let args = args(daprd);
-    for said in [
+    for expected in [
         "--dapr-listen-addresses 127.0.0.1 ",
         "--app-id app1 ",
         "--app-protocol grpc ",
@@ -93,7 +93,7 @@ fn daprd_listens_to_apps_on_loopback_and_calls_the_proxy() {
         "--dapr-public-port 3501 ",
         "--enable-mtls ",
     ] {
-        assert!(args.contains(said), "{said} is not in {args}");
+        assert!(args.contains(expected), "{expected} is not in {args}");
     }
     let ready = &daprd["readinessProbe"]["httpGet"];
     assert_eq!(
@@ -148,15 +148,15 @@ fn the_proxy_starts_first_and_stops_last() {
 #[case::no_port(App::Pods(None), &[], None, "")]
 #[case::wrong_port(App::Pods(None), &[("app-port", "70000")], None, "")]
 #[case::annotated(App::Pods(None), &[("app-port", "80")], Some("127.0.0.1:3510"), "--app-service app1-shared-app --app-port 80 ")]
-#[case::said(App::Pods(Some(81)), &[("app-port", "80")], Some("127.0.0.1:3510"), "--app-service app1-shared-app --app-port 81 ")]
+#[case::explicit_port(App::Pods(Some(81)), &[("app-port", "80")], Some("127.0.0.1:3510"), "--app-service app1-shared-app --app-port 81 ")]
 #[case::address(App::Address { host: "db.example".into(), port: 5 }, &[("app-port", "80")], Some("127.0.0.1:3510"), "--app-address db.example:5 ")]
 #[case::ipv6(App::Address { host: "fd00::1".into(), port: 5 }, &[], Some("127.0.0.1:3510"), "--app-address [fd00::1]:5 ")]
 #[case::tls(App::Address { host: "db.example".into(), port: 5 }, &[("app-protocol", "https")], Some("db.example:5"), "")]
-fn the_app_may_be_anywhere(
+fn routes_to_each_app_location(
     #[case] app: App,
     #[case] annotations: &[(&str, &str)],
     #[case] channel: Option<&str>,
-    #[case] told: &str,
+    #[case] proxy_prefix: &str,
 ) {
     let pods = pods(app, annotations);
     let (daprd, proxy) = (args(daprd(&pods)), args(proxy(&pods)));
@@ -170,27 +170,31 @@ fn the_app_may_be_anywhere(
         }
         None => assert!(!daprd.contains("--app-port") && !daprd.contains("--app-channel")),
     }
-    assert!(proxy.starts_with(told), "{proxy}");
-    assert_eq!(proxy.contains("--app-"), !told.is_empty(), "{proxy}");
+    assert!(proxy.starts_with(proxy_prefix), "{proxy}");
+    assert_eq!(
+        proxy.contains("--app-"),
+        !proxy_prefix.is_empty(),
+        "{proxy}"
+    );
 }
 
 #[rstest]
 #[case::pods_over_tls(App::Pods(Some(80)), &[("app-protocol", "grpcs")], "dapr.io/app-protocol: \"grpcs\"")]
 #[case::older_spelling(App::Pods(Some(80)), &[("app-ssl", "true")], "dapr.io/app-protocol: \"https\"")]
 #[case::no_port(App::Address { host: "x".into(), port: 0 }, &[], "\"x\" has no port")]
-fn refuses_an_app_it_can_not_serve(
+fn rejects_unsupported_app_location(
     #[case] app: App,
     #[case] annotations: &[(&str, &str)],
-    #[case] says: &str,
+    #[case] expected: &str,
 ) {
     let instance = instance(app, annotations);
     let error = instance.template(&config(), &inputs(), &Defaults::default());
     let text = error.unwrap_err().to_string();
-    assert!(text.contains(says) && text.contains("set "), "{text}");
+    assert!(text.contains(expected) && text.contains("set "), "{text}");
 }
 
 #[test]
-fn each_pod_is_checked_by_the_proxy_and_the_app_by_daprd() {
+fn passes_app_health_check_settings_to_proxy_and_daprd() {
     let health = [
         ("enable-app-health-check", "true"),
         ("app-health-check-path", "/h"),
@@ -199,10 +203,10 @@ fn each_pod_is_checked_by_the_proxy_and_the_app_by_daprd() {
         ("app-health-threshold", "4"),
     ];
     let with_app = pods(App::Pods(Some(80)), &health);
-    let told = "--enable-app-health-check=true --app-health-check-path=/h \
+    let expected = "--enable-app-health-check=true --app-health-check-path=/h \
                 --app-health-probe-interval=2s --app-health-probe-timeout=300ms \
                 --app-health-threshold=4";
-    assert!(args(proxy(&with_app)).contains(told));
+    assert!(args(proxy(&with_app)).contains(expected));
     assert!(args(daprd(&with_app)).contains("--enable-app-health-check "));
     let without = pods(App::None, &health);
     assert!(!args(daprd(&without)).contains("health-check"));
@@ -210,15 +214,18 @@ fn each_pod_is_checked_by_the_proxy_and_the_app_by_daprd() {
 }
 
 #[test]
-fn tokens_of_the_apps_owner_work_too() {
+fn supports_user_provided_tokens() {
     let pods = pods(
         App::Pods(Some(80)),
-        &[("api-token-secret", "mine"), ("app-token-secret", "theirs")],
+        &[
+            ("api-token-secret", "mine"),
+            ("app-token-secret", "app-secret"),
+        ],
     );
     let (daprd, proxy) = (daprd(&pods), proxy(&pods));
     assert_eq!(*variable(daprd, "DAPR_API_TOKEN"), Value::Null);
-    let theirs = json!({"secretKeyRef": {"name": "theirs", "key": "token"}});
-    assert_eq!(variable(daprd, "APP_API_TOKEN")["valueFrom"], theirs);
+    let app_token = json!({"secretKeyRef": {"name": "app-secret", "key": "token"}});
+    assert_eq!(variable(daprd, "APP_API_TOKEN")["valueFrom"], app_token);
     let files = "--api-token-file /var/run/secrets/trilby.dev/token/accepted \
                  --api-token-file /var/run/secrets/trilby.dev/own-token/token ";
     assert!(args(proxy).contains(files), "{}", args(proxy));
@@ -234,13 +241,13 @@ fn tokens_of_the_apps_owner_work_too() {
 }
 
 #[test]
-fn speaks_tls_to_apps_by_a_secret_that_is_named() {
-    let mut wanted = instance(App::None, &[]);
+fn serves_tls_with_the_annotated_secret() {
+    let mut desired = instance(App::None, &[]);
     let annotation = (API_TLS_SECRET.to_owned(), "cert".to_owned());
-    wanted.annotations.extend([annotation]);
-    let made_of = wanted.template(&config(), &inputs(), &Defaults::default());
-    assert!(made_of.unwrap().tls);
-    let (pods, warnings) = made(&wanted, &config());
+    desired.annotations.extend([annotation]);
+    let result = desired.template(&config(), &inputs(), &Defaults::default());
+    assert!(result.unwrap().tls);
+    let (pods, warnings) = built(&desired, &config());
     let files = "--tls-cert-file /var/run/secrets/trilby.dev/api-tls/tls.crt \
                  --tls-key-file /var/run/secrets/trilby.dev/api-tls/tls.key ";
     assert!(args(proxy(&pods)).contains(files), "{}", args(proxy(&pods)));
@@ -254,14 +261,14 @@ fn speaks_tls_to_apps_by_a_secret_that_is_named() {
 }
 
 #[test]
-fn is_found_by_its_labels_and_read_by_its_annotations() {
-    let mut wanted = instance(App::None, &[("log-level", "debug"), ("enabled", "false")]);
-    wanted.pod_annotations = [("example.com/team", "x"), ("dapr.io/app-id", "other")]
+fn sets_pod_labels_and_annotations() {
+    let mut desired = instance(App::None, &[("log-level", "debug"), ("enabled", "false")]);
+    desired.pod_annotations = [("example.com/team", "x"), ("dapr.io/app-id", "other")]
         .map(|(key, value)| (key.to_owned(), value.to_owned()))
         .into();
     let (defaults, _) = Defaults::new([("dapr.io/config".to_owned(), "tracing".to_owned())]);
-    let made = wanted.template(&config(), &inputs(), &defaults).unwrap();
-    let pods = serde_json::to_value(made.template).unwrap();
+    let built = desired.template(&config(), &inputs(), &defaults).unwrap();
+    let pods = serde_json::to_value(built.template).unwrap();
     let labels = json!({"trilby.dev/instance": "app1", "dapr.io/app-id": "app1",
         "dapr.io/metrics-enabled": "true"});
     assert_eq!(pods["metadata"]["labels"], labels);
@@ -272,9 +279,9 @@ fn is_found_by_its_labels_and_read_by_its_annotations() {
 }
 
 #[test]
-fn is_placed_as_wanted() {
-    let mut wanted = instance(App::None, &[("sidecar-cpu-limit", "1")]);
-    let (pods, _) = made(&wanted, &config());
+fn applies_scheduling_and_resource_settings() {
+    let mut desired = instance(App::None, &[("sidecar-cpu-limit", "1")]);
+    let (pods, _) = built(&desired, &config());
     let spec = &pods["spec"];
     assert_eq!(spec["serviceAccountName"], "app1-shared");
     assert_eq!(spec["nodeSelector"], json!({"kubernetes.io/os": "linux"}));
@@ -287,16 +294,17 @@ fn is_placed_as_wanted() {
     assert_eq!(daprd(&pods)["resources"], json!({"limits": {"cpu": "1"}}));
 
     let from = |value: Value| serde_json::from_value(value).unwrap();
-    wanted.service_account = Some("own".into());
-    wanted.resources = Some(from(json!({"limits": {"cpu": "2"}})));
-    wanted.proxy_resources = Some(serde_json::from_value(json!({"limits": {"cpu": "3"}})).unwrap());
-    wanted.node_selector = [("zone".to_owned(), "a".to_owned())].into();
-    wanted.pull_secrets = vec!["registry".into()];
-    wanted.priority_class = Some("high".into());
-    wanted.tolerations = vec![Toleration::default()];
-    wanted.topology_spread_constraints = Some(Vec::new());
-    wanted.proxy_args = vec!["--hold-limit".into(), "5".into()];
-    let (pods, _) = made(&wanted, &config());
+    desired.service_account = Some("own".into());
+    desired.resources = Some(from(json!({"limits": {"cpu": "2"}})));
+    desired.proxy_resources =
+        Some(serde_json::from_value(json!({"limits": {"cpu": "3"}})).unwrap());
+    desired.node_selector = [("zone".to_owned(), "a".to_owned())].into();
+    desired.pull_secrets = vec!["registry".into()];
+    desired.priority_class = Some("high".into());
+    desired.tolerations = vec![Toleration::default()];
+    desired.topology_spread_constraints = Some(Vec::new());
+    desired.proxy_args = vec!["--hold-limit".into(), "5".into()];
+    let (pods, _) = built(&desired, &config());
     let spec = &pods["spec"];
     assert_eq!(spec["serviceAccountName"], "own");
     assert_eq!(
@@ -315,10 +323,10 @@ fn is_placed_as_wanted() {
 #[rstest]
 #[case::built_in(&[], Some(0), Some(25), 51)]
 #[case::old_cluster(&[], None, None, 26)]
-#[case::of_the_cluster(&[], Some(10), Some(10), 36)]
+#[case::cluster_default(&[], Some(10), Some(10), 36)]
 #[case::annotated(&[("block-shutdown-duration", "1m500ms"), ("graceful-shutdown-seconds", "20")], Some(10), None, 101)]
-#[case::unreadable(&[("block-shutdown-duration", "soon")], Some(10), None, 26)]
-fn all_steps_of_a_stop_have_their_time(
+#[case::invalid_duration(&[("block-shutdown-duration", "soon")], Some(10), None, 26)]
+fn grace_period_covers_all_shutdown_steps(
     #[case] annotations: &[(&str, &str)],
     #[case] delay: Option<u32>,
     #[case] sleep: Option<u64>,
@@ -328,7 +336,7 @@ fn all_steps_of_a_stop_have_their_time(
         shutdown_delay: delay,
         ..config()
     };
-    let (pods, _) = made(&instance(App::None, annotations), &config);
+    let (pods, _) = built(&instance(App::None, annotations), &config);
     let slept = &daprd(&pods)["lifecycle"]["preStop"]["sleep"]["seconds"];
     assert_eq!(slept.as_u64(), sleep);
     let blocks = args(daprd(&pods)).contains("--dapr-block-shutdown-duration");
@@ -337,7 +345,7 @@ fn all_steps_of_a_stop_have_their_time(
 }
 
 #[test]
-fn what_has_no_effect_is_said() {
+fn warns_about_annotations_without_effect() {
     let annotations = [
         ("sidecar-listen-addresses", "0.0.0.0"),
         ("app-channel-address", "1.2.3.4"),
@@ -346,11 +354,11 @@ fn what_has_no_effect_is_said() {
         ("pluggable-components", "c"),
         ("sidecar-seccomp-profile-type", "Unconfined"),
     ];
-    let (pods, warnings) = made(&instance(App::None, &annotations), &config());
+    let (pods, warnings) = built(&instance(App::None, &annotations), &config());
     for (key, _) in annotations {
-        let said = |warning: &&String| warning.starts_with(&format!("dapr.io/{key}: "));
+        let names_key = |warning: &&String| warning.starts_with(&format!("dapr.io/{key}: "));
         assert_eq!(
-            warnings.iter().filter(said).count(),
+            warnings.iter().filter(names_key).count(),
             1,
             "{key}: {warnings:?}"
         );
@@ -359,14 +367,14 @@ fn what_has_no_effect_is_said() {
     for lost in ["0.0.0.0", "1.2.3.4", "\"/s\"", "\"/v\"", "Unconfined"] {
         assert!(!text.contains(lost), "{lost}");
     }
-    assert_eq!(made(&instance(App::None, &[]), &config()).1, [""; 0]);
-    let (_, other) = made(&instance(App::None, &[("app-port", "x")]), &config());
+    assert_eq!(built(&instance(App::None, &[]), &config()).1, [""; 0]);
+    let (_, other) = built(&instance(App::None, &[("app-port", "x")]), &config());
     assert!(other[0].starts_with("dapr.io/app-port: \"x\""), "{other:?}");
 }
 
-/// What the `restricted` Pod Security Standard demands (Kubernetes: `pkg/policy` of
+/// Asserts that the pod meets the `restricted` Pod Security Standard (Kubernetes: `pkg/policy` in
 /// pod-security-admission).
-fn is_restricted(pods: &Value) {
+fn assert_restricted(pods: &Value) {
     let spec = &pods["spec"];
     for list in ["containers", "initContainers"] {
         for container in spec[list].as_array().unwrap() {
@@ -395,8 +403,8 @@ fn is_restricted(pods: &Value) {
 #[case::installs_certificates(&[("env", "SSL_CERT_DIR=/certs")])]
 #[case::seccomp(&[("sidecar-seccomp-profile-type", "Unconfined")])]
 #[case::sockets(&[("unix-domain-socket-path", "/s"), ("volume-mounts", "v:/v"), ("enable-debug", "true")])]
-fn passes_the_restricted_standard_whatever_the_settings(#[case] annotations: &[(&str, &str)]) {
-    let careless = SidecarConfig {
+fn passes_the_restricted_standard_with_any_settings(#[case] annotations: &[(&str, &str)]) {
+    let permissive = SidecarConfig {
         security: crate::SecurityDefaults {
             run_as_non_root: false,
             read_only_root: false,
@@ -407,7 +415,7 @@ fn passes_the_restricted_standard_whatever_the_settings(#[case] annotations: &[(
         },
         ..config()
     };
-    for config in [config(), careless] {
-        is_restricted(&made(&instance(App::Pods(Some(80)), annotations), &config).0);
+    for config in [config(), permissive] {
+        assert_restricted(&built(&instance(App::Pods(Some(80)), annotations), &config).0);
     }
 }

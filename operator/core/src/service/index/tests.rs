@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::*;
 
-/// A Deployment of the namespace `shop` with these annotations and labels of its pods.
+/// Builds a Deployment in the namespace `shop` with the given pod annotations and labels.
 fn deployment(name: &str, created: &str, annotations: &Value, labels: &Value) -> Workload {
     let object = json!({
         "metadata": {"name": name, "namespace": "shop", "uid": name, "creationTimestamp": created},
@@ -16,15 +16,15 @@ fn deployment(name: &str, created: &str, annotations: &Value, labels: &Value) ->
     Workload::read(WorkloadKind::Deployment, &object).unwrap()
 }
 
-/// One of app `checkout`, with further annotations.
-fn annotated(name: &str, further: &Value) -> Workload {
+/// Builds a Deployment of the app `checkout` with additional pod annotations.
+fn annotated(name: &str, extra: &Value) -> Workload {
     let mut annotations = json!({"dapr.io/enabled": "true", "dapr.io/app-id": "checkout"});
-    merge(&mut annotations, further);
+    merge(&mut annotations, extra);
     deployment(name, "2026-01-01T00:00:00Z", &annotations, &json!({}))
 }
 
-fn desired_for(further: &Value) -> Service {
-    service(&annotated("web", further), true).unwrap()
+fn desired_for(extra: &Value) -> Service {
+    service(&annotated("web", extra), true).unwrap()
 }
 
 fn checkout() -> ServiceKey {
@@ -42,7 +42,7 @@ fn empty() -> ServiceIndex {
     ServiceIndex::new(true, Modes::default())
 }
 
-/// An index with a Deployment whose Service was applied and seen.
+/// Returns an index with a Deployment whose Service has been applied and observed.
 fn settled(name: &str) -> ServiceIndex {
     let mut index = empty();
     index.apply_workload(annotated(name, &json!({})));
@@ -54,7 +54,7 @@ fn settled(name: &str) -> ServiceIndex {
     index
 }
 
-/// What is to be applied.
+/// Returns the Service that the index plans to apply. Panics on any other plan.
 fn desired(index: &ServiceIndex) -> Service {
     match index.plan(&checkout()) {
         ServicePlan::Apply(service) => *service,
@@ -115,9 +115,9 @@ fn an_annotated_workload_gets_a_service() {
 #[case(json!({"dapr.io/internal-grpc-port": "51002"}), "dapr-internal", 51002)]
 #[case(json!({"dapr.io/metrics-port": "9191", "dapr.io/enable-metrics": "false"}), "dapr-metrics", 9191)]
 #[case(json!({"dapr.io/http-port": "3600"}), "dapr-http", 80)]
-fn ports_follow_annotations(#[case] further: Value, #[case] name: &str, #[case] expected: i32) {
-    let ports = desired_for(&further).spec.unwrap().ports.unwrap();
-    let port = ports.iter().find(|it| it.name.as_deref() == Some(name));
+fn ports_follow_annotations(#[case] extra: Value, #[case] name: &str, #[case] expected: i32) {
+    let ports = desired_for(&extra).spec.unwrap().ports.unwrap();
+    let port = ports.iter().find(|port| port.name.as_deref() == Some(name));
     assert_eq!(port.unwrap().port, expected);
 }
 
@@ -126,22 +126,25 @@ fn ports_follow_annotations(#[case] further: Value, #[case] name: &str, #[case] 
     &[("a", "b"), ("c", "d=e"), ("dapr.io/app-id", "checkout")])]
 #[case(json!({"dapr.io/sidecar-svc-annotations": "prometheus.io/port=1, dapr.io/other=y"}),
     &[("dapr.io/other", "y"), ("prometheus.io/port", "9090")])]
-#[case::free_without_metrics(
+#[case::not_reserved_without_metrics(
     json!({"dapr.io/enable-metrics": "no", "dapr.io/sidecar-svc-annotations": "prometheus.io/port=1"}),
     &[("dapr.io/app-id", "checkout"), ("prometheus.io/port", "1")]
 )]
-fn further_annotations_never_replace(#[case] further: Value, #[case] expected: &[(&str, &str)]) {
-    let mut annotations = desired_for(&further).metadata.annotations.unwrap();
+fn extra_annotations_never_override_defaults(
+    #[case] extra: Value,
+    #[case] expected: &[(&str, &str)],
+) {
+    let mut annotations = desired_for(&extra).metadata.annotations.unwrap();
     for (key, value) in expected {
         assert_eq!(annotations.remove(*key).as_deref(), Some(*value));
     }
     let is_scraped = annotations.contains_key("prometheus.io/scrape");
-    assert_eq!(is_scraped, further["dapr.io/enable-metrics"].is_null());
+    assert_eq!(is_scraped, extra["dapr.io/enable-metrics"].is_null());
     assert!(annotations.keys().all(|key| !key.is_empty()));
 }
 
 #[test]
-fn without_mtls_the_internal_port_is_plain() {
+fn internal_port_is_plain_grpc_without_mtls() {
     let service = service(&annotated("web", &json!({})), false);
     let ports = service.unwrap().spec.unwrap().ports.unwrap();
     assert_eq!(ports[2].app_protocol.as_deref(), Some("grpc"));
@@ -154,7 +157,7 @@ fn without_mtls_the_internal_port_is_plain() {
 #[case("Checkout", false)]
 #[case("-checkout", false)]
 #[case("check.out", false)]
-fn an_app_id_must_be_part_of_a_name(#[case] app_id: &str, #[case] is_valid: bool) {
+fn app_id_must_form_a_valid_service_name(#[case] app_id: &str, #[case] is_valid: bool) {
     let workload = annotated("web", &json!({"dapr.io/app-id": app_id}));
     assert_eq!(workload.service_key().is_some(), is_valid);
     assert_eq!(workload.problem().is_none(), is_valid);
@@ -184,8 +187,8 @@ fn a_settled_service_is_kept() {
     let seen = index.services[&checkout()].clone();
     assert_eq!(index.delete_service(&seen), Some(checkout()));
 })]
-#[case::by_a_new_leader(|index: &mut ServiceIndex| index.applied.clear())]
-fn what_is_not_as_desired_is_applied(#[case] change: fn(&mut ServiceIndex)) {
+#[case::new_leader(|index: &mut ServiceIndex| index.applied.clear())]
+fn reapplies_service_that_may_have_drifted(#[case] change: fn(&mut ServiceIndex)) {
     let mut index = settled("web");
     change(&mut index);
     desired(&index);
@@ -199,22 +202,19 @@ fn what_is_not_as_desired_is_applied(#[case] change: fn(&mut ServiceIndex)) {
     json!({"dapr.io/enabled": "true", "dapr.io/app-id": "checkout"}),
     json!({"trilby.dev/instance": "checkout"})
 )]
-#[case::shares_one(
+#[case::uses_shared_instance(
     json!({"dapr.io/enabled": "true", "dapr.io/app-id": "checkout", "trilby.dev/mode": "shared-deployment"}),
     json!({})
 )]
 #[case::unknown_mode(
     json!({"dapr.io/enabled": "true", "dapr.io/app-id": "checkout", "trilby.dev/mode": "unknown"}), json!({})
 )]
-fn a_service_goes_when_its_owner_needs_it_no_longer(
-    #[case] annotations: Value,
-    #[case] labels: Value,
-) {
+fn deletes_service_that_owner_no_longer_needs(#[case] annotations: Value, #[case] labels: Value) {
     let workload = || deployment("web", "2026-01-01T00:00:00Z", &annotations, &labels);
     let mut index = settled("web");
     assert!(index.apply_workload(workload()).contains(&checkout()));
     assert!(is_deleted(&index));
-    // After the start of a leader, in any order of lists.
+    // A new leader reaches the same plan, regardless of the order in which the lists arrive.
     let seen = index.services.remove(&checkout()).unwrap();
     let mut index = empty();
     index.reset_services(vec![seen]);
@@ -224,7 +224,7 @@ fn a_service_goes_when_its_owner_needs_it_no_longer(
 }
 
 #[test]
-fn a_service_whose_owner_is_gone_is_for_the_garbage_collector() {
+fn leaves_orphaned_service_to_garbage_collector() {
     let mut index = settled("web");
     index.reset_workloads(WorkloadKind::StatefulSet, Vec::new());
     assert_eq!(index.workloads.len(), 1);
@@ -236,12 +236,12 @@ fn a_service_whose_owner_is_gone_is_for_the_garbage_collector() {
 
 #[rstest]
 #[case::unknown(json!({}), json!({}), 1)]
-#[case::of_an_instance(
+#[case::shared_instance(
     json!({"dapr.io/enabled": "true", "trilby.dev/instance": "checkout"}),
     json!({"dapr.io/app-id": "checkout"}),
     0
 )]
-fn a_service_of_someone_else_is_kept(
+fn keeps_service_not_managed_by_operator(
     #[case] labels: Value,
     #[case] annotations: Value,
     #[case] conflicts: usize,
@@ -257,7 +257,7 @@ fn a_service_of_someone_else_is_kept(
 }
 
 #[test]
-fn of_two_workloads_the_owner_keeps_the_service_and_else_the_oldest_gets_it() {
+fn current_owner_keeps_service_otherwise_oldest_workload_gets_it() {
     let mut index = settled("web");
     assert_eq!(index.conflicts(&checkout()), []);
     let annotations = json!({"dapr.io/enabled": "true", "dapr.io/app-id": "checkout"});
@@ -266,7 +266,7 @@ fn of_two_workloads_the_owner_keeps_the_service_and_else_the_oldest_gets_it() {
     assert_eq!(index.plan(&checkout()), ServicePlan::Keep);
     let conflict = index.conflicts(&checkout()).remove(0);
     assert_eq!(conflict.workload.name, "older");
-    let start = "Deployment web has the same app ID, and Service checkout-dapr leads";
+    let start = "Deployment web has the same app ID, and Service checkout-dapr selects";
     assert!(conflict.message.starts_with(start), "{}", conflict.message);
     let seen = index.services[&checkout()].clone();
     index.delete_service(&seen);
@@ -289,7 +289,7 @@ fn a_workload_that_is_being_deleted_needs_no_service() {
 }
 
 #[test]
-fn a_namespace_that_begins_to_share_gives_up_its_services() {
+fn deletes_services_when_namespace_switches_to_shared_mode() {
     let mut index = settled("web");
     let shared = || Some("shared-deployment".to_owned());
     assert_eq!(index.apply_namespace("other", shared()), BTreeSet::new());

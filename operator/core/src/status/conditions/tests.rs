@@ -7,10 +7,10 @@ use super::*;
 use crate::fixtures::component_with;
 
 const NOW: &str = "2026-01-01T00:00:00Z";
-/// When an app that is missing since [`NOW`] is overdue.
+/// The time at which an app is reported as missing, if it has been missing since [`NOW`].
 const LATER: &str = "2026-01-01T00:10:00Z";
 
-/// A component of the namespace `default` that is right in itself.
+/// Builds a valid Component in the namespace `default` with additional fields.
 fn component(fields: &Value) -> Resource {
     let mut object = json!({"metadata": {"generation": 3}, "spec": {"type": "state.redis"}});
     merge(&mut object, fields);
@@ -28,15 +28,15 @@ fn apps(ids: &[&str]) -> Apps {
     apps
 }
 
-/// Fields of a component that refers to key `s` of Secret `s`.
-fn refers() -> Value {
+/// Returns the fields of a Component that references key `s` of Secret `s`.
+fn secret_reference() -> Value {
     let entry = json!({"name": "a", "secretKeyRef": {"name": "s"}});
     json!({"spec": {"type": "state.redis", "metadata": [entry]}})
 }
 
-/// The same, but in another secret store.
+/// Returns the fields of a Component that references secret `s` in the secret store `vault`.
 fn vault() -> Value {
-    let mut fields = refers();
+    let mut fields = secret_reference();
     fields["auth"] = json!({"secretStore": "vault"});
     fields
 }
@@ -94,14 +94,20 @@ impl Known {
     }
 }
 
-/// Type, status and reason of each condition.
+/// Returns the type, status and reason of each condition.
 fn reasons(plan: &StatusPlan) -> Vec<(&str, &str, &str)> {
     let all = plan.conditions.iter();
-    all.map(|it| (it.type_.as_str(), it.status.as_str(), it.reason.as_str()))
-        .collect()
+    all.map(|condition| {
+        (
+            condition.type_.as_str(),
+            condition.status.as_str(),
+            condition.reason.as_str(),
+        )
+    })
+    .collect()
 }
 
-/// The component as it is once the plan was carried out.
+/// Returns the Component with the planned status applied.
 fn written(fields: &Value, plan: &StatusPlan) -> Resource {
     let mut fields = fields.clone();
     fields["status"] = json!({"conditions": plan.conditions});
@@ -109,7 +115,7 @@ fn written(fields: &Value, plan: &StatusPlan) -> Resource {
 }
 
 #[test]
-fn a_component_without_fault_is_told_once() {
+fn healthy_component_status_is_written_once() {
     let fields = json!({});
     let plan = Known::all().plan(&component(&fields)).unwrap();
     let next = next_check(&component(&fields), &plan.conditions, Timestamp::now());
@@ -119,9 +125,15 @@ fn a_component_without_fault_is_told_once() {
         ("SecretsResolved", "True", "AllFound"),
         ("ScopesMatched", "True", "AllFound"),
     ];
-    assert_eq!((reasons(&plan), plan.worse.len()), (expected.to_vec(), 0));
-    let mut generations = plan.conditions.iter().map(|it| it.observed_generation);
-    assert!(generations.all(|it| it == Some(3)));
+    assert_eq!(
+        (reasons(&plan), plan.worsened.len()),
+        (expected.to_vec(), 0)
+    );
+    let mut generations = plan
+        .conditions
+        .iter()
+        .map(|condition| condition.observed_generation);
+    assert!(generations.all(|generation| generation == Some(3)));
     assert_eq!(Known::all().plan(&written(&fields, &plan)), None);
 }
 
@@ -130,8 +142,18 @@ fn a_component_without_fault_is_told_once() {
 #[case(with_key("other"), "False", "SecretKeyNotFound")]
 #[case(Presence::Missing, "False", "SecretNotFound")]
 #[case(Presence::Forbidden, "False", "SecretForbidden")]
-fn a_secret_is_looked_for(#[case] presence: Presence, #[case] status: &str, #[case] reason: &str) {
-    assert_condition(&Known::secret(presence), &refers(), 1, status, reason);
+fn secret_lookup_determines_condition(
+    #[case] presence: Presence,
+    #[case] status: &str,
+    #[case] reason: &str,
+) {
+    assert_condition(
+        &Known::secret(presence),
+        &secret_reference(),
+        1,
+        status,
+        reason,
+    );
 }
 
 #[rstest]
@@ -141,7 +163,7 @@ fn a_secret_is_looked_for(#[case] presence: Presence, #[case] status: &str, #[ca
 #[case(Known::component("b", &actor_store()), actor_store(), 0, "False", "SidecarStartFails")]
 #[case(Known::component("vault", &json!({"spec": {"type": "secretstores.x"}})), vault(), 1, "True", "SecretStoreFound")]
 #[case(Known::component("vault", &json!({})), vault(), 1, "False", "SecretStoreNotFound")]
-fn what_is_missing_or_wrong_is_a_condition(
+fn reports_missing_dependencies_and_invalid_specs(
     #[case] known: Known,
     #[case] fields: Value,
     #[case] index: usize,
@@ -151,30 +173,31 @@ fn what_is_missing_or_wrong_is_a_condition(
     assert_condition(&known, &fields, index, status, reason);
 }
 
-/// One condition, and an Event if it tells of a fault.
+/// Asserts the status and reason of one condition. Also asserts that an Event is planned only if
+/// the condition reports a problem.
 fn assert_condition(known: &Known, fields: &Value, index: usize, status: &str, reason: &str) {
     let plan = known.plan(&component(fields)).unwrap();
     let (_, found_status, found_reason) = reasons(&plan)[index];
     assert_eq!((found_status, found_reason), (status, reason));
-    let is_event = status != "True" && reason != AWAITED;
-    assert_eq!(plan.worse.len(), usize::from(is_event));
+    let is_event = status != "True" && reason != WAITING_FOR_APP;
+    assert_eq!(plan.worsened.len(), usize::from(is_event));
 }
 
 #[test]
-fn a_missing_key_is_named_with_its_secret_and_the_remedy() {
-    let mut fields = refers();
+fn missing_key_message_names_secret_and_remedy() {
+    let mut fields = secret_reference();
     fields["spec"]["metadata"][0]["secretKeyRef"]["key"] = "k".into();
     let plan = Known::secret(with_key("s")).plan(&component(&fields));
-    let expected = "Secret \"s\" of namespace default has no key \"k\"; until it has, sidecars use \
-                    the field as if it were empty: add the key, or correct secretKeyRef";
+    let expected = "Secret \"s\" in namespace default has no key \"k\", so sidecars treat the field as \
+         empty; add the key, or correct secretKeyRef";
     assert_eq!(plan.unwrap().conditions[1].message, expected);
 }
 
 #[test]
-fn an_app_that_comes_late_is_no_fault_and_one_that_never_comes_is() {
+fn missing_app_is_a_problem_only_after_timeout() {
     let (fields, known) = (json!({"scopes": ["x"]}), Known::all());
     let awaited = known.plan(&component(&fields)).unwrap();
-    assert_eq!(awaited.worse, []);
+    assert_eq!(awaited.worsened, []);
     assert!(awaited.conditions[2].message.contains("app ID \"x\""));
     let awaiting = written(&fields, &awaited);
     let next = next_check(&awaiting, &awaited.conditions, NOW.parse().unwrap());
@@ -183,7 +206,7 @@ fn an_app_that_comes_late_is_no_fault_and_one_that_never_comes_is() {
     let overdue = known.plan_at(&awaiting, LATER).unwrap();
     let expected = ("ScopesMatched", "False", "AppNotFound");
     assert_eq!(reasons(&overdue)[2], expected);
-    assert_eq!(overdue.worse.len(), 1);
+    assert_eq!(overdue.worsened.len(), 1);
     assert_eq!(known.plan_at(&written(&fields, &overdue), LATER), None);
 }
 
@@ -192,41 +215,48 @@ fn an_app_that_comes_late_is_no_fault_and_one_that_never_comes_is() {
 #[case(Presence::Missing, "2026-01-01T00:00:30Z", 30)]
 #[case(Presence::Missing, LATER, 60)]
 #[case(with_key("s"), NOW, 120)]
-fn what_is_missing_is_looked_for_soon(
+fn rechecks_missing_secret_with_backoff(
     #[case] presence: Presence,
     #[case] now: &str,
     #[case] seconds: u64,
 ) {
-    let resource = component(&refers());
+    let resource = component(&secret_reference());
     let plan = Known::secret(presence).plan(&resource).unwrap();
     let next = next_check(&resource, &plan.conditions, now.parse().unwrap());
     assert_eq!(next, Some(Duration::from_secs(seconds)));
 }
 
 #[test]
-fn what_stays_false_for_the_same_reason_is_no_event() {
-    let (mut fields, known) = (refers(), Known::secret(Presence::Missing));
+fn unchanged_failing_condition_gets_no_event() {
+    let (mut fields, known) = (secret_reference(), Known::secret(Presence::Missing));
     let first = known.plan(&component(&fields)).unwrap();
     fields["spec"]["initTimeout"] = json!("soon");
     let second = known.plan(&written(&fields, &first)).unwrap();
-    let worse: Vec<&str> = second.worse.iter().map(|it| it.type_.as_str()).collect();
-    assert_eq!(worse, ["Valid"]);
+    let worsened: Vec<&str> = second
+        .worsened
+        .iter()
+        .map(|condition| condition.type_.as_str())
+        .collect();
+    assert_eq!(worsened, ["Valid"]);
 }
 
 #[test]
-fn what_gets_better_is_no_event_and_has_a_new_time() {
-    let (fields, before) = (refers(), "2025-01-01T00:00:00Z");
+fn recovered_condition_gets_new_transition_time_and_no_event() {
+    let (fields, before) = (secret_reference(), "2025-01-01T00:00:00Z");
     let missing = Known::secret(Presence::Missing);
     let first = missing.plan_at(&component(&fields), before).unwrap();
     let found = Known::secret(with_key("s"));
     let second = found.plan(&written(&fields, &first)).unwrap();
-    assert_eq!(second.worse, []);
-    let times = second.conditions.iter().map(|it| &*it.last_transition_time);
+    assert_eq!(second.worsened, []);
+    let times = second
+        .conditions
+        .iter()
+        .map(|condition| &*condition.last_transition_time);
     assert!(times.eq([before, NOW, before]));
 }
 
 #[test]
-fn scopes_stay_as_they_were_told_until_the_pods_are_known() {
+fn keeps_scopes_condition_until_pods_are_listed() {
     let fields = json!({"scopes": ["x"]});
     let first = Known::all().plan(&component(&fields)).unwrap();
     let unknown = Known {
@@ -239,12 +269,12 @@ fn scopes_stay_as_they_were_told_until_the_pods_are_known() {
 }
 
 #[test]
-fn conditions_of_others_stay() {
+fn keeps_conditions_of_other_controllers() {
     let other = json!({"type": "Audited", "status": "False", "reason": "r", "message": "m"});
     let fields = json!({"status": {"conditions": [other]}});
     let plan = Known::all().plan(&component(&fields)).unwrap();
     assert_eq!(reasons(&plan)[3], ("Audited", "False", "r"));
-    assert_eq!(plan.worse, []);
+    assert_eq!(plan.worsened, []);
 }
 
 #[rstest]
@@ -254,27 +284,32 @@ fn conditions_of_others_stay() {
 #[case(Kind::WorkflowAccessPolicy, &[VALID, SCOPES])]
 #[case(Kind::HttpEndpoint, &[VALID, SECRETS, SCOPES])]
 #[case(Kind::McpServer, &[VALID, SECRETS, SCOPES])]
-fn kinds_have_what_can_be_told_of_them(#[case] kind: Kind, #[case] expected: &[&str]) {
+fn each_kind_has_its_condition_types(#[case] kind: Kind, #[case] expected: &[&str]) {
     let object = json!({"metadata": {"name": "c", "namespace": "default"}});
     let plan = Known::all().plan(&Resource::new(kind, object).unwrap());
     let conditions = plan.unwrap().conditions.into_iter();
-    assert!(conditions.map(|it| it.type_).eq(expected.iter().copied()));
+    assert!(
+        conditions
+            .map(|condition| condition.type_)
+            .eq(expected.iter().copied())
+    );
 }
 
 proptest! {
-    /// Whatever is wrong, a status that was written is enough said, and not too long.
+    /// Checks that any problem needs only one status write, and that messages stay within the
+    /// length limit.
     #[test]
     fn a_status_is_written_once(
         kind in ".*",
         scopes in prop::collection::vec("[a-z]{1,60}", 0..80),
         missing in any::<bool>(),
     ) {
-        let mut fields = refers();
+        let mut fields = secret_reference();
         fields["spec"]["type"] = kind.into();
         fields["scopes"] = json!(scopes);
         let known = Known::secret(if missing { Presence::Missing } else { with_key("other") });
         let plan = known.plan(&component(&fields)).unwrap();
-        prop_assert!(plan.conditions.iter().all(|it| it.message.len() <= LONGEST_MESSAGE));
+        prop_assert!(plan.conditions.iter().all(|condition| condition.message.len() <= MAX_MESSAGE_BYTES));
         prop_assert_eq!(known.plan(&written(&fields, &plan)), None);
     }
 }

@@ -1,5 +1,5 @@
-//! Faults of one host or one replica that outlast every timeout, and the check that no actor has
-//! two owners meanwhile.
+//! Simulates host and replica faults that last longer than every timeout. Checks that no actor has
+//! two owners during these faults.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -9,19 +9,19 @@ use super::{HOLD_TIMEOUT, MAX_RECONNECT_DELAY, SimulatedEvent, Simulation, WARM_
 
 /// The longest outage in milliseconds. About half of the outages outlast [`HOLD_TIMEOUT`].
 pub(super) const MAX_OUTAGE: u64 = 120_000;
-/// How long a leader goes on without a majority.
+/// The time for which a leader keeps serving without a majority.
 const LEASE: Duration = Duration::from_millis(1_800);
 /// The only namespace.
 const NAMESPACE: &str = "default";
 
-/// The state that outlives a leader.
+/// The state of the placement replicas that persists across leader changes.
 #[derive(Default)]
 pub(super) struct Replicas {
-    /// What a majority has stored.
+    /// The replicated tables, as stored by a majority of the replicas.
     roster: Roster,
     /// The number of elections.
     term: u64,
-    /// Whether the leader is cut off from its peers.
+    /// True if the leader is partitioned from its peers.
     is_leader_isolated: bool,
 }
 
@@ -30,10 +30,11 @@ impl Simulation {
         self.now + Duration::from_millis(self.draw(MAX_OUTAGE))
     }
 
-    /// Drops all packets between a sidecar and placement. The sidecar keeps serving its table.
+    /// Drops all packets between a sidecar and placement. The sidecar keeps serving actors with its
+    /// last table.
     pub(super) fn cut_off(&mut self, stream: StreamId) {
         self.sidecar(stream).frozen = true;
-        // The keep-alive can fail before or after the dissemination timeout.
+        // The keepalive can fail before or after the dissemination timeout.
         let noticed = self.now + Duration::from_millis(2_000 + self.draw(4_000));
         self.at(noticed, SimulatedEvent::Lose(stream));
         let end = self.outage_end();
@@ -50,22 +51,23 @@ impl Simulation {
         self.event(Event::Lost { stream });
     }
 
-    /// The sidecar notices that its stream has ended, deactivates its actors and reconnects.
+    /// Makes the sidecar notice that its stream has closed, deactivate its actors, and reconnect.
     pub(super) fn heal(&mut self, stream: StreamId) {
         self.sidecar(stream).serves = false;
-        let returns = self.sidecar(stream).returns();
-        let back = self.now + Duration::from_millis(1 + self.draw(MAX_RECONNECT_DELAY));
-        self.at(back, returns);
+        let reconnect_event = self.sidecar(stream).reconnect_event();
+        let reconnects_at = self.now + Duration::from_millis(1 + self.draw(MAX_RECONNECT_DELAY));
+        self.at(reconnects_at, reconnect_event);
     }
 
-    /// The process of a sidecar that is cut off exits, and its port refuses connections.
+    /// Makes the process of a partitioned sidecar exit, so that its port refuses connections.
     pub(super) fn exit(&mut self, stream: StreamId) {
         self.sidecar(stream).serves = false;
         let name = self.sidecar(stream).name.clone();
         self.event(Event::Gone { name });
     }
 
-    /// The leader stops without closing its streams until it is killed. Another replica leads.
+    /// Freezes the leader and elects a new one. The old leader's streams stay open until that
+    /// leader is killed.
     pub(super) fn freeze_leader(&mut self) {
         let killed = self.outage_end();
         for stream in self.connected() {
@@ -75,14 +77,15 @@ impl Simulation {
         self.elect();
     }
 
-    /// The leader reaches its sidecars but not its peers, until its lease expires and it freezes.
+    /// Partitions the leader from its peers but not from its sidecars. The leader freezes when its
+    /// lease expires.
     pub(super) fn isolate_leader(&mut self) {
         if !std::mem::replace(&mut self.replicas.is_leader_isolated, true) {
             self.at(self.now + LEASE, SimulatedEvent::FreezeLeader);
         }
     }
 
-    /// Another replica leads. Sidecars that are not frozen see their streams close, and reconnect.
+    /// Elects another leader. Sidecars that are not frozen see their streams close, and reconnect.
     pub(super) fn elect(&mut self) {
         for stream in self.connected() {
             self.heal(stream);
@@ -114,12 +117,14 @@ impl Simulation {
     }
 
     fn roster_names(&self) -> BTreeSet<String> {
-        let roster = serde_json::to_string(&self.replicas.roster).expect("a roster is JSON");
+        let roster =
+            serde_json::to_string(&self.replicas.roster).expect("a roster serializes to JSON");
         let names = self.sidecars.values().map(|sidecar| sidecar.name.clone());
         names.filter(|name| roster.contains(name)).collect()
     }
 
-    /// Stores the settled table at a majority, and confirms that later.
+    /// Stores the last fully acknowledged table on a majority of the replicas, and schedules the
+    /// confirmation.
     pub(super) fn replicate(&mut self, version: u64) {
         if self.replicas.is_leader_isolated {
             return;
@@ -139,13 +144,15 @@ impl Simulation {
         }
     }
 
-    /// Drops a namespace without streams and held hosts, as the server does.
+    /// Drops the namespace if it has neither streams nor held (unreachable) hosts, as the server
+    /// does.
     pub(super) fn close_unused_namespace(&mut self) {
         if self.is_open && self.served.is_empty() && !self.namespace.awaits_hosts() {
             self.is_open = false;
             self.namespace = Namespace::new(self.settings);
             self.awaited = Default::default();
-            // Confirmations are addressed to the namespace that asked for them.
+            // Start a new term, so that confirmations for the old namespace do not reach the new
+            // one.
             self.replicate(0);
             self.replicas.term += 1;
             self.update_terminating();
@@ -161,9 +168,11 @@ impl Simulation {
         }
     }
 
-    /// Counts the sidecars that would activate an actor that this sidecar would activate too.
+    /// Counts the other sidecars that conflict with this sidecar. Two sidecars conflict if both
+    /// would activate the same actor.
     ///
-    /// With consistent hashing, two hosts own disjoint actors if each is in the ring of the other.
+    /// With consistent hashing, two hosts never own the same actor if each host's ring contains the
+    /// other host.
     pub(super) fn count_conflicts(&mut self, stream: StreamId) {
         let Some(conflicts) = &mut self.conflicts else {
             return;

@@ -1,4 +1,4 @@
-//! Rotations as sidecars see them.
+//! Simulates CA rotations and checks that sidecars can always verify each other.
 
 mod steps;
 mod store;
@@ -17,9 +17,9 @@ use crate::{
     random::Counter, x509::chain,
 };
 
-/// In minutes.
+/// One day, in minutes.
 const DAY: i64 = 24 * 60;
-/// Of the three parts of a bundle.
+/// Secret keys of the three parts of a trust bundle.
 const KEYS: [&str; 3] = ["ca.crt", "issuer.crt", "issuer.key"];
 const SKEW: GoDuration = GoDuration::from_secs(120);
 
@@ -30,7 +30,7 @@ fn at(minutes: i64) -> Timestamp {
     start + SignedDuration::from_mins(minutes)
 }
 
-/// Roots live and authorities sign for so many minutes.
+/// Returns a CA configuration with the given root lifetime and rotation interval, both in minutes.
 fn config(lifetime: i64, interval: i64) -> CaConfig {
     CaConfig {
         names: Names {
@@ -54,7 +54,7 @@ fn config(lifetime: i64, interval: i64) -> CaConfig {
     }
 }
 
-/// In the order of their keys.
+/// Returns the parts of a bundle in the order of [`KEYS`].
 fn texts(parts: &Parts) -> [Zeroizing<Vec<u8>>; 3] {
     let (anchors, chain) = (parts.anchors.clone(), parts.issuer_chain.clone());
     [anchors.into(), chain.into(), parts.issuer_key.clone()]
@@ -68,7 +68,7 @@ fn known(roots: &Roots) -> KnownRoots {
     KnownRoots::from_pem(&pem::encode_certificates(roots))
 }
 
-/// A Secret and a `ConfigMap`, and the sentry that looks after them minute by minute.
+/// A simulated Secret and `ConfigMap`, and the sentry that reconciles them.
 struct Cluster {
     config: CaConfig,
     observed: Observed,
@@ -79,7 +79,8 @@ struct Cluster {
 }
 
 impl Cluster {
-    /// With an authority that the original made.
+    /// Creates a cluster that has a CA but no rotation state. This is the situation after running
+    /// Dapr's sentry.
     fn new(config: CaConfig) -> Self {
         let mut cluster = Self {
             config,
@@ -99,7 +100,7 @@ impl Cluster {
         generated.unwrap()
     }
 
-    /// As tools do that know nothing of rotations.
+    /// Overwrites the three bundle keys, like a tool that is unaware of the rotation state.
     fn put(&mut self, parts: &Parts) {
         let texts = KEYS.iter().zip(texts(parts));
         let texts = texts.map(|(key, text)| ((*key).to_owned(), text));
@@ -110,7 +111,7 @@ impl Cluster {
         self.observed.cluster.as_mut().unwrap()
     }
 
-    fn ask(&mut self, rotate: &str) {
+    fn request_rotation(&mut self, rotate: &str) {
         self.objects().request.rotate = Some(rotate.to_owned());
     }
 
@@ -126,7 +127,7 @@ impl Cluster {
         Ok(plan(&self.observed, &inputs)?)
     }
 
-    /// Carries a plan out, and says whether there was anything to write.
+    /// Applies `plan` and returns true if it wrote anything.
     fn apply(&mut self, plan: Plan) -> bool {
         let writes = !plan.store.is_empty() || !plan.config_map.is_empty();
         self.observed.store.extend(plan.store);
@@ -136,7 +137,7 @@ impl Cluster {
         writes
     }
 
-    /// Carries plans out until there is nothing more to do, and says what happened.
+    /// Reconciles until nothing is left to write, and returns the reasons of the resulting Events.
     fn step(&mut self, minute: i64) -> Vec<&'static str> {
         let first = self.events.len();
         for _ in 0..3 {
@@ -146,11 +147,11 @@ impl Cluster {
                 return events.map(|event| event.reason).collect();
             }
         }
-        unreachable!("it never settles: {:?}", self.events);
+        unreachable!("reconciliation did not converge: {:?}", self.events);
     }
 
-    /// What sentry reads from the pods.
-    fn learn(&mut self, sidecars: &[Sidecar]) {
+    /// Records the roots that `sidecars` trust, as sentry's pod watch would.
+    fn observe_sidecars(&mut self, sidecars: &[Sidecar]) {
         let roots = sidecars.iter().map(|sidecar| known(&sidecar.anchors));
         self.known = roots.collect();
     }
@@ -167,8 +168,8 @@ impl Cluster {
         roots(&self.parts().issuer_chain)
     }
 
-    /// Whether somebody who knows these roots alone accepts what is signed now.
-    fn serves(&self, anchors: &Roots, minute: i64) -> bool {
+    /// Returns true if a peer that trusts only `anchors` accepts certificates from the active CA.
+    fn is_trusted_by(&self, anchors: &Roots, minute: i64) -> bool {
         let parts = Parts {
             anchors: pem::encode_certificates(anchors).into_bytes(),
             ..self.parts().clone()
@@ -182,7 +183,8 @@ impl Cluster {
     }
 }
 
-/// A sidecar: the roots it was started with, and a certificate that it renews at half its life.
+/// A simulated sidecar with a fixed set of roots. It renews its certificate halfway through the
+/// certificate's lifetime.
 struct Sidecar {
     anchors: Roots,
     chain: Roots,
@@ -223,39 +225,41 @@ impl Sidecar {
     }
 }
 
-/// Those whose last root has not ended renew their certificates, and each of them calls every one;
-/// no call may fail. Returns how many calls there were.
-fn all_call(sidecars: &mut Vec<Sidecar>, cluster: &Cluster, minute: i64) -> usize {
+/// Asserts that all sidecars accept each other's certificates, and returns the number of simulated
+/// calls. First removes the sidecars that have only expired root certificates, and renews the
+/// certificates of the remaining sidecars.
+fn assert_all_calls_succeed(sidecars: &mut Vec<Sidecar>, cluster: &Cluster, minute: i64) -> usize {
     let now = at(minute);
-    sidecars.retain(|sidecar| known(&sidecar.anchors).end() > Some(now));
+    sidecars.retain(|sidecar| known(&sidecar.anchors).not_after() > Some(now));
     for sidecar in sidecars.iter_mut() {
         sidecar.renew(cluster, now);
     }
     for from in sidecars.iter() {
-        let answered = sidecars.iter().all(|to| from.accepts(to, now));
-        assert!(answered, "a call failed in minute {minute}");
+        let accepted = sidecars.iter().all(|to| from.accepts(to, now));
+        assert!(accepted, "a call failed in minute {minute}");
     }
     sidecars.len().pow(2)
 }
 
-/// Roots that live 30 minutes, one every 10: sidecars of every age call each other, the first of
-/// them injected by the original, and whoever knows a living root is answered.
+/// Checks that every sidecar with an unexpired root keeps working across rotations. Roots last 30
+/// minutes and are rotated every 10 minutes. Sidecars of all ages call each other. The oldest
+/// sidecar trusts only the root that Dapr generated.
 #[test]
-fn no_sidecar_notices_a_rotation() {
+fn rotation_does_not_disrupt_sidecars() {
     let mut cluster = Cluster::new(config(30, 10));
     let mut sidecars = vec![Sidecar::new(cluster.anchors())];
     let mut calls = 0;
     for minute in 0..120 {
-        cluster.learn(&sidecars);
+        cluster.observe_sidecars(&sidecars);
         cluster.step(minute);
         let anchors = cluster.anchors();
-        // The next root is published ahead.
+        // The next root is published ahead of time.
         assert!((2..=5).contains(&anchors.len()), "minute {minute}");
         assert!(cluster.chain().len() <= 7, "minute {minute}");
         if minute % 3 == 1 {
             sidecars.push(Sidecar::new(anchors));
         }
-        calls += all_call(&mut sidecars, &cluster, minute);
+        calls += assert_all_calls_succeed(&mut sidecars, &cluster, minute);
     }
     let activated = cluster.events.iter();
     let activated = activated.filter(|event| event.reason == "RootActivated");
@@ -264,25 +268,29 @@ fn no_sidecar_notices_a_rotation() {
     assert!(calls > 5_000, "{calls}");
 }
 
-/// The original's root lives for a year, the next ones for thirty minutes each: those who know
-/// only the original's are served all along.
+/// Checks that sidecars keep working across many rotations, even if they trust only the root
+/// certificate that Dapr generated. That root is valid for a year, and each later root is valid for
+/// 30 minutes.
 #[test]
-fn a_root_outlives_many_that_came_later() {
+fn long_lived_root_stays_usable_across_many_rotations() {
     let mut cluster = Cluster::new(config(365 * DAY, 10));
     let mut sidecars = vec![Sidecar::new(cluster.anchors())];
     cluster.config = config(30, 10);
     for minute in 0..90 {
-        cluster.learn(&sidecars);
+        cluster.observe_sidecars(&sidecars);
         cluster.step(minute);
         if minute % 10 == 1 {
             sidecars.push(Sidecar::new(cluster.anchors()));
         }
-        all_call(&mut sidecars, &cluster, minute);
+        assert_all_calls_succeed(&mut sidecars, &cluster, minute);
         assert!(cluster.chain().len() <= 9, "minute {minute}");
     }
     let state = cluster.ca.as_ref().unwrap().state.as_ref().unwrap();
     let retired = state.retired.iter();
     let keys = retired.filter(|retired| retired.bridge.is_some());
-    assert!(keys.count() <= 5, "keys of ended roots are forgotten");
+    assert!(
+        keys.count() <= 5,
+        "issuer keys of expired roots must be dropped"
+    );
     cluster.assert_no_warning();
 }

@@ -1,4 +1,4 @@
-//! Rotations step by step.
+//! Tests for the individual steps of a CA rotation.
 
 use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, DistinguishedName, DnType, IsCa, KeyPair,
@@ -8,38 +8,47 @@ use rstest::rstest;
 
 use super::*;
 
-/// Roots live for a year, and sign for 120 days.
+/// Returns a cluster whose roots last a year and are rotated every 120 days.
 pub(super) fn cluster() -> Cluster {
     Cluster::new(config(365 * DAY, 120 * DAY))
 }
 
 #[test]
-fn takes_over_at_two_thirds_of_a_life_at_the_latest() {
+fn rotates_after_two_thirds_of_lifetime_at_the_latest() {
     let mut cluster = Cluster::new(config(365 * DAY, 3650 * DAY));
     assert_eq!(cluster.step(0), ["RootPublished"]);
     assert!(cluster.step(243 * DAY).is_empty());
     let steps = cluster.step(244 * DAY);
     let expected = ["RootPublished", "RootActivated", "RootPublished"];
-    assert_eq!(steps, expected, "the next one was late itself");
+    assert_eq!(
+        steps, expected,
+        "the next CA was also overdue and must be replaced"
+    );
     assert!(cluster.step(245 * DAY).is_empty());
 }
 
 #[test]
-fn replaces_what_ended_while_nobody_looked() {
+fn replaces_ca_that_expired_while_sentry_was_down() {
     let mut cluster = Cluster::new(config(30, 10));
     cluster.step(0);
     let older = cluster.anchors();
     cluster.step(10);
     let younger = cluster.anchors();
     cluster.step(35);
-    assert!(cluster.serves(&younger, 35), "they know the next root");
-    assert!(!cluster.serves(&older, 35), "they know none that lives");
+    assert!(
+        cluster.is_trusted_by(&younger, 35),
+        "newer sidecars trust the next root"
+    );
+    assert!(
+        !cluster.is_trusted_by(&older, 35),
+        "older sidecars trust only expired roots"
+    );
 }
 
 #[test]
-fn waits_for_sidecars_to_learn_the_next_root() {
+fn postpones_rotation_until_next_root_is_distributed() {
     let mut cluster = cluster();
-    // Old enough, but not yet known.
+    // The CA is old enough, but the next root has not been published for long enough.
     assert_eq!(cluster.step(130 * DAY), ["RootPublished"]);
     assert!(cluster.step(189 * DAY).is_empty());
     assert_eq!(cluster.step(190 * DAY), ["RootActivated", "RootPublished"]);
@@ -53,26 +62,28 @@ fn keeps_a_root_as_long_as_a_sidecar_needs_it() {
     let learned = cluster.anchors();
     cluster.known = vec![known(&old), known(&learned)];
     assert_eq!(cluster.step(120 * DAY), ["RootActivated", "RootPublished"]);
-    assert!(cluster.step(122 * DAY).is_empty() && cluster.serves(&old, 122 * DAY));
+    assert!(cluster.step(122 * DAY).is_empty() && cluster.is_trusted_by(&old, 122 * DAY));
     cluster.known = vec![known(&learned)];
     assert_eq!(cluster.step(123 * DAY), ["RootRemoved"]);
-    assert!(!cluster.serves(&old, 123 * DAY) && cluster.serves(&learned, 123 * DAY));
+    assert!(!cluster.is_trusted_by(&old, 123 * DAY) && cluster.is_trusted_by(&learned, 123 * DAY));
     assert_eq!(cluster.chain().len(), 1);
 }
 
 #[test]
-fn keeps_a_root_until_the_last_certificate_under_it_has_ended() {
+fn keeps_a_root_until_its_last_certificate_expires() {
     let mut cluster = cluster();
     cluster.step(0);
     cluster.step(120 * DAY);
-    // Certificates of yesterday are in use.
+    // Certificates issued the day before are still in use.
     assert!(cluster.step(121 * DAY).is_empty());
     assert_eq!(cluster.step(121 * DAY + 10), ["RootRemoved"]);
 }
 
-/// A tool wrote the whole Secret while no sentry ran that would remember what it held.
+/// Checks that sentry keeps a root certificate that exists only in the `ConfigMap`. The root must
+/// stay until all certificates that depend on it have expired. In this scenario, a tool replaced
+/// the whole Secret while sentry was down, so the rotation state is lost.
 #[test]
-fn keeps_a_root_that_only_the_public_copy_tells_of_until_certificates_under_it_have_ended() {
+fn keeps_root_found_only_in_config_map_until_its_certificates_expire() {
     let mut cluster = cluster();
     let lost = String::from_utf8(cluster.generate(0).anchors).unwrap();
     let root = roots(lost.as_bytes()).remove(0);
@@ -84,49 +95,54 @@ fn keeps_a_root_that_only_the_public_copy_tells_of_until_certificates_under_it_h
 }
 
 #[test]
-fn obeys_each_request_once() {
+fn handles_each_rotation_request_once() {
     let mut cluster = cluster();
-    cluster.ask("1");
+    cluster.request_rotation("1");
     let steps = cluster.step(1);
     assert_eq!(steps, ["RootPublished", "RootActivated", "RootPublished"]);
     assert!(cluster.step(2).is_empty());
-    cluster.ask("2");
+    cluster.request_rotation("2");
     assert_eq!(cluster.step(3), ["RootActivated", "RootPublished"]);
     cluster.objects().request.rotate = None;
     assert!(cluster.step(4).is_empty());
 }
 
-/// A chain holds only so many authorities.
+/// Checks that a rotation is rejected if running sidecars could not verify the resulting chain. The
+/// chain has a maximum length, so it can hold cross-signatures from only a limited number of
+/// earlier CAs.
 #[test]
-fn refuses_a_rotation_that_would_cut_off_sidecars() {
+fn rejects_rotation_that_would_break_running_sidecars() {
     let mut cluster = cluster();
     let old = cluster.anchors();
     cluster.known = vec![known(&old)];
     for minute in 0..20 {
-        cluster.ask(&minute.to_string());
+        cluster.request_rotation(&minute.to_string());
         cluster.step(minute);
-        assert!(cluster.serves(&old, minute), "{minute}");
+        assert!(cluster.is_trusted_by(&old, minute), "{minute}");
     }
-    cluster.ask("once more");
+    cluster.request_rotation("once more");
     assert_eq!(cluster.step(20), ["RotationRejected"]);
     cluster.known.clear();
-    cluster.ask("after a restart");
+    cluster.request_rotation("after a restart");
     assert_eq!(cluster.step(21)[..2], ["RootActivated", "RootPublished"]);
 }
 
 #[test]
-fn only_requests_and_age_rotate() {
+fn rotates_only_on_request_if_automatic_rotation_is_disabled() {
     let mut cluster = cluster();
     cluster.config.rotates_by_age = false;
     assert!(cluster.step(240 * DAY).is_empty());
-    // It is told that it ends, and nothing else happens.
+    // Sentry warns about the expiry but does not rotate.
     assert_eq!(cluster.step(310 * DAY), ["CaExpiring"]);
-    assert!(cluster.step(311 * DAY).is_empty(), "once is enough");
-    cluster.ask("now");
+    assert!(
+        cluster.step(311 * DAY).is_empty(),
+        "the warning must not be repeated"
+    );
+    cluster.request_rotation("now");
     assert_eq!(cluster.step(312 * DAY).last(), Some(&"RootPublished"));
 }
 
-/// An authority as somebody's own tools make it.
+/// Returns a CA that resembles a user's own CA, created with external tools.
 fn supplied(name: &str) -> Parts {
     let mut params = CertificateParams::default();
     params.distinguished_name = DistinguishedName::new();
@@ -135,7 +151,7 @@ fn supplied(name: &str) -> Parts {
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
     let key = || KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let root = CertifiedIssuer::self_signed(params.clone(), key()).unwrap();
-    // Root and issuer of one name, as the tool of Dapr's documentation makes them.
+    // The root and the issuer share a subject, as with the tool in Dapr's documentation.
     let issuer = CertifiedIssuer::signed_by(params, key(), &root).unwrap();
     Parts {
         anchors: root.pem().into_bytes(),
@@ -144,15 +160,13 @@ fn supplied(name: &str) -> Parts {
     }
 }
 
-/// `dapr mtls renew-certificate` replaces all three texts at once.
+/// Checks that sentry adopts and cross-signs a manually replaced CA. `dapr mtls renew-certificate`
+/// replaces all three parts of the bundle in one write.
 #[rstest]
 #[case::generated(None, 3)]
-// Nobody makes the next root of another's authority.
-#[case::brought(Some("corp"), 2)]
-fn succeeds_an_authority_that_was_replaced_by_hand(
-    #[case] name: Option<&str>,
-    #[case] anchors: usize,
-) {
+// Sentry does not generate a next root for a user-provided CA.
+#[case::user_provided(Some("corp"), 2)]
+fn adopts_and_cross_signs_manually_replaced_ca(#[case] name: Option<&str>, #[case] anchors: usize) {
     let mut cluster = cluster();
     let old = cluster.anchors();
     cluster.step(0);
@@ -161,8 +175,12 @@ fn succeeds_an_authority_that_was_replaced_by_hand(
     let steps = cluster.step(5);
     assert_eq!(steps.first(), Some(&"RootAdopted"), "{steps:?}");
     let new_root = roots(&new.anchors);
-    assert_eq!(cluster.anchors()[0], new_root[0], "tools look at it");
-    assert!(cluster.serves(&new_root, 5) && cluster.serves(&old, 5));
+    assert_eq!(
+        cluster.anchors()[0],
+        new_root[0],
+        "the active root must come first, because tools inspect it"
+    );
+    assert!(cluster.is_trusted_by(&new_root, 5) && cluster.is_trusted_by(&old, 5));
     assert_eq!(cluster.parts().issuer_key, new.issuer_key);
     cluster.assert_no_warning();
     let before = cluster.parts().clone();
@@ -172,7 +190,7 @@ fn succeeds_an_authority_that_was_replaced_by_hand(
 }
 
 #[test]
-fn completes_what_a_release_with_the_same_values_reset() {
+fn restores_roots_after_helm_release_with_same_values() {
     let (mut cluster, new) = (cluster(), supplied("corp"));
     let old = cluster.anchors();
     cluster.step(0);
@@ -181,11 +199,11 @@ fn completes_what_a_release_with_the_same_values_reset() {
     let complete = cluster.anchors();
     cluster.put(&new);
     assert_eq!(cluster.step(6), ["TrustBundleCompleted"]);
-    assert!(cluster.anchors() == complete && cluster.serves(&old, 6));
+    assert!(cluster.anchors() == complete && cluster.is_trusted_by(&old, 6));
 }
 
 #[test]
-fn stays_with_the_new_when_old_values_come_back() {
+fn keeps_current_ca_when_old_helm_values_are_reapplied() {
     let mut cluster = cluster();
     let old = cluster.generate(0);
     cluster.put(&old);
@@ -198,19 +216,22 @@ fn stays_with_the_new_when_old_values_come_back() {
 }
 
 #[test]
-fn goes_back_where_somebody_wants_to() {
+fn allows_switching_back_to_earlier_user_provided_ca() {
     let mut cluster = cluster();
     cluster.step(0);
     let (first, second) = (supplied("one"), supplied("two"));
     for (minute, parts) in [(1, &first), (2, &second), (3, &first), (4, &second)] {
         cluster.put(parts);
         assert_eq!(cluster.step(minute), ["RootAdopted"]);
-        assert!(cluster.serves(&roots(&first.anchors), minute), "{minute}");
+        assert!(
+            cluster.is_trusted_by(&roots(&first.anchors), minute),
+            "{minute}"
+        );
     }
 }
 
 #[test]
-fn never_grows_without_end() {
+fn bounds_chain_and_rotation_state() {
     let mut cluster = cluster();
     cluster.step(0);
     for minute in 1..40 {
@@ -223,33 +244,37 @@ fn never_grows_without_end() {
 }
 
 #[test]
-fn forgets_when_told_to() {
+fn forget_roots_drops_earlier_roots() {
     let (mut cluster, new) = (cluster(), supplied("clean"));
     let old = cluster.anchors();
     cluster.step(0);
     cluster.objects().request.forget = true;
     cluster.put(&new);
     assert!(cluster.step(1).is_empty());
-    assert!(*cluster.parts() == new && !cluster.serves(&old, 1));
+    assert!(*cluster.parts() == new && !cluster.is_trusted_by(&old, 1));
     cluster.objects().request.forget = false;
     cluster.step(2);
-    assert_eq!(*cluster.parts(), new, "what was forgotten stays forgotten");
+    assert_eq!(*cluster.parts(), new, "dropped roots must not be restored");
 }
 
 #[test]
-fn leaves_the_authority_of_others_alone() {
+fn does_not_modify_user_provided_ca() {
     let (mut cluster, mut parts) = (cluster(), supplied("corp"));
     parts.anchors.splice(..0, *b"# M\xfcller's\n");
     cluster.put(&parts);
     assert!(cluster.step(0).is_empty());
-    cluster.ask("now");
+    cluster.request_rotation("now");
     assert_eq!(cluster.step(1), ["RotationRejected"]);
     assert!(cluster.step(2).is_empty());
-    assert_eq!(*cluster.parts(), parts, "to the byte");
+    assert_eq!(
+        *cluster.parts(),
+        parts,
+        "the bundle must be unchanged, byte for byte"
+    );
 }
 
 #[test]
-fn remembers_in_text_and_shows_no_key() {
+fn state_round_trips_and_debug_output_hides_keys() {
     let mut cluster = cluster();
     cluster.step(0);
     cluster.step(120 * DAY);
@@ -267,11 +292,14 @@ fn remembers_in_text_and_shows_no_key() {
 #[case::days60(305, Some(ExpiryStage::Days60))]
 #[case::days30(335, Some(ExpiryStage::Days30))]
 #[case::days7(358, Some(ExpiryStage::Days7))]
-#[case::ended(365, Some(ExpiryStage::Ended))]
-fn announces_an_end(#[case] day: i64, #[case] expected: Option<ExpiryStage>) {
+#[case::expired(365, Some(ExpiryStage::Expired))]
+fn computes_expiry_stage(#[case] day: i64, #[case] expected: Option<ExpiryStage>) {
     let of = |unit| ExpiryStage::of(at(0), at(365 * unit), at(day * unit));
     assert_eq!(of(DAY), expected);
-    assert_eq!(of(30), expected, "a short life has short days");
+    assert_eq!(of(30), expected, "stages scale down for short lifetimes");
     let ten_years = ExpiryStage::of(at(0), at(3650 * DAY), at((3285 + day) * DAY));
-    assert_eq!(ten_years, expected, "a long one in days");
+    assert_eq!(
+        ten_years, expected,
+        "stages do not scale up for long lifetimes"
+    );
 }

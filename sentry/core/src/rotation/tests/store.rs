@@ -1,13 +1,14 @@
-//! What is done about a store, whatever it holds.
+//! Tests for reconciling stores with complete, partial or missing contents.
 
 use proptest::prelude::*;
 
 use super::{steps::cluster, *};
 use crate::{jwt::Options, reconcile::Origin};
 
-/// What somebody put there is never replaced, and what is missing is named.
+/// Checks that stored data is never replaced, and that the error for a partial bundle names the
+/// missing keys.
 #[test]
-fn uses_all_restores_nothing_and_refuses_a_part() {
+fn uses_complete_bundle_fills_empty_store_and_rejects_partial_bundle() {
     for (mask, in_use) in (0..8).flat_map(|mask| [(mask, false), (mask, true)]) {
         let mut cluster = cluster();
         let used = cluster.plan(0, false).unwrap().ca;
@@ -16,7 +17,7 @@ fn uses_all_restores_nothing_and_refuses_a_part() {
         for key in &missing {
             cluster.observed.store.remove(*key);
         }
-        // An empty text counts as missing.
+        // An empty entry counts as missing.
         let empty = missing
             .first()
             .map(|key| (String::from(*key), vec![].into()));
@@ -36,21 +37,23 @@ fn uses_all_restores_nothing_and_refuses_a_part() {
 }
 
 #[test]
-fn begins_with_two_roots_and_tells_nobody_unless_others_were_published() {
+fn initializes_empty_secret_without_events_unless_roots_were_published() {
     let mut cluster = cluster();
     let lost = String::from_utf8(cluster.generate(0).anchors).unwrap();
     cluster.observed.store.clear();
     cluster.objects().config_map = [("ca.crt".to_owned(), lost)].into();
-    let refused = cluster.plan(0, false).unwrap_err().to_string();
-    assert!(refused.contains("forget-roots=true"), "{refused}");
+    let error = cluster.plan(0, false).unwrap_err().to_string();
+    assert!(error.contains("forget-roots=true"), "{error}");
     cluster.objects().request.forget = true;
     assert!(cluster.step(0).is_empty());
     assert_eq!(cluster.anchors().len(), 2);
 }
 
-/// Another replica may have written what the store remembers; Helm leaves that where it is.
+/// Checks that a lost bundle is restored from the stored rotation state, not from the active CA.
+/// Another replica may have written a newer state, and Helm does not remove the state from the
+/// Secret.
 #[test]
-fn restores_rather_what_the_store_remembers_than_what_is_in_use() {
+fn prefers_stored_state_over_active_ca_when_restoring() {
     let mut cluster = cluster();
     let older = cluster.plan(0, false).unwrap().ca;
     cluster.put(&cluster.generate(0));
@@ -62,10 +65,13 @@ fn restores_rather_what_the_store_remembers_than_what_is_in_use() {
     assert_eq!(*cluster.parts(), newer);
 }
 
-/// Helm takes away all of `data` if a release has none after one that had; `dapr mtls
-/// renew-certificate` may follow before sentry has written it back, or after.
+/// Checks that old roots keep working if the CA is renewed after the Secret was emptied.
+///
+/// Helm removes the Secret's entire `data` field if a release omits the certificates that the
+/// previous release had. `dapr mtls renew-certificate` may then run before or after sentry restores
+/// the Secret.
 #[test]
-fn a_renewal_after_the_secret_was_emptied_cuts_nobody_off() {
+fn renewal_after_secret_was_emptied_keeps_old_roots_working() {
     for restored_between in [true, false] {
         let mut cluster = cluster();
         let (old, new) = (cluster.anchors(), cluster.generate(0));
@@ -77,12 +83,12 @@ fn a_renewal_after_the_secret_was_emptied_cuts_nobody_off() {
         cluster.put(&new);
         cluster.step(2);
         assert_eq!(cluster.parts().issuer_key, new.issuer_key);
-        assert!(cluster.serves(&old, 2));
+        assert!(cluster.is_trusted_by(&old, 2));
     }
 }
 
 #[test]
-fn takes_the_names_of_a_certificate_manager_together_and_keeps_to_them() {
+fn uses_tls_secret_keys_only_if_both_are_present() {
     let (mut cluster, mut old) = (cluster(), Vec::new());
     for minute in 0..2 {
         let parts = cluster.generate(minute);
@@ -97,14 +103,14 @@ fn takes_the_names_of_a_certificate_manager_together_and_keeps_to_them() {
         assert_eq!(cluster.observed.store["tls.key"], key);
         assert!(!cluster.observed.store.contains_key("issuer.crt"));
     }
-    assert!(cluster.serves(&old[..1].to_vec(), 1));
+    assert!(cluster.is_trusted_by(&old[..1].to_vec(), 1));
     cluster.observed.store.remove("tls.key");
-    let refused = cluster.plan(2, false).unwrap_err().to_string();
-    assert!(refused.contains("issuer.crt and issuer.key missing"));
+    let error = cluster.plan(2, false).unwrap_err().to_string();
+    assert!(error.contains("issuer.crt and issuer.key missing"));
 }
 
 #[test]
-fn goes_on_where_what_it_remembered_is_garbage() {
+fn replaces_corrupt_rotation_state() {
     let mut cluster = cluster();
     cluster.step(0);
     let garbage = (STATE_KEY.to_owned(), b"{\"kept\": 7".to_vec().into());
@@ -113,29 +119,34 @@ fn goes_on_where_what_it_remembered_is_garbage() {
     State::read(&cluster.observed.store[STATE_KEY]).unwrap();
 }
 
-/// The keys that Dapr's sentry reads hold what it accepts after any number of rotations: linear
-/// chain, no root in it, roots that sign themselves, and the key of the first.
+/// Checks that Dapr's sentry still accepts the bundle after any number of rotations. Dapr's sentry
+/// has three requirements. The chain must be linear and contain no root certificate. The root
+/// certificates must be self-signed. The issuer key must belong to the chain's first certificate.
 #[test]
-fn leaves_what_the_original_reads() {
+fn bundle_stays_readable_by_dapr_sentry() {
     let mut cluster = cluster();
     for round in 0..4 {
-        cluster.ask(&round.to_string());
+        cluster.request_rotation(&round.to_string());
         assert!(cluster.step(round).contains(&"RootActivated"));
     }
     let keys: Vec<_> = cluster.observed.store.keys().collect();
     assert_eq!(keys, ["ca.crt", "issuer.crt", "issuer.key", STATE_KEY]);
     let (anchors, chain) = (cluster.anchors(), cluster.chain());
-    assert_eq!(chain.len(), 9, "five issuers and four bridges");
-    assert!(chain.iter().all(|one| !anchors.contains(one)));
+    assert_eq!(
+        chain.len(),
+        9,
+        "expected five issuers and four cross-signed roots"
+    );
+    assert!(chain.iter().all(|cert| !anchors.contains(cert)));
     let published = &cluster.objects().config_map;
     assert_eq!(published.keys().collect::<Vec<_>>(), ["ca.crt"]);
     assert_eq!(roots(published["ca.crt"].as_bytes()), anchors);
 }
 
 #[test]
-fn makes_completes_and_restores_what_tokens_are_made_from() {
+fn generates_completes_and_restores_jwt_key_and_jwks() {
     let mut cluster = cluster();
-    let [on, unfit] = ["RS256", "ES256"].map(|algorithm| {
+    let [enabled, incompatible] = ["RS256", "ES256"].map(|algorithm| {
         Some(Options {
             algorithm: algorithm.parse().unwrap(),
             key_id: None,
@@ -144,46 +155,49 @@ fn makes_completes_and_restores_what_tokens_are_made_from() {
             skew: SKEW,
         })
     });
-    cluster.config.tokens = unfit;
-    let refused = |cluster: &Cluster| format!("{:#}", cluster.plan(3, true).unwrap_err());
-    assert!(refused(&cluster).ends_with("which can't sign with ES256"));
-    cluster.config.tokens = on.clone();
+    cluster.config.tokens = incompatible;
+    let plan_error = |cluster: &Cluster| format!("{:#}", cluster.plan(3, true).unwrap_err());
+    assert!(plan_error(&cluster).ends_with("which cannot sign with ES256"));
+    cluster.config.tokens = enabled.clone();
     cluster.step(0);
     let made = cluster.observed.store.clone();
     assert!(!cluster.objects().config_map.contains_key("jwt.key"));
     assert!(cluster.objects().config_map.contains_key("jwks.json"));
     cluster.observed.store.remove("jwks.json");
     cluster.step(1);
-    assert!(cluster.observed.store == made, "the set is made again");
+    assert!(
+        cluster.observed.store == made,
+        "the JWKS must be rebuilt from the key"
+    );
     cluster.observed.store.clear();
     cluster.step(2);
     assert_eq!(cluster.observed.store["jwt.key"], made["jwt.key"]);
     cluster.observed.store.remove("jwt.key");
-    assert!(refused(&cluster).contains("jwt.key is missing"));
-    // What is there is checked even where no tokens are made.
+    assert!(plan_error(&cluster).contains("jwt.key is missing"));
+    // Stored keys are validated even if JWT SVIDs are disabled.
     cluster.config.tokens = None;
     cluster.plan(3, true).unwrap();
     let good = made["jwt.key"].as_slice();
     for (key, set, expected) in [
-        (good, Some("{\"keys\":[]}"), "the JWKS holds no key"),
+        (good, Some("{\"keys\":[]}"), "the JWKS contains no key"),
         (b"garbage", None, "the JWT signing key is"),
     ] {
         let store = &mut cluster.observed.store;
         store.insert("jwt.key".to_owned(), key.to_vec().into());
         store.remove("jwks.json");
         store.extend(set.map(|set| ("jwks.json".to_owned(), set.as_bytes().to_vec().into())));
-        assert!(refused(&cluster).contains(expected), "{expected}");
+        assert!(plan_error(&cluster).contains(expected), "{expected}");
     }
 }
 
-/// A step of somebody who changes the two objects, or of sentry.
+/// An external change to the Secret or `ConfigMap`, or an action of sentry.
 #[derive(Clone, Copy, Debug)]
 enum Step {
-    /// One key of the Secret gets its new text, or loses what it had.
+    /// Sets one key of the Secret to its new value (true) or deletes it (false).
     Key(usize, bool),
-    /// The whole Secret becomes the new one, or empty.
+    /// Replaces the whole Secret with the new bundle (true) or empties it (false).
     Secret(bool),
-    /// The copy becomes the new one, or empty.
+    /// Replaces the `ConfigMap` with the new roots (true) or empties it (false).
     Copy(bool),
     Reconcile(bool),
     Restart,
@@ -223,7 +237,7 @@ impl Cluster {
                 self.ca = None;
                 self.take(Step::Reconcile(false), new);
             }
-            // Where nothing is left anywhere, a cluster looks like one that has just begun.
+            // With no data left anywhere, the cluster is indistinguishable from a new install.
             Step::Reconcile(_) if self.ca.is_none() && self.is_blank() => {}
             Step::Reconcile(rotates) => {
                 if let Ok(plan) = self.plan(1, rotates) {
@@ -243,12 +257,12 @@ impl Cluster {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 300, ..ProptestConfig::default() })]
 
-    /// Whatever somebody does to the two objects, and whenever sentry looks or starts anew: it
-    /// signs by the old authority or by the new one, both with everybody's trust, and never by one
-    /// that it made instead. Unless the copy is touched, which is sentry's own, new sidecars are
-    /// given the root by which the running ones have their certificates.
+    /// Checks that sentry never generates a replacement CA, for any sequence of external changes,
+    /// reconciliations and restarts. Sentry must sign with either the old CA or the user's new CA.
+    /// New sidecars must also receive the root certificate that running sidecars use. This last
+    /// rule does not apply if sentry's `ConfigMap` is modified externally.
     #[test]
-    fn never_makes_another_root_nor_forgets_that_of_running_sidecars(
+    fn never_generates_replacement_ca_or_drops_root_of_running_sidecars(
         steps in steps(),
         rotated in any::<bool>(),
     ) {
@@ -260,7 +274,7 @@ proptest! {
         for step in steps {
             cluster.take(step, &new);
             if let Some(ca) = &cluster.ca {
-                prop_assert!(ca.roots().end().is_some());
+                prop_assert!(ca.roots().not_after().is_some());
             }
             if let Some(key) = cluster.observed.store.get("issuer.key") {
                 prop_assert!([&old_key, &new.issuer_key].contains(&key), "{step:?}");

@@ -16,7 +16,7 @@ fn calls_go_to_the_owner() {
 }
 
 #[test]
-fn a_new_owner_waits_for_the_end_of_running_calls_and_of_the_old_memory() {
+fn move_waits_for_calls_in_flight_and_deactivation() {
     let mut actors = Actors::default();
     actors.begin(ACTOR, address(1), New);
     assert_eq!(actors.begin(ACTOR, address(2), New), Wait);
@@ -25,13 +25,17 @@ fn a_new_owner_waits_for_the_end_of_running_calls_and_of_the_old_memory() {
         actors.begin(ACTOR, address(2), New),
         Move { from: address(1) }
     );
-    assert_eq!(actors.begin(ACTOR, address(2), New), Wait, "while it moves");
+    assert_eq!(
+        actors.begin(ACTOR, address(2), New),
+        Wait,
+        "calls wait while the actor moves"
+    );
     actors.moved(ACTOR, Some(address(2)));
     assert_eq!(actors.begin(ACTOR, address(2), New), Send(address(2)));
 }
 
 #[test]
-fn a_move_that_broke_off_is_done_again() {
+fn canceled_move_is_repeated() {
     let mut actors = Actors::default();
     actors.begin(ACTOR, address(1), New);
     actors.done(ACTOR, New);
@@ -44,18 +48,21 @@ fn a_move_that_broke_off_is_done_again() {
 }
 
 #[test]
-fn calls_of_the_same_turn_stay_with_it() {
+fn reentrant_calls_stay_at_old_endpoint() {
     let mut actors = Actors::default();
     actors.begin(ACTOR, address(1), Reentrant);
     assert_eq!(actors.begin(ACTOR, address(2), Reentrant), Send(address(1)));
-    assert!(!actors.done(ACTOR, Reentrant), "one is still running");
+    assert!(
+        !actors.done(ACTOR, Reentrant),
+        "one call is still in flight"
+    );
     assert!(actors.done(ACTOR, Reentrant));
     let next = actors.begin(ACTOR, address(2), Reentrant);
     assert_eq!(next, Move { from: address(1) });
 }
 
 #[test]
-fn daprd_deactivates_where_the_actor_is() {
+fn deactivation_goes_to_hosting_endpoint() {
     let mut actors = Actors::default();
     actors.begin(ACTOR, address(1), New);
     actors.done(ACTOR, New);
@@ -67,19 +74,19 @@ fn daprd_deactivates_where_the_actor_is() {
     assert_eq!(
         actors.begin(ACTOR, address(2), New),
         Send(address(2)),
-        "nothing is left to move"
+        "a deactivated actor needs no move"
     );
 }
 
 #[test]
-fn the_memory_of_what_is_gone_is_gone() {
+fn forgets_idle_actors_of_removed_endpoints() {
     let mut actors = Actors::default();
     actors.begin(ACTOR, address(1), New);
     actors.retain(|_| false);
     assert_eq!(
         actors.begin(ACTOR, address(2), New),
         Wait,
-        "its call is still running"
+        "the actor still has a call in flight"
     );
     actors.done(ACTOR, New);
     actors.retain(|listed| listed != address(1));
@@ -96,11 +103,11 @@ fn forgets_idle_actors_when_there_are_too_many() {
     assert_eq!(
         actors.begin(1, address(2), New),
         Wait,
-        "a busy one is remembered"
+        "a busy actor is kept"
     );
     assert_eq!(
         actors.begin(2, address(2), New),
         Send(address(2)),
-        "an idle one is not"
+        "an idle actor is evicted"
     );
 }

@@ -29,7 +29,7 @@ fn equivalent_responses_have_the_same_digest(
 }
 
 #[test]
-fn the_status_counts() {
+fn status_changes_digest() {
     assert_ne!(Digest::of_http(200, b""), Digest::of_http(404, b""));
     assert_ne!(
         Digest::of_grpc(None, b""),
@@ -37,9 +37,10 @@ fn the_status_counts() {
     );
 }
 
-/// Two subscriptions, the first with two entries in a map.
+/// Checks that the order of protobuf fields does not affect the digest. Each test message has two
+/// subscriptions, one of which has a map with two entries.
 #[test]
-fn the_order_in_a_message_does_not_count() {
+fn protobuf_field_order_does_not_change_digest() {
     let digest = |message: &[u8]| Digest::of_grpc(None, message);
     let one =
         b"\x0a\x11\x0a\x01p\x1a\x05\x0a\x01a\x10\x01\x1a\x05\x0a\x01b\x10\x02\x0a\x03\x0a\x01q";
@@ -59,31 +60,31 @@ proptest! {
 }
 
 #[test]
-fn drift_needs_the_same_responses_of_all_endpoints() {
+fn reports_drift_only_when_all_endpoints_agree() {
     let (old, new) = (http("old"), http("new"));
     let ready = [address(1), address(2)];
     let mut drift = AppConfigDrift::default();
-    assert_eq!(drift.drift(&ready), None, "nothing was asked");
+    assert_eq!(drift.drift(&ready), None, "daprd has sent no request");
     drift.record_daprd("subscribe", old);
     assert_eq!(
         drift.missing(&ready),
         [(address(1), "subscribe"), (address(2), "subscribe")]
     );
     drift.record_endpoint(address(1), "subscribe", new);
-    assert_eq!(drift.drift(&ready), None, "one was not asked");
+    assert_eq!(drift.drift(&ready), None, "one endpoint has not responded");
     drift.record_endpoint(address(2), "subscribe", old);
-    assert_eq!(drift.drift(&ready), None, "they differ");
+    assert_eq!(drift.drift(&ready), None, "the endpoints disagree");
     assert_eq!(drift.missing(&ready), []);
     let ready = [address(1), address(3)];
     assert_eq!(drift.missing(&ready), [(address(3), "subscribe")]);
     drift.record_endpoint(address(3), "subscribe", new);
     let responses = drift.drift(&ready).unwrap();
-    assert_eq!(drift.drift(&[]), None, "nobody says anything");
+    assert_eq!(drift.drift(&[]), None, "there are no ready endpoints");
     drift.record_daprd("subscribe", new);
     assert_eq!(drift.drift(&ready), None);
     assert_ne!(
         responses.next_revision(""),
         responses.next_revision("a"),
-        "the same answers may come back"
+        "returning to an earlier configuration must produce a new revision"
     );
 }

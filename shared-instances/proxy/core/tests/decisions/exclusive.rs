@@ -16,7 +16,7 @@ fn bindings() -> Bindings {
 #[case("OPTIONS", "/tick", false)]
 #[case("POST", "/nightly", false)]
 #[case("POST", "/tick/tock", false)]
-fn an_event_goes_to_the_route_of_its_binding(
+fn matches_http_events_by_binding_route(
     #[case] method: &str,
     #[case] path: &str,
     #[case] expected: bool,
@@ -38,7 +38,7 @@ fn an_event_goes_to_the_route_of_its_binding(
 #[case(b"\0\0\0\0\x06\x12\x04tick", BindingName::Invalid)]
 #[case(b"\x01\0\0\0\x06\x0a\x04tick", BindingName::Invalid)]
 #[case(b"\0\0\0\0\x06\x0a\x01\xff", BindingName::Invalid)]
-fn the_binding_of_a_grpc_event_comes_first(
+fn reads_binding_name_from_start_of_grpc_message(
     #[case] bytes: &'static [u8],
     #[case] expected: BindingName<'static>,
 ) {

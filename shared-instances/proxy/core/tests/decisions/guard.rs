@@ -7,8 +7,8 @@ use proptest::prelude::*;
 use rstest::rstest;
 use trilby_proxy_core::{
     age::lifetime,
-    limits::{Bounds, Limits, TooMany},
-    source::{Range, canonical},
+    limits::{Bounds, LimitExceeded, Limits},
+    source::{IpRange, canonical},
     token::Tokens,
 };
 
@@ -26,19 +26,23 @@ fn tokens(text: &str, now: Instant) -> Tokens {
 fn every_line_is_a_token() {
     let now = now();
     let tokens = tokens("new\n\n old \n", now);
-    for (shown, good) in [
+    for (presented, valid) in [
         ("new", true),
         ("old", true),
         ("", false),
         ("ne", false),
         ("newer", false),
     ] {
-        assert_eq!(tokens.accepts(shown.as_bytes(), now), good, "{shown}");
+        assert_eq!(
+            tokens.accepts(presented.as_bytes(), now),
+            valid,
+            "{presented}"
+        );
     }
 }
 
 #[test]
-fn a_replaced_token_stays_good_for_a_while() {
+fn replaced_token_is_valid_during_grace_period() {
     let now = now();
     let mut tokens = tokens("old", now);
     tokens.replace("new", now);
@@ -48,21 +52,21 @@ fn a_replaced_token_stays_good_for_a_while() {
     tokens.replace("new", now + GRACE / 2);
     assert!(
         !tokens.accepts(b"old", now + GRACE),
-        "reading the same again prolongs nothing"
+        "reloading the same tokens does not extend the grace period"
     );
 }
 
 #[test]
-fn no_token_lets_nobody_in() {
+fn empty_token_set_rejects_empty_token() {
     let now = now();
     let tokens = tokens("\n", now);
     assert!(tokens.is_empty() && !tokens.accepts(b"", now));
 }
 
 #[test]
-fn tokens_are_not_shown() {
-    let shown = format!("{:?}", tokens("hunter2", now()));
-    assert!(!shown.contains("hunter2"), "{shown}");
+fn debug_output_hides_tokens() {
+    let output = format!("{:?}", tokens("hunter2", now()));
+    assert!(!output.contains("hunter2"), "{output}");
 }
 
 #[rstest]
@@ -74,7 +78,11 @@ fn tokens_are_not_shown() {
 #[case::mapped("10.0.0.0/8", "::ffff:10.1.2.3", true)]
 #[case::v6("fd00::/8", "fd12::1", true)]
 #[case::families("0.0.0.0/0", "fd12::1", false)]
-fn ranges_contain(#[case] range: Range, #[case] ip: IpAddr, #[case] inside: bool) {
+fn range_contains_matching_addresses(
+    #[case] range: IpRange,
+    #[case] ip: IpAddr,
+    #[case] inside: bool,
+) {
     assert_eq!(range.contains(canonical(ip)), inside);
 }
 
@@ -83,12 +91,12 @@ fn ranges_contain(#[case] range: Range, #[case] ip: IpAddr, #[case] inside: bool
 #[case("10.0.0/8")]
 #[case("10.0.0.0/")]
 #[case("pods")]
-fn other_text_is_no_range(#[case] text: &str) {
-    assert!(text.parse::<Range>().is_err());
+fn rejects_invalid_range(#[case] text: &str) {
+    assert!(text.parse::<IpRange>().is_err());
 }
 
 #[test]
-fn one_client_takes_nothing_from_another() {
+fn limits_apply_per_client() {
     let mut limits = Limits::new(Bounds {
         connections: 2,
         requests: 1,
@@ -98,10 +106,10 @@ fn one_client_takes_nothing_from_another() {
         (limits.connect(noisy), limits.connect(noisy)),
         (Ok(()), Ok(()))
     );
-    assert_eq!(limits.connect(noisy), Err(TooMany("connections")));
+    assert_eq!(limits.connect(noisy), Err(LimitExceeded("connections")));
     assert_eq!(
         (limits.begin(noisy), limits.begin(noisy)),
-        (Ok(()), Err(TooMany("requests")))
+        (Ok(()), Err(LimitExceeded("requests")))
     );
     assert_eq!(
         (limits.connect(quiet), limits.begin(quiet)),
@@ -111,19 +119,19 @@ fn one_client_takes_nothing_from_another() {
     assert_eq!(limits.begin(noisy), Ok(()));
     limits.end(quiet);
     limits.disconnect(quiet);
-    assert_eq!(limits.clients(), 1, "who is gone is forgotten");
+    assert_eq!(limits.clients(), 1, "a client without usage is removed");
 }
 
 proptest! {
     #[test]
-    fn a_life_is_as_long_as_said_give_or_take_a_tenth(seconds in 1u64..100_000, random: u64) {
-        let longest = Duration::from_secs(seconds);
-        let life = lifetime(longest, random).unwrap();
-        prop_assert!(life >= longest.mul_f64(0.9) && life <= longest.mul_f64(1.1));
+    fn lifetime_is_within_ten_percent_of_max_age(seconds in 1u64..100_000, random: u64) {
+        let max_age = Duration::from_secs(seconds);
+        let life = lifetime(max_age, random).unwrap();
+        prop_assert!(life >= max_age.mul_f64(0.9) && life <= max_age.mul_f64(1.1));
     }
 }
 
 #[test]
-fn no_age_is_no_end() {
+fn zero_max_age_means_no_limit() {
     assert_eq!(lifetime(Duration::ZERO, 5), None);
 }

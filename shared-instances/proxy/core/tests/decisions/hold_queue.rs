@@ -11,7 +11,7 @@ const CALL: Duration = Duration::from_mins(1);
 const ONCE: Duration = Duration::from_hours(1);
 const EMPTY: Reason = Reason::Unavailable(Unavailable::Empty);
 
-fn holding() -> HoldQueue {
+fn queue() -> HoldQueue {
     HoldQueue::new(Bounds {
         calls: 2,
         call: CALL,
@@ -24,55 +24,52 @@ fn refusing(until: Instant) -> Reason {
 }
 
 #[test]
-fn holds_so_many_and_no_more() {
-    let mut holding = holding();
-    assert_eq!(holding.enter(false), Ok(()));
-    assert_eq!(holding.enter(false), Ok(()));
-    assert_eq!(holding.enter(false), Err(HoldError::Full));
+fn rejects_calls_when_full() {
+    let mut queue = queue();
+    assert_eq!(queue.enter(false), Ok(()));
+    assert_eq!(queue.enter(false), Ok(()));
+    assert_eq!(queue.enter(false), Err(HoldError::Full));
     assert_eq!(
-        holding.enter(true),
+        queue.enter(true),
         Ok(()),
-        "what daprd asks once is always held"
+        "one-time calls are exempt from the limit"
     );
-    assert_eq!(holding.held(), 3);
-    holding.leave();
-    holding.leave();
-    assert_eq!(holding.enter(false), Ok(()));
+    assert_eq!(queue.held(), 3);
+    queue.leave();
+    queue.leave();
+    assert_eq!(queue.enter(false), Ok(()));
 }
 
 #[test]
-fn gives_up_in_time() {
-    let (holding, begun) = (holding(), now());
-    let wait = |once, after| holding.wait(&mut HoldTimer::new(once, begun), EMPTY, begun + after);
-    assert_eq!(wait(false, Duration::ZERO), Ok(begun + CALL));
+fn held_call_times_out() {
+    let (queue, started) = (queue(), now());
+    let wait = |once, after| queue.wait(&mut HoldTimer::new(once, started), EMPTY, started + after);
+    assert_eq!(wait(false, Duration::ZERO), Ok(started + CALL));
     assert_eq!(wait(false, CALL), Err(HoldError::NoEndpoint));
-    assert_eq!(wait(true, CALL), Ok(begun + ONCE));
+    assert_eq!(wait(true, CALL), Ok(started + ONCE));
     assert_eq!(wait(true, ONCE), Err(HoldError::NoEndpoint));
 }
 
 #[test]
-fn refusals_count_from_the_first_of_them() {
-    let (holding, begun) = (holding(), now());
-    let mut waiting = HoldTimer::new(false, begun);
-    let woken = begun + CALL / 2;
+fn refused_timeout_starts_at_first_refused_connection() {
+    let (queue, started) = (queue(), now());
+    let mut timer = HoldTimer::new(false, started);
+    let woken = started + CALL / 2;
     let again = woken + Duration::from_secs(1);
-    assert_eq!(
-        holding.wait(&mut waiting, refusing(again), woken),
-        Ok(again)
-    );
+    assert_eq!(queue.wait(&mut timer, refusing(again), woken), Ok(again));
     let end = woken + REFUSED_TIMEOUT;
     assert_eq!(
-        holding.wait(&mut waiting, refusing(end), end),
+        queue.wait(&mut timer, refusing(end), end),
         Err(HoldError::Refused)
     );
-    // The endpoints went: it waits for new ones as long as it may altogether.
-    assert_eq!(holding.wait(&mut waiting, EMPTY, end), Ok(begun + CALL));
+    // Once the endpoints are removed, the call waits for new ones until its overall timeout.
+    assert_eq!(queue.wait(&mut timer, EMPTY, end), Ok(started + CALL));
 }
 
 #[test]
-fn an_actor_that_stays_busy_is_given_up() {
-    let (holding, begun) = (holding(), now());
-    let mut waiting = HoldTimer::new(false, begun);
-    let wait = holding.wait(&mut waiting, Reason::ActorBusy, begun + CALL);
+fn call_to_busy_actor_times_out() {
+    let (queue, started) = (queue(), now());
+    let mut timer = HoldTimer::new(false, started);
+    let wait = queue.wait(&mut timer, Reason::ActorBusy, started + CALL);
     assert_eq!(wait, Err(HoldError::ActorBusy));
 }

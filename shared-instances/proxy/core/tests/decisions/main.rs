@@ -1,6 +1,6 @@
-//! What the proxy decides, by tables and properties.
+//! Table-driven and property-based tests of the proxy's decision logic.
 
-#![expect(clippy::unwrap_used, reason = "a test may fail loudly")]
+#![expect(clippy::unwrap_used, reason = "tests may panic")]
 
 mod actors;
 mod app_config_drift;

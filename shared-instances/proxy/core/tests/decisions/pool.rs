@@ -10,8 +10,8 @@ use trilby_proxy_core::{
     pool::{Counts, Locality, Pool, REFUSED_BACKOFF, Unavailable},
 };
 
-/// The clock's reading does not matter, but an `Instant` comes from nowhere else.
-#[expect(clippy::disallowed_methods, reason = "a test is told by nobody")]
+/// Returns an arbitrary `Instant`. Reading the clock is the only way to create one.
+#[expect(clippy::disallowed_methods, reason = "tests need an initial `Instant`")]
 pub(crate) fn now() -> Instant {
     Instant::now()
 }
@@ -39,7 +39,7 @@ fn pool(endpoints: Vec<Endpoint>) -> Pool {
     pool
 }
 
-fn equals(count: u8) -> Pool {
+fn equal_endpoints(count: u8) -> Pool {
     pool(
         (1..=count)
             .map(|last| Endpoint::bare(address(last)))
@@ -48,8 +48,8 @@ fn equals(count: u8) -> Pool {
 }
 
 #[test]
-fn equals_take_turns() {
-    let (mut pool, now) = (equals(3), now());
+fn equal_endpoints_are_used_round_robin() {
+    let (mut pool, now) = (equal_endpoints(3), now());
     let mut order = Vec::new();
     for _ in 0..6 {
         let chosen = pool.choose(now).unwrap();
@@ -60,40 +60,44 @@ fn equals_take_turns() {
 }
 
 #[test]
-fn the_nearest_is_taken_until_it_has_too_much_to_do() {
+fn prefers_nearest_endpoint_until_it_spills_over() {
     let mut pool = pool(vec![
         endpoint(1, "there", "other"),
         endpoint(2, "beside", "zone"),
         endpoint(3, "here", "zone"),
     ]);
     let chosen: Vec<_> = (0..15).map(|_| pool.choose(now()).unwrap()).collect();
-    // Four calls more than one step farther, eight more than two; equal prices go by turns.
+    // Each tier takes four more calls than the next farther one. Endpoints with equal cost
+    // alternate.
     assert!(chosen[..4].iter().all(|chosen| *chosen == address(3)));
-    let of = |last| {
+    let calls_to = |last| {
         chosen
             .iter()
             .filter(|chosen| **chosen == address(last))
             .count()
     };
-    assert_eq!((of(3), of(2), of(1)), (9, 5, 1));
+    assert_eq!((calls_to(3), calls_to(2), calls_to(1)), (9, 5, 1));
 }
 
 #[rstest]
 #[case::unready(State::Unready)]
 #[case::terminating(State::Terminating)]
-fn what_wants_no_calls_gets_none(#[case] state: State) {
+fn skips_endpoints_that_are_not_ready(#[case] state: State) {
     let mut pool = pool(vec![Endpoint {
         state,
         ..Endpoint::bare(address(1))
     }]);
     assert_eq!(pool.choose(now()), Err(Unavailable::Empty));
     assert_eq!(pool.owner(7, now()), Err(Unavailable::Empty));
-    assert!(pool.app_is_healthy(), "an app at zero is asleep");
+    assert!(
+        pool.app_is_healthy(),
+        "an app that is scaled to zero is healthy"
+    );
 }
 
 #[test]
-fn running_calls_still_count_after_a_change_of_state() {
-    let (mut pool, now) = (equals(2), now());
+fn calls_in_flight_still_count_after_state_change() {
+    let (mut pool, now) = (equal_endpoints(2), now());
     let busy = pool.choose(now).unwrap();
     assert_eq!(busy, address(1));
     let terminating = Endpoint {
@@ -110,15 +114,15 @@ fn running_calls_still_count_after_a_change_of_state() {
         }
     );
     pool.update((1..=2).map(|last| Endpoint::bare(address(last))).collect());
-    // The first has one call to do, so both next calls go to the second.
+    // The first endpoint has a call in flight, so the next two calls go to the second.
     assert_eq!(pool.choose(now), Ok(address(2)));
     pool.end(address(2));
     assert_eq!(pool.choose(now), Ok(address(2)));
 }
 
 #[test]
-fn who_refused_is_left_alone_for_a_while() {
-    let (mut pool, now) = (equals(2), now());
+fn backs_off_from_endpoint_that_refused_connection() {
+    let (mut pool, now) = (equal_endpoints(2), now());
     pool.refused(address(1), now);
     for _ in 0..3 {
         assert_eq!(pool.choose(now), Ok(address(2)));
@@ -130,8 +134,8 @@ fn who_refused_is_left_alone_for_a_while() {
 }
 
 #[test]
-fn a_key_does_not_move_for_a_refusal() {
-    let (mut pool, now) = (equals(5), now());
+fn refused_connection_does_not_change_owner() {
+    let (mut pool, now) = (equal_endpoints(5), now());
     let owner = pool.owner(42, now).unwrap();
     pool.refused(owner, now);
     let until = now + REFUSED_BACKOFF;
@@ -140,20 +144,23 @@ fn a_key_does_not_move_for_a_refusal() {
 }
 
 #[test]
-fn with_checks_an_endpoint_counts_once_it_is_healthy() {
+fn checked_endpoint_is_used_only_when_healthy() {
     let (mut pool, now) = (Pool::new(Locality::default(), true), now());
     pool.update(vec![Endpoint::bare(address(1))]);
     assert_eq!(pool.choose(now), Err(Unavailable::Empty));
     assert!(!pool.app_is_healthy());
     assert!(pool.set_health(address(1), true));
-    assert!(!pool.set_health(address(1), true), "nothing new");
+    assert!(
+        !pool.set_health(address(1), true),
+        "the health did not change"
+    );
     assert_eq!(pool.choose(now), Ok(address(1)));
     assert!(pool.app_is_healthy());
 }
 
 #[test]
-fn an_address_under_another_name_starts_anew() {
-    let (mut pool, now) = (equals(2), now());
+fn new_pod_at_same_address_has_no_backoff() {
+    let (mut pool, now) = (equal_endpoints(2), now());
     pool.refused(address(1), now);
     let another = Endpoint {
         name: "another".into(),
@@ -164,11 +171,11 @@ fn an_address_under_another_name_starts_anew() {
 }
 
 proptest! {
-    /// However calls begin and end, an idle endpoint is chosen if there is one, and none that has
-    /// more than the average to do.
+    /// Checks the pool's choices for arbitrary sequences of calls. The pool must prefer an idle
+    /// endpoint, and must never choose an endpoint with more than the average load.
     #[test]
-    fn the_busy_are_spared(count in 1u8..12, ends in prop::collection::vec(any::<Option<u8>>(), 1..200)) {
-        let (mut pool, now) = (equals(count), now());
+    fn never_chooses_endpoint_above_average_load(count in 1u8..12, ends in prop::collection::vec(any::<Option<u8>>(), 1..200)) {
+        let (mut pool, now) = (equal_endpoints(count), now());
         let mut running: Vec<SocketAddr> = Vec::new();
         for end in ends {
             match end {
@@ -181,8 +188,8 @@ proptest! {
                     let average = running.len().div_ceil(usize::from(count));
                     let chosen = pool.choose(now).unwrap();
                     let had = running.iter().filter(|at| **at == chosen).count();
-                    let most = if idle { 0 } else { average };
-                    prop_assert!(had <= most);
+                    let max_load = if idle { 0 } else { average };
+                    prop_assert!(had <= max_load);
                     running.push(chosen);
                 }
             }

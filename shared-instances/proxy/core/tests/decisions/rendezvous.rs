@@ -18,7 +18,7 @@ fn names(count: usize) -> Vec<String> {
 }
 
 #[test]
-fn the_answer_is_the_same_in_every_release() {
+fn hashes_are_stable_across_releases() {
     assert_eq!(hash(&["Counter", "1"]), 0xe97f_7a43_1391_cfc0);
     assert_eq!(weight(1, 2), 0xc72c_0d73_624b_3f8e);
     assert_ne!(hash(&["ab", "c"]), hash(&["a", "bc"]));
@@ -41,9 +41,9 @@ fn keys_spread_evenly() {
 }
 
 proptest! {
-    /// Only the keys of what is lost move, and only to what is gained.
+    /// Checks that removing a name moves only the keys that this name owned.
     #[test]
-    fn little_moves(count in 2usize..20, lost in any::<prop::sample::Index>(), keys in prop::collection::vec("[a-z0-9-]{1,20}", 1..100)) {
+    fn removing_name_moves_only_its_keys(count in 2usize..20, lost in any::<prop::sample::Index>(), keys in prop::collection::vec("[a-z0-9-]{1,20}", 1..100)) {
         let before = names(count);
         let mut after = before.clone();
         let lost = after.swap_remove(lost.index(count));

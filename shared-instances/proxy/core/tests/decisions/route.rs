@@ -35,12 +35,16 @@ const HEALTH: Option<&str> = Some("/healthz");
 #[case::no_actor("GET", "/actors/Counter/1", AppCall::Any)]
 #[case::no_id("DELETE", "/actors/Counter", AppCall::Any)]
 #[case::empty_id("DELETE", "/actors/Counter/", AppCall::Any)]
-fn reads_what_daprd_sends(#[case] method: &str, #[case] path: &str, #[case] is: AppCall<'_>) {
-    assert_eq!(app_call(method, path, HEALTH, false), is);
+fn classifies_requests_from_daprd(
+    #[case] method: &str,
+    #[case] path: &str,
+    #[case] expected: AppCall<'_>,
+) {
+    assert_eq!(app_call(method, path, HEALTH, false), expected);
 }
 
 #[test]
-fn health_is_the_apps_unless_it_is_answered_here() {
+fn forwards_health_checks_unless_proxy_handles_them() {
     assert_eq!(app_call("GET", "/healthz", None, false), AppCall::Any);
 }
 
@@ -81,8 +85,8 @@ fn health_is_the_apps_unless_it_is_answered_here() {
     "Counter/method",
     Turn::New
 )]
-#[case::end("DELETE", "/actors/Counter/1", false, "Counter/1", Turn::Deactivation)]
-fn reads_actor_calls(
+#[case::deactivation("DELETE", "/actors/Counter/1", false, "Counter/1", Turn::Deactivation)]
+fn parses_actor_calls(
     #[case] method: &str,
     #[case] path: &str,
     #[case] reentrant: bool,
@@ -90,7 +94,7 @@ fn reads_actor_calls(
     #[case] turn: Turn,
 ) {
     let AppCall::Actor(call) = app_call(method, path, HEALTH, reentrant) else {
-        panic!("{path} is no actor call");
+        panic!("{path} is not an actor call");
     };
     assert_eq!((call.path, call.turn), (actor, turn));
     assert_eq!(call.deactivation(), format!("/actors/{actor}"));
@@ -109,6 +113,10 @@ fn reads_actor_calls(
 #[case::posted_health("POST", "/v1.0/healthz", ApiCall::Call)]
 #[case::hidden("GET", "/v1.0/healthz/../state/a/b", ApiCall::Call)]
 #[case::state("GET", "/v1.0/state/a/b", ApiCall::Call)]
-fn reads_what_apps_send(#[case] method: &str, #[case] path: &str, #[case] is: ApiCall) {
-    assert_eq!(api_call(method, path), is);
+fn classifies_requests_from_apps(
+    #[case] method: &str,
+    #[case] path: &str,
+    #[case] expected: ApiCall,
+) {
+    assert_eq!(api_call(method, path), expected);
 }

@@ -45,7 +45,7 @@ fn addresses(slices: &Slices) -> Vec<String> {
 }
 
 #[test]
-fn follows_slices() {
+fn applies_slice_updates() {
     let mut slices = Slices::new(None);
     let (first, second) = (
         slice("a", vec![listed("10.0.0.1", "one")]),
@@ -63,7 +63,7 @@ fn follows_slices() {
 }
 
 #[test]
-fn a_port_of_ones_own_counts_more_than_the_slices() {
+fn configured_port_overrides_slice_port() {
     let mut slices = Slices::new(Some(3000));
     slices.apply(&EndpointSlice {
         ports: None,
@@ -73,7 +73,7 @@ fn a_port_of_ones_own_counts_more_than_the_slices() {
 }
 
 #[test]
-fn knows_pod_node_and_zone() {
+fn reads_pod_name_node_and_zone() {
     let mut slices = Slices::new(None);
     slices.apply(&slice("a", vec![listed("10.0.0.1", "one")]));
     let endpoint = slices.endpoints().remove(0);
@@ -88,8 +88,8 @@ fn knows_pod_node_and_zone() {
 #[case::unknown(None, None, State::Ready)]
 #[case::ready(Some(true), Some(false), State::Ready)]
 #[case::unready(Some(false), None, State::Unready)]
-#[case::ends(Some(false), Some(true), State::Terminating)]
-#[case::published_to_the_end(Some(true), Some(true), State::Terminating)]
+#[case::terminating(Some(false), Some(true), State::Terminating)]
+#[case::terminating_but_published_as_ready(Some(true), Some(true), State::Terminating)]
 fn reads_conditions(
     #[case] ready: Option<bool>,
     #[case] terminating: Option<bool>,
@@ -110,7 +110,7 @@ fn reads_conditions(
 }
 
 #[test]
-fn a_pod_of_two_families_counts_once() {
+fn dual_stack_pod_is_listed_once() {
     let mut slices = Slices::new(None);
     slices.apply(&slice(
         "six",
@@ -122,8 +122,8 @@ fn a_pod_of_two_families_counts_once() {
 
 #[rstest]
 #[case::name("app.example.org")]
-#[case::nothing("")]
-fn what_is_no_address_is_left_out(#[case] text: &str) {
+#[case::empty("")]
+fn skips_invalid_addresses(#[case] text: &str) {
     let mut slices = Slices::new(None);
     slices.apply(&slice(
         "a",

@@ -1,42 +1,41 @@
-//! Packages for Debian and Ubuntu, of programs that are compiled already.
+//! Builds Debian and Ubuntu packages from already compiled binaries.
 
 use crate::command::output;
-use crate::debian;
-use crate::paths;
 use crate::progress::Progress;
-use crate::tools::Tools;
+use crate::{Binaries, debian, files};
 use anyhow::{Context, Result};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// What a changelog has to be like; people read the one in the repository.
+/// Template of the minimal changelog that Debian's tools require. It links to the real changelog in
+/// the repository.
 const CHANGELOG: &str = "trilby (VERSION) stable; urgency=medium\n\n  \
     * https://github.com/trilby-dev/trilby/blob/main/CHANGELOG.md\n\n \
     -- Trilby <trilby-dev@users.noreply.github.com>  DATE\n";
 
-/// Packs `trilby`, which is in the folder `programs`, the etcd of [`crate::Group::Etcd`] and the unmodified daprd as
-/// `packaging/debian` of the workspace says. Returns the packages, which are in `folder`.
+/// Builds the packages for `trilby`, etcd and the unmodified daprd, using the rules in
+/// `packaging/debian`. Writes the packages to `folder` and returns their paths.
 ///
 /// # Errors
-/// If a program is not built, or this is no Debian.
+/// Fails if a binary has not been built, or if Debian's packaging tools are unavailable or fail.
 pub fn write(
     folder: &Path,
     workspace: &Path,
-    programs: &Path,
-    tools: &Tools,
+    binaries: &Binaries,
     version: &str,
 ) -> Result<Vec<PathBuf>> {
     debian::ensure(&[("/usr/bin/dh", "debhelper")], Progress)?;
     let build = folder.join("build");
-    paths::fresh(&build)?;
+    files::fresh(&build)?;
     let sources = [
-        (programs.join("trilby"), "trilby"),
-        (tools.path("daprd"), "daprd"),
-        (tools.path("scheduler/etcd"), "etcd"),
+        (binaries.programs.join("trilby"), "trilby"),
+        (binaries.daprd.clone(), "daprd"),
+        (binaries.etcd.clone(), "etcd"),
     ];
     for (from, name) in sources {
-        fs::copy(&from, build.join(name)).with_context(|| format!("{name} is not built"))?;
+        fs::copy(&from, build.join(name))
+            .with_context(|| format!("failed to copy {name}: has it been built?"))?;
     }
     let rules = workspace.join("packaging/debian");
     output(Command::new("cp").arg("--recursive").arg(rules).arg(&build))?;
@@ -44,7 +43,7 @@ pub fn write(
     let changelog = CHANGELOG
         .replace("VERSION", version)
         .replace("DATE", now.trim());
-    paths::write(&build.join("debian/changelog"), changelog)?;
+    files::write(&build.join("debian/changelog"), changelog)?;
     output(
         Command::new("debian/rules")
             .arg("binary")
@@ -53,7 +52,7 @@ pub fn write(
     fs::remove_dir_all(build)?;
     let files = fs::read_dir(folder)?.map(|file| Ok(file?.path()));
     let mut packages = files.collect::<Result<Vec<_>>>()?;
-    packages.retain(|file| file.extension().is_some_and(|it| it == "deb"));
+    packages.retain(|file| file.extension().is_some_and(|extension| extension == "deb"));
     packages.sort();
     Ok(packages)
 }

@@ -2,7 +2,7 @@
 
 use std::{fmt, net::Ipv4Addr};
 
-/// Ports. All nodes use the same ones, because each node has its own address.
+/// The ports of the services. All nodes use the same ports, because each node has its own address.
 pub(crate) mod port {
     pub(crate) const SENTRY: u16 = 50001;
     pub(crate) const PLACEMENT: u16 = 50005;
@@ -13,7 +13,8 @@ pub(crate) mod port {
     pub(crate) const METRICS: u16 = 9090;
 }
 
-/// A host that runs one process. The number is the index of the replica, from 0 to 2.
+/// A simulated host that runs one process. The number in a variant is the replica's index, from 0
+/// to 2.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Node {
     Sentry,
@@ -29,8 +30,9 @@ impl Node {
         [Self::Placement(0), Self::Placement(1), Self::Placement(2)];
     pub(crate) const SIDECARS: [Self; 3] = [Self::Sidecar(0), Self::Sidecar(1), Self::Sidecar(2)];
 
-    /// Returns the third byte of the addresses on the link between the node and the router.
-    pub(crate) fn subnet(self) -> u8 {
+    /// Returns the third byte of the node's IPv4 subnet. Each node has its own subnet, which
+    /// connects the node to the router.
+    fn subnet(self) -> u8 {
         match self {
             Self::Sentry => 1,
             Self::Scheduler(index) => 10 + index,
@@ -43,9 +45,15 @@ impl Node {
         Ipv4Addr::new(10, 77, self.subnet(), 2)
     }
 
-    /// Returns the router's address on the node's link. The app of a sidecar listens there.
+    /// Returns the router's address in the node's subnet. For a sidecar node, the sidecar's app
+    /// also listens on this address.
     pub(crate) fn gateway(self) -> Ipv4Addr {
         Ipv4Addr::new(10, 77, self.subnet(), 1)
+    }
+
+    /// Returns the port on which the app of this sidecar listens.
+    pub(crate) fn app_port(self) -> u16 {
+        3000 + u16::from(self.subnet())
     }
 
     /// Returns `host:port`.
@@ -57,7 +65,7 @@ impl Node {
         format!("http://{}{path}", self.address(port))
     }
 
-    pub(super) fn readiness_url(self) -> String {
+    pub(crate) fn readiness_url(self) -> String {
         match self {
             Self::Sidecar(_) => self.url(port::SIDECAR_HTTP, "/v1.0/healthz"),
             _ => self.url(port::HEALTH, "/healthz"),

@@ -1,3 +1,5 @@
+//! Progress output for long-running steps.
+
 use anyhow::Result;
 use std::fmt::{self, Display, Formatter};
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -5,17 +7,17 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// After how long a step shows itself, and how often from then on.
-const FIRST: Duration = Duration::from_secs(1);
+/// Delay before a running step prints its first line. Further lines follow every [`HEARTBEAT`].
+const INITIAL_DELAY: Duration = Duration::from_secs(1);
 const HEARTBEAT: Duration = Duration::from_secs(10);
 
-/// Tells a person what is going on: a line per step, and a sign of life during long ones.
+/// Prints progress: one line per step, and periodic lines while a long step runs.
 ///
-/// Lines go to standard error, so that a command's result on standard output stays clean.
+/// Lines go to standard error, so that standard output contains only the command's result.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Progress;
 
-/// How much of a step is done.
+/// Progress counter of a step.
 #[derive(Debug, Default)]
 pub struct Count {
     done: AtomicUsize,
@@ -25,50 +27,52 @@ pub struct Count {
 // === impl Progress ===
 
 impl Progress {
-    /// Does `work`, saying how long it took, and in between that it still goes on.
+    /// Runs `work` as a step. Prints periodic progress lines while `work` runs, and prints the
+    /// duration at the end.
     ///
     /// # Errors
-    /// Those of `work`.
-    pub fn step<T>(self, what: &str, work: impl FnOnce() -> Result<T>) -> Result<T> {
-        self.counted(what, |_| work())
+    /// Returns the error of `work`.
+    pub fn step<T>(self, label: &str, work: impl FnOnce() -> Result<T>) -> Result<T> {
+        self.counted(label, |_| work())
     }
 
-    /// The same for work that knows how much of it is left.
+    /// Runs `work` like [`Progress::step`], and also prints a progress counter. `work` receives
+    /// that [`Count`] and updates it.
     ///
     /// # Errors
-    /// Those of `work`.
-    pub fn counted<T>(self, what: &str, work: impl FnOnce(&Count) -> Result<T>) -> Result<T> {
+    /// Returns the error of `work`.
+    pub fn counted<T>(self, label: &str, work: impl FnOnce(&Count) -> Result<T>) -> Result<T> {
         let (start, count) = (Instant::now(), Count::default());
         let result = thread::scope(|scope| {
             let (ended, end) = mpsc::channel::<()>();
             let count = &count;
-            scope.spawn(move || beat(what, start, count, &end));
+            scope.spawn(move || beat(label, start, count, &end));
             let result = work(count);
             drop(ended);
             result
         });
         let mark = if result.is_ok() { "done" } else { "FAILED" };
-        line(mark, what, start);
+        line(mark, label, start);
         result
     }
 
-    /// Says something that takes no time.
+    /// Prints a single informational line.
     pub fn note(self, text: &str) {
         eprintln!("  {text}");
     }
 }
 
-fn beat(what: &str, start: Instant, count: &Count, end: &mpsc::Receiver<()>) {
-    let mut pause = FIRST;
+fn beat(label: &str, start: Instant, count: &Count, end: &mpsc::Receiver<()>) {
+    let mut pause = INITIAL_DELAY;
     while end.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
-        line("...", &format!("{what}{count}"), start);
+        line("...", &format!("{label}{count}"), start);
         pause = HEARTBEAT;
     }
 }
 
-fn line(mark: &str, what: &str, start: Instant) {
+fn line(mark: &str, label: &str, start: Instant) {
     eprintln!(
-        "  {mark:<6} {what} ({:.1} s)",
+        "  {mark:<6} {label} ({:.1} s)",
         start.elapsed().as_secs_f32()
     );
 }
@@ -76,7 +80,7 @@ fn line(mark: &str, what: &str, start: Instant) {
 // === impl Count ===
 
 impl Count {
-    /// `done` of `all` parts.
+    /// Records that `done` of `all` items are complete.
     pub fn set(&self, done: usize, all: usize) {
         self.done.store(done, Relaxed);
         self.all.store(all, Relaxed);

@@ -1,0 +1,74 @@
+//! The faults and attacks that can be selected on the command line.
+
+/// A kind of fault that affects one process or one network link.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub(crate) enum Kind {
+    /// Kill a scheduler and its etcd, and keep them down
+    KillScheduler,
+    /// Freeze a scheduler while its etcd keeps running
+    FreezeScheduler,
+    /// Cut a scheduler off from all other nodes
+    IsolateScheduler,
+    /// Kill the etcd of a scheduler whenever it starts
+    KillEtcd,
+    /// Freeze the etcd of a scheduler
+    FreezeEtcd,
+    /// Cut a scheduler off from the other schedulers, but not from the sidecars
+    PartitionEtcd,
+    /// Cut the network link between two schedulers
+    CutEtcdLink,
+    /// Fill the disk of a scheduler
+    FillDisk,
+    /// Cut the network link between a sidecar and a scheduler
+    CutSidecarScheduler,
+    /// Kill the placement leader, and keep it down
+    KillPlacement,
+    /// Freeze the placement leader
+    FreezePlacement,
+    /// Cut the placement leader off from all other nodes
+    IsolatePlacement,
+    /// Cut the network link between the placement leader and a follower
+    CutPlacementLink,
+    /// Cut a sidecar off from all placement replicas, but not from other sidecars
+    CutSidecarPlacement,
+    /// Kill a sidecar and its app, and keep them down
+    KillSidecar,
+    /// Freeze a sidecar
+    FreezeSidecar,
+    /// Cut a sidecar off from all other nodes
+    IsolateSidecar,
+}
+
+/// A way in which one tenant can try to degrade the scheduler for other tenants.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
+pub(crate) enum Attack {
+    /// Create jobs whose schedules make the scheduler hang, use much CPU, or catch up on decades of
+    /// missed runs
+    Schedules,
+    /// Overwrite one job of 3 MiB in a loop
+    Overwrite,
+    /// Overwrite a due job of 3 MiB in a loop, and never acknowledge a delivery
+    NeverAck,
+    /// Create jobs of 3 MiB until the quota is full, and keep trying
+    FillQuota,
+    /// List the jobs that the fill-quota attack creates, and never read the responses
+    UnreadLists,
+    /// Create small and medium jobs, and delete them in bulk
+    BulkDelete,
+    /// Create small jobs that are due immediately, from many concurrent clients
+    Flood,
+}
+
+impl Attack {
+    /// Returns the app ID with which the attack authenticates.
+    pub(crate) fn app_id(self) -> &'static str {
+        match self {
+            Self::Schedules => "schedules",
+            Self::Overwrite => "overwrite",
+            Self::NeverAck => "never-ack",
+            Self::FillQuota | Self::UnreadLists => "fill-quota",
+            Self::BulkDelete => "bulk-delete",
+            Self::Flood => "flood",
+        }
+    }
+}

@@ -1,0 +1,59 @@
+//! Operating system calls for Linux and macOS.
+
+use std::{fs::Metadata, io, os::unix::fs::MetadataExt as _};
+
+use rustix::process::{Resource, Rlimit, geteuid, getrlimit, setrlimit};
+use tokio::signal::unix::{Signal, SignalKind, signal};
+
+/// Returns the name of this host. In a pod, this is the pod's name.
+pub fn hostname() -> String {
+    let system = rustix::system::uname();
+    system.nodename().to_string_lossy().into_owned()
+}
+
+/// Returns true if the effective UID is 0.
+pub(crate) fn is_root() -> bool {
+    geteuid().is_root()
+}
+
+/// Returns the device and inode of a file, which change when the file is replaced.
+pub(crate) fn file_id(file: &Metadata) -> (u64, u64) {
+    (file.dev(), file.ino())
+}
+
+/// Raises the soft limit on open files to the hard limit. Container runtimes often set a low soft
+/// limit, which would reduce the number of connections that each port can hold.
+pub(crate) fn raise_open_files() {
+    let limit = getrlimit(Resource::Nofile);
+    let raised = Rlimit {
+        current: limit.maximum,
+        ..limit
+    };
+    if let Err(error) = setrlimit(Resource::Nofile, raised) {
+        tracing::debug!(%error, "failed to raise the limit on open files");
+    }
+}
+
+/// A combined stream of SIGINT and SIGTERM.
+pub(crate) struct Signals {
+    interrupt: Signal,
+    terminate: Signal,
+}
+
+// === impl Signals ===
+
+impl Signals {
+    pub(crate) fn new() -> io::Result<Self> {
+        Ok(Self {
+            interrupt: signal(SignalKind::interrupt())?,
+            terminate: signal(SignalKind::terminate())?,
+        })
+    }
+
+    pub(crate) async fn next(&mut self) {
+        tokio::select! {
+            _ = self.interrupt.recv() => {}
+            _ = self.terminate.recv() => {}
+        }
+    }
+}
