@@ -1,7 +1,6 @@
 //! Runs this replica's etcd process and restarts it when it exits.
 
 use std::{
-    convert::Infallible,
     env, io,
     path::PathBuf,
     process::{ExitStatus, Stdio},
@@ -89,6 +88,14 @@ pub(crate) struct Server {
     topology: Option<Topology>,
 }
 
+/// The two stages of a shutdown. During a scale-down, etcd keeps running between them.
+struct Shutdown {
+    /// Canceled when the replica starts to terminate.
+    requested: CancellationToken,
+    /// Canceled when etcd can stop without breaking the quorum.
+    drained: CancellationToken,
+}
+
 // === impl Server ===
 
 impl Server {
@@ -135,24 +142,29 @@ impl Server {
         pod_events: PodEvents,
         stopping: CancellationToken,
     ) {
-        let Some(topology) = self.topology.clone() else {
-            return self.supervise(ready, pod_events, stopping).await;
+        let shutdown = Shutdown {
+            requested: stopping,
+            drained: CancellationToken::new(),
         };
-        let (scaler, drained) = (
-            Scaler::new(self.client(), topology),
-            CancellationToken::new(),
-        );
-        let scaling = async {
-            scaler.run(&stopping).await;
-            drained.cancel();
+        let draining = async {
+            match self.topology.clone() {
+                Some(topology) => {
+                    Scaler::new(self.client(), topology)
+                        .run(&shutdown.requested)
+                        .await;
+                }
+                None => shutdown.requested.cancelled().await,
+            }
+            shutdown.drained.cancel();
         };
-        tokio::join!(self.supervise(ready, pod_events, drained.clone()), scaling);
+        tokio::join!(self.supervise(ready, pod_events, &shutdown), draining);
     }
 
-    async fn supervise(&self, ready: Target, pod_events: PodEvents, stopping: CancellationToken) {
+    async fn supervise(&self, ready: Target, pod_events: PodEvents, shutdown: &Shutdown) {
+        let stopping = &shutdown.drained;
         let mut backoff = Backoff::new(RESTART_INTERVALS[0], RESTART_INTERVALS[1]);
         while !stopping.is_cancelled() {
-            let exit = self.run_once(&ready, &mut backoff, &stopping).await;
+            let exit = self.run_once(&ready, &mut backoff, shutdown).await;
             ready.unready();
             if stopping.is_cancelled() {
                 return;
@@ -169,8 +181,9 @@ impl Server {
         &self,
         ready: &Target,
         backoff: &mut Backoff,
-        stopping: &CancellationToken,
+        shutdown: &Shutdown,
     ) -> io::Result<ExitStatus> {
+        let stopping = &shutdown.drained;
         if data_dir::has_different_members(&self.data, &self.members)
             && !data_dir::is_empty(&self.data)?
         {
@@ -193,7 +206,7 @@ impl Server {
         let mut child = self.start(existing)?;
         let reporting = async {
             members::wait_until_voter(&self.client).await;
-            self.report(ready, backoff).await
+            self.report(ready, backoff, &shutdown.requested).await
         };
         tokio::select! {
             status = child.wait() => return self.handle_exit(status?),
@@ -271,8 +284,15 @@ impl Server {
     /// Reports `ready` as healthy while etcd responds and has no alarm. After the first response,
     /// records that the cluster has had a quorum. Each healthy response resets the restart backoff.
     ///
-    /// Never returns `Ok`. Fails if the data directory cannot be written or etcd hangs.
-    async fn report(&self, ready: &Target, backoff: &mut Backoff) -> io::Result<Infallible> {
+    /// Returns `Ok` once the replica is `terminating`. A scale-down may then remove this member, and
+    /// etcd 3.5 panics if a removed member is asked for its status. Fails if the data directory
+    /// cannot be written or etcd hangs.
+    async fn report(
+        &self,
+        ready: &Target,
+        backoff: &mut Backoff,
+        terminating: &CancellationToken,
+    ) -> io::Result<()> {
         let mut status = self.status(ready, START_INTERVAL).await;
         data_dir::unmark_new(&self.data)?;
         loop {
@@ -284,6 +304,9 @@ impl Server {
                 backoff.reset();
             }
             sleep(CHECK_INTERVAL).await;
+            if terminating.is_cancelled() {
+                return Ok(());
+            }
             status = self.status_unless_hung(ready).await?;
         }
     }

@@ -169,7 +169,7 @@ fn assert_secret_access_is_limited(apps: &Apps<'_>) {
     }
 }
 
-/// Asserts that no ConfigMap or Secret contains a private key, except the trust bundle Secret. That
+/// Asserts that no `ConfigMap` or Secret contains a private key, except the trust bundle Secret. That
 /// Secret holds the CA's key, and only sentry may read it.
 fn assert_no_exposed_key(apps: &Apps<'_>) {
     let all = [apps.kube, &apps.kube.control_plane()];
