@@ -12,7 +12,10 @@ use kube::{
 
 use rustls_pki_types::InvalidDnsNameError;
 
-use super::connection::{self, connect};
+use super::{
+    connection::connect,
+    proxy::{self, Proxy},
+};
 
 /// An error from creating a Kubernetes client.
 #[derive(Debug, thiserror::Error)]
@@ -38,6 +41,10 @@ pub enum ClientError {
     /// The kubeconfig's `tls-server-name` is not a valid server name.
     #[error("the tls-server-name of the kubeconfig is not a valid server name")]
     ServerName(#[source] InvalidDnsNameError),
+    /// The named kubeconfig field or environment variable holds an invalid proxy URL. The error
+    /// omits the URL, which may contain a password.
+    #[error("the proxy URL in {0} is not a valid http, https or socks5 URL")]
+    Proxy(&'static str),
     /// The configuration was loaded, but a client cannot be built from it.
     #[error("failed to create the Kubernetes client")]
     Client(#[source] kube::Error),
@@ -48,17 +55,20 @@ pub enum ClientError {
 /// `$HOME/.kube/config`.
 ///
 /// As in client-go, the service account is only used if both `KUBERNETES_SERVICE_HOST` and
-/// `KUBERNETES_SERVICE_PORT` are set.
+/// `KUBERNETES_SERVICE_PORT` are set. The client uses a proxy by the same rules as kubectl, also in
+/// a pod.
 ///
 /// # Errors
 /// Fails if no configuration is found, or the selected one is unreadable or invalid.
 pub async fn client(flag: Option<&Path>) -> Result<Client, ClientError> {
-    let config = match source(flag) {
-        Some(ConfigSource::File(path)) => from_file(&path).await?,
-        Some(ConfigSource::Pod) => Config::incluster_env().map_err(ClientError::InCluster)?,
-        None => return Err(ClientError::NotConfigured),
-    };
-    connect(config, connection::tcp())
+    match source(flag) {
+        Some(ConfigSource::File(path)) => from_file(&path).await,
+        Some(ConfigSource::Pod) => from_config(
+            Config::incluster_env().map_err(ClientError::InCluster)?,
+            None,
+        ),
+        None => Err(ClientError::NotConfigured),
+    }
 }
 
 /// Creates a client for one context of a kubeconfig, like `kubectl --context`.
@@ -70,12 +80,35 @@ pub async fn context_client(kubeconfig: Kubeconfig, context: &str) -> Result<Cli
         context: Some(context.to_owned()),
         ..KubeConfigOptions::default()
     };
+    let proxy_url = proxy_url(&kubeconfig, Some(context));
     let config = Config::from_custom_kubeconfig(kubeconfig, &options).await;
     let config = config.map_err(|source| ClientError::Kubeconfig {
         path: format!("context {context}"),
         source,
     })?;
-    connect(config, connection::tcp())
+    from_config(config, proxy_url.as_deref())
+}
+
+fn from_config(config: Config, proxy_url: Option<&str>) -> Result<Client, ClientError> {
+    let proxy = Proxy::select(&config.cluster_url, proxy_url, |name| env::var(name).ok())?;
+    let connector = proxy::connector(&config, proxy)?;
+    connect(config, connector)
+}
+
+/// Returns the `proxy-url` of a context's cluster. `Config::proxy_url` cannot replace this function,
+/// because kube falls back to `HTTPS_PROXY` for every server and ignores `NO_PROXY`.
+fn proxy_url(kubeconfig: &Kubeconfig, context: Option<&str>) -> Option<String> {
+    let name = context?;
+    let context = kubeconfig
+        .contexts
+        .iter()
+        .find(|context| context.name == name)?;
+    let name = &context.context.as_ref()?.cluster;
+    let cluster = kubeconfig
+        .clusters
+        .iter()
+        .find(|cluster| cluster.name == *name)?;
+    cluster.cluster.as_ref()?.proxy_url.clone()
 }
 
 enum ConfigSource {
@@ -96,13 +129,13 @@ fn source(flag: Option<&Path>) -> Option<ConfigSource> {
         .or_else(home)
 }
 
-async fn from_file(path: &Path) -> Result<Config, ClientError> {
+async fn from_file(path: &Path) -> Result<Client, ClientError> {
     let failed = |source| ClientError::Kubeconfig {
         path: path.display().to_string(),
         source,
     };
     let file = Kubeconfig::read_from(path).map_err(failed)?;
-    Config::from_custom_kubeconfig(file, &KubeConfigOptions::default())
-        .await
-        .map_err(failed)
+    let proxy_url = proxy_url(&file, file.current_context.as_deref());
+    let config = Config::from_custom_kubeconfig(file, &KubeConfigOptions::default()).await;
+    from_config(config.map_err(failed)?, proxy_url.as_deref())
 }

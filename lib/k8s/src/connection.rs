@@ -71,14 +71,15 @@ pub(super) fn tcp() -> HttpConnector {
     connector
 }
 
-/// Creates a Kubernetes client that opens its connections with `connector`.
+/// Creates a Kubernetes client that opens its connections with `connector`. The function ignores
+/// `config.proxy_url`, because the connector decides how to reach the server.
 ///
 /// The client uses HTTP/2 if the server supports it. It detects an unresponsive server within 45
 /// seconds, whether the server is frozen or the network drops packets. All requests in flight then
 /// fail, and the next request opens a new connection.
 ///
 /// # Errors
-/// Fails if the configuration is invalid or sets a proxy, which is not supported.
+/// Fails if the configuration is invalid.
 pub fn connect<C>(config: Config, connector: C) -> Result<Client, ClientError>
 where
     C: Service<Uri> + Clone + Send + Sync + 'static,
@@ -86,10 +87,6 @@ where
     C::Future: Send + 'static,
     C::Error: Into<BoxError>,
 {
-    if config.proxy_url.is_some() {
-        // Let kube return its own error about unsupported proxies.
-        return Client::try_from(config).map_err(ClientError::Client);
-    }
     let http = legacy::Client::builder(TokioExecutor::new())
         .timer(TokioTimer::new())
         .pool_timer(TokioTimer::new())

@@ -9,6 +9,7 @@ pub mod lease;
 mod list;
 mod object;
 mod pod_events;
+mod proxy;
 mod sanitizer;
 #[cfg(feature = "testing")]
 pub mod testing;
