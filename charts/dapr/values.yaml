@@ -1,6 +1,6 @@
 # Default values of the chart. The values of each subchart are under the subchart's name.
-# values.schema.json rejects unknown keys and wrong types. docs/reference/values.md is generated
-# from the comments in this file.
+# values.schema.json rejects wrong types. docs/reference/values.md is generated from the comments in
+# this file.
 
 # Values that apply to all control plane services.
 global:
@@ -8,13 +8,17 @@ global:
   # `registry/name:tag`. An image name that contains a slash is used unchanged.
   registry: ghcr.io/trilby-dev
   # Tag of the control plane images. It also sets the `app.kubernetes.io/version` label on every
-  # object. The `dapr` CLI reads the control plane version from this tag.
+  # object. The `dapr` CLI reads the control plane version from this tag. The chart rejects a Dapr
+  # version without `trilby`, such as `1.18.2`.
   tag: 1.18.2-trilby.2
   # Image pull policy of the control plane containers: `Always`, `IfNotPresent` or `Never`.
   imagePullPolicy: IfNotPresent
   # Secrets for pulling the control plane images: one name, a list of names, or a list of
   # `{name: ...}` objects.
   imagePullSecrets: ""
+
+  # Reject values that have no effect, such as misspelled names. If false, Helm's notes list them.
+  strictValues: false
 
   # DNS suffix of the cluster, including the leading dot. It is used in sentry's address and in the
   # control plane addresses that sidecars receive.
@@ -190,8 +194,8 @@ global:
   issuerFilenames: {}
 
   argoRolloutServiceReconciler:
-    # Let the operator create Dapr Services for Argo Rollouts, in addition to Deployments and
-    # StatefulSets.
+    # Let the operator create Dapr Services for Argo Rollouts, in addition to Deployments,
+    # StatefulSets and DaemonSets.
     enabled: false
   operator:
     # Let the operator's watchdog label pods that have a sidecar, so that it does not check them

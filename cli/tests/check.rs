@@ -3,20 +3,30 @@
 #![expect(clippy::unwrap_used, reason = "tests may panic on failure")]
 
 use std::io::Write;
+use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 
 use rstest::rstest;
 use serde_json::{Value, json};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, copy_bidirectional};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::mpsc;
 use trilby_faults::{ApiServer, Reaction};
 
 /// Runs `trilby` without environment variables. The command therefore connects to a cluster only if
 /// `args` selects one.
 fn trilby(args: &[&str], input: &str) -> Output {
+    trilby_with(&[], args, input)
+}
+
+/// Runs `trilby` with only the given environment variables.
+fn trilby_with(variables: &[(&str, String)], args: &[&str], input: &str) -> Output {
     let mut program = Command::new(env!("CARGO_BIN_EXE_trilby"))
         .args(args)
         .env_clear()
+        .envs(variables.iter().cloned())
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
@@ -321,6 +331,180 @@ async fn checks_files_together_with_cluster_objects() {
     );
     let output = servers.check(&["--context", "c0", "-f", file]).await;
     assert_eq!(output.status.code(), Some(0), "{output:?}");
+}
+
+/// An API server behind a proxy on loopback. The proxy supports HTTP CONNECT and SOCKS5, and connects
+/// every client to the server.
+struct Proxied {
+    api: ApiServer,
+    api_address: SocketAddr,
+    proxy_address: SocketAddr,
+    /// The handshake of each client of the proxy.
+    handshakes: mpsc::UnboundedReceiver<String>,
+}
+
+impl Proxied {
+    #[expect(clippy::disallowed_methods, reason = "the tasks stop with the test")]
+    async fn start() -> Self {
+        let api = ApiServer::new();
+        install(&api);
+        let api_address = api.listen().await;
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let proxy_address = listener.local_addr().unwrap();
+        let (sender, handshakes) = mpsc::unbounded_channel();
+        tokio::spawn(async move {
+            while let Ok((client, _)) = listener.accept().await {
+                tokio::spawn(tunnel(client, api_address, sender.clone()));
+            }
+        });
+        Self {
+            api,
+            api_address,
+            proxy_address,
+            handshakes,
+        }
+    }
+
+    /// Runs `trilby check` with additional `fields` in the kubeconfig's cluster.
+    async fn check(
+        &self,
+        fields: &[(&str, String)],
+        variables: Vec<(&'static str, String)>,
+    ) -> Output {
+        let mut config: Value =
+            serde_json::from_str(&self.api.kubeconfig(self.api_address)).unwrap();
+        let cluster = &mut config["clusters"][0]["cluster"];
+        cluster["tls-server-name"] = "localhost".into();
+        for (name, value) in fields {
+            cluster[*name] = value.as_str().into();
+        }
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("config");
+        std::fs::write(&path, config.to_string()).unwrap();
+        let run = move || {
+            trilby_with(
+                &variables,
+                &["check", "--kubeconfig", path.to_str().unwrap()],
+                "",
+            )
+        };
+        tokio::task::spawn_blocking(run).await.unwrap()
+    }
+}
+
+async fn tunnel(
+    client: TcpStream,
+    server: SocketAddr,
+    handshakes: mpsc::UnboundedSender<String>,
+) -> std::io::Result<()> {
+    let mut client = BufReader::new(client);
+    let handshake = if client.fill_buf().await?.starts_with(&[5]) {
+        accept_socks(&mut client).await?
+    } else {
+        let mut head = String::new();
+        while client.read_line(&mut head).await? > "\r\n".len() {}
+        client.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await?;
+        head
+    };
+    handshakes.send(handshake).ok();
+    copy_bidirectional(&mut client, &mut TcpStream::connect(server).await?).await?;
+    Ok(())
+}
+
+/// Accepts a SOCKS5 request with a password and a host name. Returns `USER:PASSWORD@HOST:PORT`.
+async fn accept_socks(client: &mut BufReader<TcpStream>) -> std::io::Result<String> {
+    socks_field(client, 1).await?;
+    client.write_all(&[5, 2]).await?;
+    let user = socks_field(client, 1).await?;
+    let password = socks_field(client, 0).await?;
+    client.write_all(&[1, 0]).await?;
+    let host = socks_field(client, 4).await?;
+    let port = client.read_u16().await?;
+    client.write_all(&[5, 0, 0, 1, 0, 0, 0, 0, 0, 0]).await?;
+    Ok(format!("{user}:{password}@{host}:{port}"))
+}
+
+/// Skips `offset` bytes, and reads a field that starts with its length.
+async fn socks_field(client: &mut BufReader<TcpStream>, offset: usize) -> std::io::Result<String> {
+    client.read_exact(&mut vec![0; offset]).await?;
+    let mut field = vec![0; client.read_u8().await?.into()];
+    client.read_exact(&mut field).await?;
+    Ok(String::from_utf8_lossy(&field).into_owned())
+}
+
+/// Checks that the proxy gets the server's name and the decoded credentials. The name does not
+/// resolve, so only the proxy can reach the server.
+#[rstest]
+#[case("HTTPS_PROXY", "http", "CONNECT api.invalid:6443 HTTP/1.1")]
+#[case("https_proxy", "http", "Proxy-Authorization: Basic bWU6cEBzcw==")]
+#[case("HTTPS_PROXY", "socks5", "me:p@ss@api.invalid:6443")]
+#[tokio::test(flavor = "multi_thread")]
+async fn uses_proxy_from_environment(
+    #[case] variable: &'static str,
+    #[case] scheme: &str,
+    #[case] expected: &str,
+) {
+    let mut proxied = Proxied::start().await;
+    let url = format!("{scheme}://me:p%40ss@{}", proxied.proxy_address);
+    let server = ("server", "https://api.invalid:6443".to_owned());
+    let variables = vec![(variable, url), ("NO_PROXY", "other.invalid".to_owned())];
+    let output = proxied.check(&[server], variables).await;
+    assert_eq!(output.status.code(), Some(0), "{output:?}");
+    let handshake = proxied.handshakes.try_recv().unwrap();
+    assert!(handshake.contains(expected), "{handshake}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn proxy_url_overrides_environment_and_applies_to_loopback() {
+    let mut proxied = Proxied::start().await;
+    let field = ("proxy-url", format!("http://{}", proxied.proxy_address));
+    let variables = vec![
+        ("HTTPS_PROXY", "http://127.0.0.1:1".to_owned()),
+        ("NO_PROXY", "*".to_owned()),
+    ];
+    let output = proxied.check(&[field], variables).await;
+    assert_eq!(output.status.code(), Some(0), "{output:?}");
+    assert!(proxied.handshakes.try_recv().is_ok());
+}
+
+/// Linux connects `0.0.0.0` to the local host, although that address is not a loopback address.
+#[cfg(target_os = "linux")]
+#[rstest]
+#[case::loopback("127.0.0.1", "", false)]
+#[case::not_listed("0.0.0.0", "10.0.0.0/8", true)]
+#[case::address("0.0.0.0", "example.com,0.0.0.0", false)]
+#[case::network("0.0.0.0", "0.0.0.0/8", false)]
+#[case::all("0.0.0.0", "*", false)]
+#[tokio::test(flavor = "multi_thread")]
+async fn bypasses_proxy_for_loopback_and_no_proxy(
+    #[case] host: &str,
+    #[case] no_proxy: &str,
+    #[case] is_proxied: bool,
+) {
+    let mut proxied = Proxied::start().await;
+    let server = (
+        "server",
+        format!("https://{host}:{}", proxied.api_address.port()),
+    );
+    let variables = vec![
+        ("HTTPS_PROXY", proxied.proxy_address.to_string()),
+        ("NO_PROXY", no_proxy.to_owned()),
+    ];
+    let output = proxied.check(&[server], variables).await;
+    assert_eq!(output.status.code(), Some(0), "{output:?}");
+    assert_eq!(proxied.handshakes.try_recv().is_ok(), is_proxied);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn names_unreachable_proxy_without_its_password() {
+    let field = ("proxy-url", "http://me:hush@127.0.0.1:1".to_owned());
+    let output = Proxied::start().await.check(&[field], Vec::new()).await;
+    let text = format!("{output:?}");
+    assert_eq!(output.status.code(), Some(2), "{text}");
+    assert!(
+        text.contains("proxy 127.0.0.1:1") && !text.contains("hush"),
+        "{text}"
+    );
 }
 
 #[rstest]

@@ -221,7 +221,11 @@ impl Operator {
         let mut metrics = Metrics::default();
         self.process
             .metrics(|registry| metrics = Metrics::register(registry));
-        let mut kinds = vec![WorkloadKind::Deployment, WorkloadKind::StatefulSet];
+        let mut kinds = vec![
+            WorkloadKind::Deployment,
+            WorkloadKind::StatefulSet,
+            WorkloadKind::DaemonSet,
+        ];
         if self.flags.enable_argo_rollout_service_reconciler {
             kinds.push(WorkloadKind::Rollout);
         }

@@ -30,10 +30,10 @@ capabilities:
   drop: [ALL]
 readOnlyRootFilesystem: true
 runAsNonRoot: {{ $values.runAsNonRoot }}
-{{- if ne (toString .global.runAsUser) "" }}
+{{- if .global.runAsUser }}
 runAsUser: {{ .global.runAsUser | int64 }}
 {{- end }}
-{{- if ne (toString .global.runAsGroup) "" }}
+{{- if .global.runAsGroup }}
 runAsGroup: {{ .global.runAsGroup | int64 }}
 {{- end }}
 {{- with .global.seccompProfile }}
@@ -46,7 +46,9 @@ seccompProfile:
 httpGet:
   path: {{ .path }}
   port: {{ .port }}
-{{ toYaml .probe }}
+{{- with pick .probe "initialDelaySeconds" "periodSeconds" "timeoutSeconds" "failureThreshold" "successThreshold" "terminationGracePeriodSeconds" }}
+{{ toYaml . }}
+{{- end }}
 {{- end }}
 
 {{- define "trilby.logArgs" -}}

@@ -1,3 +1,4 @@
+{{- include "trilby.normalizeValues" . -}}
 {{- /* Renders one ConfigMap per dashboard, for Grafana's dashboard sidecar to load. */}}
 {{- $root := . }}
 {{- $dashboards := .Values.global.grafana.dashboards }}

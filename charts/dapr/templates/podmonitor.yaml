@@ -1,3 +1,4 @@
+{{- include "trilby.normalizeValues" . -}}
 {{- $monitor := .Values.global.prometheus.podMonitor }}
 {{- if and .Values.global.prometheus.enabled $monitor.enabled }}
 {{- with .Subcharts.dapr_config }}

@@ -1,3 +1,4 @@
+{{- include "trilby.normalizeValues" . -}}
 {{- if include "trilby.runsSharedInstances" . }}
 {{- $injector := .Subcharts.dapr_sidecar_injector }}
 {{- $env := include "injector.env" $injector | fromYaml }}

@@ -189,7 +189,7 @@ rules:
   - apiGroups: [apps]
     resources: [deployments, statefulsets]
     verbs: [get, list, watch]
-  # Report mistakes in the pod templates of these workloads.
+  # Report mistakes in the pod templates of these workloads, and create Services for DaemonSets.
   - apiGroups: [apps]
     resources: [daemonsets]
     verbs: [list, watch]

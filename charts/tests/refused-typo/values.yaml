@@ -1,1 +1,2 @@
+global: {strictValues: true}
 dapr_operator: {watchIntervall: 1m}

@@ -11,7 +11,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2'
+    app.kubernetes.io/version: '1.18.2-trilby.2'
 spec:
   maxUnavailable: 25%
   selector:
@@ -29,7 +29,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2'
+    app.kubernetes.io/version: '1.18.2-trilby.2'
 ---
 # Source: dapr/charts/dapr_rbac/templates/operator.yaml
 apiVersion: v1
@@ -42,7 +42,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2'
+    app.kubernetes.io/version: '1.18.2-trilby.2'
 ---
 # Source: dapr/charts/dapr_rbac/templates/placement.yaml
 apiVersion: v1
@@ -55,7 +55,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2'
+    app.kubernetes.io/version: '1.18.2-trilby.2'
 ---
 # Source: dapr/charts/dapr_rbac/templates/scheduler.yaml
 apiVersion: v1
@@ -68,7 +68,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2'
+    app.kubernetes.io/version: '1.18.2-trilby.2'
 ---
 # Source: dapr/charts/dapr_rbac/templates/sentry.yaml
 apiVersion: v1
@@ -81,7 +81,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2'
+    app.kubernetes.io/version: '1.18.2-trilby.2'
 ---
 # Source: dapr/charts/dapr_sentry/templates/dapr_sentry_trust_bundle.yaml
 apiVersion: v1
@@ -95,7 +95,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2'
+    app.kubernetes.io/version: '1.18.2-trilby.2'
   annotations:
     helm.sh/resource-policy: keep
 type: Opaque
@@ -113,7 +113,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2'
+    app.kubernetes.io/version: '1.18.2-trilby.2'
   annotations:
     helm.sh/resource-policy: keep
 data: {}
@@ -128,7 +128,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2'
+    app.kubernetes.io/version: '1.18.2-trilby.2'
 rules:
   - apiGroups: [""]
     resources: [serviceaccounts]
@@ -160,7 +160,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2'
+    app.kubernetes.io/version: '1.18.2-trilby.2'
 rules:
   - apiGroups: [dapr.io]
     resources: [components, configurations, httpendpoints, mcpservers, resiliencies, subscriptions, workflowaccesspolicies]
@@ -189,7 +189,7 @@ rules:
   - apiGroups: [apps]
     resources: [deployments, statefulsets]
     verbs: [get, list, watch]
-  # Report mistakes in the pod templates of these workloads.
+  # Report mistakes in the pod templates of these workloads, and create Services for DaemonSets.
   - apiGroups: [apps]
     resources: [daemonsets]
     verbs: [list, watch]
@@ -231,7 +231,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2'
+    app.kubernetes.io/version: '1.18.2-trilby.2'
 rules:
   - apiGroups: [""]
     resources: [pods]
@@ -247,7 +247,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2'
+    app.kubernetes.io/version: '1.18.2-trilby.2'
 rules:
   - apiGroups: [""]
     resources: [namespaces]
@@ -263,7 +263,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2'
+    app.kubernetes.io/version: '1.18.2-trilby.2'
 rules:
   - apiGroups: [authentication.k8s.io]
     resources: [tokenreviews]
@@ -291,7 +291,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2'
+    app.kubernetes.io/version: '1.18.2-trilby.2'
 subjects:
   - kind: ServiceAccount
     name: dapr-injector
@@ -311,7 +311,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2'
+    app.kubernetes.io/version: '1.18.2-trilby.2'
 subjects:
   - kind: ServiceAccount
     name: dapr-operator
@@ -331,7 +331,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2'
+    app.kubernetes.io/version: '1.18.2-trilby.2'
 subjects:
   - kind: ServiceAccount
     name: dapr-placement
@@ -351,7 +351,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2'
+    app.kubernetes.io/version: '1.18.2-trilby.2'
 subjects:
   - kind: ServiceAccount
     name: dapr-scheduler
@@ -371,7 +371,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2'
+    app.kubernetes.io/version: '1.18.2-trilby.2'
 subjects:
   - kind: ServiceAccount
     name: dapr-sentry
@@ -392,7 +392,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2'
+    app.kubernetes.io/version: '1.18.2-trilby.2'
 rules:
   - apiGroups: [dapr.io]
     resources: [configurations]
@@ -413,7 +413,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2'
+    app.kubernetes.io/version: '1.18.2-trilby.2'
 rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
@@ -441,7 +441,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2'
+    app.kubernetes.io/version: '1.18.2-trilby.2'
 rules:
   - apiGroups: [""]
     resources: [configmaps]
@@ -462,7 +462,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2'
+    app.kubernetes.io/version: '1.18.2-trilby.2'
 rules:
   - apiGroups: [""]
     resources: [configmaps]
@@ -487,7 +487,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2'
+    app.kubernetes.io/version: '1.18.2-trilby.2'
 rules:
   - apiGroups: [""]
     resources: [secrets, configmaps]
@@ -509,7 +509,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2'
+    app.kubernetes.io/version: '1.18.2-trilby.2'
 subjects:
   - kind: ServiceAccount
     name: dapr-injector
@@ -530,7 +530,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2'
+    app.kubernetes.io/version: '1.18.2-trilby.2'
 subjects:
   - kind: ServiceAccount
     name: dapr-operator
@@ -551,7 +551,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2'
+    app.kubernetes.io/version: '1.18.2-trilby.2'
 subjects:
   - kind: ServiceAccount
     name: dapr-placement
@@ -572,7 +572,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2'
+    app.kubernetes.io/version: '1.18.2-trilby.2'
 subjects:
   - kind: ServiceAccount
     name: dapr-scheduler
@@ -593,7 +593,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2'
+    app.kubernetes.io/version: '1.18.2-trilby.2'
 subjects:
   - kind: ServiceAccount
     name: dapr-sentry
@@ -614,7 +614,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2'
+    app.kubernetes.io/version: '1.18.2-trilby.2'
   annotations:
     "prometheus.io/path": "/"
     "prometheus.io/port": "9090"
@@ -651,7 +651,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2'
+    app.kubernetes.io/version: '1.18.2-trilby.2'
 spec:
   type: ClusterIP
   selector:
@@ -674,7 +674,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2'
+    app.kubernetes.io/version: '1.18.2-trilby.2'
   annotations:
     "prometheus.io/path": "/"
     "prometheus.io/port": "9090"
@@ -719,7 +719,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2'
+    app.kubernetes.io/version: '1.18.2-trilby.2'
   annotations:
     # Running sidecars keep using this Service, even after a switch back to Dapr's chart.
     helm.sh/resource-policy: keep
@@ -745,7 +745,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2'
+    app.kubernetes.io/version: '1.18.2-trilby.2'
   annotations:
     "prometheus.io/path": "/"
     "prometheus.io/port": "9090"
@@ -791,7 +791,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2'
+    app.kubernetes.io/version: '1.18.2-trilby.2'
   annotations:
     "prometheus.io/path": "/"
     "prometheus.io/port": "9090"
@@ -836,7 +836,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2'
+    app.kubernetes.io/version: '1.18.2-trilby.2'
   annotations:
     "prometheus.io/path": "/"
     "prometheus.io/port": "9090"
@@ -868,7 +868,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2'
+    app.kubernetes.io/version: '1.18.2-trilby.2'
   annotations:
     "prometheus.io/path": "/"
     "prometheus.io/port": "9090"
@@ -901,7 +901,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2'
+    app.kubernetes.io/version: '1.18.2-trilby.2'
 spec:
   replicas: 1
   selector:
@@ -915,7 +915,7 @@ spec:
         app.kubernetes.io/managed-by: 'Helm'
         app.kubernetes.io/name: 'dapr'
         app.kubernetes.io/part-of: dapr
-        app.kubernetes.io/version: '1.18.2'
+        app.kubernetes.io/version: '1.18.2-trilby.2'
       annotations:
         "dapr.io/control-plane": "operator"
         "prometheus.io/path": "/"
@@ -936,7 +936,7 @@ spec:
                 values: ["amd64"]
       containers:
         - name: dapr-operator
-          image: "ghcr.io/trilby-dev/operator:1.18.2"
+          image: "ghcr.io/trilby-dev/operator:1.18.2-trilby.2"
           command: ["/operator"]
           args:
             - --watch-interval
@@ -1028,7 +1028,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2'
+    app.kubernetes.io/version: '1.18.2-trilby.2'
 spec:
   replicas: 1
   selector:
@@ -1042,7 +1042,7 @@ spec:
         app.kubernetes.io/managed-by: 'Helm'
         app.kubernetes.io/name: 'dapr'
         app.kubernetes.io/part-of: dapr
-        app.kubernetes.io/version: '1.18.2'
+        app.kubernetes.io/version: '1.18.2-trilby.2'
       annotations:
         "dapr.io/control-plane": "sentry"
         "prometheus.io/path": "/"
@@ -1063,7 +1063,7 @@ spec:
                 values: ["amd64"]
       containers:
         - name: dapr-sentry
-          image: "ghcr.io/trilby-dev/sentry:1.18.2"
+          image: "ghcr.io/trilby-dev/sentry:1.18.2-trilby.2"
           command: ["/sentry"]
           args:
             - --mode
@@ -1140,7 +1140,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2'
+    app.kubernetes.io/version: '1.18.2-trilby.2'
 spec:
   replicas: 1
   selector:
@@ -1154,7 +1154,7 @@ spec:
         app.kubernetes.io/managed-by: 'Helm'
         app.kubernetes.io/name: 'dapr'
         app.kubernetes.io/part-of: dapr
-        app.kubernetes.io/version: '1.18.2'
+        app.kubernetes.io/version: '1.18.2-trilby.2'
       annotations:
         "dapr.io/control-plane": "injector"
         "prometheus.io/path": "/"
@@ -1175,7 +1175,7 @@ spec:
                 values: ["amd64"]
       containers:
         - name: dapr-sidecar-injector
-          image: "ghcr.io/trilby-dev/injector:1.18.2"
+          image: "ghcr.io/trilby-dev/injector:1.18.2-trilby.2"
           command: ["/injector"]
           args:
             - --log-level
@@ -1299,7 +1299,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2'
+    app.kubernetes.io/version: '1.18.2-trilby.2'
 spec:
   replicas: 1
   serviceName: dapr-placement-server
@@ -1315,7 +1315,7 @@ spec:
         app.kubernetes.io/managed-by: 'Helm'
         app.kubernetes.io/name: 'dapr'
         app.kubernetes.io/part-of: dapr
-        app.kubernetes.io/version: '1.18.2'
+        app.kubernetes.io/version: '1.18.2-trilby.2'
       annotations:
         "dapr.io/control-plane": "placement"
         "prometheus.io/path": "/"
@@ -1338,7 +1338,7 @@ spec:
                 values: ["amd64"]
       containers:
         - name: dapr-placement-server
-          image: "ghcr.io/trilby-dev/placement:1.18.2"
+          image: "ghcr.io/trilby-dev/placement:1.18.2-trilby.2"
           command: ["/placement"]
           args:
             - --log-level
@@ -1448,7 +1448,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2'
+    app.kubernetes.io/version: '1.18.2-trilby.2'
 spec:
   replicas: 3
   serviceName: dapr-scheduler-server
@@ -1474,7 +1474,7 @@ spec:
         app.kubernetes.io/managed-by: 'Helm'
         app.kubernetes.io/name: 'dapr'
         app.kubernetes.io/part-of: dapr
-        app.kubernetes.io/version: '1.18.2'
+        app.kubernetes.io/version: '1.18.2-trilby.2'
       annotations:
         "dapr.io/control-plane": "scheduler"
         "prometheus.io/path": "/"
@@ -1507,7 +1507,7 @@ spec:
                   values: [dapr-scheduler-server]
       containers:
         - name: dapr-scheduler-server
-          image: "ghcr.io/trilby-dev/scheduler:1.18.2"
+          image: "ghcr.io/trilby-dev/scheduler:1.18.2-trilby.2"
           command: ["/scheduler"]
           args:
             - --id
@@ -1637,7 +1637,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2'
+    app.kubernetes.io/version: '1.18.2-trilby.2'
 webhooks:
   - name: sidecar-injector.dapr.io
     # The injector sets caBundle at run time. Helm preserves fields that were never in a manifest.
@@ -1687,7 +1687,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2'
+    app.kubernetes.io/version: '1.18.2-trilby.2'
 webhooks:
   - name: resources.dapr.io
     # The operator sets caBundle at run time. Helm preserves fields that were never in a manifest.
@@ -1718,7 +1718,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2'
+    app.kubernetes.io/version: '1.18.2-trilby.2'
 spec:
   mtls:
     # Always set this field, because the dapr CLI reads it without checking that it exists.
@@ -1738,7 +1738,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2'
+    app.kubernetes.io/version: '1.18.2-trilby.2'
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1783,7 +1783,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2'
+    app.kubernetes.io/version: '1.18.2-trilby.2'
 spec:
   policyName: dapr-webhook-configurations
   validationActions: [Deny]

@@ -1,6 +1,5 @@
 # Typical values from a release of Dapr's chart, including values that this chart ignores.
 global:
-  tag: 1.18.2
   dnsSuffix: .example.internal
   logAsJson: true
   daprControlPlaneArch: amd64

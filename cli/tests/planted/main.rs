@@ -153,10 +153,6 @@ fn in_workloads() -> Vec<Mistake> {
     let crashed = json!({"ready": false, "restartCount": 4, "state": {"waiting": {"reason": "CrashLoopBackOff"}},
         "lastState": {"terminated": {"exitCode": 1, "message": "failed to init component store: no such host"}}});
     let waiting = json!({"ready": false, "restartCount": 0, "state": {"running": {"startedAt": "2026-01-01T00:00:00Z"}}});
-    let labels = json!({"app": "twin"});
-    let twin = json!({"selector": {"matchLabels": labels}, "template": {
-        "metadata": {"labels": labels, "annotations": {"dapr.io/enabled": "true", "dapr.io/app-id": "checkout"}},
-        "spec": {"containers": [{"name": "twin", "image": "twin"}]}}});
     vec![
         one("SidecarMissing", "Pod shop/plain", injection_enabled),
         one("SidecarCrashing", POD, status("daprd", crashed)),
@@ -167,8 +163,8 @@ fn in_workloads() -> Vec<Mistake> {
         one("ConfigurationNotFound", SETTINGS, Value::Null),
         one(
             "ServiceNameTaken",
-            "Deployment shop/twin",
-            json!({"spec": twin}),
+            "Service shop/checkout-dapr",
+            json!({"metadata": {"labels": {"dapr.io/enabled": null}}}),
         ),
         one(
             "GracePeriodTooShort",

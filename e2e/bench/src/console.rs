@@ -145,7 +145,7 @@ fn service(id: &str) -> Value {
 }
 
 fn app_pod(id: &str, name: &str) -> Value {
-    let labels = json!({"pod-template-hash": "5d4c8", "dapr.io/app-id": id, "dapr.io/sidecar-injected": "true"});
+    let labels = json!({"app": id, "pod-template-hash": "5d4c8", "dapr.io/app-id": id, "dapr.io/sidecar-injected": "true"});
     let owner = json!({"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": format!("{id}-5d4c8"), "uid": id, "controller": true});
     json!({"metadata": {"name": name, "labels": labels, "annotations": annotations(id), "ownerReferences": [owner]},
         "spec": {"automountServiceAccountToken": false, "containers": [{"name": "app", "image": "app"},

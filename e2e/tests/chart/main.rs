@@ -2,8 +2,10 @@
 
 #![allow(clippy::unwrap_used, reason = "tests may panic")]
 
+mod compatibility;
 mod dashboard;
 mod dry_run;
+mod known_values;
 mod messages;
 mod network_policies;
 mod observability;

@@ -204,13 +204,15 @@ fn dapr_dashboard_uses_metrics_that_trilby_exports() {
 }
 
 /// Source files that define Event reasons and condition reasons.
-const REASON_FILES: [&str; 17] = [
+const REASON_FILES: [&str; 19] = [
     "injector/src/events.rs",
+    "lib/sidecar/src/conflicts.rs",
+    "lib/sidecar/src/warning.rs",
     "operator/core/src/status/conditions.rs",
     "operator/core/src/status/references.rs",
     "operator/core/src/template.rs",
     "operator/core/src/canary.rs",
-    "operator/src/services/mod.rs",
+    "operator/core/src/service/index.rs",
     "operator/src/watchdog/mod.rs",
     "placement/src/events.rs",
     "scheduler/src/etcd/members.rs",
@@ -224,7 +226,9 @@ const REASON_FILES: [&str; 17] = [
     "shared-instances/core/src/status.rs",
 ];
 /// Strings in [`REASON_FILES`] that look like Event or condition reasons, but are not reasons.
-const NOT_REASONS: [&str; 7] = [
+const NOT_REASONS: [&str; 9] = [
+    "ClusterFirst",
+    "KUBECONFIG",
     "ContainersReady",
     "CronJob",
     "DaemonSet",

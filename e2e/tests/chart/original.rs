@@ -5,7 +5,12 @@ use std::{collections::BTreeSet, fs, path::Path};
 use serde_json::{Map, Value};
 use trilby_cluster::DaprModule;
 
-use crate::{render, renderings::templates, workspace};
+use crate::{
+    known_values::{resolved, section},
+    render,
+    renderings::templates,
+    workspace,
+};
 
 const SUBCHARTS: [&str; 7] = [
     "dapr_rbac",
@@ -22,7 +27,7 @@ fn yaml(file: &Path) -> Value {
 }
 
 #[test]
-fn renders_with_all_default_values_of_dapr_chart() {
+fn renders_with_all_default_values_of_dapr_chart_except_its_images() {
     let dapr_chart = DaprModule::find(&workspace()).unwrap().chart();
     let folder = tempfile::tempdir().unwrap();
     let mut all = Map::new();
@@ -39,14 +44,17 @@ fn renders_with_all_default_values_of_dapr_chart() {
         "--values",
         parent_values.to_str().unwrap(),
     ];
-    let rendered = render(&args).unwrap();
+    let error = format!("{:#}", render(&args).unwrap_err());
+    assert!(error.contains(": global.registry, global.tag."), "{error}");
+    let mirror = "global.registry=registry.example,global.tag=1.18.2-trilby.1";
+    let rendered = render(&[&args[..], &["--set", mirror]].concat()).unwrap();
     assert!(rendered.contains("dapr-scheduler-server"));
 }
 
-/// Checks that Trilby's values schema accepts every value that Dapr's chart reads. The test finds
-/// these values in Dapr's templates, because Dapr's values files omit values that have no default.
+/// Checks that Trilby's values schema describes every value that Dapr's chart reads. The test scans
+/// Dapr's templates, because values without a default do not appear in any values file.
 #[test]
-fn schema_accepts_every_value_that_dapr_chart_reads() {
+fn schema_knows_every_value_that_dapr_chart_reads() {
     let dapr_chart = DaprModule::find(&workspace()).unwrap().chart();
     let text = fs::read_to_string(workspace().join("charts/dapr/values.schema.json")).unwrap();
     let schema: Value = serde_json::from_str(&text).unwrap();
@@ -58,7 +66,7 @@ fn schema_accepts_every_value_that_dapr_chart_reads() {
                 Some((&"global", _)) => parts.clone(),
                 _ => [vec![name], parts.clone()].concat(),
             };
-            if !schema_accepts(&schema, &schema, &from_root) {
+            if !schema_knows(&schema, &schema, &from_root) {
                 unknown.insert(from_root.join("."));
             }
         }
@@ -81,19 +89,17 @@ fn read_values(folder: &Path) -> BTreeSet<String> {
     found
 }
 
-/// Returns true if the schema allows a value at `path`.
-fn schema_accepts(root: &Value, schema: &Value, path: &[&str]) -> bool {
-    if let Some(name) = schema["$ref"].as_str() {
-        let pointed = root.pointer(name.trim_start_matches('#')).unwrap();
-        return schema_accepts(root, pointed, path);
-    }
-    let Some((first, rest)) = path.split_first() else {
+/// Returns true if the schema describes the value at `path`.
+fn schema_knows(root: &Value, schema: &Value, path: &[&str]) -> bool {
+    let (Some((first, rest)), Some(keys)) = (path.split_first(), section(resolved(root, schema)))
+    else {
         return true;
     };
-    match &schema["properties"][first] {
-        Value::Null => schema["additionalProperties"] != false,
-        child => schema_accepts(root, child, rest),
-    }
+    let is_debug_setting = *first == "debug" && keys.contains_key("debug");
+    is_debug_setting
+        || keys
+            .get(*first)
+            .is_some_and(|key| schema_knows(root, key, rest))
 }
 
 /// Returns the fields in which Trilby's schema is incompatible with Dapr's. A field is incompatible

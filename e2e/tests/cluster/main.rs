@@ -18,6 +18,7 @@ mod rolling_restart;
 mod rotation;
 mod scheduler;
 mod scheduler_scaling;
+mod services;
 mod shared;
 mod silent_api_server;
 mod stage;

@@ -281,6 +281,21 @@ reasons! {
          listening on the configured port",
         "set `dapr.io/app-port` to the port that the app listens on, or remove the annotation if \
          the app has no port";
+    ClusterDnsMissing Warning
+        "pods use the DNS servers of their node, so daprd cannot resolve the names of the control \
+         plane. The severity rises to critical if a sidecar fails to start",
+        "set `dnsPolicy: ClusterFirstWithHostNet` in a pod spec with `hostNetwork`. Otherwise, set \
+         `dnsPolicy: ClusterFirst`";
+    SidecarPortConflict Warning
+        "another container or process uses a port on which daprd listens, so one of the two fails \
+         to start. The severity rises to critical if a pod fails",
+        "move daprd's port with `dapr.io/metrics-port`, `dapr.io/grpc-port` or \
+         `dapr.io/internal-grpc-port`. Ports 3500 and 3501 cannot be moved";
+    ServiceAccountTokenMissing Warning
+        "the pod or its ServiceAccount sets `automountServiceAccountToken: false`, but daprd's \
+         built-in secret store needs the token. The severity rises to critical if a sidecar crashes",
+        "set `dapr.io/disable-builtin-k8s-secret-store` to \"true\", or set \
+         `automountServiceAccountToken: true` in the pod spec";
     JobNeverCompletes Warning
         "the app containers of a Job have exited, but the sidecar keeps the pod running, so the \
          Job never completes",
@@ -326,9 +341,15 @@ reasons! {
          namespace. daprd cannot start without that Configuration",
         "create the Configuration, or fix the `dapr.io/config` annotation";
     ServiceNameTaken Warning
-        "callers reach only some of an app's pods. Either two workloads have the same app ID, or \
-         an unrelated Service already uses the name `<app-id>-dapr`",
-        "give each workload its own app ID, or delete the conflicting Service";
+        "the operator cannot create an app's Service, because an unrelated Service already uses \
+         the name `<app-id>-dapr`",
+        "delete the conflicting Service, or change `dapr.io/app-id`";
+    AppUnreachable Critical
+        "an app has ready sidecars, but the Service `<app-id>-dapr` is missing or selects none of \
+         them. Service invocation of the app fails",
+        "read the workload's Events: `ServiceRejected` has the API server's reason. Without an \
+         Event, check that the operator is running. For an Argo Rollout, set \
+         `global.argoRolloutServiceReconciler.enabled`";
     GracePeriodTooShort Warning
         "the pod's termination grace period is shorter than the time that daprd needs to shut \
          down. Kubernetes can kill daprd early, which loses in-flight calls and messages",
@@ -529,6 +550,10 @@ reasons! {
         "for the scheduler, keep the current storage settings in the Helm values. For placement, \
          delete the StatefulSet with `--cascade=orphan` right before the upgrade. See \
          docs/guides/migrate.md";
+    ValueIgnored Warning
+        "the new Helm values contain a key that has no effect in Trilby's chart. With \
+         `global.strictValues=true`, Helm rejects the upgrade",
+        "correct or remove the key. For the valid names, see docs/reference/values.md";
     RollbackImpossible Critical
         "the trust bundle contains Ed25519 keys. Dapr releases before 1.17.7 cannot read these \
          keys, so sentry would fail to start",

@@ -69,7 +69,7 @@ fn annotations(app_id: &str, spec: &WorkloadSpec) -> BTreeMap<String, String> {
 
 fn ports(spec: &WorkloadSpec, mtls: bool) -> Vec<ServicePort> {
     let grpc = spec.port("dapr.io/grpc-port", GRPC_PORT);
-    let internal = spec.port("dapr.io/internal-grpc-port", INTERNAL_PORT);
+    let internal = spec.internal_port();
     let metrics = spec.port("dapr.io/metrics-port", METRICS_PORT);
     let internal_protocol = if mtls { "tls" } else { "grpc" };
     vec![
@@ -112,6 +112,16 @@ impl WorkloadSpec {
     /// Returns the app ID annotation, or an empty string if it is not set.
     pub fn app_id(&self) -> &str {
         self.annotation(APP_ID).unwrap_or_default()
+    }
+
+    /// Returns true if the app has a port, so that daprd can pass invocations to it.
+    pub fn has_app_port(&self) -> bool {
+        self.annotation("dapr.io/app-port").is_some()
+    }
+
+    /// Returns the port on which daprd receives calls from other sidecars.
+    pub fn internal_port(&self) -> i32 {
+        self.port("dapr.io/internal-grpc-port", INTERNAL_PORT)
     }
 
     fn annotation(&self, key: &str) -> Option<&str> {

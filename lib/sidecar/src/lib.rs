@@ -21,8 +21,10 @@
 mod admission;
 mod app;
 mod components;
+mod conflicts;
 mod defaults;
 mod environment;
+mod listeners;
 mod operations;
 mod options;
 mod patch;
@@ -43,8 +45,10 @@ pub use admission::{
     Admission, Candidate, Denial, InjectionPlan, Skip, opt_in_warnings, plan, preview,
 };
 pub use components::Component;
+pub use conflicts::NodeDns;
 pub use defaults::{Defaults, Setting, SettingOrigin, is_setting};
 pub use environment::EnvironmentError;
+pub use listeners::Listener;
 pub use patch::Injection;
 pub use pod::{Metadata, Owner, PartialPod, Toleration, nullable};
 pub use sidecar_config::{

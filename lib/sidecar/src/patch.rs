@@ -66,7 +66,9 @@ impl Candidate {
         };
         operations.list.extend(before.list);
         let sidecar = self.sidecar(config, inputs, mounts, sockets.as_ref(), delay);
-        operations.add(&["spec", self.list(), "-"], sidecar.container())?;
+        let daprd = sidecar.container();
+        self.warnings.extend(self.conflicts(&daprd));
+        operations.add(&["spec", self.list(), "-"], daprd)?;
         self.add_labels(&mut operations)?;
         self.add_annotations(&mut operations)?;
         self.add_to_apps(&mut operations)?;

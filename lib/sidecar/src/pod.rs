@@ -5,7 +5,10 @@
 
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Deserializer, de::IgnoredAny};
+use serde::{
+    Deserialize, Deserializer,
+    de::{DeserializeOwned, IgnoredAny},
+};
 use serde_json::{Map, Value, value::RawValue};
 use trilby_model::{
     DAPRD, OptIn, opt_in,
@@ -81,6 +84,12 @@ pub(crate) struct Spec {
     #[serde(default, deserialize_with = "nullable")]
     os: Named,
     pub(crate) termination_grace_period_seconds: Option<i64>,
+    #[serde(default, deserialize_with = "lenient")]
+    pub(crate) host_network: bool,
+    #[serde(default, deserialize_with = "lenient")]
+    pub(crate) dns_policy: String,
+    #[serde(default, deserialize_with = "lenient")]
+    pub(crate) automount_service_account_token: Option<bool>,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -93,6 +102,18 @@ pub(crate) struct Container {
     #[serde(default, deserialize_with = "nullable")]
     pub(crate) volume_mounts: Vec<Mount>,
     pub(crate) lifecycle: Option<Lifecycle>,
+    #[serde(default, deserialize_with = "lenient")]
+    ports: Vec<Port>,
+    #[serde(default, deserialize_with = "lenient")]
+    pub(crate) restart_policy: String,
+}
+
+/// A port that a container declares.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Port {
+    container_port: Option<i32>,
+    protocol: Option<String>,
 }
 
 /// Lifecycle hooks of a container.
@@ -164,6 +185,28 @@ where
     T: Default + Deserialize<'de>,
 {
     Option::deserialize(deserializer).map(Option::unwrap_or_default)
+}
+
+/// Deserializes any value that is not a valid `T` as the default value. A field that only causes
+/// warnings must never cause the rejection of a pod.
+fn lenient<'de, D, T>(deserializer: D) -> Result<T, D::Error>
+where
+    D: Deserializer<'de>,
+    T: Default + DeserializeOwned,
+{
+    let value = Box::<RawValue>::deserialize(deserializer)?;
+    Ok(serde_json::from_str(value.get()).unwrap_or_default())
+}
+
+// === impl Container ===
+
+impl Container {
+    pub(crate) fn declares_tcp_port(&self, number: i32) -> bool {
+        self.ports.iter().any(|port| {
+            port.container_port == Some(number)
+                && matches!(port.protocol.as_deref(), None | Some("" | "TCP"))
+        })
+    }
 }
 
 // === impl PartialPod ===

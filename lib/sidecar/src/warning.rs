@@ -3,11 +3,13 @@
 
 use std::fmt;
 
+use trilby_diagnostics::Reason;
 use trilby_model::quoted;
 
 /// One entry in the `warnings` of an admission response. `kubectl` prints it to the user.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Warning {
+    reason: Reason,
     text: String,
     is_fatal: bool,
 }
@@ -15,9 +17,14 @@ pub struct Warning {
 // === impl Warning ===
 
 impl Warning {
-    /// Creates a warning with the given text.
+    /// Creates a warning with the given text and the reason `InvalidAnnotation`.
     pub fn new(text: impl Into<String>) -> Self {
+        Self::with_reason(Reason::InvalidAnnotation, text)
+    }
+
+    pub(crate) fn with_reason(reason: Reason, text: impl Into<String>) -> Self {
         Self {
+            reason,
             text: text.into(),
             is_fatal: false,
         }
@@ -40,6 +47,11 @@ impl Warning {
     /// Returns true if the problem prevents the pod or its sidecar from starting.
     pub const fn is_fatal(&self) -> bool {
         self.is_fatal
+    }
+
+    /// Returns the reason under which Events and findings report the warning.
+    pub const fn reason(&self) -> Reason {
+        self.reason
     }
 
     /// Returns the text of the warning.

@@ -138,7 +138,7 @@ impl Template {
         secrets: &BTreeMap<Box<str>, Presence>,
     ) -> Vec<TemplateProblem> {
         let warnings = self.warnings.iter().map(|warning| TemplateProblem {
-            reason: Reason::InvalidAnnotation,
+            reason: warning.reason(),
             text: warning.to_string(),
             is_fatal: warning.is_fatal(),
         });

@@ -8,10 +8,9 @@ use std::time::Duration;
 use futures::future::join_all;
 use futures::stream::{BoxStream, FuturesUnordered, StreamExt, select_all};
 use kube::Client;
-use trilby_diagnostics::Reason;
-use trilby_k8s::{Event, Events, WorkQueue};
+use trilby_k8s::{Event, Events, WorkQueue, is_conflict};
 use trilby_model::shared::{Mode, Modes};
-use trilby_operator_core::service::{Conflict, ServiceIndex, ServiceKey, WorkloadKind};
+use trilby_operator_core::service::{ServiceIndex, ServiceKey, ServiceWarning, WorkloadKind};
 use trilby_runtime::chain;
 
 use crate::metrics::Metrics;
@@ -66,13 +65,20 @@ impl Controller {
         let mut observed = select_all(observed);
         let events = Events::new(self.client.clone(), "dapr-operator");
         let (mut applying, mut writing) = (FuturesUnordered::new(), FuturesUnordered::new());
+        let publish = |key: &ServiceKey, warnings: Vec<ServiceWarning>| {
+            warn(events.clone(), key.namespace.clone(), warnings)
+        };
         loop {
             tokio::select! {
                 Some(event) = observed.next() => self.handle_event(event),
-                Some((key, result)) = applying.next() => self.finish(key, result),
+                Some((key, result)) = applying.next() => {
+                    if let Some(cause) = rejection(&result) {
+                        writing.push(publish(&key, self.index.rejections(&key, cause)));
+                    }
+                    self.finish(key, result);
+                }
                 key = self.queue.next() => {
-                    let conflicts = self.index.conflicts(&key).into_iter();
-                    writing.extend(conflicts.map(|conflict| warn(events.clone(), key.namespace.clone(), conflict)));
+                    writing.push(publish(&key, self.index.warnings(&key)));
                     let plan = self.index.plan(&key);
                     applying.push(apply(self.client.clone(), self.metrics.clone(), key, plan));
                 }
@@ -121,16 +127,56 @@ impl Controller {
     }
 }
 
-/// Publishes a warning Event on a workload that gets no Service.
-async fn warn(events: Events, namespace: Box<str>, conflict: Conflict) {
-    let Conflict { workload, message } = conflict;
-    let (kind, name) = (workload.kind.clone(), workload.name.clone());
-    let regarding = reference(workload, &namespace);
-    let reason = Reason::ServiceNameTaken.name();
-    if events
-        .warn_once(&regarding, "Serve", reason, &message)
-        .await
+/// Returns the API server's message if it rejected a request. A conflict with another writer is not
+/// a rejection, because the retry resolves it.
+fn rejection<T>(result: &Result<T, kube::Error>) -> Option<&str> {
+    match result {
+        Err(error @ kube::Error::Api(status)) if !is_conflict(error) => Some(&status.message),
+        _ => None,
+    }
+}
+
+/// Publishes each warning as an Event on its workload.
+async fn warn(events: Events, namespace: Box<str>, warnings: Vec<ServiceWarning>) {
+    for ServiceWarning {
+        workload,
+        reason,
+        message,
+    } in warnings
     {
-        tracing::warn!("{kind} {namespace}/{name}: {message}");
+        let (kind, name) = (workload.kind.clone(), workload.name.clone());
+        let regarding = reference(workload, &namespace);
+        if events
+            .warn_once(&regarding, "Serve", reason, &message)
+            .await
+        {
+            tracing::warn!("{kind} {namespace}/{name}: {message}");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use k8s_openapi::api::core::v1::Service;
+    use rstest::rstest;
+    use serde_json::json;
+    use trilby_k8s::testing::scripted_api;
+
+    use super::*;
+
+    #[rstest]
+    #[case::invalid(422, Some("cause"))]
+    #[case::quota(403, Some("cause"))]
+    #[case::conflict(409, None)]
+    #[tokio::test]
+    async fn reports_api_errors_except_conflicts(
+        #[case] code: u16,
+        #[case] expected: Option<&str>,
+    ) {
+        let status =
+            json!({"kind": "Status", "status": "Failure", "code": code, "message": "cause"});
+        let script = scripted_api(move |_, _| (code, status.clone()));
+        let api = kube::Api::<Service>::namespaced(script.client(), "shop");
+        assert_eq!(rejection(&api.get("checkout-dapr").await), expected);
     }
 }

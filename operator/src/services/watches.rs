@@ -89,7 +89,12 @@ fn workloads(
         Some(workload)
     };
     let params = ListParams::default();
-    let events = watch_optional(api, resource.kind, params, is_missing, read);
+    // Dapr's operator does not watch DaemonSets, so RBAC rules that were written for it omit them.
+    let is_unavailable = match kind {
+        WorkloadKind::DaemonSet => |error: &_| is_missing(error) || is_forbidden(error),
+        _ => is_missing,
+    };
+    let events = watch_optional(api, resource.kind, params, is_unavailable, read);
     let events = events.map(|event| event.unwrap_or(Event::Reset(Vec::new())));
     events
         .map(move |event| Observed::Workloads(kind, event))

@@ -28,7 +28,7 @@ use crate::store::Store;
 const KINDS: [ResourceType; 5] = [
     WorkloadKind::Deployment.resource_type(),
     WorkloadKind::StatefulSet.resource_type(),
-    ResourceType::new("apps", "v1", "DaemonSet", "daemonsets"),
+    WorkloadKind::DaemonSet.resource_type(),
     ResourceType::new("batch", "v1", "Job", "jobs"),
     ResourceType::new("batch", "v1", "CronJob", "cronjobs"),
 ];

@@ -54,6 +54,7 @@ pub(crate) fn fill(server: &ApiServer) {
             json!({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata}),
         );
         put(server, deployment(namespace, id));
+        put(server, service(namespace, id));
         for pod in 0..pods {
             put(
                 server,
@@ -124,6 +125,13 @@ fn deployment(namespace: &str, id: &str) -> Value {
     let template = json!({"metadata": {"annotations": annotations(id)}, "spec": {"containers": [{"name": id}]}});
     json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": id, "namespace": namespace},
         "spec": {"selector": {"matchLabels": {"app": id}}, "template": template}})
+}
+
+fn service(namespace: &str, id: &str) -> Value {
+    let app_id = json!({"dapr.io/app-id": id});
+    json!({"apiVersion": "v1", "kind": "Service", "spec": {"selector": app_id},
+        "metadata": {"name": format!("{id}-dapr"), "namespace": namespace,
+            "labels": {"dapr.io/enabled": "true"}, "annotations": app_id}})
 }
 
 fn pod_of(namespace: &str, id: &str, number: usize, release: &str, roots: &str) -> Value {

@@ -1,15 +1,17 @@
 //! An index of all workloads and Services. The index plans the action for each Service.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
+use trilby_diagnostics::Reason;
 use trilby_model::{
     APP_ID, ENABLED,
     shared::{INSTANCE, Mode, Modes},
 };
 
-use super::desired::service;
+use super::desired::App;
 use super::workload::{ServiceKey, Workload, WorkloadKind};
 
 /// The action to take on a Service.
@@ -19,7 +21,7 @@ pub enum ServicePlan {
     Keep,
     /// Create or update the Service with this content.
     Apply(Box<Service>),
-    /// Delete the Service. Its owner still exists but no longer needs the Service.
+    /// Delete the Service. An owner still exists but no longer needs the Service.
     Delete {
         /// UID of the Service, used as a precondition so that a newer Service with the same name is
         /// not deleted.
@@ -29,11 +31,13 @@ pub enum ServicePlan {
     },
 }
 
-/// A workload that gets no Service because the Service name is already taken.
+/// A warning about a workload whose pods the app's Service may not reach.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Conflict {
-    /// The workload without a Service.
+pub struct ServiceWarning {
+    /// The affected workload.
     pub workload: OwnerReference,
+    /// The reason of the Event.
+    pub reason: &'static str,
     /// A message that describes the problem, its effect and the remedy.
     pub message: String,
 }
@@ -192,9 +196,7 @@ impl ServiceIndex {
     /// Returns the action to take on a Service.
     pub fn plan(&self, key: &ServiceKey) -> ServicePlan {
         let existing = self.services.get(key);
-        let desired = self
-            .workload(key)
-            .and_then(|workload| service(workload, self.mtls));
+        let desired = self.app(key).and_then(|app| app.service(self.mtls));
         match (desired, existing) {
             (_, Some(existing)) if !is_operator_managed(existing) => ServicePlan::Keep,
             (Some(desired), _) if self.is_settled(key, &desired) => ServicePlan::Keep,
@@ -212,13 +214,14 @@ impl ServiceIndex {
         })
     }
 
-    /// Returns the action for a Service that no workload needs. If the Service's owner is gone, the
+    /// Returns the action for a Service that no workload needs. If all its owners are gone, the
     /// Kubernetes garbage collector deletes the Service.
     fn plan_unneeded(&self, existing: &Service) -> ServicePlan {
         let metadata = &existing.metadata;
-        let owner = controller(existing).and_then(|uid| self.workloads.get(uid));
-        let is_owned =
-            owner.is_some_and(|owner| metadata.namespace.as_deref() == Some(&*owner.namespace));
+        let owners = metadata.owner_references.iter().flatten();
+        let is_owned = owners
+            .filter_map(|owner| self.workloads.get(&owner.uid))
+            .any(|owner| metadata.namespace.as_deref() == Some(&*owner.namespace));
         match (&metadata.uid, &metadata.annotations) {
             (Some(uid), Some(annotations)) if is_owned => ServicePlan::Delete {
                 uid: uid.clone(),
@@ -228,18 +231,22 @@ impl ServiceIndex {
         }
     }
 
-    /// Returns the workload that a Service belongs to. If several workloads have the same app ID,
-    /// the current owner keeps the Service. If the Service has no owner among these workloads, the
-    /// oldest workload becomes the owner.
-    fn workload(&self, key: &ServiceKey) -> Option<&Workload> {
-        let owner = self.services.get(key).and_then(controller);
-        self.candidates(key).min_by_key(|workload| {
-            (
-                Some(workload.uid()) != owner,
+    /// Returns the workloads that share a Service. The primary workload is one with an app port,
+    /// if there is any. Among those, the Service's current controller comes first, then the oldest.
+    fn app(&self, key: &ServiceKey) -> Option<App<'_>> {
+        let controller = self.services.get(key).and_then(controller);
+        let mut others: Vec<&Workload> = self.candidates(key).collect();
+        others.sort_by_key(|&workload| {
+            let is_other = Some(workload.uid()) != controller;
+            Reverse((
+                !workload.has_app_port(),
+                is_other,
                 &workload.created,
                 workload.uid(),
-            )
-        })
+            ))
+        });
+        let primary = others.pop()?;
+        Some(App { primary, others })
     }
 
     /// Returns the workloads in sidecar mode that need the Service. Workloads that use a shared
@@ -254,36 +261,59 @@ impl ServiceIndex {
             })
     }
 
-    /// Returns the workloads that get no Service because the Service belongs to another workload or
-    /// is not managed by the operator.
-    pub fn conflicts(&self, key: &ServiceKey) -> Vec<Conflict> {
-        let Some(served) = self.workload(key) else {
-            return Vec::new();
-        };
-        let is_foreign = self.services.get(key).is_some_and(is_foreign);
-        let OwnerReference { kind, name, .. } = &served.reference;
-        let message = if is_foreign {
-            format!(
+    /// Returns a warning for each workload that the Service is not meant to select. Either the
+    /// operator does not manage the Service, or the workload is incompatible with the primary one.
+    pub fn warnings(&self, key: &ServiceKey) -> Vec<ServiceWarning> {
+        if self.services.get(key).is_some_and(is_foreign) {
+            let message = format!(
                 "Service {} was not created by the operator and is left unchanged, so other \
                  sidecars cannot find this app; delete that Service, or change dapr.io/app-id",
                 key.name
-            )
-        } else {
-            format!(
-                "{kind} {name} has the same app ID, and Service {} selects only its pods, so \
-                 calls to the app do not reach the pods of this workload; give this workload a \
-                 unique app ID",
-                key.name
-            )
+            );
+            return self.warn_all(key, Reason::ServiceNameTaken.name(), &message);
+        }
+        let Some(app) = self.app(key) else {
+            return Vec::new();
         };
-        let without = self
-            .candidates(key)
-            .filter(|workload| is_foreign || workload.uid() != served.uid());
-        let conflict = |workload: &Workload| Conflict {
+        let OwnerReference { kind, name, .. } = &app.primary.reference;
+        let warning = |other: &&Workload| {
+            Some(ServiceWarning {
+                workload: other.reference.clone(),
+                reason: "ServiceNotShared",
+                message: format!(
+                    "calls to the app may miss this workload or fail on its pods, because it \
+                     cannot share Service {} with {kind} {name}: {}",
+                    key.name,
+                    app.problem(other)?
+                ),
+            })
+        };
+        app.others.iter().filter_map(warning).collect()
+    }
+
+    /// Returns a warning for each workload that needs a Service which the API server rejected.
+    /// `cause` is the API server's message.
+    pub fn rejections(&self, key: &ServiceKey, cause: &str) -> Vec<ServiceWarning> {
+        let message = format!(
+            "failed to write Service {}, so other sidecars may not find this app; change \
+             dapr.io/app-id or the other cause that the API server reports: {cause}",
+            key.name
+        );
+        self.warn_all(key, "ServiceRejected", &message)
+    }
+
+    fn warn_all(
+        &self,
+        key: &ServiceKey,
+        reason: &'static str,
+        message: &str,
+    ) -> Vec<ServiceWarning> {
+        let warning = |workload: &Workload| ServiceWarning {
             workload: workload.reference.clone(),
-            message: message.clone(),
+            reason,
+            message: message.to_owned(),
         };
-        without.map(conflict).collect()
+        self.candidates(key).map(warning).collect()
     }
 }
 

@@ -1,10 +1,10 @@
-//! Plans the `<app-id>-dapr` Service that each Dapr-enabled workload needs.
+//! Plans the `<app-id>-dapr` Service that the workloads with one app ID share.
 
 mod desired;
 mod index;
 mod managed_fields;
 mod workload;
 
-pub use index::{Conflict, ServiceIndex, ServicePlan, is_operator_managed};
+pub use index::{ServiceIndex, ServicePlan, ServiceWarning, is_operator_managed};
 pub use managed_fields::{FIELD_MANAGER, adopted_fields};
 pub use workload::{ServiceKey, Workload, WorkloadKind};

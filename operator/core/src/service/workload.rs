@@ -3,10 +3,15 @@
 use std::fmt;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
+use serde::Deserialize;
 use serde_json::Value;
 use trilby_config::name::is_label;
 use trilby_crds::ResourceType;
-use trilby_model::{service::WorkloadSpec, shared::MODE};
+use trilby_model::{
+    APP_ID, DAPRD,
+    service::WorkloadSpec,
+    shared::{MODE, SIDECAR_INJECTED},
+};
 
 /// A kind of workload with a pod template.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -15,6 +20,8 @@ pub enum WorkloadKind {
     Deployment,
     /// A Kubernetes StatefulSet.
     StatefulSet,
+    /// A Kubernetes `DaemonSet`.
+    DaemonSet,
     /// An Argo Rollout.
     Rollout,
 }
@@ -33,7 +40,7 @@ pub struct ServiceKey {
 pub struct Workload {
     pub(super) kind: WorkloadKind,
     pub(super) namespace: Box<str>,
-    /// The owner reference from the Service to this workload.
+    /// The owner reference that makes this workload the controller of the Service.
     pub(super) reference: OwnerReference,
     /// Creation timestamp in RFC 3339 format, which sorts chronologically.
     pub(super) created: Box<str>,
@@ -42,6 +49,10 @@ pub struct Workload {
     /// The Dapr settings of the pods. `None` if the pods have no daprd or the workload is being
     /// deleted.
     pub(super) spec: Option<WorkloadSpec>,
+    /// True if the workload's selector has `matchExpressions`, which a Service cannot express.
+    pub(super) has_expressions: bool,
+    /// True if the pods have the labels `dapr.io/app-id` and `dapr.io/sidecar-injected`.
+    pub(super) has_sidecar_labels: bool,
 }
 
 impl fmt::Display for ServiceKey {
@@ -58,6 +69,7 @@ impl WorkloadKind {
         match self {
             Self::Deployment => ResourceType::new("apps", "v1", "Deployment", "deployments"),
             Self::StatefulSet => ResourceType::new("apps", "v1", "StatefulSet", "statefulsets"),
+            Self::DaemonSet => ResourceType::new("apps", "v1", "DaemonSet", "daemonsets"),
             Self::Rollout => ResourceType::new("argoproj.io", "v1alpha1", "Rollout", "rollouts"),
         }
     }
@@ -71,7 +83,19 @@ impl Workload {
         let metadata = &object["metadata"];
         let text = |field: &str| metadata[field].as_str().map(str::to_owned);
         let resource_type = kind.resource_type();
-        let mode = &object["spec"]["template"]["metadata"]["annotations"][MODE];
+        let template = &object["spec"]["template"];
+        let mode = &template["metadata"]["annotations"][MODE];
+        let has_sidecar_labels = has_sidecar_labels(template);
+        let mut spec =
+            WorkloadSpec::read(&object["spec"]).filter(|_| metadata["deletionTimestamp"].is_null());
+        if let Some(spec) = &mut spec
+            && spec.selector.is_empty()
+            && !has_sidecar_labels
+        {
+            // Only the labels of the template identify these pods.
+            let labels = &template["metadata"]["labels"];
+            spec.selector = Deserialize::deserialize(labels).unwrap_or_default();
+        }
         Some(Self {
             kind,
             namespace: text("namespace")?.into(),
@@ -81,13 +105,20 @@ impl Workload {
                 name: text("name")?,
                 uid: text("uid")?,
                 controller: Some(true),
-                block_owner_deletion: Some(true),
+                // Blocking needs write access to the owner's finalizers, which the operator does
+                // not have for DaemonSets.
+                block_owner_deletion: (kind != WorkloadKind::DaemonSet).then_some(true),
             },
             created: text("creationTimestamp").unwrap_or_default().into(),
             mode: mode.as_str().map(Box::from),
-            spec: WorkloadSpec::read(&object["spec"])
-                .filter(|_| metadata["deletionTimestamp"].is_null()),
+            spec,
+            has_expressions: object["spec"]["selector"]["matchExpressions"][0].is_object(),
+            has_sidecar_labels,
         })
+    }
+
+    pub(super) fn has_app_port(&self) -> bool {
+        self.spec.as_ref().is_some_and(WorkloadSpec::has_app_port)
     }
 
     /// Returns the UID of the workload.
@@ -116,4 +147,29 @@ impl Workload {
             )
         })
     }
+}
+
+/// Returns true if the pods of a template get the labels that Dapr's and Trilby's injectors set. A
+/// template with its own daprd is not injected, so it has these labels only if it declares them.
+fn has_sidecar_labels(template: &Value) -> bool {
+    let (metadata, spec) = (&template["metadata"], &template["spec"]);
+    let (labels, app_id) = (&metadata["labels"], &metadata["annotations"][APP_ID]);
+    let lists = ["containers", "initContainers"].map(|list| spec[list].as_array());
+    if lists.into_iter().flatten().flatten().any(runs_daprd) {
+        return labels[SIDECAR_INJECTED] == "true" && labels[APP_ID] == *app_id;
+    }
+    app_id.as_str().is_some_and(is_label)
+}
+
+/// Returns true if the name, image or command of a container is that of daprd.
+fn runs_daprd(container: &Value) -> bool {
+    let names = [
+        &container["name"],
+        &container["image"],
+        &container["command"][0],
+    ];
+    let names = names.into_iter().filter_map(Value::as_str);
+    names
+        .filter_map(|name| name.rsplit('/').next()?.split([':', '@']).next())
+        .any(|name| name == DAPRD)
 }

@@ -1,3 +1,4 @@
+{{- include "trilby.normalizeValues" . -}}
 {{- if .Values.dapr_config_chart_included }}
 apiVersion: dapr.io/v1alpha1
 kind: Configuration

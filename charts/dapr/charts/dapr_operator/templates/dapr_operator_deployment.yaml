@@ -1,3 +1,4 @@
+{{- include "trilby.normalizeValues" . -}}
 {{- $namespaced := .Values.global.rbac.namespaced }}
 {{- /* Only the control plane without a revision runs the cluster-wide controllers. */}}
 {{- $hasRevision := not (empty .Values.global.revision) }}

@@ -1,3 +1,4 @@
+{{- include "trilby.normalizeValues" . -}}
 {{- if and .Values.resourceValidation.enabled (not .Values.global.rbac.namespaced) (not .Values.global.revision) }}
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingWebhookConfiguration

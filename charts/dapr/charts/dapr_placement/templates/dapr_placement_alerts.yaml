@@ -1,3 +1,4 @@
+{{- include "trilby.normalizeValues" . -}}
 {{- if and .Values.alerts.enabled .Values.global.actors.enabled (eq .Values.global.actors.serviceName "placement") }}
 {{ include "trilby.prometheusRuleHeader" (dict "root" . "app" "dapr-placement-server") }}
 spec:

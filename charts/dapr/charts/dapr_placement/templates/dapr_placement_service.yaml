@@ -1,3 +1,4 @@
+{{- include "trilby.normalizeValues" . -}}
 {{- if and .Values.global.actors.enabled (eq .Values.global.actors.serviceName "placement") }}
 apiVersion: v1
 kind: Service

@@ -1,3 +1,4 @@
+{{- include "trilby.normalizeValues" . -}}
 {{- if and .Values.global.actors.enabled (eq .Values.global.actors.serviceName "placement") }}
 {{- $replicas := include "placement.replicas" . | int }}
 apiVersion: apps/v1

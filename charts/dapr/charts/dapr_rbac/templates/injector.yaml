@@ -1,3 +1,4 @@
+{{- include "trilby.normalizeValues" . -}}
 {{- $clusterRules := include "rbac.injectorClusterRules" . }}
 {{- $workloadRules := printf "%s\n%s" (include "rbac.injectorComponentRules" .) (include "rbac.injectorEventRules" .) }}
 {{- $releaseRules := printf "%s\n%s" (include "rbac.injectorConfigurationRules" .) (include "rbac.trustBundleRules" .) }}

@@ -1,3 +1,4 @@
+{{- include "trilby.normalizeValues" . -}}
 {{- $namespaced := .Values.global.rbac.namespaced }}
 {{- $workloadRules := include "rbac.operatorRules" . }}
 {{- $clusterRules := $workloadRules }}

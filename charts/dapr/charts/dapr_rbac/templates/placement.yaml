@@ -1,3 +1,4 @@
+{{- include "trilby.normalizeValues" . -}}
 {{- if and .Values.global.actors.enabled (eq .Values.global.actors.serviceName "placement") }}
 {{- $pods := include "rbac.placementRules" . }}
 {{- $releaseRules := list (include "rbac.trustBundleRules" .) (include "rbac.podEventRules" .) | join "\n" }}

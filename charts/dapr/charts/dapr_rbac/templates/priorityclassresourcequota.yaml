@@ -1,3 +1,4 @@
+{{- include "trilby.normalizeValues" . -}}
 {{- /* Some clusters admit pods with a system priority class only in namespaces that have a
 ResourceQuota for that class. */}}
 {{- if has .Values.global.priorityClassName (list "system-node-critical" "system-cluster-critical") }}

@@ -1,3 +1,4 @@
+{{- include "trilby.normalizeValues" . -}}
 {{- if .Values.global.scheduler.enabled }}
 {{ include "rbac.account" (dict "root" . "name" "dapr-scheduler" "annotations" .Values.serviceAccount.scheduler.annotations) }}
 {{- if not .Values.global.rbac.namespaced }}

@@ -1,3 +1,4 @@
+{{- include "trilby.normalizeValues" . -}}
 {{- if and .Values.secretReader.enabled (not .Values.global.revision) }}
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role

@@ -1,3 +1,4 @@
+{{- include "trilby.normalizeValues" . -}}
 {{- $clusterRules := include "rbac.sentryClusterRules" . }}
 {{- $workloads := include "rbac.sentryWorkloadRules" . }}
 {{- $workloads = printf "%s\n%s" $workloads (include "rbac.sentryEventRules" .) }}

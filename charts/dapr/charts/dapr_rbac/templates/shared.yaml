@@ -1,3 +1,4 @@
+{{- include "trilby.normalizeValues" . -}}
 {{- if include "trilby.runsSharedInstances" . }}
 {{- $namespaced := .Values.global.rbac.namespaced }}
 {{- $workloadRules := include "rbac.sharedRules" . }}

@@ -1,3 +1,4 @@
+{{- include "trilby.normalizeValues" . -}}
 {{- /* RBAC cannot limit a patch to one field. Without this policy, an attacker with the injector's
 token could redirect every new pod to another webhook. With the operator's token, the attacker could
 do the same for every Secret. ValidatingAdmissionPolicy requires Kubernetes 1.30. */}}

@@ -1,3 +1,4 @@
+{{- include "trilby.normalizeValues" . -}}
 {{- if and .Values.alerts.enabled .Values.global.scheduler.enabled }}
 {{ include "trilby.prometheusRuleHeader" (dict "root" . "app" "dapr-scheduler-server") }}
 spec:

@@ -1,3 +1,4 @@
+{{- include "trilby.normalizeValues" . -}}
 {{- if .Values.global.scheduler.enabled }}
 {{ include "scheduler.service" (dict "root" . "name" "dapr-scheduler-server" "port" 50006 "headless" true) }}
 ---

@@ -1,3 +1,4 @@
+{{- include "trilby.normalizeValues" . -}}
 {{- if .Values.global.scheduler.enabled }}
 apiVersion: apps/v1
 kind: StatefulSet

@@ -1,3 +1,4 @@
+{{- include "trilby.normalizeValues" . -}}
 {{- if .Values.alerts.enabled }}
 {{ include "trilby.prometheusRuleHeader" (dict "root" . "app" "dapr-sentry") }}
 spec:

@@ -1,3 +1,4 @@
+{{- include "trilby.normalizeValues" . -}}
 {{- $files := .Values.global.issuerFilenames }}
 apiVersion: apps/v1
 kind: Deployment

@@ -1,3 +1,4 @@
+{{- include "trilby.normalizeValues" . -}}
 apiVersion: v1
 kind: Service
 metadata:

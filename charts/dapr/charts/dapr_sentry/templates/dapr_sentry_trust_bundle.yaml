@@ -1,3 +1,4 @@
+{{- include "trilby.normalizeValues" . -}}
 {{- /* Helm creates the trust bundle Secret and ConfigMap, and sentry fills and maintains them. Helm
 writes to the Secret only if all three PEM values are set.
 

@@ -1,3 +1,4 @@
+{{- include "trilby.normalizeValues" . -}}
 {{- /* Like a pod, a SharedInstance can run any image with any service account in its namespace, so
 this policy requires permission to create pods. ValidatingAdmissionPolicy requires
 Kubernetes 1.30. */}}

@@ -1,3 +1,4 @@
+{{- include "trilby.normalizeValues" . -}}
 {{- if and .Values.enabled .Values.alerts.enabled }}
 {{ include "trilby.prometheusRuleHeader" (dict "root" . "app" "dapr-sidecar-injector") }}
 spec:

@@ -1,3 +1,4 @@
+{{- include "trilby.normalizeValues" . -}}
 {{- if .Values.enabled }}
 apiVersion: apps/v1
 kind: Deployment

@@ -1,3 +1,4 @@
+{{- include "trilby.normalizeValues" . -}}
 {{- if .Values.enabled }}
 apiVersion: v1
 kind: Service

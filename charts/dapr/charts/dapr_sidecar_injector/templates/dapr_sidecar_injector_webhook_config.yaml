@@ -1,3 +1,4 @@
+{{- include "trilby.normalizeValues" . -}}
 {{- if .Values.enabled }}
 {{- /* matchConditions requires Kubernetes 1.28. Without it, failurePolicy Fail would block every
 pod while the injector is unavailable. */}}

@@ -2,6 +2,7 @@
 //! report, and the kinds of objects that the function reads.
 
 mod availability;
+mod conflicts;
 mod installation;
 mod observability;
 mod resources;
@@ -12,6 +13,7 @@ mod sidecars;
 mod subscriptions;
 mod trust;
 mod upgrade;
+mod values;
 mod webhooks;
 mod workloads;
 
@@ -97,13 +99,18 @@ rules! {
     trust::clocks finds [ClockSkewed] checks [Nodes] needs [];
 
     // This rule must run before the rules for its symptoms: rejected pods and crashing sidecars.
-    workloads::templates finds [InvalidAnnotation, ConfigurationNotFound]
+    workloads::templates
+        finds [
+            InvalidAnnotation, ConfigurationNotFound, ClusterDnsMissing, SidecarPortConflict,
+            ServiceAccountTokenMissing
+        ]
         checks [Deployments, StatefulSets, DaemonSets, Jobs, CronJobs, Pods] needs [];
 
     sidecars::pods
         finds [
             SidecarMissing, SidecarCrashing, SidecarWaitingForApp, JobNeverCompletes, NoSidecarResources,
-            NoGoMemoryLimit, SecretNotFound, SecretKeyNotFound
+            NoGoMemoryLimit, SecretNotFound, SecretKeyNotFound, ClusterDnsMissing, SidecarPortConflict,
+            ServiceAccountTokenMissing
         ]
         checks [Pods] needs [];
     sidecars::versions finds [SidecarOutdated, SidecarTooNew] checks [Pods] needs [Deployments];
@@ -117,7 +124,8 @@ rules! {
     workloads::shutdown finds [GracePeriodTooShort]
         checks [Deployments, StatefulSets, DaemonSets, Jobs, CronJobs, Pods] needs [];
     workloads::service_names finds [ServiceNameTaken]
-        checks [Deployments, StatefulSets] needs [Services];
+        checks [Deployments, StatefulSets, DaemonSets] needs [Services];
+    workloads::unreachable_apps finds [AppUnreachable] checks [Pods] needs [Services];
 
     resources::conditions
         finds [
@@ -174,6 +182,7 @@ rules! {
 
     upgrade::services finds [ReleaseSkipped, SchedulerWillStop, SchedulerCannotScale, VolumeClaimsDiffer]
         checks [Deployments, StatefulSets] needs [];
+    values::ignored finds [ValueIgnored] checks [] needs [];
     upgrade::sidecars finds [SidecarsTooOld] checks [Pods] needs [];
     upgrade::resources finds [ResourceWillBeIgnored]
         checks [Resources(McpServer), Resources(WorkflowAccessPolicy), SharedInstances] needs [];

@@ -9,11 +9,12 @@ use trilby_diagnostics::{
         SecretNotFound, SidecarCrashing, SidecarMissing, SidecarOutdated, SidecarTooNew,
         SidecarWaitingForApp,
     },
-    Severity::Advice,
+    Severity::{Advice, Critical},
 };
 use trilby_model::Release;
 use trilby_operator_core::termination::component_names;
 
+use super::conflicts::{self, Conflict};
 use crate::facts::{Container, INJECTOR, Pod};
 use crate::finding::Findings;
 use crate::{Facts, ObjectKey};
@@ -25,20 +26,33 @@ const STARTUP_GRACE_PERIOD: SignedDuration = SignedDuration::from_mins(2);
 /// problem share one finding.
 pub(super) fn pods(facts: &Facts, findings: &mut Findings) {
     let mut all = BTreeMap::<_, usize>::new();
-    let mut faulty = BTreeMap::<_, (usize, String, &Pod)>::new();
+    let mut faulty = BTreeMap::<_, (usize, String, &Pod, Option<&str>)>::new();
     for pod in facts.pods.values().filter(|pod| pod.service.is_none()) {
         *all.entry(&pod.owner).or_default() += 1;
-        if let Some((reason, detail)) = fault(facts, pod) {
+        let conflict = conflict(facts, pod);
+        let explanation = conflict
+            .as_ref()
+            .map(|conflict| (conflict.reason, conflict_detail(pod, conflict)));
+        if let Some((reason, detail)) = explanation.or_else(|| fault(facts, pod)) {
+            let remedy = conflict.map(|conflict| conflict.remedy);
             let entry = faulty.entry((&pod.owner, reason));
-            entry.or_insert((0, detail, pod)).0 += 1;
+            entry.or_insert((0, detail, pod, remedy)).0 += 1;
         }
     }
     let explained = findings.explained();
     faulty.retain(|(owner, reason), _| *reason != SidecarCrashing || !explained.contains(owner));
-    for ((owner, reason), (pods, detail, first)) in faulty {
+    // A conflict that makes pods fail replaces the warning about their template.
+    findings.0.retain(|finding| {
+        let fault = faulty.get(&(&finding.object, finding.reason));
+        fault.is_none_or(|(.., conflict_remedy)| conflict_remedy.is_none())
+    });
+    for ((owner, reason), (pods, detail, first, conflict_remedy)) in faulty {
         let message = format!("{pods} of {} pods affected{detail}", all[owner]);
         let finding = findings.add(reason, owner, message);
-        if let Some(component) = failed_component(facts, owner, &detail) {
+        if let Some(remedy) = conflict_remedy {
+            finding.severity = Critical;
+            finding.remedy = remedy.into();
+        } else if let Some(component) = failed_component(facts, owner, &detail) {
             finding.remedy = component_remedy(facts, &component, first).into();
             finding.related = Some(component.into());
         } else if let Some(remedy) = remedy(facts, reason, first, &detail) {
@@ -91,6 +105,10 @@ fn remedy(facts: &Facts, reason: Reason, pod: &Pod, detail: &str) -> Option<Stri
         SidecarCrashing if detail.contains("failed to get configuration") => {
             Some("create the Configuration named in `dapr.io/config`, or fix the name".to_owned())
         }
+        SidecarCrashing if detail.contains(conflicts::LISTEN_ERROR) => Some(format!(
+            "check `dapr.io/sidecar-listen-addresses`. If another process uses a port of daprd, {}",
+            Reason::SidecarPortConflict.remedy()
+        )),
         SidecarCrashing if detail.contains("ImagePull") => Some(
             "fix `dapr.io/sidecar-image` or `dapr_sidecar_injector.image.name`, or add an image \
              pull secret"
@@ -110,6 +128,33 @@ fn remedy(facts: &Facts, reason: Reason, pod: &Pod, detail: &str) -> Option<Stri
     }
 }
 
+/// Returns the conflict with the pod's spec that explains a crashing or unready sidecar.
+fn conflict(facts: &Facts, pod: &Pod) -> Option<Conflict> {
+    let daprd = pod.sidecar()?;
+    match daprd.failure_cause() {
+        Some(error) => conflicts::of_crash(pod, daprd, error),
+        None if is_late(facts, daprd) => conflicts::of_wait(pod),
+        None => None,
+    }
+}
+
+fn conflict_detail(pod: &Pod, conflict: &Conflict) -> String {
+    let error = pod.sidecar().and_then(Container::failure_cause);
+    match error.or_else(|| pod.failure_cause()) {
+        Some(error) => format!(
+            ": {}; last error: {}",
+            conflict.problem,
+            without_repeats(error)
+        ),
+        None => format!(": {}", conflict.problem),
+    }
+}
+
+fn is_late(facts: &Facts, daprd: &Container) -> bool {
+    let since = daprd.running_since.filter(|_| !daprd.is_ready);
+    since.is_some_and(|since| facts.time.duration_since(since) > STARTUP_GRACE_PERIOD)
+}
+
 /// Returns the most severe problem of a pod, and a detail to append to the message.
 fn fault(facts: &Facts, pod: &Pod) -> Option<(Reason, String)> {
     let Some(daprd) = pod.sidecar() else {
@@ -124,11 +169,8 @@ fn fault(facts: &Facts, pod: &Pod) -> Option<(Reason, String)> {
     if &*pod.owner.kind == "Job" && only_daprd_is_running(pod, daprd) {
         return Some((JobNeverCompletes, String::new()));
     }
-    let since = daprd.running_since.filter(|_| !daprd.is_ready);
-    let is_late =
-        since.is_some_and(|since| facts.time.duration_since(since) > STARTUP_GRACE_PERIOD);
     match &pod.app_port {
-        Some(port) if is_late => Some((SidecarWaitingForApp, app_port(pod, port))),
+        Some(port) if is_late(facts, daprd) => Some((SidecarWaitingForApp, app_port(pod, port))),
         _ if !daprd.has_memory_limit => Some((NoSidecarResources, String::new())),
         _ if !daprd.has_go_memory_limit => Some((NoGoMemoryLimit, String::new())),
         _ => None,

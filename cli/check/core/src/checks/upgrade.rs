@@ -1,6 +1,8 @@
 //! Finds problems that an upgrade would cause, given the target chart version and Helm values. A
 //! migration from Dapr's chart to Trilby's also counts as an upgrade.
 
+use std::str::FromStr;
+
 use serde_json::Value;
 use trilby_diagnostics::Reason::{
     ReleaseSkipped, ResourceWillBeIgnored, RollbackImpossible, SchedulerCannotScale,
@@ -54,7 +56,7 @@ fn skipped(target: &Target, operator: Service<'_>, findings: &mut Findings) {
 }
 
 fn scheduler(target: &Target, scheduler: Service<'_>, findings: &mut Findings) {
-    if *target.value("/global/scheduler/enabled") == false {
+    if target.parsed("/global/scheduler/enabled") == Some(false) {
         let message = "the new values set global.scheduler.enabled=false";
         findings.add(SchedulerWillStop, scheduler.key, message);
         return;
@@ -62,7 +64,7 @@ fn scheduler(target: &Target, scheduler: Service<'_>, findings: &mut Findings) {
     scheduler_replicas(target, scheduler, findings);
     let claim = &scheduler.claim_template()["spec"];
     let current = claim["resources"]["requests"]["storage"].as_str();
-    let in_memory = *target.value("/dapr_scheduler/cluster/inMemoryStorage") == true;
+    let in_memory = target.parsed("/dapr_scheduler/cluster/inMemoryStorage") == Some(true);
     let size = target.value("/dapr_scheduler/cluster/storageSize");
     let desired = (!in_memory).then(|| size.as_str().unwrap_or(DEFAULT_VOLUME_SIZE));
     if current != desired {
@@ -89,7 +91,7 @@ fn scheduler(target: &Target, scheduler: Service<'_>, findings: &mut Findings) {
 /// supported. The scheduler's replica count can change only if both the current release and the
 /// target release manage etcd membership.
 fn scheduler_replicas(target: &Target, scheduler: Service<'_>, findings: &mut Findings) {
-    let count = target.value("/dapr_scheduler/replicaCount").as_i64();
+    let count = target.parsed::<i64>("/dapr_scheduler/replicaCount");
     let desired = count
         .filter(|_| target.is_trilby())
         .unwrap_or(SCHEDULER_REPLICAS);
@@ -193,11 +195,19 @@ impl Target {
     }
 
     /// Returns true if the target is a version of Trilby's chart.
-    fn is_trilby(&self) -> bool {
+    pub(super) fn is_trilby(&self) -> bool {
         self.version.contains("trilby")
     }
 
     fn value(&self, pointer: &str) -> &Value {
         self.values.pointer(pointer).unwrap_or(&Value::Null)
+    }
+
+    /// Returns a number or a boolean. The chart also accepts them in quotes.
+    pub(super) fn parsed<T: FromStr>(&self, pointer: &str) -> Option<T> {
+        match self.value(pointer) {
+            Value::String(text) => text.parse().ok(),
+            other => other.to_string().parse().ok(),
+        }
     }
 }

@@ -1,14 +1,14 @@
 //! Checks the Dapr annotations of workloads.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use serde_json::Value;
 use trilby_config::GoDuration;
 use trilby_diagnostics::{
     Reason::{
-        self, AnnotationDeprecated, FailedCreate, GracePeriodTooShort, MiddlewareNotFound,
-        ServiceNameTaken, UnknownReasonIgnored,
+        self, AnnotationDeprecated, AppUnreachable, FailedCreate, GracePeriodTooShort,
+        MiddlewareNotFound, ServiceNameTaken, UnknownReasonIgnored,
     },
     Severity::Critical,
 };
@@ -21,7 +21,7 @@ use trilby_operator_core::{resource::Resource, service::ServiceIndex};
 use crate::exceptions::IGNORE;
 use crate::facts::{AppService, OPERATOR};
 use crate::finding::Findings;
-use crate::{FactSource, Facts, ObjectKey};
+use crate::{FactSource, Facts, ObjectKey, Pod};
 
 /// Default time that daprd allows for in-flight calls at shutdown, in seconds (Dapr:
 /// `cmd/daprd/options`).
@@ -140,8 +140,8 @@ pub(super) fn shutdown(facts: &Facts, findings: &mut Findings) {
     }
 }
 
-/// Reports workloads for which the operator cannot create a Service because the Service name is
-/// taken. Uses the operator's Service index to decide which workload owns each Service.
+/// Reports workloads that cannot get their app's Service because the Service name is taken. Uses
+/// the operator's Service index to decide which workloads need each Service.
 pub(super) fn service_names(facts: &Facts, findings: &mut Findings) {
     let mut operators = facts.services().filter(|service| service.name == OPERATOR);
     let mode = operators.find_map(|operator| operator.flag("default-mode"));
@@ -154,7 +154,7 @@ pub(super) fn service_names(facts: &Facts, findings: &mut Findings) {
         let service = facts.app_services.get(&name);
         // Skip Services that cannot conflict, which is nearly all of them. Each index entry takes
         // kilobytes of memory.
-        if keys.len() == 1 && service.is_none_or(|service| service.is_operator_managed) {
+        if service.is_none_or(|service| service.is_operator_managed) {
             continue;
         }
         if let Some(service) = service.and_then(AppService::to_service) {
@@ -168,10 +168,13 @@ pub(super) fn service_names(facts: &Facts, findings: &mut Findings) {
         }
     }
     for service in index.keys() {
-        for conflict in index.conflicts(&service) {
-            let owner = conflict.workload;
+        for warning in index.warnings(&service) {
+            if warning.reason != ServiceNameTaken.name() {
+                continue;
+            }
+            let owner = warning.workload;
             let key = ObjectKey::new(&owner.kind, &service.namespace, &owner.name);
-            findings.add(ServiceNameTaken, &key, conflict.message);
+            findings.add(ServiceNameTaken, &key, warning.message);
         }
     }
 }
@@ -185,6 +188,51 @@ fn workloads_by_service(facts: &Facts) -> BTreeMap<ObjectKey, Vec<&ObjectKey>> {
         }
     }
     services
+}
+
+/// Reports apps that have ready sidecars, but no Service that selects any of them.
+pub(super) fn unreachable_apps(facts: &Facts, findings: &mut Findings) {
+    let mut operators = facts.services().filter(|service| service.name == OPERATOR);
+    if operators.any(|operator| operator.switch("disable-service-reconciler") == Some(true)) {
+        return;
+    }
+    for ((namespace, app_id), pods) in invocable_pods(facts) {
+        let name = format!("{app_id}-dapr");
+        let key = ObjectKey::new("Service", namespace, &name);
+        let problem = match facts.app_services.get(&key) {
+            None => "does not exist",
+            Some(service) if service.is_shared => continue,
+            // Another controller may write the endpoints of a Service without a selector.
+            Some(service) if !service.is_operator_managed && service.selector.is_empty() => {
+                continue;
+            }
+            Some(service) if pods.iter().any(|pod| service.selector.selects(&pod.labels)) => {
+                continue;
+            }
+            Some(_) => "selects none of them",
+        };
+        let message = format!("app {app_id:?} has ready sidecars, but Service {name} {problem}");
+        let owners: BTreeSet<_> = pods.iter().map(|pod| &pod.owner).collect();
+        for owner in owners {
+            findings.add(AppUnreachable, owner, &message);
+        }
+    }
+}
+
+/// Returns the ready pods that can serve calls through a sidecar, by namespace and app ID. Omits
+/// the pods of Jobs and pods without a workload, which get no Service.
+fn invocable_pods(facts: &Facts) -> BTreeMap<(&str, &str), Vec<&Pod>> {
+    let mut apps = BTreeMap::<_, Vec<_>>::new();
+    for (key, pod) in facts.pods() {
+        let is_serving = pod.sidecar().is_some() && pod.app_port.is_some() && pod.is_ready();
+        if let Some(app_id) = pod.app_id.as_deref()
+            && is_serving
+            && !matches!(&*pod.owner.kind, "Job" | "Pod")
+        {
+            apps.entry((&*key.namespace, app_id)).or_default().push(pod);
+        }
+    }
+    apps
 }
 
 pub(super) fn exceptions(facts: &Facts, findings: &mut Findings) {

@@ -1,6 +1,7 @@
 //! Facts: the state of a cluster, reduced to the fields that checks use.
 
 mod app_service;
+mod labels;
 mod metadata;
 mod metrics;
 mod node;

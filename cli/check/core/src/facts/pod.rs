@@ -12,8 +12,9 @@ use trilby_operator_core::{
     watchdog::{PodPlan, plan},
 };
 use trilby_sentry_core::rotation::KnownRoots;
+use trilby_sidecar::{Listener, NodeDns};
 
-use super::service::SERVICES;
+use super::{labels::Labels, service::SERVICES};
 use crate::ObjectKey;
 
 /// Environment variable that holds the root certificates that a sidecar trusts.
@@ -47,10 +48,16 @@ pub struct Pod {
     pub address: SmolStr,
     /// The pod's app ID, if it has one.
     pub app_id: Option<SmolStr>,
+    /// The pod's labels.
+    pub(crate) labels: Labels,
     /// The port on which the sidecar connects to the app.
     pub app_port: Option<SmolStr>,
     /// The ports declared by the containers other than daprd.
     pub(crate) ports: Box<[i32]>,
+    /// The ports on which daprd listens.
+    pub(crate) listeners: Box<[Listener]>,
+    /// The reason why the pod does not use the cluster's DNS, if any.
+    pub(crate) node_dns: Option<NodeDns>,
     /// True if the pod should have a sidecar but has none.
     pub lacks_sidecar: bool,
     /// The pod's containers, including daprd if it runs as a native sidecar.
@@ -116,10 +123,16 @@ impl Pod {
             app_id: label(APP_ID)
                 .or_else(|| annotation(APP_ID))
                 .map(SmolStr::from),
+            labels: Labels::new(metadata.labels.as_ref()),
             app_port: annotation("dapr.io/app-port")
                 .filter(|port| *port != "0")
                 .map(SmolStr::from),
             ports: ports(spec),
+            listeners: daprd(spec).map(Listener::all).unwrap_or_default().into(),
+            node_dns: NodeDns::of(
+                spec.host_network == Some(true),
+                spec.dns_policy.as_deref().unwrap_or_default(),
+            ),
             lacks_sidecar,
             containers,
             roots: roots(spec),
@@ -204,9 +217,12 @@ fn ports(spec: &PodSpec) -> Box<[i32]> {
     ports.map(|port| port.container_port).collect()
 }
 
+fn daprd(spec: &PodSpec) -> Option<&core::Container> {
+    all_containers(spec).find(|container| container.name == DAPRD)
+}
+
 fn roots(spec: &PodSpec) -> Option<KnownRoots> {
-    let daprd = all_containers(spec).find(|container| container.name == DAPRD)?;
-    let variable = daprd
+    let variable = daprd(spec)?
         .env
         .iter()
         .flatten()

@@ -22,8 +22,8 @@ const DEFAULT_GRACE_PERIOD_SECS: u64 = 30;
 pub struct Workload {
     /// The pod template, in the form that the operator validates.
     pub(crate) template: Template,
-    /// The data that decides whether this workload owns its app's Service. `None` if the operator
-    /// creates no Service for the workload.
+    /// The data that identifies this workload as an owner of its app's Service. `None` if the
+    /// operator creates no Service for the workload.
     pub(crate) service: Option<ServiceOwner>,
     /// The Dapr and Trilby annotations of the pod template.
     pub(super) annotations: Box<[(SmolStr, SmolStr)]>,
@@ -34,29 +34,31 @@ pub struct Workload {
     pub(crate) replica_failure: Option<Box<str>>,
 }
 
-/// The fields that decide which of several workloads owns a Service.
+/// The fields that identify a workload as an owner of a Service.
 #[derive(Debug)]
 pub(crate) struct ServiceOwner {
     /// The name of the Service.
     pub(crate) name: SmolStr,
     kind: WorkloadKind,
     uid: SmolStr,
-    created: SmolStr,
 }
 
 // === impl ServiceOwner ===
 
 impl ServiceOwner {
     fn read(key: &ObjectKey, object: &Value) -> Option<Self> {
-        let mut kinds = [WorkloadKind::Deployment, WorkloadKind::StatefulSet].into_iter();
+        let mut kinds = [
+            WorkloadKind::Deployment,
+            WorkloadKind::StatefulSet,
+            WorkloadKind::DaemonSet,
+        ]
+        .into_iter();
         let kind = kinds.find(|kind| kind.resource_type().kind == key.kind)?;
         let workload = service::Workload::read(kind, object)?;
-        let created = object["metadata"]["creationTimestamp"].as_str();
         Some(Self {
             name: workload.service_key()?.name.into(),
             kind,
             uid: workload.uid().into(),
-            created: created.unwrap_or_default().into(),
         })
     }
 }
@@ -98,13 +100,12 @@ impl Workload {
         (!value.is_empty()).then_some(value)
     }
 
-    /// Converts the workload to the operator's own workload type. The operator uses that type to
-    /// decide which workload owns a Service.
+    /// Converts the workload to the type that the operator uses to plan Services.
     pub(crate) fn to_service_workload(&self, key: &ObjectKey) -> Option<service::Workload> {
         let owner = self.service.as_ref()?;
         let annotations: BTreeMap<_, _> = self.annotations.iter().cloned().collect();
         let object = json!({
-            "metadata": {"namespace": key.namespace, "name": key.name, "uid": owner.uid, "creationTimestamp": owner.created},
+            "metadata": {"namespace": key.namespace, "name": key.name, "uid": owner.uid},
             "spec": {"template": {"metadata": {"annotations": annotations}}},
         });
         service::Workload::read(owner.kind, &object)

@@ -7,6 +7,7 @@ mod probes;
 mod remedies;
 mod subscriptions;
 mod tenants;
+mod values;
 
 use std::collections::BTreeSet;
 
@@ -150,6 +151,9 @@ fn metadata(name: &str, value: &str) -> Value {
     {"type": "ReplicaFailure", "status": "True", "reason": "FailedCreate", "message": "exceeded quota"}]}}))]
 #[case("InvalidAnnotation", APP, annotation("app-port", "web"))]
 #[case("ConfigurationNotFound", "Configuration shop/strict", json!(null))]
+#[case("AppUnreachable", "Service shop/checkout-dapr", json!(null))]
+#[case("AppUnreachable", "Service shop/checkout-dapr", json!({"spec": {"selector": null}}))]
+#[case("AppUnreachable", "Service shop/checkout-dapr", json!({"spec": {"selector": {"app": "blue"}}}))]
 #[case("ServiceNameTaken", "Service shop/checkout-dapr", json!({"metadata": {"labels": null}}))]
 #[case(
     "GracePeriodTooShort",
@@ -243,27 +247,34 @@ fn middleware_must_be_in_scope(#[case] scope: &str, #[case] expected: &[&str]) {
     assert_eq!(Vec::from_iter(cluster.names()), expected);
 }
 
-#[rstest]
-#[case("checkout", "second")]
-#[case("second", "checkout")]
-fn owner_keeps_service_when_two_workloads_share_an_app_id(
-    #[case] owner: &str,
-    #[case] other: &str,
-) {
+#[test]
+fn two_workloads_may_share_an_app_id() {
     let mut cluster = Cluster::healthy();
     let mut second = cluster.get(APP);
     second["metadata"] = json!({"name": "second", "namespace": "shop", "uid": "second"});
     cluster.patch("Deployment shop/second", &second);
-    let owner = json!({"apiVersion": "apps/v1", "kind": "Deployment", "name": owner, "uid": owner, "controller": true});
-    cluster.patch(
-        "Service shop/checkout-dapr",
-        &json!({"metadata": {"ownerReferences": [owner]}}),
-    );
-    let findings = cluster.report().findings;
-    let found = findings
-        .iter()
-        .map(|finding| (finding.reason.name(), &*finding.object.name));
-    assert_eq!(found.collect::<Vec<_>>(), [("ServiceNameTaken", other)]);
+    assert_eq!(cluster.report().findings, []);
+}
+
+#[test]
+fn service_may_select_a_shared_instance_while_sidecars_still_run() {
+    let mut cluster = Cluster::healthy();
+    cluster.edit("Service shop/checkout-dapr", |service| {
+        service["metadata"]["labels"]["trilby.dev/instance"] = "checkout".into();
+        service["spec"]["selector"] = json!({"trilby.dev/instance": "checkout"});
+    });
+    assert_eq!(cluster.report().findings, []);
+}
+
+#[test]
+fn apps_need_no_service_if_the_operator_creates_none() {
+    let mut cluster = Cluster::healthy();
+    cluster.patch("Service shop/checkout-dapr", &Value::Null);
+    cluster.edit(OPERATOR, |operator| {
+        operator["spec"]["template"]["spec"]["containers"][0]["args"] =
+            json!(["--disable-service-reconciler"]);
+    });
+    assert_eq!(cluster.report().findings, []);
 }
 
 /// Checks that problems are copied from the operator's status conditions. The checks cannot compute
@@ -487,6 +498,9 @@ fn scheduler_scales_only_if_both_releases_support_it(
 #[case::resized("1.19.0", json!({"dapr_scheduler": {"cluster": {"storageSize": "32Gi"}}}), &["VolumeClaimsDiffer"])]
 #[case::in_memory("1.19.0", json!({"dapr_scheduler": {"cluster": {"inMemoryStorage": true}}}), &["VolumeClaimsDiffer"])]
 #[case::scheduler_disabled("1.19.0", json!({"global": {"scheduler": {"enabled": false}}}), &["SchedulerWillStop"])]
+#[case::quoted("1.19.0-trilby.1", json!({"global": {"scheduler": {"enabled": "false"}}}), &["SchedulerWillStop"])]
+#[case::unknown_key("1.19.0-trilby.1", json!({"dapr_dashboard": {"enabled": false}}), &["ValueIgnored"])]
+#[case::unknown_key_for_dapr("1.19.0", json!({"dapr_dashboard": {"enabled": false}}), &[])]
 #[case::downgrade("1.17.6", json!({}), &["RollbackImpossible"])]
 fn reports_upgrade_problems(
     #[case] version: &str,
@@ -657,6 +671,7 @@ fn every_reason_has_a_case() {
     let tests = [
         include_str!("main.rs"),
         include_str!("probes.rs"),
+        include_str!("remedies.rs"),
         include_str!("subscriptions.rs"),
     ]
     .concat();

@@ -191,6 +191,7 @@ status:
 apiVersion: v1
 kind: Service
 metadata: {name: checkout-dapr, namespace: shop, labels: {dapr.io/enabled: "true"}, annotations: {dapr.io/app-id: checkout}}
+spec: {selector: {dapr.io/app-id: checkout}}
 ---
 apiVersion: dapr.io/v1alpha1
 kind: Component

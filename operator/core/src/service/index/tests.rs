@@ -4,6 +4,8 @@ use serde_json::{Value, json};
 
 use super::*;
 
+mod sharing;
+
 /// Builds a Deployment in the namespace `shop` with the given pod annotations and labels.
 fn deployment(name: &str, created: &str, annotations: &Value, labels: &Value) -> Workload {
     let object = json!({
@@ -24,7 +26,12 @@ fn annotated(name: &str, extra: &Value) -> Workload {
 }
 
 fn desired_for(extra: &Value) -> Service {
-    service(&annotated("web", extra), true).unwrap()
+    alone(&annotated("web", extra), true).unwrap()
+}
+
+fn alone(primary: &Workload, mtls: bool) -> Option<Service> {
+    let others = Vec::new();
+    App { primary, others }.service(mtls)
 }
 
 fn checkout() -> ServiceKey {
@@ -145,7 +152,7 @@ fn extra_annotations_never_override_defaults(
 
 #[test]
 fn internal_port_is_plain_grpc_without_mtls() {
-    let service = service(&annotated("web", &json!({})), false);
+    let service = alone(&annotated("web", &json!({})), false);
     let ports = service.unwrap().spec.unwrap().ports.unwrap();
     assert_eq!(ports[2].app_protocol.as_deref(), Some("grpc"));
 }
@@ -253,27 +260,7 @@ fn keeps_service_not_managed_by_operator(
     }});
     index.apply_service(serde_json::from_value(service).unwrap());
     assert_eq!(index.plan(&checkout()), ServicePlan::Keep);
-    assert_eq!(index.conflicts(&checkout()).len(), conflicts);
-}
-
-#[test]
-fn current_owner_keeps_service_otherwise_oldest_workload_gets_it() {
-    let mut index = settled("web");
-    assert_eq!(index.conflicts(&checkout()), []);
-    let annotations = json!({"dapr.io/enabled": "true", "dapr.io/app-id": "checkout"});
-    let older = deployment("older", "2025-01-01T00:00:00Z", &annotations, &json!({}));
-    index.apply_workload(older);
-    assert_eq!(index.plan(&checkout()), ServicePlan::Keep);
-    let conflict = index.conflicts(&checkout()).remove(0);
-    assert_eq!(conflict.workload.name, "older");
-    let start = "Deployment web has the same app ID, and Service checkout-dapr selects";
-    assert!(conflict.message.starts_with(start), "{}", conflict.message);
-    let seen = index.services[&checkout()].clone();
-    index.delete_service(&seen);
-    let owners = desired(&index).metadata.owner_references.unwrap();
-    assert_eq!(owners[0].name, "older");
-    index.delete_workload("web");
-    assert_eq!(index.conflicts(&checkout()), []);
+    assert_eq!(index.warnings(&checkout()).len(), conflicts);
 }
 
 #[test]

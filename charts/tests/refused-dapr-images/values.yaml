@@ -1,0 +1,1 @@
+global: {registry: ghcr.io/dapr, tag: 1.14.4}

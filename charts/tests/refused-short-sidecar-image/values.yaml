@@ -1,0 +1,1 @@
+dapr_sidecar_injector: {image: {name: daprd}}

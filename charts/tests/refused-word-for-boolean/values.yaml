@@ -1,0 +1,1 @@
+global: {mtls: {enabled: "yes"}}

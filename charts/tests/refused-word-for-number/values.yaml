@@ -1,0 +1,1 @@
+global: {ha: {replicaCount: three}}
