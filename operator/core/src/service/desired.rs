@@ -64,20 +64,18 @@ impl App<'_> {
         selector
     }
 
-    /// Returns the reason and the remedy if calls to the app may miss `other` or fail on its pods.
-    pub(super) fn problem(&self, other: &Workload) -> Option<&'static str> {
-        if !self.is_worker(other) {
-            return self.incompatibility(other);
-        }
-        let (primary, worker) = (self.primary.spec.as_ref()?, other.spec.as_ref()?);
-        let is_selected = self.selector(primary).iter().all(|(key, value)| {
-            [APP_ID, SIDECAR_INJECTED].contains(&key.as_str())
-                || worker.selector.get(key) == Some(value)
-        });
-        is_selected.then_some(
-            "it has no dapr.io/app-port; give it its own app ID, or give the other workloads a \
-             common selector label that it lacks",
-        )
+    /// Returns each workload that calls to the app may miss or fail on, with the reason and the
+    /// remedy.
+    pub(super) fn problems(&self) -> impl Iterator<Item = (&Workload, &'static str)> {
+        let selector = self.primary.spec.as_ref().map(|spec| self.selector(spec));
+        self.others.iter().filter_map(move |&other| {
+            let problem = if self.is_worker(other) {
+                worker_problem(selector.as_ref()?, other.spec.as_ref()?)
+            } else {
+                self.incompatibility(other)
+            };
+            Some((other, problem?))
+        })
     }
 
     /// Returns true if `other` uses the app ID but cannot receive calls, while the primary can.
@@ -112,4 +110,20 @@ impl App<'_> {
         let owners = std::iter::once(self.primary.reference.clone()).chain(others);
         owners.take(MAX_OWNERS).collect()
     }
+}
+
+/// Returns the reason and the remedy if `selector` covers the pods of a workload that cannot receive
+/// calls.
+fn worker_problem(
+    selector: &BTreeMap<String, String>,
+    worker: &WorkloadSpec,
+) -> Option<&'static str> {
+    let is_selected = selector.iter().all(|(key, value)| {
+        [APP_ID, SIDECAR_INJECTED].contains(&key.as_str())
+            || worker.selector.get(key) == Some(value)
+    });
+    is_selected.then_some(
+        "it has no dapr.io/app-port; give it its own app ID, or give the other workloads a common \
+         selector label that it lacks",
+    )
 }

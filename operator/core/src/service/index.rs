@@ -276,19 +276,16 @@ impl ServiceIndex {
             return Vec::new();
         };
         let OwnerReference { kind, name, .. } = &app.primary.reference;
-        let warning = |other: &&Workload| {
-            Some(ServiceWarning {
-                workload: other.reference.clone(),
-                reason: "ServiceNotShared",
-                message: format!(
-                    "calls to the app may miss this workload or fail on its pods, because it \
-                     cannot share Service {} with {kind} {name}: {}",
-                    key.name,
-                    app.problem(other)?
-                ),
-            })
+        let warning = |(other, problem): (&Workload, &str)| ServiceWarning {
+            workload: other.reference.clone(),
+            reason: "ServiceNotShared",
+            message: format!(
+                "calls to the app may miss this workload or fail on its pods, because it cannot \
+                 share Service {} with {kind} {name}: {problem}",
+                key.name
+            ),
         };
-        app.others.iter().filter_map(warning).collect()
+        app.problems().map(warning).collect()
     }
 
     /// Returns a warning for each workload that needs a Service which the API server rejected.
