@@ -177,6 +177,14 @@ global:
     # separate service, so the chart rejects `enabled: true`.
     placement: {enabled: false}
 
+  serviceMesh:
+    # Keep the control plane's pods out of Istio and Linkerd, even if their namespace is in the
+    # mesh. See docs/guides/service-meshes.md.
+    excludeControlPlane: true
+    # Adapt the NetworkPolicies of shared instances and of the control plane to Istio's ambient
+    # mode. The policies then admit the mesh's tunnel port (15008) and its probe addresses.
+    ambient: false
+
   sharedInstances:
     # Enable shared instances, where the pods of an app share daprd instead of each running a
     # sidecar. Apps opt in with the `trilby.dev/mode` annotation. If false, pods that request a
@@ -765,7 +773,8 @@ dapr_sidecar_injector:
   # Requires Kubernetes 1.29. The `dapr.io/enable-native-sidecar` annotation overrides this value.
   nativeSidecar: false
   # Inject daprd as a native sidecar (a restartable init container) into the pods of Jobs and
-  # CronJobs, so that they can complete. It has no effect before Kubernetes 1.29.
+  # CronJobs, so that they can complete. The value also applies to the pods of Knative Services, so
+  # that daprd runs whenever they serve requests. It has no effect before Kubernetes 1.29.
   nativeSidecarInJobs: true
   # Number of seconds for which the containers of a pod with a sidecar keep running after the pod is
   # deleted. daprd stops one second earlier. 0 disables the delay. The delay is needed because other

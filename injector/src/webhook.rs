@@ -134,6 +134,7 @@ impl Webhook {
                 }),
                 Err(denial) => self.deny(review, app_id, &denial),
             },
+            InjectionPlan::Amend(injection) => self.patch(review, app_id, &injection, drop),
             InjectionPlan::Bind(binding) => self.bind(review, *binding),
         }
     }

@@ -473,6 +473,9 @@ global:
     placement:
       enabled: ["boolean",false]
   seccompProfile: ["other","RuntimeDefault"]
+  serviceMesh:
+    ambient: ["boolean",false]
+    excludeControlPlane: ["boolean",true]
   sharedInstances:
     defaultMode: ["other","sidecar"]
     enabled: ["boolean",false]

@@ -20,7 +20,12 @@ public. */}}
   (dict "ports" .webhook "from" $apiServer "open" true)
   (dict "ports" .public "open" true)
   (dict "ports" .monitoring "from" $monitoring)
-  (dict "ports" $metrics "from" (concat (list $console) $monitoring $apiServer)) -}}
+  (dict "ports" $metrics "from" (concat (list $console) $monitoring $apiServer)) }}
+{{- $isAmbient := and $global.serviceMesh.ambient (not $global.serviceMesh.excludeControlPlane) }}
+{{- if $isAmbient }}
+{{- $peers := concat $policy.sidecars (list $controlPlane $replicas $console) $monitoring }}
+{{- $rules = append $rules (dict "ports" (list 15008) "from" $peers) }}
+{{- end -}}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -47,6 +52,12 @@ spec:
         {{- toYaml . | nindent 8 }}
       {{- end }}
     {{- end }}
+    {{- end }}
+    {{- if $isAmbient }}
+    # Istio's ambient mode gives these source addresses to the kubelet's probes.
+    - from:
+        - ipBlock: {cidr: 169.254.7.127/32}
+        - ipBlock: {cidr: "fd16:9254:7127:1337:ffff:ffff:ffff:ffff/128"}
     {{- end }}
 {{- end }}
 {{- end }}

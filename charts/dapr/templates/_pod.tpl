@@ -4,13 +4,19 @@
 
 {{- /* Renders the labels and annotations of a pod. Takes a dict with root, app, service and
 annotations. Users cannot override the dapr.io/control-plane annotation, because sentry derives the
-service's SPIFFE ID from it. */}}
+service's SPIFFE ID from it. Users can override the labels and the annotation that exclude the pod
+from a service mesh. */}}
 {{- define "trilby.podMetadata" -}}
-{{- $annotations := merge (dict "dapr.io/control-plane" .service) .annotations -}}
+{{- $annotations := merge (dict "dapr.io/control-plane" .service) .annotations }}
+{{- $labels := deepCopy .root.Values.global.labels }}
+{{- if .root.Values.global.serviceMesh.excludeControlPlane }}
+{{- $labels = merge $labels (dict "sidecar.istio.io/inject" "false" "istio.io/dataplane-mode" "none") }}
+{{- $annotations = merge $annotations (dict "linkerd.io/inject" "disabled") }}
+{{- end -}}
 labels:
   app: {{ .app }}
   {{- include "trilby.labels" .root | nindent 2 }}
-  {{- include "trilby.includeIndented" (list "trilby.stringMap" .root.Values.global.labels 2) }}
+  {{- include "trilby.includeIndented" (list "trilby.stringMap" $labels 2) }}
 annotations:
   {{- include "trilby.includeIndented" (list "trilby.annotations" (list .root $annotations) 2) }}
 {{- end }}

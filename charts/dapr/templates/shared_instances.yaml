@@ -5,7 +5,9 @@
 {{- range $key, $value := $injector.Values.extraEnvVars }}{{ $_ := set $env $key (toString $value) }}{{ end }}
 {{- $_ := set $env "SHARED_PROXY_IMAGE" (include "trilby.image" (list . .Values.dapr_shared.proxyImage.name)) }}
 {{- with .Values.dapr_shared.networkPolicy }}
-{{- if .enabled }}{{ $_ := set $env "NETWORK_POLICY_PEERS" (pick . "callers" "monitoring" | toJson) }}{{ end }}
+{{- $peers := pick . "callers" "monitoring" }}
+{{- if $.Values.global.serviceMesh.ambient }}{{ $_ := set $peers "ambient" true }}{{ end }}
+{{- if .enabled }}{{ $_ := set $env "NETWORK_POLICY_PEERS" (toJson $peers) }}{{ end }}
 {{- end }}
 {{ include "shared.deployment" (dict "root" .Subcharts.dapr_shared "env" $env) }}
 {{- end }}

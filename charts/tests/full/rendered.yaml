@@ -958,9 +958,12 @@ spec:
         app.kubernetes.io/name: 'dapr'
         app.kubernetes.io/part-of: dapr
         app.kubernetes.io/version: '1.18.2-trilby.2'
+        "istio.io/dataplane-mode": "none"
+        "sidecar.istio.io/inject": "false"
         "team": "platform"
       annotations:
         "dapr.io/control-plane": "operator"
+        "linkerd.io/inject": "disabled"
         "prometheus.io/path": "/"
         "prometheus.io/port": "9090"
         "prometheus.io/scrape": "true"
@@ -1111,9 +1114,12 @@ spec:
         app.kubernetes.io/name: 'dapr'
         app.kubernetes.io/part-of: dapr
         app.kubernetes.io/version: '1.18.2-trilby.2'
+        "istio.io/dataplane-mode": "none"
+        "sidecar.istio.io/inject": "false"
         "team": "platform"
       annotations:
         "dapr.io/control-plane": "sentry"
+        "linkerd.io/inject": "disabled"
         "prometheus.io/path": "/"
         "prometheus.io/port": "9090"
         "prometheus.io/scrape": "true"
@@ -1235,9 +1241,12 @@ spec:
         app.kubernetes.io/name: 'dapr'
         app.kubernetes.io/part-of: dapr
         app.kubernetes.io/version: '1.18.2-trilby.2'
+        "istio.io/dataplane-mode": "none"
+        "sidecar.istio.io/inject": "false"
         "team": "platform"
       annotations:
         "dapr.io/control-plane": "injector"
+        "linkerd.io/inject": "disabled"
         "prometheus.io/path": "/"
         "prometheus.io/port": "9090"
         "prometheus.io/scrape": "true"
@@ -1415,9 +1424,12 @@ spec:
         app.kubernetes.io/name: 'dapr'
         app.kubernetes.io/part-of: dapr
         app.kubernetes.io/version: '1.18.2-trilby.2'
+        "istio.io/dataplane-mode": "none"
+        "sidecar.istio.io/inject": "false"
         "team": "platform"
       annotations:
         "dapr.io/control-plane": "placement"
+        "linkerd.io/inject": "disabled"
         "note": "kept"
         "prometheus.io/path": "/"
         "prometheus.io/port": "9090"
@@ -1581,9 +1593,12 @@ spec:
         app.kubernetes.io/name: 'dapr'
         app.kubernetes.io/part-of: dapr
         app.kubernetes.io/version: '1.18.2-trilby.2'
+        "istio.io/dataplane-mode": "none"
+        "sidecar.istio.io/inject": "false"
         "team": "platform"
       annotations:
         "dapr.io/control-plane": "scheduler"
+        "linkerd.io/inject": "disabled"
         "prometheus.io/path": "/"
         "prometheus.io/port": "9090"
         "prometheus.io/scrape": "true"

@@ -1013,8 +1013,11 @@ spec:
         app.kubernetes.io/name: 'dapr'
         app.kubernetes.io/part-of: dapr
         app.kubernetes.io/version: '1.18.2-trilby.2'
+        "istio.io/dataplane-mode": "none"
+        "sidecar.istio.io/inject": "false"
       annotations:
         "dapr.io/control-plane": "operator"
+        "linkerd.io/inject": "disabled"
         "prometheus.io/path": "/"
         "prometheus.io/port": "9090"
         "prometheus.io/scrape": "true"
@@ -1146,8 +1149,11 @@ spec:
         app.kubernetes.io/name: 'dapr'
         app.kubernetes.io/part-of: dapr
         app.kubernetes.io/version: '1.18.2-trilby.2'
+        "istio.io/dataplane-mode": "none"
+        "sidecar.istio.io/inject": "false"
       annotations:
         "dapr.io/control-plane": "sentry"
+        "linkerd.io/inject": "disabled"
         "prometheus.io/path": "/"
         "prometheus.io/port": "9090"
         "prometheus.io/scrape": "true"
@@ -1264,8 +1270,11 @@ spec:
         app.kubernetes.io/name: 'dapr'
         app.kubernetes.io/part-of: dapr
         app.kubernetes.io/version: '1.18.2-trilby.2'
+        "istio.io/dataplane-mode": "none"
+        "sidecar.istio.io/inject": "false"
       annotations:
         "dapr.io/control-plane": "injector"
+        "linkerd.io/inject": "disabled"
         "prometheus.io/path": "/"
         "prometheus.io/port": "9090"
         "prometheus.io/scrape": "true"
@@ -1429,8 +1438,11 @@ spec:
         app.kubernetes.io/name: 'dapr'
         app.kubernetes.io/part-of: dapr
         app.kubernetes.io/version: '1.18.2-trilby.2'
+        "istio.io/dataplane-mode": "none"
+        "sidecar.istio.io/inject": "false"
       annotations:
         "dapr.io/control-plane": "placement"
+        "linkerd.io/inject": "disabled"
         "prometheus.io/path": "/"
         "prometheus.io/port": "9090"
         "prometheus.io/scrape": "true"
@@ -1596,8 +1608,11 @@ spec:
         app.kubernetes.io/name: 'dapr'
         app.kubernetes.io/part-of: dapr
         app.kubernetes.io/version: '1.18.2-trilby.2'
+        "istio.io/dataplane-mode": "none"
+        "sidecar.istio.io/inject": "false"
       annotations:
         "dapr.io/control-plane": "scheduler"
+        "linkerd.io/inject": "disabled"
         "prometheus.io/path": "/"
         "prometheus.io/port": "9090"
         "prometheus.io/scrape": "true"

@@ -838,8 +838,11 @@ spec:
         app.kubernetes.io/name: 'dapr'
         app.kubernetes.io/part-of: dapr
         app.kubernetes.io/version: '1.18.2-trilby.2'
+        "istio.io/dataplane-mode": "none"
+        "sidecar.istio.io/inject": "false"
       annotations:
         "dapr.io/control-plane": "operator"
+        "linkerd.io/inject": "disabled"
         "prometheus.io/path": "/"
         "prometheus.io/port": "9090"
         "prometheus.io/scrape": "true"
@@ -969,8 +972,11 @@ spec:
         app.kubernetes.io/name: 'dapr'
         app.kubernetes.io/part-of: dapr
         app.kubernetes.io/version: '1.18.2-trilby.2'
+        "istio.io/dataplane-mode": "none"
+        "sidecar.istio.io/inject": "false"
       annotations:
         "dapr.io/control-plane": "sentry"
+        "linkerd.io/inject": "disabled"
         "prometheus.io/path": "/"
         "prometheus.io/port": "9090"
         "prometheus.io/scrape": "true"
@@ -1079,8 +1085,11 @@ spec:
         app.kubernetes.io/name: 'dapr'
         app.kubernetes.io/part-of: dapr
         app.kubernetes.io/version: '1.18.2-trilby.2'
+        "istio.io/dataplane-mode": "none"
+        "sidecar.istio.io/inject": "false"
       annotations:
         "dapr.io/control-plane": "injector"
+        "linkerd.io/inject": "disabled"
         "prometheus.io/path": "/"
         "prometheus.io/port": "9090"
         "prometheus.io/scrape": "true"
@@ -1234,8 +1243,11 @@ spec:
         app.kubernetes.io/name: 'dapr'
         app.kubernetes.io/part-of: dapr
         app.kubernetes.io/version: '1.18.2-trilby.2'
+        "istio.io/dataplane-mode": "none"
+        "sidecar.istio.io/inject": "false"
       annotations:
         "dapr.io/control-plane": "placement"
+        "linkerd.io/inject": "disabled"
         "prometheus.io/path": "/"
         "prometheus.io/port": "9090"
         "prometheus.io/scrape": "true"
@@ -1390,8 +1402,11 @@ spec:
         app.kubernetes.io/name: 'dapr'
         app.kubernetes.io/part-of: dapr
         app.kubernetes.io/version: '1.18.2-trilby.2'
+        "istio.io/dataplane-mode": "none"
+        "sidecar.istio.io/inject": "false"
       annotations:
         "dapr.io/control-plane": "scheduler"
+        "linkerd.io/inject": "disabled"
         "prometheus.io/path": "/"
         "prometheus.io/port": "9090"
         "prometheus.io/scrape": "true"

@@ -924,8 +924,11 @@ spec:
         app.kubernetes.io/name: 'dapr'
         app.kubernetes.io/part-of: dapr
         app.kubernetes.io/version: '1.18.2-trilby.2'
+        "istio.io/dataplane-mode": "none"
+        "sidecar.istio.io/inject": "false"
       annotations:
         "dapr.io/control-plane": "operator"
+        "linkerd.io/inject": "disabled"
         "prometheus.io/path": "/"
         "prometheus.io/port": "9090"
         "prometheus.io/scrape": "true"
@@ -1047,8 +1050,11 @@ spec:
         app.kubernetes.io/name: 'dapr'
         app.kubernetes.io/part-of: dapr
         app.kubernetes.io/version: '1.18.2-trilby.2'
+        "istio.io/dataplane-mode": "none"
+        "sidecar.istio.io/inject": "false"
       annotations:
         "dapr.io/control-plane": "sentry"
+        "linkerd.io/inject": "disabled"
         "prometheus.io/path": "/"
         "prometheus.io/port": "9090"
         "prometheus.io/scrape": "true"
@@ -1177,8 +1183,11 @@ spec:
         app.kubernetes.io/name: 'dapr'
         app.kubernetes.io/part-of: dapr
         app.kubernetes.io/version: '1.18.2-trilby.2'
+        "istio.io/dataplane-mode": "none"
+        "sidecar.istio.io/inject": "false"
       annotations:
         "dapr.io/control-plane": "injector"
+        "linkerd.io/inject": "disabled"
         "prometheus.io/path": "/"
         "prometheus.io/port": "9090"
         "prometheus.io/scrape": "true"
@@ -1332,8 +1341,11 @@ spec:
         app.kubernetes.io/name: 'dapr'
         app.kubernetes.io/part-of: dapr
         app.kubernetes.io/version: '1.18.2-trilby.2'
+        "istio.io/dataplane-mode": "none"
+        "sidecar.istio.io/inject": "false"
       annotations:
         "dapr.io/control-plane": "placement"
+        "linkerd.io/inject": "disabled"
         "prometheus.io/path": "/"
         "prometheus.io/port": "9090"
         "prometheus.io/scrape": "true"
@@ -1487,8 +1499,11 @@ spec:
         app.kubernetes.io/name: 'dapr'
         app.kubernetes.io/part-of: dapr
         app.kubernetes.io/version: '1.18.2-trilby.2'
+        "istio.io/dataplane-mode": "none"
+        "sidecar.istio.io/inject": "false"
       annotations:
         "dapr.io/control-plane": "scheduler"
+        "linkerd.io/inject": "disabled"
         "prometheus.io/path": "/"
         "prometheus.io/port": "9090"
         "prometheus.io/scrape": "true"

@@ -916,8 +916,11 @@ spec:
         app.kubernetes.io/name: 'dapr'
         app.kubernetes.io/part-of: dapr
         app.kubernetes.io/version: '1.18.2-trilby.2'
+        "istio.io/dataplane-mode": "none"
+        "sidecar.istio.io/inject": "false"
       annotations:
         "dapr.io/control-plane": "operator"
+        "linkerd.io/inject": "disabled"
         "prometheus.io/path": "/"
         "prometheus.io/port": "9090"
         "prometheus.io/scrape": "true"
@@ -1043,8 +1046,11 @@ spec:
         app.kubernetes.io/name: 'dapr'
         app.kubernetes.io/part-of: dapr
         app.kubernetes.io/version: '1.18.2-trilby.2'
+        "istio.io/dataplane-mode": "none"
+        "sidecar.istio.io/inject": "false"
       annotations:
         "dapr.io/control-plane": "sentry"
+        "linkerd.io/inject": "disabled"
         "prometheus.io/path": "/"
         "prometheus.io/port": "9090"
         "prometheus.io/scrape": "true"
@@ -1155,8 +1161,11 @@ spec:
         app.kubernetes.io/name: 'dapr'
         app.kubernetes.io/part-of: dapr
         app.kubernetes.io/version: '1.18.2-trilby.2'
+        "istio.io/dataplane-mode": "none"
+        "sidecar.istio.io/inject": "false"
       annotations:
         "dapr.io/control-plane": "injector"
+        "linkerd.io/inject": "disabled"
         "prometheus.io/path": "/"
         "prometheus.io/port": "9090"
         "prometheus.io/scrape": "true"
@@ -1316,8 +1325,11 @@ spec:
         app.kubernetes.io/name: 'dapr'
         app.kubernetes.io/part-of: dapr
         app.kubernetes.io/version: '1.18.2-trilby.2'
+        "istio.io/dataplane-mode": "none"
+        "sidecar.istio.io/inject": "false"
       annotations:
         "dapr.io/control-plane": "placement"
+        "linkerd.io/inject": "disabled"
         "prometheus.io/path": "/"
         "prometheus.io/port": "9090"
         "prometheus.io/scrape": "true"
@@ -1475,8 +1487,11 @@ spec:
         app.kubernetes.io/name: 'dapr'
         app.kubernetes.io/part-of: dapr
         app.kubernetes.io/version: '1.18.2-trilby.2'
+        "istio.io/dataplane-mode": "none"
+        "sidecar.istio.io/inject": "false"
       annotations:
         "dapr.io/control-plane": "scheduler"
+        "linkerd.io/inject": "disabled"
         "prometheus.io/path": "/"
         "prometheus.io/port": "9090"
         "prometheus.io/scrape": "true"

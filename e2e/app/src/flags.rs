@@ -30,6 +30,9 @@ pub(crate) struct Flags {
     /// URL of daprd's HTTP API, if it is not on localhost
     #[arg(long, env)]
     pub(crate) dapr_http_endpoint: Option<String>,
+    /// URL of daprd's gRPC API, if it is not on localhost
+    #[arg(long, env)]
+    pub(crate) dapr_grpc_endpoint: Option<String>,
     /// API token to send to daprd
     #[arg(long, env, hide_env_values = true)]
     pub(crate) dapr_api_token: Option<String>,

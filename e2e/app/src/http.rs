@@ -96,6 +96,8 @@ fn control_routes() -> Router<Arc<App>> {
         .route("/count/{id}", any(count))
         .route("/binding/{name}/{*path}", get(binding))
         .route("/metadata", get(metadata))
+        .route("/api/{*path}", any(api))
+        .route("/sleep/{millis}", any(sleep))
         .route("/load", post(load))
 }
 
@@ -114,6 +116,17 @@ fn callback_routes() -> Router<Arc<App>> {
 
 async fn hello(State(app): Shared) -> String {
     app.name.clone()
+}
+
+/// Responds like `/hello` after a delay, to keep a request in flight.
+async fn sleep(State(app): Shared, Path(millis): Path<u64>) -> String {
+    tokio::time::sleep(Duration::from_millis(millis)).await;
+    app.name.clone()
+}
+
+/// Forwards a request to a path under `/v1.0/` of daprd's API.
+async fn api(State(app): Shared, Path(path): Path<String>, verb: Method, body: Bytes) -> Response {
+    app.sidecar.call(verb, &path, body).await
 }
 
 async fn get_state(State(app): Shared, Path(key): Path<String>) -> Response {

@@ -28,7 +28,7 @@ async fn main() -> anyhow::Result<()> {
     if !flags.host_workflows {
         return serve(app, &flags).await;
     }
-    let sidecar = workflow::sidecar(flags.dapr_grpc_port)?;
+    let sidecar = workflow::sidecar(&flags)?;
     tokio::select! {
         served = serve(app.clone(), &flags) => served,
         never = workflow::serve(app, sidecar) => match never {},

@@ -10,7 +10,7 @@ use hyper_util::rt::{TokioExecutor, TokioTimer};
 use std::time::Duration;
 
 /// Header that carries the app's API token for daprd.
-const TOKEN_HEADER: &str = "dapr-api-token";
+pub(crate) const TOKEN_HEADER: &str = "dapr-api-token";
 
 /// Idle timeout of pooled connections. The timeout is below 10 s, because daprd closes a new
 /// connection after 10 s without a request. A call sent at that moment would never reach daprd, and

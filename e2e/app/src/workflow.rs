@@ -9,6 +9,8 @@
 //! only while the workflow waits for its timer.
 
 use crate::app::App;
+use crate::flags::Flags;
+use crate::sidecar::TOKEN_HEADER;
 use dapr_durabletask_proto::{
     ActivityRequest, ActivityResponse, CompleteWorkflowAction, CreateTimerAction,
     GetWorkItemsRequest, HistoryEvent, OrchestrationStatus, ScheduleTaskAction, WorkItem,
@@ -23,17 +25,42 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
 use tonic::Status;
+use tonic::metadata::AsciiMetadataValue;
+use tonic::service::{Interceptor, interceptor::InterceptedService};
 use tonic::transport::{Channel, Endpoint};
 
 /// Delay between attempts to connect while daprd is unavailable or restarting.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-pub(crate) type Sidecar = TaskHubSidecarServiceClient<Channel>;
+pub(crate) type Sidecar = TaskHubSidecarServiceClient<InterceptedService<Channel, Token>>;
 
-/// Returns a client for the daprd on this gRPC port of localhost.
-pub(crate) fn sidecar(port: u16) -> anyhow::Result<Sidecar> {
-    let endpoint = Endpoint::from_shared(format!("http://127.0.0.1:{port}"))?;
-    Ok(Sidecar::new(endpoint.connect_lazy()))
+/// Adds the API token, if there is one, to each call.
+#[derive(Clone)]
+pub(crate) struct Token(Option<AsciiMetadataValue>);
+
+impl Interceptor for Token {
+    fn call(&mut self, mut request: tonic::Request<()>) -> Result<tonic::Request<()>, Status> {
+        if let Some(token) = self.0.clone() {
+            request.metadata_mut().insert(TOKEN_HEADER, token);
+        }
+        Ok(request)
+    }
+}
+
+/// Returns a client for daprd's gRPC API, on localhost or at a remote endpoint.
+pub(crate) fn sidecar(flags: &Flags) -> anyhow::Result<Sidecar> {
+    let localhost = || format!("http://127.0.0.1:{}", flags.dapr_grpc_port);
+    let url = flags.dapr_grpc_endpoint.clone().unwrap_or_else(localhost);
+    let channel = Endpoint::from_shared(url)?.connect_lazy();
+    let token = flags
+        .dapr_api_token
+        .as_deref()
+        .map(str::parse)
+        .transpose()?;
+    Ok(TaskHubSidecarServiceClient::with_interceptor(
+        channel,
+        Token(token),
+    ))
 }
 
 /// Processes work items from daprd forever, reconnecting after errors.

@@ -25,7 +25,7 @@ static CONFIG: LazyLock<SidecarConfig> = LazyLock::new(|| SidecarConfig {
     shared_instances: true,
     scheduler: true,
     host_ip: true,
-    native: Native::JobsOnly,
+    native: Native::WhereNeeded,
     shutdown_delay: Some(5),
     entrypoint_tolerations: Vec::new(),
     sockets_folder: "/sockets".into(),
@@ -66,6 +66,7 @@ fn injection(body: &[u8]) -> Option<Injection> {
     let injection = match admission.plan {
         InjectionPlan::Inject(candidate) => candidate.inject(&CONFIG, &inputs, &[]),
         InjectionPlan::Bind(binding) => binding.bind(&CONFIG),
+        InjectionPlan::Amend(injection) => Ok(injection),
         InjectionPlan::Skip(..) | InjectionPlan::Deny(_) => return None,
     };
     injection
@@ -90,7 +91,8 @@ fn check_injection(mut review: Value) {
     let before = container_names(pod);
     json_patch::patch(pod, &first.patch).expect("the patch applies to the pod");
     let mut after = container_names(pod);
-    if let Some(sidecar) = after.iter().position(|name| name == DAPRD) {
+    let added = after.iter().position(|name| name == DAPRD);
+    if let Some(sidecar) = added.filter(|_| !before.iter().any(|name| name == DAPRD)) {
         after.remove(sidecar);
     }
     assert_eq!(after, before);

@@ -27,7 +27,7 @@ fn config() -> SidecarConfig {
         shared_instances: true,
         scheduler: true,
         host_ip: true,
-        native: Native::JobsOnly,
+        native: Native::WhereNeeded,
         shutdown_delay: Some(7),
         entrypoint_tolerations: Vec::new(),
         sockets_folder: "/sockets".into(),

@@ -110,6 +110,10 @@ impl ControlPlane {
                 let headline = format!("{subject}: sidecar with app ID {}", admission.app_id);
                 self.injected(*candidate, namespace, pod, headline).await
             }
+            InjectionPlan::Amend(injection) => {
+                let headline = format!("{subject}: existing sidecar adapted to added containers");
+                Outcome::patched(pod, headline, Vec::new(), injection)
+            }
             InjectionPlan::Bind(binding) => self.bound(*binding, namespace, pod, &subject),
         }
     }

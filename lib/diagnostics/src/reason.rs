@@ -479,6 +479,34 @@ reasons! {
          shared instance",
         "set `trilby.dev/mode` to the same value on all workloads with that app ID";
 
+    // Service meshes.
+    ControlPlaneInMesh Warning
+        "pods of the control plane are in a service mesh. If the mesh requires mTLS, the API server \
+         cannot reach the webhooks, and no Dapr pod can be created. Behind a proxy container, all \
+         clients also share one client's rate limits",
+        "set the Helm value `global.serviceMesh.excludeControlPlane` to true, and remove the labels \
+         and annotations that add the pods to the mesh";
+    MeshProxyStopsEarly Warning
+        "a mesh's proxy container can exit during the pod's shutdown delay. Calls to and from the \
+         pod then fail until the delay is over",
+        "restart the workload. If the proxy has its own preStop hook, make the proxy a native sidecar";
+    MeshProxyBlocksStart Critical
+        "a mesh's proxy container waits for the startup probe of daprd, but the probe can depend on \
+         the proxy. The pod then never starts",
+        "create the pod again. If the problem remains, make the proxy a native sidecar";
+    MeshProxyBlocksJob Warning
+        "the app containers of a Job have exited, but a mesh's proxy container keeps the pod \
+         running, so the Job never completes",
+        "make the app stop the proxy, or make the proxy a native sidecar";
+    MeshNeedsMutualTls Warning
+        "sidecars in an Istio mesh call each other without Dapr's mTLS. Istio routes such calls by \
+         host name, but daprd calls IP addresses, so the calls can fail if the mesh requires mTLS",
+        "set the Helm value `global.mtls.enabled` to true, and restart the workload";
+    AmbientTrafficBlocked Critical
+        "the NetworkPolicy of a shared instance blocks the traffic and the probes that Istio's \
+         ambient mode redirects",
+        "set the Helm value `global.serviceMesh.ambient` to true";
+
     // Security.
     ApiExposed Critical
         "the sidecar's API listens on all addresses and requires no token, so any pod in the \

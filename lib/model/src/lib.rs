@@ -6,6 +6,8 @@
 pub mod app_id;
 mod enabled;
 mod kind;
+pub mod knative;
+pub mod mesh;
 mod opt_in;
 mod quote;
 mod release;

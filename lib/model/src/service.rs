@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::{enables_sidecar, shared::INSTANCE};
+use crate::{enables_sidecar, knative, shared::INSTANCE};
 use k8s_openapi::api::core::v1::{Service, ServicePort, ServiceSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
@@ -100,6 +100,10 @@ impl WorkloadSpec {
         let pods = &spec["template"]["metadata"];
         let mut annotations = string_map(&pods["annotations"]);
         annotations.retain(|key, _| key.starts_with("dapr.io/"));
+        if pods["labels"][knative::REVISION].is_string() {
+            let port = knative::missing_metrics_port(&annotations);
+            annotations.extend(port.map(|(key, value)| (key.to_owned(), value)));
+        }
         let is_enabled = annotations
             .get(ENABLED)
             .is_some_and(|value| enables_sidecar(value));

@@ -16,7 +16,8 @@ use trilby_model::{
 
 use self::annotations::{missing_annotations, mode, origin_suffix};
 use crate::{
-    Defaults, Setting, SettingOrigin, SidecarConfig, Warning,
+    Defaults, Injection, Setting, SettingOrigin, SidecarConfig, Warning,
+    amendment::amend,
     defaults::SettingSources,
     options::Options,
     pod::{Metadata, PartialPod, Pod},
@@ -48,6 +49,8 @@ pub enum InjectionPlan {
     Deny(Denial),
     /// Add a daprd sidecar to the pod.
     Inject(Box<Candidate>),
+    /// Adapt a pod that already has a sidecar to the containers that other webhooks have added.
+    Amend(Injection),
     /// Configure the pod to use its app's shared instance.
     Bind(Box<Binding>),
 }
@@ -169,7 +172,8 @@ fn plan_authorized(
         Err(error) => return InjectionPlan::Deny(Denial::Object(error)),
     };
     if pod.is_injected() {
-        return InjectionPlan::Skip(Skip::Injected, Vec::new());
+        let unchanged = || InjectionPlan::Skip(Skip::Injected, Vec::new());
+        return amend(&pod).map_or_else(unchanged, InjectionPlan::Amend);
     }
     with_dapr(pod, namespace, config, defaults).unwrap_or_else(InjectionPlan::Deny)
 }
@@ -225,7 +229,7 @@ impl Candidate {
     /// `OpenFunction` function that has no app ID annotation. `source` is the origin of the mode
     /// setting, such as the pod or its namespace.
     fn new(
-        pod: Pod,
+        mut pod: Pod,
         derived: Option<String>,
         source: SettingOrigin,
         namespace: &str,
@@ -235,6 +239,11 @@ impl Candidate {
         let app_id = derived.as_deref().unwrap_or(app_id(&pod.metadata));
         check(app_id, MAX_APP_ID_LEN)?;
         let app_id = app_id.to_owned();
+        let annotations = missing_annotations(&pod.metadata, derived);
+        let added = annotations
+            .iter()
+            .map(|(key, value)| ((*key).to_owned(), value.clone()));
+        pod.metadata.annotations.extend(added);
         let sources = SettingSources {
             pod: &pod.metadata,
             namespace: defaults,
@@ -242,7 +251,7 @@ impl Candidate {
         };
         let (options, warnings) = Options::read(sources, config);
         Ok(Self {
-            annotations: missing_annotations(&pod.metadata, derived),
+            annotations,
             source,
             pod,
             namespace: namespace.to_owned(),

@@ -136,7 +136,7 @@ fn native(env: Lookup<'_>) -> Native {
     if truthy(&text(env, "NATIVE_SIDECAR_ENABLED")) {
         Native::All
     } else if is_on_or_unset(env, "NATIVE_SIDECAR_IN_JOBS") {
-        Native::JobsOnly
+        Native::WhereNeeded
     } else {
         Native::None
     }

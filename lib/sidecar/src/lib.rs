@@ -8,6 +8,7 @@
 //!   ├─ Skip    admit the pod unchanged
 //!   ├─ Deny    reject the pod, with the reason and the remedy
 //!   ├─ Inject  Candidate::inject(cluster, inputs, components) ─ Injection
+//!   ├─ Amend   adapt an injected pod to containers from later webhooks ─ Injection
 //!   └─ Bind    Binding::bind(cluster) ─ Injection
 //! ```
 //!
@@ -19,6 +20,7 @@
 //! the Components, and passes them as [`InjectionInputs`] and other arguments.
 
 mod admission;
+mod amendment;
 mod app;
 mod components;
 mod conflicts;

@@ -25,9 +25,9 @@ pub(crate) const METRICS_ENABLED: &str = "dapr.io/metrics-enabled";
 /// A JSON Patch and the warnings to return with it. The default value changes nothing.
 #[derive(Debug, Default)]
 pub struct Injection {
-    /// The JSON Patch, which has only `add` operations. The only existing values that it overwrites
-    /// are a pod's termination grace period, Trilby's own labels and the mode of an `OpenFunction`
-    /// Function.
+    /// The JSON Patch. The only existing values that it overwrites are a pod's termination grace
+    /// period, Trilby's own labels and the mode of an `OpenFunction` Function. The only value that
+    /// it removes is the startup probe of a container that Trilby has added.
     pub patch: Patch,
     /// Warnings for the user, such as invalid annotation values.
     pub warnings: Vec<Warning>,
@@ -141,9 +141,9 @@ impl Candidate {
 
     /// Returns true if the app containers should wait for daprd to start. They can wait only if
     /// daprd is a native sidecar. They must not wait if daprd itself waits for a component
-    /// container or for a debugger client.
+    /// container, a mesh proxy or a debugger client.
     fn blocks_app_start(&self) -> bool {
-        let waits = self.containers(true).next().is_some();
+        let waits = self.containers(true).next().is_some() || self.pod.has_late_proxy();
         self.is_native() && !waits && self.options.listen.debug_port.is_none()
     }
 
@@ -171,8 +171,8 @@ impl Candidate {
     }
 
     /// Adds the annotations that sentry and the operator read from the pod. The Configuration name
-    /// is added if it came from a default. For an `OpenFunction` function, the derived annotations
-    /// are added too.
+    /// is added if it came from a default. For a pod of `OpenFunction` or Knative, the derived
+    /// annotations are added too.
     fn add_annotations(&self, operations: &mut Operations) -> Result<(), serde_json::Error> {
         let name = &self.options.services.configuration;
         if !name.is_empty() && !self.pod.metadata.annotations.contains_key(CONFIGURATION) {

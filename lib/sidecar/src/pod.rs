@@ -11,7 +11,9 @@ use serde::{
 };
 use serde_json::{Map, Value, value::RawValue};
 use trilby_model::{
-    DAPRD, OptIn, opt_in,
+    DAPRD, OptIn, knative,
+    mesh::Mesh,
+    opt_in,
     shared::{FUNCTION_CONTEXTS, function_app_id},
 };
 
@@ -102,6 +104,7 @@ pub(crate) struct Container {
     #[serde(default, deserialize_with = "nullable")]
     pub(crate) volume_mounts: Vec<Mount>,
     pub(crate) lifecycle: Option<Lifecycle>,
+    pub(crate) startup_probe: Option<IgnoredAny>,
     #[serde(default, deserialize_with = "lenient")]
     ports: Vec<Port>,
     #[serde(default, deserialize_with = "lenient")]
@@ -116,11 +119,22 @@ struct Port {
     protocol: Option<String>,
 }
 
+/// A lifecycle hook of type `sleep`.
+#[derive(Debug, Deserialize)]
+struct SleepHook {
+    sleep: Sleep,
+}
+
+#[derive(Debug, Deserialize)]
+struct Sleep {
+    seconds: u32,
+}
+
 /// Lifecycle hooks of a container.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Lifecycle {
-    pub(crate) pre_stop: Option<IgnoredAny>,
+    pub(crate) pre_stop: Option<Box<RawValue>>,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -201,6 +215,20 @@ where
 // === impl Container ===
 
 impl Container {
+    pub(crate) fn has_pre_stop_hook(&self) -> bool {
+        self.pre_stop_hook().is_some()
+    }
+
+    /// Returns the duration of the container's `preStop` hook, if the hook is of type `sleep`.
+    pub(crate) fn pre_stop_seconds(&self) -> Option<u32> {
+        let hook: SleepHook = serde_json::from_str(self.pre_stop_hook()?.get()).ok()?;
+        Some(hook.sleep.seconds)
+    }
+
+    fn pre_stop_hook(&self) -> Option<&RawValue> {
+        self.lifecycle.as_ref()?.pre_stop.as_deref()
+    }
+
     pub(crate) fn declares_tcp_port(&self, number: i32) -> bool {
         self.ports.iter().any(|port| {
             port.container_port == Some(number)
@@ -245,6 +273,11 @@ impl Metadata {
         self.controller()
             .is_some_and(|owner| owner.kind == "Job" && owner.api_version.starts_with("batch/"))
     }
+
+    /// Returns true if the pod belongs to a revision of a Knative Service.
+    pub(crate) fn is_knative_pod(&self) -> bool {
+        self.labels.contains_key(knative::REVISION)
+    }
 }
 
 // === impl Pod ===
@@ -268,6 +301,18 @@ impl Pod {
             .map(|container| &container.name)
             .chain(init);
         names.any(|name| name == DAPRD)
+    }
+
+    /// Returns true if the pod has a mesh proxy that starts after a native daprd.
+    ///
+    /// A startup probe on daprd would then cause a deadlock. The proxy waits for the probe, but
+    /// daprd may need the proxy to reach sentry. Istio also redirects every HTTP probe to its proxy
+    /// container (Istio: `pkg/kube/inject/app_probe.go`).
+    pub(crate) fn has_late_proxy(&self) -> bool {
+        let init_containers = self.spec.init_containers.iter();
+        let after_daprd = init_containers.skip_while(|container| container.name != DAPRD);
+        let mut later = after_daprd.chain(&self.spec.containers);
+        later.any(|container| Mesh::of_proxy(&container.name).is_some())
     }
 
     /// Derives the app ID from the `OpenFunction` context variable in the pod's containers.

@@ -27,11 +27,12 @@
 
 use json_patch::jsonptr::PointerBuf;
 use serde_json::{Value, json};
+use trilby_model::{DAPRD, mesh::Mesh};
 
 use crate::{
     Candidate, Warning,
     options::{Options, SHUTDOWN_DELAY},
-    pod::Pod,
+    pod::{Container, Pod},
 };
 
 /// Time between daprd's SIGTERM and the app's SIGTERM, in seconds. daprd must stop first.
@@ -86,7 +87,7 @@ impl Delay {
 
     /// Returns the `preStop` handler that keeps a container running for the delay.
     pub(crate) fn hook(self) -> Value {
-        json!({"sleep": {"seconds": self.seconds}})
+        sleep(self.seconds)
     }
 
     /// Returns the values that the patch adds for the delay. Each existing container gets a
@@ -96,23 +97,66 @@ impl Delay {
             PointerBuf::from_tokens(["spec", "terminationGracePeriodSeconds"]),
             json!(u64::from(self.grace) + u64::from(self.seconds)),
         );
-        let containers = pod.spec.containers.iter().enumerate();
-        let hooks = containers.map(move |(index, container)| {
-            let index = index.to_string();
-            let lifecycle = ["spec", "containers", &index, "lifecycle"];
-            match &container.lifecycle {
-                None => (
-                    PointerBuf::from_tokens(lifecycle),
-                    json!({"preStop": self.hook()}),
-                ),
-                Some(_) => (
-                    PointerBuf::from_tokens(lifecycle.into_iter().chain(["preStop"])),
-                    self.hook(),
-                ),
-            }
-        });
-        std::iter::once(grace).chain(hooks)
+        std::iter::once(grace).chain(hooks(pod, self.seconds, |_| true))
     }
+}
+
+/// Returns the `preStop` hooks for the containers that other webhooks have added to a pod with a
+/// delayed sidecar. Without a hook, a mesh's proxy would exit while the app still serves requests.
+pub(crate) fn missing_hooks(pod: &Pod) -> impl Iterator<Item = (PointerBuf, Value)> {
+    let mut containers = pod.spec.containers.iter();
+    let daprd = containers.find(|container| container.name == DAPRD);
+    let seconds = daprd.and_then(Container::pre_stop_seconds);
+    let delay = seconds.map(|seconds| seconds.saturating_add(DAPRD_LEAD_SECONDS));
+    delay
+        .into_iter()
+        .flat_map(|delay| hooks(pod, delay, |_| true))
+}
+
+/// Returns the `preStop` hook for a mesh proxy that another webhook has added to a bound pod. The
+/// result is empty if the pod's other containers do not sleep for the configured delay.
+pub(crate) fn missing_proxy_hook(
+    pod: &Pod,
+    options: &Options,
+) -> impl Iterator<Item = (PointerBuf, Value)> {
+    let is_applied = |delay: &u32| {
+        let mut containers = pod.spec.containers.iter();
+        containers.any(|container| container.pre_stop_seconds() == Some(*delay))
+    };
+    let is_proxy = |container: &Container| Mesh::of_proxy(&container.name).is_some();
+    let delay = options.shutdown.delay.filter(is_applied);
+    delay
+        .into_iter()
+        .flat_map(move |delay| hooks(pod, delay, is_proxy))
+}
+
+/// Returns a `sleep` hook for each selected container that has no `preStop` hook.
+fn hooks(
+    pod: &Pod,
+    seconds: u32,
+    is_selected: fn(&Container) -> bool,
+) -> impl Iterator<Item = (PointerBuf, Value)> {
+    let containers = pod.spec.containers.iter().enumerate();
+    let lacking = containers
+        .filter(move |(_, container)| is_selected(container) && !container.has_pre_stop_hook());
+    lacking.map(move |(index, container)| {
+        let index = index.to_string();
+        let lifecycle = ["spec", "containers", &index, "lifecycle"];
+        match &container.lifecycle {
+            None => (
+                PointerBuf::from_tokens(lifecycle),
+                json!({"preStop": sleep(seconds)}),
+            ),
+            Some(_) => (
+                PointerBuf::from_tokens(lifecycle.into_iter().chain(["preStop"])),
+                sleep(seconds),
+            ),
+        }
+    })
+}
+
+fn sleep(seconds: u32) -> Value {
+    json!({"sleep": {"seconds": seconds}})
 }
 
 // === impl Exempt ===
@@ -188,17 +232,13 @@ fn compute_delay(pod: &Pod, options: &Options, daprd: Daprd) -> Result<Delay, Ex
     let grace = grace
         .map_or(Ok(DEFAULT_GRACE_SECONDS), u32::try_from)
         .unwrap_or_default();
-    let mut hooks = spec
-        .containers
-        .iter()
-        .filter_map(|container| container.lifecycle.as_ref());
     if seconds == 0 {
         Err(Exempt::Off)
     } else if daprd == Daprd::Native {
         Err(Exempt::Native)
     } else if daprd == Daprd::Regular && options.shutdown.block.is_some() {
         Err(Exempt::Block)
-    } else if hooks.any(|lifecycle| lifecycle.pre_stop.is_some()) {
+    } else if spec.containers.iter().any(Container::has_pre_stop_hook) {
         Err(Exempt::Hook)
     } else if seconds >= grace {
         Err(Exempt::Grace)

@@ -82,9 +82,10 @@ pub struct SecurityDefaults {
 pub enum Native {
     /// All pods get a native sidecar.
     All,
-    /// Only pods of Jobs get a native sidecar. A regular sidecar would keep such pods from
-    /// completing.
-    JobsOnly,
+    /// Only pods of Jobs and of Knative Services get a native sidecar. A regular sidecar would keep
+    /// a Job from completing. Knative would send requests to the app before a regular sidecar has
+    /// started and after it has exited.
+    WhereNeeded,
     /// No pod gets a native sidecar by default.
     None,
 }

@@ -21,7 +21,7 @@ pub(crate) fn config() -> SidecarConfig {
         scheduler: true,
         shared_instances: true,
         host_ip: false,
-        native: Native::JobsOnly,
+        native: Native::WhereNeeded,
         shutdown_delay: Some(0),
         entrypoint_tolerations: Vec::new(),
         sockets_folder: "/sockets".into(),

@@ -83,6 +83,7 @@ impl Template {
         let plan = preview(pod, &config, &Defaults::default()).ok()?.plan;
         Some(match plan {
             InjectionPlan::Skip(_, warnings) => Self::warned(warnings),
+            InjectionPlan::Amend(injection) => Self::warned(injection.warnings),
             InjectionPlan::Deny(denial) => {
                 let message = format!("the injector rejects the workload's pods: {denial}");
                 Self::warned(vec![Warning::new(message).fatal()])

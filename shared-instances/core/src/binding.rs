@@ -14,6 +14,7 @@ use trilby_model::{
 
 use super::function;
 use super::kind::BoundKind;
+use super::knative::KnativeService;
 use super::pods::PodSettings;
 
 /// Identifies a workload by kind, namespace and name.
@@ -41,6 +42,8 @@ pub(super) struct Binding {
     pub(super) account: Box<str>,
     /// Scheduling and image pull settings that the shared instance inherits from the workload.
     pub(super) pods: PodSettings,
+    /// The Knative Service, if the workload is one.
+    pub(super) knative: Option<KnativeService>,
 }
 
 /// Deserializes only the metadata of an object. Objects with malformed metadata are ignored.
@@ -90,6 +93,7 @@ impl Binding {
                 .into(),
             pods: PodSettings::read(&template["spec"]),
             settings: settings(&annotations),
+            knative: (kind == BoundKind::KnativeService).then(|| KnativeService::read(workload)),
             key,
         })
     }

@@ -203,9 +203,9 @@ impl App<'_> {
         idle_since: Option<Timestamp>,
     ) -> Plan {
         let workloads = || self.shared.iter().map(|(workload, _)| *workload);
-        let settings = workloads().next().map(|oldest| oldest.settings.clone());
         let pod_settings = PodSettings::of(workloads().map(|workload| &workload.pods));
-        let plan = Plan::new(self.key, names, instance, settings).with_pod_settings(pod_settings);
+        let plan = Plan::new(self.key, names, instance, workloads().next())
+            .with_pod_settings(pod_settings);
         let pods = self.registry.pods(self.key);
         let (kind, name) = (plan.workload_kind(), plan.names.instance());
         let inputs = StatusInputs {

@@ -63,6 +63,15 @@ pub(super) struct Slice {
 // === impl Item ===
 
 impl Item {
+    /// Completes the item from the `earlier` version of the same object.
+    pub(super) fn inherit(&mut self, earlier: Option<&Self>) {
+        if let (Self::Workload(workload), Some(Self::Workload(earlier))) = (self, earlier)
+            && let (Some(service), Some(earlier)) = (&mut workload.knative, &earlier.knative)
+        {
+            service.inherit(earlier);
+        }
+    }
+
     /// Returns the app that the item belongs to, or `None` if the item can affect several apps.
     pub(super) fn app(&self, name: &ObjectName) -> Option<AppKey> {
         let app_id = match self {

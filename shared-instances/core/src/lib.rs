@@ -28,6 +28,7 @@ mod handover;
 mod instance;
 mod item;
 mod kind;
+mod knative;
 mod object_name;
 mod objects;
 mod observed;

@@ -9,8 +9,10 @@ use trilby_crds::shared_instance::{self, SharedInstance, SharedInstanceSpec, Str
 use trilby_model::shared::Names;
 use trilby_sidecar::shared::{App, Instance};
 
+use super::binding::Binding;
 use super::instance::duration;
 use super::kind::ObjectKind;
+use super::knative::KnativeService;
 use super::pods::PodSettings;
 use super::status_inputs::StatusInputs;
 
@@ -35,6 +37,8 @@ pub struct Plan {
     pub(super) settings: BTreeMap<String, String>,
     /// Scheduling and image pull settings, inherited from the workloads that use the instance.
     pods: PodSettings,
+    /// The oldest workload, if it is a Knative Service.
+    knative: Option<KnativeService>,
     pub(super) inputs: StatusInputs,
 }
 
@@ -45,10 +49,12 @@ impl Plan {
         key: &super::AppKey,
         names: Names,
         instance: &SharedInstance,
-        settings: Option<BTreeMap<String, String>>,
+        oldest: Option<&Binding>,
     ) -> Self {
         let spec = instance.spec.clone().unwrap_or_default();
-        let mut settings = settings.unwrap_or_default();
+        let mut settings = oldest
+            .map(|workload| workload.settings.clone())
+            .unwrap_or_default();
         settings.extend(spec.annotations.clone().unwrap_or_default());
         let app = spec.app.clone().unwrap_or_default();
         let protocol = app
@@ -66,6 +72,7 @@ impl Plan {
             spec,
             settings,
             pods: PodSettings::default(),
+            knative: oldest.and_then(|workload| workload.knative.clone()),
             inputs: StatusInputs::default(),
         }
     }
@@ -85,7 +92,7 @@ impl Plan {
             names: self.names.clone(),
             namespace: self.namespace.clone(),
             annotations: self.settings.clone(),
-            pod_annotations: spec.pod_annotations.clone().unwrap_or_default(),
+            pod_annotations: self.pod_annotations(),
             app: self.app(),
             proxy_image: proxy_image.to_owned(),
             proxy_args: Vec::new(),
@@ -105,6 +112,21 @@ impl Plan {
             affinity: spec.affinity.clone(),
             topology_spread_constraints: spec.topology_spread_constraints.clone(),
         }
+    }
+
+    fn pod_annotations(&self) -> BTreeMap<String, String> {
+        let mut annotations = self.spec.pod_annotations.clone().unwrap_or_default();
+        annotations.extend(self.knative().map(KnativeService::pod_annotation));
+        annotations
+    }
+
+    /// Returns the Knative Service that receives daprd's calls. Returns `None` if the app has no
+    /// port, or if the `SharedInstance` names the app's pods or its host.
+    fn knative(&self) -> Option<&KnativeService> {
+        let app = self.spec.app.as_ref();
+        let is_named = app.is_some_and(|app| app.host.is_some() || app.selector.is_some());
+        let has_port = self.port(PORT).is_some_and(|port| port > 0);
+        self.knative.as_ref().filter(|_| has_port && !is_named)
     }
 
     /// Returns the names of the image pull secrets. By default, the instance uses the same secrets
@@ -202,26 +224,27 @@ impl Plan {
     pub(super) fn app(&self) -> App {
         let app = self.spec.app.clone().unwrap_or_default();
         let port = app.port.and_then(|port| port.try_into().ok());
-        match app.host {
-            Some(host) => App::Address {
+        match (app.host, self.knative()) {
+            (Some(host), _) => App::Address {
                 host,
                 port: port.unwrap_or_default(),
             },
-            None => App::Pods(port),
+            (None, Some(service)) => App::Knative(service.name.clone()),
+            (None, None) => App::Pods(port),
         }
     }
 
-    /// Returns the port of the app's pods, or `None` if the app is external or has no port.
+    /// Returns the port of the app's pods, or `None` if the proxy does not call them directly.
     pub(super) fn app_port(&self) -> Option<i32> {
         match self.app() {
             App::Pods(_) => self.port(PORT).filter(|port| *port > 0),
-            App::Address { .. } | App::None => None,
+            App::Address { .. } | App::Knative(_) | App::None => None,
         }
     }
 
     /// Returns true if there is an app that daprd calls through the proxy.
     pub(super) fn has_app(&self) -> bool {
-        matches!(self.app(), App::Address { .. }) || self.app_port().is_some()
+        matches!(self.app(), App::Address { .. } | App::Knative(_)) || self.app_port().is_some()
     }
 
     /// Returns the binding names listed in `spec.exclusiveBindings`.

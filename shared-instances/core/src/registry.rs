@@ -122,7 +122,10 @@ impl Registry {
             return Apps::new();
         };
         match read(watched, object) {
-            Some(item) => self.insert(name, item),
+            Some(mut item) => {
+                item.inherit(self.objects.get(&name));
+                self.insert(name, item)
+            }
             // The object is not, or is no longer, relevant to shared instances.
             None => self.remove(&name),
         }

@@ -164,6 +164,13 @@ impl Plan {
                 );
                 condition("Unknown", "ExternalApp", message)
             }
+            (App::Knative(name), ..) => {
+                let message = format!(
+                    "Knative starts the app on demand; run `kubectl get ksvc {name}` to check its \
+                     readiness"
+                );
+                condition("Unknown", "KnativeService", message)
+            }
             (_, None, _) => {
                 let remedy = "daprd has no app to call; if it should have one, set dapr.io/app-port on the \
                      workload or app.port on this SharedInstance";

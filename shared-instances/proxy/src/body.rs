@@ -74,6 +74,16 @@ impl ReplayBody {
     pub(crate) fn empty() -> Self {
         Self::Own(Full::default())
     }
+
+    /// Returns the body of a request that has these headers and no content.
+    pub(crate) fn without_content(headers: &http::HeaderMap) -> Self {
+        if crate::headers::is_grpc(headers) {
+            // An empty gRPC message: uncompressed, with length zero.
+            Self::Own(Bytes::from_static(&[0; 5]).into())
+        } else {
+            Self::empty()
+        }
+    }
 }
 
 impl HttpBody for ReplayBody {

@@ -39,9 +39,13 @@ pub struct AppFlags {
     /// Forward calls to the pods of this Service, which must be in --namespace
     #[arg(long, conflicts_with = "app_address")]
     pub app_service: Option<String>,
-    /// Forward calls to this host:port instead of a Service; the host is resolved periodically
+    /// Forward calls to this host:port instead of a Service. The host is resolved periodically, and
+    /// is sent in the Host header
     #[arg(long)]
     pub app_address: Option<Host>,
+    /// Treat --app-address as a Knative Service, whose ingress may have no route or no ready pod
+    #[arg(long, requires = "app_address")]
+    pub knative: bool,
     /// Port of the app's pods; 0 uses the Service's target port
     #[arg(long, default_value_t = 0)]
     pub app_port: u16,

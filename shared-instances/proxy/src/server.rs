@@ -28,7 +28,7 @@ use tokio::{
 use tokio_rustls::TlsAcceptor;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use trilby_net::{Listener, Socket};
-use trilby_proxy_core::{age, source};
+use trilby_proxy_core::{age, route, source};
 
 use crate::{
     body::{Body, GuardedBody},
@@ -187,11 +187,17 @@ impl<A: App> Server<A> {
 
     /// Waits until a newly opened connection reaches its maximum age, or until the timeout for its
     /// first request expires.
+    ///
+    /// The connection of a workflow worker expires only when the proxy drains. The worker's stream
+    /// would stay on the old connection, while its results would reach another replica.
     async fn expired(&self, state: &ConnectionState) {
         let mut expired = pin!(self.lifetime.expired());
         let is_young = timeout(self.first_call, &mut expired).await.is_err();
         if is_young && state.has_called() {
             expired.await;
+        }
+        if state.has_worker() {
+            self.lifetime.draining.cancelled().await;
         }
     }
 
@@ -224,6 +230,9 @@ impl<A: App> Server<A> {
         headers::strip(request.headers_mut());
         let http1 = request.version() != Version::HTTP_2;
         state.set_version(http1);
+        if !http1 && route::is_worker_stream(request.uri().path()) {
+            state.set_worker();
+        }
         let (app, connection, state) = (self.app.clone(), connection.clone(), state.clone());
         async move {
             let mut response = app.call(connection, request).await;
@@ -236,15 +245,16 @@ impl<A: App> Server<A> {
     }
 }
 
-/// The HTTP version of a connection, and whether the connection has reached its maximum age. An
-/// expired HTTP/1.1 connection stays open until its next response, because a request may already be
-/// in transit.
+/// The HTTP version of a connection, whether a workflow worker uses it, and whether it has reached
+/// its maximum age. An expired HTTP/1.1 connection stays open until its next response, because a
+/// request may already be in transit.
 #[derive(Debug, Default)]
 struct ConnectionState(AtomicU8);
 
 const HTTP1: u8 = 1;
 const HTTP2: u8 = 2;
 const EXPIRED: u8 = 4;
+const WORKER: u8 = 8;
 
 // === impl ConnectionState ===
 
@@ -252,6 +262,14 @@ impl ConnectionState {
     fn set_version(&self, http1: bool) {
         let version = if http1 { HTTP1 } else { HTTP2 };
         self.0.fetch_or(version, Ordering::Relaxed);
+    }
+
+    fn set_worker(&self) {
+        self.0.fetch_or(WORKER, Ordering::Relaxed);
+    }
+
+    fn has_worker(&self) -> bool {
+        self.0.load(Ordering::Relaxed) & WORKER != 0
     }
 
     fn has_called(&self) -> bool {

@@ -7,6 +7,7 @@ use trilby_config::GoDuration;
 use trilby_proxy_core::{hold_queue, limits, pool::Locality};
 
 use crate::{
+    endpoints::Host,
     exclusive::{self, Exclusive},
     flags::{AppFlags, GuardFlags},
     forwarder::{self, Checks, Forwarder},
@@ -48,6 +49,8 @@ impl AppFlags {
                 once: positive(self.hold_subscriptions_timeout),
             },
             connect: positive(self.connect_timeout),
+            authority: self.app_address.as_ref().map(Host::authority),
+            knative: self.knative,
             checks: self.enable_app_health_check.then(|| self.checks()),
             exclusive: self.lease.is_some().then(|| self.exclusive(metrics)),
         }

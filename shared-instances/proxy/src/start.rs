@@ -19,7 +19,7 @@ use crate::{
     Flags, endpoints, exclusive,
     forwarder::Forwarder,
     guard::{DaprdToken, Guard},
-    metrics::Metrics,
+    metrics::{Metrics, Side},
     server::{ConnectionLifetime, MAX_IDLE_CONNECTIONS},
     settings::positive,
 };
@@ -95,13 +95,17 @@ impl Proxy {
     }
 
     /// Returns the service description for [`trilby_runtime::run`]. The description adds a `/scale`
-    /// path to the health port. That path reports pending calls and ready endpoints as JSON, for
-    /// autoscalers.
+    /// path to the health port, which returns these numbers as JSON for autoscalers:
+    ///
+    /// - `pending`: calls that wait for an endpoint
+    /// - `outstanding`: pending calls, and calls that the app is handling
+    /// - `ready`: ready endpoints
     pub fn service(&self) -> Service {
-        let forwarder = self.forwarder.clone();
+        let (forwarder, in_flight) = (self.forwarder.clone(), self.metrics.in_flight(Side::App));
         let scale = async move || {
-            let counts = forwarder.counts();
-            Json(json!({ "pending": forwarder.pending(), "ready": counts.ready }))
+            let (pending, ready) = (forwarder.pending(), forwarder.counts().ready);
+            let outstanding = pending + usize::try_from(in_flight.get()).unwrap_or_default();
+            Json(json!({ "pending": pending, "outstanding": outstanding, "ready": ready }))
         };
         Service {
             name: "proxy",

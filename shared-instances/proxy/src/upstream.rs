@@ -1,18 +1,26 @@
 //! Pooled connections to endpoints and daprd.
 
-use std::{net::SocketAddr, time::Duration};
+use std::{
+    collections::HashMap,
+    net::SocketAddr,
+    sync::Arc,
+    task::{Context, Poll},
+    time::Duration,
+};
 
 use http::{
     HeaderValue, Request, Response, Uri, Version,
-    header::TRANSFER_ENCODING,
+    header::{HOST, TRANSFER_ENCODING},
     request::Parts,
     uri::{Authority, PathAndQuery, Scheme},
 };
 use hyper::body::{Body as _, Incoming};
 use hyper_util::{
-    client::legacy::{Client, Error, connect::HttpConnector},
+    client::legacy::{Client, Error, ResponseFuture, connect::HttpConnector},
     rt::{TokioExecutor, TokioTimer},
 };
+use parking_lot::Mutex;
+use tower::Service;
 
 use crate::{body::ReplayBody, headers};
 
@@ -24,6 +32,9 @@ const IDLE_TIMEOUT: Duration = Duration::from_millis(1500);
 /// Maximum number of idle connections per address.
 const MAX_IDLE_CONNECTIONS: usize = 64;
 
+/// Maximum number of clients for each HTTP version. The addresses of a host can change indefinitely.
+const MAX_CLIENTS: usize = 256;
+
 /// TCP timeout for an unresponsive peer. HTTP/2 pings are not used, because gRPC servers close
 /// connections that ping frequently.
 const TCP_TIMEOUT: Duration = Duration::from_secs(30);
@@ -31,25 +42,43 @@ const TCP_TIMEOUT: Duration = Duration::from_secs(30);
 /// Clients for HTTP/1.1 and HTTP/2. Clones share their connections.
 #[derive(Clone, Debug)]
 pub(crate) struct Upstream {
-    connector: HttpConnector,
-    http1: Client<HttpConnector, ReplayBody>,
-    http2: Client<HttpConnector, ReplayBody>,
+    tcp: HttpConnector,
+    /// The authority of all requests. `None` uses the destination's address, and keeps the `Host`
+    /// header.
+    authority: Option<Authority>,
+    http1: Clients,
+    http2: Clients,
+}
+
+/// The clients for one HTTP version.
+///
+/// A client pools its connections by the request's authority. If all requests have the same
+/// authority, each destination needs its own client, which is keyed by the destination's address.
+/// Otherwise, the only client has the key `None`.
+type Clients = Arc<Mutex<HashMap<Option<SocketAddr>, Client<Connector, ReplayBody>>>>;
+
+/// Connects to `address` if it is set, and otherwise to the request's authority.
+#[derive(Clone, Debug)]
+struct Connector {
+    tcp: HttpConnector,
+    address: Option<SocketAddr>,
 }
 
 // === impl Upstream ===
 
 impl Upstream {
     /// Creates the clients, with `connect_timeout` for new connections.
-    pub(crate) fn new(connect_timeout: Duration) -> Self {
-        let mut connector = HttpConnector::new();
-        connector.set_nodelay(true);
-        connector.set_connect_timeout(Some(connect_timeout));
-        connector.set_keepalive(Some(TCP_TIMEOUT / 2));
-        connector.set_tcp_user_timeout(Some(TCP_TIMEOUT));
+    pub(crate) fn new(connect_timeout: Duration, authority: Option<Authority>) -> Self {
+        let mut tcp = HttpConnector::new();
+        tcp.set_nodelay(true);
+        tcp.set_connect_timeout(Some(connect_timeout));
+        tcp.set_keepalive(Some(TCP_TIMEOUT / 2));
+        tcp.set_tcp_user_timeout(Some(TCP_TIMEOUT));
         Self {
-            http1: client(connector.clone(), false),
-            http2: client(connector.clone(), true),
-            connector,
+            tcp,
+            authority,
+            http1: Clients::default(),
+            http2: Clients::default(),
         }
     }
 
@@ -57,7 +86,7 @@ impl Upstream {
     /// cannot block the streams of other clients.
     pub(crate) fn with_own_http2(&self) -> Self {
         Self {
-            http2: client(self.connector.clone(), true),
+            http2: Clients::default(),
             ..self.clone()
         }
     }
@@ -74,15 +103,52 @@ impl Upstream {
         body: ReplayBody,
     ) -> Result<Response<Incoming>, Error> {
         let http2 = parts.version == Version::HTTP_2;
-        let request = request(to, parts, body, http2);
-        let client = if http2 { &self.http2 } else { &self.http1 };
-        let mut response = client.request(request).await?;
+        let authority = self.authority.clone().or_else(|| authority(to));
+        let mut request = request(authority, parts, body, http2);
+        if self.authority.is_some() {
+            // The client derives the header from the authority.
+            request.headers_mut().remove(HOST);
+        }
+        let mut response = self.start(to, request, http2).await?;
         headers::strip(response.headers_mut());
         Ok(response)
     }
+
+    fn start(&self, to: SocketAddr, request: Request<ReplayBody>, http2: bool) -> ResponseFuture {
+        let address = self.authority.is_some().then_some(to);
+        let mut clients = if http2 { &self.http2 } else { &self.http1 }.lock();
+        if clients.len() >= MAX_CLIENTS && !clients.contains_key(&address) {
+            // Requests in flight keep their connections.
+            clients.clear();
+        }
+        let client = clients.entry(address).or_insert_with(|| {
+            let tcp = self.tcp.clone();
+            client(Connector { tcp, address }, http2)
+        });
+        client.request(request)
+    }
 }
 
-fn client(connector: HttpConnector, http2: bool) -> Client<HttpConnector, ReplayBody> {
+// === impl Connector ===
+
+impl Service<Uri> for Connector {
+    type Response = <HttpConnector as Service<Uri>>::Response;
+    type Error = <HttpConnector as Service<Uri>>::Error;
+    type Future = <HttpConnector as Service<Uri>>::Future;
+
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
+        self.tcp.poll_ready(context)
+    }
+
+    fn call(&mut self, requested: Uri) -> Self::Future {
+        let fixed = self
+            .address
+            .map(|address| uri(authority(address), &requested));
+        self.tcp.call(fixed.unwrap_or(requested))
+    }
+}
+
+fn client(connector: Connector, http2: bool) -> Client<Connector, ReplayBody> {
     Client::builder(TokioExecutor::new())
         .timer(TokioTimer::new())
         .pool_timer(TokioTimer::new())
@@ -92,10 +158,20 @@ fn client(connector: HttpConnector, http2: bool) -> Client<HttpConnector, Replay
         .build(connector)
 }
 
-fn request(to: SocketAddr, parts: &Parts, body: ReplayBody, http2: bool) -> Request<ReplayBody> {
+/// Converts an address to an authority. The conversion succeeds for every address.
+fn authority(address: SocketAddr) -> Option<Authority> {
+    Authority::from_maybe_shared(address.to_string()).ok()
+}
+
+fn request(
+    authority: Option<Authority>,
+    parts: &Parts,
+    body: ReplayBody,
+    http2: bool,
+) -> Request<ReplayBody> {
     let mut request = Request::new(body);
     *request.method_mut() = parts.method.clone();
-    *request.uri_mut() = uri(to, &parts.uri);
+    *request.uri_mut() = uri(authority, &parts.uri);
     *request.version_mut() = if http2 {
         Version::HTTP_2
     } else {
@@ -111,11 +187,10 @@ fn request(to: SocketAddr, parts: &Parts, body: ReplayBody, http2: bool) -> Requ
     request
 }
 
-fn uri(to: SocketAddr, original: &Uri) -> Uri {
+fn uri(authority: Option<Authority>, original: &Uri) -> Uri {
     let mut parts = http::uri::Parts::default();
     parts.scheme = Some(Scheme::HTTP);
-    // A socket address is always a valid URI authority.
-    parts.authority = Authority::from_maybe_shared(to.to_string()).ok();
+    parts.authority = authority;
     let path = original.path_and_query().cloned();
     parts.path_and_query = path.or(Some(PathAndQuery::from_static("/")));
     Uri::from_parts(parts).unwrap_or_default()

@@ -23,6 +23,9 @@ pub const SIDECAR_INJECTED: &str = "dapr.io/sidecar-injected";
 /// Label on the pods and all other objects of a shared instance. The value is the app ID.
 pub const INSTANCE: &str = "trilby.dev/instance";
 
+/// Name of the proxy container in the pods of a shared instance.
+pub const PROXY: &str = "proxy";
+
 /// Annotation that enables TLS on a shared instance's [`HTTP_PORT`] and [`GRPC_PORT`]. The value is
 /// the name of a `kubernetes.io/tls` Secret. The annotation has no effect on sidecars, because apps
 /// reach them over loopback.

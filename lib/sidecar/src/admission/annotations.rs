@@ -2,7 +2,7 @@
 
 use trilby_config::truthy;
 use trilby_model::{
-    APP_ID, ENABLED, enables_sidecar, is_known_false,
+    APP_ID, ENABLED, enables_sidecar, is_known_false, knative,
     shared::{ENABLE, MODE, Mode, SERVICE_MODE},
 };
 
@@ -72,8 +72,8 @@ pub fn opt_in_warnings(metadata: &Metadata) -> Vec<Warning> {
     warning.into_iter().collect()
 }
 
-/// Returns the annotations to add to the pod of an `OpenFunction` function. Sentry and the operator
-/// need these annotations, but `OpenFunction` does not set them.
+/// Returns the annotations that the sidecar needs, but that `OpenFunction` and Knative do not set on
+/// their pods.
 pub(super) fn missing_annotations(
     metadata: &Metadata,
     derived: Option<String>,
@@ -81,5 +81,10 @@ pub(super) fn missing_annotations(
     let enabled = !metadata.annotations.contains_key(ENABLED);
     let enabled = enabled.then(|| (ENABLED, "true".to_owned()));
     let app_id = derived.map(|app_id| (APP_ID, app_id));
-    enabled.into_iter().chain(app_id).collect()
+    let metrics_port = knative::missing_metrics_port(&metadata.annotations);
+    let metrics_port = metrics_port.filter(|_| metadata.is_knative_pod());
+    [enabled, app_id, metrics_port]
+        .into_iter()
+        .flatten()
+        .collect()
 }

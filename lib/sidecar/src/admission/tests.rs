@@ -96,7 +96,7 @@ fn accepts_only_app_ids_that_form_a_service_name(#[case] id: &str, #[case] valid
             let text = denial.to_string();
             assert!(!valid && text.starts_with("dapr.io/app-id: \"") && text.contains("change"));
         }
-        InjectionPlan::Skip(..) | InjectionPlan::Bind(_) => {
+        InjectionPlan::Skip(..) | InjectionPlan::Amend(_) | InjectionPlan::Bind(_) => {
             unreachable!("expected the pod to be injected or denied")
         }
     }
@@ -114,7 +114,7 @@ fn falls_back_to_the_pods_name(#[case] name: Value, #[case] expected: Option<&st
         InjectionPlan::Deny(denial) => {
             assert!(expected.is_none() && denial.to_string().contains("dapr.io/app-id"));
         }
-        InjectionPlan::Skip(..) | InjectionPlan::Bind(_) => {
+        InjectionPlan::Skip(..) | InjectionPlan::Amend(_) | InjectionPlan::Bind(_) => {
             unreachable!("expected the pod to be injected or denied")
         }
     }

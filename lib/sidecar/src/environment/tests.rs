@@ -44,8 +44,8 @@ fn reads_the_pull_policy(#[case] value: Option<&str>, #[case] expected: PullPoli
 }
 
 #[rstest]
-#[case::unset(&[], Native::JobsOnly)]
-#[case::chart(&[("NATIVE_SIDECAR_ENABLED", "false"), ("NATIVE_SIDECAR_IN_JOBS", "true")], Native::JobsOnly)]
+#[case::unset(&[], Native::WhereNeeded)]
+#[case::chart(&[("NATIVE_SIDECAR_ENABLED", "false"), ("NATIVE_SIDECAR_IN_JOBS", "true")], Native::WhereNeeded)]
 #[case::all(&[("NATIVE_SIDECAR_ENABLED", "true"), ("NATIVE_SIDECAR_IN_JOBS", "false")], Native::All)]
 #[case::none(&[("NATIVE_SIDECAR_IN_JOBS", "false")], Native::None)]
 fn reads_native_sidecar_setting(#[case] variables: &[(&str, &str)], #[case] expected: Native) {
@@ -54,8 +54,8 @@ fn reads_native_sidecar_setting(#[case] variables: &[(&str, &str)], #[case] expe
 
 #[rstest]
 #[case((1, 28), Native::None, None)]
-#[case((1, 29), Native::JobsOnly, None)]
-#[case((1, 30), Native::JobsOnly, Some(7))]
+#[case((1, 29), Native::WhereNeeded, None)]
+#[case((1, 30), Native::WhereNeeded, Some(7))]
 fn disables_features_that_the_kubernetes_version_lacks(
     #[case] version: (u32, u32),
     #[case] native: Native,

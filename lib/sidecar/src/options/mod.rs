@@ -74,7 +74,7 @@ impl Options {
     ) -> Self {
         let native = match config.native {
             Native::All => true,
-            Native::JobsOnly => sources.pod.is_job_pod(),
+            Native::WhereNeeded => sources.pod.is_job_pod() || sources.pod.is_knative_pod(),
             Native::None => false,
         };
         let container = Container::read(reader, config, native);

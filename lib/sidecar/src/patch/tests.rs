@@ -306,7 +306,7 @@ fn pod_of_job(annotations: &[(&str, &str)]) -> Value {
 }
 
 #[rstest]
-#[case::default(&[], Native::JobsOnly, true)]
+#[case::default(&[], Native::WhereNeeded, true)]
 #[case::annotation(&[("enable-native-sidecar", "false")], Native::All, false)]
 #[case::cluster(&[], Native::None, false)]
 #[case::annotation_over_cluster(&[("enable-native-sidecar", "true")], Native::None, true)]
@@ -397,4 +397,28 @@ fn limits_the_patch_size(#[case] length: usize, #[case] fits: bool) {
         unreachable!()
     };
     assert_eq!(pod.inject(&config(), &inputs(), &[]).is_ok(), fits);
+}
+
+#[rstest]
+#[case::default(&[], "9095")]
+#[case::annotated(&[("metrics-port", "19090")], "19090")]
+fn knative_pod_gets_a_native_sidecar_that_avoids_the_queue_proxy(
+    #[case] annotations: &[(&str, &str)],
+    #[case] port: &str,
+) {
+    let mut pod = pod(annotations);
+    pod["metadata"]["labels"]["serving.knative.dev/revision"] = json!("shop-00001");
+    pod["spec"]["containers"][0]["ports"] = json!([{"containerPort": 9090}]);
+    let injected = injected(&pod, &config(), &inputs(), &[]);
+    assert_eq!(injected.warnings, []);
+    assert_eq!(injected.names("initContainers"), ["daprd"]);
+    assert_eq!(
+        injected.pod["metadata"]["annotations"]["dapr.io/metrics-port"],
+        port
+    );
+    let args = injected.pod["spec"]["initContainers"][0]["args"].to_string();
+    assert!(
+        args.contains(&format!(r#""--metrics-port","{port}""#)),
+        "{args}"
+    );
 }

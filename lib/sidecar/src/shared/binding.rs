@@ -15,7 +15,7 @@ use crate::{
     operations::Operations,
     options::{Options, PROTOCOL, SHORT_DELAY, from_secret, plain},
     pod::Pod,
-    shutdown::{self, Daprd, Delay},
+    shutdown::{self, Daprd},
 };
 
 /// A pod to bind to a shared instance. The instance may not exist yet.
@@ -79,13 +79,13 @@ impl Binding {
     }
 
     /// Builds the patch that binds the pod to its shared instance. The patch adds environment
-    /// variables, labels and the shutdown delay. The patch is empty if the pod is already bound.
+    /// variables, labels and the shutdown delay. The patch is empty if the pod is already bound,
+    /// unless another webhook has added a container since then.
     ///
     /// # Errors
     /// Fails if the patch would be too large or cannot be serialized as JSON.
     pub fn bind(mut self, config: &SidecarConfig) -> Result<Injection, serde_json::Error> {
         let mut operations = Operations::default();
-        let delay = self.shutdown_delay();
         self.add_labels(&mut operations)?;
         let variables = self.variables(config);
         let spec = &self.pod.spec;
@@ -98,26 +98,24 @@ impl Binding {
                 add_variables(&mut operations, (list, index), container, &variables)?;
             }
         }
-        operations.extend(
-            delay
-                .into_iter()
-                .flat_map(|delay| delay.additions(&self.pod)),
-        );
+        self.add_shutdown_delay(&mut operations);
         Ok(Injection {
             patch: Patch(operations.list),
             warnings: self.warnings,
         })
     }
 
-    /// Returns the shutdown delay to add to the pod. Returns `None` if the pod is already bound to
-    /// its shared instance, because such a pod already has the `preStop` hook.
-    fn shutdown_delay(&mut self) -> Option<Delay> {
-        let bound = self.pod.metadata.labels.get(BOUND_TO);
+    /// Adds the shutdown delay. A pod that is already bound has the delay, but another webhook may
+    /// have added a mesh proxy since then.
+    fn add_shutdown_delay(&mut self, operations: &mut Operations) {
+        let (pod, options) = (&self.pod, &self.options);
+        let bound = pod.metadata.labels.get(BOUND_TO);
         if bound.is_some_and(|label| label == self.names.app_id()) {
-            return None;
+            operations.extend(shutdown::missing_proxy_hook(pod, options));
+        } else if let Some(delay) = shutdown::delay(pod, options, Daprd::Shared, &mut self.warnings)
+        {
+            operations.extend(delay.additions(pod));
         }
-        let warnings = &mut self.warnings;
-        shutdown::delay(&self.pod, &self.options, Daprd::Shared, warnings)
     }
 
     /// Adds the `trilby.dev/bound-to` label and the app ID label. An existing app ID label is kept,

@@ -1,7 +1,7 @@
 //! Builds the `NetworkPolicy` and the `PodDisruptionBudget` of a shared instance.
 
 use k8s_openapi::api::networking::v1::{
-    NetworkPolicy, NetworkPolicyIngressRule, NetworkPolicyPeer, NetworkPolicyPort,
+    IPBlock, NetworkPolicy, NetworkPolicyIngressRule, NetworkPolicyPeer, NetworkPolicyPort,
     NetworkPolicySpec,
 };
 use k8s_openapi::api::policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec};
@@ -9,6 +9,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde::Deserialize;
 use trilby_crds::shared_instance::Strategy;
+use trilby_model::mesh::{AMBIENT_PROBE_SOURCES, AMBIENT_TUNNEL_PORT};
 use trilby_model::shared::{BOUND_TO, GRPC_PORT, HTTP_PORT, PROXY_HEALTH_PORT, PROXY_METRICS_PORT};
 
 use super::super::plan::Plan;
@@ -30,6 +31,9 @@ pub struct Peers {
     pub callers: Vec<NetworkPolicyPeer>,
     /// Peers that may connect to the metrics ports and to the proxy's health port.
     pub monitoring: Vec<NetworkPolicyPeer>,
+    /// True if the cluster runs Istio in ambient mode.
+    #[serde(default)]
+    pub ambient: bool,
 }
 
 /// Builds the `NetworkPolicy` of a shared instance.
@@ -48,15 +52,35 @@ pub(super) fn network(plan: &Plan, peers: &Peers) -> NetworkPolicy {
         rule(&peers.callers, &[INTERNAL_PORT]),
         rule(&peers.monitoring, &monitoring),
     ];
+    let ambient = peers.ambient.then(|| ambient_rules(plan, peers));
+    let rules = rules.into_iter().chain(ambient.into_iter().flatten());
     NetworkPolicy {
         metadata: metadata(plan, plan.names.instance()),
         spec: Some(NetworkPolicySpec {
             pod_selector: Some(selector(plan)),
             policy_types: Some(vec!["Ingress".to_owned()]),
-            ingress: Some(rules.into_iter().flatten().collect()),
+            ingress: Some(rules.flatten().collect()),
             ..NetworkPolicySpec::default()
         }),
     }
+}
+
+/// Builds the rules for Istio's ambient mode. All peers connect through one tunnel port, so the
+/// policy cannot restrict a peer to its own ports. The Dapr API still requires a token.
+fn ambient_rules(plan: &Plan, peers: &Peers) -> [Option<NetworkPolicyIngressRule>; 2] {
+    let all = [&[bound(plan)][..], &peers.callers, &peers.monitoring].concat();
+    let block = |cidr: &str| NetworkPolicyPeer {
+        ip_block: Some(IPBlock {
+            cidr: cidr.to_owned(),
+            except: None,
+        }),
+        ..NetworkPolicyPeer::default()
+    };
+    let probes = NetworkPolicyIngressRule {
+        from: Some(AMBIENT_PROBE_SOURCES.map(block).into()),
+        ports: None,
+    };
+    [rule(&all, &[AMBIENT_TUNNEL_PORT]), Some(probes)]
 }
 
 /// Builds the `PodDisruptionBudget` for the Deployment strategy. The budget allows one eviction at

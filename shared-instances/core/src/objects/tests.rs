@@ -347,6 +347,23 @@ fn network_policy_ignores_port_annotations() {
 }
 
 #[test]
+fn ambient_mode_opens_the_tunnel_to_all_peers_and_admits_probes() {
+    let peers = Some(Peers {
+        ambient: true,
+        ..peers()
+    });
+    let all = build(&json!({}), &TemplateInputs { peers, ..inputs() });
+    let policy = get(&all, ObjectKind::NetworkPolicy);
+    let rules = &policy["spec"]["ingress"];
+    let peers = [0, 1, 2].map(|rule| rules[rule]["from"][0].clone());
+    assert_eq!(
+        rules[3],
+        json!({"from": peers, "ports": [{"port": 15008, "protocol": "TCP"}]})
+    );
+    assert_eq!(rules[4]["from"][0]["ipBlock"]["cidr"], "169.254.7.127/32");
+}
+
+#[test]
 fn empty_peer_lists_add_no_rules_and_unset_peers_disable_policy() {
     let policy = |peers| {
         let inputs = TemplateInputs { peers, ..inputs() };

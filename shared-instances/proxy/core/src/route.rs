@@ -34,6 +34,26 @@ pub fn is_invocation(path: &str, headers: &HeaderMap) -> bool {
     path.contains("/invoke/") || path == GRPC_INVOKE || headers.contains_key(TARGET_APP_ID)
 }
 
+/// Returns true if a request from daprd asks whether an HTTP app accepts the events of an input
+/// binding. daprd sends this request only once (`pkg/runtime/processor/binding/input.go`).
+pub fn is_binding_query(method: &str) -> bool {
+    method == "OPTIONS"
+}
+
+/// Returns true if a request from daprd delivers a message, a job or the event of a binding. The
+/// request must not be a [service invocation](is_call). A gRPC invocation is recognized by its path.
+pub fn is_event(method: &str, path: &str) -> bool {
+    method == "POST" && path != GRPC_ON_INVOKE
+}
+
+/// Returns true if a request from an app to daprd opens the stream of a workflow worker.
+///
+/// A worker returns the result of each work item in a separate call. Only the daprd that sent the
+/// item accepts the result (`pkg/runtime/wfengine/backends/actors/actors.go`).
+pub fn is_worker_stream(path: &str) -> bool {
+    path == "/TaskHubSidecarService/GetWorkItems"
+}
+
 /// The kind of a request from daprd to the app.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AppCall<'a> {
@@ -63,6 +83,7 @@ const CONFIG: &str = "/dapr/config";
 const SUBSCRIBE: &str = "/dapr/subscribe";
 const CALLBACK: &str = "/dapr.proto.runtime.v1.AppCallback/";
 const GRPC_HEALTH: &str = "/dapr.proto.runtime.v1.AppCallbackHealthCheck/HealthCheck";
+const GRPC_ON_INVOKE: &str = "/dapr.proto.runtime.v1.AppCallback/OnInvoke";
 const GRPC_SHUTDOWN: &str = "/dapr.proto.runtime.v1.Dapr/Shutdown";
 const GRPC_INVOKE: &str = "/dapr.proto.runtime.v1.Dapr/InvokeService";
 const SHUTDOWN: &str = "v1.0/shutdown";

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeSet, net::SocketAddr, str::FromStr, sync::Arc, time::Duration};
 
+use http::uri::Authority;
 use tokio::net::lookup_host;
 use tokio_util::sync::CancellationToken;
 use trilby_proxy_core::endpoint::Endpoint;
@@ -10,7 +11,7 @@ use crate::forwarder::Forwarder;
 
 /// A host and a port, such as `orders.example.org:8080`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Host(String);
+pub struct Host(Authority);
 
 /// Error for a string that is not in `host:port` format.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -21,11 +22,20 @@ impl FromStr for Host {
     type Err = HostError;
 
     fn from_str(text: &str) -> Result<Self, HostError> {
-        let (host, port) = text.rsplit_once(':').unwrap_or_default();
-        let is_port = port.parse::<u16>().is_ok_and(|port| port > 0);
-        let is_host = !host.is_empty() && !host.contains('/');
-        let host = (is_port && is_host).then(|| Self(text.into()));
-        host.ok_or_else(|| HostError(text.into()))
+        let is_complete = |authority: &Authority| {
+            !authority.host().is_empty() && authority.port_u16().is_some_and(|port| port > 0)
+        };
+        let authority = text.parse().ok().filter(is_complete);
+        authority.map(Self).ok_or_else(|| HostError(text.into()))
+    }
+}
+
+impl Host {
+    /// Returns the authority for requests to this host. As in other HTTP clients, it omits port 80.
+    pub fn authority(&self) -> Authority {
+        let without_port = self.0.as_str().strip_suffix(":80");
+        let without_port = without_port.and_then(|host| host.parse().ok());
+        without_port.unwrap_or_else(|| self.0.clone())
     }
 }
 
@@ -39,7 +49,7 @@ pub async fn follow(
 ) {
     let (mut known, mut ticks) = (BTreeSet::new(), tokio::time::interval(interval));
     while stopping.run_until_cancelled(ticks.tick()).await.is_some() {
-        match lookup_host(&host.0).await {
+        match lookup_host(host.0.as_str()).await {
             Ok(addresses) => {
                 let found: BTreeSet<SocketAddr> = addresses.collect();
                 if found != known {
@@ -47,7 +57,9 @@ pub async fn follow(
                     known = found;
                 }
             }
-            Err(error) => tracing::warn!(%error, host = host.0, "failed to resolve the app's host"),
+            Err(error) => {
+                tracing::warn!(%error, host = %host.0, "failed to resolve the app's host");
+            }
         }
     }
 }

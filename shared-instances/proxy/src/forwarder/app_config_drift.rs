@@ -90,7 +90,8 @@ impl Forwarder {
     /// Replays daprd's configuration requests to every endpoint until `stopping` is canceled.
     /// Requests a restart of daprd when all endpoints agree on a new configuration.
     pub async fn watch_config(self: Arc<Self>, stopping: CancellationToken) {
-        let Some(exclusive) = self.exclusive.clone() else {
+        // The revisions of a Knative Service share one address, so polling cannot tell them apart.
+        let Some(exclusive) = self.exclusive.clone().filter(|_| self.knative.is_none()) else {
             return stopping.cancelled().await;
         };
         let mut changes = self.changes.subscribe();
@@ -148,12 +149,7 @@ impl Forwarder {
     }
 
     async fn poll(&self, endpoint: SocketAddr, parts: &Parts) -> Option<Digest> {
-        let body = if headers::is_grpc(&parts.headers) {
-            // An empty gRPC message: uncompressed, with length zero.
-            ReplayBody::Own(Bytes::from_static(&[0; 5]).into())
-        } else {
-            ReplayBody::empty()
-        };
+        let body = ReplayBody::without_content(&parts.headers);
         let response = async {
             let response = self.upstream.send(endpoint, parts, body).await.ok()?;
             let response = FullResponse::read(response).await.ok()?;

@@ -38,6 +38,9 @@ pub(super) enum Failure {
     /// The request was sent, so the app may have processed it.
     #[error("the connection to the app's endpoint was lost")]
     Broken(#[source] legacy::Error),
+    /// Knative's ingress or the app has no route for an event.
+    #[error("Knative or the app has no route for the event")]
+    NotFound,
 }
 
 /// The next step for a call.
@@ -57,12 +60,13 @@ impl Failure {
             Self::Held(HoldError::Refused | HoldError::ActorGone) => "unreachable",
             Self::Held(HoldError::ActorBusy) => "actor_busy",
             Self::Broken(_) => "broken",
+            Self::NotFound => "no_route",
         }
     }
 
     pub(super) fn response(&self, grpc: bool) -> Response<Body> {
         let rejection = match self {
-            Self::Held(_) => Rejection::Unavailable,
+            Self::Held(_) | Self::NotFound => Rejection::Unavailable,
             Self::Broken(error) => {
                 let error = trilby_runtime::chain(error);
                 tracing::debug!(error, "an endpoint closed the connection during a call");

@@ -3,7 +3,6 @@
 
 use std::{collections::HashMap, net::SocketAddr, sync::Arc, time::Duration};
 
-use bytes::Bytes;
 use futures::future::join_all;
 use http::{
     HeaderValue, Method, Request, Response, Version,
@@ -104,7 +103,14 @@ impl Forwarder {
     async fn is_healthy(&self, checks: &Checks, endpoint: SocketAddr) -> bool {
         let request = checks.request();
         let check = async {
-            let response = self.upstream.send(endpoint, &request, checks.body()).await;
+            let response = self
+                .upstream
+                .send(
+                    endpoint,
+                    &request,
+                    ReplayBody::without_content(&request.headers),
+                )
+                .await;
             match response {
                 Ok(response) => is_success(response, checks.protocol).await,
                 Err(_) => false,
@@ -135,14 +141,6 @@ impl Checks {
             request.headers.insert(TE, trailers);
         }
         request
-    }
-
-    fn body(&self) -> ReplayBody {
-        match self.protocol {
-            // An empty gRPC message: uncompressed, with length zero.
-            Protocol::Grpc => ReplayBody::Own(Bytes::from_static(&[0; 5]).into()),
-            Protocol::Http | Protocol::H2c => ReplayBody::empty(),
-        }
     }
 }
 

@@ -5,10 +5,11 @@ mod app_config_drift;
 mod call_permit;
 mod deliver;
 mod health;
+mod knative;
 
 use std::{sync::Arc, time::Duration};
 
-use http::{Request, Response, StatusCode, Version, request::Parts};
+use http::{Request, Response, StatusCode, Version, request::Parts, uri::Authority};
 use hyper::body::Incoming;
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -48,6 +49,11 @@ pub struct Settings {
     pub hold: Bounds,
     /// Timeout for connecting to an endpoint.
     pub connect: Duration,
+    /// The name under which requests address the app. An ingress routes requests by this name.
+    /// `None` keeps the `Host` header that daprd sent.
+    pub authority: Option<Authority>,
+    /// True if the endpoints belong to the ingress of a Knative Service.
+    pub knative: bool,
     /// Health check settings. `None` disables health checks.
     pub checks: Option<Checks>,
     /// Coordination with the other instances. `None` if no Lease is configured.
@@ -63,6 +69,8 @@ pub struct Forwarder {
     upstream: Upstream,
     /// Clients for forwarded calls. Each client has its own HTTP/2 connection to every endpoint.
     connections: Mutex<Vec<Upstream>>,
+    /// Timeout for daprd's startup requests if the app is a Knative Service.
+    knative: Option<Duration>,
     checks: Option<Checks>,
     exclusive: Option<Arc<Exclusive>>,
     config_requests: AppConfigRequests,
@@ -86,9 +94,12 @@ impl Forwarder {
             locality,
             hold,
             connect,
+            authority,
+            knative,
             checks,
             exclusive,
         } = settings;
+        let knative = knative.then_some(hold.once);
         let state = State {
             pool: Pool::new(locality, checks.is_some()),
             streams: Streams::default(),
@@ -99,8 +110,9 @@ impl Forwarder {
         Arc::new(Self {
             state: Mutex::new(state),
             changes: watch::Sender::new(()),
-            upstream: Upstream::new(connect),
+            upstream: Upstream::new(connect, authority),
             connections: Mutex::default(),
+            knative,
             checks,
             exclusive,
             config_requests: AppConfigRequests::default(),
@@ -167,8 +179,16 @@ impl Forwarder {
         {
             return response;
         }
+        let is_invocation = route::is_call(&parts.headers);
         parts.headers.remove(route::INVOKED);
-        match self.deliver(&parts, &body, &call).await {
+        let delivered = match self.knative {
+            Some(timeout) => {
+                self.deliver_to_knative((&parts, &body), &call, is_invocation, timeout)
+                    .await
+            }
+            None => self.deliver(&parts, &body, &call).await,
+        };
+        match delivered {
             Ok((response, _permit)) if call == AppCall::Once => {
                 self.record_config(&parts, response).await
             }

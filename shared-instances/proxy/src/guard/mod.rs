@@ -86,7 +86,7 @@ impl Guard {
             limits: Mutex::new(Limits::new(settings.bounds)),
             settings,
             metrics,
-            upstream: Upstream::new(connect),
+            upstream: Upstream::new(connect, None),
         })
     }
 

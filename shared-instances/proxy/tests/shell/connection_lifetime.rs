@@ -68,6 +68,24 @@ async fn expired_http2_connection_closes_after_its_calls_complete() {
 }
 
 #[tokio::test]
+async fn connection_of_a_workflow_worker_closes_only_when_the_proxy_drains() {
+    let (daprd, lifetime) = (Backend::echo().await, aged(Duration::from_millis(500)));
+    let address = guarding(open_guard(), daprd.address, lifetime.clone()).await;
+    let (mut worker, connection) = connect(address).await;
+    let stream = request("/TaskHubSidecarService/GetWorkItems");
+    worker.send_request(stream).await.unwrap();
+    // Two younger connections expire in turn, so the worker's connection is past its maximum age.
+    for _ in 0..2 {
+        let (mut other, connection) = connect(address).await;
+        other.send_request(request("/")).await.unwrap();
+        connection.await.unwrap().unwrap();
+    }
+    worker.send_request(request("/result")).await.unwrap();
+    lifetime.draining.cancel();
+    until("the connection closes", async || connection.is_finished()).await;
+}
+
+#[tokio::test]
 async fn expired_http1_connection_closes_with_next_response() {
     let daprd = Backend::echo().await;
     let address = guarding(

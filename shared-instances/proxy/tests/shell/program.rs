@@ -66,7 +66,7 @@ async fn runs_drains_and_stops() {
     let caller = Caller::new(guard, Http::Two);
     assert_eq!(caller.get("/orders").await.status, 207);
     let scale: Value = serde_json::from_slice(&health.get("/scale").await.body).unwrap();
-    assert_eq!(scale, json!({ "pending": 0, "ready": 1 }));
+    assert_eq!(scale, json!({ "pending": 0, "outstanding": 0, "ready": 1 }));
 
     let process = running.0.id();
     let drain_status = program()

@@ -11,6 +11,7 @@ use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 use trilby_net::Listener;
 use trilby_proxy::{
+    endpoints::Host,
     exclusive::Exclusive,
     forwarder::{Checks, Forwarder, Settings},
     guard::{self, DaprdToken, Guard},
@@ -29,6 +30,8 @@ pub(crate) struct ForwarderOptions {
     pub(crate) node: &'static str,
     pub(crate) hold: Duration,
     pub(crate) held: usize,
+    pub(crate) host: Option<Host>,
+    pub(crate) knative: bool,
     pub(crate) checks: Option<Checks>,
     pub(crate) exclusive: Option<Arc<Exclusive>>,
 }
@@ -40,6 +43,8 @@ impl Default for ForwarderOptions {
             node: "",
             hold: DEADLINE,
             held: 100,
+            host: None,
+            knative: false,
             checks: None,
             exclusive: None,
         }
@@ -80,6 +85,8 @@ pub(crate) async fn forwarding(options: ForwarderOptions) -> Forwarding {
             once: DEADLINE,
         },
         connect: Duration::from_secs(1),
+        authority: options.host.as_ref().map(Host::authority),
+        knative: options.knative,
         checks: options.checks,
         exclusive: options.exclusive,
     };

@@ -4,6 +4,7 @@
 mod availability;
 mod conflicts;
 mod installation;
+mod mesh;
 mod observability;
 mod resources;
 mod runtime;
@@ -114,6 +115,13 @@ rules! {
         ]
         checks [Pods] needs [];
     sidecars::versions finds [SidecarOutdated, SidecarTooNew] checks [Pods] needs [Deployments];
+
+    mesh::conflicts
+        finds [
+            ControlPlaneInMesh, MeshProxyStopsEarly, MeshProxyBlocksStart, MeshProxyBlocksJob,
+            MeshNeedsMutualTls, AmbientTrafficBlocked
+        ]
+        checks [Pods] needs [];
 
     workloads::deprecated finds [AnnotationDeprecated]
         checks [Deployments, StatefulSets, DaemonSets, Jobs, CronJobs, Pods] needs [];

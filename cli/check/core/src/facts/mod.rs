@@ -2,6 +2,7 @@
 
 mod app_service;
 mod labels;
+mod mesh;
 mod metadata;
 mod metrics;
 mod node;
@@ -23,12 +24,15 @@ use crate::exceptions::Exceptions;
 use crate::{FileLocation, ObjectKey};
 
 pub(crate) use app_service::AppService;
+pub(crate) use mesh::{Membership, Proxy};
 pub(crate) use metadata::Metadata;
 pub(crate) use metrics::Metrics;
 pub use pod::{Container, Pod};
 pub(crate) use probes::ProbeResult;
 pub use service::Service;
-pub(crate) use service::{INJECTOR, OPERATOR, PLACEMENT, REQUIRED_SERVICES, SCHEDULER, SENTRY};
+pub(crate) use service::{
+    INJECTOR, OPERATOR, PLACEMENT, REQUIRED_SERVICES, SCHEDULER, SENTRY, SHARED_INSTANCES,
+};
 pub use source::FactSource;
 pub use workload::Workload;
 

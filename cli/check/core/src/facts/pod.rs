@@ -14,7 +14,7 @@ use trilby_operator_core::{
 use trilby_sentry_core::rotation::KnownRoots;
 use trilby_sidecar::{Listener, NodeDns};
 
-use super::{labels::Labels, service::SERVICES};
+use super::{labels::Labels, mesh::Membership, service::SERVICES};
 use crate::ObjectKey;
 
 /// Environment variable that holds the root certificates that a sidecar trusts.
@@ -58,6 +58,8 @@ pub struct Pod {
     pub(crate) listeners: Box<[Listener]>,
     /// The reason why the pod does not use the cluster's DNS, if any.
     pub(crate) node_dns: Option<NodeDns>,
+    /// The pod's part in a service mesh, if any.
+    pub(crate) mesh: Option<Membership>,
     /// True if the pod should have a sidecar but has none.
     pub lacks_sidecar: bool,
     /// The pod's containers, including daprd if it runs as a native sidecar.
@@ -133,6 +135,7 @@ impl Pod {
                 spec.host_network == Some(true),
                 spec.dns_policy.as_deref().unwrap_or_default(),
             ),
+            mesh: Membership::read(pod, spec),
             lacks_sidecar,
             containers,
             roots: roots(spec),

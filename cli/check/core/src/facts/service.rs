@@ -10,6 +10,7 @@ pub(crate) const SENTRY: &str = "dapr-sentry";
 pub(crate) const INJECTOR: &str = "dapr-sidecar-injector";
 pub(crate) const PLACEMENT: &str = "dapr-placement-server";
 pub(crate) const SCHEDULER: &str = "dapr-scheduler-server";
+pub(crate) const SHARED_INSTANCES: &str = "dapr-shared-instances";
 
 /// Values of the `app` label that identify control plane services.
 pub(crate) const SERVICES: [&str; 6] = [
@@ -18,7 +19,7 @@ pub(crate) const SERVICES: [&str; 6] = [
     INJECTOR,
     PLACEMENT,
     SCHEDULER,
-    "dapr-shared-instances",
+    SHARED_INSTANCES,
 ];
 
 /// The control plane services that every pod needs in order to get a working sidecar.

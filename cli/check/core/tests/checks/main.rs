@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "tests may panic on failure")]
 
 mod cluster;
+mod mesh;
 mod probes;
 mod remedies;
 mod subscriptions;
@@ -670,6 +671,7 @@ fn report_contains_no_secret_values() {
 fn every_reason_has_a_case() {
     let tests = [
         include_str!("main.rs"),
+        include_str!("mesh.rs"),
         include_str!("probes.rs"),
         include_str!("remedies.rs"),
         include_str!("subscriptions.rs"),

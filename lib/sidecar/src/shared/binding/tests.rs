@@ -319,3 +319,18 @@ fn warns_about_incomplete_or_conflicting_opt_in(
             .all(|warning| warning.as_str().starts_with(expected.unwrap_or_default()))
     );
 }
+
+#[test]
+fn mesh_proxy_from_a_later_webhook_runs_as_long_as_the_app() {
+    let config = SidecarConfig {
+        shutdown_delay: Some(25),
+        ..config()
+    };
+    let (mut pod, _) = bound_in(&config, &shared(&[]));
+    let containers = pod["spec"]["containers"].as_array_mut().unwrap();
+    containers.push(json!({"name": "linkerd-proxy"}));
+    let (pod, _) = bound_in(&config, &pod);
+    let hook = json!({"preStop": {"sleep": {"seconds": 5}}});
+    assert_eq!(pod["spec"]["containers"][1]["lifecycle"], hook);
+    assert_eq!(bound_in(&config, &pod).0, pod);
+}

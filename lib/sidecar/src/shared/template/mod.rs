@@ -24,7 +24,7 @@ use std::collections::BTreeMap;
 use k8s_openapi::api::core::v1::{
     Affinity, PodTemplateSpec, ResourceRequirements, Toleration, TopologySpreadConstraint,
 };
-use trilby_model::shared::Names;
+use trilby_model::{knative, shared::Names};
 
 use self::daprd::Daprd;
 use crate::{
@@ -82,6 +82,9 @@ pub enum App {
     /// The app runs in the pods behind [`Names::app_service`]. The value is the app's port, which
     /// defaults to the `dapr.io/app-port` annotation. If neither is set, there is no app to call.
     Pods(Option<u16>),
+    /// The app is the Knative Service with this name, in the instance's namespace. Calls go through
+    /// Knative's ingress, so that Knative counts them and scales the app up from zero.
+    Knative(String),
     /// The app is at a fixed address.
     Address {
         /// Host name or IP address of the app, without a scheme.
@@ -158,9 +161,13 @@ impl Instance {
             namespace,
             cluster: &config.defaults,
         };
-        let (options, mut warnings) = Options::read(sources, config);
+        let (mut options, mut warnings) = Options::read(sources, config);
         warnings.extend(daprd::without_effect(&self.annotations));
-        let channel = self.app.channel(&options.app)?;
+        if matches!(self.app, App::Knative(_)) && options.app.health.take().is_some() {
+            warnings.push(knative_health_check_warning());
+        }
+        let domain = format!("{}.svc.{}", self.namespace, config.domain);
+        let channel = self.app.channel(&options.app, &domain)?;
         let daprd = Daprd {
             instance: self,
             options: &options,
@@ -181,7 +188,8 @@ impl Instance {
 // === impl App ===
 
 impl App {
-    fn channel(&self, options: &AppOptions) -> Result<Channel, TemplateError> {
+    /// Returns the route to the app. `domain` is the DNS domain of the Services in its namespace.
+    fn channel(&self, options: &AppOptions, domain: &str) -> Result<Channel, TemplateError> {
         let tls = options
             .known_protocol()
             .filter(|protocol| matches!(*protocol, "https" | "grpcs"));
@@ -198,9 +206,21 @@ impl App {
                 (_, Some(protocol)) => Err(TemplateError::Tls(protocol)),
                 (port, None) => Ok(Channel::Pods(port)),
             },
+            (Self::Knative(_), Some(protocol)) => Err(TemplateError::Tls(protocol)),
+            (Self::Knative(name), None) => {
+                let host = format!("{name}.{domain}");
+                Ok(Channel::Address(address(&host, knative::SERVICE_PORT)))
+            }
             (Self::None, _) => Ok(Channel::None),
         }
     }
+}
+
+fn knative_health_check_warning() -> Warning {
+    Warning::new(
+        "dapr.io/enable-app-health-check: health checks would keep a Knative Service from scaling \
+         to zero, so they are disabled; remove the annotation, and use a readiness probe instead",
+    )
 }
 
 /// Formats `host:port`, with brackets around an IPv6 address.

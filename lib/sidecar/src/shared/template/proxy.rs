@@ -8,10 +8,11 @@ use k8s_openapi::{
     apimachinery::pkg::util::intstr::IntOrString,
 };
 use trilby_model::shared::{
-    ACCEPTED, APP_REVISION, FORWARDER_PORT, GRPC_PORT, PROXY_HEALTH_PORT, PROXY_METRICS_PORT, TOKEN,
+    ACCEPTED, APP_REVISION, FORWARDER_PORT, GRPC_PORT, PROXY, PROXY_HEALTH_PORT,
+    PROXY_METRICS_PORT, TOKEN,
 };
 
-use super::{Channel, daprd::Daprd};
+use super::{App, Channel, daprd::Daprd};
 use crate::{
     SidecarConfig,
     options::{Options, from_field},
@@ -31,7 +32,6 @@ const CERTIFICATE_PATH: &str = "/var/run/secrets/trilby.dev/api-tls";
 /// Key of the certificate in a `kubernetes.io/tls` Secret.
 pub(super) const TLS_CERT: &str = "tls.crt";
 pub(super) const TLS_KEY: &str = "tls.key";
-const PROXY: &str = "proxy";
 const PROGRAM: &str = "/proxy";
 /// How long the startup probe waits for the proxy to start, in seconds. The proxy normally starts
 /// in under a second, but can take much longer on a busy node.
@@ -143,6 +143,9 @@ fn app(daprd: &Daprd<'_>) -> Vec<String> {
         ],
         Channel::Address(address) => vec!["--app-address".to_owned(), address.clone()],
     };
+    if matches!(daprd.instance.app, App::Knative(_)) {
+        args.push("--knative".to_owned());
+    }
     let app = &daprd.options.app;
     let protocol = app.known_protocol().unwrap_or("http");
     let pairs = [

@@ -419,3 +419,25 @@ fn passes_the_restricted_standard_with_any_settings(#[case] annotations: &[(&str
         assert_restricted(&built(&instance(App::Pods(Some(80)), annotations), &config).0);
     }
 }
+
+#[test]
+fn knative_service_is_called_through_its_ingress_without_health_checks() {
+    let annotations = [("app-port", "8080"), ("enable-app-health-check", "true")];
+    let (pods, warnings) = built(
+        &instance(App::Knative("cart".into()), &annotations),
+        &config(),
+    );
+    let (proxy, daprd) = (args(proxy(&pods)), args(daprd(&pods)));
+    assert!(
+        proxy.contains("--app-address cart.shop.svc.cluster.local:80 --knative "),
+        "{proxy}"
+    );
+    assert!(
+        !proxy.contains("health-check") && !daprd.contains("health-check"),
+        "{proxy} {daprd}"
+    );
+    assert!(
+        matches!(&warnings[..], [text] if text.contains("scaling to zero")),
+        "{warnings:?}"
+    );
+}

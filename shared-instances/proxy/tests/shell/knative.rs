@@ -1,0 +1,58 @@
+use std::{collections::VecDeque, sync::Mutex};
+
+use rstest::rstest;
+
+use crate::{
+    backend::{Backend, reply},
+    client::{Caller, Http},
+    setup::{ForwarderOptions, bare, forwarding},
+};
+
+/// Starts an ingress that responds with these statuses in turn, and a forwarder for it.
+async fn behind_ingress(statuses: &[u16]) -> (Backend, Caller) {
+    let statuses = Mutex::new(statuses.iter().copied().collect::<VecDeque<_>>());
+    let respond =
+        move |_| std::future::ready(reply(statuses.lock().unwrap().pop_front().unwrap(), ""));
+    let ingress = Backend::start(respond).await;
+    let options = ForwarderOptions {
+        endpoints: bare(&[ingress.address]),
+        knative: true,
+        ..ForwarderOptions::default()
+    };
+    (
+        ingress,
+        Caller::new(forwarding(options).await.address, Http::One),
+    )
+}
+
+#[rstest]
+#[case::message("/orders", &[], 503)]
+#[case::invocation("/orders", &[("dapr-caller-app-id", "front")], 404)]
+#[case::actor_call("/actors/cart/1/method/add", &[], 404)]
+#[tokio::test]
+async fn missing_route_makes_daprd_retry_only_events(
+    #[case] path: &str,
+    #[case] headers: &[(&str, &str)],
+    #[case] expected: u16,
+) {
+    let (_ingress, daprd) = behind_ingress(&[404]).await;
+    assert_eq!(daprd.call("POST", path, headers, "").await.status, expected);
+}
+
+#[rstest]
+#[case::subscriptions("GET", "/dapr/subscribe", 200)]
+#[case::app_without_subscriptions("GET", "/dapr/subscribe", 404)]
+#[case::input_binding("OPTIONS", "/cron", 200)]
+#[tokio::test]
+async fn startup_request_waits_for_a_route_and_for_the_app(
+    #[case] method: &str,
+    #[case] path: &str,
+    #[case] of_app: u16,
+) {
+    // First there is no route, and then the app fails to start in time.
+    let (ingress, daprd) = behind_ingress(&[404, 200, 504, 200, of_app]).await;
+    assert_eq!(daprd.call(method, path, &[], "").await.status, of_app);
+    let (probe, request) = ("GET /", &*format!("{method} {path}"));
+    assert_eq!(ingress.paths(), [probe, probe, request, probe, request]);
+    assert_eq!(ingress.requests()[0].headers["k-network-probe"], "probe");
+}
