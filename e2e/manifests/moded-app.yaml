@@ -34,6 +34,7 @@ spec:
         - {name: PUBSUB, value: broker}
         - {name: TOPICS, value: ${NAME}}
         - {name: HOST_ACTORS, value: "${ACTORS}"}
+        - {name: HOST_WORKFLOWS, value: "${WORKFLOWS}"}
         - {name: ACTOR_TYPE, value: ${NAME}}
         - {name: EVENT_DELAY_MS, value: "${EVENT_DELAY_MS}"}
         - {name: LEDGER, value: "http://ledger:3000"}

@@ -82,6 +82,15 @@ impl Kube {
         self
     }
 
+    /// Returns a client that runs another Helm binary.
+    #[must_use]
+    pub fn with_helm(&self, helm: PathBuf) -> Self {
+        Self {
+            helm,
+            ..self.clone()
+        }
+    }
+
     /// Returns a client for the control plane's namespace. If there are several control planes,
     /// selects the one that serves this client's namespace.
     #[must_use]

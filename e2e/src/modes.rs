@@ -25,6 +25,8 @@ pub struct TestApp<'a> {
     pub grpc: bool,
     /// If true, the app hosts actors.
     pub actors: bool,
+    /// If true, the app runs workflows.
+    pub workflows: bool,
     /// Time that the app takes to handle an event, in milliseconds.
     pub event_delay_ms: u64,
 }
@@ -40,6 +42,7 @@ impl<'a> TestApp<'a> {
             replicas: 1,
             grpc: false,
             actors: false,
+            workflows: false,
             event_delay_ms: 0,
         }
     }
@@ -53,7 +56,11 @@ impl<'a> TestApp<'a> {
         self.ready(apps)
     }
 
-    pub(crate) fn apply(&self, apps: &Apps<'_>) -> Result<()> {
+    /// Deploys the app without waiting.
+    ///
+    /// # Errors
+    /// Fails if the API server rejects the manifest.
+    pub fn apply(&self, apps: &Apps<'_>) -> Result<()> {
         let (protocol, port) = if self.grpc {
             ("grpc", "3001")
         } else {
@@ -67,6 +74,7 @@ impl<'a> TestApp<'a> {
             .replace("${PROTOCOL}", protocol)
             .replace("${APP_PORT}", port)
             .replace("${ACTORS}", &self.actors.to_string())
+            .replace("${WORKFLOWS}", &self.workflows.to_string())
             .replace("${EVENT_DELAY_MS}", &self.event_delay_ms.to_string())
             .replace("${IMAGE}", &apps.image);
         apps.kube.apply(&manifest).map(drop)

@@ -13,6 +13,7 @@ use sha2::{Digest, Sha256};
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use tar::Builder;
 
 /// Workspace binaries for which an image is built: the services, the proxy, the CLI (including its
@@ -28,6 +29,9 @@ pub const PROGRAMS: [&str; 9] = [
     "trilby",
     "testapp",
 ];
+
+/// Media type of an OCI image manifest.
+pub const OCI_MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";
 
 /// UID and GID of the `nonroot` user of distroless images.
 const USER: &str = "65532:65532";
@@ -74,6 +78,33 @@ impl Image {
         format!("{:x}", Sha256::digest(self.configuration()))
     }
 
+    /// Returns the image's OCI manifest, as a registry serves it.
+    pub fn oci_manifest(&self) -> String {
+        let descriptor = |kind: &str, (digest, data): &(String, Arc<Vec<u8>>)| {
+            let media_type = format!("application/vnd.oci.image.{kind}");
+            json!({"mediaType": media_type, "digest": digest, "size": data.len()})
+        };
+        let [configuration, layers @ ..] = self.blobs();
+        let manifest = json!({
+            "schemaVersion": 2, "mediaType": OCI_MANIFEST,
+            "config": descriptor("config.v1+json", &configuration),
+            "layers": layers.map(|layer| descriptor("layer.v1.tar", &layer)),
+        });
+        manifest.to_string()
+    }
+
+    /// Returns the configuration and the layers, each with its [`digest`].
+    pub fn blobs(&self) -> [(String, Arc<Vec<u8>>); 3] {
+        let configuration = self.configuration().into_bytes();
+        let layer = |layer: &Layer| (format!("sha256:{}", layer.digest), layer.tar.clone());
+        let [base, programs] = self.layers.each_ref().map(layer);
+        [
+            (digest(&configuration), configuration.into()),
+            base,
+            programs,
+        ]
+    }
+
     fn configuration(&self) -> String {
         let diff_id = |layer: &Layer| format!("sha256:{}", layer.digest);
         let configuration = json!({
@@ -95,6 +126,11 @@ impl Image {
             "Layers": self.layers.each_ref().map(Layer::path),
         })
     }
+}
+
+/// Returns the digest by which a registry identifies `data`, in the form `sha256:HEX`.
+pub fn digest(data: &[u8]) -> String {
+    format!("sha256:{:x}", Sha256::digest(data))
 }
 
 /// Writes the images to a single archive. The archive is readable by `kind`, `k3d`, `minikube`,

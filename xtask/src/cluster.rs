@@ -68,3 +68,19 @@ fn status(cluster: &Cluster) -> Result<()> {
     );
     Ok(())
 }
+
+/// Reserves the local cluster for `work`, which starts it. Stops the cluster afterward, unless
+/// `keep` is true.
+pub(crate) fn while_running(
+    workspace: &Path,
+    keep: bool,
+    work: impl FnOnce() -> Result<()>,
+) -> Result<()> {
+    let _lock = Lock::command()?;
+    let result = work();
+    if keep {
+        return result;
+    }
+    let stopped = Cluster::new(workspace)?.down(Progress);
+    result.and(stopped)
+}

@@ -8,6 +8,7 @@
 //! Kubernetes. That user may not be able to read the checkout, so the suite runs from a staging
 //! directory.
 
+pub(crate) mod e2e;
 mod report;
 
 use std::{
@@ -51,9 +52,12 @@ printf '%s\n' "$rendered" | awk 'BEGIN { RS = "---\n" }
 /// Arguments of `cargo xtask conformance`.
 #[derive(Debug, Args)]
 pub(crate) struct Conformance {
-    /// Regular expression that selects test cases by name, such as `operator/api/getconfiguration`
-    #[arg(default_value = DEFAULT)]
-    focus: String,
+    /// Regular expression that selects test cases by name, such as `operator/api/getconfiguration`.
+    /// With --e2e, a part of a suite's name [default: all that apply to the control plane]
+    focus: Option<String>,
+    /// Run Dapr's end-to-end suites on the local cluster, instead of its integration suite
+    #[arg(long, conflicts_with_all = ["originals", "all_in_one", "parallel"])]
+    e2e: bool,
     /// Test Dapr's binaries instead of Trilby's, for comparison
     #[arg(long)]
     originals: bool,
@@ -68,6 +72,9 @@ pub(crate) struct Conformance {
 /// Runs the suite, then prints a table of results by group and a list of the failed cases. Returns
 /// an error if any case failed.
 pub(crate) fn run(workspace: &Path, args: &Conformance) -> Result<()> {
+    if args.e2e {
+        return e2e::all(workspace, args.focus.as_deref().unwrap_or_default());
+    }
     let groups = [Group::Originals, Group::Suite, Group::Helm, Group::Etcd];
     let tools = Tools::ensure(workspace, &groups, Progress)?;
     if !args.originals {
@@ -171,12 +178,13 @@ impl StagingDir {
     /// unfinished because a panic in one case aborts the whole suite.
     fn run(&self, args: &Conformance, log: &Path) -> Result<Report> {
         let (mut report, mut log) = (Report::default(), File::create(log)?);
-        self.run_once(&args.focus, args.parallel, &mut report, &mut log)?;
+        let focus = args.focus.as_deref().unwrap_or(DEFAULT);
+        self.run_once(focus, args.parallel, &mut report, &mut log)?;
         for name in report.unfinished() {
             self.run_once(&format!("^{name}$"), 1, &mut report, &mut log)?;
         }
         if report.is_empty() {
-            bail!("no test case matches {}", args.focus);
+            bail!("no test case matches {focus}");
         }
         Ok(report)
     }

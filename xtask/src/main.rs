@@ -8,6 +8,7 @@ mod cluster;
 mod conformance;
 mod demo;
 mod docs;
+mod ecosystem;
 mod fuzz;
 mod generate;
 mod graph;
@@ -48,8 +49,10 @@ enum Command {
     Packages(packages::Packages),
     /// Start, stop or inspect the local Kubernetes cluster
     Cluster(cluster::Command),
-    /// Run Dapr's integration suite against Trilby
+    /// Run Dapr's integration suite or its end-to-end suites against Trilby
     Conformance(conformance::Conformance),
+    /// Test Trilby with Knative, KEDA, cert-manager, Consul and Helm 3
+    Ecosystem(ecosystem::Ecosystem),
     /// Benchmark Trilby against Dapr: startup time, memory, CPU and behavior under load
     Bench(bench::Bench),
     /// Compare how Trilby's and Dapr's injectors patch the same pods
@@ -92,6 +95,7 @@ fn run() -> Result<()> {
         Command::Packages(args) => packages::run(&workspace, &args),
         Command::Cluster(command) => cluster::run(&workspace, &command),
         Command::Conformance(args) => conformance::run(&workspace, &args),
+        Command::Ecosystem(args) => ecosystem::run(&workspace, &args),
         Command::Bench(args) => bench::run(&workspace, &args),
         Command::Compare => bench::compare(&workspace),
         Command::Soak(args) => soak::run(&workspace, &args),

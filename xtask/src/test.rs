@@ -12,7 +12,7 @@ use trilby_cluster::{Cluster, Group, Lock, Progress, Tools, browser};
 
 use crate::{
     build::{self, Profile},
-    demo, docs, generate, graph,
+    conformance, demo, docs, generate, graph,
     helpers::{self, run_command},
     quick, slowest,
 };
@@ -66,6 +66,10 @@ const QUICK_CHECKS: [Check; 4] = [
 const CLUSTER_CHECK: Check = ("cluster tests", |workspace| {
     cluster_tests(workspace, "cluster", 1)
 });
+const DAPR_E2E_CHECK: Check = (
+    "Dapr's short suites on the cluster",
+    conformance::e2e::short,
+);
 const LONG_CHECK: Check = ("long cluster tests", |workspace| {
     cluster_tests(workspace, "long", 1)
 });
@@ -86,10 +90,12 @@ impl Test {
             Self {
                 no_cluster: true, ..
             } => CHECKS.to_vec(),
-            Self { long: true, .. } => {
-                [&CHECKS[..], &[CLUSTER_CHECK, LONG_CHECK, TWO_NODE_CHECK]].concat()
-            }
-            _ => [&CHECKS[..], &[CLUSTER_CHECK]].concat(),
+            Self { long: true, .. } => [
+                &CHECKS[..],
+                &[CLUSTER_CHECK, DAPR_E2E_CHECK, LONG_CHECK, TWO_NODE_CHECK],
+            ]
+            .concat(),
+            _ => [&CHECKS[..], &[CLUSTER_CHECK, DAPR_E2E_CHECK]].concat(),
         };
         let names: Vec<_> = checks.iter().map(|(name, _)| *name).collect();
         checks.retain(|(name, _)| {
@@ -242,16 +248,21 @@ fn api_server_tests(workspace: &Path) -> Result<()> {
 }
 
 fn cluster_tests(workspace: &Path, profile: &str, nodes: u8) -> Result<()> {
+    run_command(
+        &mut cluster_nextest(workspace, profile, nodes)?,
+        "run `cargo xtask test --keep-cluster` to keep the cluster for debugging",
+    )
+}
+
+/// Starts the local cluster, and returns the command that runs the tests of a nextest profile on it.
+pub(crate) fn cluster_nextest(workspace: &Path, profile: &str, nodes: u8) -> Result<Command> {
     let (cluster, images) = demo::prepare(workspace, Profile::Release, nodes)?;
     let mut nextest = helpers::nextest(workspace, profile)?;
     nextest
         .env("TRILBY_TAG", images.tag)
         .env("TRILBY_DAPRD", images.daprd);
     nextest.env("KUBECONFIG", cluster.kubeconfig());
-    run_command(
-        &mut nextest,
-        "run `cargo xtask test --keep-cluster` to keep the cluster for debugging",
-    )
+    Ok(nextest)
 }
 
 fn nextest(workspace: &Path, profile: &str) -> Result<()> {

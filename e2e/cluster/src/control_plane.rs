@@ -78,6 +78,14 @@ fn api_server_arguments(pki: &Pki, first: NodeNetwork) -> Vec<String> {
         file("client-ca-file", pki.certificate("ca")),
         file("kubelet-client-certificate", pki.certificate("admin")),
         file("kubelet-client-key", pki.key("admin")),
+        // Extension API servers, such as KEDA's, authenticate the API server by this certificate.
+        file("proxy-client-cert-file", pki.certificate("aggregator")),
+        file("proxy-client-key-file", pki.key("aggregator")),
+        file("requestheader-client-ca-file", pki.certificate("ca")),
+        "--requestheader-allowed-names=system:aggregator".into(),
+        "--requestheader-username-headers=X-Remote-User".into(),
+        "--requestheader-group-headers=X-Remote-Group".into(),
+        "--requestheader-extra-headers-prefix=X-Remote-Extra-".into(),
         // Node names do not resolve, and the API server must reach kubelets for logs and exec.
         "--kubelet-preferred-address-types=InternalIP".into(),
         file("service-account-key-file", pki.key("service-account")),

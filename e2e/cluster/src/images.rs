@@ -15,7 +15,10 @@ const DAPRD: &str = "docker.io/local/daprd:1.18.2";
 
 /// Builds an image that contains a third-party binary, the host's shared libraries and the host's
 /// CA certificates. Such images are never published.
-fn from_host(name: &str, program: &Path) -> Result<Image> {
+///
+/// # Errors
+/// Fails if the binary or one of its libraries cannot be read.
+pub fn from_host(name: &str, program: &Path) -> Result<Image> {
     let mut base = Tree::system();
     base.copy(&Path::new("/").join(CA_BUNDLE), CA_BUNDLE)?;
     for library in elf::libraries(program)? {

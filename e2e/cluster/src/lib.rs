@@ -34,7 +34,7 @@ mod wait;
 pub use api_server::ApiServer;
 pub use cluster::{Cluster, Status};
 pub use lock::Lock;
-pub use module::DaprModule;
+pub use module::{DaprModule, module_source};
 pub use ports::free_ports;
 pub use tools::{Group, Tools, from_conda_forge};
 pub use trilby_packaging::command::{output, stream_stderr};

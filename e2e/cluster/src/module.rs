@@ -1,5 +1,5 @@
 use anyhow::{Context, Result};
-use serde::Deserialize;
+use serde::{Deserialize, de::DeserializeOwned};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -21,16 +21,34 @@ pub struct DaprModule {
     pub dir: PathBuf,
 }
 
+/// Returns the source directory of a Go module, and downloads the module if necessary. `pinned_by`
+/// is the directory under `e2e/tools` that pins the module's version.
+///
+/// # Errors
+/// Fails if `go mod download` fails or its output cannot be parsed.
+pub fn module_source(workspace: &Path, pinned_by: &str, module: &str) -> Result<PathBuf> {
+    #[derive(Deserialize)]
+    #[serde(rename_all = "PascalCase")]
+    struct Module {
+        dir: PathBuf,
+    }
+    download(workspace, pinned_by, module).map(|Module { dir }| dir)
+}
+
+fn download<T: DeserializeOwned>(workspace: &Path, pinned_by: &str, module: &str) -> Result<T> {
+    let mut go = Command::new("go");
+    go.current_dir(workspace.join("e2e/tools").join(pinned_by));
+    let json = output(go.args(["mod", "download", "-json", module]))?;
+    serde_json::from_str(&json).context("failed to parse the output of `go mod download`")
+}
+
 impl DaprModule {
     /// Locates the module in Go's module cache, downloading it if necessary.
     ///
     /// # Errors
     /// Fails if `go mod download` fails or its output cannot be parsed.
     pub fn find(workspace: &Path) -> Result<Self> {
-        let mut go = Command::new("go");
-        go.current_dir(workspace.join("e2e/tools/dapr"));
-        let json = output(go.args(["mod", "download", "-json", "github.com/dapr/dapr"]))?;
-        serde_json::from_str(&json).context("failed to parse the output of `go mod download`")
+        download(workspace, "dapr", "github.com/dapr/dapr")
     }
 
     /// Returns the path of Dapr's Helm chart.

@@ -131,6 +131,7 @@ fn clients(nodes: &[String]) -> Vec<(String, String)> {
         plain("kube-controller-manager"),
         plain("kube-scheduler"),
         plain("kube-proxy"),
+        plain("aggregator"),
     ];
     let node = |name: &String| {
         (

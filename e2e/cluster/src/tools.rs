@@ -1,12 +1,14 @@
 mod build;
 mod conda;
+mod dapr_e2e;
+mod ecosystem;
 mod go;
 mod release;
 
 pub use conda::from_conda_forge;
 
 use crate::paths::Paths;
-use anyhow::Result;
+use anyhow::{Context, Result};
 use build::Build;
 use sha2::{Digest, Sha256};
 use std::path::{Path, PathBuf};
@@ -57,9 +59,26 @@ pub enum Group {
     /// The etcd binary (`scheduler/etcd`). Trilby's scheduler starts this etcd and stores its data
     /// there.
     Etcd,
+    /// The short suites among Dapr's end-to-end suites (`dapr-e2e/suites/NAME`), and their apps
+    /// (`dapr-e2e/apps/NAME`).
+    ShortE2eSuites,
+    /// Dapr's other end-to-end suites, and the apps that only these suites need.
+    LongE2eSuites,
+    /// The programs of Knative Serving (`knative/NAME`).
+    Knative,
+    /// KEDA's operator and metrics adapter (`keda/NAME`).
+    Keda,
+    /// cert-manager's controllers (`cert-manager/controller`).
+    CertManager,
 }
 
 impl Group {
+    /// Returns the names of the group's binaries, as [`Tools::path`] expects them.
+    pub fn programs(self) -> impl Iterator<Item = &'static str> {
+        let programs = self.builds().iter().flat_map(Build::programs);
+        programs.map(|program| program.name)
+    }
+
     fn builds(self) -> &'static [Build] {
         match self {
             Self::Kubernetes => &build::KUBERNETES,
@@ -71,6 +90,11 @@ impl Group {
             Self::SuiteDaprd => &build::SUITE[1..],
             Self::Cli => &build::CLI,
             Self::Etcd => &build::ETCD,
+            Self::ShortE2eSuites => &dapr_e2e::SHORT,
+            Self::LongE2eSuites => &dapr_e2e::LONG,
+            Self::Knative => &ecosystem::KNATIVE,
+            Self::Keda => &ecosystem::KEDA,
+            Self::CertManager => &ecosystem::CERT_MANAGER,
         }
     }
 }
@@ -124,6 +148,22 @@ impl Tools {
     /// Returns the path of a binary, such as `kubectl` or `original/operator`.
     pub fn path(&self, name: &str) -> PathBuf {
         self.paths.bin().join(name)
+    }
+
+    /// Returns the path of `program` from a conda-forge package, such as `consul=1.7.3`. Installs the
+    /// package first if necessary.
+    ///
+    /// # Errors
+    /// Fails if micromamba is missing or the package cannot be downloaded.
+    pub fn conda_program(&self, package: &str, program: &str) -> Result<PathBuf> {
+        let prefix = self.paths.bin().join("conda").join(package);
+        let file = prefix.join("bin").join(program);
+        if !file.exists() {
+            from_conda_forge(&prefix, &[package]).with_context(|| {
+                format!("failed to install {package} from conda-forge; is micromamba on the PATH?")
+            })?;
+        }
+        Ok(file)
     }
 
     /// Returns a hash of the build inputs of all binaries in a group.

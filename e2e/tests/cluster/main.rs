@@ -5,10 +5,12 @@
 
 mod check;
 mod cli;
+mod ecosystem;
 mod jobs;
 mod late;
 mod live_switch;
 mod load;
+mod mesh;
 mod no_bare_pod;
 mod packets;
 mod placement;

@@ -105,7 +105,7 @@ fn activated(apps: &Apps<'_>) -> u64 {
 
 /// Deploys an app that trusts the current root certificates, and waits until `front` and `back` can
 /// call the new app.
-fn join(apps: &Apps<'_>, round: u32) -> String {
+pub(crate) fn join(apps: &Apps<'_>, round: u32) -> String {
     let name = format!("late-{round}");
     late::start(apps, &name, "dapr.io/config: demo");
     let all = ["front", "back", &name].map(str::to_owned);

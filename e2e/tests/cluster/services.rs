@@ -44,6 +44,37 @@ fn service_reaches_every_workload_of_an_app() {
     });
 }
 
+#[test]
+fn rejected_service_is_reported_on_the_workload() {
+    with_apps(|_, apps| {
+        let kube = apps.kube;
+        kube.run(&["create", "quota", "full", "--hard=services=0"])
+            .unwrap();
+        let status = "--for=jsonpath={.status.used.services}";
+        kube.run(&["wait", status, "quota/full", "--timeout=1m"])
+            .unwrap();
+        deploy(
+            kube,
+            "Deployment",
+            "blue",
+            "shop",
+            &json!({"matchLabels": {"app": "blue"}}),
+        );
+        let selector = "--field-selector=reason=ServiceRejected,involvedObject.name=blue";
+        until(
+            "the Event has the API server's reason",
+            DISCOVERY_TIMEOUT,
+            || {
+                let events = kube.run(&["get", "events", selector])?;
+                Ok(events.contains("exceeded quota").then_some(()))
+            },
+        )
+        .unwrap();
+        kube.run(&["delete", "quota", "full"]).unwrap();
+        wait_for_endpoints(kube, "shop", &["blue"]);
+    });
+}
+
 /// Moves the app `shop` from `blue` to `green` and back. Then deletes `blue`, and waits until calls
 /// reach the new pod of `green`.
 fn switch_back_and_forth(kube: &Kube) {

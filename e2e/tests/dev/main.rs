@@ -3,6 +3,7 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests may panic")]
 
+mod ecosystem;
 mod machine;
 mod packages;
 #[path = "../programs/mod.rs"]

@@ -22,7 +22,8 @@ pub(crate) const NAMES: [&str; 3] = ["vm1", "vm2", "vm3"];
 /// records the apps' events.
 const BACKEND_ADDRESS: &str = "10.7.0.254";
 
-/// The init script of a host. `$0` is the host's name and `$1` is its address.
+/// The init script of a host. `$0` is the host's name and `$1` is its address. A test can start more
+/// programs and set `DAPRD_FLAGS` in the file `extra.sh`.
 const BOOT: &str = r#"
 cd "$0"
 until ip link set eth0 up 2>/dev/null; do sleep 0.1; done
@@ -34,13 +35,14 @@ for setting in keepalive_time=4 keepalive_intvl=1 keepalive_probes=3 retries2=5;
 done
 PATH=../bundle:../.dapr/bin:$PATH
 while :; do trilby server --config config.yaml; sleep 1; done &
+if [ -e ../extra.sh ]; then . ../extra.sh; fi
 until trilby token --config config.yaml --app-id travel --folder . 2>/dev/null; do sleep 0.5; done
 . ./environment
 export NAMESPACE DAPR_CONTROLPLANE_TRUST_DOMAIN DAPR_SENTRY_TOKEN_FILE DAPR_TRUST_ANCHORS
 testapp --host-workflows=true --dapr-grpc-port=3501 --ledger=http://10.7.0.254:3000 &
 while :; do
     daprd --app-id travel --app-port 3000 --dapr-http-port 3500 --dapr-grpc-port 3501 \
-        --dapr-listen-addresses 0.0.0.0 --resources-path ../resources $DAPRD_CONTROL_PLANE
+        --dapr-listen-addresses 0.0.0.0 --resources-path ../resources $DAPRD_CONTROL_PLANE $DAPRD_FLAGS
     sleep 1
 done
 "#;

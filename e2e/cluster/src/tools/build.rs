@@ -15,12 +15,12 @@ pub(super) struct Build {
     pub(super) flags: &'static [&'static str],
     /// The binaries to build, as pairs of file name (under `.cache/bin`) and Go package. If there
     /// are several binaries, each file must be named after its package.
-    programs: &'static [(&'static str, &'static str)],
+    pub(super) programs: &'static [(&'static str, &'static str)],
     /// daprd components to compile. If empty, all components that the flags allow are compiled.
     pub(super) components: &'static [&'static str],
 }
 
-const MODULE: Build = Build {
+pub(super) const MODULE: Build = Build {
     module: "",
     flags: &["-ldflags=-s -w"],
     programs: &[],
@@ -29,7 +29,16 @@ const MODULE: Build = Build {
 
 /// Go flags that disable inlining and debug information, which cuts compile time by a third. They
 /// are used for binaries that are neither benchmarked nor debugged.
-const QUICK: &str = "-gcflags=all=-l -dwarf=false";
+pub(super) const QUICK: &str = "-gcflags=all=-l -dwarf=false";
+
+/// Lists binaries that are named after their Go packages. The first two arguments are the folder of
+/// the binaries and the parent of the packages.
+macro_rules! programs {
+    ($folder:literal, $parent:literal, [$($name:literal),* $(,)?]) => {
+        &[$((concat!($folder, "/", $name), concat!($parent, "/", $name))),*]
+    };
+}
+pub(super) use programs;
 
 /// Binaries of the local cluster. The cluster and the scheduler use the same etcd version, so etcd
 /// is compiled at most once.
@@ -85,13 +94,18 @@ pub(super) const DAPRD: [Build; 1] = [Build {
     components: &[
         "bindings_cron",
         "bindings_http",
+        "configuration_redis",
+        "middleware_http_uppercase",
+        "nameresolution_hashicorp_consul",
         "nameresolution_kubernetes",
         "nameresolution_mdns",
         "nameresolution_sqlite",
         "pubsub_in-memory",
         "pubsub_redis",
         "secretstores_kubernetes",
+        "secretstores_local_file",
         "state_in-memory",
+        "state_postgres",
         "state_redis",
         "state_sqlite",
     ],

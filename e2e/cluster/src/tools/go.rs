@@ -6,6 +6,7 @@ use crate::module::DaprModule;
 use crate::parallel;
 use crate::paths::Paths;
 use anyhow::{Context, Result};
+use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Mutex;
@@ -90,9 +91,15 @@ impl<'a> PendingBuild<'a> {
                 "{name} was built with only these components: {components}"
             ));
         }
-        self.programs
-            .iter()
-            .try_for_each(|program| program.record(self.paths))
+        for program in &self.programs {
+            // `go test` appends this extension if it chooses the file names.
+            let file = program.file(self.paths);
+            if testing && self.programs.len() > 1 {
+                fs::rename(file.with_extension("test"), file)?;
+            }
+            program.record(self.paths)?;
+        }
+        Ok(())
     }
 
     fn packages(&self) -> impl Iterator<Item = &'static str> {

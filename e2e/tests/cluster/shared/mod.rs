@@ -11,6 +11,7 @@ mod jobs;
 mod nodes;
 mod rollout;
 mod tokens;
+mod workflows;
 
 use std::collections::BTreeMap;
 
@@ -30,7 +31,7 @@ fn broker(apps: &Apps<'_>) {
 
 /// Starts the message broker and the ledger. The ledger is a test service that records the events
 /// that apps receive. The broker redelivers any event that is not acknowledged within `timeout`.
-fn broker_with_timeout(apps: &Apps<'_>, timeout: &str) {
+pub(crate) fn broker_with_timeout(apps: &Apps<'_>, timeout: &str) {
     let manifest = BROKER.replace("${IMAGE}", &apps.image);
     let manifest = manifest.replace("${TIMEOUT}", timeout);
     apps.kube.apply(&manifest).unwrap();
@@ -45,7 +46,7 @@ fn broker_with_timeout(apps: &Apps<'_>, timeout: &str) {
 
 /// Returns how many times the apps received each event. The key is the event's number. The counts
 /// come from the ledger, a test service that records received events.
-fn ledger(apps: &Apps<'_>) -> BTreeMap<u64, usize> {
+pub(crate) fn ledger(apps: &Apps<'_>) -> BTreeMap<u64, usize> {
     let data = apps.kube.call("ledger", "received/data", None).unwrap();
     let data: Vec<Value> = serde_json::from_str(&data).unwrap();
     let mut counts = BTreeMap::new();
@@ -61,7 +62,8 @@ pub(crate) fn instances(apps: &Apps<'_>, name: &str) -> Vec<Value> {
     live(apps, &selector)
 }
 
-fn live(apps: &Apps<'_>, selector: &str) -> Vec<Value> {
+/// Returns the pods that match a label selector, are ready and are not terminating.
+pub(crate) fn live(apps: &Apps<'_>, selector: &str) -> Vec<Value> {
     let mut pods = apps.kube.pods(selector).unwrap();
     pods.retain(|pod| {
         let conditions = pod["status"]["conditions"].as_array().into_iter().flatten();

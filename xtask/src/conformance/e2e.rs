@@ -1,0 +1,87 @@
+//! `cargo xtask conformance --e2e`: runs Dapr's end-to-end suites on the local cluster.
+//!
+//! Each suite is a Go test binary that deploys Dapr's test apps and calls them through node ports.
+
+mod environment;
+mod registry;
+mod suite;
+
+use std::{path::Path, sync::Mutex, thread};
+
+use anyhow::{Result, ensure};
+use trilby_cluster::{Group, Progress, Tools};
+
+use crate::cluster::while_running;
+use environment::Environment;
+use suite::{Outcome, Suite};
+
+/// Number of suites that run at the same time. The suites mostly wait.
+const CONCURRENT_SUITES: usize = 2;
+
+/// Runs the suites whose name contains `filter`, and then stops the cluster.
+pub(super) fn all(workspace: &Path, filter: &str) -> Result<()> {
+    let groups = [Group::LongE2eSuites, Group::ShortE2eSuites];
+    while_running(workspace, false, || run(workspace, &groups, filter))
+}
+
+/// Runs the short suites, and leaves the cluster running.
+pub(crate) fn short(workspace: &Path) -> Result<()> {
+    run(workspace, &[Group::ShortE2eSuites], "")
+}
+
+fn run(workspace: &Path, groups: &[Group], filter: &str) -> Result<()> {
+    let programs = |folder: &'static str| {
+        let all = groups.iter().flat_map(|group| group.programs());
+        all.filter_map(move |path| Some((path.strip_prefix(folder)?, path)))
+    };
+    let selected = programs("dapr-e2e/suites/").filter(|(name, _)| name.contains(filter));
+    let selected: Vec<_> = selected.collect();
+    ensure!(!selected.is_empty(), "no suite has {filter} in its name");
+    let tools = Tools::ensure(workspace, groups, Progress)?;
+    let apps = programs("dapr-e2e/apps/").map(|(name, path)| (name, tools.path(path)));
+    let environment = Environment::start(workspace, apps)?;
+    let suites = selected.into_iter().map(|(name, path)| Suite {
+        name,
+        program: tools.path(path),
+        folder: workspace.join(".cache/conformance/e2e").join(name),
+    });
+    let outcomes = run_concurrently(suites, &environment);
+    report(&outcomes)?;
+    environment.remove()
+}
+
+fn run_concurrently(
+    suites: impl Iterator<Item = Suite> + Send,
+    environment: &Environment,
+) -> Vec<Outcome> {
+    let queue = Mutex::new(suites);
+    let next = || queue.lock().ok()?.next();
+    let work = || {
+        let outcomes = std::iter::from_fn(next).map(|suite| suite.run(environment));
+        outcomes
+            .inspect(|outcome| eprintln!("  {outcome}"))
+            .collect::<Vec<_>>()
+    };
+    thread::scope(|scope| {
+        let workers = [(); CONCURRENT_SUITES].map(|()| scope.spawn(work));
+        let results = workers.into_iter().map(thread::ScopedJoinHandle::join);
+        results
+            .flat_map(|result| result.unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+            .collect()
+    })
+}
+
+/// Prints the totals. Returns an error if a suite failed.
+fn report(outcomes: &[Outcome]) -> Result<()> {
+    let failed = outcomes.iter().filter(|outcome| outcome.failure.is_some());
+    let failed: Vec<&str> = failed.map(|outcome| outcome.name).collect();
+    let cases: usize = outcomes.iter().map(|outcome| outcome.cases).sum();
+    let (total, passed) = (outcomes.len(), outcomes.len() - failed.len());
+    println!("{passed} of {total} suites passed, with {cases} passing test cases");
+    ensure!(
+        failed.is_empty(),
+        "these suites failed: {}; their logs are in .cache/conformance/e2e",
+        failed.join(", ")
+    );
+    Ok(())
+}

@@ -1,0 +1,70 @@
+//! `cargo xtask ecosystem`: tests Trilby with the programs that users run next to it.
+
+use std::path::Path;
+
+use anyhow::Result;
+use clap::{Args, ValueEnum};
+use trilby_cluster::{Group, Progress, Tools};
+
+use crate::{cluster::while_running, helpers::run_command, test::cluster_nextest};
+
+/// Arguments of `cargo xtask ecosystem`.
+#[derive(Debug, Args)]
+pub(crate) struct Ecosystem {
+    /// Programs to test with [default: all]
+    #[arg(value_name = "NAME")]
+    programs: Vec<Program>,
+    /// Keep the local cluster and the installed programs running after the tests
+    #[arg(long)]
+    keep_cluster: bool,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum Program {
+    /// Knative Serving, with Traefik as its ingress
+    Knative,
+    /// KEDA, which scales an app on a shared instance
+    Keda,
+    /// cert-manager, which issues and renews sentry's CA
+    CertManager,
+    /// Consul, through which apps on three self-hosted servers find each other
+    Consul,
+    /// Helm 3 and Helm 4, with Trilby as a subchart
+    Helm,
+}
+
+impl Program {
+    /// Returns the name of the program's test module, and the binaries that take long to build.
+    const fn tests(self) -> (&'static str, &'static [Group]) {
+        match self {
+            Self::Knative => ("knative", &[Group::Knative]),
+            Self::Keda => ("keda", &[Group::Keda]),
+            Self::CertManager => ("cert_manager", &[Group::CertManager]),
+            Self::Consul => ("consul", &[Group::Cli]),
+            Self::Helm => ("helm", &[]),
+        }
+    }
+}
+
+/// Builds the selected programs, and runs their tests.
+pub(crate) fn run(workspace: &Path, args: &Ecosystem) -> Result<()> {
+    let selected = match &args.programs[..] {
+        [] => Program::value_variants(),
+        programs => programs,
+    };
+    let (modules, groups): (Vec<_>, Vec<_>) =
+        selected.iter().map(|program| program.tests()).unzip();
+    Tools::ensure(workspace, &groups.concat(), Progress)?;
+    while_running(workspace, args.keep_cluster, || {
+        let mut nextest = cluster_nextest(workspace, "ecosystem", 1)?;
+        nextest.args(
+            modules
+                .iter()
+                .map(|module| format!("ecosystem::{module}::")),
+        );
+        run_command(
+            &mut nextest,
+            "add --keep-cluster to keep the cluster for debugging",
+        )
+    })
+}
