@@ -2,6 +2,9 @@ use anyhow::{Result, bail};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+/// A program that needs only the C library and the dynamic loader.
+const DYNAMIC_PROGRAM: &str = "/bin/true";
+
 /// Returns the shared libraries and the dynamic loader that a binary needs. The list is empty for a
 /// static binary.
 pub(crate) fn libraries(program: &Path) -> Result<Vec<PathBuf>> {
@@ -10,6 +13,10 @@ pub(crate) fn libraries(program: &Path) -> Result<Vec<PathBuf>> {
         .env("LC_ALL", "C")
         .output()?;
     let stdout = String::from_utf8_lossy(&ldd.stdout).into_owned();
+    // `ldd` reports a position-independent Go binary as static, although it needs the loader.
+    if stdout.trim() == "statically linked" && program != Path::new(DYNAMIC_PROGRAM) {
+        return libraries(Path::new(DYNAMIC_PROGRAM));
+    }
     if ldd.status.success() {
         return Ok(parse(&stdout));
     }

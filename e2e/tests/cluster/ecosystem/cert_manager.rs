@@ -54,12 +54,6 @@ fn ca_is_issued_and_renewed_twice_without_a_restart_or_a_failed_call() {
                 "a container was restarted"
             );
         }
-        let warnings = [
-            "get",
-            "events",
-            "--field-selector=type=Warning,involvedObject.kind=Secret",
-        ];
-        println!("{}", control_plane.run(&warnings).unwrap());
     });
 }
 

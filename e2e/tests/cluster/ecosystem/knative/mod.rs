@@ -52,6 +52,19 @@ impl Service<'_> {
             )
             .replace("${IMAGE}", &self.apps.image);
         self.apps.kube.apply(&manifest).unwrap();
+        self.wait_until_ready();
+    }
+
+    /// Ends a traffic split. Knative rejects a manifest that repeats the name of a revision.
+    fn route_to_latest(&self) {
+        let patch = json!({"spec": {"traffic": [{"latestRevision": true, "percent": 100}]}});
+        let patch = format!("--patch={patch}");
+        let args = ["patch", "ksvc", self.name, "--type=merge", &patch];
+        self.apps.kube.run(&args).unwrap();
+        self.wait_until_ready();
+    }
+
+    fn wait_until_ready(&self) {
         let ready = [
             "wait",
             "--for=condition=Ready",

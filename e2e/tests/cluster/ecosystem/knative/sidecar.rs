@@ -32,7 +32,7 @@ fn no_call_fails_across_three_revisions_and_a_traffic_split() {
             shop.deploy_with_traffic(3, &[(2, 50), (3, 50)]);
             wait_for_revisions(&shop, &shop.url("hello"), &["2", "3"]);
             wait_for_revisions(&shop, &invocation, &["2", "3"]);
-            shop.deploy(3);
+            shop.route_to_latest();
             wait_until(apps, "the old revisions have exited", || {
                 apps.kube.pods("app=shop").unwrap().len() == 1
             });
