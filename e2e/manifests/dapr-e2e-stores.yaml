@@ -61,3 +61,12 @@ spec:
   selector: {app: postgres}
   ports:
   - {port: 5432}
+---
+# Dapr's CI installs the control plane in the namespace of the tests. The allowlists suite therefore
+# reads from this copy whether mTLS is enabled.
+apiVersion: dapr.io/v1alpha1
+kind: Configuration
+metadata:
+  name: daprsystem
+spec:
+  mtls: {enabled: true}

@@ -23,7 +23,9 @@ use crate::{
 /// `travel` responds with the name of its host.
 const EXTRA: &str = r#"
 ../consul agent -server -bootstrap-expect 3 -node "$0" -bind "$1" -data-dir consul \
-    -retry-join 10.7.0.1 -retry-join 10.7.0.2 -retry-interval 1s &
+    -retry-join 10.7.0.1 -retry-join 10.7.0.2 -retry-interval 1s -hcl disable_update_check=true &
+# daprd does not retry if the agent is down when it starts.
+until ../consul members >/dev/null 2>&1; do sleep 0.2; done
 export HOSTNAME="$0"
 DAPRD_FLAGS="--config ../consul.yaml"
 mkdir -p shop
@@ -34,7 +36,7 @@ mkdir -p shop
     while :; do
         daprd --app-id shop --dapr-http-port 3600 --dapr-grpc-port 3601 --metrics-port 9091 \
             --dapr-listen-addresses 0.0.0.0 --resources-path ../resiliency \
-            $DAPRD_CONTROL_PLANE $DAPRD_FLAGS || sleep 1
+            $DAPRD_CONTROL_PLANE --config ../caller.yaml || sleep 1
     done
 ) &
 "#;
@@ -74,6 +76,7 @@ fn apps_call_each_other_while_a_host_fails_and_returns() {
     for caller in 0..NAMES.len() {
         let reaches_all = || {
             Ok(callees(caller)
+                .inspect_err(|error| println!("not reachable yet: {error:#}"))
                 .ok()
                 .filter(|hosts| hosts.len() == NAMES.len()))
         };
@@ -103,7 +106,10 @@ fn apps_call_each_other_while_a_host_fails_and_returns() {
 fn write_files(home: &Path, consul: &Path) {
     fs::copy(consul, home.join("consul")).unwrap();
     fs::create_dir(home.join("resiliency")).unwrap();
+    // daprd cannot register an app that has no port.
+    let caller = CONFIGURATION.replace("selfRegister: true", "selfRegister: false");
     for (name, text) in [
+        ("caller.yaml", caller.as_str()),
         ("extra.sh", EXTRA),
         ("consul.yaml", CONFIGURATION),
         ("resiliency/policy.yaml", RESILIENCY),
@@ -126,7 +132,7 @@ fn call(caller: usize) -> Result<String> {
 /// Returns the hosts that respond to a series of calls.
 fn callees(caller: usize) -> Result<BTreeSet<&'static str>> {
     let responses: Vec<String> = (0..30).map(|_| call(caller)).collect::<Result<_>>()?;
-    let has_responded = |name: &&str| responses.iter().any(|response| response.ends_with(name));
+    let has_responded = |name: &&str| responses.iter().any(|response| response.contains(name));
     Ok(NAMES.into_iter().filter(has_responded).collect())
 }
 

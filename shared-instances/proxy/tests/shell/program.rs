@@ -65,8 +65,12 @@ async fn runs_drains_and_stops() {
     // The request passes through the guard and then the forwarder to the app.
     let caller = Caller::new(guard, Http::Two);
     assert_eq!(caller.get("/orders").await.status, 207);
-    let scale: Value = serde_json::from_slice(&health.get("/scale").await.body).unwrap();
-    assert_eq!(scale, json!({ "pending": 0, "outstanding": 0, "ready": 1 }));
+    // The call counts until the proxy has dropped its response, which the caller already has.
+    until("the call is no longer outstanding", async || {
+        let scale: Value = serde_json::from_slice(&health.get("/scale").await.body).unwrap();
+        scale == json!({ "pending": 0, "outstanding": 0, "ready": 1 })
+    })
+    .await;
 
     let process = running.0.id();
     let drain_status = program()
