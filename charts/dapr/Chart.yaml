@@ -14,6 +14,7 @@ dependencies:
   - {name: dapr_operator, version: 1.18.2, repository: "file://charts/dapr_operator"}
   - {name: dapr_placement, version: 1.18.2, repository: "file://charts/dapr_placement"}
   - {name: dapr_rbac, version: 1.18.2, repository: "file://charts/dapr_rbac"}
+  - {name: dapr_rollouts, version: 1.18.2, repository: "file://charts/dapr_rollouts"}
   - {name: dapr_scheduler, version: 1.18.2, repository: "file://charts/dapr_scheduler"}
   - {name: dapr_sentry, version: 1.18.2, repository: "file://charts/dapr_sentry"}
   - {name: dapr_shared, version: 1.18.2, repository: "file://charts/dapr_shared"}

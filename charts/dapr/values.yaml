@@ -185,6 +185,25 @@ global:
     # mode. The policies then admit the mesh's tunnel port (15008) and its probe addresses.
     ambient: false
 
+  sidecarRollouts:
+    # Restart workloads automatically when the sidecar image changes, with a canary and automatic
+    # rollback. Also restart workloads whose root certificates expire soon. Requires Kubernetes 1.30.
+    # See docs/guides/sidecar-rollouts.md.
+    enabled: false
+    # Maintenance window of namespaces without the `trilby.dev/restart-window` annotation: `always`,
+    # `never`, or a value such as `Sat,Sun 22:00-03:00 Europe/Berlin`.
+    window: always
+    # Sidecar image that your workloads run now. Set it if one Helm upgrade both enables rollouts and
+    # changes the image. Otherwise, that first rollout cannot hold workloads at their image.
+    previousImage: ""
+    # Maximum number of workloads that restart at the same time, from 1 to 30.
+    maxWaveSize: 10
+    # Time for which a workload must stay healthy after its pods are replaced.
+    soakTime: 1m
+    # Time after which a restart fails if Kubernetes has created no further pod. It must be longer
+    # than the startup time of your slowest app.
+    progressDeadline: 5m
+
   sharedInstances:
     # Enable shared instances, where the pods of an app share daprd instead of each running a
     # sidecar. Apps opt in with the `trilby.dev/mode` annotation. If false, pods that request a
@@ -299,9 +318,9 @@ dapr_sentry:
     # Age at which sentry replaces the signing CA with a new one. It can be at most half of
     # `dapr_sentry.rotation.rootLifetime`.
     interval: 2920h
-    # Allow sentry to restart workloads whose sidecars trust only root certificates that expire
-    # soon. Restarts happen only during the time window in the namespace's
-    # `trilby.dev/restart-window` annotation.
+    # Restart workloads whose sidecars trust only root certificates that expire soon, in namespaces
+    # that have the `trilby.dev/restart-window` annotation. The rollout controller does this, and
+    # `global.sidecarRollouts.enabled` includes it. Requires Kubernetes 1.30.
     restarts: false
   # Create a PrometheusRule (Prometheus Operator) that alerts when certificates are about to expire
   # or signing fails. Set `labels` to match the rule selector of your Prometheus.
@@ -494,6 +513,42 @@ dapr_shared:
   affinity: {}
   # Topology spread constraints for the pods of the shared instances controller.
   topologySpreadConstraints: []
+
+# The rollout controller, which runs if `global.sidecarRollouts.enabled` or
+# `dapr_sentry.rotation.restarts` is true.
+dapr_rollouts:
+  # Value of the `app.kubernetes.io/component` label on the objects of the rollout controller.
+  component: rollouts
+  # Log level of the rollout controller: `debug`, `info`, `warn`, `error` or `fatal`.
+  logLevel: info
+  # Image of the rollout controller. A name without a slash uses `global.registry` and `global.tag`.
+  image: {name: rollouts}
+  # Create a PrometheusRule (Prometheus Operator) that alerts when a rollout halts. `labels` are added
+  # to the rule.
+  alerts: {enabled: false, labels: {}}
+  # Annotations for the service account of the rollout controller.
+  serviceAccountAnnotations: {}
+  # Extra environment variables for the rollout controller, as a map of names to values.
+  extraEnvVars: {}
+  # Resource requests and limits of the rollout controller. Suggested: requests
+  # `{cpu: 10m, memory: 32Mi}`, limits `{memory: 256Mi}`.
+  resources: {}
+  # Require the rollout controller to run as a non-root user.
+  runAsNonRoot: true
+  # Annotations for the pod template of the rollout controller's Deployment.
+  deploymentAnnotations: {}
+  # Timing and thresholds of the rollout controller's liveness probe.
+  livenessProbe: {initialDelaySeconds: 10, periodSeconds: 5, failureThreshold: 3}
+  # Timing and thresholds of the rollout controller's readiness probe.
+  readinessProbe: {initialDelaySeconds: 1, periodSeconds: 1, failureThreshold: 3}
+  # Node selector for the pod of the rollout controller, merged with `global.nodeSelector`.
+  nodeSelector: {}
+  # Tolerations for the pod of the rollout controller, in addition to `global.tolerations`.
+  tolerations: []
+  # PriorityClass of the pod of the rollout controller. If empty, `global.priorityClassName` applies.
+  priorityClassName: ""
+  # Affinity of the pod of the rollout controller. If set, it replaces the chart's node affinity.
+  affinity: {}
 
 # Placement tracks which sidecars host which actor types, and distributes that table to the
 # sidecars.

@@ -24,6 +24,8 @@ pub(crate) enum Command {
     /// Shows findings, apps, resources, the control plane, certificates and logs, with live
     /// updates. The console is read-only and uses the credentials in your kubeconfig.
     Console(Box<trilby_console::Flags>),
+    /// Plan, show or control the rollout of a new sidecar image
+    Rollout(trilby_rollout_cli::Flags),
     #[cfg(target_os = "linux")]
     #[command(flatten)]
     SelfHosted(crate::self_hosted::Command),

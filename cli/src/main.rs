@@ -1,7 +1,7 @@
 //! `trilby`: the command-line tool for operating Dapr on Kubernetes or on self-hosted servers.
 //!
-//! This crate only parses the arguments. The commands are in `trilby-check`, `trilby-console` and
-//! `trilby-standalone`.
+//! This crate only parses the arguments. The commands are in `trilby-check`, `trilby-console`,
+//! `trilby-rollout-cli` and `trilby-standalone`.
 
 mod flags;
 #[cfg(target_os = "linux")]
@@ -25,6 +25,7 @@ fn main() -> ExitCode {
     let code = match Flags::parse().command {
         Command::Check(flags) => trilby_check::run(&flags).map(ExitCode::from),
         Command::Console(flags) => Ok(trilby_console::run(*flags)),
+        Command::Rollout(flags) => trilby_rollout_cli::run(&flags).map(ExitCode::from),
         #[cfg(target_os = "linux")]
         Command::SelfHosted(command) => command.run(),
         Command::Completion { shell } => {

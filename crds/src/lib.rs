@@ -14,6 +14,7 @@ mod resource;
 mod resource_type;
 mod schema;
 pub mod shared_instance;
+pub mod sidecar_rollout;
 pub mod status;
 pub mod subscription;
 pub mod update;
@@ -50,7 +51,7 @@ const SCOPES: Column = (
 const URL: Column = ("URL", ".spec.baseUrl");
 
 /// Returns the names of all CRDs in sorted order. Uses much less memory than [`definitions`].
-pub fn names() -> [String; 8] {
+pub fn names() -> [String; 9] {
     [
         resource::name::<component::Component>(),
         resource::name::<configuration::Configuration>(),
@@ -58,6 +59,7 @@ pub fn names() -> [String; 8] {
         resource::name::<mcp_server::McpServer>(),
         resource::name::<resiliency::Resiliency>(),
         resource::name::<shared_instance::SharedInstance>(),
+        resource::name::<sidecar_rollout::SidecarRollout>(),
         resource::name::<subscription::Subscription>(),
         resource::name::<workflow_access_policy::WorkflowAccessPolicy>(),
     ]
@@ -77,6 +79,7 @@ pub fn definitions(namespace: &str) -> Result<Vec<CustomResourceDefinition>, Sch
         resource::definition::<mcp_server::McpServer>(&[SECRETS, SCOPES])?,
         resource::definition::<resiliency::Resiliency>(&[SCOPES])?,
         shared_instance::definition()?,
+        sidecar_rollout::definition()?,
         subscriptions(namespace)?,
         resource::definition::<workflow_access_policy::WorkflowAccessPolicy>(&[SCOPES])?,
     ])

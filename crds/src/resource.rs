@@ -133,6 +133,19 @@ fn columns(own: &[Column]) -> Vec<CustomResourceColumnDefinition> {
     columns
 }
 
+/// Replaces the `kubectl get` columns of a CRD. Each column has a name, a type and a JSON path.
+pub(crate) fn set_columns(
+    definition: &mut CustomResourceDefinition,
+    columns: &[(&str, &str, &str)],
+) {
+    let columns = columns
+        .iter()
+        .map(|(name, type_, path)| column(name, type_, path));
+    for version in &mut definition.spec.versions {
+        version.additional_printer_columns = Some(columns.clone().collect());
+    }
+}
+
 fn column(name: &str, type_: &str, path: &str) -> CustomResourceColumnDefinition {
     CustomResourceColumnDefinition {
         name: name.to_owned(),

@@ -18,7 +18,7 @@ spec:
         dapr.io/config: demo
         trilby.dev/mode: ${MODE}
     spec:
-      terminationGracePeriodSeconds: 20
+      terminationGracePeriodSeconds: ${GRACE_PERIOD}
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532

@@ -12,6 +12,7 @@ mod kube;
 mod leader_terms;
 pub mod load;
 pub mod modes;
+pub mod rollout;
 pub mod soak;
 pub mod steps;
 mod tutorial;

@@ -29,6 +29,9 @@ pub struct TestApp<'a> {
     pub workflows: bool,
     /// Time that the app takes to handle an event, in milliseconds.
     pub event_delay_ms: u64,
+    /// Termination grace period, in seconds. Below Kubernetes' default of 30, the pods get no
+    /// shutdown delay.
+    pub grace_period: u8,
 }
 
 // === impl TestApp ===
@@ -44,6 +47,7 @@ impl<'a> TestApp<'a> {
             actors: false,
             workflows: false,
             event_delay_ms: 0,
+            grace_period: 20,
         }
     }
 
@@ -76,6 +80,7 @@ impl<'a> TestApp<'a> {
             .replace("${ACTORS}", &self.actors.to_string())
             .replace("${WORKFLOWS}", &self.workflows.to_string())
             .replace("${EVENT_DELAY_MS}", &self.event_delay_ms.to_string())
+            .replace("${GRACE_PERIOD}", &self.grace_period.to_string())
             .replace("${IMAGE}", &apps.image);
         apps.kube.apply(&manifest).map(drop)
     }

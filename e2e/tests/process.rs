@@ -19,7 +19,8 @@ fn unknown_flag_exits_with_2_and_names_the_flag(
         "sentry",
         "placement",
         "scheduler",
-        "shared-instances"
+        "shared-instances",
+        "rollouts"
     )]
     name: &str,
 ) {
@@ -36,7 +37,8 @@ fn unknown_log_level_exits_with_1_and_names_the_flag(
         "sentry",
         "placement",
         "scheduler",
-        "shared-instances"
+        "shared-instances",
+        "rollouts"
     )]
     name: &str,
 ) {
@@ -59,6 +61,7 @@ fn list_of_flags_is_up_to_date() {
         "trilby",
         "trilby check",
         "trilby console",
+        "trilby rollout",
         "trilby dev",
         "trilby server",
         "trilby token",
@@ -72,6 +75,7 @@ fn list_of_flags_is_up_to_date() {
         "placement",
         "scheduler",
         "shared-instances",
+        "rollouts",
         "proxy",
     ] {
         let (program_name, command) = name.split_once(' ').unwrap_or((name, ""));

@@ -7,7 +7,8 @@ use k8s_openapi::api::admissionregistration::v1::MutatingWebhookConfiguration;
 use kube::{Api, Client};
 use tokio::{sync::watch, time::timeout};
 use trilby_identity::{Identity, KeyKind, Listener, Provider, TrustAnchors, tls::Clients};
-use trilby_k8s::{keep_ca_bundle, webhook_patch};
+use trilby_k8s::{ConfigMapData, follow_config_map, keep_ca_bundle, webhook_patch};
+use trilby_model::rollout::IMAGES_CONFIG_MAP;
 use trilby_runtime::{Process, RootRefused};
 
 use crate::{
@@ -99,7 +100,8 @@ pub async fn start_with(
     let kubernetes = Kubernetes::new(client.clone());
     let settings = settings.fit_to(&kubernetes).await;
 
-    let webhook = webhook(&process, &kubernetes, settings, anchors.clone()).await?;
+    let images = follow_rollout_images(&process, &client, &settings).await;
+    let webhook = webhook(&process, &kubernetes, settings, anchors.clone(), images).await?;
     if timeout(NAMESPACES_TIMEOUT, webhook.namespaces.synced())
         .await
         .is_err()
@@ -157,6 +159,7 @@ async fn webhook(
     kubernetes: &Kubernetes,
     settings: Settings,
     anchors: TrustAnchors,
+    rollout_images: Option<ConfigMapData>,
 ) -> Result<Webhook, CallError> {
     let Settings {
         config,
@@ -175,6 +178,7 @@ async fn webhook(
     Ok(Webhook {
         callers,
         anchors,
+        rollout_images,
         namespaces: follow_namespaces(process, kubernetes),
         events: publish_events(process, kubernetes),
         mtls: follow_mtls(process, kubernetes, &config.namespace).await,
@@ -183,6 +187,26 @@ async fn webhook(
         metrics,
         config,
     })
+}
+
+/// Waits for the images of the current rollout, if sidecar rollouts are enabled. Without them, new
+/// pods would get an image that has not passed its canary. The injector is not ready meanwhile.
+async fn follow_rollout_images(
+    process: &Process,
+    client: &Client,
+    settings: &Settings,
+) -> Option<ConfigMapData> {
+    let config = &settings.config;
+    config.rollout_images.as_ref()?;
+    let mut data = follow_config_map(
+        process,
+        client.clone(),
+        &config.namespace,
+        IMAGES_CONFIG_MAP,
+    );
+    // The wait fails only if the process is stopping.
+    let _ = data.wait_for(Option::is_some).await;
+    Some(data)
 }
 
 fn follow_namespaces(process: &Process, kubernetes: &Kubernetes) -> Namespaces {

@@ -15,6 +15,7 @@ use serde_json::{Value, value::RawValue};
 use tokio::sync::watch;
 use trilby_identity::TrustAnchors;
 use trilby_injector_core::{Callers, PodOwner, Review, admit};
+use trilby_k8s::ConfigMapData;
 use trilby_sidecar::{
     Candidate, Component, Denial, Injection, InjectionInputs, InjectionPlan, SidecarConfig, Skip,
     Warning,
@@ -43,6 +44,8 @@ const MAX_LOGGED_WARNINGS: usize = 20;
 pub struct Webhook {
     /// Configuration of the injected sidecars.
     pub config: SidecarConfig,
+    /// The images of the current sidecar rollout. `None` if sidecar rollouts are disabled.
+    pub rollout_images: Option<ConfigMapData>,
     /// Users and service accounts that may request sidecar injection.
     pub callers: Callers,
     /// Root certificates that are passed to sidecars.
@@ -123,7 +126,12 @@ impl Webhook {
             return self.take_over(review);
         }
         let defaults = self.namespaces.defaults(&review.request.namespace);
-        let admission = admit(&review.request, &self.callers, &self.config, &defaults);
+        let images = self
+            .rollout_images
+            .as_ref()
+            .and_then(|data| data.borrow().clone());
+        let config = self.config.with_rollout_images(images);
+        let admission = admit(&review.request, &self.callers, &config, &defaults);
         let app_id = admission.app_id;
         match admission.plan {
             InjectionPlan::Skip(skip, warnings) => self.skip(review, app_id, skip, &warnings),

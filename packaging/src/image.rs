@@ -18,13 +18,14 @@ use tar::Builder;
 
 /// Workspace binaries for which an image is built: the services, the proxy, the CLI (including its
 /// console) and the test app.
-pub const PROGRAMS: [&str; 9] = [
+pub const PROGRAMS: [&str; 10] = [
     "operator",
     "injector",
     "sentry",
     "placement",
     "scheduler",
     "shared-instances",
+    "rollouts",
     "proxy",
     "trilby",
     "testapp",

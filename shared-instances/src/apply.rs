@@ -96,7 +96,11 @@ impl Reconciler<'_> {
             identity_token: environment.identity_token,
         };
         let instance = plan.instance(&environment.proxy_image);
-        let template = match instance.template(&environment.sidecars, &injection, &job.defaults) {
+        let images = self.context.rollout_images.as_ref();
+        let config = environment
+            .sidecars
+            .with_rollout_images(images.and_then(|data| data.borrow().clone()));
+        let template = match instance.template(&config, &injection, &job.defaults) {
             Ok(template) => template,
             Err(error) => {
                 outcome.error = Some(error.to_string());

@@ -10,7 +10,7 @@ use k8s_openapi::api::authorization::v1::{
 use kube::api::PostParams;
 use kube::{Api, Client};
 use trilby_identity::TrustAnchors;
-use trilby_k8s::Events;
+use trilby_k8s::{ConfigMapData, Events};
 use trilby_model::shared::MODE;
 use trilby_runtime::{Backoff, chain};
 use trilby_shared_instances_core::{Peers, Plan};
@@ -43,6 +43,8 @@ pub(crate) struct Context {
     pub(crate) environment: Environment,
     pub(crate) anchors: TrustAnchors,
     pub(crate) events: Events,
+    /// The images of the current sidecar rollout. `None` if sidecar rollouts are disabled.
+    pub(crate) rollout_images: Option<ConfigMapData>,
 }
 
 // === impl Environment ===
@@ -115,6 +117,7 @@ impl Context {
             },
             client,
             anchors,
+            rollout_images: None,
         }
     }
 

@@ -6,10 +6,11 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::OptionFuture;
 use futures::stream::{FuturesUnordered, StreamExt};
 use kube::api::DynamicObject;
 use kube::runtime::watcher::{self, Event};
-use trilby_k8s::WorkQueue;
+use trilby_k8s::{ConfigMapData, WorkQueue};
 use trilby_runtime::chain;
 use trilby_shared_instances_core::{AppKey, Apps, Registry, WatchedKind};
 
@@ -38,15 +39,20 @@ pub(crate) async fn run(context: Arc<Context>, registry: Registry, namespace: Op
     let mut reconciling = FuturesUnordered::new();
     let anchors = context.anchors.clone();
     let mut roots = anchors.ready().await;
+    let mut images = context.rollout_images.clone();
     let mut controller = Controller::new(context, registry);
     loop {
-        let is_ready = controller.registry.is_ready();
+        let has_images = images.as_ref().is_none_or(|data| data.borrow().is_some());
+        let is_ready = controller.registry.is_ready() && has_images;
         tokio::select! {
             Some((watched, event)) = changes.next() => controller.handle_event(watched, event),
             app = controller.queue.next(), if is_ready => {
                 reconciling.push(controller.start(app));
             }
             Some(reconciled) = reconciling.next() => controller.finish(reconciled),
+            Some(Ok(())) = OptionFuture::from(images.as_mut().map(ConfigMapData::changed)) => {
+                controller.enqueue(controller.registry.apps());
+            }
             renewed = anchors.changed(&roots) => {
                 roots = renewed;
                 controller.enqueue(controller.registry.apps());

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use kube::Client;
 use trilby_identity::TrustAnchors;
-use trilby_k8s::lease::Leadership;
+use trilby_k8s::{ConfigMapData, follow_config_map, lease::Leadership};
+use trilby_model::rollout::IMAGES_CONFIG_MAP;
 use trilby_runtime::Process;
 use trilby_shared_instances_core::{Registry, Settings};
 use trilby_sidecar::EnvironmentError;
@@ -64,7 +65,10 @@ pub fn start_with(environment: Environment, client: Client, process: &Process, f
         peers: environment.peers.clone(),
     };
     let watched = Some(flags.watch_namespace).filter(|name| !name.is_empty());
-    let running = run(client, environment, anchors, settings, watched);
+    let images = environment.sidecars.rollout_images.as_ref();
+    let images =
+        images.map(|_| follow_config_map(process, client.clone(), namespace, IMAGES_CONFIG_MAP));
+    let running = run(client, environment, anchors, images, settings, watched);
     process.spawn_until_stopping("instances", leadership.then(running));
 }
 
@@ -72,6 +76,7 @@ async fn run(
     client: Client,
     environment: Environment,
     anchors: TrustAnchors,
+    rollout_images: Option<ConfigMapData>,
     settings: Settings,
     watched: Option<String>,
 ) {
@@ -80,6 +85,9 @@ async fn run(
         kubernetes,
         ..settings
     });
-    let context = Context::new(client, environment, anchors, kubernetes);
+    let context = Context {
+        rollout_images,
+        ..Context::new(client, environment, anchors, kubernetes)
+    };
     controller::run(Arc::new(context), registry, watched).await;
 }

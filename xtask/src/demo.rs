@@ -5,7 +5,7 @@ use std::{path::Path, thread, time::Instant};
 use anyhow::{Result, anyhow, bail};
 use clap::{Args, builder::NonEmptyStringValueParser};
 use trilby_cluster::{Cluster, Group, Lock, Progress, Tools, images};
-use trilby_e2e::{Apps, Images, Install, Kube, steps::STEPS};
+use trilby_e2e::{Apps, Images, Install, Kube, rollout, steps::STEPS};
 
 use crate::{
     build::{self, Profile},
@@ -126,6 +126,8 @@ pub(crate) fn concurrently<T>(
 fn local(workspace: &Path) -> Result<()> {
     let profile = Profile::quickest(workspace);
     let (cluster, images) = prepare(workspace, profile, 1)?;
+    let daprd = Tools::ensure(workspace, &[Group::Daprd], Progress)?;
+    cluster.load(&[images::next_daprd(&daprd)?], Progress)?;
     let environment = Environment {
         kube: Kube::local(&cluster),
         workspace,
@@ -155,7 +157,13 @@ impl Environment<'_> {
         Progress.step("install the chart", || self.install().up())?;
         let apps = self.apps();
         Progress.step("start the sample apps", || apps.up())?;
-        let results = run_steps(&apps);
+        let mut results = run_steps(&apps);
+        // On other clusters, an upgraded release would count as the user's own.
+        if self.kube.is_local() {
+            let title = "sidecars move to a new image";
+            let step = || rollout::demonstrate(&self.install(), &apps, images::NEXT_DAPRD);
+            results.push((title, Progress.step(title, step)));
+        }
         println!(
             "\nPods\n\n{}\n{}",
             self.kube.control_plane().pod_table(),
@@ -210,6 +218,7 @@ fn run_steps(apps: &Apps<'_>) -> Vec<(&'static str, Result<String>)> {
 const NEXT: &str = "
   trilby console                                       start the web console and print its URL
   trilby check --all                                   list problems and recommendations
+  trilby rollout status                                show the result of the sidecar rollout
   kubectl get pods -A                                  list all pods
   kubectl -n dapr-system logs deploy/dapr-operator     show the operator's logs
   kubectl apply -f config/samples                      create sample resources to try `trilby check` on

@@ -28,7 +28,7 @@ pub(crate) struct Test {
     /// Skip the checks that need root and a local cluster
     #[arg(long)]
     no_cluster: bool,
-    /// Also run the long tests (about 30 minutes). These tests switch control planes during traffic
+    /// Also run the long tests (about 45 minutes). These tests switch control planes during traffic
     /// and disconnect a node
     #[arg(long, conflicts_with = "no_cluster")]
     long: bool,

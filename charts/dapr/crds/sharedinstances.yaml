@@ -213,7 +213,7 @@ spec:
                 type: object
                 x-kubernetes-validations:
                 - message: 'daprd settings have no effect in podAnnotations: move keys that start with dapr.io/ to annotations'
-                  rule: self.all(key, !key.startsWith('dapr.io/') && !key.startsWith('trilby.dev/'))
+                  rule: self.all(key, key == 'trilby.dev/sidecar-revision' || !key.startsWith('dapr.io/') && !key.startsWith('trilby.dev/'))
               priorityClassName:
                 description: |-
                   Priority class of the daprd pods. Defaults to the priority class of the oldest workload that

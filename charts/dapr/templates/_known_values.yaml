@@ -134,6 +134,38 @@ dapr_rbac:
       annotations: ["object",{}]
   webhookPolicy:
     enabled: ["boolean",true]
+dapr_rollouts:
+  affinity: ["object",{}]
+  alerts:
+    enabled: ["boolean",false]
+    labels: ["object",{}]
+  component: ["other","rollouts"]
+  deploymentAnnotations: ["object",{}]
+  extraEnvVars: ["object",{}]
+  global: ["other",null]
+  image:
+    name: ["other","rollouts"]
+  livenessProbe:
+    failureThreshold: ["integer",3]
+    initialDelaySeconds: ["integer",10]
+    periodSeconds: ["integer",5]
+    successThreshold: ["integer",null]
+    terminationGracePeriodSeconds: ["integer",null]
+    timeoutSeconds: ["integer",null]
+  logLevel: ["other","info"]
+  nodeSelector: ["object",{}]
+  priorityClassName: ["other",""]
+  readinessProbe:
+    failureThreshold: ["integer",3]
+    initialDelaySeconds: ["integer",1]
+    periodSeconds: ["integer",1]
+    successThreshold: ["integer",null]
+    terminationGracePeriodSeconds: ["integer",null]
+    timeoutSeconds: ["integer",null]
+  resources: ["object",{}]
+  runAsNonRoot: ["boolean",true]
+  serviceAccountAnnotations: ["object",{}]
+  tolerations: ["array",[]]
 dapr_scheduler:
   affinity: ["object",{}]
   alerts:
@@ -479,6 +511,13 @@ global:
   sharedInstances:
     defaultMode: ["other","sidecar"]
     enabled: ["boolean",false]
+  sidecarRollouts:
+    enabled: ["boolean",false]
+    maxWaveSize: ["other",10]
+    previousImage: ["other",""]
+    progressDeadline: ["other","5m"]
+    soakTime: ["other","1m"]
+    window: ["other","always"]
   strictValues: ["boolean",false]
   tag: ["other","1.18.2-trilby.2"]
   tolerations: ["array",[]]

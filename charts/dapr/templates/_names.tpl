@@ -78,3 +78,9 @@ otherwise. The control plane without a revision runs it for the whole cluster. *
 {{- $shared := include "trilby.sharedInstances" . | fromYaml }}
 {{- if and $shared.enabled (not .Values.global.revision) }}true{{ end }}
 {{- end }}
+
+{{- /* Returns the sidecar image that the injector is configured with. Takes the parent chart. */}}
+{{- define "trilby.sidecarImage" -}}
+{{- $injector := .Values.dapr_sidecar_injector }}
+{{- $injector.extraEnvVars.SIDECAR_IMAGE | default (include "trilby.image" (list . $injector.image.name)) }}
+{{- end }}

@@ -27,6 +27,19 @@
 {{- if hasKey $sidecar.sidecarDefaults "trilby.dev/mode" }}
 {{- fail "dapr_sidecar_injector.sidecarDefaults must not contain trilby.dev/mode: set global.sharedInstances.defaultMode instead" }}
 {{- end }}
+{{- if or .Values.global.sidecarRollouts.enabled .Values.dapr_sentry.rotation.restarts }}
+{{- if semverCompare "<1.30-0" .Capabilities.KubeVersion.Version }}
+{{- fail "global.sidecarRollouts.enabled and dapr_sentry.rotation.restarts require Kubernetes 1.30, because an admission policy must confine the rollout controller: set both to false" }}
+{{- end }}
+{{- end }}
+{{- if .Values.global.sidecarRollouts.enabled }}
+{{- if .Values.global.rbac.namespaced }}
+{{- fail "global.sidecarRollouts.enabled requires cluster-wide permissions, but global.rbac.namespaced is true: set one of them to false" }}
+{{- end }}
+{{- if hasKey $sidecar.sidecarDefaults "dapr.io/sidecar-image" }}
+{{- fail "dapr_sidecar_injector.sidecarDefaults contains dapr.io/sidecar-image, which would override every sidecar rollout: set dapr_sidecar_injector.image.name instead" }}
+{{- end }}
+{{- end }}
 {{- if not (kindIs "invalid" $sidecar.sidecarRunAsUser) }}
 {{- $user := $sidecar.sidecarRunAsUser | int64 }}
 {{- if and $sidecar.sidecarRunAsNonRoot (le $user 0) }}

@@ -15,7 +15,7 @@ spec:
     matchExpressions:
       - key: app
         operator: In
-        values: [dapr-operator, dapr-sentry, dapr-sidecar-injector, dapr-placement-server, dapr-scheduler-server, dapr-shared-instances]
+        values: [dapr-operator, dapr-sentry, dapr-sidecar-injector, dapr-placement-server, dapr-scheduler-server, dapr-shared-instances, dapr-sidecar-rollouts]
   podMetricsEndpoints:
     - port: metrics
       path: /

@@ -7,6 +7,11 @@
 {{- with .Values.dapr_shared.networkPolicy }}
 {{- $peers := pick . "callers" "monitoring" }}
 {{- if $.Values.global.serviceMesh.ambient }}{{ $_ := set $peers "ambient" true }}{{ end }}
+{{- if $.Values.global.sidecarRollouts.enabled }}
+{{- $namespace := dict "matchLabels" (dict "kubernetes.io/metadata.name" $.Release.Namespace) }}
+{{- $controller := dict "matchLabels" (dict "app" "dapr-sidecar-rollouts") }}
+{{- $_ := set $peers "rollouts" (list (dict "namespaceSelector" $namespace "podSelector" $controller)) }}
+{{- end }}
 {{- if .enabled }}{{ $_ := set $env "NETWORK_POLICY_PEERS" (toJson $peers) }}{{ end }}
 {{- end }}
 {{ include "shared.deployment" (dict "root" .Subcharts.dapr_shared "env" $env) }}

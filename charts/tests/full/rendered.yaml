@@ -85,6 +85,19 @@ metadata:
   annotations:
     "role": "arn"
 ---
+# Source: dapr/templates/rollouts.yaml
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: dapr-sidecar-rollouts
+  namespace: dapr-system
+  labels:
+    app.kubernetes.io/component: 'rollouts'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.2-trilby.2'
+---
 # Source: dapr/charts/dapr_sentry/templates/dapr_sentry_trust_bundle.yaml
 apiVersion: v1
 kind: Secret
@@ -213,6 +226,7 @@ rules:
       - subscriptions.dapr.io
       - workflowaccesspolicies.dapr.io
       - sharedinstances.trilby.dev
+      - sidecarrollouts.trilby.dev
     verbs: [get, list, watch, patch]
   # RBAC cannot restrict `create` to a resource name.
   - apiGroups: [apiextensions.k8s.io]
@@ -283,13 +297,13 @@ rules:
     resources: [events]
     verbs: [create, patch]
 ---
-# Source: dapr/charts/dapr_sentry/templates/dapr_sentry_restarts.yaml
+# Source: dapr/templates/rollouts.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
-  name: dapr-sentry-restarts
+  name: dapr-sidecar-rollouts
   labels:
-    app.kubernetes.io/component: 'sentry'
+    app.kubernetes.io/component: 'rollouts'
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
@@ -297,13 +311,22 @@ metadata:
 rules:
   - apiGroups: [""]
     resources: [namespaces]
-    verbs: [get]
-  - apiGroups: [apps]
-    resources: [replicasets]
-    verbs: [get]
+    verbs: [list, watch]
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [list, watch, delete]
   - apiGroups: [apps]
     resources: [deployments, statefulsets, daemonsets]
-    verbs: [get, patch]
+    verbs: [list, watch, patch]
+  - apiGroups: [trilby.dev]
+    resources: [sharedinstances]
+    verbs: [patch]
+  - apiGroups: [policy]
+    resources: [poddisruptionbudgets]
+    verbs: [list, watch]
+  - apiGroups: [events.k8s.io]
+    resources: [events]
+    verbs: [create, patch]
 ---
 # Source: dapr/charts/dapr_rbac/templates/injector.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -405,25 +428,25 @@ roleRef:
   kind: ClusterRole
   name: dapr-sentry
 ---
-# Source: dapr/charts/dapr_sentry/templates/dapr_sentry_restarts.yaml
+# Source: dapr/templates/rollouts.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
-  name: dapr-sentry-restarts
+  name: dapr-sidecar-rollouts
   labels:
-    app.kubernetes.io/component: 'sentry'
+    app.kubernetes.io/component: 'rollouts'
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
     app.kubernetes.io/version: '1.18.2-trilby.2'
 subjects:
   - kind: ServiceAccount
-    name: dapr-sentry
+    name: dapr-sidecar-rollouts
     namespace: dapr-system
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
-  name: dapr-sentry-restarts
+  name: dapr-sidecar-rollouts
 ---
 # Source: dapr/charts/dapr_rbac/templates/injector.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -542,6 +565,41 @@ rules:
     resources: [secrets, configmaps]
     verbs: [create]
 ---
+# Source: dapr/templates/rollouts.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: dapr-sidecar-rollouts
+  namespace: dapr-system
+  labels:
+    app.kubernetes.io/component: 'rollouts'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.2-trilby.2'
+rules:
+  - apiGroups: [trilby.dev]
+    resources: [sidecarrollouts]
+    verbs: [get, list, watch, create]
+  - apiGroups: [trilby.dev]
+    resources: [sidecarrollouts/status]
+    verbs: [update]
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: [dapr-trust-bundle]
+    verbs: [list, watch]
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: [dapr-sidecar-images]
+    verbs: [get, list, watch, update]
+  - apiGroups: [coordination.k8s.io]
+    resources: [leases]
+    resourceNames: [rollouts.trilby.dev]
+    verbs: [get, list, watch, update, patch]
+  - apiGroups: [coordination.k8s.io]
+    resources: [leases]
+    verbs: [create]
+---
 # Source: dapr/charts/dapr_rbac/templates/injector.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -646,6 +704,27 @@ roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
   name: dapr-sentry
+---
+# Source: dapr/templates/rollouts.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: dapr-sidecar-rollouts
+  namespace: dapr-system
+  labels:
+    app.kubernetes.io/component: 'rollouts'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.2-trilby.2'
+subjects:
+  - kind: ServiceAccount
+    name: dapr-sidecar-rollouts
+    namespace: dapr-system
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: dapr-sidecar-rollouts
 ---
 # Source: dapr/charts/dapr_operator/templates/dapr_operator_service.yaml
 apiVersion: v1
@@ -1395,6 +1474,113 @@ spec:
                 expirationSeconds: 600
                 audience: "spiffe://cluster.local/ns/dapr-system/dapr-sentry"
 ---
+# Source: dapr/templates/rollouts.yaml
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: dapr-sidecar-rollouts
+  namespace: dapr-system
+  labels:
+    app: dapr-sidecar-rollouts
+    app.kubernetes.io/component: 'rollouts'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.2-trilby.2'
+spec:
+  # Apps do not depend on the controller, and only the leader becomes ready.
+  replicas: 1
+  strategy:
+    type: Recreate
+  selector:
+    matchLabels:
+      app: dapr-sidecar-rollouts
+  template:
+    metadata:
+      labels:
+        app: dapr-sidecar-rollouts
+        app.kubernetes.io/component: 'rollouts'
+        app.kubernetes.io/managed-by: 'Helm'
+        app.kubernetes.io/name: 'dapr'
+        app.kubernetes.io/part-of: dapr
+        app.kubernetes.io/version: '1.18.2-trilby.2'
+        "istio.io/dataplane-mode": "none"
+        "sidecar.istio.io/inject": "false"
+        "team": "platform"
+      annotations:
+        "dapr.io/control-plane": "rollouts"
+        "linkerd.io/inject": "disabled"
+        "prometheus.io/path": "/"
+        "prometheus.io/port": "9090"
+        "prometheus.io/scrape": "true"
+    spec:
+      serviceAccountName: dapr-sidecar-rollouts
+      nodeSelector:
+        "pool": "system"
+        "tier": "1"
+      tolerations:
+        - key: system
+          operator: Exists
+      affinity:
+        nodeAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            nodeSelectorTerms:
+            - matchExpressions:
+              - key: kubernetes.io/os
+                operator: In
+                values: ["linux"]
+      containers:
+        - name: dapr-sidecar-rollouts
+          image: "registry.example/trilby/rollouts:1.18.2-trilby.2"
+          command: ["/rollouts"]
+          args:
+            - --log-level
+            - "info"
+            - --enable-metrics
+            - --metrics-port
+            - "9090"
+            - "--default-window=never"
+            - --max-wave-size=10
+            - --soak-time=1m
+            - --progress-deadline=5m
+          env:
+            - name: NAMESPACE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.namespace
+          ports:
+            - name: metrics
+              containerPort: 9090
+              protocol: TCP
+          imagePullPolicy: IfNotPresent
+          terminationMessagePolicy: FallbackToLogsOnError
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop: [ALL]
+            readOnlyRootFilesystem: true
+            runAsNonRoot: true
+            runAsUser: 65532
+            runAsGroup: 65532
+            seccompProfile:
+              type: RuntimeDefault
+          livenessProbe:
+            httpGet:
+              path: /livez
+              port: 8080
+            failureThreshold: 3
+            initialDelaySeconds: 10
+            periodSeconds: 5
+            terminationGracePeriodSeconds: 2
+            timeoutSeconds: 10
+          readinessProbe:
+            httpGet:
+              path: /healthz
+              port: 8080
+            failureThreshold: 3
+            initialDelaySeconds: 1
+            periodSeconds: 1
+---
 # Source: dapr/charts/dapr_placement/templates/dapr_placement_statefulset.yaml
 apiVersion: apps/v1
 kind: StatefulSet
@@ -1945,6 +2131,134 @@ spec:
       message: the Dapr control plane may change only clientConfig.caBundle of its webhook
       reason: Forbidden
 ---
+# Source: dapr/templates/rollouts.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: dapr-sidecar-rollouts-images
+  labels:
+    app.kubernetes.io/component: 'rollouts'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.2-trilby.2'
+spec:
+  failurePolicy: Fail
+  matchConditions:
+    - name: by-the-rollout-controller
+      expression: request.userInfo.username == 'system:serviceaccount:dapr-system:dapr-sidecar-rollouts'
+  matchConstraints:
+    resourceRules:
+      - {apiGroups: [""], apiVersions: [v1], resources: [configmaps], operations: [UPDATE]}
+  variables:
+    - {name: new, expression: "object.?data.orValue({})"}
+    - {name: old, expression: "oldObject.?data.orValue({})"}
+  validations:
+    - expression: >-
+        dyn(object.metadata).all(key, key in ['generation','managedFields','annotations'] || key in dyn(oldObject.metadata) && dyn(object.metadata)[key] == dyn(oldObject.metadata)[key])
+        && dyn(oldObject.metadata).all(key, key in ['generation','managedFields','annotations'] || key in dyn(object.metadata))
+        && object.metadata.?annotations.orValue({}).all(key, key in ['deprecated.daemonset.template.generation'] || key in oldObject.metadata.?annotations.orValue({}) && object.metadata.?annotations.orValue({})[key] == oldObject.metadata.?annotations.orValue({})[key])
+        && oldObject.metadata.?annotations.orValue({}).all(key, key in ['deprecated.daemonset.template.generation'] || key in object.metadata.?annotations.orValue({}))
+      message: the rollout controller may not change the metadata of an object
+      reason: Forbidden
+    - expression: >-
+        !has(object.immutable) && variables.new.all(key, variables.new[key] in []
+        || variables.old.exists(known, variables.old[known] == variables.new[key]))
+      message: the rollout controller may add only the sidecar image of the Helm release
+      reason: Forbidden
+---
+# Source: dapr/templates/rollouts.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: dapr-sidecar-rollouts-pods
+  labels:
+    app.kubernetes.io/component: 'rollouts'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.2-trilby.2'
+spec:
+  failurePolicy: Fail
+  matchConditions:
+    - name: by-the-rollout-controller
+      expression: request.userInfo.username == 'system:serviceaccount:dapr-system:dapr-sidecar-rollouts'
+  matchConstraints:
+    resourceRules:
+      - {apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [DELETE]}
+  validations:
+    - expression: >-
+        'trilby.dev/sidecar-revision' in oldObject.metadata.?annotations.orValue({})
+        && oldObject.metadata.?ownerReferences.orValue([]).exists(owner, owner.kind == 'StatefulSet')
+        && !oldObject.status.?conditions.orValue([]).exists(condition, condition.type == 'Ready' && condition.status == 'True')
+      message: the rollout controller may delete only unready pods of a StatefulSet that it has restarted
+      reason: Forbidden
+---
+# Source: dapr/templates/rollouts.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: dapr-sidecar-rollouts-workloads
+  labels:
+    app.kubernetes.io/component: 'rollouts'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.2-trilby.2'
+spec:
+  failurePolicy: Fail
+  matchConditions:
+    - name: by-the-rollout-controller
+      expression: request.userInfo.username == 'system:serviceaccount:dapr-system:dapr-sidecar-rollouts'
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [apps, trilby.dev]
+        apiVersions: ["*"]
+        resources: [deployments, statefulsets, daemonsets, sharedinstances]
+        operations: [UPDATE]
+  variables:
+    - {name: newSpec, expression: "dyn(object).?spec.orValue({})"}
+    - {name: newTemplate, expression: "variables.newSpec.?template.orValue({})"}
+    - {name: newMetadata, expression: "variables.newTemplate.?metadata.orValue({})"}
+    - name: newAnnotations
+      expression: variables.newSpec.?podAnnotations.or(variables.newMetadata.?annotations).orValue({})
+    - {name: oldSpec, expression: "dyn(oldObject).?spec.orValue({})"}
+    - {name: oldTemplate, expression: "variables.oldSpec.?template.orValue({})"}
+    - {name: oldMetadata, expression: "variables.oldTemplate.?metadata.orValue({})"}
+    - name: oldAnnotations
+      expression: variables.oldSpec.?podAnnotations.or(variables.oldMetadata.?annotations).orValue({})
+  validations:
+    - expression: >-
+        dyn(object.metadata).all(key, key in ['generation','managedFields','annotations'] || key in dyn(oldObject.metadata) && dyn(object.metadata)[key] == dyn(oldObject.metadata)[key])
+        && dyn(oldObject.metadata).all(key, key in ['generation','managedFields','annotations'] || key in dyn(object.metadata))
+        && object.metadata.?annotations.orValue({}).all(key, key in ['deprecated.daemonset.template.generation'] || key in oldObject.metadata.?annotations.orValue({}) && object.metadata.?annotations.orValue({})[key] == oldObject.metadata.?annotations.orValue({})[key])
+        && oldObject.metadata.?annotations.orValue({}).all(key, key in ['deprecated.daemonset.template.generation'] || key in object.metadata.?annotations.orValue({}))
+      message: the rollout controller may not change the metadata of an object
+      reason: Forbidden
+    - expression: >-
+        variables.newAnnotations.all(key, key in ['trilby.dev/sidecar-revision'] || key in variables.oldAnnotations && variables.newAnnotations[key] == variables.oldAnnotations[key])
+        && variables.oldAnnotations.all(key, key in ['trilby.dev/sidecar-revision'] || key in variables.newAnnotations)
+      message: the rollout controller may change only the pod annotation trilby.dev/sidecar-revision
+      reason: Forbidden
+    - expression: >-
+        variables.newMetadata.all(key, key in ['annotations'] || key in variables.oldMetadata && variables.newMetadata[key] == variables.oldMetadata[key])
+        && variables.oldMetadata.all(key, key in ['annotations'] || key in variables.newMetadata)
+      message: the rollout controller may change only the pod annotation trilby.dev/sidecar-revision
+      reason: Forbidden
+    - expression: >-
+        variables.newSpec.all(key, key in ['template','podAnnotations'] || key in variables.oldSpec && variables.newSpec[key] == variables.oldSpec[key])
+        && variables.oldSpec.all(key, key in ['template','podAnnotations'] || key in variables.newSpec)
+      message: the rollout controller may change only the pod annotation trilby.dev/sidecar-revision
+      reason: Forbidden
+    - expression: >-
+        variables.newTemplate.all(key, key in ['metadata'] || key in variables.oldTemplate && variables.newTemplate[key] == variables.oldTemplate[key])
+        && variables.oldTemplate.all(key, key in ['metadata'] || key in variables.newTemplate)
+      message: the rollout controller may change only the pod annotation trilby.dev/sidecar-revision
+      reason: Forbidden
+    - expression: request.kind.group == 'trilby.dev' || 'dapr.io/enabled' in variables.oldAnnotations
+      message: the rollout controller may restart only workloads that use Dapr
+      reason: Forbidden
+---
 # Source: dapr/charts/dapr_rbac/templates/webhook_policy.yaml
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
@@ -1958,4 +2272,49 @@ metadata:
     app.kubernetes.io/version: '1.18.2-trilby.2'
 spec:
   policyName: dapr-webhook-configurations
+  validationActions: [Deny]
+---
+# Source: dapr/templates/rollouts.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: dapr-sidecar-rollouts-images
+  labels:
+    app.kubernetes.io/component: 'rollouts'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.2-trilby.2'
+spec:
+  policyName: dapr-sidecar-rollouts-images
+  validationActions: [Deny]
+---
+# Source: dapr/templates/rollouts.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: dapr-sidecar-rollouts-pods
+  labels:
+    app.kubernetes.io/component: 'rollouts'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.2-trilby.2'
+spec:
+  policyName: dapr-sidecar-rollouts-pods
+  validationActions: [Deny]
+---
+# Source: dapr/templates/rollouts.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: dapr-sidecar-rollouts-workloads
+  labels:
+    app.kubernetes.io/component: 'rollouts'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.2-trilby.2'
+spec:
+  policyName: dapr-sidecar-rollouts-workloads
   validationActions: [Deny]

@@ -198,6 +198,7 @@ rules:
       - subscriptions.dapr.io
       - workflowaccesspolicies.dapr.io
       - sharedinstances.trilby.dev
+      - sidecarrollouts.trilby.dev
     verbs: [get, list, watch, patch]
   # RBAC cannot restrict `create` to a resource name.
   - apiGroups: [apiextensions.k8s.io]

@@ -224,6 +224,7 @@ rules:
       - subscriptions.dapr.io
       - workflowaccesspolicies.dapr.io
       - sharedinstances.trilby.dev
+      - sidecarrollouts.trilby.dev
     verbs: [get, list, watch, patch]
   # RBAC cannot restrict `create` to a resource name.
   - apiGroups: [apiextensions.k8s.io]
@@ -2110,6 +2111,10 @@ spec:
     - name: not-made-for-annotations
       expression: >-
         request.userInfo.username != 'system:serviceaccount:dapr-system:dapr-shared-instances'
+    # Another policy confines the rollout controller to one annotation.
+    - name: not-a-rollout
+      expression: >-
+        request.userInfo.username != 'system:serviceaccount:dapr-system:dapr-sidecar-rollouts'
     # Skip metadata-only updates, such as finalizers and labels, which do not affect pods.
     - name: changes-spec
       expression: >-

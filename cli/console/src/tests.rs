@@ -28,7 +28,8 @@ const TOKEN_REVIEWS: &str = "/apis/authentication.k8s.io/v1/tokenreviews";
 const ACCESS_REVIEWS: &str = "/apis/authorization.k8s.io/v1/subjectaccessreviews";
 
 /// One path for each kind of page.
-const PAGES: [&str; 17] = [
+const PAGES: [&str; 18] = [
+    "/rollout",
     "/",
     "/apps",
     "/apps/shop/cart",

@@ -186,7 +186,8 @@ pub(super) fn pod_annotations(_: &mut SchemaGenerator) -> Schema {
         "additionalProperties": {"type": "string"},
         "maxProperties": 128,
         "x-kubernetes-validations": [{
-            "rule": "self.all(key, !key.startsWith('dapr.io/') && !key.startsWith('trilby.dev/'))",
+            "rule": "self.all(key, key == 'trilby.dev/sidecar-revision' \
+                 || !key.startsWith('dapr.io/') && !key.startsWith('trilby.dev/'))",
             "message": "daprd settings have no effect in podAnnotations: move keys that start with \
                  dapr.io/ to annotations",
         }],

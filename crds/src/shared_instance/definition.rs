@@ -1,8 +1,6 @@
 //! The `SharedInstance` CRD and its `kubectl get` columns.
 
-use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
-    CustomResourceColumnDefinition, CustomResourceDefinition,
-};
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 
 use super::SharedInstance;
 use crate::SchemaError;
@@ -35,17 +33,6 @@ const COLUMNS: [(&str, &str, &str); 8] = [
 pub(crate) fn definition() -> Result<CustomResourceDefinition, SchemaError> {
     let mut definition = resource::definition::<SharedInstance>(&[])?;
     definition.spec.names.short_names = Some(vec!["shared".to_owned()]);
-    for version in &mut definition.spec.versions {
-        version.additional_printer_columns = Some(COLUMNS.map(column).into());
-    }
+    resource::set_columns(&mut definition, &COLUMNS);
     Ok(definition)
-}
-
-fn column((name, type_, json_path): (&str, &str, &str)) -> CustomResourceColumnDefinition {
-    CustomResourceColumnDefinition {
-        name: name.to_owned(),
-        type_: type_.to_owned(),
-        json_path: json_path.to_owned(),
-        ..CustomResourceColumnDefinition::default()
-    }
 }

@@ -1,8 +1,10 @@
 //! The status of a `SharedInstance`.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
-use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+
+use crate::schema;
 
 /// The observed state of a shared instance.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
@@ -14,7 +16,7 @@ pub struct SharedInstanceStatus {
     /// Conditions of the shared instance: `Ready` (apps can call daprd), `AppReady` (daprd can call
     /// the app) and `Conflict` (another object or setting conflicts with the shared instance).
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "conditions")]
+    #[schemars(schema_with = "schema::conditions")]
     pub conditions: Option<Vec<Condition>>,
     /// Workloads whose pods use the shared instance, as `Kind/name`. At most 100 are listed.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -33,7 +35,7 @@ pub struct SharedInstanceStatus {
     pub urls: Option<Urls>,
     /// Time at which the shared instance became unused. Absent while the instance is in use.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "time")]
+    #[schemars(schema_with = "schema::time")]
     pub idle_since: Option<Time>,
 }
 
@@ -47,28 +49,4 @@ pub struct Urls {
     /// URL of daprd's gRPC API.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub grpc: Option<String>,
-}
-
-fn time(_: &mut SchemaGenerator) -> Schema {
-    json_schema!({"type": "string", "format": "date-time"})
-}
-
-fn conditions(_: &mut SchemaGenerator) -> Schema {
-    json_schema!({
-        "type": "array",
-        "items": {
-            "type": "object",
-            "required": ["type", "status", "reason", "message", "lastTransitionTime"],
-            "properties": {
-                "type": {"type": "string"},
-                "status": {"type": "string", "enum": ["True", "False", "Unknown"]},
-                "reason": {"type": "string"},
-                "message": {"type": "string"},
-                "lastTransitionTime": {"type": "string", "format": "date-time"},
-                "observedGeneration": {"type": "integer", "format": "int64"},
-            },
-        },
-        "x-kubernetes-list-type": "map",
-        "x-kubernetes-list-map-keys": ["type"],
-    })
 }

@@ -2,7 +2,7 @@ use crate::app::App;
 use crate::load::{self, Load, Outcome};
 use anyhow::Context;
 use axum::body::to_bytes;
-use axum::extract::{Path, Request, State};
+use axum::extract::{Path, RawQuery, Request, State};
 use axum::http::{HeaderMap, Method, StatusCode};
 use axum::middleware::{Next, from_fn};
 use axum::response::{IntoResponse, Response};
@@ -125,7 +125,14 @@ async fn sleep(State(app): Shared, Path(millis): Path<u64>) -> String {
 }
 
 /// Forwards a request to a path under `/v1.0/` of daprd's API.
-async fn api(State(app): Shared, Path(path): Path<String>, verb: Method, body: Bytes) -> Response {
+async fn api(
+    State(app): Shared,
+    Path(path): Path<String>,
+    RawQuery(query): RawQuery,
+    verb: Method,
+    body: Bytes,
+) -> Response {
+    let path = query.map_or_else(|| path.clone(), |query| format!("{path}?{query}"));
     app.sidecar.call(verb, &path, body).await
 }
 

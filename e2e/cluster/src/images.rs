@@ -12,6 +12,8 @@ pub(crate) const PAUSE: &str = "docker.io/local/pause:1";
 const COREDNS: &str = "docker.io/local/coredns:1";
 const REDIS: &str = "docker.io/local/redis:7";
 const DAPRD: &str = "docker.io/local/daprd:1.18.2";
+/// Name of a second sidecar image, to which a rollout can move.
+pub const NEXT_DAPRD: &str = "docker.io/local/daprd:1.18.2-next";
 
 /// Builds an image that contains a third-party binary, the host's shared libraries and the host's
 /// CA certificates. Such images are never published.
@@ -33,6 +35,14 @@ pub fn from_host(name: &str, program: &Path) -> Result<Image> {
 /// Fails if daprd has not been built.
 pub fn daprd(tools: &Tools) -> Result<Image> {
     from_host(DAPRD, &tools.path("daprd"))
+}
+
+/// Returns the image of [`daprd`] under the name [`NEXT_DAPRD`].
+///
+/// # Errors
+/// Fails if daprd has not been built.
+pub fn next_daprd(tools: &Tools) -> Result<Image> {
+    from_host(NEXT_DAPRD, &tools.path("daprd"))
 }
 
 /// Returns the image `docker.io/local/redis:7`, made from Debian's package. Tests use it as a

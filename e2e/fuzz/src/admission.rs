@@ -15,6 +15,7 @@ use trilby_sidecar::{
 
 static CONFIG: LazyLock<SidecarConfig> = LazyLock::new(|| SidecarConfig {
     image: "daprd".into(),
+    rollout_images: None,
     pull_policy: PullPolicy::Always,
     termination_message_policy: TerminationMessagePolicy::File,
     namespace: "dapr-system".into(),

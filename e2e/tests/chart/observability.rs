@@ -68,6 +68,7 @@ fn listed(section: &str) -> Vec<(String, bool)> {
 #[case("injector", "injector/src/metrics.rs")]
 #[case("placement", "placement/src/metrics.rs")]
 #[case("proxy", "shared-instances/proxy/src/metrics.rs")]
+#[case("rollouts", "rollouts/src/metrics.rs")]
 fn metrics_reference_matches_the_code(#[case] section: &str, #[case] file: &str) {
     let code = code(file);
     let mut registered = quoted(&code, is_metric);
@@ -92,6 +93,7 @@ fn all_listed() -> BTreeSet<String> {
         "placement",
         "scheduler",
         "proxy",
+        "rollouts",
     ];
     let all = sections.into_iter().flat_map(listed);
     all.map(|(name, _)| name).collect()
@@ -204,7 +206,7 @@ fn dapr_dashboard_uses_metrics_that_trilby_exports() {
 }
 
 /// Source files that define Event reasons and condition reasons.
-const REASON_FILES: [&str; 19] = [
+const REASON_FILES: [&str; 23] = [
     "injector/src/events.rs",
     "lib/sidecar/src/conflicts.rs",
     "lib/sidecar/src/warning.rs",
@@ -215,11 +217,15 @@ const REASON_FILES: [&str; 19] = [
     "operator/core/src/service/index.rs",
     "operator/src/watchdog/mod.rs",
     "placement/src/events.rs",
+    "rollouts/core/src/gates.rs",
+    "rollouts/core/src/hold.rs",
+    "rollouts/core/src/restart.rs",
+    "rollouts/core/src/round.rs",
+    "rollouts/core/src/status.rs",
     "scheduler/src/etcd/members.rs",
     "scheduler/src/events.rs",
     "sentry/core/src/rotation/event.rs",
     "sentry/src/kubernetes/expiry.rs",
-    "sentry/src/kubernetes/restart.rs",
     "sentry/src/kubernetes/wait.rs",
     "shared-instances/core/src/conflict.rs",
     "shared-instances/core/src/decision.rs",

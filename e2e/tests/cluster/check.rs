@@ -61,7 +61,12 @@ pub(crate) fn finding_names(apps: &Apps<'_>) -> BTreeSet<String> {
     let findings = report["reports"][0]["findings"].as_array().unwrap().iter();
     let text = |value: &Value| value.as_str().unwrap().to_owned();
     let urgent = findings.filter(|finding| finding["severity"] != "advice");
+    // The tests run daprd 1.18.2, which lacks later security fixes.
+    let (vulnerable, urgent): (Vec<_>, Vec<_>) =
+        urgent.partition(|finding| finding["reason"] == "SidecarVulnerable");
+    assert!(!vulnerable.is_empty());
     urgent
+        .into_iter()
         .map(|finding| {
             format!(
                 "{} of {}",

@@ -1,10 +1,13 @@
 //! Helpers that generate calls at a constant rate from inside an app's pod.
 
-use std::time::Duration;
+use std::{
+    thread,
+    time::{Duration, Instant},
+};
 
 use serde_json::{Value, json};
 use trilby_cluster::until;
-use trilby_e2e::{Apps, steps::pod};
+use trilby_e2e::{Apps, load::Outcome, steps::pod};
 
 pub(crate) use trilby_e2e::load::DAPR;
 
@@ -28,4 +31,22 @@ pub(crate) fn wait_for_response(apps: &Apps<'_>, app: &str, path: &str, within: 
         Ok(apps.kube.call(&pod(apps.kube, app)?, path, None).ok())
     })
     .unwrap();
+}
+
+/// Makes `front` call the URLs until `work` returns. Asserts that no call fails.
+pub(crate) fn while_calling(
+    apps: &Apps<'_>,
+    urls: &[String],
+    rate: u32,
+    work: impl FnOnce() + Send,
+) -> Outcome {
+    let mut outcome = Outcome::default();
+    thread::scope(|scope| {
+        let worker = scope.spawn(work);
+        while !worker.is_finished() {
+            outcome.add(Instant::now(), &call(apps, "front", urls, rate, 2));
+        }
+    });
+    assert!(outcome.calls > 0 && outcome.failed == 0, "{outcome:?}");
+    outcome
 }

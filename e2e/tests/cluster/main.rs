@@ -17,6 +17,7 @@ mod placement;
 mod resources;
 mod revisions;
 mod rolling_restart;
+mod rollouts;
 mod rotation;
 mod scheduler;
 mod scheduler_scaling;

@@ -17,6 +17,7 @@ use trilby_sidecar::{
 fn config() -> SidecarConfig {
     SidecarConfig {
         image: "daprd".into(),
+        rollout_images: None,
         pull_policy: PullPolicy::Always,
         termination_message_policy: TerminationMessagePolicy::FallbackToLogsOnError,
         namespace: "dapr-system".into(),

@@ -77,6 +77,7 @@ pub(crate) fn webhook(kubernetes: Kubernetes, mtls: bool, metrics: Metrics) -> W
         config, callers, ..
     } = settings();
     Webhook {
+        rollout_images: None,
         config,
         callers,
         anchors: TrustAnchors::fixed(bundle()).unwrap(),

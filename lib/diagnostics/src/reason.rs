@@ -238,8 +238,8 @@ reasons! {
     TrustAnchorsExpiring Warning
         "running sidecars trust only root certificates that expire within 60 days. A sidecar \
          loads new root certificates only when its pod restarts",
-        "restart the workload. To let sentry restart it automatically, set the \
-         `trilby.dev/restart-window` annotation";
+        "restart the workload. To restart workloads automatically, set the Helm value \
+         `global.sidecarRollouts.enabled`";
     RotationDisabled Warning
         "automatic CA rotation is disabled, so the control plane's certificates are not renewed \
          before they expire",
@@ -478,6 +478,17 @@ reasons! {
         "some workloads of an app use sidecars, while other workloads with the same app ID use a \
          shared instance",
         "set `trilby.dev/mode` to the same value on all workloads with that app ID";
+
+    // Sidecar rollouts.
+    SidecarVulnerable Warning
+        "a workload runs a daprd release that has a known vulnerability",
+        "upgrade the sidecar image and restart the workload. To restart all workloads \
+         automatically, set the Helm value `global.sidecarRollouts.enabled`";
+    SidecarRolloutHalted Warning
+        "a workload failed a health gate with the new sidecar image, so it was rolled back and the \
+         remaining workloads keep their image",
+        "fix the cause and run `trilby rollout resume`, or return to the previous image with \
+         `helm rollback`";
 
     // Service meshes.
     ControlPlaneInMesh Warning

@@ -2,6 +2,7 @@
 
 mod ca_bundle;
 mod client;
+mod config_map;
 mod connection;
 mod error;
 mod events;
@@ -18,6 +19,7 @@ mod work_queue;
 
 pub use ca_bundle::{keep_ca_bundle, webhook_patch};
 pub use client::{ClientError, client, context_client};
+pub use config_map::{ConfigMapData, follow_config_map};
 pub use connection::connect;
 pub use error::{is_conflict, is_forbidden, is_missing};
 pub use events::Events;

@@ -11,6 +11,7 @@ pub mod mesh;
 mod opt_in;
 mod quote;
 mod release;
+pub mod rollout;
 mod scope;
 pub mod service;
 pub mod shared;

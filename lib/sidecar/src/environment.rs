@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 use trilby_config::{cluster_domain, truthy};
 use trilby_model::shared::{MODE, Mode};
 
+use trilby_model::rollout::Images;
+
 use crate::{
     Actors, Defaults, Native, PullPolicy, SecurityDefaults, SidecarConfig,
     TerminationMessagePolicy, Toleration, Warning, is_setting,
@@ -110,6 +112,8 @@ fn config(
     let namespace = non_empty(env, "NAMESPACE").ok_or(EnvironmentError::Missing("NAMESPACE"))?;
     Ok(SidecarConfig {
         image: env("SIDECAR_IMAGE").ok_or(EnvironmentError::Missing("SIDECAR_IMAGE"))?,
+        rollout_images: non_empty(env, "SIDECAR_ROLLOUTS_INITIAL_IMAGE")
+            .map(|image| Images::only(&image)),
         pull_policy: pull_policy(env),
         termination_message_policy: termination_message_policy(env)?,
         namespace,

@@ -1,7 +1,11 @@
 //! The cluster-wide inputs for sidecar injection. They consist of the injector's settings and of
 //! values that the injector looks up at run time.
 
-use crate::{Defaults, Toleration};
+use std::{borrow::Cow, collections::BTreeMap};
+
+use trilby_model::rollout::{Images, REVISION};
+
+use crate::{Defaults, Toleration, pod::Metadata};
 
 /// Service name of the operator's API. The constants below hold the other service names and the
 /// default port of the control plane (Dapr: `pkg/injector/patcher/services.go`).
@@ -15,6 +19,9 @@ const TLS_PORT: u16 = 443;
 pub struct SidecarConfig {
     /// Default daprd image. A pod can override it with an annotation.
     pub image: String,
+    /// The images among which a pod's revision chooses, instead of `image`. `None` if sidecar
+    /// rollouts are disabled.
+    pub rollout_images: Option<Images>,
     /// Pull policy of the daprd image.
     pub pull_policy: PullPolicy,
     /// Controls whether the kubelet copies the log of a failed daprd into the pod status.
@@ -134,6 +141,24 @@ pub struct InjectionInputs {
 // === impl SidecarConfig ===
 
 impl SidecarConfig {
+    /// Returns the settings with the data of the `ConfigMap` that holds the images of a rollout.
+    pub fn with_rollout_images(&self, data: Option<BTreeMap<String, String>>) -> Cow<'_, Self> {
+        let data = data.filter(|data| !data.is_empty());
+        data.map_or(Cow::Borrowed(self), |data| {
+            Cow::Owned(Self {
+                rollout_images: Some(Images(data)),
+                ..self.clone()
+            })
+        })
+    }
+
+    /// Returns the daprd image for a pod that does not name an image itself.
+    pub(crate) fn image_for(&self, pod: &Metadata) -> &str {
+        let revision = pod.annotations.get(REVISION).map(String::as_str);
+        let images = self.rollout_images.as_ref();
+        images.map_or(&self.image, |images| images.select(revision, &self.image))
+    }
+
     /// Returns the fully qualified `host:port` of a control plane service.
     pub fn address(&self, service: &str, port: u16) -> String {
         format!("{service}.{}.svc.{}:{port}", self.namespace, self.domain)

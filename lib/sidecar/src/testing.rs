@@ -11,6 +11,7 @@ use crate::{
 pub(crate) fn config() -> SidecarConfig {
     SidecarConfig {
         image: "daprd:test".into(),
+        rollout_images: None,
         pull_policy: PullPolicy::Always,
         termination_message_policy: TerminationMessagePolicy::FallbackToLogsOnError,
         namespace: "dapr-system".into(),

@@ -27,7 +27,6 @@ pub mod pem;
 pub mod random;
 pub mod reconcile;
 pub mod request;
-pub mod restart_window;
 pub mod rotation;
 pub mod settings;
 pub mod trust_domain;

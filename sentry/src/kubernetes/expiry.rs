@@ -4,7 +4,7 @@
 //! expires. Several sentry replicas can safely report at the same time, because each write uses the
 //! pod's `resourceVersion` as a precondition.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use jiff::{Timestamp, Unit};
 use k8s_openapi::api::core::v1::{ObjectReference, Pod};
@@ -17,14 +17,13 @@ use trilby_k8s::Events;
 use trilby_sentry_core::rotation::ExpiryStage;
 
 use super::pods::{CONDITION, Pods, Sidecar};
-use super::restart;
 use crate::{authority::Authority, metrics::Metrics};
 
 /// Interval between checks of all pods.
 const POLL_INTERVAL: Duration = Duration::from_mins(1);
 
-/// Reports pods whose trust anchors are about to expire. Also restarts the workloads of these pods
-/// if restarts are allowed.
+/// Reports pods whose trust anchors are about to expire. The rollout controller restarts the
+/// workloads of these pods.
 pub struct TrustAnchorMonitor {
     client: Client,
     pods: Arc<Pods>,
@@ -63,7 +62,7 @@ impl TrustAnchorMonitor {
         }
     }
 
-    /// Checks all pods once: updates metrics, sets conditions and restarts workloads.
+    /// Checks all pods once: updates metrics and sets conditions.
     pub async fn poll(&self, now: Timestamp) {
         let bundle = self.authority.current().roots();
         let stage = |sidecar: &Sidecar| sidecar.roots.within(&bundle).expiry(now);
@@ -74,18 +73,11 @@ impl TrustAnchorMonitor {
                 .filter(|sidecar| stage(sidecar) == Some(level));
             self.metrics.sidecars(level, expiring.count());
         }
-        let mut owners = BTreeSet::new();
         for sidecar in &sidecars {
             let end = sidecar.roots.within(&bundle).not_after();
             if let Some(stage) = stage(sidecar) {
                 self.notify(sidecar, end, stage, now).await;
             }
-            // Restart only if a new pod would receive a root that expires later.
-            owners.extend(sidecar.owner.clone().filter(|_| end < bundle.not_after()));
-        }
-        if let Some(root) = bundle.last_fingerprint() {
-            let (client, root) = (&self.client, root.to_string());
-            restart::restart(client, &self.events, owners, &root, now).await;
         }
     }
 

@@ -4,7 +4,6 @@
 mod expiry;
 mod pods;
 mod reachable;
-mod restart;
 mod wait;
 
 use std::{net::IpAddr, sync::Arc, time::Duration};

@@ -17,8 +17,6 @@ use trilby_sentry_core::{
     validator::kubernetes::{Pod, ServiceAccount},
 };
 
-use super::restart::Owner;
-
 /// Type of the pod condition that reports that all root certificates of the pod's sidecar expire
 /// soon.
 pub(super) const CONDITION: &str = "trilby.dev/TrustAnchorsExpiring";
@@ -48,8 +46,6 @@ pub(super) struct Sidecar {
     /// Reference to the sidecar's pod. It includes the `resourceVersion`, so that only one replica
     /// succeeds in updating the pod.
     pub(super) pod: ObjectReference,
-    /// The controller that owns the pod, if any.
-    pub(super) owner: Option<Owner>,
     /// Reason of the pod's existing [`CONDITION`], if it has one.
     pub(super) notified: Option<String>,
     /// The root certificates that the sidecar was started with.
@@ -277,13 +273,9 @@ impl Pods {
         let sidecar = roots.map(|roots| {
             let (metadata, mut pod) = (&object.metadata, object.object_ref(&()));
             pod.resource_version.clone_from(&metadata.resource_version);
-            let mut owners = metadata.owner_references.iter().flatten();
-            let owner = owners.find(|owner| owner.controller == Some(true));
-            let owner = owner.map(|owner| (key(object).0, owner.kind.clone(), owner.name.clone()));
             let condition = conditions(object).find(|condition| condition.type_ == CONDITION);
             Sidecar {
                 pod,
-                owner,
                 notified: condition.and_then(|condition| condition.reason.clone()),
                 roots,
             }

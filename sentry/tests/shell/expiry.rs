@@ -14,25 +14,19 @@ use trilby_sentry_core::Parts;
 use crate::cluster::{Cluster, config, namespaces, supplied};
 
 const PODS: &str = "/api/v1/namespaces/shop/pods";
-const DEPLOYMENTS: &str = "/apis/apps/v1/namespaces/shop/deployments";
 
 /// Returns a CA that expires in `days` days.
 fn authority(days: i64) -> Parts {
     supplied(365 - days)
 }
 
-fn owned_by(kind: &str, name: &str) -> Value {
-    json!([{"kind": kind, "name": name, "controller": true, "apiVersion": "apps/v1", "uid": "u"}])
-}
-
-/// Returns a pod that belongs to a Deployment and has a sidecar that trusts `roots`. `notified` is
-/// the reason of the pod's existing expiry condition, if any.
+/// Returns a pod whose sidecar trusts `roots`. `notified` is the reason of the pod's existing expiry
+/// condition, if any.
 fn pod(roots: &Parts, notified: Option<&str>) -> Value {
     let roots = String::from_utf8(roots.anchors.clone()).unwrap();
     let condition = |reason| json!({"type": "trilby.dev/TrustAnchorsExpiring", "reason": reason});
     json!({
-        "metadata": {"name": "pod-1", "labels": {"dapr.io/sidecar-injected": "true"},
-            "ownerReferences": owned_by("ReplicaSet", "cart-5d")},
+        "metadata": {"name": "pod-1", "labels": {"dapr.io/sidecar-injected": "true"}},
         "spec": {"containers": [
             {"name": "app", "env": [{"name": "DAPR_TRUST_ANCHORS", "value": "another's"}]},
             {"name": "daprd", "env": [{"name": "A"}, {"name": "DAPR_TRUST_ANCHORS", "value": roots}]},
@@ -41,27 +35,17 @@ fn pod(roots: &Parts, notified: Option<&str>) -> Value {
     })
 }
 
-fn cluster(bundle: &Parts, pod: &Value, window: Option<&str>) -> Cluster {
+fn cluster(bundle: &Parts, pod: &Value) -> Cluster {
     let cluster = Cluster::new(Some(bundle));
-    let annotations = window.map(|window| json!({"trilby.dev/restart-window": window}));
-    let namespace = json!({"metadata": {"name": "shop", "annotations": annotations}});
-    let owners = owned_by("Deployment", "cart");
-    let replicas = json!({"metadata": {"name": "cart-5d", "ownerReferences": owners}});
-    let deployment = json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "cart"},
-        "spec": {"template": {"metadata": {}}}});
-    let server = &cluster.server;
-    server.put(PODS, pod.clone());
-    server.put("/api/v1/namespaces", namespace);
-    server.put("/apis/apps/v1/namespaces/shop/replicasets", replicas);
-    server.put(DEPLOYMENTS, deployment);
+    cluster.server.put(PODS, pod.clone());
     cluster
 }
 
-/// Runs the monitor once and returns the PATCH requests that it sent. If `rotates` is true, sentry
-/// first publishes a longer-lived root. `meanwhile` runs after the pods have been listed.
-async fn poll(cluster: &Cluster, rotates: bool, meanwhile: impl FnOnce()) -> Vec<Request> {
+/// Runs the monitor once and returns the PATCH requests that it sent. `meanwhile` runs after the
+/// pods have been listed.
+async fn poll(cluster: &Cluster, meanwhile: impl FnOnce()) -> Vec<Request> {
     let mut config = config();
-    config.rotates_by_age = rotates;
+    config.rotates_by_age = false;
     let authority = Arc::new(cluster.open_with(config).await.unwrap());
     authority.rotate(None).await.unwrap();
     let client = cluster.client.clone();
@@ -95,8 +79,8 @@ async fn sets_a_condition_and_writes_one_event() {
     let stages = ["Within60Days", "Within30Days", "Within7Days"];
     for (days, expected) in [59, 29, 6].into_iter().zip(stages) {
         let bundle = authority(days);
-        let cluster = cluster(&bundle, &pod(&bundle, None), None);
-        let patches = poll(&cluster, false, || ()).await;
+        let cluster = cluster(&bundle, &pod(&bundle, None));
+        let patches = poll(&cluster, || ()).await;
         let [Request { path, body, .. }] = &patches[..] else {
             unreachable!("{patches:?}")
         };
@@ -118,40 +102,18 @@ async fn skips_notified_healthy_and_terminated_pods() {
         (&healthy, &pod(&healthy, None)),
         (&expiring, &terminated),
     ] {
-        let cluster = cluster(bundle, pod, Some("always"));
-        assert!(poll(&cluster, false, || ()).await.is_empty() && events(&cluster).is_empty());
+        let cluster = cluster(bundle, pod);
+        assert!(poll(&cluster, || ()).await.is_empty() && events(&cluster).is_empty());
     }
 }
 
 #[tokio::test]
 async fn publishes_no_event_if_another_replica_set_the_condition() {
     let bundle = authority(29);
-    let cluster = cluster(&bundle, &pod(&bundle, None), None);
+    let cluster = cluster(&bundle, &pod(&bundle, None));
     let other = || _ = cluster.server.put(PODS, pod(&bundle, Some("Within30Days")));
-    poll(&cluster, false, other).await;
+    poll(&cluster, other).await;
     assert!(events(&cluster).is_empty());
-}
-
-#[tokio::test]
-async fn restarts_workload_once_within_restart_window() {
-    let bundle = authority(29);
-    let notified = pod(&bundle, Some("Within30Days"));
-    let (wrong, always) = (Some("sometimes"), Some("always"));
-    for (window, rotates) in [(None, true), (wrong, true), (always, false)] {
-        let patches = poll(&cluster(&bundle, &notified, window), rotates, || ()).await;
-        assert!(patches.is_empty(), "{window:?} {rotates}: {patches:?}");
-    }
-    let cluster = cluster(&bundle, &notified, Some("always"));
-    for _ in 0..2 {
-        let patches = poll(&cluster, true, || ()).await;
-        assert_eq!(
-            patches.len(),
-            1,
-            "expected exactly one restart: {patches:?}"
-        );
-        assert_eq!(patches[0].path, format!("{DEPLOYMENTS}/cart"));
-        assert_eq!(events(&cluster), ["Deployment RestartedForTrustAnchors"]);
-    }
 }
 
 /// Checks that a pod is reported if its sidecar trusts none of the root certificates in the bundle.
@@ -159,9 +121,8 @@ async fn restarts_workload_once_within_restart_window() {
 #[tokio::test]
 async fn reports_pods_that_trust_no_root_in_the_bundle() {
     let (bundle, other) = (authority(300), authority(300));
-    let cluster = cluster(&bundle, &pod(&other, None), Some("always"));
-    let patches = poll(&cluster, false, || ()).await;
+    let cluster = cluster(&bundle, &pod(&other, None));
+    let patches = poll(&cluster, || ()).await;
     let condition = &patches[0].body["status"]["conditions"][0];
     assert_eq!(condition["reason"], "Expired");
-    assert_eq!(patches[1].path, format!("{DEPLOYMENTS}/cart"));
 }

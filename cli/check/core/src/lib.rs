@@ -16,6 +16,7 @@ mod finding;
 mod key;
 mod pod_request;
 mod report;
+mod vulnerabilities;
 
 pub use facts::{Container, FactSource, Facts, Pod, Service, Workload};
 pub use finding::{FileLocation, Finding};

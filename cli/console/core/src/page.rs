@@ -43,6 +43,8 @@ pub enum Page {
     Finding(Reason),
     /// The sidecar versions in use, and the findings that affect an upgrade.
     Upgrade,
+    /// The progress of a new sidecar image.
+    Rollout,
     /// A summary of this cluster and of each cluster that sends reports to this console.
     Clusters,
 }
@@ -61,7 +63,7 @@ pub enum Tab {
 }
 
 /// Paths and labels of the entries in the main navigation.
-pub(crate) const MENU: [(&str, &str); 11] = [
+pub(crate) const MENU: [(&str, &str); 12] = [
     ("", "Overview"),
     ("apps", "Apps"),
     ("resources", "Resources"),
@@ -72,6 +74,7 @@ pub(crate) const MENU: [(&str, &str); 11] = [
     ("control-plane", "Control plane"),
     ("trust", "Certificates"),
     ("upgrade", "Upgrade"),
+    ("rollout", "Sidecar rollout"),
     ("clusters", "Clusters"),
 ];
 
@@ -107,6 +110,7 @@ impl Page {
             ["shared"] => Self::Shared,
             ["findings"] => Self::Findings,
             ["findings", reason] => Self::Finding(Reason::named(reason)?),
+            ["rollout"] => Self::Rollout,
             ["upgrade"] => Self::Upgrade,
             _ => return None,
         })
@@ -168,6 +172,7 @@ impl Page {
             Self::Shared => pages::shared(view, query),
             Self::Findings => pages::findings(view),
             Self::Finding(reason) => pages::finding(view, *reason),
+            Self::Rollout => pages::rollout(view),
             Self::Upgrade => pages::upgrade(view),
         })
     }

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use trilby_check_core::{
     Facts, Finding, Ignored, ObjectKey, Pod, PodRequest, Report, Service, UnreadSource, Workload,
 };
+use trilby_crds::sidecar_rollout::SidecarRolloutStatus;
 use trilby_diagnostics::Severity;
 use trilby_model::Kind;
 use trilby_operator_core::resource::Resource;
@@ -160,6 +161,15 @@ impl<'a> View<'a> {
     ) -> impl Iterator<Item = (&'a ObjectKey, &'a serde_json::Value)> {
         let all = self.facts.shared_instances();
         all.filter(move |(key, _)| self.shows(key))
+    }
+
+    /// Returns the rollouts of the control planes that the user can see.
+    pub(crate) fn rollouts(self) -> impl Iterator<Item = SidecarRolloutStatus> {
+        let visible = self
+            .facts
+            .rollouts()
+            .filter(move |(key, _)| self.shows(key));
+        visible.map(|(_, status)| status)
     }
 
     pub(crate) fn services(self) -> impl Iterator<Item = Service<'a>> {

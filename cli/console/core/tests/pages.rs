@@ -21,7 +21,8 @@ use trilby_console_core::{
 
 use cluster::Cluster;
 
-const PAGES: [&str; 17] = [
+const PAGES: [&str; 18] = [
+    "/rollout",
     "/",
     "/apps",
     "/apps/shop/checkout",

@@ -7,16 +7,15 @@ mod knative;
 
 use std::{
     path::{Path, PathBuf},
-    thread,
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use serde_json::Value;
 use trilby_cluster::{Group, Progress, Tools, images, module_source, output, until};
-use trilby_e2e::{Apps, Kube, load::Outcome, modes::describe_namespace};
+use trilby_e2e::{Apps, Kube, modes::describe_namespace};
 
 use crate::{
-    load,
+    load::while_calling,
     stage::{local_cluster, workspace},
 };
 
@@ -88,22 +87,4 @@ fn replicas(apps: &Apps<'_>, app: &str) -> usize {
         .iter()
         .filter(stays)
         .count()
-}
-
-/// Makes `front` call the URLs until `work` returns. Asserts that no call fails.
-fn while_calling(
-    apps: &Apps<'_>,
-    urls: &[String],
-    rate: u32,
-    work: impl FnOnce() + Send,
-) -> Outcome {
-    let mut outcome = Outcome::default();
-    thread::scope(|scope| {
-        let worker = scope.spawn(work);
-        while !worker.is_finished() {
-            outcome.add(Instant::now(), &load::call(apps, "front", urls, rate, 2));
-        }
-    });
-    assert!(outcome.calls > 0 && outcome.failed == 0, "{outcome:?}");
-    outcome
 }

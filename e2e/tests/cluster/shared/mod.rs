@@ -11,7 +11,7 @@ mod jobs;
 mod nodes;
 mod rollout;
 mod tokens;
-mod workflows;
+pub(crate) mod workflows;
 
 use std::collections::BTreeMap;
 

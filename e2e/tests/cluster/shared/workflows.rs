@@ -15,7 +15,7 @@ use crate::{
     stage::with_apps,
 };
 
-const APP: &str = "flow";
+pub(crate) const APP: &str = "flow";
 const TIMEOUT: Duration = Duration::from_mins(2);
 /// Number of workflows in each batch.
 const BATCH: u32 = 20;
@@ -57,7 +57,7 @@ fn start(apps: &Apps<'_>, ids: Range<u32>) {
     assert_eq!(outcome["failed"], 0, "{outcome}");
 }
 
-fn wait_until_completed(apps: &Apps<'_>, ids: Range<u32>) {
+pub(crate) fn wait_until_completed(apps: &Apps<'_>, ids: Range<u32>) {
     let url = |id| format!("{DAPR}/workflows/dapr/trip-{id}");
     let mut open: BTreeSet<String> = ids.map(url).collect();
     let completed = until("all workflows have completed", TIMEOUT, || {

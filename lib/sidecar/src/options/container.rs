@@ -63,13 +63,9 @@ pub(crate) struct Components {
 // === impl Container ===
 
 impl Container {
-    pub(super) fn read(reader: &mut Reader<'_>, config: &SidecarConfig, native: bool) -> Self {
+    pub(super) fn read(reader: &mut Reader<'_>, image: &str, native: bool) -> Self {
         Self {
-            image: reader.text_or(
-                "dapr.io/sidecar-image",
-                &config.image,
-                SettingOrigin::Cluster,
-            ),
+            image: reader.text_or("dapr.io/sidecar-image", image, SettingOrigin::Cluster),
             env: Env::read(reader),
             api_token_secret: reader.text("dapr.io/api-token-secret", ""),
             app_token_secret: reader.text("dapr.io/app-token-secret", ""),

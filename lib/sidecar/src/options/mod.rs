@@ -77,7 +77,7 @@ impl Options {
             Native::WhereNeeded => sources.pod.is_job_pod() || sources.pod.is_knative_pod(),
             Native::None => false,
         };
-        let container = Container::read(reader, config, native);
+        let container = Container::read(reader, config.image_for(sources.pod), native);
         let daprd = Release::of(&container.image);
         Self {
             app: App::read(reader, daprd),

@@ -422,3 +422,28 @@ fn knative_pod_gets_a_native_sidecar_that_avoids_the_queue_proxy(
         "{args}"
     );
 }
+
+#[rstest]
+#[case::not_reached(&[], false, "daprd:old")]
+#[case::reached(&[], true, "daprd:test")]
+#[case::pinned(&[("sidecar-image", "daprd:own")], true, "daprd:own")]
+fn pod_keeps_the_previous_image_until_the_rollout_reaches_it(
+    #[case] annotations: &[(&str, &str)],
+    #[case] is_reached: bool,
+    #[case] expected: &str,
+) {
+    use trilby_model::rollout::{Images, REVISION, revision};
+    let rollout_images = Some(Images::only("daprd:old").with("daprd:test"));
+    let config = SidecarConfig {
+        rollout_images,
+        ..config()
+    };
+    let mut pod = pod(annotations);
+    if is_reached {
+        pod["metadata"]["annotations"][REVISION] = revision("daprd:test").into();
+    }
+    assert_eq!(
+        injected(&pod, &config, &inputs(), &[]).container("daprd")["image"],
+        expected
+    );
+}

@@ -20,6 +20,7 @@ use super::{metadata, selector};
 /// other ports in a namespace that denies ingress by default.
 const INTERNAL_PORT: i32 = 50002;
 const METRICS_PORT: i32 = 9090;
+const PUBLIC_PORT: i32 = 3501;
 
 /// Additional clients that may connect to a shared instance. The app's pods that use the instance
 /// may always connect. An empty list allows no additional clients.
@@ -31,6 +32,9 @@ pub struct Peers {
     pub callers: Vec<NetworkPolicyPeer>,
     /// Peers that may connect to the metrics ports and to the proxy's health port.
     pub monitoring: Vec<NetworkPolicyPeer>,
+    /// Peers that may read daprd's metadata and metrics, for the health gates of sidecar rollouts.
+    #[serde(default)]
+    pub rollouts: Vec<NetworkPolicyPeer>,
     /// True if the cluster runs Istio in ambient mode.
     #[serde(default)]
     pub ambient: bool,
@@ -38,9 +42,9 @@ pub struct Peers {
 
 /// Builds the `NetworkPolicy` of a shared instance.
 ///
-/// daprd's public port stays closed because it exposes component metadata without a token. The
-/// kubelet can still probe that port, because every network policy implementation allows traffic
-/// from the kubelet.
+/// daprd's public port is open only to the rollout controller, because it exposes component
+/// metadata without a token. The kubelet can still probe that port, because every network policy
+/// implementation allows traffic from the kubelet.
 pub(super) fn network(plan: &Plan, peers: &Peers) -> NetworkPolicy {
     let monitoring = [
         METRICS_PORT,
@@ -51,6 +55,7 @@ pub(super) fn network(plan: &Plan, peers: &Peers) -> NetworkPolicy {
         rule(&[bound(plan)], &[HTTP_PORT.into(), GRPC_PORT.into()]),
         rule(&peers.callers, &[INTERNAL_PORT]),
         rule(&peers.monitoring, &monitoring),
+        rule(&peers.rollouts, &[PUBLIC_PORT, METRICS_PORT]),
     ];
     let ambient = peers.ambient.then(|| ambient_rules(plan, peers));
     let rules = rules.into_iter().chain(ambient.into_iter().flatten());
@@ -68,7 +73,13 @@ pub(super) fn network(plan: &Plan, peers: &Peers) -> NetworkPolicy {
 /// Builds the rules for Istio's ambient mode. All peers connect through one tunnel port, so the
 /// policy cannot restrict a peer to its own ports. The Dapr API still requires a token.
 fn ambient_rules(plan: &Plan, peers: &Peers) -> [Option<NetworkPolicyIngressRule>; 2] {
-    let all = [&[bound(plan)][..], &peers.callers, &peers.monitoring].concat();
+    let all = [
+        &[bound(plan)][..],
+        &peers.callers,
+        &peers.monitoring,
+        &peers.rollouts,
+    ]
+    .concat();
     let block = |cidr: &str| NetworkPolicyPeer {
         ip_block: Some(IPBlock {
             cidr: cidr.to_owned(),

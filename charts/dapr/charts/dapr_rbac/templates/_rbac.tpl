@@ -64,6 +64,14 @@ can take a minute to update the mounted volume. */}}
   verbs: [get]
 {{- end }}
 
+{{- /* Allows a service to find out which sidecar image a pod gets during a rollout. */}}
+{{- define "rbac.sidecarImageRules" -}}
+- apiGroups: [""]
+  resources: [configmaps]
+  resourceNames: [dapr-sidecar-images]
+  verbs: [list, watch]
+{{- end }}
+
 {{- /* Allows a service to publish Events about its own pod. */}}
 {{- define "rbac.podEventRules" -}}
 - apiGroups: [events.k8s.io]

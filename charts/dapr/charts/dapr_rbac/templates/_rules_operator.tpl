@@ -62,6 +62,7 @@ webhook. These resources are cluster-scoped, so a Role cannot grant them. */}}
     - subscriptions.dapr.io
     - workflowaccesspolicies.dapr.io
     - sharedinstances.trilby.dev
+    - sidecarrollouts.trilby.dev
   verbs: [get, list, watch, patch]
 # RBAC cannot restrict `create` to a resource name.
 - apiGroups: [apiextensions.k8s.io]

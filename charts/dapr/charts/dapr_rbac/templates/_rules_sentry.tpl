@@ -19,19 +19,6 @@ cluster-scoped, so a Role cannot grant this. */}}
   verbs: [get, list, watch]
 {{- end }}
 
-{{- /* Allows sentry to restart workloads in namespaces that define a restart window. */}}
-{{- define "rbac.sentryRestartRules" -}}
-- apiGroups: [""]
-  resources: [namespaces]
-  verbs: [get]
-- apiGroups: [apps]
-  resources: [replicasets]
-  verbs: [get]
-- apiGroups: [apps]
-  resources: [deployments, statefulsets, daemonsets]
-  verbs: [get, patch]
-{{- end }}
-
 {{- define "rbac.sentryBundleRules" -}}
 - apiGroups: [""]
   resources: [secrets, configmaps]

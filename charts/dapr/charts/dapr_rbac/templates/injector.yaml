@@ -2,6 +2,9 @@
 {{- $clusterRules := include "rbac.injectorClusterRules" . }}
 {{- $workloadRules := printf "%s\n%s" (include "rbac.injectorComponentRules" .) (include "rbac.injectorEventRules" .) }}
 {{- $releaseRules := printf "%s\n%s" (include "rbac.injectorConfigurationRules" .) (include "rbac.trustBundleRules" .) }}
+{{- if .Values.global.sidecarRollouts.enabled }}
+{{- $releaseRules = printf "%s\n%s" $releaseRules (include "rbac.sidecarImageRules" .) }}
+{{- end }}
 {{- if .Values.global.rbac.namespaced }}
 {{- $releaseRules = printf "%s\n%s" $releaseRules $workloadRules }}
 {{- else }}

@@ -3,6 +3,9 @@
 {{- $namespaced := .Values.global.rbac.namespaced }}
 {{- $workloadRules := include "rbac.sharedRules" . }}
 {{- $releaseRules := include "rbac.sharedLeaseRules" . }}
+{{- if .Values.global.sidecarRollouts.enabled }}
+{{- $releaseRules = printf "%s\n%s" $releaseRules (include "rbac.sidecarImageRules" .) }}
+{{- end }}
 {{ include "rbac.account" (dict "root" . "name" "dapr-shared-instances" "annotations" .Values.serviceAccount.sharedInstances.annotations) }}
 {{- if not $namespaced }}
 ---

@@ -24,6 +24,10 @@ spec:
     - name: not-made-for-annotations
       expression: >-
         request.userInfo.username != 'system:serviceaccount:{{ .Release.Namespace }}:dapr-shared-instances'
+    # Another policy confines the rollout controller to one annotation.
+    - name: not-a-rollout
+      expression: >-
+        request.userInfo.username != 'system:serviceaccount:{{ .Release.Namespace }}:dapr-sidecar-rollouts'
     # Skip metadata-only updates, such as finalizers and labels, which do not affect pods.
     - name: changes-spec
       expression: >-

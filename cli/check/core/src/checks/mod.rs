@@ -7,6 +7,7 @@ mod installation;
 mod mesh;
 mod observability;
 mod resources;
+mod rollouts;
 mod runtime;
 mod security;
 mod shared;
@@ -27,7 +28,7 @@ use trilby_model::Kind::{
 use crate::FactSource::{
     BundleRepairs, Crds, CronJobs, DaemonSets, Deployments, DisruptionBudgets, Jobs, Namespaces,
     NetworkPolicies, Nodes, Pods, Resources, SchedulerClaims, SecretReaders, Services,
-    SharedInstances, StatefulSets, StorageClasses, TrustBundles, Webhooks,
+    SharedInstances, SidecarRollouts, StatefulSets, StorageClasses, TrustBundles, Webhooks,
 };
 use crate::finding::Findings;
 use crate::{FactSource, Facts};
@@ -115,6 +116,9 @@ rules! {
         ]
         checks [Pods] needs [];
     sidecars::versions finds [SidecarOutdated, SidecarTooNew] checks [Pods] needs [Deployments];
+
+    rollouts::vulnerable finds [SidecarVulnerable] checks [Pods] needs [];
+    rollouts::halted finds [SidecarRolloutHalted] checks [SidecarRollouts] needs [Deployments];
 
     mesh::conflicts
         finds [

@@ -5,12 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::Timestamp;
 use serde::Deserialize;
 use serde_json::Value;
+use trilby_crds::sidecar_rollout::SidecarRolloutStatus;
 use trilby_model::Kind;
 use trilby_operator_core::resource::Resource;
 use trilby_sentry_core::rotation::KnownRoots;
 use trilby_sidecar::is_setting;
 
-use super::{Coverage, INJECTOR, SCHEDULER};
+use super::{Coverage, INJECTOR, SCHEDULER, service::ROLLOUTS};
 use crate::{FactSource, Facts, ObjectKey, Pod, Service, Workload};
 
 impl Facts {
@@ -111,6 +112,22 @@ impl Facts {
     /// Returns the `SharedInstance` objects. Each describes an app whose pods share a daprd.
     pub fn shared_instances(&self) -> impl Iterator<Item = (&ObjectKey, &Value)> {
         self.objects(FactSource::SharedInstances)
+    }
+
+    /// Returns the status of each control plane's sidecar rollout. A rollout stays behind when
+    /// rollouts are disabled, so only those with a controller are returned.
+    pub fn rollouts(&self) -> impl Iterator<Item = (&ObjectKey, SidecarRolloutStatus)> {
+        let has_controller = |key: &ObjectKey| {
+            let mut services = self.services();
+            services
+                .any(|service| service.name == ROLLOUTS && service.key.namespace == key.namespace)
+        };
+        let rollouts = self
+            .objects(FactSource::SidecarRollouts)
+            .filter(move |(key, _)| has_controller(key));
+        rollouts.filter_map(|(key, rollout)| {
+            Some((key, Deserialize::deserialize(&rollout["status"]).ok()?))
+        })
     }
 
     /// Returns the workloads that have sidecar injection enabled.

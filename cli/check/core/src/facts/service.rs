@@ -11,15 +11,17 @@ pub(crate) const INJECTOR: &str = "dapr-sidecar-injector";
 pub(crate) const PLACEMENT: &str = "dapr-placement-server";
 pub(crate) const SCHEDULER: &str = "dapr-scheduler-server";
 pub(crate) const SHARED_INSTANCES: &str = "dapr-shared-instances";
+pub(crate) const ROLLOUTS: &str = "dapr-sidecar-rollouts";
 
 /// Values of the `app` label that identify control plane services.
-pub(crate) const SERVICES: [&str; 6] = [
+pub(crate) const SERVICES: [&str; 7] = [
     OPERATOR,
     SENTRY,
     INJECTOR,
     PLACEMENT,
     SCHEDULER,
     SHARED_INSTANCES,
+    ROLLOUTS,
 ];
 
 /// The control plane services that every pod needs in order to get a working sidecar.

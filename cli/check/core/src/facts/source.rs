@@ -27,6 +27,8 @@ pub enum FactSource {
     Services,
     /// `SharedInstance` objects, which describe apps whose pods share a daprd.
     SharedInstances,
+    /// `SidecarRollout` objects, which report the progress of a new sidecar image.
+    SidecarRollouts,
     /// Mutating webhook configurations, through which the API server calls the injector.
     Webhooks,
     /// The `dapr-trust-bundle` `ConfigMap` objects, which hold the root certificates.
@@ -68,6 +70,7 @@ impl FactSource {
             Self::BundleRepairs,
             Self::SecretReaders,
             Self::NetworkPolicies,
+            Self::SidecarRollouts,
         ];
         of_cluster.into_iter().chain(Self::of_apps())
     }
@@ -103,6 +106,12 @@ impl FactSource {
                 "v1alpha1",
                 "SharedInstance",
                 "sharedinstances",
+            ),
+            Self::SidecarRollouts => (
+                "trilby.dev",
+                "v1alpha1",
+                "SidecarRollout",
+                "sidecarrollouts",
             ),
             Self::Webhooks => (
                 "admissionregistration.k8s.io",
@@ -181,7 +190,11 @@ impl FactSource {
     pub(super) const fn belongs_to_control_plane(self) -> bool {
         matches!(
             self,
-            Self::Deployments | Self::StatefulSets | Self::TrustBundles | Self::SchedulerClaims
+            Self::Deployments
+                | Self::StatefulSets
+                | Self::TrustBundles
+                | Self::SchedulerClaims
+                | Self::SidecarRollouts
         )
     }
 

@@ -6,6 +6,7 @@ mod cluster;
 mod mesh;
 mod probes;
 mod remedies;
+mod rollouts;
 mod subscriptions;
 mod tenants;
 mod values;
@@ -136,7 +137,7 @@ fn metadata(name: &str, value: &str) -> Value {
 #[case("SecretNotFound", POD, daprd(&json!({"state": {"waiting": {"reason": "CreateContainerConfigError",
     "message": "secret \"token\" not found"}}})))]
 #[case("SidecarWaitingForApp", POD, daprd(&json!({"state": {"running": {"startedAt": "2026-05-31T23:50:00Z"}}})))]
-#[case("SidecarOutdated", POD, image("daprd:1.18.2"))]
+#[case("SidecarOutdated", POD, image("daprd:1.18.8"))]
 #[case("SidecarOutdated", POD, image("daprd:1.17.9"))]
 #[case("SidecarTooNew", POD, image("daprd:1.19.0"))]
 #[case("NoSidecarResources", POD, json!({"spec": {"containers": [{"name": "daprd", "image": "daprd:1.18.9"}]}}))]
@@ -674,6 +675,7 @@ fn every_reason_has_a_case() {
         include_str!("mesh.rs"),
         include_str!("probes.rs"),
         include_str!("remedies.rs"),
+        include_str!("rollouts.rs"),
         include_str!("subscriptions.rs"),
     ]
     .concat();

@@ -24,7 +24,7 @@ use std::collections::BTreeMap;
 use k8s_openapi::api::core::v1::{
     Affinity, PodTemplateSpec, ResourceRequirements, Toleration, TopologySpreadConstraint,
 };
-use trilby_model::{knative, shared::Names};
+use trilby_model::{knative, rollout::REVISION, shared::Names};
 
 use self::daprd::Daprd;
 use crate::{
@@ -152,8 +152,11 @@ impl Instance {
         inputs: &InjectionInputs,
         namespace: &Defaults,
     ) -> Result<Template, TemplateError> {
+        let mut annotations = self.annotations.clone();
+        let revision = self.pod_annotations.get(REVISION);
+        annotations.extend(revision.map(|revision| (REVISION.to_owned(), revision.clone())));
         let metadata = Metadata {
-            annotations: self.annotations.clone(),
+            annotations,
             ..Metadata::default()
         };
         let sources = SettingSources {

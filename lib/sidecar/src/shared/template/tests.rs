@@ -441,3 +441,19 @@ fn knative_service_is_called_through_its_ingress_without_health_checks() {
         "{warnings:?}"
     );
 }
+
+#[test]
+fn revision_of_the_pods_selects_the_image_during_a_rollout() {
+    use trilby_model::rollout::{Images, revision};
+    let rollout_images = Some(Images::only("daprd:old").with("daprd:test"));
+    let config = SidecarConfig {
+        rollout_images,
+        ..config()
+    };
+    let mut instance = instance(App::None, &[]);
+    assert_eq!(daprd(&built(&instance, &config).0)["image"], "daprd:old");
+    instance
+        .pod_annotations
+        .insert(REVISION.to_owned(), revision("daprd:test"));
+    assert_eq!(daprd(&built(&instance, &config).0)["image"], "daprd:test");
+}

@@ -1,0 +1,52 @@
+//! The arguments of `trilby rollout`.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand, ValueEnum};
+
+/// The arguments of `trilby rollout`.
+#[derive(Debug, Args)]
+pub struct Flags {
+    #[command(subcommand)]
+    pub(crate) command: Command,
+    /// Namespace of the control plane
+    #[arg(long, short, global = true, default_value = "dapr-system")]
+    pub(crate) namespace: String,
+    /// Output format
+    #[arg(long, short, global = true, value_enum, default_value_t = Output::Text)]
+    pub(crate) output: Output,
+    /// Kubeconfig context to use [default: the current context]
+    #[arg(long, global = true)]
+    pub(crate) context: Option<String>,
+    /// Path of the kubeconfig file
+    #[arg(long, global = true)]
+    pub(crate) kubeconfig: Option<PathBuf>,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// Show which workloads a rollout would restart, in which order, and which it would skip
+    Plan {
+        /// Sidecar image to plan for [default: the image of the current rollout]
+        #[arg(long)]
+        image: Option<String>,
+    },
+    /// Show the progress of the rollout. Exits with status 1 if it is halted, aborted or paused
+    Status {
+        /// Wait while workloads are restarting or about to restart [default: true on a terminal]
+        #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+        wait: Option<bool>,
+    },
+    /// Give no further workload the new image
+    Pause,
+    /// Continue a paused rollout, or start a halted or aborted rollout again
+    Resume,
+    /// Return the updated workloads to the previous image
+    Abort,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Output {
+    Text,
+    Json,
+}

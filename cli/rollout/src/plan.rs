@@ -1,0 +1,84 @@
+//! `trilby rollout plan`: runs the controller's planning on a snapshot of the cluster.
+
+use anyhow::{Context, Result};
+use futures::TryStreamExt;
+use jiff::SignedDuration;
+use kube::{Api, Client, api::ListParams};
+use trilby_crds::sidecar_rollout::SidecarRollout;
+use trilby_k8s::{Object, list};
+use trilby_rollouts_core::{Cluster, Plan, Settings, Source};
+
+use crate::{Flags, print, text};
+
+/// The chart's defaults, which apply if rollouts are not enabled yet.
+const DEFAULT_WINDOW: &str = "always";
+const DEFAULT_MAX_WAVE_SIZE: u8 = 10;
+
+pub(crate) async fn show(
+    client: &Client,
+    flags: &Flags,
+    rollout: Option<SidecarRollout>,
+    image: Option<&str>,
+) -> Result<u8> {
+    let status = rollout.and_then(|rollout| rollout.status);
+    let current = status
+        .as_ref()
+        .map(|status| status.image.as_str())
+        .filter(|image| !image.is_empty());
+    let image = image
+        .or(current)
+        .context("sidecar rollouts are not enabled; name an image with --image")?;
+    let max_wave_size = status
+        .as_ref()
+        .and_then(|status| status.max_wave_size.try_into().ok());
+    let settings = Settings {
+        namespace: flags.namespace.clone(),
+        control_plane_revision: status
+            .as_ref()
+            .and_then(|status| status.control_plane_revision.clone()),
+        image: Some(image.to_owned()),
+        previous_image: None,
+        default_window: status
+            .as_ref()
+            .map_or(DEFAULT_WINDOW, |status| &status.default_window)
+            .parse()?,
+        max_wave_size: max_wave_size.unwrap_or(DEFAULT_MAX_WAVE_SIZE),
+        soak_time: SignedDuration::ZERO,
+        progress_deadline: SignedDuration::ZERO,
+    };
+    let plan = Plan::new(
+        &read(client, &flags.namespace).await?,
+        &settings,
+        trilby_runtime::now(),
+    );
+    print(flags, &plan, &text::plan(image, &plan))
+}
+
+async fn read(client: &Client, namespace: &str) -> Result<Cluster> {
+    let mut cluster = Cluster::default();
+    for source in Source::ALL {
+        let resource = source.resource_type();
+        let api: Api<Object> = match source.object_name() {
+            Some(_) => Api::namespaced_with(client.clone(), namespace, &resource.into()),
+            None => Api::all_with(client.clone(), &resource.into()),
+        };
+        let (field_selector, label_selector) = source.selectors();
+        let objects = list(
+            api,
+            ListParams {
+                field_selector,
+                label_selector,
+                ..ListParams::default()
+            },
+        );
+        let items: Result<Vec<_>, _> = objects
+            .map_ok(|object| source.read(&object.content))
+            .try_collect()
+            .await;
+        cluster.reset(
+            source,
+            items.with_context(|| format!("failed to list {}", resource.plural))?,
+        );
+    }
+    Ok(cluster)
+}

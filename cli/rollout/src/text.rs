@@ -1,0 +1,93 @@
+//! Formats plans and statuses for people.
+
+use trilby_crds::sidecar_rollout::{Phase, SidecarRolloutStatus, WorkloadNote};
+use trilby_rollouts_core::Plan;
+
+pub(crate) fn plan(image: &str, plan: &Plan) -> String {
+    let waves = plan.waves.iter().zip(1..).map(|(wave, number)| {
+        let title = if number == 1 {
+            "Wave 1 (canary)".to_owned()
+        } else {
+            format!("Wave {number}")
+        };
+        section(&title, wave.iter().map(ToString::to_string))
+    });
+    let head = format!("Image:       {image}\nUp to date:  {}\n", plan.updated);
+    let notes = [
+        notes("Waiting", &plan.waiting),
+        notes("Skipped", &plan.skipped),
+    ];
+    let has_no_canary = plan.waves.is_empty() && plan.waiting.is_empty() && plan.updated == 0;
+    let warning = has_no_canary.then(|| {
+        "\nWarning: no workload can be the canary, so new pods get this image without a test.\n"
+            .to_owned()
+    });
+    [head]
+        .into_iter()
+        .chain(waves)
+        .chain(notes)
+        .chain(warning)
+        .collect()
+}
+
+pub(crate) fn status(status: &SidecarRolloutStatus) -> String {
+    let counts = status.workloads;
+    let head = format!(
+        "Phase:      {} ({})\nImage:      {}\nDefault:    {}\nWorkloads:  {} updated, {} remaining, {} skipped\n",
+        status.phase,
+        status.message,
+        status.image,
+        status.default_image,
+        counts.updated,
+        counts.remaining,
+        counts.skipped
+    );
+    let restarts = restarts(status);
+    let advice = match status.phase {
+        Phase::Halted => {
+            "\nFix the cause and run `trilby rollout resume`, or run `helm rollback`.\n"
+        }
+        Phase::Aborted => {
+            "\nRun `helm rollback` to keep the previous image, or `trilby rollout resume` to try again.\n"
+        }
+        _ => "",
+    };
+    let restarting = section(
+        &format!("Wave {}", status.wave),
+        restarts.lines().map(str::to_owned),
+    );
+    [
+        &head,
+        &restarting,
+        &notes("Not restarted", &status.held),
+        advice,
+    ]
+    .concat()
+}
+
+/// Returns one line for each restart in progress.
+pub(crate) fn restarts(status: &SidecarRolloutStatus) -> String {
+    let lines = status
+        .restarts
+        .iter()
+        .map(|restart| format!("{:<12} {}", restart.step.to_string(), restart.workload));
+    lines.collect::<Vec<_>>().join("\n")
+}
+
+fn notes(title: &str, notes: &[WorkloadNote]) -> String {
+    section(
+        title,
+        notes
+            .iter()
+            .map(|note| format!("{}: {} ({})", note.workload, note.message, note.reason)),
+    )
+}
+
+/// Returns a title with indented lines, or an empty string if there are no lines.
+fn section(title: &str, lines: impl Iterator<Item = String>) -> String {
+    let lines: Vec<String> = lines.collect();
+    if lines.is_empty() {
+        return String::new();
+    }
+    format!("\n{title}:\n  {}\n", lines.join("\n  "))
+}

@@ -1,0 +1,313 @@
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  annotations:
+    trilby.dev/version: 1.18.2-trilby.2
+  labels:
+    app.kubernetes.io/part-of: dapr
+  name: sidecarrollouts.trilby.dev
+spec:
+  group: trilby.dev
+  names:
+    kind: SidecarRollout
+    listKind: SidecarRolloutList
+    plural: sidecarrollouts
+    singular: sidecarrollout
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .status.phase
+      name: Phase
+      type: string
+    - jsonPath: .status.image
+      name: Image
+      type: string
+    - jsonPath: .status.wave
+      name: Wave
+      type: integer
+    - jsonPath: .status.workloads.updated
+      name: Updated
+      type: integer
+    - jsonPath: .status.workloads.remaining
+      name: Remaining
+      type: integer
+    - jsonPath: .status.workloads.skipped
+      name: Skipped
+      type: integer
+    - jsonPath: .status.message
+      name: Message
+      type: string
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: |-
+          A `SidecarRollout` reports how the rollout controller moves workloads to the sidecar image of the
+          Helm release. The controller creates this resource.
+        properties:
+          apiVersion:
+            type: string
+          kind:
+            type: string
+          metadata:
+            type: object
+          spec:
+            description: Controls for the rollout. `trilby rollout` sets these fields.
+            properties:
+              abortedImage:
+                description: If this is the image that is being rolled out, updated workloads return to the default image.
+                type: string
+              attempt:
+                description: Change this number to start a halted rollout again, with a new canary.
+                format: int32
+                type: integer
+              paused:
+                description: If true, no further workload gets the new image. Restarts in progress continue.
+                type: boolean
+            type: object
+          status:
+            description: Progress of the rollout.
+            properties:
+              attempt:
+                description: Value of `spec.attempt` that this status describes.
+                format: int32
+                type: integer
+              conditions:
+                description: 'Conditions of the rollout: `Complete`, `Progressing` and `Halted`.'
+                items:
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      type: string
+                    observedGeneration:
+                      type: integer
+                    reason:
+                      type: string
+                    status:
+                      enum:
+                      - 'True'
+                      - 'False'
+                      - Unknown
+                      type: string
+                    type:
+                      type: string
+                  required:
+                  - type
+                  - status
+                  - reason
+                  - message
+                  - lastTransitionTime
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              controlPlaneRevision:
+                description: Revision of the control plane, from the Helm values.
+                type: string
+              defaultImage:
+                description: Image for workloads that the rollout has not reached.
+                type: string
+              defaultWindow:
+                description: Maintenance window of namespaces that set none, from the Helm values.
+                type: string
+              excluded:
+                description: Workloads that are not restarted again until the image or `spec.attempt` changes.
+                items:
+                  description: A problem of a workload.
+                  properties:
+                    message:
+                      description: Description of the problem.
+                      type: string
+                    reason:
+                      description: Machine-readable name of the problem.
+                      type: string
+                    workload:
+                      description: The affected workload.
+                      properties:
+                        kind:
+                          description: Kind of the workload, such as `Deployment`.
+                          type: string
+                        name:
+                          description: Name of the workload.
+                          type: string
+                        namespace:
+                          description: Namespace of the workload.
+                          type: string
+                      type: object
+                  type: object
+                type: array
+              failure:
+                description: The failed health gate that halted the rollout.
+                properties:
+                  message:
+                    description: Description of the problem.
+                    type: string
+                  reason:
+                    description: Machine-readable name of the problem.
+                    type: string
+                  workload:
+                    description: The affected workload.
+                    properties:
+                      kind:
+                        description: Kind of the workload, such as `Deployment`.
+                        type: string
+                      name:
+                        description: Name of the workload.
+                        type: string
+                      namespace:
+                        description: Namespace of the workload.
+                        type: string
+                    type: object
+                type: object
+              held:
+                description: Outdated workloads that cannot restart now, with the reason. At most 100 are listed.
+                items:
+                  description: A problem of a workload.
+                  properties:
+                    message:
+                      description: Description of the problem.
+                      type: string
+                    reason:
+                      description: Machine-readable name of the problem.
+                      type: string
+                    workload:
+                      description: The affected workload.
+                      properties:
+                        kind:
+                          description: Kind of the workload, such as `Deployment`.
+                          type: string
+                        name:
+                          description: Name of the workload.
+                          type: string
+                        namespace:
+                          description: Namespace of the workload.
+                          type: string
+                      type: object
+                  type: object
+                type: array
+              image:
+                description: Image that is being rolled out. Empty if the controller only renews trust anchors.
+                type: string
+              maxWaveSize:
+                description: Maximum number of workloads in a wave, from the Helm values.
+                format: int32
+                type: integer
+              message:
+                description: Explanation of the phase.
+                type: string
+              phase:
+                description: State of the rollout.
+                enum:
+                - Waiting
+                - Progressing
+                - Paused
+                - Halted
+                - Aborted
+                - Complete
+                type: string
+              restarts:
+                description: Restarts of the current wave.
+                items:
+                  description: A restart in progress.
+                  properties:
+                    annotation:
+                      description: New value of the pod template's `trilby.dev/sidecar-revision` annotation.
+                      type: string
+                    baseline:
+                      description: State of a sidecar before the restart. Absent if the controller cannot reach the sidecar.
+                      properties:
+                        calls:
+                          description: Number of calls to the Dapr API since the sidecar started.
+                          type: integer
+                        failedCalls:
+                          description: Number of those calls that failed with a server error.
+                          type: integer
+                        features:
+                          description: Components, subscriptions, actor types and control plane connections of the sidecar.
+                          items:
+                            type: string
+                          type: array
+                        hostsActors:
+                          description: True if the app hosts actors or runs workflows.
+                          type: boolean
+                      type: object
+                    cause:
+                      description: Reason for the restart.
+                      enum:
+                      - Image
+                      - TrustAnchors
+                      - Abort
+                      type: string
+                    previousAnnotation:
+                      description: Value of the annotation that a rollback restores. Absent if the template had none.
+                      type: string
+                    since:
+                      description: Time at which the step began.
+                      format: date-time
+                      type: string
+                    step:
+                      description: Current step of the restart.
+                      enum:
+                      - Pending
+                      - Starting
+                      - Updating
+                      - Verifying
+                      - Restoring
+                      - RollingBack
+                      type: string
+                    workload:
+                      description: The workload that restarts.
+                      properties:
+                        kind:
+                          description: Kind of the workload, such as `Deployment`.
+                          type: string
+                        name:
+                          description: Name of the workload.
+                          type: string
+                        namespace:
+                          description: Namespace of the workload.
+                          type: string
+                      type: object
+                  required:
+                  - workload
+                  - cause
+                  - step
+                  - since
+                  - annotation
+                  type: object
+                type: array
+              verified:
+                description: Number of workloads that have passed the health gates with `image`.
+                format: int32
+                type: integer
+              wave:
+                description: Number of the latest wave. The canary is wave 1.
+                format: int32
+                type: integer
+              workloads:
+                description: Number of workloads in each state.
+                properties:
+                  remaining:
+                    description: Workloads that are restarting or will restart.
+                    format: int32
+                    type: integer
+                  skipped:
+                    description: Outdated workloads that the controller does not restart.
+                    format: int32
+                    type: integer
+                  updated:
+                    description: Workloads that need no restart.
+                    format: int32
+                    type: integer
+                type: object
+            type: object
+        type: object
+        x-kubernetes-validations:
+        - message: 'the rollout controller uses only the SidecarRollout named dapr: edit that one instead'
+          rule: self.metadata.name == 'dapr'
+    served: true
+    storage: true
+    subresources:
+      status: {}

@@ -1,0 +1,137 @@
+//! A Deployment, StatefulSet or DaemonSet.
+
+use std::collections::BTreeMap;
+
+use jiff::Timestamp;
+use serde_json::Value;
+use smol_str::SmolStr;
+use trilby_model::{APP_ID, ENABLED, rollout::REVISION};
+
+use super::{Source, controller, count, items, string_map, text, time};
+use crate::{hold::Hold, window::WINDOW};
+
+/// A workload that uses Dapr or belongs to a control plane.
+#[derive(Debug, PartialEq)]
+pub(crate) struct Workload {
+    pub(crate) source: Source,
+    pub(crate) uid: SmolStr,
+    /// Name of the `SharedInstance` that controls the workload, if any.
+    pub(crate) instance: Option<SmolStr>,
+    pub(crate) is_control_plane: bool,
+    /// Time of the last change of a control plane Deployment's pods.
+    pub(crate) changed: Option<Timestamp>,
+    /// Value of the revision annotation in the pod template.
+    pub(crate) annotation: Option<SmolStr>,
+    pub(crate) window: Option<SmolStr>,
+    pub(crate) app_id: Option<SmolStr>,
+    pub(crate) replicas: u32,
+    /// Number of pods that may be unavailable during a restart.
+    pub(crate) max_unavailable: u32,
+    /// Labels of the pods, if a restart can affect their `PodDisruptionBudget`.
+    pub(crate) labels: BTreeMap<String, String>,
+    /// The property of the workload's spec that prevents a safe restart.
+    pub(crate) obstacle: Option<Hold>,
+    /// The reason why the workload is not at rest. `None` if all its pods are current and ready.
+    pub(crate) unrest: Option<Hold>,
+}
+
+impl Workload {
+    pub(super) fn read(source: Source, workload: &Value) -> Option<Self> {
+        let (metadata, spec) = (&workload["metadata"], &workload["spec"]);
+        let template = &spec["template"]["metadata"];
+        let annotations = &template["annotations"];
+        let is_control_plane = annotations["dapr.io/control-plane"].is_string();
+        if !(is_control_plane || annotations[ENABLED].is_string())
+            || !metadata["deletionTimestamp"].is_null()
+        {
+            return None;
+        }
+        let (replicas, strategy) = match source {
+            Source::Deployments => (count(&spec["replicas"]), &spec["strategy"]),
+            Source::DaemonSets => (
+                count(&workload["status"]["desiredNumberScheduled"]),
+                &spec["updateStrategy"],
+            ),
+            _ => (count(&spec["replicas"]), &spec["updateStrategy"]),
+        };
+        let max_unavailable = max_unavailable(source, &strategy["rollingUpdate"], replicas);
+        let instance = controller(metadata).filter(|owner| owner["kind"] == "SharedInstance");
+        Some(Self {
+            source,
+            uid: text(&metadata["uid"])?,
+            instance: instance.and_then(|owner| text(&owner["name"])),
+            is_control_plane,
+            changed: items(&workload["status"]["conditions"])
+                .filter(|_| is_control_plane)
+                .filter_map(|condition| time(&condition["lastUpdateTime"]))
+                .max(),
+            annotation: text(&annotations[REVISION]),
+            window: text(&annotations[WINDOW]),
+            app_id: text(&annotations[APP_ID]),
+            replicas,
+            max_unavailable,
+            labels: if max_unavailable > 0 {
+                string_map(&template["labels"])
+            } else {
+                BTreeMap::new()
+            },
+            obstacle: obstacle(strategy, max_unavailable >= replicas),
+            unrest: unrest(source, workload, replicas),
+        })
+    }
+}
+
+/// Resolves `maxUnavailable` as the workload's controller does.
+fn max_unavailable(source: Source, rolling_update: &Value, replicas: u32) -> u32 {
+    let resolve = |field: &str, round_up: bool| {
+        let value = &rolling_update[field];
+        let percent = value
+            .as_str()
+            .and_then(|text| text.strip_suffix('%')?.parse::<u32>().ok());
+        let share = percent.map(|percent| percent.saturating_mul(replicas));
+        share.map_or(count(value), |share| {
+            if round_up {
+                share.div_ceil(100)
+            } else {
+                share / 100
+            }
+        })
+    };
+    let unavailable = resolve("maxUnavailable", source != Source::Deployments);
+    // Without a surge, Kubernetes has to remove at least one pod.
+    if resolve("maxSurge", true) == 0 {
+        unavailable.max(1)
+    } else {
+        unavailable
+    }
+}
+
+fn obstacle(strategy: &Value, removes_all_pods: bool) -> Option<Hold> {
+    match strategy["type"].as_str() {
+        Some("OnDelete") => Some(Hold::OnDelete),
+        Some("Recreate") => Some(Hold::Recreate),
+        _ if count(&strategy["rollingUpdate"]["partition"]) > 0 => Some(Hold::Partitioned),
+        _ => removes_all_pods.then_some(Hold::Downtime),
+    }
+}
+
+fn unrest(source: Source, workload: &Value, replicas: u32) -> Option<Hold> {
+    let status = &workload["status"];
+    let fields = match source {
+        Source::DaemonSets => [
+            "currentNumberScheduled",
+            "updatedNumberScheduled",
+            "numberAvailable",
+        ],
+        _ => ["replicas", "updatedReplicas", "availableReplicas"],
+    };
+    let [total, updated, available] = fields.map(|field| count(&status[field]));
+    let is_observed = status["observedGeneration"] == workload["metadata"]["generation"];
+    if workload["spec"]["paused"] == true {
+        Some(Hold::Paused)
+    } else if !is_observed || total != replicas || updated != replicas {
+        Some(Hold::Rolling)
+    } else {
+        (available < replicas).then_some(Hold::NotReady)
+    }
+}

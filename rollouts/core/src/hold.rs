@@ -1,0 +1,121 @@
+//! The reasons why an outdated workload does not restart.
+
+use trilby_crds::sidecar_rollout::{WorkloadNote, WorkloadRef};
+
+use crate::window::{InvalidWindow, WINDOW};
+
+/// The reason why an outdated workload does not restart now.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Hold {
+    /// The value is the window.
+    OutsideWindow(Box<str>),
+    InvalidWindow(Box<InvalidWindow>),
+    /// The value is the name of the `PodDisruptionBudget`.
+    DisruptionBudget(Box<str>),
+    Paused,
+    Rolling,
+    NotReady,
+    /// An earlier restart did not work. See `status.excluded`.
+    Excluded(Box<WorkloadNote>),
+    OptedOut,
+    Pinned,
+    OnDelete,
+    Recreate,
+    Partitioned,
+    Downtime,
+    BarePod,
+    Job,
+    UnsupportedKind,
+}
+
+/// The effect of a [`Hold`] on the rollout.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Effect {
+    /// The rollout is not complete until the workload has restarted.
+    Waits,
+    /// The workload restarts when it can, but the rollout completes without it. One broken app must
+    /// not keep the new image from the rest of the cluster.
+    Deferred,
+    /// The workload is not restarted.
+    Skipped,
+}
+
+impl Hold {
+    pub(crate) const fn effect(&self) -> Effect {
+        match self {
+            Self::OutsideWindow(_) | Self::InvalidWindow(_) | Self::DisruptionBudget(_) => {
+                Effect::Waits
+            }
+            Self::Paused | Self::Rolling | Self::NotReady => Effect::Deferred,
+            _ => Effect::Skipped,
+        }
+    }
+
+    /// Returns the note that explains the hold to users.
+    pub(crate) fn note(&self, workload: &WorkloadRef) -> WorkloadNote {
+        let (reason, message): (_, &str) = match self {
+            Self::Excluded(note) => return (**note).clone(),
+            Self::OutsideWindow(window) => {
+                ("OutsideWindow", &format!("waits for the window {window}"))
+            }
+            Self::InvalidWindow(error) => ("InvalidWindow", &format!("{WINDOW}: {error}")),
+            Self::DisruptionBudget(name) => (
+                "DisruptionBudget",
+                &format!(
+                    "PodDisruptionBudget {name} allows fewer disruptions than the workload's maxUnavailable"
+                ),
+            ),
+            Self::Paused => ("WorkloadPaused", "the Deployment is paused"),
+            Self::Rolling => (
+                "WorkloadRolling",
+                "another update of the workload is in progress",
+            ),
+            Self::NotReady => (
+                "WorkloadNotReady",
+                "some pods of the workload are not ready",
+            ),
+            Self::OptedOut => ("OptedOut", "the maintenance window is \"never\""),
+            Self::Pinned => (
+                "ImagePinned",
+                "dapr.io/sidecar-image selects the image; update or remove the annotation",
+            ),
+            Self::OnDelete => (
+                "OnDelete",
+                "the update strategy does not replace pods; delete them yourself",
+            ),
+            Self::Recreate => (
+                "Recreate",
+                "the update strategy stops all pods first; restart the workload yourself",
+            ),
+            Self::Partitioned => (
+                "Partitioned",
+                "the update strategy replaces only some pods; remove its partition",
+            ),
+            Self::Downtime => (
+                "Downtime",
+                "an update would leave no ready pod; add a replica, or restart the workload yourself",
+            ),
+            Self::BarePod => (
+                "BarePod",
+                "no controller would replace the pod; recreate it yourself",
+            ),
+            Self::Job => (
+                "Job",
+                "a Job runs to completion; its next run gets the default image",
+            ),
+            Self::UnsupportedKind => (
+                "UnsupportedKind",
+                "only Deployments, StatefulSets and DaemonSets are restarted",
+            ),
+        };
+        note(workload, reason, message)
+    }
+}
+
+pub(crate) fn note(workload: &WorkloadRef, reason: &str, message: &str) -> WorkloadNote {
+    WorkloadNote {
+        workload: workload.clone(),
+        reason: reason.to_owned(),
+        message: message.to_owned(),
+    }
+}

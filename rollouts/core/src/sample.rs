@@ -1,0 +1,172 @@
+//! Reads the state of a sidecar from its metadata and metrics (Dapr: `pkg/api/http/metadata.go`,
+//! `pkg/diagnostics`).
+
+use std::net::SocketAddr;
+
+use serde_json::Value;
+use trilby_crds::sidecar_rollout::{Baseline, WorkloadRef};
+use trilby_diagnostics::prometheus::series;
+
+use crate::{
+    cluster::{Pod, items},
+    printable,
+};
+
+/// daprd's public port, which serves metadata without a token.
+const PUBLIC_PORT: u16 = 3501;
+/// Suffix of the features that are connections to the control plane.
+pub(crate) const CONNECTION: &str = " connection";
+/// gRPC statuses that indicate a fault of the server instead of the request.
+const GRPC_SERVER_ERRORS: [&str; 4] = ["Unknown", "DeadlineExceeded", "Internal", "Unavailable"];
+
+/// The URLs from which the state of one sidecar is read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SampleRequest {
+    /// The workload of the sidecar.
+    pub workload: WorkloadRef,
+    /// Name of the sidecar's pod.
+    pub pod: String,
+    /// URL of the sidecar's metadata.
+    pub metadata_url: String,
+    /// URL of the sidecar's metrics, if its container declares that port.
+    pub metrics_url: Option<String>,
+}
+
+impl SampleRequest {
+    /// Returns `None` if the pod is not ready.
+    pub(crate) fn new(workload: &WorkloadRef, pod: &Pod) -> Option<Self> {
+        let ip = pod.ready_since.and(pod.address)?;
+        let url = |port, path| format!("http://{}{path}", SocketAddr::new(ip, port));
+        Some(Self {
+            workload: workload.clone(),
+            pod: pod.name.to_string(),
+            metadata_url: url(PUBLIC_PORT, "/v1.0/metadata"),
+            metrics_url: pod.metrics_port.map(|port| url(port, "/")),
+        })
+    }
+}
+
+/// Reads the responses of a sidecar. Returns `None` if `metadata` is not daprd's metadata.
+pub fn read_sample(metadata: &[u8], metrics: &str) -> Option<Baseline> {
+    let metadata: Value = serde_json::from_slice(metadata).ok()?;
+    let (calls, failed_calls) = calls(metrics);
+    metadata["id"].is_string().then(|| Baseline {
+        features: features(&metadata),
+        hosts_actors: metadata["actorRuntime"]["activeActors"][0].is_object()
+            || metadata["workflows"]["connectedWorkers"].as_u64() > Some(0),
+        calls,
+        failed_calls,
+    })
+}
+
+/// Lists the features that every pod of a workload should have. Streaming subscriptions and workflow
+/// workers are left out, because they come and go with the app's connections.
+fn features(metadata: &Value) -> Vec<String> {
+    let text = |value: &Value| printable(value.as_str().unwrap_or_default());
+    let actors = &metadata["actorRuntime"];
+    let connections = [
+        ("placement", actors["placement"] == "placement: connected"),
+        (
+            "scheduler",
+            metadata["scheduler"]["connected_addresses"][0].is_string(),
+        ),
+    ];
+    let connections = connections
+        .into_iter()
+        .filter(|(_, is_connected)| *is_connected);
+    let subscriptions = items(&metadata["subscriptions"])
+        .filter(|subscription| subscription["type"] != "STREAMING");
+    let actor_types = items(&actors["activeActors"]).map(|actor| text(&actor["type"]));
+    connections
+        .map(|(service, _)| format!("{service}{CONNECTION}"))
+        .chain(
+            items(&metadata["components"])
+                .map(|component| format!("Component {}", text(&component["name"]))),
+        )
+        .chain(subscriptions.map(|subscription| {
+            format!(
+                "subscription {}/{}",
+                text(&subscription["pubsubname"]),
+                text(&subscription["topic"])
+            )
+        }))
+        .chain(
+            actor_types
+                .filter(|name| !name.starts_with("dapr.internal."))
+                .map(|name| format!("actor type {name}")),
+        )
+        .collect()
+}
+
+/// Returns the number of all calls and of failed calls. Health checks and the requests for this
+/// sample do not count. Metrics with low cardinality have no path, so their HTTP calls do not count.
+fn calls(metrics: &str) -> (i64, i64) {
+    let is_call = |path: &&str| {
+        !(path.is_empty() || path.contains("/healthz") || path.ends_with("/metadata"))
+    };
+    let http = series(metrics, "dapr_http_server_request_count")
+        .filter(|(labels, _)| labels.get("path").is_some_and(is_call))
+        .map(|(labels, count)| {
+            (
+                labels
+                    .get("status")
+                    .is_some_and(|status| status.starts_with('5')),
+                count,
+            )
+        });
+    let grpc = series(metrics, "dapr_grpc_io_server_completed_rpcs").map(|(labels, count)| {
+        let status = labels.get("grpc_server_status");
+        (
+            status.is_some_and(|status| GRPC_SERVER_ERRORS.contains(status)),
+            count,
+        )
+    });
+    http.chain(grpc)
+        .fold((0, 0), |(all, failed): (i64, i64), (is_failure, count)| {
+            let count = count.max(0);
+            (
+                all.saturating_add(count),
+                failed.saturating_add(if is_failure { count } else { 0 }),
+            )
+        })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn reads_features_and_failed_calls() {
+        let metadata = json!({
+            "id": "cart", "components": [{"name": "store"}],
+            "subscriptions": [{"pubsubname": "bus", "topic": "a"}, {"topic": "b", "type": "STREAMING"}],
+            "actorRuntime": {"placement": "placement: connected",
+                "activeActors": [{"type": "Cart"}, {"type": "dapr.internal.shop.cart.workflow"}]},
+            "scheduler": {"connected_addresses": ["a:1"]},
+        });
+        let metrics = r#"
+dapr_http_server_request_count{path="/v1.0/state/store",status="204"} 90
+dapr_http_server_request_count{path="/v1.0/state/store",status="500"} 4
+dapr_http_server_request_count{path="/v1.0/healthz",status="500"} 50
+dapr_http_server_request_count{path="",status="500"} 10
+dapr_grpc_io_server_completed_rpcs{grpc_server_status="NotFound"} 5
+dapr_grpc_io_server_completed_rpcs{grpc_server_status="Unavailable"} 1
+"#;
+        let sample = read_sample(metadata.to_string().as_bytes(), metrics).unwrap();
+        let expected = [
+            "placement connection",
+            "scheduler connection",
+            "Component store",
+            "subscription bus/a",
+            "actor type Cart",
+        ];
+        assert_eq!(sample.features, expected);
+        assert_eq!(
+            (sample.hosts_actors, sample.calls, sample.failed_calls),
+            (true, 100, 5)
+        );
+        assert_eq!(read_sample(b"{}", ""), None);
+    }
+}

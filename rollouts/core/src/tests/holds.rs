@@ -1,0 +1,149 @@
+//! Tests the workloads that must not restart.
+
+use rstest::rstest;
+use serde_json::{Value, json};
+use trilby_crds::sidecar_rollout::{Phase, Step};
+
+use super::simulation::{NEW, OLD, Simulation};
+use crate::Source;
+
+fn annotated(key: &str, value: &str) -> Value {
+    json!({"spec": {"template": {"metadata": {"annotations": {key: value}}}}})
+}
+
+fn strategy(strategy: &Value) -> Value {
+    json!({"spec": {"strategy": strategy}})
+}
+
+#[rstest]
+#[case("OptedOut", annotated("trilby.dev/restart-window", "never"))]
+#[case("Recreate", strategy(&json!({"type": "Recreate"})))]
+#[case("OnDelete", strategy(&json!({"type": "OnDelete"})))]
+#[case("Partitioned", strategy(&json!({"rollingUpdate": {"partition": 1}})))]
+#[case("Downtime", strategy(&json!({"rollingUpdate": {"maxUnavailable": "100%"}})))]
+#[case("WorkloadPaused", json!({"spec": {"paused": true}}))]
+#[case("WorkloadRolling", json!({"metadata": {"generation": 9}}))]
+fn rollout_completes_without_the_workload_and_lists_it(#[case] reason: &str, #[case] patch: Value) {
+    let mut simulation = Simulation::new(&["a", "b"]);
+    simulation.edit("a", &patch);
+    simulation.upgrade(NEW);
+    simulation.run_until(Phase::Complete);
+    assert_eq!(
+        (simulation.patches(), simulation.held()),
+        (vec![0, 1], vec![reason.to_owned()])
+    );
+}
+
+#[rstest]
+#[case("BarePod", json!({"metadata": {"ownerReferences": null}}))]
+#[case("Job", json!({"metadata": {"ownerReferences": [{"kind": "Job", "name": "j", "controller": true}]}}))]
+#[case("UnsupportedKind", json!({"metadata": {"ownerReferences": [{"kind": "CloneSet", "name": "c", "controller": true}]}}))]
+fn pods_without_a_supported_workload_are_listed(#[case] reason: &str, #[case] patch: Value) {
+    let mut simulation = Simulation::new(&["a"]);
+    let mut pod = simulation.apps["a"].pods[0].clone();
+    json_patch::merge(&mut pod, &patch);
+    pod["metadata"]["name"] = "other".into();
+    simulation.others.push((Source::Pods, pod));
+    simulation.upgrade(NEW);
+    simulation.run_until(Phase::Complete);
+    assert_eq!(simulation.held(), [reason]);
+}
+
+#[test]
+fn pinned_and_foreign_namespaces_are_not_restarted() {
+    for (metadata, held) in [
+        (
+            json!({"annotations": {"dapr.io/sidecar-image": OLD}}),
+            vec!["ImagePinned"],
+        ),
+        (json!({"labels": {"trilby.dev/revision": "canary"}}), vec![]),
+    ] {
+        let mut simulation = Simulation::new(&["a"]);
+        json_patch::merge(&mut simulation.namespace["metadata"], &metadata);
+        simulation.upgrade(NEW);
+        simulation.run_until(Phase::Complete);
+        assert_eq!(simulation.patches(), [0]);
+        assert_eq!(simulation.held(), held);
+    }
+}
+
+#[test]
+fn unready_workload_restarts_when_it_has_recovered() {
+    let mut simulation = Simulation::new(&["a", "b"]);
+    let set_ready = |simulation: &mut Simulation, status: &str| {
+        simulation.apps.get_mut("a").unwrap().pods[0]["status"]["conditions"][0]["status"] =
+            status.into();
+    };
+    set_ready(&mut simulation, "False");
+    simulation.upgrade(NEW);
+    simulation.run_until(Phase::Complete);
+    assert_eq!(simulation.held(), ["WorkloadNotReady"]);
+    set_ready(&mut simulation, "True");
+    simulation.run_for(5);
+    assert_eq!(simulation.tags(), ["new"; 2]);
+}
+
+#[rstest]
+#[case("14:00-14:01 Europe/Berlin", "OutsideWindow", [1, 0])]
+#[case("at night", "InvalidWindow", [0, 0])]
+fn restart_begins_only_in_the_window(
+    #[case] window: &str,
+    #[case] reason: &str,
+    #[case] patches: [usize; 2],
+) {
+    let mut simulation = Simulation::new(&["a", "b"]);
+    simulation.namespace["metadata"]["annotations"] = json!({"trilby.dev/restart-window": window});
+    simulation.upgrade(NEW);
+    simulation.run_for(59);
+    assert_eq!(
+        (simulation.patches(), simulation.held()),
+        (vec![0, 0], vec![reason.to_owned(); 2])
+    );
+    // The window closes before the canary has passed.
+    simulation.run_for(20);
+    assert_eq!(
+        (simulation.status().phase, simulation.patches()),
+        (Phase::Waiting, patches.into())
+    );
+    assert_eq!(simulation.images.default_image(), Some(OLD));
+}
+
+#[test]
+fn wave_stays_within_a_disruption_budget() {
+    let mut simulation = Simulation::new(&["a", "stateful-1", "stateful-2"]);
+    let budget = |allowed: u8| {
+        let object = json!({"metadata": {"name": "team", "namespace": "shop"},
+            "spec": {"selector": {"matchLabels": {"team": "a"}}}, "status": {"disruptionsAllowed": allowed}});
+        vec![(Source::Budgets, object)]
+    };
+    simulation.others = budget(0);
+    simulation.upgrade(NEW);
+    simulation.run_for(10);
+    // The Deployment adds a pod before it removes one, so it causes no disruption.
+    assert_eq!(
+        (simulation.patches(), simulation.held()),
+        (vec![1, 0, 0], vec!["DisruptionBudget".to_owned(); 2])
+    );
+    simulation.others = budget(1);
+    simulation.run_while(|simulation| {
+        assert!(
+            simulation
+                .steps()
+                .iter()
+                .filter(|step| **step == Step::Updating)
+                .count()
+                <= 1
+        );
+        simulation.status().phase != Phase::Complete
+    });
+}
+
+#[test]
+fn shared_instance_follows_the_window_of_its_app() {
+    let mut simulation = Simulation::new(&["x", "x-shared"]);
+    simulation.edit("x", &annotated("dapr.io/app-id", "x"));
+    simulation.edit("x", &annotated("trilby.dev/restart-window", "never"));
+    simulation.upgrade(NEW);
+    simulation.run_until(Phase::Complete);
+    assert_eq!(simulation.held(), ["OptedOut"; 2]);
+}

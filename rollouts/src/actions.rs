@@ -1,0 +1,97 @@
+//! Runs the actions of a decision.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::api::core::v1::{ConfigMap, Pod};
+use kube::{
+    Api, Client,
+    api::{DeleteParams, DynamicObject, Patch, PatchParams, PostParams},
+};
+use trilby_crds::sidecar_rollout::WorkloadRef;
+use trilby_k8s::is_missing;
+use trilby_model::rollout::{IMAGES_CONFIG_MAP, Images};
+use trilby_rollouts_core::{Action, Rejection};
+use trilby_runtime::chain;
+
+/// Field manager of the controller's writes. Tools such as Argo CD can ignore the fields that it owns.
+const FIELD_MANAGER: &str = "trilby-rollouts";
+/// HTTP statuses with which admission control and RBAC refuse a request.
+const REJECTIONS: [u16; 3] = [400, 403, 422];
+
+/// The results of the actions of one round.
+#[derive(Default)]
+pub(crate) struct Outcome {
+    /// The definite results of the patches of workloads.
+    pub(crate) annotations: BTreeMap<WorkloadRef, Result<(), Rejection>>,
+    /// True if an action failed, so that the round must be repeated.
+    pub(crate) has_failed: bool,
+}
+
+/// Runs all actions, even if some fail. `namespace` is the control plane's namespace.
+pub(crate) async fn run(client: &Client, namespace: &str, actions: Vec<Action>) -> Outcome {
+    let mut outcome = Outcome::default();
+    for action in actions {
+        let result = run_one(client, namespace, &action).await;
+        if let Err(error) = &result {
+            tracing::warn!(error = chain(error), ?action, "failed to run action");
+            outcome.has_failed = true;
+        }
+        let definite = match result {
+            Ok(()) => Some(Ok(())),
+            Err(kube::Error::Api(status)) if REJECTIONS.contains(&status.code) => {
+                Some(Err(Rejection::new(&status.message)))
+            }
+            Err(_) => None,
+        };
+        if let (Action::Patch { workload, .. }, Some(result)) = (action, definite) {
+            outcome.annotations.insert(workload, result);
+        }
+    }
+    outcome
+}
+
+async fn run_one(client: &Client, control_plane: &str, action: &Action) -> kube::Result<()> {
+    match action {
+        Action::WriteImages(images) => {
+            write_images(Api::namespaced(client.clone(), control_plane), images).await
+        }
+        Action::Patch {
+            workload,
+            resource,
+            name,
+            patch,
+        } => {
+            let api = Api::<DynamicObject>::namespaced_with(
+                client.clone(),
+                &workload.namespace,
+                &(*resource).into(),
+            );
+            let params = PatchParams {
+                field_manager: Some(FIELD_MANAGER.to_owned()),
+                ..PatchParams::default()
+            };
+            api.patch(name, &params, &Patch::Merge(patch))
+                .await
+                .map(drop)
+        }
+        Action::DeletePod { namespace, name } => {
+            let pods = Api::<Pod>::namespaced(client.clone(), namespace);
+            match pods.delete(name, &DeleteParams::default()).await {
+                Err(error) if !is_missing(&error) => Err(error),
+                _ => Ok(()),
+            }
+        }
+    }
+}
+
+async fn write_images(api: Api<ConfigMap>, images: &Images) -> kube::Result<()> {
+    let mut config_map = api.get(IMAGES_CONFIG_MAP).await?;
+    config_map.data = Some(images.0.clone());
+    let params = PostParams {
+        field_manager: Some(FIELD_MANAGER.to_owned()),
+        ..PostParams::default()
+    };
+    api.replace(IMAGES_CONFIG_MAP, &params, &config_map)
+        .await
+        .map(drop)
+}

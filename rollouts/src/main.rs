@@ -1,0 +1,16 @@
+//! Entry point of the `rollouts` controller binary.
+
+use std::process::ExitCode;
+
+use trilby_rollouts::{Flags, start};
+
+fn main() -> ExitCode {
+    trilby_identity::install_crypto_provider();
+    let flags: Flags = trilby_config::args::parse();
+    let service = trilby_runtime::Service {
+        name: "rollouts",
+        flags: flags.process.clone(),
+        routes: axum::Router::new(),
+    };
+    trilby_runtime::run(service, async move |process| start(process, flags).await)
+}

@@ -1,0 +1,42 @@
+//! Simulates sixty days of uptime after a completed rollout.
+
+use serde_json::json;
+use trilby_faults::{
+    ApiServer,
+    uptime::{command_line, sixty_days},
+};
+use trilby_rollouts::{Flags, start_with};
+use trilby_runtime::{BoxError, Process, Service};
+
+const ROLLOUT: &str = "/apis/trilby.dev/v1alpha1/namespaces/dapr-system/sidecarrollouts/dapr";
+
+#[tokio::test(start_paused = true)]
+async fn resource_usage_is_stable_for_sixty_days() {
+    trilby_identity::install_crypto_provider();
+    let server = ApiServer::new();
+    let images = json!({"metadata": {"name": "dapr-sidecar-images"}});
+    server.put("/api/v1/namespaces/dapr-system/configmaps", images);
+    let flags = command_line(&[
+        "--namespace=dapr-system",
+        "--image=daprd:2",
+        "--previous-image=daprd:1",
+        "--disable-leader-election",
+    ]);
+    let flags: Flags = trilby_config::args::parse_from(flags).unwrap();
+    let service = Service {
+        name: "rollouts",
+        flags: flags.process.clone(),
+        routes: axum::Router::new(),
+    };
+    let client = server.client();
+    let start = async |process: Process| {
+        start_with(client, &process, flags);
+        Ok::<(), BoxError>(())
+    };
+    sixty_days(&server, service, start, async || {}).await;
+    let status = &server.get(ROLLOUT).unwrap()["status"];
+    assert_eq!(
+        (&status["phase"], &status["defaultImage"]),
+        (&json!("Complete"), &json!("daprd:2"))
+    );
+}
