@@ -13,11 +13,10 @@ use kube::{Api, Client};
 use serde_json::Value;
 use tokio::time::{Instant, timeout_at};
 use trilby_check_core::{PodEndpoint, PodRequest, PodResponse};
+use trilby_model::pod::PUBLIC_PORT;
 use trilby_net::{http_get, read_body, tree_exceeds};
 use trilby_runtime::{BoxError, chain};
 
-/// The sidecar's public port, which serves metadata without a token (Dapr: `pkg/api/http`).
-const PUBLIC_PORT: u16 = 3501;
 /// The default metrics port of sidecars and control plane services.
 const METRICS_PORT: u16 = 9090;
 /// Maximum length of the message that is kept from an error response, in characters.

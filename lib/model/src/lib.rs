@@ -9,6 +9,7 @@ mod kind;
 pub mod knative;
 pub mod mesh;
 mod opt_in;
+pub mod pod;
 mod quote;
 mod release;
 pub mod rollout;
@@ -20,7 +21,7 @@ pub use app_id::{APP_ID, AppIdError};
 pub use enabled::{ENABLED, enables_sidecar, is_known_false};
 pub use kind::Kind;
 pub use opt_in::{OptIn, opt_in};
-pub use quote::quoted;
+pub use quote::{printable, quoted};
 pub use release::Release;
 pub use scope::is_in_scope;
 

@@ -58,17 +58,8 @@ pub struct Settings {
     pub progress_deadline: SignedDuration,
 }
 
-/// Truncates text that a tenant controls, and replaces its control characters.
+/// Truncates text that a tenant controls, and makes it safe to print on one line.
 fn printable(text: &str) -> String {
     const MAX_CHARS: usize = 200;
-    let characters = text.trim().chars().take(MAX_CHARS);
-    characters
-        .map(|character| {
-            if character.is_control() {
-                ' '
-            } else {
-                character
-            }
-        })
-        .collect()
+    trilby_model::printable(text.trim(), MAX_CHARS)
 }

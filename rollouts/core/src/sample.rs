@@ -6,14 +6,13 @@ use std::net::SocketAddr;
 use serde_json::Value;
 use trilby_crds::sidecar_rollout::{Baseline, WorkloadRef};
 use trilby_diagnostics::prometheus::series;
+use trilby_model::pod::PUBLIC_PORT;
 
 use crate::{
     cluster::{Pod, items},
     printable,
 };
 
-/// daprd's public port, which serves metadata without a token.
-const PUBLIC_PORT: u16 = 3501;
 /// Suffix of the features that are connections to the control plane.
 pub(crate) const CONNECTION: &str = " connection";
 /// gRPC statuses that indicate a fault of the server instead of the request.

@@ -14,9 +14,10 @@ use serde_json::{Value, json};
 use tokio::time::{MissedTickBehavior, interval};
 use trilby_diagnostics::Reason;
 use trilby_k8s::Events;
+use trilby_model::pod::ANCHORS_EXPIRING;
 use trilby_sentry_core::rotation::ExpiryStage;
 
-use super::pods::{CONDITION, Pods, Sidecar};
+use super::pods::{Pods, Sidecar};
 use crate::{authority::Authority, metrics::Metrics};
 
 /// Interval between checks of all pods.
@@ -97,7 +98,7 @@ impl TrustAnchorMonitor {
             |end| format!("the root certificates that this sidecar trusts expire at {end}; restart the pod"),
         );
         let condition = json!({
-            "type": CONDITION,
+            "type": ANCHORS_EXPIRING,
             "status": "True",
             "reason": stage.name(),
             "message": note,

@@ -10,16 +10,13 @@ use kube::{Api, Client, Resource as _, ResourceExt as _, api::ListParams};
 use parking_lot::RwLock;
 use tokio::sync::watch;
 use trilby_k8s::{Event, list, scoped_api, watch_reduced};
+use trilby_model::pod::ANCHORS_EXPIRING;
 use trilby_runtime::chain;
 use trilby_sentry_core::{
     images::Image,
     rotation::KnownRoots,
     validator::kubernetes::{Pod, ServiceAccount},
 };
-
-/// Type of the pod condition that reports that all root certificates of the pod's sidecar expire
-/// soon.
-pub(super) const CONDITION: &str = "trilby.dev/TrustAnchorsExpiring";
 
 /// Label that the injector sets on pods with a sidecar. Only these pods are watched. The few other
 /// pods that request a certificate are fetched individually.
@@ -46,7 +43,7 @@ pub(super) struct Sidecar {
     /// Reference to the sidecar's pod. It includes the `resourceVersion`, so that only one replica
     /// succeeds in updating the pod.
     pub(super) pod: ObjectReference,
-    /// Reason of the pod's existing [`CONDITION`], if it has one.
+    /// Reason of the pod's existing [`ANCHORS_EXPIRING`], if it has one.
     pub(super) notified: Option<String>,
     /// The root certificates that the sidecar was started with.
     pub(super) roots: Arc<KnownRoots>,
@@ -273,7 +270,8 @@ impl Pods {
         let sidecar = roots.map(|roots| {
             let (metadata, mut pod) = (&object.metadata, object.object_ref(&()));
             pod.resource_version.clone_from(&metadata.resource_version);
-            let condition = conditions(object).find(|condition| condition.type_ == CONDITION);
+            let condition =
+                conditions(object).find(|condition| condition.type_ == ANCHORS_EXPIRING);
             Sidecar {
                 pod,
                 notified: condition.and_then(|condition| condition.reason.clone()),

@@ -103,15 +103,7 @@ impl Findings {
     }
 }
 
-/// Truncates untrusted text and makes it safe to print on one line. Control characters, line
-/// separators and bidirectional overrides become spaces.
+/// Truncates untrusted text and makes it safe to print on one line.
 pub(crate) fn printable(text: &str) -> String {
-    let is_hidden = |character: char| {
-        character.is_control()
-            || matches!(character, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
-    };
-    let characters = text.chars().take(MAX_TEXT_CHARS);
-    characters
-        .map(|character| if is_hidden(character) { ' ' } else { character })
-        .collect()
+    trilby_model::printable(text, MAX_TEXT_CHARS)
 }

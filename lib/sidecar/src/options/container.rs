@@ -7,7 +7,7 @@ use k8s_openapi::{
     api::core::v1::ResourceRequirements, apimachinery::pkg::api::resource::Quantity as Amount,
 };
 use trilby_config::Quantity;
-use trilby_model::shared::API_TLS_SECRET;
+use trilby_model::{pod::SIDECAR_IMAGE, shared::API_TLS_SECRET};
 
 use super::{Env, Reader};
 use crate::{SettingOrigin, SidecarConfig};
@@ -65,7 +65,7 @@ pub(crate) struct Components {
 impl Container {
     pub(super) fn read(reader: &mut Reader<'_>, image: &str, native: bool) -> Self {
         Self {
-            image: reader.text_or("dapr.io/sidecar-image", image, SettingOrigin::Cluster),
+            image: reader.text_or(SIDECAR_IMAGE, image, SettingOrigin::Cluster),
             env: Env::read(reader),
             api_token_secret: reader.text("dapr.io/api-token-secret", ""),
             app_token_secret: reader.text("dapr.io/app-token-secret", ""),

@@ -1,7 +1,9 @@
 //! Builds daprd's command line. Each flag and its value are two separate arguments, because `dapr
 //! list -k` expects the value in the argument after the flag.
 
-use super::{HTTP_PORT, PUBLIC_PORT, Sidecar};
+use trilby_model::pod::PUBLIC_PORT;
+
+use super::{HTTP_PORT, Sidecar};
 use crate::{Actors, volumes::SOCKET_PATH};
 
 const PROGRAM: &str = "/daprd";

@@ -12,16 +12,15 @@ use k8s_openapi::{
     },
     apimachinery::pkg::util::intstr::IntOrString,
 };
-use trilby_model::DAPRD;
+use trilby_model::{DAPRD, pod::PUBLIC_PORT};
 
 use crate::{
     InjectionInputs, SidecarConfig,
     options::{Options, Probe},
 };
 
-/// Port of daprd's HTTP API. Annotations cannot change this port or `PUBLIC_PORT`.
+/// Port of daprd's HTTP API. Annotations cannot change this port.
 pub(crate) const HTTP_PORT: i32 = 3500;
-const PUBLIC_PORT: i32 = 3501;
 
 /// All inputs for building a daprd container.
 pub(crate) struct Sidecar<'a> {
@@ -148,7 +147,7 @@ fn startup() -> ContainerProbe {
 fn liveness(times: &Probe) -> ContainerProbe {
     let socket = TCPSocketAction {
         host: None,
-        port: IntOrString::Int(PUBLIC_PORT),
+        port: IntOrString::Int(PUBLIC_PORT.into()),
     };
     ContainerProbe {
         tcp_socket: Some(socket),
@@ -170,7 +169,7 @@ fn get(health: Health) -> HTTPGetAction {
     };
     HTTPGetAction {
         path: Some(path.into()),
-        port: IntOrString::Int(PUBLIC_PORT),
+        port: IntOrString::Int(PUBLIC_PORT.into()),
         ..HTTPGetAction::default()
     }
 }

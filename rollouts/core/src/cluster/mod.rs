@@ -14,6 +14,7 @@ use smol_str::SmolStr;
 use trilby_crds::{ResourceType, sidecar_rollout::WorkloadRef};
 use trilby_model::{
     APP_ID,
+    pod::SIDECAR_IMAGE,
     rollout::{IMAGES_CONFIG_MAP, Images, revision},
 };
 
@@ -21,9 +22,6 @@ pub(crate) use pod::Pod;
 pub(crate) use workload::Workload;
 
 use crate::window::WINDOW;
-
-/// Annotation that names a daprd image. The injector then ignores the pod's revision.
-const PINNED_IMAGE: &str = "dapr.io/sidecar-image";
 
 /// A set of objects that is listed and watched.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -164,7 +162,7 @@ impl Namespace {
         Self {
             window: text(&metadata["annotations"][WINDOW]),
             control_plane_revision: text(&metadata["labels"]["trilby.dev/revision"]),
-            is_pinned: metadata["annotations"][PINNED_IMAGE].is_string(),
+            is_pinned: metadata["annotations"][SIDECAR_IMAGE].is_string(),
         }
     }
 }

@@ -7,15 +7,14 @@ use serde_json::Value;
 use smol_str::SmolStr;
 use trilby_model::{
     DAPRD,
+    pod::{ANCHORS_EXPIRING, SIDECAR_IMAGE, TEMPLATE_HASH, deployment_name},
     rollout::REVISION,
     shared::{INSTANCE, SIDECAR_INJECTED},
 };
 
-use super::{PINNED_IMAGE, anchors_hash, controller, items, text, time};
+use super::{anchors_hash, controller, items, text, time};
 use crate::printable;
 
-/// Pod condition that sentry sets if the sidecar's root certificates expire soon.
-const ANCHORS_EXPIRING: &str = "trilby.dev/TrustAnchorsExpiring";
 /// Reasons of a waiting container that is starting normally or has started before.
 const NORMAL_WAITS: [&str; 3] = ["ContainerCreating", "PodInitializing", "CrashLoopBackOff"];
 
@@ -36,7 +35,7 @@ pub(crate) struct Pod {
     pub(crate) ready_since: Option<Timestamp>,
     pub(crate) address: Option<IpAddr>,
     pub(crate) metrics_port: Option<u16>,
-    /// The last words of daprd, if it has exited at least once.
+    /// The exit status and last log line of daprd, if it has exited at least once.
     pub(crate) crash: Option<Box<str>>,
     /// The reason why the kubelet cannot start daprd.
     pub(crate) sidecar_problem: Option<Box<str>>,
@@ -69,7 +68,7 @@ impl Pod {
             owner_name,
             annotation: text(&metadata["annotations"][REVISION]),
             image: text(&daprd["image"])?,
-            is_pinned: metadata["annotations"][PINNED_IMAGE].is_string(),
+            is_pinned: metadata["annotations"][SIDECAR_IMAGE].is_string(),
             expiring_anchors: condition(status, ANCHORS_EXPIRING, "True")
                 .and_then(|_| anchors_hash(&anchors?["value"])),
             created: time(&metadata["creationTimestamp"])?,
@@ -93,17 +92,16 @@ impl Pod {
     }
 }
 
-/// Returns the kind and name of a pod's workload. The name of a `ReplicaSet` consists of the name of
-/// its Deployment and the hash of its pod template.
+/// Returns the kind and name of a pod's workload.
 fn owner(metadata: &Value) -> Option<(SmolStr, SmolStr)> {
     let Some(owner) = controller(metadata) else {
         return Some(("Pod".into(), text(&metadata["name"])?));
     };
     let (kind, name) = (owner["kind"].as_str()?, owner["name"].as_str()?);
-    let hash = metadata["labels"]["pod-template-hash"].as_str();
-    match hash.and_then(|hash| name.strip_suffix(hash)?.strip_suffix('-')) {
-        Some(deployment) if kind == "ReplicaSet" => Some(("Deployment".into(), deployment.into())),
-        _ => Some((printable(kind).into(), printable(name).into())),
+    let hash = metadata["labels"][TEMPLATE_HASH].as_str();
+    match deployment_name(kind, name, hash) {
+        Some(deployment) => Some(("Deployment".into(), deployment.into())),
+        None => Some((printable(kind).into(), printable(name).into())),
     }
 }
 

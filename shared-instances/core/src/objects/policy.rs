@@ -10,6 +10,7 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde::Deserialize;
 use trilby_crds::shared_instance::Strategy;
 use trilby_model::mesh::{AMBIENT_PROBE_SOURCES, AMBIENT_TUNNEL_PORT};
+use trilby_model::pod::PUBLIC_PORT;
 use trilby_model::shared::{BOUND_TO, GRPC_PORT, HTTP_PORT, PROXY_HEALTH_PORT, PROXY_METRICS_PORT};
 
 use super::super::plan::Plan;
@@ -20,7 +21,6 @@ use super::{metadata, selector};
 /// other ports in a namespace that denies ingress by default.
 const INTERNAL_PORT: i32 = 50002;
 const METRICS_PORT: i32 = 9090;
-const PUBLIC_PORT: i32 = 3501;
 
 /// Additional clients that may connect to a shared instance. The app's pods that use the instance
 /// may always connect. An empty list allows no additional clients.
@@ -55,7 +55,7 @@ pub(super) fn network(plan: &Plan, peers: &Peers) -> NetworkPolicy {
         rule(&[bound(plan)], &[HTTP_PORT.into(), GRPC_PORT.into()]),
         rule(&peers.callers, &[INTERNAL_PORT]),
         rule(&peers.monitoring, &monitoring),
-        rule(&peers.rollouts, &[PUBLIC_PORT, METRICS_PORT]),
+        rule(&peers.rollouts, &[PUBLIC_PORT.into(), METRICS_PORT]),
     ];
     let ambient = peers.ambient.then(|| ambient_rules(plan, peers));
     let rules = rules.into_iter().chain(ambient.into_iter().flatten());

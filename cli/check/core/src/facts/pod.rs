@@ -6,7 +6,10 @@ use k8s_openapi::api::core::v1::{self as core, ContainerStatus, PodSpec, PodStat
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use smol_str::SmolStr;
 use trilby_config::name::is_subdomain;
-use trilby_model::{APP_ID, DAPRD};
+use trilby_model::{
+    APP_ID, DAPRD,
+    pod::{TEMPLATE_HASH, deployment_name},
+};
 use trilby_operator_core::{
     termination::{Failure, container_status, last_failure, start_failure},
     watchdog::{PodPlan, plan},
@@ -186,13 +189,10 @@ fn owner(key: &ObjectKey, pod: &core::Pod) -> ObjectKey {
         return key.clone();
     };
     let labels = pod.metadata.labels.as_ref();
-    let hash = labels.and_then(|labels| labels.get("pod-template-hash"));
-    let deployment = hash.and_then(|hash| owner.name.strip_suffix(&format!("-{hash}")));
-    match deployment {
-        Some(name) if owner.kind == "ReplicaSet" => {
-            ObjectKey::new("Deployment", &key.namespace, name)
-        }
-        _ => ObjectKey::new(&owner.kind, &key.namespace, &owner.name),
+    let hash = labels.and_then(|labels| labels.get(TEMPLATE_HASH));
+    match deployment_name(&owner.kind, &owner.name, hash.map(String::as_str)) {
+        Some(name) => ObjectKey::new("Deployment", &key.namespace, name),
+        None => ObjectKey::new(&owner.kind, &key.namespace, &owner.name),
     }
 }
 
