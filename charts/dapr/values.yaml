@@ -482,6 +482,42 @@ dapr_shared:
     # NetworkPolicy peers that may read the metrics of shared instances on ports 9090, 9091 and
     # 3511, such as Prometheus, KEDA and the console. The default allows none.
     monitoring: []
+    # NetworkPolicy peers that may connect to the port for API keys (3520) of an app that has keys.
+    # Every request on this port needs a key. The default allows the pods of the app's namespace.
+    # The namespace in `gateway.namespace` is always allowed.
+    keyClients: [{podSelector: {}}]
+  gateway:
+    # Name of the Gateway through which clients outside the cluster use API keys. If empty, API keys
+    # work only inside the cluster. See docs/guides/hosted-api.md.
+    name: ""
+    # Namespace of the Gateway.
+    namespace: ""
+    # Name of the Gateway's HTTPS listener. If empty, routes attach to all listeners that allow
+    # them, including listeners without TLS.
+    sectionName: ""
+    # Pattern of each app's host name, with the placeholders `{appId}` and `{namespace}`, such as
+    # `{appId}--{namespace}.dapr.example.com`. The listener's certificate must cover these names.
+    hostname: ""
+    # Port on which clients reach the listener.
+    port: 443
+  managedMode:
+    # Create the ClusterRole `dapr-tenant`, for users who manage Components, Subscriptions and API
+    # keys but have no access to daprd's pods. Requires Kubernetes 1.30.
+    enabled: false
+    # The Component types that tenants may create. Do not add a type that can read files, run code or
+    # send arbitrary HTTP requests, such as `bindings.http`, because it runs in daprd's pod.
+    componentTypes:
+      - bindings.cron
+      - configuration.redis
+      - lock.redis
+      - pubsub.in-memory
+      - pubsub.jetstream
+      - pubsub.kafka
+      - pubsub.mqtt3
+      - pubsub.rabbitmq
+      - pubsub.redis
+      - state.in-memory
+      - state.redis
   # Number of shared instances controller replicas. In HA mode, `global.ha.replicaCount` applies
   # instead.
   replicaCount: 1

@@ -26,6 +26,22 @@ pub(crate) enum Command {
     Console(Box<trilby_console::Flags>),
     /// Plan, show or control the rollout of a new sidecar image
     Rollout(trilby_rollout_cli::Flags),
+    /// Run a local process as an app of the cluster
+    ///
+    /// Starts the command with the environment variables for the Dapr API. With --app-port, the
+    /// process also receives the app's invocations, messages, binding events, jobs and actor calls.
+    /// No inbound port is needed. Uses an API key, or port forwarding with your kubeconfig.
+    ///
+    /// daprd reads the app's subscriptions, bindings and actor types only at startup. If those of the
+    /// local process differ, and the app has no pods or --replace is set, the app's shared instance
+    /// is restarted once.
+    Connect(trilby_connect::ConnectFlags),
+    /// Print the calls and events of an app as lines of JSON
+    ///
+    /// Each printed event is acknowledged, so no other process of the same app ID receives it.
+    Listen(trilby_connect::ListenFlags),
+    /// Create, list or revoke API keys, with which clients without a sidecar use Dapr
+    Key(trilby_key_cli::Flags),
     #[cfg(target_os = "linux")]
     #[command(flatten)]
     SelfHosted(crate::self_hosted::Command),

@@ -3,6 +3,7 @@
 //! Every field is optional during deserialization, because objects from API servers and files may
 //! never have been validated. The CRD schemas declare which fields are required.
 
+pub mod api_key;
 pub mod common;
 pub mod component;
 pub mod configuration;
@@ -51,8 +52,9 @@ const SCOPES: Column = (
 const URL: Column = ("URL", ".spec.baseUrl");
 
 /// Returns the names of all CRDs in sorted order. Uses much less memory than [`definitions`].
-pub fn names() -> [String; 9] {
+pub fn names() -> [String; 10] {
     [
+        resource::name::<api_key::ApiKey>(),
         resource::name::<component::Component>(),
         resource::name::<configuration::Configuration>(),
         resource::name::<http_endpoint::HttpEndpoint>(),
@@ -73,6 +75,7 @@ pub fn names() -> [String; 9] {
 /// Returns an error if the schema of a type cannot be expressed as a CRD schema.
 pub fn definitions(namespace: &str) -> Result<Vec<CustomResourceDefinition>, SchemaError> {
     Ok(vec![
+        api_key::definition()?,
         resource::definition::<component::Component>(&[("Type", ".spec.type"), SECRETS, SCOPES])?,
         resource::definition::<configuration::Configuration>(&[SECRETS])?,
         resource::definition::<http_endpoint::HttpEndpoint>(&[URL, SECRETS, SCOPES])?,

@@ -7,6 +7,7 @@ mod api_proxy;
 mod apps;
 pub mod disks;
 pub mod edits;
+pub mod hosted;
 mod install;
 mod kube;
 mod leader_terms;

@@ -8,15 +8,15 @@ use kube::api::{DeleteParams, Patch, PatchParams, Preconditions};
 use trilby_k8s::is_missing;
 use trilby_runtime::chain;
 use trilby_shared_instances_core::{
-    DesiredObject, ENTROPY_BYTES, FIELD_MANAGER, ObjectKey, ObservedObject, Outcome, Plan,
-    RotationInputs, Step, TemplateInputs, Tokens, objects, secret,
+    Certificate, DesiredObject, ENTROPY_BYTES, FIELD_MANAGER, ObjectKey, ObservedObject, Outcome,
+    Plan, RotationInputs, Step, TemplateInputs, Tokens, objects, secret,
 };
 use trilby_sidecar::InjectionInputs;
 
 use crate::reconcile::{ReconcileError, ReconcileJob, Reconciler, failed};
 
 /// Time to wait before checking again whether an object's name is still taken.
-const BLOCKED_RETRY_INTERVAL: Duration = Duration::from_secs(5);
+pub(crate) const BLOCKED_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 // === impl Reconciler ===
 
@@ -107,14 +107,21 @@ impl Reconciler<'_> {
                 return Ok(None);
             }
         };
-        outcome.tls = template.tls;
+        outcome.tls = template.tls_secret.is_some();
         let warnings = template.warnings.iter().map(ToString::to_string);
         let warnings = warnings.chain(inputs.exclusive.warnings.iter().cloned());
         let configured = inputs.configuration.is_some();
         outcome.warnings = warnings
             .chain(plan.missing_configuration_warning(configured))
             .collect();
-        Ok(Some(objects(plan, template.template, inputs)?))
+        let host = plan.names.host(&plan.namespace, &outcome.domain);
+        let inputs = TemplateInputs {
+            tls: template
+                .tls_secret
+                .map(|secret| Certificate { secret, host }),
+            ..inputs.clone()
+        };
+        Ok(Some(objects(plan, template.template, &inputs)?))
     }
 
     async fn find_blocked(
@@ -228,8 +235,9 @@ fn label(key: &ObjectKey) -> String {
     format!("{} {}", key.kind.resource_type().kind, key.name)
 }
 
-fn entropy() -> Result<[[u8; ENTROPY_BYTES]; 2], ReconcileError> {
-    let mut entropy = [[0; ENTROPY_BYTES]; 2];
+/// Returns the random bytes for `N` tokens.
+pub(crate) fn entropy<const N: usize>() -> Result<[[u8; ENTROPY_BYTES]; N], ReconcileError> {
+    let mut entropy = [[0; ENTROPY_BYTES]; N];
     for bytes in &mut entropy {
         aws_lc_rs::rand::fill(bytes).map_err(|_| ReconcileError::Random)?;
     }

@@ -9,11 +9,12 @@ use k8s_openapi::api::authorization::v1::{
 };
 use kube::api::PostParams;
 use kube::{Api, Client};
+use serde::de::DeserializeOwned;
 use trilby_identity::TrustAnchors;
 use trilby_k8s::{ConfigMapData, Events};
 use trilby_model::shared::MODE;
 use trilby_runtime::{Backoff, chain};
-use trilby_shared_instances_core::{Peers, Plan};
+use trilby_shared_instances_core::{Gateway, Peers, Plan};
 use trilby_sidecar::{EnvironmentError, SidecarConfig};
 
 const RESOLV_CONF: &str = "/etc/resolv.conf";
@@ -35,6 +36,8 @@ pub struct Environment {
     /// Additional clients that may connect to a shared instance. The app's pods that use the
     /// instance may always connect. If `None`, no network policies are created.
     pub(crate) peers: Option<Peers>,
+    /// The Gateway that exposes apps with API keys, if one is configured.
+    pub(crate) gateway: Option<Gateway>,
 }
 
 /// Configuration and clients that all reconciliations share.
@@ -70,7 +73,16 @@ impl Environment {
             sidecars,
             proxy_image: proxy_image.ok_or(EnvironmentError::Missing(PROXY))?,
             identity_token: Path::new(TOKEN_PATH).exists(),
-            peers: peers(env)?,
+            peers: json_variable(
+                env,
+                "NETWORK_POLICY_PEERS",
+                "a JSON object with the keys callers and monitoring, each a list of NetworkPolicyPeers",
+            )?,
+            gateway: json_variable(
+                env,
+                "API_KEY_GATEWAY",
+                "a JSON object with the keys name, namespace, sectionName, hostname and port",
+            )?,
         })
     }
 
@@ -86,18 +98,23 @@ impl Environment {
     }
 }
 
-fn peers(env: &dyn Fn(&str) -> Option<String>) -> Result<Option<Peers>, EnvironmentError> {
-    const NAME: &str = "NETWORK_POLICY_PEERS";
-    let json = env(NAME).filter(|json| !json.is_empty());
-    let peers = json.map(|json| {
-        serde_json::from_str(&json).map_err(|_| EnvironmentError::Invalid {
-            name: NAME,
-            value: json,
-            expected: "a JSON object with the keys callers and monitoring, each a list of \
-                 NetworkPolicyPeers",
+/// Parses a variable that holds JSON. Returns `None` if the variable is unset or empty.
+fn json_variable<T: DeserializeOwned>(
+    env: &dyn Fn(&str) -> Option<String>,
+    name: &'static str,
+    expected: &'static str,
+) -> Result<Option<T>, EnvironmentError> {
+    let parse = |value: String| {
+        serde_json::from_str(&value).map_err(|_| EnvironmentError::Invalid {
+            name,
+            value,
+            expected,
         })
-    });
-    peers.transpose()
+    };
+    env(name)
+        .filter(|json| !json.is_empty())
+        .map(parse)
+        .transpose()
 }
 
 // === impl Context ===

@@ -111,8 +111,7 @@ impl Controller {
             return Apps::new();
         }
         tracing::info!(kind, "failed to list kind; skipping it: {error}");
-        self.registry.begin_list(watched);
-        self.registry.end_list(watched)
+        self.registry.set_missing(watched)
     }
 
     fn enqueue(&self, apps: Apps) {

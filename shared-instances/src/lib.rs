@@ -2,8 +2,8 @@
 //!
 //! A shared instance replaces the sidecars of an app. It runs daprd in separate pods that serve all
 //! of the app's pods. The controller runs one shared instance for each `SharedInstance` resource.
-//! It also creates that resource for workloads whose annotations request a shared instance. This
-//! crate performs the I/O, and `trilby-shared-instances-core` makes the decisions.
+//! It also creates that resource for workloads whose annotations request a shared instance, and
+//! for API keys, whose Secrets it writes. This crate performs the I/O, and `trilby-shared-instances-core` makes the decisions.
 //!
 //! ```text
 //! API server -> watch (one for each kind) -> Registry -> decide(app) -> reconcile -> API server
@@ -18,6 +18,7 @@ pub mod convert;
 #[cfg(test)]
 mod fixtures;
 mod flags;
+mod keys;
 mod reconcile;
 mod start;
 mod watch;

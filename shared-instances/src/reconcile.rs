@@ -11,6 +11,7 @@ use kube::api::{
     ApiResource, DeleteParams, DynamicObject, Patch, PatchParams, PostParams, Preconditions,
 };
 use serde_json::{Value, json};
+use tokio::time::Instant;
 use trilby_crds::shared_instance::{SharedInstance, SharedInstanceStatus, Strategy};
 use trilby_k8s::{is_conflict, is_missing};
 use trilby_shared_instances_core::{
@@ -21,12 +22,18 @@ use trilby_sidecar::Defaults;
 
 use crate::context::Context;
 
+/// Minimum time between two checks of the Secrets of issued API keys. Each check takes one request
+/// per key, so it must not run whenever a pod changes.
+const SECRET_CHECK_INTERVAL: Duration = Duration::from_mins(5);
+
 /// The state of an app between reconciliations.
 #[derive(Debug, Default)]
 pub(crate) struct State {
     pub(crate) applied: AppliedObjects,
     /// The Events of the previous reconciliation, kept so that they are not published twice.
     pub(crate) notices: Vec<Notice>,
+    /// The last time at which the Secrets of all API keys were read.
+    secrets_checked: Option<Instant>,
 }
 
 /// The inputs of one reconciliation.
@@ -75,6 +82,8 @@ pub(crate) struct Reconciler<'a> {
     pub(crate) context: &'a Context,
     pub(crate) app: &'a AppKey,
     pub(crate) applied: &'a mut AppliedObjects,
+    /// True if the Secrets of issued API keys are read again, and repaired if necessary.
+    pub(crate) checks_secrets: bool,
     /// Time until the app must be reconciled again.
     pub(crate) requeue_after: Option<Duration>,
 }
@@ -89,7 +98,14 @@ pub(crate) async fn reconcile(
     for notice in &job.new_notices {
         publish(&context, notice).await;
     }
+    let checks_secrets = state
+        .secrets_checked
+        .is_none_or(|time| time.elapsed() >= SECRET_CHECK_INTERVAL);
+    if checks_secrets {
+        state.secrets_checked = Some(Instant::now());
+    }
     let mut reconciler = Reconciler {
+        checks_secrets,
         context: &context,
         app: &app,
         applied: &mut state.applied,
@@ -120,6 +136,8 @@ impl Reconciler<'_> {
                 Action::Apply(plan) => self.apply(&plan, &job).await,
                 Action::HandOver(patches) => self.hand_over(&patches).await,
                 Action::UpdateStatus { name, status } => self.update_status(&name, &status).await,
+                Action::Issue(plan) => self.issue(&plan).await,
+                Action::RemoveReports { name, pods } => self.remove_reports(&name, pods).await,
                 Action::Delete { name, uid, version } => self.delete(&name, uid, version).await,
             };
             result = result.and(done);
@@ -145,7 +163,7 @@ impl Reconciler<'_> {
         let object: DynamicObject = serde_json::from_value(with_type_meta(&json!(instance)))?;
         match self.instances().create(&params, &object).await {
             Ok(_) => {
-                tracing::info!(app = %self.app, "created a SharedInstance from workload annotations");
+                tracing::info!(app = %self.app, "created a SharedInstance");
             }
             Err(error) if is_conflict(&error) => {}
             Err(source) => return Err(failed("create a SharedInstance", source)),

@@ -63,6 +63,7 @@ pub fn start_with(environment: Environment, client: Client, process: &Process, f
         namespace: environment.sidecars.namespace.clone(),
         configuration: flags.config,
         peers: environment.peers.clone(),
+        gateway: environment.gateway.clone(),
     };
     let watched = Some(flags.watch_namespace).filter(|name| !name.is_empty());
     let images = environment.sidecars.rollout_images.as_ref();

@@ -5,7 +5,7 @@ use std::{path::Path, thread, time::Instant};
 use anyhow::{Result, anyhow, bail};
 use clap::{Args, builder::NonEmptyStringValueParser};
 use trilby_cluster::{Cluster, Group, Lock, Progress, Tools, images};
-use trilby_e2e::{Apps, Images, Install, Kube, rollout, steps::STEPS};
+use trilby_e2e::{Apps, Images, Install, Kube, hosted, rollout, steps::STEPS};
 
 use crate::{
     build::{self, Profile},
@@ -158,8 +158,14 @@ impl Environment<'_> {
         let apps = self.apps();
         Progress.step("start the sample apps", || apps.up())?;
         let mut results = run_steps(&apps);
-        // On other clusters, an upgraded release would count as the user's own.
+        // The demo builds the CLI only for the local cluster. On other clusters, an upgraded release would count as the user's own.
         if self.kube.is_local() {
+            let title = "a local process receives a call";
+            let programs = Profile::quickest(self.workspace).folder(self.workspace);
+            results.push((
+                title,
+                Progress.step(title, || hosted::demonstrate(&programs, &apps)),
+            ));
             let title = "sidecars move to a new image";
             let step = || rollout::demonstrate(&self.install(), &apps, images::NEXT_DAPRD);
             results.push((title, Progress.step(title, step)));
@@ -219,6 +225,7 @@ const NEXT: &str = "
   trilby console                                       start the web console and print its URL
   trilby check --all                                   list problems and recommendations
   trilby rollout status                                show the result of the sidecar rollout
+  trilby listen laptop -n trilby-demo                  print the calls to the app `laptop`
   kubectl get pods -A                                  list all pods
   kubectl -n dapr-system logs deploy/dapr-operator     show the operator's logs
   kubectl apply -f config/samples                      create sample resources to try `trilby check` on

@@ -23,6 +23,8 @@ pub(crate) struct Ecosystem {
 enum Program {
     /// Knative Serving, with Traefik as its ingress
     Knative,
+    /// Traefik as a Gateway for API keys, with the Python, JavaScript and Java SDKs behind NAT
+    Gateway,
     /// KEDA, which scales an app on a shared instance
     Keda,
     /// cert-manager, which issues and renews sentry's CA
@@ -38,6 +40,7 @@ impl Program {
     const fn tests(self) -> (&'static str, &'static [Group]) {
         match self {
             Self::Knative => ("knative", &[Group::Knative]),
+            Self::Gateway => ("gateway", &[]),
             Self::Keda => ("keda", &[Group::Keda]),
             Self::CertManager => ("cert_manager", &[Group::CertManager]),
             Self::Consul => ("consul", &[Group::Cli]),

@@ -62,7 +62,7 @@ rules:
     resources: [components, configurations, httpendpoints, mcpservers, resiliencies, subscriptions, workflowaccesspolicies]
     verbs: [get, list, watch]
   - apiGroups: [trilby.dev]
-    resources: [sharedinstances, sidecarrollouts]
+    resources: [apikeys, sharedinstances, sidecarrollouts]
     verbs: [get, list, watch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -169,15 +169,22 @@ spec:
                 maxItems: 128
                 type: array
                 x-kubernetes-list-type: set
+              hostAlias:
+                description: |-
+                  Replaces the app ID in the host name under which the Gateway exposes the app to clients with
+                  API keys. Set it if the host name is too long, or if another app already has it.
+                maxLength: 63
+                pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                type: string
               idle:
                 description: |-
                   Controls when an unused shared instance is deleted. Applies only to shared instances that
-                  Trilby created from workload annotations.
+                  Trilby created for workloads or API keys.
                 properties:
                   after:
                     description: |-
-                      How long to keep the shared instance after its last workload is gone, as a Go duration.
-                      Defaults to `10m`. A `SharedInstance` without the label `app.kubernetes.io/managed-by:
+                      How long to keep the shared instance after its last workload and API key are gone, as a Go
+                      duration. Defaults to `10m`. A `SharedInstance` without the label `app.kubernetes.io/managed-by:
                       trilby` is never deleted automatically.
                     maxLength: 32
                     type: string
@@ -366,10 +373,30 @@ spec:
                 items:
                   type: string
                 type: array
+              clients:
+                description: Processes that are connected with `trilby connect` or `trilby listen`. At most 100 are listed.
+                items:
+                  description: A process outside the cluster that receives the app's calls through a tunnel.
+                  properties:
+                    key:
+                      description: Name of the `ApiKey` that the client uses. Absent if the client uses a kubeconfig.
+                      type: string
+                    name:
+                      description: Name that the client chose for itself. It defaults to the name of the client's host.
+                      type: string
+                    ready:
+                      description: True if the client's process accepts connections on its app port.
+                      type: boolean
+                    replacesPods:
+                      description: True if the client receives calls instead of the app's pods, and not alongside them.
+                      type: boolean
+                  type: object
+                type: array
               conditions:
                 description: |-
                   Conditions of the shared instance: `Ready` (apps can call daprd), `AppReady` (daprd can call
-                  the app) and `Conflict` (another object or setting conflicts with the shared instance).
+                  the app), `Conflict` (another object or setting conflicts with the shared instance) and
+                  `Exposed` (the Gateway routes to the instance; only if the app has API keys).
                 items:
                   properties:
                     lastTransitionTime:
@@ -408,6 +435,16 @@ spec:
                 description: Time at which the shared instance became unused. Absent while the instance is in use.
                 format: date-time
                 type: string
+              keyUrls:
+                description: URLs at which clients with API keys reach the shared instance. Absent if the app has no keys.
+                properties:
+                  grpc:
+                    description: URL of daprd's gRPC API.
+                    type: string
+                  http:
+                    description: URL of daprd's HTTP API.
+                    type: string
+                type: object
               observedGeneration:
                 description: Generation of the `SharedInstance` that this status describes.
                 type: integer
@@ -425,6 +462,11 @@ spec:
                     description: URL of daprd's HTTP API.
                     type: string
                 type: object
+              workloadConfiguration:
+                description: |-
+                  Name of the Configuration that the app's workloads last used. If only API keys remain, it
+                  still applies, so that deleting a workload does not lift the restrictions on the keys.
+                type: string
             type: object
         type: object
         x-kubernetes-validations:

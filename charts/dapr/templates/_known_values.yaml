@@ -315,6 +315,12 @@ dapr_shared:
   component: ["other","shared-instances"]
   deploymentAnnotations: ["object",{}]
   extraEnvVars: ["object",{}]
+  gateway:
+    hostname: ["other",""]
+    name: ["other",""]
+    namespace: ["other",""]
+    port: ["integer",443]
+    sectionName: ["other",""]
   global: ["other",null]
   image:
     name: ["other","shared-instances"]
@@ -326,9 +332,13 @@ dapr_shared:
     terminationGracePeriodSeconds: ["integer",null]
     timeoutSeconds: ["integer",null]
   logLevel: ["other","info"]
+  managedMode:
+    componentTypes: ["array",[]]
+    enabled: ["boolean",false]
   networkPolicy:
     callers: ["array",[]]
     enabled: ["boolean",true]
+    keyClients: ["array",[]]
     monitoring: ["array",[]]
   nodeSelector: ["object",{}]
   priorityClassName: ["other",""]

@@ -40,6 +40,23 @@
 {{- fail "dapr_sidecar_injector.sidecarDefaults contains dapr.io/sidecar-image, which would override every sidecar rollout: set dapr_sidecar_injector.image.name instead" }}
 {{- end }}
 {{- end }}
+{{- $shared := .Values.dapr_shared }}
+{{- if and (or $shared.gateway.name $shared.managedMode.enabled) (not .Values.global.sharedInstances.enabled) }}
+{{- fail "dapr_shared.gateway and dapr_shared.managedMode need shared instances, which serve API keys: set global.sharedInstances.enabled to true" }}
+{{- end }}
+{{- if $shared.gateway.name }}
+{{- if not $shared.gateway.namespace }}
+{{- fail "dapr_shared.gateway.name is set without a namespace: set dapr_shared.gateway.namespace to the namespace of the Gateway" }}
+{{- end }}
+{{- $pattern := toString $shared.gateway.hostname }}
+{{- $example := $pattern | replace "{appId}" "a" | replace "{namespace}" "a" }}
+{{- if not (and (contains "{appId}" $pattern) (regexMatch `^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)+$` $example)) }}
+{{- fail (printf "dapr_shared.gateway.hostname is %q, which does not give each app a host name: set it to a lowercase pattern such as {appId}--{namespace}.dapr.example.com" $pattern) }}
+{{- end }}
+{{- end }}
+{{- if and $shared.managedMode.enabled (semverCompare "<1.30-0" .Capabilities.KubeVersion.Version) }}
+{{- fail "dapr_shared.managedMode.enabled requires Kubernetes 1.30, because admission policies must confine the tenants: set it to false" }}
+{{- end }}
 {{- if not (kindIs "invalid" $sidecar.sidecarRunAsUser) }}
 {{- $user := $sidecar.sidecarRunAsUser | int64 }}
 {{- if and $sidecar.sidecarRunAsNonRoot (le $user 0) }}

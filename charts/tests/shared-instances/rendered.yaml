@@ -223,6 +223,7 @@ rules:
       - resiliencies.dapr.io
       - subscriptions.dapr.io
       - workflowaccesspolicies.dapr.io
+      - apikeys.trilby.dev
       - sharedinstances.trilby.dev
       - sidecarrollouts.trilby.dev
     verbs: [get, list, watch, patch]
@@ -314,7 +315,10 @@ rules:
     resources: [sharedinstances]
     verbs: [get, list, watch, create, patch, delete]
   - apiGroups: [trilby.dev]
-    resources: [sharedinstances/status]
+    resources: [apikeys]
+    verbs: [list, watch]
+  - apiGroups: [trilby.dev]
+    resources: [sharedinstances/status, apikeys/status]
     verbs: [patch]
   # Required to set blockOwnerDeletion on the objects that a SharedInstance owns.
   - apiGroups: [trilby.dev]
@@ -345,7 +349,7 @@ rules:
     resources: [deployments, daemonsets]
     verbs: [get, list, watch, create, patch, delete]
   - apiGroups: [""]
-    resources: [serviceaccounts, services]
+    resources: [serviceaccounts, services, configmaps]
     verbs: [get, list, watch, create, patch, delete]
   - apiGroups: [policy]
     resources: [poddisruptionbudgets]
@@ -359,6 +363,9 @@ rules:
     verbs: [get, list, watch, create, update, patch, delete]
   - apiGroups: [networking.k8s.io]
     resources: [networkpolicies]
+    verbs: [get, list, watch, create, patch, delete]
+  - apiGroups: [gateway.networking.k8s.io]
+    resources: [httproutes, backendtlspolicies]
     verbs: [get, list, watch, create, patch, delete]
   # No `delete`: Roles and RoleBindings are garbage collected with their instance.
   - apiGroups: [rbac.authorization.k8s.io]
@@ -381,6 +388,33 @@ rules:
   - apiGroups: [authorization.k8s.io]
     resources: [subjectaccessreviews]
     verbs: [create]
+---
+# Source: dapr/charts/dapr_shared/templates/dapr_shared_tenant.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: dapr-tenant
+  labels:
+    app.kubernetes.io/component: 'shared-instances'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.2-trilby.2'
+rules:
+  - apiGroups: [dapr.io]
+    resources: [components, subscriptions, resiliencies]
+    verbs: [get, list, watch, create, update, patch, delete]
+  # Not apikeys/status, which holds the digest of the accepted token.
+  - apiGroups: [trilby.dev]
+    resources: [apikeys]
+    verbs: [get, list, watch, create, update, patch, delete]
+  - apiGroups: [trilby.dev]
+    resources: [sharedinstances]
+    verbs: [get, list, watch]
+  # Tenants read the Secrets of their keys, and write the credentials of their Components.
+  - apiGroups: [""]
+    resources: [secrets]
+    verbs: [get, create, update, patch, delete]
 ---
 # Source: dapr/charts/dapr_rbac/templates/injector.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -1516,6 +1550,8 @@ spec:
               value: "dapr-placement:50005"
             - name: ACTORS_SERVICE_NAME
               value: "placement"
+            - name: API_KEY_GATEWAY
+              value: "{\"hostname\":\"{appId}--{namespace}.dapr.example.com\",\"name\":\"public\",\"namespace\":\"gateways\",\"port\":443,\"sectionName\":\"\"}"
             - name: DAPR_CONTROL_PLANE_TRUST_DOMAIN
               value: "cluster.local"
             - name: DAPR_SENTRY_ADDRESS
@@ -1533,7 +1569,7 @@ spec:
             - name: NATIVE_SIDECAR_IN_JOBS
               value: "true"
             - name: NETWORK_POLICY_PEERS
-              value: "{\"callers\":[{\"podSelector\":{\"matchExpressions\":[{\"key\":\"dapr.io/app-id\",\"operator\":\"Exists\"}]}}],\"monitoring\":[]}"
+              value: "{\"callers\":[{\"podSelector\":{\"matchExpressions\":[{\"key\":\"dapr.io/app-id\",\"operator\":\"Exists\"}]}}],\"keyClients\":[{\"podSelector\":{}},{\"namespaceSelector\":{\"matchLabels\":{\"kubernetes.io/metadata.name\":\"gateways\"}}}],\"monitoring\":[]}"
             - name: SHARED_INSTANCES_ENABLED
               value: "true"
             - name: SHARED_PROXY_IMAGE
@@ -2130,6 +2166,92 @@ spec:
       message: spec.service.type exposes a Service, which requires permission to create Services in this namespace; remove the field or request that permission
       reason: Forbidden
 ---
+# Source: dapr/charts/dapr_shared/templates/dapr_shared_key_admission.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: dapr-api-keys
+  labels:
+    app: dapr-shared-instances
+    app.kubernetes.io/component: 'shared-instances'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.2-trilby.2'
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [trilby.dev]
+        apiVersions: [v1alpha1]
+        resources: [apikeys]
+        operations: [CREATE, UPDATE]
+  matchConditions:
+    - name: changes-spec
+      expression: request.operation == 'CREATE' || object.spec != oldObject.spec
+  validations:
+    - expression: >-
+        object.spec.?allow.orValue([]).size() == 0
+        || authorizer.group('').resource('pods').namespace(request.namespace).check('create').allowed()
+      message: spec.allow lets the key reach what a pod can reach, which requires permission to create pods in this namespace; remove the field or request that permission
+      reason: Forbidden
+---
+# Source: dapr/charts/dapr_shared/templates/dapr_shared_tenant.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: dapr-tenant
+  labels:
+    app: dapr-shared-instances
+    app.kubernetes.io/component: 'shared-instances'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.2-trilby.2'
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [dapr.io]
+        apiVersions: [v1alpha1]
+        resources: [components]
+        operations: [CREATE, UPDATE]
+      - apiGroups: [""]
+        apiVersions: [v1]
+        resources: [secrets]
+        operations: [CREATE, UPDATE, DELETE]
+  variables:
+    # A tenant is a user who may create API keys, but may not run pods.
+    - name: isTenant
+      expression: >-
+        authorizer.group('trilby.dev').resource('apikeys').namespace(request.namespace).check('create').allowed()
+        && !authorizer.group('').resource('pods').namespace(request.namespace).check('create').allowed()
+    - name: isComponent
+      expression: request.resource.resource == 'components'
+    - name: current
+      expression: "request.operation == 'DELETE' ? oldObject : object"
+  validations:
+    - expression: >-
+        !variables.isComponent
+        || object.?spec.?type.orValue('') in ["bindings.cron","configuration.redis","lock.redis","pubsub.in-memory","pubsub.jetstream","pubsub.kafka","pubsub.mqtt3","pubsub.rabbitmq","pubsub.redis","state.in-memory","state.redis"]
+        || !variables.isTenant
+      message: "tenants may not use this type of Component; choose one of bindings.cron, configuration.redis, lock.redis, pubsub.in-memory, pubsub.jetstream, pubsub.kafka, pubsub.mqtt3, pubsub.rabbitmq, pubsub.redis, state.in-memory, state.redis"
+      reason: Forbidden
+    - expression: >-
+        !variables.isComponent
+        || object.?spec.?metadata.orValue([]).all(entry,
+        !has(entry.envRef) && entry.name.matches('^[ -~]*$') && !entry.name.matches('(?i)path|file'))
+        || !variables.isTenant
+      message: envRef, and settings that name a path or a file, read from daprd's pod, which tenants may not do; use secretKeyRef or value
+      reason: Forbidden
+    - expression: >-
+        variables.isComponent
+        || variables.current.?type.orValue('') != 'kubernetes.io/service-account-token'
+        && !variables.current.metadata.name.endsWith('-shared-token')
+        || !variables.isTenant
+      message: this Secret would hold credentials of daprd's pods, which tenants may not write; use another type and a name that does not end in -shared-token
+      reason: Forbidden
+---
 # Source: dapr/charts/dapr_rbac/templates/webhook_policy.yaml
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
@@ -2159,4 +2281,36 @@ metadata:
     app.kubernetes.io/version: '1.18.2-trilby.2'
 spec:
   policyName: dapr-shared-instances
+  validationActions: [Deny]
+---
+# Source: dapr/charts/dapr_shared/templates/dapr_shared_key_admission.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: dapr-api-keys
+  labels:
+    app: dapr-shared-instances
+    app.kubernetes.io/component: 'shared-instances'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.2-trilby.2'
+spec:
+  policyName: dapr-api-keys
+  validationActions: [Deny]
+---
+# Source: dapr/charts/dapr_shared/templates/dapr_shared_tenant.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: dapr-tenant
+  labels:
+    app: dapr-shared-instances
+    app.kubernetes.io/component: 'shared-instances'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.2-trilby.2'
+spec:
+  policyName: dapr-tenant
   validationActions: [Deny]

@@ -210,6 +210,7 @@ rules:
       - resiliencies.dapr.io
       - subscriptions.dapr.io
       - workflowaccesspolicies.dapr.io
+      - apikeys.trilby.dev
       - sharedinstances.trilby.dev
       - sidecarrollouts.trilby.dev
     verbs: [get, list, watch, patch]

@@ -1,7 +1,7 @@
 //! Reads facts from clusters, using the credentials of the current user.
 
 use std::cell::RefCell;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::pin::pin;
 
 use anyhow::{Context, Result};
@@ -28,6 +28,17 @@ pub struct Cluster {
     pub name: String,
     /// The API client, or the error that occurred while creating it.
     pub client: Result<Client, String>,
+}
+
+/// The arguments that select one cluster.
+#[derive(Debug, clap::Args)]
+pub struct KubeconfigFlags {
+    /// Kubeconfig context to use [default: the current context]
+    #[arg(long, global = true)]
+    context: Option<String>,
+    /// Path of the kubeconfig file
+    #[arg(long, global = true)]
+    kubeconfig: Option<PathBuf>,
 }
 
 /// Creates a spinner that counts the objects read. The spinner is drawn on standard error, and only
@@ -80,6 +91,25 @@ pub fn objects(client: Client, source: FactSource, namespace: Option<&str>) -> A
     match namespace.filter(|_| source.is_namespaced()) {
         Some(namespace) => Api::namespaced_with(client, namespace, &resource),
         None => Api::all_with(client, &resource),
+    }
+}
+
+// === impl KubeconfigFlags ===
+
+impl KubeconfigFlags {
+    /// Returns true if the user selected a context or a kubeconfig.
+    pub fn is_set(&self) -> bool {
+        self.context.is_some() || self.kubeconfig.is_some()
+    }
+
+    /// Returns a client for the selected cluster.
+    ///
+    /// # Errors
+    /// Fails if the kubeconfig cannot be read, or if it lacks the context.
+    pub async fn client(&self) -> Result<Client> {
+        let mut clusters = clusters(self.kubeconfig.as_deref(), self.context.as_slice()).await?;
+        let cluster = clusters.pop().context("failed to find a cluster")?;
+        cluster.client.map_err(anyhow::Error::msg)
     }
 }
 

@@ -24,7 +24,7 @@ use trilby_check_core::{Facts, Report, check};
 
 use crate::manifests::Manifests;
 
-pub use crate::cluster::{Cluster, clusters, objects};
+pub use crate::cluster::{Cluster, KubeconfigFlags, clusters, objects};
 pub use crate::flags::Flags;
 pub use crate::pods::{MAX_TOTAL_RESPONSE_BYTES, PodAccess, Pods, max_bytes};
 

@@ -28,7 +28,7 @@ const TOKEN_REVIEWS: &str = "/apis/authentication.k8s.io/v1/tokenreviews";
 const ACCESS_REVIEWS: &str = "/apis/authorization.k8s.io/v1/subjectaccessreviews";
 
 /// One path for each kind of page.
-const PAGES: [&str; 18] = [
+const PAGES: [&str; 19] = [
     "/rollout",
     "/",
     "/apps",
@@ -44,6 +44,7 @@ const PAGES: [&str; 18] = [
     "/jobs",
     "/clusters",
     "/shared",
+    "/keys",
     "/findings",
     "/findings/InMemoryComponent",
     "/upgrade",

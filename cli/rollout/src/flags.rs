@@ -1,8 +1,7 @@
 //! The arguments of `trilby rollout`.
 
-use std::path::PathBuf;
-
 use clap::{Args, Subcommand, ValueEnum};
+use trilby_check::KubeconfigFlags;
 
 /// The arguments of `trilby rollout`.
 #[derive(Debug, Args)]
@@ -15,12 +14,8 @@ pub struct Flags {
     /// Output format
     #[arg(long, short, global = true, value_enum, default_value_t = Output::Text)]
     pub(crate) output: Output,
-    /// Kubeconfig context to use [default: the current context]
-    #[arg(long, global = true)]
-    pub(crate) context: Option<String>,
-    /// Path of the kubeconfig file
-    #[arg(long, global = true)]
-    pub(crate) kubeconfig: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) cluster: KubeconfigFlags,
 }
 
 #[derive(Debug, Subcommand)]

@@ -7,14 +7,14 @@ mod text;
 
 use std::io::{self, Write};
 
-use anyhow::{Context, Result, anyhow, ensure};
+use anyhow::{Context, Result, ensure};
 use kube::{
-    Api, Client,
+    Api,
     api::{Patch, PatchParams},
 };
 use serde::Serialize;
 use serde_json::{Value, json};
-use trilby_check::{clusters, ignore_closed_pipe};
+use trilby_check::ignore_closed_pipe;
 use trilby_crds::sidecar_rollout::{NAME, Phase, SidecarRollout};
 use trilby_k8s::is_missing;
 
@@ -31,7 +31,7 @@ use flags::{Command, Output};
 /// Panics if the async runtime cannot be created.
 #[tokio::main(flavor = "current_thread")]
 pub async fn run(flags: &Flags) -> Result<u8> {
-    let client = connect(flags).await?;
+    let client = flags.cluster.client().await?;
     let api = Api::namespaced(client.clone(), &flags.namespace);
     match &flags.command {
         Command::Plan { image } => {
@@ -42,15 +42,6 @@ pub async fn run(flags: &Flags) -> Result<u8> {
         Command::Resume => control(&api, flags, resume).await,
         Command::Abort => control(&api, flags, abort).await,
     }
-}
-
-async fn connect(flags: &Flags) -> Result<Client> {
-    let mut clusters = clusters(flags.kubeconfig.as_deref(), flags.context.as_slice()).await?;
-    clusters
-        .pop()
-        .context("failed to find a cluster")?
-        .client
-        .map_err(|error| anyhow!(error))
 }
 
 /// Returns the rollout, or `None` if it or its CRD does not exist.

@@ -114,12 +114,12 @@ pub struct Tokens {
 }
 
 /// Controls when an unused shared instance is deleted. Applies only to shared instances that Trilby
-/// created from workload annotations.
+/// created for workloads or API keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Idle {
-    /// How long to keep the shared instance after its last workload is gone, as a Go duration.
-    /// Defaults to `10m`. A `SharedInstance` without the label `app.kubernetes.io/managed-by:
+    /// How long to keep the shared instance after its last workload and API key are gone, as a Go
+    /// duration. Defaults to `10m`. A `SharedInstance` without the label `app.kubernetes.io/managed-by:
     /// trilby` is never deleted automatically.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "idle_after")]
@@ -139,6 +139,15 @@ impl Protocol {
             Self::H2c => "h2c",
         }
     }
+}
+
+/// Returns the schema of the app ID of a shared instance.
+pub(crate) fn app_id(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({"type": "string", "maxLength": 253, "x-kubernetes-validations": [{
+        "rule": "self.size() <= 50 && self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')",
+        "message": "appId must consist of at most 50 lowercase letters, digits and hyphens, and must \
+             start and end with a letter or digit: choose another app ID",
+    }]})
 }
 
 pub(super) fn replicas(_: &mut SchemaGenerator) -> Schema {

@@ -17,9 +17,10 @@ use kube_core::ObjectMeta;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub(crate) use app::app_id;
 pub use app::{App, Autoscaling, Idle, Service, ServiceType, Tokens};
 pub(crate) use definition::definition;
-pub use status::{SharedInstanceStatus, Urls};
+pub use status::{Client, SharedInstanceStatus, Urls};
 
 use crate::resource::resource;
 use crate::schema;
@@ -81,12 +82,8 @@ resource!(
 pub struct SharedInstanceSpec {
     /// App ID that daprd runs with. Defaults to the name of the `SharedInstance`. Cannot be
     /// changed.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 253), extend("x-kubernetes-validations" = [{
-        "rule": "self.size() <= 50 && self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')",
-        "message": "appId must consist of at most 50 lowercase letters, digits and hyphens, and must \
-             start and end with a letter or digit: choose another app ID",
-    }]))]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "app_id")]
     pub app_id: Option<String>,
     /// Workload kind that runs daprd: `Deployment` for replicas on any node, or `DaemonSet` for one
     /// pod on each node.
@@ -165,11 +162,16 @@ pub struct SharedInstanceSpec {
     /// Settings of the Service through which apps reach the shared instance.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub service: Option<Service>,
+    /// Replaces the app ID in the host name under which the Gateway exposes the app to clients with
+    /// API keys. Set it if the host name is too long, or if another app already has it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 63), regex(pattern = "^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"))]
+    pub host_alias: Option<String>,
     /// Settings of the API tokens that apps use to authenticate to daprd.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tokens: Option<Tokens>,
     /// Controls when an unused shared instance is deleted. Applies only to shared instances that
-    /// Trilby created from workload annotations.
+    /// Trilby created for workloads or API keys.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub idle: Option<Idle>,
 }

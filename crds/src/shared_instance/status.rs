@@ -14,7 +14,8 @@ pub struct SharedInstanceStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// Conditions of the shared instance: `Ready` (apps can call daprd), `AppReady` (daprd can call
-    /// the app) and `Conflict` (another object or setting conflicts with the shared instance).
+    /// the app), `Conflict` (another object or setting conflicts with the shared instance) and
+    /// `Exposed` (the Gateway routes to the instance; only if the app has API keys).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::conditions")]
     pub conditions: Option<Vec<Condition>>,
@@ -33,6 +34,16 @@ pub struct SharedInstanceStatus {
     /// URLs at which apps reach the shared instance.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub urls: Option<Urls>,
+    /// URLs at which clients with API keys reach the shared instance. Absent if the app has no keys.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub key_urls: Option<Urls>,
+    /// Name of the Configuration that the app's workloads last used. If only API keys remain, it
+    /// still applies, so that deleting a workload does not lift the restrictions on the keys.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub workload_configuration: Option<String>,
+    /// Processes that are connected with `trilby connect` or `trilby listen`. At most 100 are listed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub clients: Vec<Client>,
     /// Time at which the shared instance became unused. Absent while the instance is in use.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::time")]
@@ -49,4 +60,21 @@ pub struct Urls {
     /// URL of daprd's gRPC API.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub grpc: Option<String>,
+}
+
+/// A process outside the cluster that receives the app's calls through a tunnel.
+#[derive(
+    Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize, JsonSchema,
+)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Client {
+    /// Name that the client chose for itself. It defaults to the name of the client's host.
+    pub name: String,
+    /// Name of the `ApiKey` that the client uses. Absent if the client uses a kubeconfig.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub key: Option<String>,
+    /// True if the client receives calls instead of the app's pods, and not alongside them.
+    pub replaces_pods: bool,
+    /// True if the client's process accepts connections on its app port.
+    pub ready: bool,
 }

@@ -14,6 +14,7 @@ mod certificates;
 mod conversion;
 mod fixtures;
 mod jwts;
+mod keys;
 mod prometheus;
 mod records;
 mod routes;
@@ -24,11 +25,12 @@ mod store;
 pub type Target = fn(&[u8]);
 
 /// All targets by name. The name is also the target's directory in `corpus/`.
-pub const TARGETS: [(&str, Target); 9] = [
+pub const TARGETS: [(&str, Target); 10] = [
     ("admission", admission::check),
     ("certificates", certificates::check),
     ("conversion", conversion::check),
     ("jwts", jwts::check),
+    ("keys", keys::check),
     ("prometheus", prometheus::check),
     ("records", records::check),
     ("routes", routes::check),

@@ -41,7 +41,8 @@ fn check_api_call(method: &str, path: &str) {
         let spellings = [
             path.replace('/', "//"),
             path.replace('/', "/./"),
-            path.replace('/', "%2F"),
+            // A path that already has an encoded slash would name another endpoint after this change.
+            path.replace('/', if path.contains('%') { "/" } else { "%2F" }),
             path.replace('s', "%73"),
             format!("/other/../{path}/"),
         ];

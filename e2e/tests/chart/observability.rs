@@ -67,7 +67,7 @@ fn listed(section: &str) -> Vec<(String, bool)> {
 #[case("operator", "operator/src/metrics.rs")]
 #[case("injector", "injector/src/metrics.rs")]
 #[case("placement", "placement/src/metrics.rs")]
-#[case("proxy", "shared-instances/proxy/src/metrics.rs")]
+#[case("proxy", "shared-instances/proxy/src/metrics/mod.rs")]
 #[case("rollouts", "rollouts/src/metrics.rs")]
 fn metrics_reference_matches_the_code(#[case] section: &str, #[case] file: &str) {
     let code = code(file);
@@ -76,6 +76,8 @@ fn metrics_reference_matches_the_code(#[case] section: &str, #[case] file: &str)
         let names = code.split("name(\"").skip(1);
         let names = names.filter_map(|rest| rest.split('"').next());
         registered = names.map(|name| format!("trilby_proxy_{name}")).collect();
+        let of_keys = self::code("shared-instances/proxy/src/metrics/keys.rs");
+        registered.extend(quoted(&of_keys, is_metric));
     }
     let listed = listed(section).into_iter().map(|(name, is_counter)| {
         let bare = name.strip_suffix("_total").map(str::to_owned);
@@ -206,7 +208,8 @@ fn dapr_dashboard_uses_metrics_that_trilby_exports() {
 }
 
 /// Source files that define Event reasons and condition reasons.
-const REASON_FILES: [&str; 23] = [
+const REASON_FILES: [&str; 27] = [
+    "crds/src/api_key/status.rs",
     "injector/src/events.rs",
     "lib/sidecar/src/conflicts.rs",
     "lib/sidecar/src/warning.rs",
@@ -229,6 +232,9 @@ const REASON_FILES: [&str; 23] = [
     "sentry/src/kubernetes/wait.rs",
     "shared-instances/core/src/conflict.rs",
     "shared-instances/core/src/decision.rs",
+    "shared-instances/core/src/gateway.rs",
+    "shared-instances/core/src/keys/issue.rs",
+    "shared-instances/core/src/keys/mod.rs",
     "shared-instances/core/src/status.rs",
 ];
 /// Strings in [`REASON_FILES`] that look like Event or condition reasons, but are not reasons.

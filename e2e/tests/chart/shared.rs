@@ -115,6 +115,6 @@ fn default_policies_allow_no_peer_outside_the_namespace() {
     let peers = variable(&objects(&[ON]), NAME, "NETWORK_POLICY_PEERS").unwrap();
     let peers: Value = serde_json::from_str(&peers).unwrap();
     let dapr_pods = json!({"matchExpressions": [{"key": "dapr.io/app-id", "operator": "Exists"}]});
-    let expected = json!({"callers": [{"podSelector": dapr_pods}], "monitoring": []});
+    let expected = json!({"callers": [{"podSelector": dapr_pods}], "monitoring": [], "keyClients": [{"podSelector": {}}]});
     assert_eq!(peers, expected);
 }

@@ -7,6 +7,7 @@ mod check;
 mod cli;
 mod ecosystem;
 mod jobs;
+mod keys;
 mod late;
 mod live_switch;
 mod load;
@@ -36,7 +37,7 @@ use std::{
 use anyhow::{Context, Result};
 use trilby_cluster::{output, until};
 use trilby_e2e::{
-    Apps, CONTROL_PLANE, Install, Kube, SERVICES, disks,
+    Apps, CONTROL_PLANE, Install, Kube, SERVICES, disks, hosted,
     steps::{STEPS, pod},
 };
 
@@ -49,6 +50,7 @@ fn all_demo_steps_pass() {
             let proof = step(apps).unwrap_or_else(|error| panic!("{claim}: {error:#}"));
             println!("{claim}: {proof}");
         }
+        println!("{}", hosted::demonstrate(&keys::PROGRAMS, apps).unwrap());
     });
 }
 

@@ -36,6 +36,16 @@ fn migrate_from_dapr() {
     });
 }
 
+#[test]
+fn local_process() {
+    with_exclusive_empty_cluster(|install, apps| {
+        install.down().unwrap();
+        let tutorial = read("local-process", install, apps);
+        let redis = tutorial.replace("docker.io/library/redis", "docker.io/local/redis");
+        run(&redis.unwrap(), install);
+    });
+}
+
 /// Reads a tutorial, and replaces its container images with the images in the local cluster.
 fn read(name: &str, install: &Install<'_>, apps: &Apps<'_>) -> Tutorial {
     let images = install.images;

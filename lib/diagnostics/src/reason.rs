@@ -479,6 +479,36 @@ reasons! {
          shared instance",
         "set `trilby.dev/mode` to the same value on all workloads with that app ID";
 
+    // API keys and connected clients.
+    ApiKeyNotReady Critical
+        "an API key is not issued or its shared instance is not ready, so its clients cannot use Dapr",
+        "fix the cause that the message reports";
+    ApiKeyNotExposed Warning
+        "the Gateway does not route to an API key's app, so clients outside the cluster cannot reach it",
+        "fix the cause that the message reports. `kubectl describe httproute` has the Gateway's details";
+    ApiKeyCannotReceive Warning
+        "an API key has `spec.receive`, but its clients cannot receive the app's calls as it specifies",
+        "fix the cause that the message reports, or remove `spec.receive`";
+    ApiKeyExpiring Warning
+        "an API key expires soon. Its requests are refused from then on",
+        "create a new key for its clients, or raise `spec.expiresAfter`";
+    ApiKeyExpired Advice
+        "an API key has expired. It still counts toward the limit of 100 keys per app",
+        "delete the key with `trilby key revoke`";
+    ApiKeyNeverExpires Advice
+        "an API key does not expire, so a leaked copy works until the key is deleted",
+        "set `spec.expiresAfter`, and replace the key before it expires";
+    ApiKeyUnrestricted Warning
+        "an API key may invoke any URL. Its clients can reach every address that daprd can reach, \
+         including the cloud's metadata service",
+        "remove `Urls` from `spec.allow`, and create an HTTPEndpoint for each server that the app calls";
+    ClientConnected Advice
+        "a process outside the cluster is connected with `trilby connect`, and can receive an app's calls",
+        "if the client is not expected, revoke its key or its permission to forward ports";
+    ClientReplacesPods Warning
+        "a process outside the cluster receives all calls of an app, and the app's pods receive none",
+        "stop `trilby connect --replace` on the client, or revoke its key";
+
     // Sidecar rollouts.
     SidecarVulnerable Warning
         "a workload runs a daprd release that has a known vulnerability",

@@ -5,15 +5,20 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use http::Uri;
+use hyper_util::rt::TokioIo;
 use kube::{
     Client, Config,
     config::{InClusterError, KubeConfigOptions, Kubeconfig, KubeconfigError},
 };
 
 use rustls_pki_types::InvalidDnsNameError;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tower::ServiceExt;
+use trilby_runtime::BoxError;
 
 use super::{
-    connection::connect,
+    connection::{HTTP1, connect, tls},
     proxy::{self, Proxy},
 };
 
@@ -87,6 +92,21 @@ pub async fn context_client(kubeconfig: Kubeconfig, context: &str) -> Result<Cli
         source,
     })?;
     from_config(config, proxy_url.as_deref())
+}
+
+/// Opens a connection for HTTP/1.1 to a server that fronts a cluster, such as a Gateway. The
+/// connection uses a proxy by the same rules as a Kubernetes client. For an `https` URL, it uses TLS
+/// and trusts the system's root certificates. Callers must set their own timeout.
+///
+/// # Errors
+/// Fails if the proxy's URL is invalid, the server is unreachable, or the TLS handshake fails.
+pub async fn open_connection(
+    url: &Uri,
+) -> Result<impl AsyncRead + AsyncWrite + Send + Unpin + use<>, BoxError> {
+    let config = Config::new(url.clone());
+    let proxy = Proxy::select(url, None, |name| env::var(name).ok())?;
+    let connector = tls(&config, proxy::connector(&config, proxy)?, HTTP1)?;
+    Ok(TokioIo::new(connector.oneshot(url.clone()).await?))
 }
 
 fn from_config(config: Config, proxy_url: Option<&str>) -> Result<Client, ClientError> {

@@ -5,7 +5,10 @@ use std::{sync::Arc, time::Duration};
 
 use async_stream::try_stream;
 use futures::TryFutureExt;
-use http::{Request, Response, Uri, header::CONTENT_TYPE};
+use http::{
+    Request, Response, Uri,
+    header::{CONTENT_TYPE, UPGRADE},
+};
 use http_body_util::{BodyExt, StreamBody, combinators::UnsyncBoxBody};
 use hyper::{
     body::{Bytes, Incoming},
@@ -55,6 +58,11 @@ const RETRIES: (Duration, Duration, u32) = (Duration::from_millis(200), Duration
 /// reader cannot fill it and block the other watches.
 const CONNECTION_WINDOW: u32 = 1 << 30;
 
+/// ALPN protocols of a connection that prefers HTTP/2.
+const HTTP2: &[&str] = &["h2", "http/1.1"];
+/// ALPN protocols of a connection that will be upgraded.
+pub(super) const HTTP1: &[&str] = &["http/1.1"];
+
 type ResponseBody = UnsyncBoxBody<Bytes, BoxError>;
 
 /// Returns a TCP connector that uses TCP keepalive to detect an unreachable API server. Keepalive
@@ -93,7 +101,13 @@ where
         .http2_keep_alive_interval(PING_AFTER)
         .http2_keep_alive_timeout(PING_TIMEOUT)
         .http2_initial_connection_window_size(CONNECTION_WINDOW)
-        .build::<_, Body>(timed(tls(&config, connector)?));
+        .build::<_, Body>(timed(
+            tls(&config, connector.clone(), HTTP2)?,
+            Some(READ_TIMEOUT),
+        ));
+    // Port forwarding upgrades a connection, which requires HTTP/1.1. A forwarded port may be idle.
+    let upgrading = legacy::Client::builder(TokioExecutor::new())
+        .build::<_, Body>(timed(tls(&config, connector, HTTP1)?, None));
     let (min_backoff, max_backoff, retries) = RETRIES;
     let policy = RetryPolicy::new(min_backoff, max_backoff, retries, true).unwrap_or_default();
     let service = ServiceBuilder::new()
@@ -105,7 +119,8 @@ where
         .map_err(BoxError::from)
         .service(service_fn(move |request: Request<Body>| {
             let is_watch = is_watch(request.uri());
-            let response = http.request(request);
+            let is_upgrade = request.headers().contains_key(UPGRADE);
+            let response = if is_upgrade { &upgrading } else { &http }.request(request);
             response.map_ok(move |response| guarded(response, is_watch))
         }));
     Ok(ClientBuilder::new(service, config.default_namespace).build())
@@ -154,7 +169,7 @@ async fn with_response_timeout<T>(
     timeout(RESPONSE_TIMEOUT, response).await?
 }
 
-fn timed<C>(connector: C) -> TimeoutConnector<C>
+fn timed<C>(connector: C, read_timeout: Option<Duration>) -> TimeoutConnector<C>
 where
     C: Service<Uri> + Send,
     C::Response: Read + Write + Send + Unpin,
@@ -163,17 +178,24 @@ where
 {
     let mut connector = TimeoutConnector::new(connector);
     connector.set_connect_timeout(Some(PING_AFTER));
-    connector.set_read_timeout(Some(READ_TIMEOUT));
+    connector.set_read_timeout(read_timeout);
     // Restart the read timeout on each write, so that a request on a previously idle connection
     // gets the full timeout.
     connector.set_reset_reader_on_write(true);
     connector
 }
 
-/// Returns a TLS connector that offers HTTP/2 and otherwise matches kube's default connector.
-fn tls<C>(config: &Config, connector: C) -> Result<HttpsConnector<C>, ClientError> {
+/// Returns a TLS connector that offers `protocols` and otherwise matches kube's default connector.
+pub(super) fn tls<C>(
+    config: &Config,
+    connector: C,
+    protocols: &[&str],
+) -> Result<HttpsConnector<C>, ClientError> {
     let mut tls = config.rustls_client_config().map_err(ClientError::Client)?;
-    tls.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+    tls.alpn_protocols = protocols
+        .iter()
+        .map(|name| name.as_bytes().to_vec())
+        .collect();
     let resolver: Arc<dyn ResolveServerName + Send + Sync> = match &config.tls_server_name {
         None => Arc::new(DefaultServerNameResolver::default()),
         Some(name) => {

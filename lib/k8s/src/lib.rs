@@ -18,7 +18,7 @@ mod watch;
 mod work_queue;
 
 pub use ca_bundle::{keep_ca_bundle, webhook_patch};
-pub use client::{ClientError, client, context_client};
+pub use client::{ClientError, client, context_client, open_connection};
 pub use config_map::{ConfigMapData, follow_config_map};
 pub use connection::connect;
 pub use error::{is_conflict, is_forbidden, is_missing};

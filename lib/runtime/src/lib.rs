@@ -39,7 +39,7 @@ pub use health::{Health, Target};
 pub use labels::LabelValues;
 pub use log::chain;
 pub use loop_monitor::{Iteration, LoopMonitor, monitored};
-pub use os::hostname;
+pub use os::{Signals, hostname, request_exit};
 pub use root::{RootRefused, refuse_root};
 pub use run::{Process, Service, cores, run, run_on, supervise};
 pub use tasks::BoxError;

@@ -3,6 +3,7 @@
 use k8s_openapi::api::core::v1::ObjectReference;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ManagedFieldsEntry, ObjectMeta};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
+use trilby_crds::api_key::ApiKey;
 use trilby_crds::shared_instance::{
     SharedInstance, SharedInstanceSpec, SharedInstanceStatus, Strategy,
 };
@@ -11,6 +12,7 @@ use trilby_model::shared::{Mode, ModeError, Names};
 use super::binding::Binding;
 use super::handover::{ADDRESS_CACHE_TIME, ServicePatch, hand_over};
 use super::instance::{idle_after, is_managed};
+use super::keys::KeyPlan;
 use super::objects::TemplateInputs;
 use super::observed::AppKey;
 use super::plan::Plan;
@@ -57,6 +59,15 @@ pub enum Action {
         /// The status to write.
         status: Box<SharedInstanceStatus>,
     },
+    /// Write the Secret and the status of an API key.
+    Issue(Box<KeyPlan>),
+    /// Remove the reports of deleted pods from the usage `ConfigMap`.
+    RemoveReports {
+        /// Name of the `ConfigMap`.
+        name: String,
+        /// Names of the deleted pods.
+        pods: Vec<String>,
+    },
     /// Delete the `SharedInstance`, unless it has changed since it was observed.
     Delete {
         /// Name of the `SharedInstance`.
@@ -79,7 +90,7 @@ pub struct Notice {
     pub note: String,
 }
 
-/// Snapshot of the workloads and `SharedInstance`s of one app.
+/// Snapshot of the workloads, API keys and `SharedInstance`s of one app.
 pub(super) struct App<'a> {
     pub(super) registry: &'a Registry,
     pub(super) key: &'a AppKey,
@@ -90,6 +101,8 @@ pub(super) struct App<'a> {
     pub(super) unknown_mode: Vec<(&'a Binding, ModeError)>,
     /// The app's `SharedInstance`s, oldest first.
     pub(super) instances: Vec<&'a SharedInstance>,
+    /// The app's API keys, oldest first.
+    pub(super) keys: Vec<&'a ApiKey>,
 }
 
 // === impl Registry ===
@@ -105,6 +118,7 @@ impl Registry {
             sidecars: Vec::new(),
             unknown_mode: Vec::new(),
             instances: self.instances(key),
+            keys: self.keys(key),
         };
         for workload in self.workloads(key) {
             match self.modes.of(&key.namespace, workload.mode.as_deref()) {
@@ -145,7 +159,7 @@ impl App<'_> {
                 let conflict = app_id_conflict.clone().or(settings_conflict);
                 self.reconcile(
                     instance,
-                    names,
+                    names.clone(),
                     conflict,
                     app_id_conflict.is_some(),
                     &mut decision,
@@ -153,12 +167,14 @@ impl App<'_> {
                 self.reject_duplicates(instance, others, &mut decision);
             }
         }
+        self.decide_keys(&names, &mut decision);
         decision
     }
 
     fn create(&self, decision: &mut Decision) {
-        if let Some((_, mode)) = self.shared.first() {
-            let instance = new_managed_instance(self.key, *mode);
+        let for_keys = || self.keys_in_use().next().map(|_| Mode::SharedDeployment);
+        if let Some(mode) = self.shared.first().map(|(_, mode)| *mode).or_else(for_keys) {
+            let instance = new_managed_instance(self.key, mode);
             decision.actions.push(Action::Create(Box::new(instance)));
         }
     }
@@ -180,9 +196,9 @@ impl App<'_> {
         }
         self.set_strategy(instance, frozen, decision);
         let plan = self.plan(instance, names, conflict, idle_since);
-        // The settings come from the workloads. If a managed instance has no workloads left, its
-        // objects keep their last settings.
-        let orphaned = is_managed(instance) && self.shared.is_empty();
+        // The settings come from the workloads. If a managed instance has no workloads and no keys
+        // left, its objects keep their last settings.
+        let orphaned = is_managed(instance) && !self.is_requested();
         if !frozen && !orphaned {
             decision.inputs = self.registry.template_inputs(self.key, &plan);
             decision.actions.push(Action::Apply(Box::new(plan)));
@@ -195,7 +211,7 @@ impl App<'_> {
         decision.actions.extend(plan.status_update(self.now));
     }
 
-    fn plan(
+    pub(super) fn plan(
         &self,
         instance: &SharedInstance,
         names: Names,
@@ -206,6 +222,8 @@ impl App<'_> {
         let pod_settings = PodSettings::of(workloads().map(|workload| &workload.pods));
         let plan = Plan::new(self.key, names, instance, workloads().next())
             .with_pod_settings(pod_settings);
+        let keys = self.key_inputs(&plan);
+        let plan = plan.with_keys(keys);
         let pods = self.registry.pods(self.key);
         let (kind, name) = (plan.workload_kind(), plan.names.instance());
         let inputs = StatusInputs {
@@ -233,10 +251,15 @@ impl App<'_> {
         let mut active_pods = pods
             .iter()
             .filter(|pod| !pod.is_terminating || !self.has_switched_to_sidecars());
-        let idle = self.shared.is_empty() && active_pods.next().is_none();
+        let idle = !self.is_requested() && active_pods.next().is_none();
         let status = instance.status.as_ref();
         let began = status.and_then(|status| status.idle_since.as_ref());
         idle.then(|| began.map_or(self.now, |time| time.0))
+    }
+
+    /// Returns true if a workload or an API key needs a shared instance.
+    fn is_requested(&self) -> bool {
+        !self.shared.is_empty() || self.keys_in_use().next().is_some()
     }
 
     /// Returns true if some of the app's workloads use sidecars and no workload requests a shared
@@ -279,7 +302,7 @@ impl App<'_> {
         };
         let remaining = timeout - self.now.duration_since(since);
         if remaining.is_positive() {
-            decision.requeue_after = Some(remaining);
+            decision.requeue(remaining);
             return false;
         }
         let metadata = &instance.metadata;
@@ -294,6 +317,14 @@ impl App<'_> {
 // === impl Decision ===
 
 impl Decision {
+    /// Schedules the next reconciliation to run within `after`.
+    pub(super) fn requeue(&mut self, after: SignedDuration) {
+        self.requeue_after = Some(
+            self.requeue_after
+                .map_or(after, |current| current.min(after)),
+        );
+    }
+
     pub(super) fn notice(
         &mut self,
         regarding: ObjectReference,

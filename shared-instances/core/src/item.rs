@@ -6,8 +6,9 @@ use k8s_openapi::jiff::Timestamp;
 use serde::Deserialize;
 use serde_json::Value;
 use sha2::{Digest, Sha256};
+use trilby_crds::api_key::ApiKey;
 use trilby_crds::shared_instance::SharedInstance;
-use trilby_model::shared::{BOUND_TO, INSTANCE, MODE};
+use trilby_model::shared::{BOUND_TO, INSTANCE, MODE, Names};
 use trilby_sidecar::Defaults;
 
 use super::binding::Binding;
@@ -21,6 +22,8 @@ use super::source::WatchedKind;
 pub(super) enum Item {
     Workload(Box<Binding>),
     Instance(Box<SharedInstance>),
+    /// An `ApiKey` that is not being deleted.
+    Key(Box<ApiKey>),
     /// A pod that uses a shared instance and has not finished.
     Pod {
         app_id: Box<str>,
@@ -58,6 +61,8 @@ pub(super) struct Slice {
     app_id: Box<str>,
     pub(super) service: Box<str>,
     pub(super) ready: usize,
+    /// Names of the pods in the slice, if they are pods of the shared instance.
+    pub(super) instance_pods: Vec<Box<str>>,
 }
 
 // === impl Item ===
@@ -77,6 +82,7 @@ impl Item {
         let app_id = match self {
             Self::Workload(workload) => &workload.app_id,
             Self::Instance(instance) => instance.app_id(),
+            Self::Key(key) => &key.spec.app_id,
             Self::Pod { app_id, .. } | Self::Object { app_id, .. } => app_id,
             Self::Slice(slice) => &slice.app_id,
             Self::Namespace { .. } | Self::Configuration { .. } | Self::Component(_) => {
@@ -98,13 +104,8 @@ pub(super) fn read(watched: WatchedKind, object: &Value) -> Option<Item> {
             app_id: app_id(BOUND_TO)?,
             pod: pod(object)?,
         },
-        WatchedKind::EndpointSlices => Item::Slice(Slice {
-            app_id: app_id(INSTANCE)?,
-            service: object["metadata"]["labels"]["kubernetes.io/service-name"]
-                .as_str()?
-                .into(),
-            ready: ready_endpoints(&EndpointSlice::deserialize(object).ok()?),
-        }),
+        WatchedKind::ApiKeys => Item::Key(Box::new(key(object)?)),
+        WatchedKind::EndpointSlices => Item::Slice(slice(app_id(INSTANCE)?, object)?),
         WatchedKind::Objects(kind) => Item::Object {
             app_id: app_id(INSTANCE)?,
             observed: ObservedObject::read(kind, object)?,
@@ -119,6 +120,26 @@ fn instance(object: &Value) -> Option<SharedInstance> {
     let mut instance = SharedInstance::deserialize(object).ok()?;
     instance.metadata.managed_fields = None;
     Some(instance)
+}
+
+fn key(object: &Value) -> Option<ApiKey> {
+    let mut key = ApiKey::deserialize(object).ok()?;
+    key.metadata.managed_fields = None;
+    key.metadata.deletion_timestamp.is_none().then_some(key)
+}
+
+fn slice(app_id: Box<str>, object: &Value) -> Option<Slice> {
+    let service = object["metadata"]["labels"]["kubernetes.io/service-name"].as_str()?;
+    let slice = EndpointSlice::deserialize(object).ok()?;
+    let is_of_instance = Names::of(&app_id).is_ok_and(|names| names.instance() == service);
+    let endpoints = slice.endpoints.iter().filter(|_| is_of_instance);
+    let pods = endpoints.filter_map(|endpoint| endpoint.target_ref.as_ref()?.name.as_deref());
+    Some(Slice {
+        app_id,
+        service: service.into(),
+        ready: ready_endpoints(&slice),
+        instance_pods: pods.map(Box::from).collect(),
+    })
 }
 
 /// Parses a pod that uses a shared instance. Returns `None` if the pod has finished or has no valid

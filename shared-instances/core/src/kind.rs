@@ -40,6 +40,8 @@ pub enum ObjectKind {
     Lease,
     /// The Secret that holds the API token and the app token.
     Secret,
+    /// The `ConfigMap` in which the shared instance's pods report API key usage and clients.
+    ConfigMap,
     /// A Service that routes traffic to the shared instance or to the app.
     Service,
     /// The policy that restricts which clients can connect to the shared instance.
@@ -53,6 +55,10 @@ pub enum ObjectKind {
     DaemonSet,
     /// The autoscaler that sets the number of replicas of the shared instance.
     HorizontalPodAutoscaler,
+    /// The policy that makes a Gateway use TLS for its connections to the shared instance.
+    BackendTlsPolicy,
+    /// The route from a Gateway to the shared instance, for clients with API keys.
+    HttpRoute,
 }
 
 // === impl BoundKind ===
@@ -117,23 +123,27 @@ impl BoundKind {
 
 impl ObjectKind {
     /// All object kinds in creation order. Objects that pods depend on come before the pods.
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 14] = [
         Self::ServiceAccount,
         Self::Role,
         Self::RoleBinding,
         Self::Lease,
         Self::Secret,
+        Self::ConfigMap,
         Self::Service,
         Self::NetworkPolicy,
         Self::PodDisruptionBudget,
         Self::Deployment,
         Self::DaemonSet,
         Self::HorizontalPodAutoscaler,
+        Self::BackendTlsPolicy,
+        Self::HttpRoute,
     ];
 
     /// Returns the API group, version, kind and resource name of this object kind.
     pub const fn resource_type(self) -> ResourceType {
         const RBAC: &str = "rbac.authorization.k8s.io";
+        const GATEWAY: &str = "gateway.networking.k8s.io";
         match self {
             Self::ServiceAccount => {
                 ResourceType::new("", "v1", "ServiceAccount", "serviceaccounts")
@@ -142,6 +152,7 @@ impl ObjectKind {
             Self::RoleBinding => ResourceType::new(RBAC, "v1", "RoleBinding", "rolebindings"),
             Self::Lease => ResourceType::new("coordination.k8s.io", "v1", "Lease", "leases"),
             Self::Secret => ResourceType::new("", "v1", "Secret", "secrets"),
+            Self::ConfigMap => ResourceType::new("", "v1", "ConfigMap", "configmaps"),
             Self::Service => ResourceType::new("", "v1", "Service", "services"),
             Self::NetworkPolicy => ResourceType::new(
                 "networking.k8s.io",
@@ -163,6 +174,10 @@ impl ObjectKind {
                 "HorizontalPodAutoscaler",
                 "horizontalpodautoscalers",
             ),
+            Self::BackendTlsPolicy => {
+                ResourceType::new(GATEWAY, "v1", "BackendTLSPolicy", "backendtlspolicies")
+            }
+            Self::HttpRoute => ResourceType::new(GATEWAY, "v1", "HTTPRoute", "httproutes"),
         }
     }
 

@@ -12,21 +12,24 @@
 //! Secret -> Tokens ── step(clock, entropy, oldest pod) -> Secret
 //! ```
 //!
-//! A `SharedInstance` is either created by a user, or created by Trilby for workloads whose
-//! annotations request one. An instance that Trilby created is called a managed instance. Trilby
+//! A `SharedInstance` is either created by a user, or created by Trilby for API keys and for
+//! workloads whose annotations request one. An instance that Trilby created is called a managed instance. Trilby
 //! never changes fields that a user set, and never modifies objects that the instance does not own.
 
 mod applied;
 mod binding;
+mod condition;
 mod conflict;
 mod decision;
 mod exclusive;
 #[cfg(test)]
 mod fixtures;
 mod function;
+mod gateway;
 mod handover;
 mod instance;
 mod item;
+mod keys;
 mod kind;
 mod knative;
 mod object_name;
@@ -44,9 +47,11 @@ pub mod values;
 pub use applied::{AppliedObjects, Step};
 pub use decision::{Action, Decision, Notice, may_set_strategy};
 pub use exclusive::ExclusiveBindings;
+pub use gateway::{Gateway, GatewayObject};
 pub use handover::ServicePatch;
+pub use keys::{KeyPlan, SecretState, SecretStep};
 pub use kind::{BoundKind, ObjectKind};
-pub use objects::{DesiredObject, Peers, TemplateInputs, objects, secret};
+pub use objects::{Certificate, DesiredObject, Peers, TemplateInputs, objects, secret};
 pub use observed::{AppKey, Counts, ObjectKey, ObservedObject};
 pub use plan::Plan;
 pub use registry::{Apps, Registry, Settings};
@@ -57,7 +62,7 @@ pub use tokens::{ENTROPY_BYTES, RotationInputs, Tokens};
 /// Field manager name under which the controller writes to the API server.
 pub const FIELD_MANAGER: &str = "trilby-shared";
 
-/// Label that marks a `SharedInstance` as created from workload annotations. Instances without this
+/// Label that marks a `SharedInstance` as created by Trilby. Instances without this
 /// label are never deleted automatically.
 pub const MANAGED_BY: &str = "app.kubernetes.io/managed-by";
 /// Value of the [`MANAGED_BY`] label on `SharedInstance`s that Trilby created.

@@ -1,11 +1,15 @@
 //! The observed state of a shared instance's objects. For most kinds, only metadata is kept.
 
+use std::collections::BTreeMap;
+
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::Deserialize;
 use serde_json::Value;
+use trilby_model::shared::key::UsageReport;
 use trilby_proxy_core::app_config_drift::REVISION;
 
 use super::FIELD_MANAGER;
+use super::gateway::GatewayObject;
 use super::kind::ObjectKind;
 
 /// Identifies an app by namespace and app ID. An app has at most one shared instance.
@@ -40,6 +44,10 @@ pub struct ObservedObject {
     /// The revision of the app's configuration. The instance's pods write a new revision to their
     /// Lease to request a restart. Only that Lease has this value.
     pub revision: Option<Box<str>>,
+    /// The reports in the usage `ConfigMap`, by pod. An invalid report counts as empty.
+    pub reports: BTreeMap<String, UsageReport>,
+    /// The state of an `HTTPRoute` or a `BackendTLSPolicy`.
+    pub gateway: Option<Box<GatewayObject>>,
 }
 
 /// Pod counts of the Deployment or DaemonSet that runs a shared instance.
@@ -77,6 +85,8 @@ impl ObservedObject {
         let metadata = ObjectMeta::deserialize(&object["metadata"]).ok()?;
         Some(Self {
             counts: Counts::read(kind, object),
+            reports: reports(kind, object),
+            gateway: GatewayObject::read(kind, object).map(Box::new),
             ..Self::of(&metadata)?
         })
     }
@@ -90,8 +100,8 @@ impl ObservedObject {
             uid: metadata.uid.as_deref()?.into(),
             owner: owner.map(|owner| owner.uid.as_str().into()),
             fields: fields(metadata),
-            counts: Counts::default(),
             revision: revision(metadata),
+            ..Self::default()
         })
     }
 }
@@ -119,6 +129,17 @@ impl Counts {
             _ => Self::default(),
         }
     }
+}
+
+fn reports(kind: ObjectKind, object: &Value) -> BTreeMap<String, UsageReport> {
+    let data = object["data"]
+        .as_object()
+        .filter(|_| kind == ObjectKind::ConfigMap);
+    let parse = |text: &Value| serde_json::from_str(text.as_str()?).ok();
+    let reports = data.into_iter().flatten();
+    reports
+        .map(|(pod, text)| (pod.clone(), parse(text).unwrap_or_default()))
+        .collect()
 }
 
 fn revision(metadata: &ObjectMeta) -> Option<Box<str>> {

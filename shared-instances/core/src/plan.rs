@@ -11,6 +11,7 @@ use trilby_sidecar::shared::{App, Instance};
 
 use super::binding::Binding;
 use super::instance::duration;
+use super::keys::KeyInputs;
 use super::kind::ObjectKind;
 use super::knative::KnativeService;
 use super::pods::PodSettings;
@@ -18,6 +19,7 @@ use super::status_inputs::StatusInputs;
 
 /// Default interval between token rotations.
 const DEFAULT_ROTATE_AFTER: SignedDuration = SignedDuration::from_hours(30 * 24);
+const CONFIGURATION: &str = "dapr.io/config";
 const PORT: &str = "dapr.io/app-port";
 const PROTOCOL: &str = "dapr.io/app-protocol";
 
@@ -35,10 +37,13 @@ pub struct Plan {
     pub(super) spec: SharedInstanceSpec,
     /// The daprd annotations of the oldest workload, overridden by those of the `SharedInstance`.
     pub(super) settings: BTreeMap<String, String>,
+    /// The Configuration of the oldest workload, or of the last workload if none is left.
+    pub(super) workload_configuration: Option<String>,
     /// Scheduling and image pull settings, inherited from the workloads that use the instance.
     pods: PodSettings,
     /// The oldest workload, if it is a Knative Service.
     knative: Option<KnativeService>,
+    pub(super) keys: KeyInputs,
     pub(super) inputs: StatusInputs,
 }
 
@@ -55,6 +60,13 @@ impl Plan {
         let mut settings = oldest
             .map(|workload| workload.settings.clone())
             .unwrap_or_default();
+        let workload_configuration = match oldest {
+            Some(_) => settings.get(CONFIGURATION).cloned(),
+            None => instance
+                .status
+                .as_ref()
+                .and_then(|status| status.workload_configuration.clone()),
+        };
         settings.extend(spec.annotations.clone().unwrap_or_default());
         let app = spec.app.clone().unwrap_or_default();
         let protocol = app
@@ -71,14 +83,34 @@ impl Plan {
             generation: instance.metadata.generation,
             spec,
             settings,
+            workload_configuration,
             pods: PodSettings::default(),
             knative: oldest.and_then(|workload| workload.knative.clone()),
+            keys: KeyInputs::default(),
             inputs: StatusInputs::default(),
         }
     }
 
     pub(super) fn with_pod_settings(self, pods: PodSettings) -> Self {
         Self { pods, ..self }
+    }
+
+    pub(super) fn with_keys(mut self, keys: KeyInputs) -> Self {
+        self.keys = keys;
+        if let Some(name) = self
+            .workload_configuration
+            .clone()
+            .filter(|_| self.keys.has_keys)
+        {
+            self.settings
+                .entry(CONFIGURATION.to_owned())
+                .or_insert(name);
+        }
+        if let (App::Clients, Some(protocol)) = (self.app(), self.keys.receive) {
+            let setting = self.settings.entry(PROTOCOL.to_owned());
+            setting.or_insert_with(|| protocol.as_str().to_owned());
+        }
+        self
     }
 
     pub(super) fn with_status_inputs(self, inputs: StatusInputs) -> Self {
@@ -125,8 +157,9 @@ impl Plan {
     fn knative(&self) -> Option<&KnativeService> {
         let app = self.spec.app.as_ref();
         let is_named = app.is_some_and(|app| app.host.is_some() || app.selector.is_some());
-        let has_port = self.port(PORT).is_some_and(|port| port > 0);
-        self.knative.as_ref().filter(|_| has_port && !is_named)
+        self.knative
+            .as_ref()
+            .filter(|_| self.has_port() && !is_named)
     }
 
     /// Returns the names of the image pull secrets. By default, the instance uses the same secrets
@@ -156,7 +189,7 @@ impl Plan {
 
     /// Returns the name of daprd's Configuration, if `dapr.io/config` is set.
     pub fn configuration(&self) -> Option<&str> {
-        let name = self.settings.get("dapr.io/config")?;
+        let name = self.settings.get(CONFIGURATION)?;
         Some(name.as_str()).filter(|name| !name.is_empty())
     }
 
@@ -230,21 +263,34 @@ impl Plan {
                 port: port.unwrap_or_default(),
             },
             (None, Some(service)) => App::Knative(service.name.clone()),
+            (None, None) if self.keys.receive.is_some() && !self.has_port() => App::Clients,
             (None, None) => App::Pods(port),
         }
+    }
+
+    fn has_port(&self) -> bool {
+        self.port(PORT).is_some_and(|port| port > 0)
+    }
+
+    /// Returns the protocol with which daprd calls the app.
+    pub(super) fn app_protocol(&self) -> &str {
+        self.settings.get(PROTOCOL).map_or("http", String::as_str)
     }
 
     /// Returns the port of the app's pods, or `None` if the proxy does not call them directly.
     pub(super) fn app_port(&self) -> Option<i32> {
         match self.app() {
             App::Pods(_) => self.port(PORT).filter(|port| *port > 0),
-            App::Address { .. } | App::Knative(_) | App::None => None,
+            App::Address { .. } | App::Clients | App::Knative(_) | App::None => None,
         }
     }
 
     /// Returns true if there is an app that daprd calls through the proxy.
     pub(super) fn has_app(&self) -> bool {
-        matches!(self.app(), App::Address { .. } | App::Knative(_)) || self.app_port().is_some()
+        matches!(
+            self.app(),
+            App::Address { .. } | App::Clients | App::Knative(_)
+        ) || self.app_port().is_some()
     }
 
     /// Returns the binding names listed in `spec.exclusiveBindings`.

@@ -3,12 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
+use trilby_crds::api_key::ApiKey;
 use trilby_crds::shared_instance::SharedInstance;
 use trilby_model::shared::Modes;
 use trilby_sidecar::Defaults;
 
 use super::binding::Binding;
 use super::exclusive::ExclusiveBindings;
+use super::gateway::Gateway;
 use super::item::{BoundPod, Item, read};
 use super::kind::ObjectKind;
 use super::object_name::ObjectName;
@@ -32,6 +34,8 @@ pub struct Settings {
     /// Additional clients that may connect to a shared instance. The app's pods that use the
     /// instance may always connect. If `None`, no network policies are created.
     pub peers: Option<Peers>,
+    /// The Gateway that exposes apps with API keys. If `None`, keys work only inside the cluster.
+    pub gateway: Option<Gateway>,
 }
 
 /// Cache of all objects that affect shared instances. Methods that change the cached objects return
@@ -47,6 +51,8 @@ pub struct Registry {
     unlisted: BTreeSet<WatchedKind>,
     /// Workload kinds that could not be listed. Reconciliation proceeds without them.
     skipped: BTreeSet<WatchedKind>,
+    /// Kinds that are not installed, or that the controller may not list.
+    missing: BTreeSet<WatchedKind>,
 }
 
 /// A set of apps to reconcile.
@@ -85,6 +91,15 @@ impl Registry {
         }
     }
 
+    /// Records that a kind is not installed, so that it counts as empty until it can be listed.
+    /// Returns the apps to reconcile.
+    pub fn set_missing(&mut self, watched: WatchedKind) -> Apps {
+        self.begin_list(watched);
+        let apps = self.end_list(watched);
+        self.missing.insert(watched);
+        apps
+    }
+
     /// Returns true if the objects of a kind have been listed at least once.
     pub fn is_listed(&self, watched: WatchedKind) -> bool {
         !self.unlisted.contains(&watched)
@@ -105,7 +120,7 @@ impl Registry {
     /// not listed. Returns the apps to reconcile.
     pub fn end_list(&mut self, watched: WatchedKind) -> Apps {
         self.unlisted.remove(&watched);
-        let skipped = self.skipped.remove(&watched);
+        let is_new = self.skipped.remove(&watched) | self.missing.remove(&watched);
         let listed = self.lists.remove(&watched).unwrap_or_default();
         let known = self.objects.keys().filter(|name| name.watched == watched);
         let gone: Vec<_> = known
@@ -113,7 +128,7 @@ impl Registry {
             .cloned()
             .collect();
         let affected = gone.iter().flat_map(|name| self.remove(name)).collect();
-        if skipped { self.apps() } else { affected }
+        if is_new { self.apps() } else { affected }
     }
 
     /// Adds or replaces an object, and returns the apps to reconcile.
@@ -180,6 +195,7 @@ impl Registry {
             revision: lease.and_then(|lease| lease.revision.clone()),
             exclusive: self.exclusive(app, plan),
             peers: self.settings.peers.clone(),
+            tls: None,
         }
     }
 
@@ -207,6 +223,59 @@ impl Registry {
             (created, metadata.uid.as_deref())
         });
         instances
+    }
+
+    /// Returns the API keys of an app, oldest first.
+    pub(super) fn keys(&self, app: &AppKey) -> Vec<&ApiKey> {
+        let keys = self.items(app).filter_map(|(_, item)| match item {
+            Item::Key(key) => Some(&**key),
+            _ => None,
+        });
+        let mut keys: Vec<_> = keys.collect();
+        // Creation times are whole seconds. Among equal times, an issued key must keep its place.
+        keys.sort_by_key(|key| {
+            let is_issued = key
+                .status
+                .as_ref()
+                .is_some_and(|status| status.digest.is_some());
+            (key.created(), !is_issued)
+        });
+        keys
+    }
+
+    pub(super) fn gateway(&self) -> Option<&Gateway> {
+        self.settings.gateway.as_ref()
+    }
+
+    pub(super) fn is_installed(&self, watched: WatchedKind) -> bool {
+        !self.missing.contains(&watched)
+    }
+
+    /// Returns the app whose `HTTPRoute` has this host name. If several have it, the oldest route
+    /// wins, as it does in a Gateway.
+    pub(super) fn holder(&self, hostname: &str) -> Option<AppKey> {
+        let first = ObjectName::new(WatchedKind::Objects(ObjectKind::HttpRoute), "", "");
+        let routes = self
+            .objects
+            .range(&first..)
+            .take_while(|(name, _)| name.watched == first.watched);
+        let claims = routes.filter_map(|(name, item)| {
+            let Item::Object { observed, .. } = item else {
+                return None;
+            };
+            let route = observed.gateway.as_ref()?;
+            (route.hostname.as_deref() == Some(hostname)).then(|| (route.created, item.app(name)))
+        });
+        claims.min()?.1
+    }
+
+    /// Returns the names of the shared instance's pods, in any state.
+    pub(super) fn instance_pods(&self, app: &AppKey) -> BTreeSet<&str> {
+        let pods = self.items(app).flat_map(|(_, item)| match item {
+            Item::Slice(slice) => slice.instance_pods.as_slice(),
+            _ => &[],
+        });
+        pods.map(AsRef::as_ref).collect()
     }
 
     /// Returns true if the instance's `status.boundWorkloads` includes a workload whose kind cannot

@@ -10,6 +10,8 @@ use super::kind::{BoundKind, ObjectKind};
 pub enum WatchedKind {
     /// `SharedInstance` resources.
     Instances,
+    /// `ApiKey` resources.
+    ApiKeys,
     /// Namespaces, whose annotations set daprd defaults for their pods.
     Namespaces,
     /// Workloads whose pods may use a shared instance.
@@ -36,6 +38,7 @@ impl WatchedKind {
         let objects = objects.filter(|kind| *kind != ObjectKind::Secret);
         let others = [
             Self::Instances,
+            Self::ApiKeys,
             Self::Namespaces,
             Self::Pods,
             Self::EndpointSlices,
@@ -56,6 +59,7 @@ impl WatchedKind {
                 "SharedInstance",
                 "sharedinstances",
             ),
+            Self::ApiKeys => ResourceType::new("trilby.dev", "v1alpha1", "ApiKey", "apikeys"),
             Self::Namespaces => ResourceType::new("", "v1", "Namespace", "namespaces"),
             Self::Workloads(kind) => kind.resource_type(),
             Self::Pods => ResourceType::new("", "v1", "Pod", "pods"),

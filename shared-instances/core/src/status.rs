@@ -5,14 +5,14 @@ use k8s_openapi::jiff::Timestamp;
 use trilby_crds::shared_instance::{SharedInstance, SharedInstanceStatus, Urls};
 use trilby_sidecar::shared::App;
 
+use super::condition::{ConditionValue, conditions};
 use super::decision::Action;
+use super::gateway::Route;
 use super::plan::Plan;
 use super::status_inputs::Conflict;
 
 /// Maximum number of workloads listed in `status.boundWorkloads`.
 const MAX_WORKLOADS: usize = 100;
-/// Maximum size of a condition's message, in bytes (Kubernetes: `apimachinery/pkg/apis/meta/v1`).
-const MAX_MESSAGE_BYTES: usize = 32_768;
 
 /// The result of a reconciliation.
 #[derive(Clone, Debug, Default)]
@@ -28,14 +28,6 @@ pub struct Outcome {
     pub domain: String,
     /// True if apps connect to the shared instance over TLS.
     pub tls: bool,
-}
-
-/// A status condition without its transition time and observed generation.
-struct ConditionValue {
-    type_: &'static str,
-    status: &'static str,
-    reason: &'static str,
-    message: String,
 }
 
 // === impl Conflict ===
@@ -56,7 +48,12 @@ impl Conflict {
         let generation = instance.metadata.generation;
         let status = SharedInstanceStatus {
             observed_generation: generation,
-            conditions: Some(conditions(values, &previous, generation, now)),
+            conditions: Some(conditions(
+                values,
+                conditions_of(&previous),
+                generation,
+                now,
+            )),
             ..SharedInstanceStatus::default()
         };
         (status != previous).then(|| Action::UpdateStatus {
@@ -88,15 +85,26 @@ impl Plan {
     pub fn status(&self, outcome: &Outcome, now: Timestamp) -> SharedInstanceStatus {
         let inputs = &self.inputs;
         let counts = inputs.counts.unwrap_or_default();
-        let values = vec![
+        let exposed = self
+            .keys
+            .exposure
+            .as_ref()
+            .map(|exposure| exposure.condition(outcome.tls));
+        let values = [
             self.ready(outcome),
             self.app_ready(),
             self.conflict(outcome),
         ];
+        let values = values.into_iter().chain(exposed);
         let count = |number: usize| Some(i32::try_from(number).unwrap_or(i32::MAX));
         SharedInstanceStatus {
             observed_generation: self.generation,
-            conditions: Some(conditions(values, &inputs.previous, self.generation, now)),
+            conditions: Some(conditions(
+                values,
+                conditions_of(&inputs.previous),
+                self.generation,
+                now,
+            )),
             bound_workloads: Some(
                 inputs
                     .workloads
@@ -109,6 +117,12 @@ impl Plan {
             ready_instances: Some(counts.ready),
             desired_instances: Some(counts.desired),
             urls: self.urls(outcome),
+            key_urls: self.key_urls(outcome),
+            workload_configuration: self
+                .workload_configuration
+                .clone()
+                .filter(|_| self.keys.has_keys),
+            clients: self.keys.clients.clone(),
             idle_since: inputs.idle_since.map(Time),
         }
     }
@@ -156,7 +170,21 @@ impl Plan {
         let condition = |status, reason, message: String| {
             ConditionValue::new("AppReady", status, reason, message)
         };
+        let clients = self.keys.clients.iter().filter(|client| client.ready);
+        let clients: Vec<&str> = clients.map(|client| client.name.as_str()).collect();
         match (self.app(), self.app_port(), self.inputs.endpoints) {
+            (_, _, pods) if !clients.is_empty() => {
+                let message = format!(
+                    "{pods} pods are ready, and these clients are connected: {}",
+                    clients.join(", ")
+                );
+                condition("True", "ClientsConnected", message)
+            }
+            (App::Clients, ..) => {
+                let message = "no client is connected, so requests to the app wait for a limited time and \
+                     then fail; run `trilby connect` to receive them";
+                condition("False", "NoClient", message.to_owned())
+            }
             (App::Address { host, port }, ..) => {
                 let message = format!(
                     "the app is at the external address {host}:{port}, so its readiness is not \
@@ -212,60 +240,35 @@ impl Plan {
             return self.inputs.previous.urls.clone();
         }
         let (namespace, domain) = (&self.namespace, &outcome.domain);
-        let [http, grpc] = self.names.endpoints(namespace, domain, outcome.tls);
-        Some(Urls {
-            http: Some(http),
-            grpc: Some(grpc),
-        })
+        Some(urls(self.names.endpoints(namespace, domain, outcome.tls)))
     }
-}
 
-// === impl ConditionValue ===
-
-impl ConditionValue {
-    fn new(
-        type_: &'static str,
-        status: &'static str,
-        reason: &'static str,
-        mut message: String,
-    ) -> Self {
-        message.truncate(message.floor_char_boundary(MAX_MESSAGE_BYTES));
-        Self {
-            type_,
-            status,
-            reason,
-            message,
+    /// Returns the URLs for API keys. They stay unchanged after a failure, because each change
+    /// rewrites the Secrets of all keys.
+    fn key_urls(&self, outcome: &Outcome) -> Option<Urls> {
+        if !self.keys.has_keys {
+            return None;
         }
-    }
-}
-
-/// Builds the status conditions. A condition whose status has not changed keeps its last transition
-/// time.
-fn conditions(
-    values: Vec<ConditionValue>,
-    previous: &SharedInstanceStatus,
-    generation: Option<i64>,
-    now: Timestamp,
-) -> Vec<Condition> {
-    let before = previous.conditions.as_deref().unwrap_or_default();
-    let condition = |value: ConditionValue| {
-        let same = |existing: &&Condition| {
-            existing.type_ == value.type_ && existing.status == value.status
+        if outcome.domain.is_empty() || outcome.error.is_some() || !outcome.blocked.is_empty() {
+            return self.inputs.previous.key_urls.clone();
+        }
+        let internal = || {
+            self.names
+                .key_endpoints(&self.namespace, &outcome.domain, outcome.tls)
         };
-        let since = before
-            .iter()
-            .find(same)
-            .map(|existing| existing.last_transition_time.clone());
-        Condition {
-            type_: value.type_.to_owned(),
-            status: value.status.to_owned(),
-            reason: value.reason.to_owned(),
-            message: value.message,
-            last_transition_time: since.unwrap_or(Time(now)),
-            observed_generation: generation,
-        }
-    };
-    values.into_iter().map(condition).collect()
+        Some(urls(self.keys.route().map_or_else(internal, Route::urls)))
+    }
+}
+
+fn urls([http, grpc]: [String; 2]) -> Urls {
+    Urls {
+        http: Some(http),
+        grpc: Some(grpc),
+    }
+}
+
+fn conditions_of(status: &SharedInstanceStatus) -> &[Condition] {
+    status.conditions.as_deref().unwrap_or_default()
 }
 
 #[cfg(test)]

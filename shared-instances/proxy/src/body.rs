@@ -8,13 +8,12 @@ use std::{
     task::{Context, Poll},
 };
 
+pub(crate) use axum::body::Body;
 use bytes::Bytes;
-use http_body_util::{BodyExt, Full, combinators::UnsyncBoxBody};
-use hyper::body::{Body as HttpBody, Frame, Incoming, SizeHint};
+use http_body_util::Full;
+use hyper::body::{Body as HttpBody, Frame, SizeHint};
 use parking_lot::Mutex;
-
-/// The body of a response.
-pub(crate) type Body = UnsyncBoxBody<Bytes, hyper::Error>;
+use trilby_runtime::BoxError;
 
 /// A request body that can be sent again in another attempt. If the HTTP client fails to connect,
 /// it drops the request without reading the body. A clone of this value then still has the whole
@@ -23,14 +22,14 @@ pub(crate) type Body = UnsyncBoxBody<Bytes, hyper::Error>;
 pub(crate) enum ReplayBody {
     /// The body of a received request.
     Received(Arc<Mutex<Buffered>>),
-    /// A body that the proxy generated.
+    /// A body that the proxy generated or has read completely.
     Own(Full<Bytes>),
 }
 
 /// A received body, and the data that has been read from it but not yet sent.
 pub(crate) struct Buffered {
     buffer: VecDeque<Bytes>,
-    body: Incoming,
+    body: Body,
 }
 
 /// A response body that keeps a drop guard alive until the body ends or is dropped.
@@ -42,11 +41,13 @@ pub(crate) struct GuardedBody<B, G> {
 // === impl ReplayBody ===
 
 impl ReplayBody {
-    pub(crate) fn new(body: Incoming) -> Self {
+    pub(crate) fn new(
+        body: impl HttpBody<Data = Bytes, Error: Into<BoxError>> + Send + 'static,
+    ) -> Self {
         if body.is_end_stream() {
             return Self::empty();
         }
-        let buffer = VecDeque::new();
+        let (buffer, body) = (VecDeque::new(), Body::new(body));
         Self::Received(Arc::new(Mutex::new(Buffered { buffer, body })))
     }
 
@@ -71,6 +72,31 @@ impl ReplayBody {
         has_data
     }
 
+    /// Returns a body that can also be sent again after it was read, or `None` if this body has more
+    /// than `limit` bytes. In that case, this body still has all its data.
+    ///
+    /// # Errors
+    /// Fails if the body is cut off.
+    pub(crate) async fn repeatable(&self, limit: usize) -> Result<Option<Self>, axum::Error> {
+        let Self::Received(received) = self else {
+            return Ok(Some(self.clone()));
+        };
+        let mut size: usize = received.lock().buffer.iter().map(Bytes::len).sum();
+        while size <= limit {
+            let frame =
+                poll_fn(|context| Pin::new(&mut received.lock().body).poll_frame(context)).await;
+            let Some(frame) = frame.transpose()? else {
+                let whole = Self::Own(self.buffered().into());
+                received.lock().buffer.clear();
+                return Ok(Some(whole));
+            };
+            let data = frame.into_data().unwrap_or_default();
+            size += data.len();
+            received.lock().buffer.push_back(data);
+        }
+        Ok(None)
+    }
+
     pub(crate) fn empty() -> Self {
         Self::Own(Full::default())
     }
@@ -88,12 +114,12 @@ impl ReplayBody {
 
 impl HttpBody for ReplayBody {
     type Data = Bytes;
-    type Error = hyper::Error;
+    type Error = axum::Error;
 
     fn poll_frame(
         self: Pin<&mut Self>,
         context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, hyper::Error>>> {
+    ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
         match self.get_mut() {
             Self::Received(received) => {
                 let mut received = received.lock();
@@ -148,31 +174,30 @@ impl Buffered {
 
 impl<B, G> GuardedBody<B, G>
 where
-    B: HttpBody<Data = Bytes, Error = hyper::Error> + Send + Unpin + 'static,
+    B: HttpBody<Data = Bytes, Error: Into<BoxError>> + Send + Unpin + 'static,
     G: Send + Unpin + 'static,
 {
     /// Boxes `body`, and keeps `guard` alive until the body is dropped.
     pub(crate) fn boxed(body: B, guard: G) -> Body {
-        Self {
+        Body::new(Self {
             body,
             _guard: guard,
-        }
-        .boxed_unsync()
+        })
     }
 }
 
 impl<B, G> HttpBody for GuardedBody<B, G>
 where
-    B: HttpBody<Data = Bytes, Error = hyper::Error> + Unpin,
+    B: HttpBody<Data = Bytes> + Unpin,
     G: Unpin,
 {
     type Data = Bytes;
-    type Error = hyper::Error;
+    type Error = B::Error;
 
     fn poll_frame(
         self: Pin<&mut Self>,
         context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, hyper::Error>>> {
+    ) -> Poll<Option<Result<Frame<Bytes>, B::Error>>> {
         Pin::new(&mut self.get_mut().body).poll_frame(context)
     }
 

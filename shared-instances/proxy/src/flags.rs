@@ -4,6 +4,7 @@ use std::{net::IpAddr, path::PathBuf};
 
 use clap::{Args, Parser};
 use trilby_config::GoDuration;
+use trilby_model::shared::{KEY_PORT, Names, PORT_FORWARD_PORT};
 use trilby_proxy_core::source::IpRange;
 
 use crate::{endpoints::Host, forwarder::Protocol};
@@ -21,6 +22,9 @@ pub struct Flags {
     /// Flags for calls from apps to daprd.
     #[command(flatten)]
     pub guard: GuardFlags,
+    /// Flags for clients that use API keys or port forwarding.
+    #[command(flatten)]
+    pub hosted: HostedFlags,
     /// Wait this long for calls in flight on shutdown (must be less than 20s)
     #[arg(long, default_value = "15s")]
     pub drain_timeout: GoDuration,
@@ -43,6 +47,12 @@ pub struct AppFlags {
     /// is sent in the Host header
     #[arg(long)]
     pub app_address: Option<Host>,
+    /// Forward calls only to clients that connect with `trilby connect`
+    #[arg(long, conflicts_with_all = ["app_service", "app_address"])]
+    pub clients_only: bool,
+    /// Maximum time for which daprd's startup requests wait for an expected client
+    #[arg(long, default_value = "30s")]
+    pub client_wait: GoDuration,
     /// Treat --app-address as a Knative Service, whose ingress may have no route or no ready pod
     #[arg(long, requires = "app_address")]
     pub knative: bool,
@@ -172,4 +182,24 @@ pub struct GuardFlags {
     /// PEM file with the private key for --tls-cert-file
     #[arg(long, requires = "tls_cert_file")]
     pub tls_key_file: Option<PathBuf>,
+}
+
+/// Flags for clients that use API keys or port forwarding.
+#[derive(Args, Clone, Debug)]
+pub struct HostedFlags {
+    /// Accept the API keys of this app ID, and the tunnels of `trilby connect`
+    #[arg(long, value_name = "APP_ID", value_parser = Names::of)]
+    pub instance: Option<Names>,
+    /// Name of this pod
+    #[arg(long, env = "POD_NAME", default_value = "proxy")]
+    pub pod_name: String,
+    /// Port for clients with API keys, on --guard-listen-address
+    #[arg(long, default_value_t = KEY_PORT)]
+    pub key_port: u16,
+    /// Loopback port for clients that use port forwarding. It requires no key
+    #[arg(long, default_value_t = PORT_FORWARD_PORT)]
+    pub port_forward_port: u16,
+    /// Maximum size of a request with an API key, in bytes
+    #[arg(long, default_value_t = 4 << 20)]
+    pub max_body_bytes: usize,
 }

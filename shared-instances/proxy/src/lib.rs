@@ -10,6 +10,7 @@
 //!
 //! - [`forwarder`] chooses an endpoint for each call from daprd to the app.
 //! - [`guard`] controls access to daprd's API.
+//! - [`hosted`] serves clients outside the app's pods: those with API keys, and `trilby connect`.
 //! - [`endpoints`] discovers the app's endpoints.
 //! - [`exclusive`] decides which instance delivers an event that all instances receive.
 //!
@@ -23,6 +24,7 @@ pub mod flags;
 pub mod forwarder;
 pub mod guard;
 mod headers;
+pub mod hosted;
 pub mod metrics;
 mod random;
 mod response;

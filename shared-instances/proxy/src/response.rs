@@ -1,16 +1,18 @@
 //! HTTP and gRPC responses that the proxy generates itself.
 
+use std::convert::Infallible;
+
 use bytes::Bytes;
 use http::{
     HeaderMap, HeaderName, HeaderValue, Response, StatusCode,
     header::{CONTENT_TYPE, RETRY_AFTER},
 };
-use http_body_util::{BodyExt, Empty, Full, StreamBody};
+use http_body_util::{Full, StreamBody};
 use hyper::body::Frame;
 
 use crate::body::Body;
 
-const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
+pub(crate) const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
 const GRPC_MESSAGE: HeaderName = HeaderName::from_static("grpc-message");
 
 /// The reason why the proxy responds with an error.
@@ -24,17 +26,29 @@ pub(crate) enum Rejection {
     Unauthenticated,
     /// The client has reached its request limit.
     Exhausted,
+    /// The client's API key lacks a permission.
+    Denied,
+    /// The request's body is too large.
+    TooLarge,
+    /// The request for a tunnel cannot succeed, even if the client retries it.
+    Invalid,
+    /// The client already has a tunnel to this pod.
+    Duplicate,
 }
 
 // === impl Rejection ===
 
 impl Rejection {
-    fn http(self) -> StatusCode {
+    pub(crate) fn http(self) -> StatusCode {
         match self {
             Self::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
             Self::Broken => StatusCode::BAD_GATEWAY,
             Self::Unauthenticated => StatusCode::UNAUTHORIZED,
             Self::Exhausted => StatusCode::TOO_MANY_REQUESTS,
+            Self::Denied => StatusCode::FORBIDDEN,
+            Self::TooLarge => StatusCode::PAYLOAD_TOO_LARGE,
+            Self::Invalid => StatusCode::BAD_REQUEST,
+            Self::Duplicate => StatusCode::CONFLICT,
         }
     }
 
@@ -43,7 +57,10 @@ impl Rejection {
         match self {
             Self::Unavailable | Self::Broken => 14,
             Self::Unauthenticated => 16,
-            Self::Exhausted => 8,
+            Self::Exhausted | Self::TooLarge => 8,
+            Self::Denied => 7,
+            Self::Invalid => 3,
+            Self::Duplicate => 6,
         }
     }
 
@@ -58,7 +75,7 @@ impl Rejection {
 
     fn http_response(self, message: &str) -> Response<Body> {
         let text = Full::from(format!("{message}\n"));
-        let mut response = Response::new(text.map_err(|never| match never {}).boxed_unsync());
+        let mut response = Response::new(Body::new(text));
         *response.status_mut() = self.http();
         let headers = response.headers_mut();
         headers.insert(
@@ -75,17 +92,24 @@ impl Rejection {
         let mut response = empty(StatusCode::OK);
         let headers = response.headers_mut();
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
-        headers.insert(GRPC_STATUS, self.grpc().into());
-        if let Ok(message) = HeaderValue::from_str(message) {
-            headers.insert(GRPC_MESSAGE, message);
-        }
+        headers.extend(self.grpc_status(message));
         response
+    }
+
+    /// Returns the headers or trailers that report this error to a gRPC client.
+    pub(crate) fn grpc_status(self, message: &str) -> HeaderMap {
+        let message = HeaderValue::from_str(message).ok();
+        let message = message.map(|message| (GRPC_MESSAGE, message));
+        [(GRPC_STATUS, self.grpc().into())]
+            .into_iter()
+            .chain(message)
+            .collect()
     }
 }
 
 /// Returns a response with this status and no body.
 pub(crate) fn empty(status: StatusCode) -> Response<Body> {
-    let mut response = Response::new(empty_body());
+    let mut response = Response::new(Body::empty());
     *response.status_mut() = status;
     response
 }
@@ -98,13 +122,9 @@ pub(crate) fn done(grpc: bool) -> Response<Body> {
     let ok = HeaderMap::from_iter([(GRPC_STATUS, HeaderValue::from_static("0"))]);
     // An empty gRPC message: uncompressed, with length zero.
     let message = Frame::data(Bytes::from_static(&[0; 5]));
-    let frames = futures::stream::iter([Ok(message), Ok(Frame::trailers(ok))]);
-    let mut response = Response::new(StreamBody::new(frames).boxed_unsync());
+    let frames = futures::stream::iter([Ok::<_, Infallible>(message), Ok(Frame::trailers(ok))]);
+    let mut response = Response::new(Body::new(StreamBody::new(frames)));
     let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
     response
-}
-
-fn empty_body() -> Body {
-    Empty::new().map_err(|never| match never {}).boxed_unsync()
 }

@@ -15,7 +15,7 @@ use std::{
     time::Duration,
 };
 
-use http::{HeaderValue, Request, Response, Version, header::CONNECTION};
+use http::{HeaderValue, Request, Response, StatusCode, Version, header::CONNECTION};
 use hyper::{body::Incoming, service::service_fn};
 use hyper_util::{
     rt::{TokioExecutor, TokioIo, TokioTimer},
@@ -52,10 +52,16 @@ const DRAIN_MAX_AGE: Duration = Duration::from_secs(1);
 /// time.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_mins(1);
 
+/// HTTP/2 flow control window of each stream on a connection that clients share, in bytes.
+const MULTIPLEXED_STREAM_WINDOW: u32 = 128 << 10;
+
 /// Handles the connections and requests of a listener.
 pub(crate) trait App: Clone + Send + Sync + 'static {
     /// The state of a connection.
     type Connection: Send + Sync + 'static;
+
+    /// True if one HTTP/2 connection can carry the requests of unrelated clients, as from a Gateway.
+    const IS_MULTIPLEXED: bool = false;
 
     /// Accepts a client, or returns `None` to close the connection.
     fn accept(&self, client: IpAddr) -> Option<Self::Connection>;
@@ -160,7 +166,8 @@ impl<A: App> Server<A> {
             async { Ok::<_, Infallible>(response.await.map(|body| GuardedBody::boxed(body, call))) }
         });
         let builder = self.builder();
-        let mut served = pin!(builder.serve_connection(TokioIo::new(stream), service));
+        let mut served =
+            pin!(builder.serve_connection_with_upgrades(TokioIo::new(stream), service));
         let (mut expired, mut stopping) = (
             pin!(self.expired(&state)),
             pin!(self.lifetime.stopping.cancelled()),
@@ -216,6 +223,13 @@ impl<A: App> Server<A> {
             .auto_date_header(false)
             .max_concurrent_streams(self.streams)
             .keep_alive_interval(KEEP_ALIVE_INTERVAL);
+        if A::IS_MULTIPLEXED {
+            // Stalled streams must not be able to use up the window of the whole connection.
+            builder
+                .http2()
+                .initial_stream_window_size(MULTIPLEXED_STREAM_WINDOW)
+                .initial_connection_window_size(MULTIPLEXED_STREAM_WINDOW * self.streams);
+        }
         builder
     }
 
@@ -236,7 +250,8 @@ impl<A: App> Server<A> {
         let (app, connection, state) = (self.app.clone(), connection.clone(), state.clone());
         async move {
             let mut response = app.call(connection, request).await;
-            if http1 && state.is_expired() {
+            let is_upgrade = response.status() == StatusCode::SWITCHING_PROTOCOLS;
+            if http1 && state.is_expired() && !is_upgrade {
                 let close = HeaderValue::from_static("close");
                 response.headers_mut().insert(CONNECTION, close);
             }

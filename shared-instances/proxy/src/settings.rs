@@ -1,17 +1,18 @@
 //! Converts flags to the settings of the forwarder (calls to the app) and the guard (calls to
 //! daprd).
 
-use std::{sync::Arc, time::Duration};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use trilby_config::GoDuration;
-use trilby_proxy_core::{hold_queue, limits, pool::Locality};
+use trilby_proxy_core::{app_config_drift::expects_client, hold_queue, limits, pool::Locality};
 
 use crate::{
     endpoints::Host,
     exclusive::{self, Exclusive},
-    flags::{AppFlags, GuardFlags},
+    flags::{AppFlags, Flags, GuardFlags},
     forwarder::{self, Checks, Forwarder},
     guard::{self, DaprdToken, TokenFile},
+    hosted::{self, HostedApp},
     metrics::Metrics,
     random,
 };
@@ -27,6 +28,24 @@ fn unique_name() -> String {
     let system = rustix::system::uname();
     let host = system.nodename().to_string_lossy();
     format!("{host}_{:x}", random::number())
+}
+
+// === impl Flags ===
+
+impl Flags {
+    pub(crate) fn hosted_settings(&self, daprd_token: DaprdToken) -> hosted::Settings {
+        let daprd = |port| SocketAddr::new(self.guard.daprd_address, port);
+        hosted::Settings {
+            namespace: self.app.namespace.clone(),
+            pod: self.hosted.pod_name.clone(),
+            daprd_http: daprd(self.guard.daprd_http_port),
+            daprd_grpc: daprd(self.guard.daprd_grpc_port),
+            daprd_token,
+            max_body: self.hosted.max_body_bytes,
+            connect: positive(self.app.connect_timeout),
+            app: self.app.hosted_app(),
+        }
+    }
 }
 
 // === impl AppFlags ===
@@ -53,6 +72,9 @@ impl AppFlags {
             knative: self.knative,
             checks: self.enable_app_health_check.then(|| self.checks()),
             exclusive: self.lease.is_some().then(|| self.exclusive(metrics)),
+            clients_only: self.clients_only,
+            client_wait: (self.clients_only || expects_client(&self.app_revision))
+                .then(|| positive(self.client_wait)),
         }
     }
 
@@ -80,14 +102,29 @@ impl AppFlags {
     }
 
     pub(crate) fn is_configured(&self) -> bool {
-        self.app_service.is_some() || self.app_address.is_some()
+        self.app_service.is_some() || self.app_address.is_some() || self.clients_only
+    }
+
+    fn hosted_app(&self) -> HostedApp {
+        match &self.app_address {
+            Some(host) => HostedApp::Address(host.authority().to_string()),
+            None if self.is_configured() => HostedApp::Endpoints {
+                protocol: self.app_protocol.as_str(),
+                has_pods: !self.clients_only,
+            },
+            None => HostedApp::None,
+        }
     }
 }
 
 // === impl GuardFlags ===
 
 impl GuardFlags {
-    pub(crate) fn settings(&self, forwarder: &Arc<Forwarder>) -> guard::Settings {
+    pub(crate) fn settings(
+        &self,
+        forwarder: &Arc<Forwarder>,
+        daprd_token: DaprdToken,
+    ) -> guard::Settings {
         guard::Settings {
             bounds: limits::Bounds {
                 connections: self.client_connections,
@@ -96,7 +133,7 @@ impl GuardFlags {
             sources: self.allow_from.clone(),
             app: self.allow_from_app.then(|| forwarder.clone()),
             tokens: self.tokens(),
-            daprd_token: DaprdToken::default(),
+            daprd_token,
         }
     }
 

@@ -1,7 +1,8 @@
-//! Pooled connections to endpoints and daprd.
+//! Pooled connections to endpoints and daprd, and the connections inside tunnels.
 
 use std::{
     collections::HashMap,
+    error::Error,
     net::SocketAddr,
     sync::Arc,
     task::{Context, Poll},
@@ -14,13 +15,18 @@ use http::{
     request::Parts,
     uri::{Authority, PathAndQuery, Scheme},
 };
-use hyper::body::{Body as _, Incoming};
+use hyper::{
+    body::{Body as _, Incoming},
+    client::conn::http2::SendRequest,
+};
 use hyper_util::{
-    client::legacy::{Client, Error, ResponseFuture, connect::HttpConnector},
+    client::legacy::{self, Client, ResponseFuture, connect::HttpConnector},
     rt::{TokioExecutor, TokioTimer},
 };
 use parking_lot::Mutex;
 use tower::Service;
+use trilby_proxy_core::{route::TOKEN, tunnels::is_tunnel};
+use trilby_runtime::BoxError;
 
 use crate::{body::ReplayBody, headers};
 
@@ -48,6 +54,21 @@ pub(crate) struct Upstream {
     authority: Option<Authority>,
     http1: Clients,
     http2: Clients,
+    tunnels: Arc<Mutex<HashMap<SocketAddr, TunnelSender>>>,
+}
+
+/// The HTTP/2 connection inside a tunnel.
+pub(crate) type TunnelSender = SendRequest<ReplayBody>;
+
+/// The reason why a request received no response.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum SendError {
+    /// No connection could be established, so the request can safely be sent again.
+    #[error("failed to connect")]
+    NotSent,
+    /// The request was sent, so the server may have processed it.
+    #[error("the connection was lost")]
+    Broken(#[source] BoxError),
 }
 
 /// The clients for one HTTP version.
@@ -79,7 +100,17 @@ impl Upstream {
             authority,
             http1: Clients::default(),
             http2: Clients::default(),
+            tunnels: Arc::default(),
         }
+    }
+
+    /// Adds or removes the connection of the tunnel with this address.
+    pub(crate) fn set_tunnel(&self, address: SocketAddr, sender: Option<TunnelSender>) {
+        let mut tunnels = self.tunnels.lock();
+        match sender {
+            Some(sender) => tunnels.insert(address, sender),
+            None => tunnels.remove(&address),
+        };
     }
 
     /// Returns a clone that has its own HTTP/2 connections. A slow reader on these connections
@@ -91,17 +122,20 @@ impl Upstream {
         }
     }
 
-    /// Sends a request, using the same HTTP version as when the proxy received the request.
+    /// Sends a request, using the same HTTP version as when the proxy received the request. A
+    /// tunnel always uses HTTP/2.
     ///
     /// # Errors
-    /// Fails if no response was received. If the error's `is_connect` is true, the request was not
-    /// sent.
+    /// Fails if no response was received.
     pub(crate) async fn send(
         &self,
         to: SocketAddr,
         parts: &Parts,
         body: ReplayBody,
-    ) -> Result<Response<Incoming>, Error> {
+    ) -> Result<Response<Incoming>, SendError> {
+        if is_tunnel(to) {
+            return self.send_through_tunnel(to, parts, body).await;
+        }
         let http2 = parts.version == Version::HTTP_2;
         let authority = self.authority.clone().or_else(|| authority(to));
         let mut request = request(authority, parts, body, http2);
@@ -112,6 +146,24 @@ impl Upstream {
         let mut response = self.start(to, request, http2).await?;
         headers::strip(response.headers_mut());
         Ok(response)
+    }
+
+    async fn send_through_tunnel(
+        &self,
+        to: SocketAddr,
+        parts: &Parts,
+        body: ReplayBody,
+    ) -> Result<Response<Incoming>, SendError> {
+        let sender = self.tunnels.lock().get(&to).cloned();
+        let mut request = request(Some(Authority::from_static("localhost")), parts, body, true);
+        request.headers_mut().remove(HOST);
+        // With the app's token, a client could forge calls to the app's pods.
+        request.headers_mut().remove(TOKEN);
+        let sent = sender.ok_or(SendError::NotSent)?.try_send_request(request);
+        sent.await.map_err(|error| match error.message() {
+            Some(_) => SendError::NotSent,
+            None => SendError::Broken(error.into_error().into()),
+        })
     }
 
     fn start(&self, to: SocketAddr, request: Request<ReplayBody>, http2: bool) -> ResponseFuture {
@@ -126,6 +178,26 @@ impl Upstream {
             client(Connector { tcp, address }, http2)
         });
         client.request(request)
+    }
+}
+
+// === impl SendError ===
+
+impl SendError {
+    /// Returns true if an error of type `E` is among the causes.
+    pub(crate) fn is_caused_by<E: Error + 'static>(&self) -> bool {
+        let mut causes = std::iter::successors(self.source(), |cause| (*cause).source());
+        causes.any(<dyn Error>::is::<E>)
+    }
+}
+
+impl From<legacy::Error> for SendError {
+    fn from(error: legacy::Error) -> Self {
+        if error.is_connect() {
+            Self::NotSent
+        } else {
+            Self::Broken(error.into())
+        }
     }
 }
 

@@ -54,6 +54,7 @@ async fn applies_dependencies_before_pods() {
         "Role",
         "RoleBinding",
         "Lease",
+        "ConfigMap",
         "Service",
         "Service",
         "Service",
@@ -98,7 +99,7 @@ async fn reapplies_objects_that_instance_owns() {
         _ => (200, object("i")),
     });
     apply(&script).await;
-    assert_eq!(applied(&script).len(), 12);
+    assert_eq!(applied(&script).len(), 13);
 }
 
 #[tokio::test]

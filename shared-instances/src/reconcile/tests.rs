@@ -79,6 +79,7 @@ async fn changes_strategy_only_if_trilby_owns_it(#[case] manager: &str, #[case] 
         app(),
     );
     let reconciler = Reconciler {
+        checks_secrets: true,
         context: &context,
         app: &app,
         applied: &mut applied,
@@ -140,6 +141,7 @@ async fn handover_skips_deleted_or_replaced_services(#[case] code: u16, #[case] 
         app(),
     );
     let reconciler = Reconciler {
+        checks_secrets: true,
         context: &context,
         app: &app,
         applied: &mut applied,

@@ -37,6 +37,8 @@ pub enum Page {
     Jobs,
     /// The list of shared instances and their health.
     Shared,
+    /// The API keys, and the clients that are connected through tunnels.
+    Keys,
     /// All findings and their remedies.
     Findings,
     /// All findings with the given reason.
@@ -63,13 +65,14 @@ pub enum Tab {
 }
 
 /// Paths and labels of the entries in the main navigation.
-pub(crate) const MENU: [(&str, &str); 12] = [
+pub(crate) const MENU: [(&str, &str); 13] = [
     ("", "Overview"),
     ("apps", "Apps"),
     ("resources", "Resources"),
     ("actors", "Actors"),
     ("jobs", "Jobs"),
     ("shared", "Shared instances"),
+    ("keys", "API keys"),
     ("findings", "Findings"),
     ("control-plane", "Control plane"),
     ("trust", "Certificates"),
@@ -108,6 +111,7 @@ impl Page {
             ["jobs"] => Self::Jobs,
             ["clusters"] => Self::Clusters,
             ["shared"] => Self::Shared,
+            ["keys"] => Self::Keys,
             ["findings"] => Self::Findings,
             ["findings", reason] => Self::Finding(Reason::named(reason)?),
             ["rollout"] => Self::Rollout,
@@ -170,6 +174,7 @@ impl Page {
             Self::Jobs => pages::jobs(view, query, responses),
             Self::Clusters => pages::clusters(view),
             Self::Shared => pages::shared(view, query),
+            Self::Keys => pages::keys(view, query),
             Self::Findings => pages::findings(view),
             Self::Finding(reason) => pages::finding(view, *reason),
             Self::Rollout => pages::rollout(view),

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use trilby_check_core::{
     Facts, Finding, Ignored, ObjectKey, Pod, PodRequest, Report, Service, UnreadSource, Workload,
 };
+use trilby_crds::api_key::ApiKey;
 use trilby_crds::sidecar_rollout::SidecarRolloutStatus;
 use trilby_diagnostics::Severity;
 use trilby_model::Kind;
@@ -163,6 +164,12 @@ impl<'a> View<'a> {
         all.filter(move |(key, _)| self.shows(key))
     }
 
+    pub(crate) fn api_keys(self) -> impl Iterator<Item = (&'a ObjectKey, ApiKey)> {
+        self.facts
+            .api_keys()
+            .filter(move |(key, _)| self.shows(key))
+    }
+
     /// Returns the rollouts of the control planes that the user can see.
     pub(crate) fn rollouts(self) -> impl Iterator<Item = SidecarRolloutStatus> {
         let visible = self
@@ -213,6 +220,9 @@ impl<'a> View<'a> {
         if let Some(kind) = Kind::ALL.into_iter().find(|kind| kind.name() == &*key.kind) {
             let plural = kind.resource_type().plural;
             return Some(format!("resources/{plural}/{namespace}/{name}"));
+        }
+        if key.kind == "ApiKey" {
+            return Some("keys".to_owned());
         }
         let app_path = || Some(app::path(namespace, self.facts.app_id(key)?));
         let is_service = || {

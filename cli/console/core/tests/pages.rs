@@ -21,7 +21,7 @@ use trilby_console_core::{
 
 use cluster::Cluster;
 
-const PAGES: [&str; 18] = [
+const PAGES: [&str; 19] = [
     "/rollout",
     "/",
     "/apps",
@@ -37,6 +37,7 @@ const PAGES: [&str; 18] = [
     "/jobs",
     "/clusters",
     "/shared",
+    "/keys",
     "/findings",
     "/findings/InMemoryComponent",
     "/upgrade",
@@ -536,6 +537,27 @@ fn actors_page_lists_types_with_their_apps() {
         .unwrap();
     assert!(
         html.contains("shop-type") && !html.contains("bank"),
+        "{html}"
+    );
+}
+
+#[test]
+fn keys_and_clients_are_shown_only_for_visible_namespaces() {
+    let mut cluster = two_teams();
+    for namespace in ["shop", "bank"] {
+        let key = json!({"spec": {"appId": "orders", "expiresAfter": "never", "receive": {}}});
+        cluster.patch(&format!("ApiKey {namespace}/{namespace}-key"), &key);
+        let client =
+            json!({"name": format!("{namespace}-desk"), "ready": true, "replacesPods": true});
+        let status = json!({"status": {"clients": [client]}});
+        cluster.patch(&format!("SharedInstance {namespace}/orders"), &status);
+    }
+    let console = Console::new(&cluster, shop_rights());
+    let (html, json) = console.get_with_pods_down("/keys").unwrap();
+    assert_eq!(json["apiKeys"][0]["permissions"], "Receive", "{json}");
+    assert_eq!(json["connectedClients"][0]["receives"], "All calls");
+    assert!(
+        html.contains("shop-desk") && !html.contains("bank"),
         "{html}"
     );
 }

@@ -75,7 +75,7 @@ pub(crate) fn live(apps: &Apps<'_>, selector: &str) -> Vec<Value> {
 }
 
 /// Creates a user-managed `SharedInstance` with this spec.
-fn instance(apps: &Apps<'_>, name: &str, spec: &Value) {
+pub(crate) fn instance(apps: &Apps<'_>, name: &str, spec: &Value) {
     let object = json!({
         "apiVersion": "trilby.dev/v1alpha1", "kind": "SharedInstance",
         "metadata": {"name": name}, "spec": spec,

@@ -5,6 +5,7 @@
 //! therefore configure pods to use an instance that does not exist yet.
 
 pub(crate) mod function;
+pub mod key;
 mod mode;
 mod modes;
 mod names;
@@ -48,6 +49,13 @@ pub const APP_TOKEN: &str = "app-token";
 pub const HTTP_PORT: u16 = 3500;
 /// Port on which a shared instance serves daprd's gRPC API to apps.
 pub const GRPC_PORT: u16 = 50001;
+/// Port on which a shared instance serves clients with API keys. It serves HTTP, gRPC and tunnels.
+pub const KEY_PORT: u16 = 3520;
+/// Second Service port for [`KEY_PORT`]. It tells a Gateway to use HTTP/2, which gRPC requires.
+pub const KEY_GRPC_PORT: u16 = 3521;
+/// Loopback port that serves the same as [`KEY_PORT`] without a key. `trilby connect` reaches it by
+/// port forwarding, which Kubernetes RBAC authorizes.
+pub const PORT_FORWARD_PORT: u16 = 3522;
 /// Port of the proxy's metrics endpoint. daprd serves its metrics on a separate port.
 pub const PROXY_METRICS_PORT: u16 = 9091;
 /// Port of the proxy's health endpoints, on the pod IP.

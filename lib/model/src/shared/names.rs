@@ -1,6 +1,6 @@
 //! Names of the Kubernetes objects that make up a shared instance.
 
-use super::{GRPC_PORT, HTTP_PORT};
+use super::{GRPC_PORT, HTTP_PORT, KEY_GRPC_PORT, KEY_PORT};
 use crate::{AppIdError, app_id};
 
 /// Maximum length of an object name. Service names must be DNS labels.
@@ -61,6 +61,12 @@ impl Names {
         format!("{}{TOKEN_SECRET}", self.app_id)
     }
 
+    /// Returns the name of the `ConfigMap` in which the instance's pods report the use of API keys
+    /// and their connected clients.
+    pub fn usage(&self) -> String {
+        format!("{}-shared-usage", self.app_id)
+    }
+
     /// Returns the name of the instance's headless Service. The daprd processes of other apps use
     /// this Service to reach the instance. The name is the same as for an app with sidecars (Dapr:
     /// `pkg/operator/handlers/dapr_handler.go`).
@@ -77,9 +83,18 @@ impl Names {
     /// Returns the URLs of the instance's HTTP and gRPC APIs, in that order. `tls` is true if the
     /// instance serves these APIs over TLS.
     pub fn endpoints(&self, namespace: &str, domain: &str, tls: bool) -> [String; 2] {
+        self.urls([HTTP_PORT, GRPC_PORT], namespace, domain, tls)
+    }
+
+    /// Returns the URLs like [`Self::endpoints`], but for clients in the cluster that use API keys.
+    pub fn key_endpoints(&self, namespace: &str, domain: &str, tls: bool) -> [String; 2] {
+        self.urls([KEY_PORT, KEY_GRPC_PORT], namespace, domain, tls)
+    }
+
+    fn urls(&self, ports: [u16; 2], namespace: &str, domain: &str, tls: bool) -> [String; 2] {
         let host = self.host(namespace, domain);
         let scheme = if tls { "https" } else { "http" };
-        [HTTP_PORT, GRPC_PORT].map(|port| format!("{scheme}://{host}:{port}"))
+        ports.map(|port| format!("{scheme}://{host}:{port}"))
     }
 }
 
@@ -99,6 +114,7 @@ mod tests {
             names.instance(),
             names.app_service(),
             names.token_secret(),
+            names.usage(),
             names.dapr_service(),
         ];
         assert!(all.iter().all(|name| name.len() <= 63), "{all:?}");

@@ -7,5 +7,5 @@
 #[cfg_attr(windows, path = "windows.rs")]
 mod platform;
 
-pub use platform::hostname;
-pub(crate) use platform::{Signals, file_id, is_root, raise_open_files};
+pub use platform::{Signals, hostname, request_exit};
+pub(crate) use platform::{file_id, is_root, raise_open_files};

@@ -2,13 +2,19 @@
 
 use std::{fs::Metadata, io, os::unix::fs::MetadataExt as _};
 
-use rustix::process::{Resource, Rlimit, geteuid, getrlimit, setrlimit};
+use rustix::process::{Pid, Resource, Rlimit, geteuid, getrlimit, kill_process, setrlimit};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 /// Returns the name of this host. In a pod, this is the pod's name.
 pub fn hostname() -> String {
     let system = rustix::system::uname();
     system.nodename().to_string_lossy().into_owned()
+}
+
+/// Sends SIGTERM to a process. Returns false if the signal could not be sent.
+pub fn request_exit(process: u32) -> bool {
+    let process = i32::try_from(process).ok().and_then(Pid::from_raw);
+    process.is_some_and(|process| kill_process(process, rustix::process::Signal::TERM).is_ok())
 }
 
 /// Returns true if the effective UID is 0.
@@ -35,7 +41,8 @@ pub(crate) fn raise_open_files() {
 }
 
 /// A combined stream of SIGINT and SIGTERM.
-pub(crate) struct Signals {
+#[derive(Debug)]
+pub struct Signals {
     interrupt: Signal,
     terminate: Signal,
 }
@@ -43,14 +50,19 @@ pub(crate) struct Signals {
 // === impl Signals ===
 
 impl Signals {
-    pub(crate) fn new() -> io::Result<Self> {
+    /// Installs the signal handlers.
+    ///
+    /// # Errors
+    /// Fails if the operating system rejects a handler.
+    pub fn new() -> io::Result<Self> {
         Ok(Self {
             interrupt: signal(SignalKind::interrupt())?,
             terminate: signal(SignalKind::terminate())?,
         })
     }
 
-    pub(crate) async fn next(&mut self) {
+    /// Waits for the next signal.
+    pub async fn next(&mut self) {
         tokio::select! {
             _ = self.interrupt.recv() => {}
             _ = self.terminate.recv() => {}

@@ -9,6 +9,11 @@ pub fn hostname() -> String {
     env::var("COMPUTERNAME").unwrap_or_default()
 }
 
+/// Returns false, because Windows has no signal that asks a process to exit.
+pub fn request_exit(_process: u32) -> bool {
+    false
+}
+
 /// Returns false, because Windows has no UID 0.
 pub(crate) fn is_root() -> bool {
     false
@@ -24,16 +29,22 @@ pub(crate) fn file_id(_: &Metadata) -> (u64, u64) {
 pub(crate) fn raise_open_files() {}
 
 /// A stream of Ctrl-C events.
-pub(crate) struct Signals(CtrlC);
+#[derive(Debug)]
+pub struct Signals(CtrlC);
 
 // === impl Signals ===
 
 impl Signals {
-    pub(crate) fn new() -> io::Result<Self> {
+    /// Installs the signal handlers.
+    ///
+    /// # Errors
+    /// Fails if the operating system rejects a handler.
+    pub fn new() -> io::Result<Self> {
         ctrl_c().map(Self)
     }
 
-    pub(crate) async fn next(&mut self) {
+    /// Waits for the next signal.
+    pub async fn next(&mut self) {
         self.0.recv().await;
     }
 }

@@ -142,6 +142,18 @@ fn address(reader: &mut Reader<'_>, key: &str, default: Option<&str>) -> Option<
 // === impl Limits ===
 
 impl Limits {
+    /// Returns the configured maximum size of a request, in bytes. Returns `None` if the size is not
+    /// set or not positive. `body_size` takes precedence (Dapr: `cmd/daprd/options/options.go`).
+    pub(crate) fn max_body_bytes(&self) -> Option<i64> {
+        let size = self
+            .body_size
+            .parse()
+            .ok()
+            .and_then(trilby_config::Quantity::units);
+        let bytes = size.or_else(|| self.request_size?.checked_mul(1 << 20));
+        bytes.filter(|bytes| *bytes > 0)
+    }
+
     pub(super) fn read(reader: &mut Reader<'_>) -> Self {
         Self {
             request_size: reader.optional_integer("dapr.io/http-max-request-size"),

@@ -19,6 +19,8 @@ fn names(decision: &Decision) -> Vec<&'static str> {
         Action::Apply(_) => "apply",
         Action::HandOver(_) => "hand over",
         Action::UpdateStatus { .. } => "update status",
+        Action::Issue(_) => "issue",
+        Action::RemoveReports { .. } => "remove reports",
         Action::Delete { .. } => "delete",
     };
     decision.actions.iter().map(name).collect()

@@ -3,12 +3,13 @@
 mod access;
 mod lease;
 mod policy;
+mod route;
 mod services;
 mod workload;
 
 use std::collections::BTreeMap;
 
-use k8s_openapi::api::core::v1::{PodTemplateSpec, Secret};
+use k8s_openapi::api::core::v1::{ConfigMap, PodTemplateSpec, Secret};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 use serde::Serialize;
 use serde_json::Value;
@@ -54,6 +55,17 @@ pub struct TemplateInputs {
     /// Additional clients that may connect to the shared instance. The app's pods that use the
     /// instance may always connect. If `None`, no `NetworkPolicy` is created.
     pub peers: Option<Peers>,
+    /// The instance's certificate, if the instance serves its API over TLS.
+    pub tls: Option<Certificate>,
+}
+
+/// The certificate of a shared instance.
+#[derive(Clone, Debug)]
+pub struct Certificate {
+    /// Name of the Secret that holds the certificate.
+    pub secret: String,
+    /// Host name for which the certificate is valid.
+    pub host: String,
 }
 
 /// Builds all objects of a shared instance except its Secret, in creation order. `template` is the
@@ -77,6 +89,7 @@ pub fn objects(
     if let Some(lease) = lease::lease(plan, inputs)? {
         objects.push(desired(Kind::Lease, &lease)?);
     }
+    objects.push(desired(Kind::ConfigMap, &usage(plan))?);
     for service in services::services(plan, inputs) {
         objects.push(desired(Kind::Service, &service)?);
     }
@@ -94,7 +107,24 @@ pub fn objects(
     if let Some(autoscaler) = workload::autoscaler(plan) {
         objects.push(desired(Kind::HorizontalPodAutoscaler, &autoscaler)?);
     }
+    if let Some(route) = plan.keys.route() {
+        if let Some(tls) = inputs.tls.as_ref().filter(|_| route.supports_tls) {
+            objects.push(desired(
+                Kind::BackendTlsPolicy,
+                &route::tls_policy(plan, tls),
+            )?);
+        }
+        objects.push(desired(Kind::HttpRoute, &route::http_route(plan, route))?);
+    }
     Ok(objects)
+}
+
+/// Builds the usage `ConfigMap`. Its data is left empty, because the instance's pods write it.
+fn usage(plan: &Plan) -> ConfigMap {
+    ConfigMap {
+        metadata: metadata(plan, plan.names.usage()),
+        ..ConfigMap::default()
+    }
 }
 
 /// Builds the Secret that holds the tokens of a shared instance.

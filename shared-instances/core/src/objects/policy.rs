@@ -11,7 +11,9 @@ use serde::Deserialize;
 use trilby_crds::shared_instance::Strategy;
 use trilby_model::mesh::{AMBIENT_PROBE_SOURCES, AMBIENT_TUNNEL_PORT};
 use trilby_model::pod::PUBLIC_PORT;
-use trilby_model::shared::{BOUND_TO, GRPC_PORT, HTTP_PORT, PROXY_HEALTH_PORT, PROXY_METRICS_PORT};
+use trilby_model::shared::{
+    BOUND_TO, GRPC_PORT, HTTP_PORT, KEY_PORT, PROXY_HEALTH_PORT, PROXY_METRICS_PORT,
+};
 
 use super::super::plan::Plan;
 use super::{metadata, selector};
@@ -32,6 +34,9 @@ pub struct Peers {
     pub callers: Vec<NetworkPolicyPeer>,
     /// Peers that may connect to the metrics ports and to the proxy's health port.
     pub monitoring: Vec<NetworkPolicyPeer>,
+    /// Peers that may connect to the port for API keys, while the app has a key.
+    #[serde(default, rename = "keyClients")]
+    pub key_clients: Vec<NetworkPolicyPeer>,
     /// Peers that may read daprd's metadata and metrics, for the health gates of sidecar rollouts.
     #[serde(default)]
     pub rollouts: Vec<NetworkPolicyPeer>,
@@ -53,6 +58,7 @@ pub(super) fn network(plan: &Plan, peers: &Peers) -> NetworkPolicy {
     ];
     let rules = [
         rule(&[bound(plan)], &[HTTP_PORT.into(), GRPC_PORT.into()]),
+        rule(key_clients(plan, peers), &[KEY_PORT.into()]),
         rule(&peers.callers, &[INTERNAL_PORT]),
         rule(&peers.monitoring, &monitoring),
         rule(&peers.rollouts, &[PUBLIC_PORT.into(), METRICS_PORT]),
@@ -75,6 +81,7 @@ pub(super) fn network(plan: &Plan, peers: &Peers) -> NetworkPolicy {
 fn ambient_rules(plan: &Plan, peers: &Peers) -> [Option<NetworkPolicyIngressRule>; 2] {
     let all = [
         &[bound(plan)][..],
+        key_clients(plan, peers),
         &peers.callers,
         &peers.monitoring,
         &peers.rollouts,
@@ -119,6 +126,14 @@ fn bound(plan: &Plan) -> NetworkPolicyPeer {
             ..LabelSelector::default()
         }),
         ..NetworkPolicyPeer::default()
+    }
+}
+
+fn key_clients<'a>(plan: &Plan, peers: &'a Peers) -> &'a [NetworkPolicyPeer] {
+    if plan.keys.has_keys {
+        &peers.key_clients
+    } else {
+        &[]
     }
 }
 

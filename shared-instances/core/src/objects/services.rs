@@ -2,10 +2,11 @@
 
 use k8s_openapi::api::core::v1::{Service, ServicePort, ServiceSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use trilby_crds::shared_instance::{ServiceType, Strategy};
 use trilby_model::{
     service::{self, WorkloadSpec},
-    shared::{BOUND_TO, GRPC_PORT, HTTP_PORT},
+    shared::{BOUND_TO, GRPC_PORT, HTTP_PORT, KEY_GRPC_PORT, KEY_PORT},
 };
 
 use super::super::plan::Plan;
@@ -33,20 +34,41 @@ fn for_apps(plan: &Plan, inputs: &TemplateInputs) -> Service {
         ServiceType::NodePort => "NodePort",
         ServiceType::LoadBalancer => "LoadBalancer",
     };
+    let ports = [
+        port("dapr-http", HTTP_PORT.into(), "http"),
+        port("dapr-grpc", GRPC_PORT.into(), "grpc"),
+    ];
     Service {
         metadata: metadata(plan, plan.names.instance()),
         spec: Some(ServiceSpec {
             type_: Some(type_.to_owned()),
             selector: Some(labels(plan)),
-            ports: Some(vec![
-                port("dapr-http", HTTP_PORT.into(), "http"),
-                port("dapr-grpc", GRPC_PORT.into(), "grpc"),
-            ]),
+            ports: Some(ports.into_iter().chain(key_ports(plan, inputs)).collect()),
             traffic_distribution: distribution(plan.strategy(), inputs.kubernetes),
             ..ServiceSpec::default()
         }),
         status: None,
     }
+}
+
+/// Returns the ports for clients with API keys, if the app has any keys. Both lead to the same port
+/// of the proxy. They differ in the protocol that a Gateway uses, because gRPC requires HTTP/2 and a
+/// WebSocket requires HTTP/1.1.
+fn key_ports(plan: &Plan, inputs: &TemplateInputs) -> Vec<ServicePort> {
+    let [http, grpc] = match inputs.tls {
+        Some(_) => ["https"; 2],
+        None => ["http", "kubernetes.io/h2c"],
+    };
+    let ports = [
+        ("keys-http", KEY_PORT, http),
+        ("keys-grpc", KEY_GRPC_PORT, grpc),
+    ];
+    let ports = ports.into_iter().filter(|_| plan.keys.has_keys);
+    let port = |(name, number, protocol): (&str, u16, &str)| ServicePort {
+        target_port: Some(IntOrString::Int(KEY_PORT.into())),
+        ..port(name, number.into(), protocol)
+    };
+    ports.map(port).collect()
 }
 
 /// Returns the `trafficDistribution` value that prefers the nearest pod and falls back to other
@@ -99,13 +121,9 @@ fn to_app(plan: &Plan) -> Option<Service> {
 }
 
 fn protocol(plan: &Plan) -> &'static str {
-    match plan
-        .settings
-        .get("dapr.io/app-protocol")
-        .map(String::as_str)
-    {
-        Some("grpc") => "grpc",
-        Some("h2c") => "kubernetes.io/h2c",
+    match plan.app_protocol() {
+        "grpc" => "grpc",
+        "h2c" => "kubernetes.io/h2c",
         _ => "http",
     }
 }

@@ -17,6 +17,7 @@ fn inputs() -> TemplateInputs {
         configuration: None,
         revision: None,
         exclusive: ExclusiveBindings::default(),
+        tls: None,
         peers: Some(peers()),
     }
 }
@@ -77,9 +78,14 @@ fn every_object_belongs_to_the_instance() {
         );
     }
     let kinds: BTreeSet<ObjectKind> = all.iter().map(|desired| desired.key.kind).collect();
+    let absent = [
+        ObjectKind::DaemonSet,
+        ObjectKind::BackendTlsPolicy,
+        ObjectKind::HttpRoute,
+    ];
     let expected = ObjectKind::ALL
         .into_iter()
-        .filter(|kind| *kind != ObjectKind::DaemonSet);
+        .filter(|kind| !absent.contains(kind));
     assert_eq!(kinds, expected.collect());
 }
 
@@ -258,8 +264,8 @@ fn dapr_service_matches_that_of_sidecars() {
 }
 
 #[rstest]
-#[case(false, &["endpointslices", "leases"])]
-#[case(true, &["endpointslices", "leases", "secrets"])]
+#[case(false, &["apikeys", "configmaps", "endpointslices", "leases"])]
+#[case(true, &["apikeys", "configmaps", "endpointslices", "leases", "secrets"])]
 fn grants_secret_access_only_if_sidecars_would_have_it(
     #[case] secrets: bool,
     #[case] expected: &[&str],
@@ -281,7 +287,7 @@ fn grants_secret_access_only_if_sidecars_would_have_it(
     assert!(
         rules
             .iter()
-            .skip(2)
+            .skip(4)
             .all(|rule| rule["verbs"] == json!(["get"]))
     );
     assert_eq!(

@@ -14,8 +14,26 @@ use std::{
 use fnv::FnvHasher;
 use serde_json::Value;
 
+use crate::tunnels::is_tunnel;
+
 /// Annotation on a shared instance's Lease. Its value changes when the daprd pods must restart.
 pub const REVISION: &str = "trilby.dev/app-revision";
+
+/// Suffix of a revision whose configuration came from a connected client. A pod that starts with
+/// such a revision waits for the client. Otherwise, its daprd would read the configuration of the
+/// app's pods, and the client would cause another restart.
+const FROM_CLIENT: &str = "-client";
+
+/// Maximum depth to which a protobuf message is sorted. The limit protects the stack, because the
+/// message may come from a client outside the cluster.
+const MAX_DEPTH: usize = 8;
+
+/// A configuration that differs from the one that daprd read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Drift {
+    digest: Digest,
+    is_from_client: bool,
+}
 
 /// Digest of a response. Equivalent responses have the same digest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -29,9 +47,38 @@ pub struct AppConfigDrift<R> {
     endpoints: BTreeMap<SocketAddr, BTreeMap<R, Digest>>,
 }
 
+/// Returns true if a pod that starts with this revision must wait for a client.
+pub fn expects_client(revision: &str) -> bool {
+    revision.ends_with(FROM_CLIENT)
+}
+
+/// Returns the endpoints whose configuration daprd should have. These are the ready pods, or the
+/// ready clients if no pod is ready.
+pub fn deciding(mut ready: Vec<SocketAddr>) -> Vec<SocketAddr> {
+    if !ready.iter().copied().all(is_tunnel) {
+        ready.retain(|endpoint| !is_tunnel(*endpoint));
+    }
+    ready
+}
+
+// === impl Drift ===
+
+impl Drift {
+    /// Derives the next revision of the app's configuration from the previous revision, `before`.
+    /// All instances compute the same value.
+    pub fn next_revision(self, before: &str) -> String {
+        let Digest(next) = Digest::of(&[before.as_bytes(), &self.digest.0.to_be_bytes()]);
+        let suffix = if self.is_from_client { FROM_CLIENT } else { "" };
+        format!("{next:016x}{suffix}")
+    }
+}
+
 // === impl Digest ===
 
 impl Digest {
+    /// Stands for the response to a request that failed. It differs from every real response.
+    pub const UNANSWERED: Self = Self(0);
+
     /// Computes the digest of an HTTP response. The order of JSON arrays is ignored.
     pub fn of_http(status: u16, body: &[u8]) -> Self {
         let ordered = serde_json::from_slice(body).map(ordered);
@@ -39,9 +86,15 @@ impl Digest {
         Self::of(&[&status.to_be_bytes(), &text])
     }
 
+    /// Computes the digest of a response to a query about an input binding. daprd reads only whether
+    /// the status accepts the binding (Dapr: `pkg/runtime/processor/binding/send.go`).
+    pub fn of_binding_query(status: u16) -> Self {
+        Self::of(&[&[matches!(status, 200..300 | 405).into()]])
+    }
+
     /// Computes the digest of a gRPC response. `status` is `None` if the call succeeded.
     pub fn of_grpc(status: Option<&[u8]>, message: &[u8]) -> Self {
-        let message = fields(message).unwrap_or_else(|| message.to_vec());
+        let message = fields(message, MAX_DEPTH).unwrap_or_else(|| message.to_vec());
         Self::of(&[status.unwrap_or_default(), &message])
     }
 
@@ -53,13 +106,6 @@ impl Digest {
             hasher.write(part);
         }
         Self(hasher.finish())
-    }
-
-    /// Derives the next revision of the app's configuration from this digest and the previous
-    /// revision, `before`. All instances compute the same value.
-    pub fn next_revision(self, before: &str) -> String {
-        let Self(next) = Self::of(&[before.as_bytes(), &self.0.to_be_bytes()]);
-        format!("{next:016x}")
     }
 }
 
@@ -114,9 +160,9 @@ impl<R: Clone + Ord> AppConfigDrift<R> {
             .collect()
     }
 
-    /// Returns a digest of the app's new configuration. Returns `None` if the ready endpoints
+    /// Returns the app's new configuration. Returns `None` if the ready endpoints
     /// return different responses, or if they all return what daprd read at startup.
-    pub fn drift(&self, ready: &[SocketAddr]) -> Option<Digest> {
+    pub fn drift(&self, ready: &[SocketAddr]) -> Option<Drift> {
         let mut all = Vec::with_capacity(self.daprd.len() * 8);
         let mut differs = false;
         for (request, read) in &self.daprd {
@@ -130,7 +176,10 @@ impl<R: Clone + Ord> AppConfigDrift<R> {
             }
             differs |= !current.contains(read);
         }
-        differs.then(|| Digest::of(&[&all]))
+        differs.then(|| Drift {
+            digest: Digest::of(&[&all]),
+            is_from_client: ready.iter().copied().any(is_tunnel),
+        })
     }
 }
 
@@ -155,7 +204,7 @@ fn ordered(value: Value) -> Value {
 ///
 /// A string or bytes field that happens to parse as a message is sorted too. The result is still
 /// deterministic.
-fn fields(mut bytes: &[u8]) -> Option<Vec<u8>> {
+fn fields(mut bytes: &[u8], depth: usize) -> Option<Vec<u8>> {
     let mut all = Vec::new();
     while !bytes.is_empty() {
         let (tag, rest) = varint(bytes)?;
@@ -172,7 +221,9 @@ fn fields(mut bytes: &[u8]) -> Option<Vec<u8>> {
             5 => rest.split_at_checked(4)?,
             _ => return None,
         };
-        let inner = (tag & 7 == 2).then(|| fields(content)).flatten();
+        let inner = (tag & 7 == 2 && depth > 0)
+            .then(|| fields(content, depth - 1))
+            .flatten();
         let mut field = tag.to_be_bytes().to_vec();
         field.extend(inner.unwrap_or_else(|| content.to_vec()));
         all.push(field);

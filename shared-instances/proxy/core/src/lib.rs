@@ -6,6 +6,7 @@
 //! Calls from daprd to the app:
 //!
 //! - [`slices`] converts `EndpointSlice`s to endpoints.
+//! - [`tunnels`] adds the clients that are connected with `trilby connect`.
 //! - [`route`] classifies each call.
 //! - [`pool`] chooses an endpoint by load and distance.
 //! - [`actors`] tracks which pod hosts each actor.
@@ -21,13 +22,22 @@
 //! - [`token`] validates API tokens.
 //! - [`route`] recognizes requests that must not reach daprd.
 //! - [`age`] limits the lifetime of connections.
+//!
+//! Calls with API keys:
+//!
+//! - [`keys`] holds the rights and limits of a key.
+//! - [`access`] determines which permissions a request needs.
+//! - [`building_block`] labels a request for the usage metrics.
 
+pub mod access;
 pub mod actors;
 pub mod age;
 pub mod app_config_drift;
+pub mod building_block;
 pub mod endpoint;
 pub mod exclusive;
 pub mod hold_queue;
+pub mod keys;
 pub mod leader;
 pub mod limits;
 pub mod pool;
@@ -37,3 +47,4 @@ pub mod slices;
 pub mod source;
 pub mod streams;
 pub mod token;
+pub mod tunnels;

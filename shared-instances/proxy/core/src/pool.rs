@@ -1,6 +1,7 @@
 //! Tracks the app's endpoints and their load, and chooses an endpoint for each call.
 
 use std::{
+    cmp::Reverse,
     net::SocketAddr,
     sync::Arc,
     time::{Duration, Instant},
@@ -9,6 +10,7 @@ use std::{
 use crate::{
     endpoint::{Endpoint, State},
     rendezvous,
+    tunnels::is_tunnel,
 };
 
 /// How long an endpoint receives no calls after it refuses a connection. The kubelet's next probe
@@ -100,6 +102,24 @@ impl Pool {
                 Member::new(endpoint, distance, known, !self.checked)
             })
             .collect();
+        self.place_tunnels();
+    }
+
+    /// Gives tunnels the distance of the nearest ready pod. A client would otherwise receive calls
+    /// only when the pods are overloaded.
+    fn place_tunnels(&mut self) {
+        let ready = |member: &&Member| member.endpoint.state == State::Ready;
+        let nearest = self
+            .members
+            .iter()
+            .filter(ready)
+            .map(|member| member.distance)
+            .min();
+        for member in &mut self.members {
+            if is_tunnel(member.endpoint.address) {
+                member.distance = nearest.unwrap_or(member.distance);
+            }
+        }
     }
 
     fn zone(&self, endpoints: &[Endpoint]) -> Option<Arc<str>> {
@@ -162,7 +182,13 @@ impl Pool {
     /// connection does not move the key to another endpoint.
     pub fn owner(&self, key: u64, now: Instant) -> Result<SocketAddr, Unavailable> {
         let ready = self.members.iter().filter(|member| member.is_ready());
-        let owner = ready.max_by_key(|member| rendezvous::weight(key, member.hash));
+        // Only tunnels can have the same name. The oldest of them has the lowest address.
+        let owner = ready.max_by_key(|member| {
+            (
+                rendezvous::weight(key, member.hash),
+                Reverse(member.endpoint.address),
+            )
+        });
         let address = owner.ok_or(Unavailable::Empty)?.endpoint.address;
         self.is_open(address, now).map(|()| address)
     }
@@ -220,6 +246,12 @@ impl Pool {
         let ready = |member: &&Member| member.endpoint.state == State::Ready;
         let members = self.members.iter().filter(ready);
         members.map(|member| member.endpoint.address).collect()
+    }
+
+    /// Returns true if a tunnel can receive calls.
+    pub fn has_ready_tunnel(&self) -> bool {
+        let mut ready = self.members.iter().filter(|member| member.is_ready());
+        ready.any(|member| is_tunnel(member.endpoint.address))
     }
 
     /// Returns the result for daprd's health check of the app. An app that is scaled to zero counts

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use http::HeaderMap;
 use percent_encoding::percent_decode_str;
 
-use crate::{actors::Turn, rendezvous};
+use crate::{access, actors::Turn, rendezvous};
 
 /// Header that daprd adds to each call in a chain of reentrant actor calls
 /// (`pkg/actors/targets/app/lock/lock.go`).
@@ -18,7 +18,7 @@ pub const TOKEN: &str = "dapr-api-token";
 const CALLER_APP_ID: &str = "dapr-caller-app-id";
 
 /// Header in which an app can specify the app ID to invoke (`pkg/api/http/directmessaging.go`).
-const TARGET_APP_ID: &str = "dapr-app-id";
+pub(crate) const TARGET_APP_ID: &str = "dapr-app-id";
 
 /// Header that the proxy adds to service invocations. daprd forwards the header to the app. Without
 /// this header, a call from an app to itself would look like an event.
@@ -31,7 +31,7 @@ pub fn is_call(headers: &HeaderMap) -> bool {
 
 /// Returns true if a request from an app to daprd is a service invocation.
 pub fn is_invocation(path: &str, headers: &HeaderMap) -> bool {
-    path.contains("/invoke/") || path == GRPC_INVOKE || headers.contains_key(TARGET_APP_ID)
+    path.contains("/invoke/") || path == GRPC_INVOKE || access::names_target(path, headers)
 }
 
 /// Returns true if a request from daprd asks whether an HTTP app accepts the events of an input
@@ -85,8 +85,8 @@ const CALLBACK: &str = "/dapr.proto.runtime.v1.AppCallback/";
 const GRPC_HEALTH: &str = "/dapr.proto.runtime.v1.AppCallbackHealthCheck/HealthCheck";
 const GRPC_ON_INVOKE: &str = "/dapr.proto.runtime.v1.AppCallback/OnInvoke";
 const GRPC_SHUTDOWN: &str = "/dapr.proto.runtime.v1.Dapr/Shutdown";
-const GRPC_INVOKE: &str = "/dapr.proto.runtime.v1.Dapr/InvokeService";
-const SHUTDOWN: &str = "v1.0/shutdown";
+pub(crate) const GRPC_INVOKE: &str = "/dapr.proto.runtime.v1.Dapr/InvokeService";
+const SHUTDOWN: [&str; 2] = ["v1.0", "shutdown"];
 const ACTORS: &str = "/actors/";
 const METHOD: &str = "/method/";
 
@@ -163,7 +163,9 @@ pub fn api_call(method: &str, path: &str) -> ApiCall {
             "v1.0/healthz" | "v1.0/healthz/outbound"
         )
     };
-    if method == "POST" && (path == GRPC_SHUTDOWN || cleaned(path) == SHUTDOWN) {
+    if method == "POST"
+        && (path == GRPC_SHUTDOWN || any_reading(path, |segments| segments == SHUTDOWN))
+    {
         ApiCall::Shutdown
     } else if method == "GET" && health() {
         ApiCall::Health
@@ -172,17 +174,34 @@ pub fn api_call(method: &str, path: &str) -> ApiCall {
     }
 }
 
-/// Normalizes a path as a lenient router would. daprd also normalizes paths before routing. If the
-/// proxy did not, a client could bypass the proxy's checks by spelling a path differently.
-fn cleaned(path: &str) -> String {
-    let decoded: Cow<'_, str> = percent_decode_str(path).decode_utf8_lossy();
+/// Returns true if `matches` accepts the segments of `path` in any form in which daprd may route it.
+///
+/// daprd resolves dot segments before it decodes the path, so `%2F` does not separate segments. If
+/// the path has a character that should have been encoded, daprd decodes it first (Dapr:
+/// `pkg/api/http/middlewares.go`; Go: `URL.EscapedPath`).
+pub(crate) fn any_reading(path: &str, matches: impl Fn(&[&str]) -> bool) -> bool {
+    let segments = resolved(path);
+    if !path.contains('%') {
+        return matches(&segments);
+    }
+    let decoded_last: Vec<_> = segments.into_iter().map(decoded).collect();
+    let decoded_last: Vec<&str> = decoded_last.iter().map(AsRef::as_ref).collect();
+    matches(&decoded_last) || matches(&resolved(&decoded(path)))
+}
+
+fn decoded(text: &str) -> Cow<'_, str> {
+    percent_decode_str(text).decode_utf8_lossy()
+}
+
+/// Returns the segments of a path, after removing empty segments and resolving dot segments.
+fn resolved(path: &str) -> Vec<&str> {
     let mut segments = Vec::new();
-    for segment in decoded.split('/') {
+    for segment in path.split('/') {
         match segment {
             "" | "." => {}
             ".." => drop(segments.pop()),
             name => segments.push(name),
         }
     }
-    segments.join("/")
+    segments
 }

@@ -18,7 +18,7 @@ use http::request::Parts;
 use parking_lot::Mutex;
 use tokio::{sync::watch, time::timeout};
 use trilby_proxy_core::{
-    app_config_drift::Digest,
+    app_config_drift::Drift,
     exclusive::{self, BindingName, Bindings},
     leader::{Decision, Leadership},
     route,
@@ -46,9 +46,9 @@ pub struct Exclusive {
     changes: watch::Sender<()>,
     /// The revision of the app's configuration at the time when this instance started.
     revision: String,
-    /// Digest of the app's current configuration, if it differs from the configuration that daprd
-    /// read. Otherwise `None`.
-    drift: watch::Sender<Option<Digest>>,
+    /// The app's current configuration, if it differs from the configuration that daprd read.
+    /// Otherwise `None`.
+    drift: watch::Sender<Option<Drift>>,
     bounds: Bounds,
     metrics: Metrics,
 }
@@ -107,7 +107,7 @@ impl Exclusive {
     }
 
     /// Requests a restart of daprd, because the app's configuration has changed.
-    pub(crate) fn request_restart(&self, responses: Digest) {
+    pub(crate) fn request_restart(&self, responses: Drift) {
         self.drift
             .send_if_modified(|drift| drift.replace(responses) != Some(responses));
     }

@@ -4,25 +4,34 @@
 use std::{collections::BTreeMap, net::SocketAddr, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use http::{HeaderMap, Response, request::Parts, response::Parts as Head};
-use http_body_util::{BodyExt, Full};
+use http::{HeaderMap, Response, StatusCode, request::Parts, response::Parts as Head};
+use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Incoming;
 use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
-use trilby_proxy_core::app_config_drift::{AppConfigDrift, Digest};
+use trilby_proxy_core::{
+    app_config_drift::{AppConfigDrift, Digest, deciding},
+    route,
+};
+use trilby_runtime::BoxError;
 
-use super::Forwarder;
+use super::{
+    Forwarder, MAX_RESPONSE_BYTES, call_permit::CallPermit, deliver::Failure,
+    knative::is_gateway_error,
+};
 use crate::{
     body::{Body, ReplayBody},
     headers,
-    response::Rejection,
 };
 
 /// Timeout for a configuration request to an endpoint.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// Delay before failed requests are retried.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Maximum number of recorded requests. daprd makes two, and one for each input binding.
+const MAX_REQUESTS: usize = 1_024;
 
 /// daprd's requests for the app's configuration, keyed by path, and the digests of the responses.
 #[derive(Debug, Default)]
@@ -41,50 +50,64 @@ struct FullResponse {
 // === impl FullResponse ===
 
 impl FullResponse {
-    async fn read(response: Response<Incoming>) -> Result<Self, hyper::Error> {
+    async fn read(response: Response<Incoming>) -> Result<Self, BoxError> {
         let (head, body) = response.into_parts();
-        let body = body.collect().await?;
+        let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await?;
         Ok(Self {
             head,
             trailers: body.trailers().cloned(),
             bytes: body.to_bytes(),
         })
     }
+
+    /// Returns the digest of the response to `request`, or `None` if the app returned an error.
+    fn digest(&self, request: &Parts) -> Option<Digest> {
+        let digest = digest(&self.head, &self.bytes, self.trailers.as_ref())?;
+        let is_binding_query = route::is_binding_query(request.method.as_str());
+        Some(if is_binding_query {
+            Digest::of_binding_query(self.head.status.as_u16())
+        } else {
+            digest
+        })
+    }
+
+    fn into_response(self) -> Response<Body> {
+        let trailers = self.trailers.map(Ok);
+        let body = Full::new(self.bytes).with_trailers(async { trailers });
+        Response::from_parts(self.head, Body::new(body))
+    }
 }
 
 // === impl Forwarder ===
 
 impl Forwarder {
-    /// Records a response that contains the app's configuration. Returns the response so that the
-    /// caller can send it to daprd.
+    /// Records the result of a request for the app's configuration, and returns the response for
+    /// daprd. daprd does not repeat a failed request. A failure is therefore recorded too, so that
+    /// daprd restarts when the app responds.
     pub(super) async fn record_config(
         &self,
         parts: &Parts,
-        response: Response<Incoming>,
-    ) -> Response<Body> {
-        let Ok(FullResponse {
-            head,
-            bytes,
-            trailers,
-        }) = FullResponse::read(response).await
-        else {
-            let grpc = headers::is_grpc(&parts.headers);
-            return Rejection::Broken
-                .response(grpc, "the connection to the app's endpoint was lost");
+        delivered: Result<(Response<Incoming>, CallPermit), Failure>,
+    ) -> Result<Response<Body>, Failure> {
+        let is_unanswered = delivered
+            .as_ref()
+            .map_or(true, |(response, _)| is_gateway_error(response));
+        let read = match delivered {
+            Ok((response, _permit)) => FullResponse::read(response).await.map_err(Failure::Broken),
+            Err(failure) => Err(failure),
         };
-        if let Some(digest) = digest(&head, &bytes, trailers.as_ref()) {
-            let path = parts.uri.path().to_owned();
-            self.config_requests
-                .requests
-                .lock()
-                .insert(path.clone(), parts.clone());
-            let mut drift = self.config_requests.drift.lock();
-            drift.record_daprd(path, digest);
-            drop(drift);
+        let digest = match &read {
+            Ok(response) if !is_unanswered => response.digest(parts),
+            _ => Some(Digest::UNANSWERED),
+        };
+        let has_room = self.config_requests.requests.lock().len() < MAX_REQUESTS;
+        if let Some(digest) = digest.filter(|_| has_room) {
+            let (path, config) = (parts.uri.path().to_owned(), &self.config_requests);
+            config.requests.lock().insert(path.clone(), parts.clone());
+            config.drift.lock().record_daprd(path, digest);
             self.changes.send_replace(());
         }
-        let body = Full::new(bytes).with_trailers(async { trailers.map(Ok) });
-        Response::from_parts(head, body.map_err(|never| match never {}).boxed_unsync())
+        read.map(FullResponse::into_response)
     }
 
     /// Replays daprd's configuration requests to every endpoint until `stopping` is canceled.
@@ -96,20 +119,21 @@ impl Forwarder {
         };
         let mut changes = self.changes.subscribe();
         loop {
-            let ready = self.state.lock().pool.ready();
+            let ready = deciding(self.state.lock().pool.ready());
             let polled = self.poll_all(&ready);
             let Some(is_complete) = stopping.run_until_cancelled(polled).await else {
                 return;
             };
             let drift = self.config_requests.drift.lock().drift(&ready);
-            if let Some(responses) = drift {
+            let is_postponed = self.expects_replacing_client();
+            if let Some(responses) = drift.filter(|_| !is_postponed) {
                 exclusive.request_restart(responses);
             }
             tokio::select! {
                 () = stopping.cancelled() => return,
                 // This cannot fail, because the forwarder owns the sender.
                 _ = changes.changed() => {}
-                () = sleep(RETRY_INTERVAL), if !is_complete => {}
+                () = sleep(RETRY_INTERVAL), if !is_complete || is_postponed => {}
             }
         }
     }
@@ -152,8 +176,7 @@ impl Forwarder {
         let body = ReplayBody::without_content(&parts.headers);
         let response = async {
             let response = self.upstream.send(endpoint, parts, body).await.ok()?;
-            let response = FullResponse::read(response).await.ok()?;
-            digest(&response.head, &response.bytes, response.trailers.as_ref())
+            FullResponse::read(response).await.ok()?.digest(parts)
         };
         timeout(REQUEST_TIMEOUT, response).await.ok().flatten()
     }
@@ -162,7 +185,9 @@ impl Forwarder {
 /// Returns the digest of a response, or `None` if the app returned an error.
 fn digest(head: &Head, bytes: &Bytes, trailers: Option<&HeaderMap>) -> Option<Digest> {
     if !headers::is_grpc(&head.headers) {
-        let succeeded = !head.status.is_server_error();
+        // Some servers respond with 501 to a method that they have no handler for.
+        let succeeded =
+            !head.status.is_server_error() || head.status == StatusCode::NOT_IMPLEMENTED;
         return succeeded.then(|| Digest::of_http(head.status.as_u16(), bytes));
     }
     let status = |headers: &HeaderMap| headers.get("grpc-status").cloned();

@@ -8,12 +8,12 @@ use std::{
 
 use http::{Method, Request, Response, header::CONTENT_TYPE, request::Parts};
 use hyper::body::Incoming;
-use hyper_util::client::legacy;
 use tokio::time::timeout;
 use trilby_proxy_core::{
     actors::{CallStep, Turn},
     hold_queue::{HoldError, Reason},
     route::{ActorCall, AppCall, TOKEN},
+    tunnels::is_tunnel,
 };
 
 use super::{
@@ -23,11 +23,16 @@ use super::{
 use crate::{
     body::{Body, ReplayBody},
     response::Rejection,
-    upstream::Upstream,
+    upstream::{SendError, Upstream},
 };
 
 /// Timeout for deactivating a moving actor at its old endpoint.
 const DEACTIVATION_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Maximum size of an event that is sent again after a tunnel broke, in bytes.
+const MAX_REPEATED_BYTES: usize = 1 << 20;
+/// Maximum number of times that an event is sent again after a tunnel broke.
+const MAX_REPETITIONS: usize = 3;
 
 /// The reason why a call from daprd received no response from the app.
 #[derive(Debug, thiserror::Error)]
@@ -37,9 +42,12 @@ pub(super) enum Failure {
     Held(#[from] HoldError),
     /// The request was sent, so the app may have processed it.
     #[error("the connection to the app's endpoint was lost")]
-    Broken(#[source] legacy::Error),
-    /// Knative's ingress or the app has no route for an event.
-    #[error("Knative or the app has no route for the event")]
+    Broken(#[source] trilby_runtime::BoxError),
+    /// The request was sent through a tunnel, so the client may have processed it.
+    #[error("the tunnel to the app's client was lost")]
+    TunnelBroken,
+    /// The endpoint or Knative's ingress has no route for an event.
+    #[error("the app's endpoint has no route for the event")]
     NotFound,
 }
 
@@ -59,7 +67,7 @@ impl Failure {
             Self::Held(HoldError::NoEndpoint) => "no_endpoint",
             Self::Held(HoldError::Refused | HoldError::ActorGone) => "unreachable",
             Self::Held(HoldError::ActorBusy) => "actor_busy",
-            Self::Broken(_) => "broken",
+            Self::Broken(_) | Self::TunnelBroken => "broken",
             Self::NotFound => "no_route",
         }
     }
@@ -67,8 +75,9 @@ impl Failure {
     pub(super) fn response(&self, grpc: bool) -> Response<Body> {
         let rejection = match self {
             Self::Held(_) | Self::NotFound => Rejection::Unavailable,
+            Self::TunnelBroken => Rejection::Broken,
             Self::Broken(error) => {
-                let error = trilby_runtime::chain(error);
+                let error = trilby_runtime::chain(&**error);
                 tracing::debug!(error, "an endpoint closed the connection during a call");
                 Rejection::Broken
             }
@@ -80,6 +89,34 @@ impl Failure {
 // === impl Forwarder ===
 
 impl Forwarder {
+    /// Sends an event to the app, and sends it again if a tunnel breaks before the response.
+    ///
+    /// The failure is not left to the broker, because some Components discard a message whose
+    /// delivery failed (components-contrib: `pubsub/redis`). Events may arrive more than once anyway.
+    pub(super) async fn deliver_event(
+        self: &Arc<Self>,
+        parts: &Parts,
+        body: &ReplayBody,
+    ) -> Result<(Response<Incoming>, CallPermit), Failure> {
+        let expects_client = self.client_wait.is_some() || self.clients_only;
+        let repeatable = if expects_client || !self.clients.borrow().is_empty() {
+            let read = body.repeatable(MAX_REPEATED_BYTES).await;
+            read.map_err(|error| Failure::Broken(error.into()))?
+        } else {
+            None
+        };
+        let Some(body) = repeatable else {
+            return self.deliver(parts, body, &AppCall::Any).await;
+        };
+        for _ in 0..MAX_REPETITIONS {
+            match self.deliver(parts, &body, &AppCall::Any).await {
+                Err(Failure::TunnelBroken) => self.metrics.retries.inc(),
+                delivered => return delivered,
+            };
+        }
+        self.deliver(parts, &body, &AppCall::Any).await
+    }
+
     /// Sends a call to the app. Retries only if the request was not sent. If no endpoint is
     /// available, waits for one until the call's timeout expires.
     pub(super) async fn deliver(
@@ -95,8 +132,11 @@ impl Forwarder {
                     let upstream = self.connection(permit.connection);
                     match upstream.send(permit.address, parts, body.clone()).await {
                         Ok(response) => return Ok((response, permit)),
-                        Err(error) if error.is_connect() => self.refused(&permit)?,
-                        Err(error) => return Err(Failure::Broken(error)),
+                        Err(SendError::NotSent) => self.refused(&permit)?,
+                        Err(SendError::Broken(_)) if is_tunnel(permit.address) => {
+                            return Err(Failure::TunnelBroken);
+                        }
+                        Err(SendError::Broken(error)) => return Err(Failure::Broken(error)),
                     }
                 }
                 (Ok(Step::Move { from, to }), _) => self.move_actor(parts, call, from, to).await,

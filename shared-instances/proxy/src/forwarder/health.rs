@@ -9,12 +9,12 @@ use http::{
     header::{CONTENT_TYPE, TE},
     request::Parts,
 };
-use http_body_util::BodyExt;
+use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::Forwarder;
+use super::{Forwarder, MAX_RESPONSE_BYTES};
 use crate::body::ReplayBody;
 
 /// Settings for the health checks of endpoints.
@@ -120,6 +120,19 @@ impl Forwarder {
     }
 }
 
+// === impl Protocol ===
+
+impl Protocol {
+    /// Returns the protocol as it is written in `--app-protocol`.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Http => "http",
+            Self::H2c => "h2c",
+            Self::Grpc => "grpc",
+        }
+    }
+}
+
 // === impl Checks ===
 
 impl Checks {
@@ -151,7 +164,7 @@ async fn is_success(response: Response<Incoming>, protocol: Protocol) -> bool {
     if protocol != Protocol::Grpc {
         return head.status.is_success();
     }
-    let Ok(body) = body.collect().await else {
+    let Ok(body) = Limited::new(body, MAX_RESPONSE_BYTES).collect().await else {
         return false;
     };
     let trailed = body

@@ -5,10 +5,7 @@ use std::{sync::Arc, time::Duration};
 use http::{HeaderValue, Request, Response, StatusCode, request::Parts};
 use hyper::body::Incoming;
 use tokio::time::{sleep, timeout};
-use trilby_proxy_core::{
-    hold_queue::HoldError,
-    route::{self, AppCall},
-};
+use trilby_proxy_core::{hold_queue::HoldError, route::AppCall};
 
 use super::{Forwarder, call_permit::CallPermit, deliver::Failure};
 use crate::{body::ReplayBody, headers};
@@ -21,28 +18,15 @@ const GRPC_UNAVAILABLE: &str = "14";
 type Delivered = Result<(Response<Incoming>, CallPermit), Failure>;
 
 impl Forwarder {
-    /// Sends a call to a Knative Service. `is_invocation` is true if another app made the call.
-    /// `startup_timeout` limits the retries of the requests that daprd makes only once.
+    /// Sends one of the requests that daprd makes only once to a Knative Service, and retries it for
+    /// up to `startup_timeout`.
     pub(super) async fn deliver_to_knative(
         self: &Arc<Self>,
-        (parts, body): (&Parts, &ReplayBody),
-        call: &AppCall<'_>,
-        is_invocation: bool,
+        parts: &Parts,
         startup_timeout: Duration,
     ) -> Delivered {
-        let (method, path) = (parts.method.as_str(), parts.uri.path());
-        if !is_invocation && (*call == AppCall::Once || route::is_binding_query(method)) {
-            let delivered = timeout(startup_timeout, self.deliver_startup_request(parts)).await;
-            return delivered.map_err(|_| HoldError::NoEndpoint.into());
-        }
-        let (response, permit) = self.deliver(parts, body, call).await?;
-        // daprd discards an event after this response, which the ingress also sends while it has
-        // no route (Dapr: `pkg/runtime/subscription/postman`).
-        let is_event = !is_invocation && *call == AppCall::Any && route::is_event(method, path);
-        if is_event && is_not_found(&response) {
-            return Err(Failure::NotFound);
-        }
-        Ok((response, permit))
+        let delivered = timeout(startup_timeout, self.deliver_startup_request(parts)).await;
+        delivered.map_err(|_| HoldError::NoEndpoint.into())
     }
 
     /// Repeats a request until the app itself responds. daprd would interpret an error of the
@@ -78,11 +62,13 @@ impl Forwarder {
     }
 }
 
-fn is_not_found(response: &Response<Incoming>) -> bool {
+/// Returns true if the responding server has no route for the request.
+pub(super) fn is_not_found(response: &Response<Incoming>) -> bool {
     response.status() == StatusCode::NOT_FOUND || has_grpc_status(response, GRPC_UNIMPLEMENTED)
 }
 
-fn is_gateway_error(response: &Response<Incoming>) -> bool {
+/// Returns true if the response comes from a proxy that could not reach the app.
+pub(super) fn is_gateway_error(response: &Response<Incoming>) -> bool {
     matches!(response.status().as_u16(), 502..=504) || has_grpc_status(response, GRPC_UNAVAILABLE)
 }
 

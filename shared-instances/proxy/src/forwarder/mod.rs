@@ -6,21 +6,27 @@ mod call_permit;
 mod deliver;
 mod health;
 mod knative;
+mod tunnels;
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use http::{Request, Response, StatusCode, Version, request::Parts, uri::Authority};
 use hyper::body::Incoming;
-use parking_lot::Mutex;
-use tokio::sync::watch;
+use parking_lot::{Mutex, MutexGuard};
+use tokio::{sync::watch, time::Instant};
+use trilby_crds::shared_instance::Client;
 use trilby_net::Listener;
 use trilby_proxy_core::{
     actors::Actors,
     endpoint::Endpoint,
-    hold_queue::{Bounds, HoldQueue},
+    hold_queue::{Bounds, HoldError, HoldQueue},
     pool::{Counts, Locality, Pool},
     route::{self, AppCall},
     streams::Streams,
+    tunnels::{Tunnels, is_tunnel},
 };
 
 use crate::{
@@ -33,12 +39,18 @@ use crate::{
     upstream::Upstream,
 };
 use app_config_drift::AppConfigRequests;
+use deliver::Failure;
 
 pub use health::{Checks, Protocol};
+pub(crate) use tunnels::TunnelEndpoint;
 
 /// Maximum number of concurrent HTTP/2 streams per connection from daprd. daprd opens one
 /// connection per 100 concurrent gRPC calls. Calls that wait for an endpoint also occupy streams.
 const MAX_STREAMS: u32 = 1_024;
+
+/// Maximum size of a response that the proxy reads itself, in bytes. Such responses hold the app's
+/// configuration or its health.
+const MAX_RESPONSE_BYTES: usize = 1 << 20;
 
 /// The forwarder's settings.
 #[derive(Clone, Debug)]
@@ -58,6 +70,11 @@ pub struct Settings {
     pub checks: Option<Checks>,
     /// Coordination with the other instances. `None` if no Lease is configured.
     pub exclusive: Option<Arc<Exclusive>>,
+    /// True if the app has no pods, so that its only endpoints are connected clients.
+    pub clients_only: bool,
+    /// If set, daprd gets the app's configuration from a client. Its startup requests wait this long
+    /// for one.
+    pub client_wait: Option<Duration>,
 }
 
 /// Delivers daprd's calls to the app's endpoints.
@@ -74,11 +91,20 @@ pub struct Forwarder {
     checks: Option<Checks>,
     exclusive: Option<Arc<Exclusive>>,
     config_requests: AppConfigRequests,
+    clients: watch::Sender<Vec<Client>>,
+    clients_only: bool,
+    client_wait: Option<Duration>,
+    first_startup_request: OnceLock<Instant>,
     metrics: Metrics,
 }
 
 #[derive(Debug)]
 struct State {
+    /// The endpoints other than tunnels.
+    pods: Vec<Endpoint>,
+    tunnels: Tunnels,
+    /// The last time at which a client was known to replace the pods.
+    last_replaced: Option<Instant>,
     pool: Pool,
     streams: Streams,
     actors: Actors,
@@ -98,9 +124,14 @@ impl Forwarder {
             knative,
             checks,
             exclusive,
+            clients_only,
+            client_wait,
         } = settings;
         let knative = knative.then_some(hold.once);
         let state = State {
+            pods: Vec::new(),
+            tunnels: Tunnels::default(),
+            last_replaced: None,
             pool: Pool::new(locality, checks.is_some()),
             streams: Streams::default(),
             actors: Actors::default(),
@@ -116,6 +147,10 @@ impl Forwarder {
             checks,
             exclusive,
             config_requests: AppConfigRequests::default(),
+            clients: watch::Sender::default(),
+            clients_only,
+            client_wait,
+            first_startup_request: OnceLock::new(),
             metrics,
         })
     }
@@ -133,11 +168,22 @@ impl Forwarder {
         server.run(listener).await;
     }
 
-    /// Replaces the app's endpoints.
+    /// Replaces the app's endpoints, other than its tunnels.
     pub fn set_endpoints(&self, endpoints: Vec<Endpoint>) {
         let mut state = self.state.lock();
-        let State { pool, actors, .. } = &mut *state;
-        pool.update(endpoints);
+        state.pods = endpoints;
+        self.update_pool(state);
+    }
+
+    fn update_pool(&self, mut state: MutexGuard<'_, State>) {
+        let State {
+            pods,
+            tunnels,
+            pool,
+            actors,
+            ..
+        } = &mut *state;
+        pool.update(tunnels.endpoints(pods));
         actors.retain(|address| pool.knows(address));
         self.metrics.endpoints(pool.counts());
         drop(state);
@@ -181,23 +227,50 @@ impl Forwarder {
         }
         let is_invocation = route::is_call(&parts.headers);
         parts.headers.remove(route::INVOKED);
-        let delivered = match self.knative {
-            Some(timeout) => {
-                self.deliver_to_knative((&parts, &body), &call, is_invocation, timeout)
-                    .await
-            }
-            None => self.deliver(&parts, &body, &call).await,
-        };
-        match delivered {
-            Ok((response, _permit)) if call == AppCall::Once => {
-                self.record_config(&parts, response).await
-            }
-            Ok((response, permit)) => response.map(|body| GuardedBody::boxed(body, permit)),
-            Err(failure) => {
-                self.metrics.rejected(Side::App, failure.reason());
-                failure.response(grpc)
-            }
+        let forwarded = self.forward(&parts, &body, &call, is_invocation).await;
+        forwarded.unwrap_or_else(|failure| {
+            self.metrics.rejected(Side::App, failure.reason());
+            failure.response(grpc)
+        })
+    }
+
+    async fn forward(
+        self: &Arc<Self>,
+        parts: &Parts,
+        body: &ReplayBody,
+        call: &AppCall<'_>,
+        is_invocation: bool,
+    ) -> Result<Response<Body>, Failure> {
+        let is_startup = !is_invocation
+            && (*call == AppCall::Once || route::is_binding_query(parts.method.as_str()));
+        if is_startup {
+            self.wait_for_client().await;
         }
+        let is_event = !is_invocation
+            && *call == AppCall::Any
+            && route::is_event(parts.method.as_str(), parts.uri.path());
+        let delivered = match self.knative {
+            Some(timeout) if is_startup => self.deliver_to_knative(parts, timeout).await,
+            // daprd runs no workflows until its startup requests complete, so they must not wait for
+            // a client that may never connect.
+            None if is_startup && self.clients_only && self.counts().ready == 0 => {
+                Err(HoldError::NoEndpoint.into())
+            }
+            _ if is_event => self.deliver_event(parts, body).await,
+            _ => self.deliver(parts, body, call).await,
+        };
+        if is_startup {
+            return self.record_config(parts, delivered).await;
+        }
+        let (response, permit) = delivered?;
+        // daprd discards an event after status 404 (Dapr: `pkg/runtime/subscription/postman`). The
+        // event must be delivered again if the endpoint may lack a route that another one has.
+        let may_lack_route =
+            self.knative.is_some() || self.client_wait.is_some() || is_tunnel(permit.address);
+        if is_event && may_lack_route && knative::is_not_found(&response) {
+            return Err(Failure::NotFound);
+        }
+        Ok(response.map(|body| GuardedBody::boxed(body, permit)))
     }
 
     /// Returns the proxy's own response to an exclusive binding's event that this instance does not

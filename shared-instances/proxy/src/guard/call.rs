@@ -6,7 +6,7 @@ use std::{
     time::Instant,
 };
 
-use http::{HeaderMap, HeaderValue, Request, Response};
+use http::{HeaderMap, HeaderValue, Request, Response, request::Parts};
 use hyper::body::Incoming;
 use trilby_proxy_core::route::{self, ApiCall, TOKEN};
 
@@ -16,6 +16,7 @@ use crate::{
     headers,
     metrics::{GaugeGuard, Side},
     response::{self, Rejection},
+    upstream::SendError,
 };
 
 /// Counts a request as in flight until this value is dropped.
@@ -58,12 +59,12 @@ impl Guard {
         }
         match self.forward(client, to, request).await {
             Ok(response) => response.map(|body| GuardedBody::boxed(body, running)),
-            Err(error) if error.is_connect() => reject(
+            Err(SendError::NotSent) => reject(
                 Rejection::Unavailable,
                 "unreachable",
                 "failed to connect to daprd",
             ),
-            Err(_) => reject(
+            Err(SendError::Broken(_)) => reject(
                 Rejection::Broken,
                 "broken",
                 "the connection to daprd was lost",
@@ -76,13 +77,10 @@ impl Guard {
         client: &Client,
         to: SocketAddr,
         request: Request<Incoming>,
-    ) -> Result<Response<Incoming>, hyper_util::client::legacy::Error> {
+    ) -> Result<Response<Incoming>, SendError> {
         let (mut parts, body) = request.into_parts();
         self.set_daprd_token(&mut parts.headers);
-        if route::is_invocation(parts.uri.path(), &parts.headers) {
-            let mark = HeaderValue::from_static("1");
-            parts.headers.insert(route::INVOKED, mark);
-        }
+        mark_invocation(&mut parts);
         client
             .upstream()
             .send(to, &parts, ReplayBody::new(body))
@@ -108,6 +106,14 @@ impl Guard {
             None if self.settings.tokens.is_some() => drop(headers.remove(TOKEN)),
             None => {}
         }
+    }
+}
+
+/// Marks a service invocation, so that the forwarder does not mistake it for an event.
+pub(crate) fn mark_invocation(parts: &mut Parts) {
+    if route::is_invocation(parts.uri.path(), &parts.headers) {
+        let mark = HeaderValue::from_static("1");
+        parts.headers.insert(route::INVOKED, mark);
     }
 }
 

@@ -28,11 +28,12 @@ use crate::{
     upstream::Upstream,
 };
 
+pub(crate) use call::mark_invocation;
 pub use tokens::{DaprdToken, TokenFile};
 
 /// Timeout for the first request on a connection. It is long because some clients connect well
 /// before they send a request.
-const FIRST_CALL_TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const FIRST_CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Settings that control access to daprd's API.
 #[derive(Debug)]

@@ -105,7 +105,7 @@ impl DaprdToken {
         self.set(&text.unwrap_or_default());
     }
 
-    pub(super) fn header(&self) -> Option<HeaderValue> {
+    pub(crate) fn header(&self) -> Option<HeaderValue> {
         self.0.read().clone()
     }
 }

@@ -333,3 +333,31 @@ async fn requests_restart_when_all_pods_change_subscriptions() {
     .await;
     assert_eq!(store.revision(), requested);
 }
+
+#[tokio::test]
+async fn requests_restart_when_a_new_pod_accepts_a_binding() {
+    let responding =
+        |status, text: &'static str| Backend::start(move |_| async move { reply(status, text) });
+    let ((store, server), old) = (
+        Store::start().await,
+        responding(404, "on the old pod").await,
+    );
+    let one = Instance::start("one", &server, &old).await;
+    Caller::new(one.proxy.address, Http::One)
+        .call("OPTIONS", "/binding", &[], "")
+        .await;
+
+    let same = responding(404, "on another pod").await;
+    one.proxy.forwarder.set_endpoints(bare(&[same.address]));
+    until("the pod is polled", async || same.requests().len() >= 2).await;
+    tokio::time::sleep(Duration::from_millis(100)).await;
+    assert_eq!(store.revision(), None);
+
+    one.proxy
+        .forwarder
+        .set_endpoints(bare(&[responding(200, "").await.address]));
+    until("a restart is requested", async || {
+        store.revision().is_some()
+    })
+    .await;
+}

@@ -34,6 +34,8 @@ pub(crate) struct ForwarderOptions {
     pub(crate) knative: bool,
     pub(crate) checks: Option<Checks>,
     pub(crate) exclusive: Option<Arc<Exclusive>>,
+    /// If set, the app has no pods, and startup requests wait this long for a client.
+    pub(crate) client_wait: Option<Duration>,
 }
 
 impl Default for ForwarderOptions {
@@ -47,6 +49,7 @@ impl Default for ForwarderOptions {
             knative: false,
             checks: None,
             exclusive: None,
+            client_wait: None,
         }
     }
 }
@@ -89,6 +92,8 @@ pub(crate) async fn forwarding(options: ForwarderOptions) -> Forwarding {
         knative: options.knative,
         checks: options.checks,
         exclusive: options.exclusive,
+        clients_only: options.client_wait.is_some(),
+        client_wait: options.client_wait,
     };
     let forwarder = Forwarder::new(settings, Metrics::default());
     forwarder.set_endpoints(options.endpoints);

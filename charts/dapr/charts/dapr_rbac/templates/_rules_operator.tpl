@@ -61,6 +61,7 @@ webhook. These resources are cluster-scoped, so a Role cannot grant them. */}}
     - resiliencies.dapr.io
     - subscriptions.dapr.io
     - workflowaccesspolicies.dapr.io
+    - apikeys.trilby.dev
     - sharedinstances.trilby.dev
     - sidecarrollouts.trilby.dev
   verbs: [get, list, watch, patch]

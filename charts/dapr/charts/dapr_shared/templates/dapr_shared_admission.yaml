@@ -3,15 +3,7 @@
 this policy requires permission to create pods. ValidatingAdmissionPolicy requires
 Kubernetes 1.30. */}}
 {{- if and (include "trilby.runsSharedInstances" .) (semverCompare ">=1.30-0" .Capabilities.KubeVersion.Version) }}
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicy
-metadata:
-  name: dapr-shared-instances
-  labels:
-    app: dapr-shared-instances
-    {{- include "trilby.labels" . | nindent 4 }}
-spec:
-  failurePolicy: Fail
+{{ include "shared.policyHead" (list . "dapr-shared-instances") }}
   matchConstraints:
     resourceRules:
       - apiGroups: [trilby.dev]
@@ -43,14 +35,5 @@ spec:
       message: spec.service.type exposes a Service, which requires permission to create Services in this namespace; remove the field or request that permission
       reason: Forbidden
 ---
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicyBinding
-metadata:
-  name: dapr-shared-instances
-  labels:
-    app: dapr-shared-instances
-    {{- include "trilby.labels" . | nindent 4 }}
-spec:
-  policyName: dapr-shared-instances
-  validationActions: [Deny]
+{{ include "shared.policyBinding" (list . "dapr-shared-instances") }}
 {{- end }}

@@ -4,6 +4,7 @@
 mod availability;
 mod conflicts;
 mod installation;
+mod keys;
 mod mesh;
 mod observability;
 mod resources;
@@ -26,8 +27,8 @@ use trilby_model::Kind::{
 };
 
 use crate::FactSource::{
-    BundleRepairs, Crds, CronJobs, DaemonSets, Deployments, DisruptionBudgets, Jobs, Namespaces,
-    NetworkPolicies, Nodes, Pods, Resources, SchedulerClaims, SecretReaders, Services,
+    ApiKeys, BundleRepairs, Crds, CronJobs, DaemonSets, Deployments, DisruptionBudgets, Jobs,
+    Namespaces, NetworkPolicies, Nodes, Pods, Resources, SchedulerClaims, SecretReaders, Services,
     SharedInstances, SidecarRollouts, StatefulSets, StorageClasses, TrustBundles, Webhooks,
 };
 use crate::finding::Findings;
@@ -173,6 +174,13 @@ rules! {
     shared::conditions
         finds [InstancesNotReady, InvalidSpec, NameTaken, AppIdTaken, SettingsConflict, SidecarWithSameAppId]
         checks [SharedInstances] needs [];
+    keys::keys
+        finds [
+            ApiKeyNotReady, ApiKeyNotExposed, ApiKeyCannotReceive, ApiKeyExpiring, ApiKeyExpired,
+            ApiKeyNeverExpires, ApiKeyUnrestricted
+        ]
+        checks [ApiKeys] needs [];
+    keys::clients finds [ClientConnected, ClientReplacesPods] checks [SharedInstances] needs [];
 
     security::settings finds [ApiExposed, DebugEnabled, NoApiToken, NoAppToken]
         checks [Deployments, StatefulSets, DaemonSets, Jobs, CronJobs, Pods] needs [];

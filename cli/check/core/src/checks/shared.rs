@@ -10,7 +10,7 @@ use crate::Facts;
 use crate::finding::Findings;
 
 /// Time that a shared instance may take to become ready before it is reported.
-const STARTUP_GRACE_PERIOD: SignedDuration = SignedDuration::from_mins(2);
+pub(super) const STARTUP_GRACE_PERIOD: SignedDuration = SignedDuration::from_mins(2);
 
 /// Reports at most one problem per shared instance. A conflict takes precedence, because it also
 /// explains why the instance is not ready.

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::Timestamp;
 use serde::Deserialize;
 use serde_json::Value;
+use trilby_crds::api_key::ApiKey;
 use trilby_crds::sidecar_rollout::SidecarRolloutStatus;
 use trilby_model::Kind;
 use trilby_operator_core::resource::Resource;
@@ -112,6 +113,12 @@ impl Facts {
     /// Returns the `SharedInstance` objects. Each describes an app whose pods share a daprd.
     pub fn shared_instances(&self) -> impl Iterator<Item = (&ObjectKey, &Value)> {
         self.objects(FactSource::SharedInstances)
+    }
+
+    /// Returns the `ApiKey` objects that can be parsed.
+    pub fn api_keys(&self) -> impl Iterator<Item = (&ObjectKey, ApiKey)> {
+        let keys = self.objects(FactSource::ApiKeys);
+        keys.filter_map(|(object, key)| Some((object, ApiKey::deserialize(key).ok()?)))
     }
 
     /// Returns the status of each control plane's sidecar rollout. A rollout stays behind when

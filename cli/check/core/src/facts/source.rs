@@ -27,6 +27,8 @@ pub enum FactSource {
     Services,
     /// `SharedInstance` objects, which describe apps whose pods share a daprd.
     SharedInstances,
+    /// `ApiKey` objects, which let clients without a sidecar use Dapr. They hold no tokens.
+    ApiKeys,
     /// `SidecarRollout` objects, which report the progress of a new sidecar image.
     SidecarRollouts,
     /// Mutating webhook configurations, through which the API server calls the injector.
@@ -86,6 +88,7 @@ impl FactSource {
             Self::CronJobs,
             Self::Services,
             Self::SharedInstances,
+            Self::ApiKeys,
         ];
         workloads.into_iter().chain(Kind::ALL.map(Self::Resources))
     }
@@ -107,6 +110,7 @@ impl FactSource {
                 "SharedInstance",
                 "sharedinstances",
             ),
+            Self::ApiKeys => ("trilby.dev", "v1alpha1", "ApiKey", "apikeys"),
             Self::SidecarRollouts => (
                 "trilby.dev",
                 "v1alpha1",

@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "tests may panic on failure")]
 
 mod cluster;
+mod keys;
 mod mesh;
 mod probes;
 mod remedies;
@@ -671,6 +672,7 @@ fn report_contains_no_secret_values() {
 #[test]
 fn every_reason_has_a_case() {
     let tests = [
+        include_str!("keys.rs"),
         include_str!("main.rs"),
         include_str!("mesh.rs"),
         include_str!("probes.rs"),

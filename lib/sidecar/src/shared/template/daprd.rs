@@ -108,7 +108,7 @@ impl Daprd<'_> {
         options.listen.addresses = LOOPBACK.into();
         let (host, port) = match self.channel {
             Channel::None => ("", 0),
-            Channel::Pods(_) | Channel::Address(_) => (LOOPBACK, FORWARDER_PORT),
+            Channel::Pods(_) | Channel::Clients | Channel::Address(_) => (LOOPBACK, FORWARDER_PORT),
             Channel::Direct { host, port } => (host.as_str(), *port),
         };
         options.app.channel_address = host.into();

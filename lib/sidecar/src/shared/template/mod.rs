@@ -82,6 +82,8 @@ pub enum App {
     /// The app runs in the pods behind [`Names::app_service`]. The value is the app's port, which
     /// defaults to the `dapr.io/app-port` annotation. If neither is set, there is no app to call.
     Pods(Option<u16>),
+    /// The app has no pods. It runs in processes that connect with `trilby connect`.
+    Clients,
     /// The app is the Knative Service with this name, in the instance's namespace. Calls go through
     /// Knative's ingress, so that Knative counts them and scales the app up from zero.
     Knative(String),
@@ -101,8 +103,8 @@ pub struct Template {
     pub template: PodTemplateSpec,
     /// Warnings about settings that are invalid or have no effect.
     pub warnings: Vec<Warning>,
-    /// True if apps connect to the instance over TLS.
-    pub tls: bool,
+    /// Name of the Secret with the instance's certificate, if apps connect to the instance over TLS.
+    pub tls_secret: Option<String>,
 }
 
 /// The reason why a shared instance's pod template cannot be built. The message is shown to the
@@ -129,6 +131,8 @@ enum Channel {
     None,
     /// daprd calls the proxy, which forwards to the app's pods on this port.
     Pods(u16),
+    /// daprd calls the proxy, which forwards to connected clients only.
+    Clients,
     /// daprd calls the proxy, which forwards to this `host:port`.
     Address(String),
     /// daprd calls the app directly, without the proxy.
@@ -179,7 +183,8 @@ impl Instance {
         Ok(Template {
             template: self.pods(&daprd, config, inputs),
             warnings,
-            tls: !options.container.api_tls_secret.is_empty(),
+            tls_secret: Some(options.container.api_tls_secret.clone())
+                .filter(|name| !name.is_empty()),
         })
     }
 
@@ -209,7 +214,8 @@ impl App {
                 (_, Some(protocol)) => Err(TemplateError::Tls(protocol)),
                 (port, None) => Ok(Channel::Pods(port)),
             },
-            (Self::Knative(_), Some(protocol)) => Err(TemplateError::Tls(protocol)),
+            (Self::Knative(_) | Self::Clients, Some(protocol)) => Err(TemplateError::Tls(protocol)),
+            (Self::Clients, None) => Ok(Channel::Clients),
             (Self::Knative(name), None) => {
                 let host = format!("{name}.{domain}");
                 Ok(Channel::Address(address(&host, knative::SERVICE_PORT)))

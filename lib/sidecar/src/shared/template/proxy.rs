@@ -66,6 +66,7 @@ pub(super) fn container(daprd: &Daprd<'_>, config: &SidecarConfig) -> Container 
 fn env() -> Vec<EnvVar> {
     vec![
         from_field("POD_IP", "status.podIP"),
+        from_field("POD_NAME", "metadata.name"),
         from_field("NODE_NAME", "spec.nodeName"),
         from_field("NAMESPACE", "metadata.namespace"),
         from_field(
@@ -108,6 +109,10 @@ fn args(daprd: &Daprd<'_>) -> Vec<String> {
     let options = daprd.options;
     let mut args = app(daprd);
     let mut add = |flag: &str, value: String| args.extend([flag.to_owned(), value]);
+    add("--instance", daprd.instance.app_id().to_owned());
+    if let Some(bytes) = options.limits.max_body_bytes() {
+        add("--max-body-bytes", bytes.to_string());
+    }
     add("--healthz-port", PROXY_HEALTH_PORT.to_string());
     add("--metrics-port", PROXY_METRICS_PORT.to_string());
     add("--api-token-file", format!("{TOKENS_PATH}/{ACCEPTED}"));
@@ -141,6 +146,7 @@ fn app(daprd: &Daprd<'_>) -> Vec<String> {
             "--app-port".to_owned(),
             port.to_string(),
         ],
+        Channel::Clients => vec!["--clients-only=true".to_owned()],
         Channel::Address(address) => vec!["--app-address".to_owned(), address.clone()],
     };
     if matches!(daprd.instance.app, App::Knative(_)) {

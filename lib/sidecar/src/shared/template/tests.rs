@@ -121,10 +121,12 @@ fn the_proxy_starts_first_and_stops_last() {
         "name": "proxy", "image": "proxy:test", "imagePullPolicy": "Always",
         "restartPolicy": "Always", "command": ["/proxy"],
         "args": ["--app-service", "app1-shared-app", "--app-port", "8080", "--app-protocol", "http",
-            "--forwarder-port", "3510", "--lease", "app1-shared", "--healthz-port", "3511", "--metrics-port", "9091",
+            "--forwarder-port", "3510", "--lease", "app1-shared", "--instance", "app1",
+            "--healthz-port", "3511", "--metrics-port", "9091",
             "--api-token-file", "/var/run/secrets/trilby.dev/token/accepted",
             "--log-level", "info", "--log-as-json=false", "--enable-metrics=true"],
         "env": [{"name": "POD_IP", "valueFrom": {"fieldRef": {"fieldPath": "status.podIP"}}},
+            {"name": "POD_NAME", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}},
             {"name": "NODE_NAME", "valueFrom": {"fieldRef": {"fieldPath": "spec.nodeName"}}},
             {"name": "NAMESPACE", "valueFrom": {"fieldRef": {"fieldPath": "metadata.namespace"}}},
             {"name": "APP_REVISION", "valueFrom": {"fieldRef": {"fieldPath": "metadata.annotations['trilby.dev/app-revision']"}}}],
@@ -246,7 +248,7 @@ fn serves_tls_with_the_annotated_secret() {
     let annotation = (API_TLS_SECRET.to_owned(), "cert".to_owned());
     desired.annotations.extend([annotation]);
     let result = desired.template(&config(), &inputs(), &Defaults::default());
-    assert!(result.unwrap().tls);
+    assert!(result.unwrap().tls_secret.is_some());
     let (pods, warnings) = built(&desired, &config());
     let files = "--tls-cert-file /var/run/secrets/trilby.dev/api-tls/tls.crt \
                  --tls-key-file /var/run/secrets/trilby.dev/api-tls/tls.key ";

@@ -4,6 +4,8 @@
 //! proxy process. The proxy has two listeners. The "forwarder" handles calls from daprd to the app,
 //! and the "guard" handles calls to daprd's API. Dapr has no such proxy to compare with.
 
+mod hosted;
+
 use std::{
     convert::Infallible,
     net::{Ipv4Addr, SocketAddr},
@@ -12,7 +14,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use http::{Request, Response};
 use http_body_util::{BodyExt, Full};
@@ -58,20 +60,27 @@ pub(crate) async fn run(workspace: &Path, seconds: u64) -> Result<()> {
     let mut tasks = JoinSet::new();
     tasks.spawn(serve(app));
     let proxy = Proxy::start(&workspace.join("target/release/proxy"), app_address).await?;
-    println!("RSS when idle: {} KiB", proxy.resident()?);
+    println!("RSS when idle: {} KiB", proxy.process.resident()?);
     let routes = [
         ("direct", app_address),
         ("forwarder", proxy.forwarder),
         ("guard", proxy.guard),
     ];
     let routes = routes.map(|(name, address)| Route { name, address });
+    compare(&routes, seconds).await?;
+    println!("RSS after load: {} KiB", proxy.process.resident()?);
+    hosted::run(workspace, app_address, seconds).await
+}
+
+/// Prints the latency of each route, and how much it adds to the first route.
+async fn compare(routes: &[Route], seconds: u64) -> Result<()> {
     println!(
         "{:<22}{:>9}{:>9}{:>9}{:>9}  microseconds",
         "", "median", "p90", "p99", "added"
     );
     for (http2, version) in [(false, "HTTP/1.1"), (true, "HTTP/2")] {
         let mut direct = None;
-        for route in &routes {
+        for route in routes {
             let [median, p90, p99] = best(route, http2, seconds).await?;
             let direct = *direct.get_or_insert(median);
             let name = format!("{version} {}", route.name);
@@ -81,7 +90,6 @@ pub(crate) async fn run(workspace: &Path, seconds: u64) -> Result<()> {
             );
         }
     }
-    println!("RSS after load: {} KiB", proxy.resident()?);
     Ok(())
 }
 
@@ -105,11 +113,7 @@ async fn best(route: &Route, http2: bool, seconds: u64) -> Result<[u128; 3]> {
 /// Sends calls at a fixed rate without waiting for earlier responses, and returns the latency of
 /// each call.
 async fn measure(address: SocketAddr, http2: bool, seconds: u64) -> Result<Vec<Duration>> {
-    let mut connector = HttpConnector::new();
-    connector.set_nodelay(true);
-    let client = Client::builder(TokioExecutor::new())
-        .http2_only(http2)
-        .build(connector);
+    let client = client(http2);
     for _ in 0..WARM_UP_CALLS {
         call(client.clone(), address).await?;
     }
@@ -122,10 +126,26 @@ async fn measure(address: SocketAddr, http2: bool, seconds: u64) -> Result<Vec<D
     calls.join_all().await.into_iter().collect()
 }
 
+fn client(http2: bool) -> Caller {
+    let mut connector = HttpConnector::new();
+    connector.set_nodelay(true);
+    Client::builder(TokioExecutor::new())
+        .http2_only(http2)
+        .build(connector)
+}
+
 async fn call(client: Caller, address: SocketAddr) -> Result<Duration> {
-    let request = Request::post(format!("http://{address}/event")).body(Full::from(BODY))?;
+    let request = Request::post(format!("http://{address}/event"));
+    let request = request
+        .header("dapr-api-token", hosted::token(1))
+        .body(Full::from(BODY))?;
     let started_at = Instant::now();
     let response = client.request(request).await?;
+    ensure!(
+        response.status().is_success(),
+        "{address} responded with {}",
+        response.status()
+    );
     response.into_body().collect().await?;
     Ok(started_at.elapsed())
 }
@@ -149,9 +169,12 @@ async fn respond(request: Request<Incoming>) -> Result<Response<Full<Bytes>>, In
     Ok(Response::new(Full::from("{}")))
 }
 
-/// The proxy process. It is killed when this value is dropped.
+/// A process that is killed when this value is dropped.
+struct Process(Child);
+
+/// The proxy's process and listeners.
 struct Proxy {
-    child: Child,
+    process: Process,
     forwarder: SocketAddr,
     guard: SocketAddr,
 }
@@ -162,7 +185,8 @@ impl Proxy {
     async fn start(program: &Path, app: SocketAddr) -> Result<Self> {
         let [forwarder, guard, health, metrics] = free_ports()?;
         let port = |name: &str, port: u16| format!("--{name}={port}");
-        let child = Command::new(program)
+        let mut command = Command::new(program);
+        command
             .arg(format!("--app-address={app}"))
             .args([port("forwarder-port", forwarder), port("http-port", guard)])
             .args([
@@ -170,11 +194,9 @@ impl Proxy {
                 port("healthz-port", health),
             ])
             .args([port("metrics-port", metrics), "--grpc-port=0".into()])
-            .args(["--log-level=warn", "--guard-listen-address=127.0.0.1"])
-            .spawn()
-            .with_context(|| format!("failed to start {}", program.display()))?;
+            .args(["--log-level=warn", "--guard-listen-address=127.0.0.1"]);
         let proxy = Self {
-            child,
+            process: Process::start(&mut command)?,
             forwarder: SocketAddr::from((LOCAL, forwarder)),
             guard: SocketAddr::from((LOCAL, guard)),
         };
@@ -184,15 +206,26 @@ impl Proxy {
         sleep(Duration::from_secs(1)).await;
         Ok(proxy)
     }
+}
+
+// === impl Process ===
+
+impl Process {
+    fn start(command: &mut Command) -> Result<Self> {
+        let child = command.spawn();
+        Ok(Self(child.with_context(|| {
+            format!("failed to start {}", command.get_program().display())
+        })?))
+    }
 
     fn resident(&self) -> Result<u64> {
-        Ok(usage::memory(self.child.id())?.resident)
+        Ok(usage::memory(self.0.id())?.resident)
     }
 }
 
-impl Drop for Proxy {
+impl Drop for Process {
     fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        let _ = self.0.kill();
+        let _ = self.0.wait();
     }
 }

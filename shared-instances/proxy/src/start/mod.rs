@@ -1,5 +1,7 @@
 //! Starts the proxy's tasks according to its flags.
 
+mod hosted;
+
 use std::{convert::Infallible, env, io, net::SocketAddr, process::ExitCode, sync::Arc};
 
 use axum::{Json, Router, routing::get};
@@ -120,15 +122,19 @@ impl Proxy {
     /// Fails if the Kubernetes client cannot be created, or [`Self::start_with`] fails.
     pub async fn start(self, process: Process) -> Result<(), StartError> {
         let app = &self.flags.app;
-        let client = match app.app_service.as_ref().or(app.lease.as_ref()) {
-            Some(_) => Some(client(app.kubeconfig.as_deref()).await?),
-            None => None,
+        let watches = app.app_service.is_some()
+            || app.lease.is_some()
+            || self.flags.hosted.instance.is_some();
+        let client = if watches {
+            Some(client(app.kubeconfig.as_deref()).await?)
+        } else {
+            None
         };
         self.start_with(client, process).await
     }
 
     /// Starts the proxy with the given Kubernetes client. The client is needed only to watch a
-    /// Service or a Lease.
+    /// Service, a Lease or API keys.
     ///
     /// # Errors
     /// Fails if a listener cannot be opened, the TLS certificate cannot be loaded, or the signal
@@ -141,9 +147,12 @@ impl Proxy {
         process.metrics(|registry| self.metrics.register(registry));
         self.handle_drain_signal(&process)?;
         if self.flags.app.is_configured() {
-            self.start_forwarder(client, &process)?;
+            self.start_forwarder(client.clone(), &process)?;
         }
-        self.start_guard(&process).await
+        let (daprd_token, tls) = (DaprdToken::default(), self.tls(&process).await?);
+        self.follow_daprd_token(&daprd_token, &process).await;
+        self.start_hosted(client, daprd_token.clone(), tls.clone(), &process)?;
+        self.start_guard(daprd_token, tls, &process).await
     }
 
     fn start_forwarder(&self, client: Option<Client>, process: &Process) -> Result<(), StartError> {
@@ -202,16 +211,18 @@ impl Proxy {
         }
     }
 
-    async fn start_guard(&self, process: &Process) -> Result<(), StartError> {
+    async fn start_guard(
+        &self,
+        daprd_token: DaprdToken,
+        tls: Option<TlsAcceptor>,
+        process: &Process,
+    ) -> Result<(), StartError> {
         let flags = &self.flags.guard;
-        let settings = flags.settings(&self.forwarder);
+        let settings = flags.settings(&self.forwarder, daprd_token);
         if let Some(tokens) = settings.tokens.clone() {
             tokens.read().await;
             spawn(process, "api-tokens", tokens.follow(process.stopping()));
         }
-        self.follow_daprd_token(&settings.daprd_token, process)
-            .await;
-        let tls = self.tls(process).await?;
         let connect = positive(self.flags.app.connect_timeout);
         let guard = Guard::new(settings, connect, self.metrics.clone());
         let ports = [

@@ -1,10 +1,14 @@
-//! Prometheus metrics of the proxy. Every label has a fixed set of values.
+//! Prometheus metrics of the proxy. Every label has a bounded set of values.
+
+mod keys;
 
 use prometheus_client::{
     encoding::EncodeLabelSet,
     metrics::{counter::Counter, family::Family, gauge::Gauge},
     registry::Registry,
 };
+
+pub(crate) use keys::{Direction, KeyMeter, KeyMetrics};
 
 /// The direction of a call, reported in the `side` label.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,6 +27,7 @@ pub struct Metrics {
     in_flight: Family<SideLabels, Gauge>,
     connections: Family<SideLabels, Gauge>,
     endpoints: Family<StateLabels, Gauge>,
+    pub(crate) keys: KeyMetrics,
     pub(crate) pending: Gauge,
     pub(crate) held: Counter,
     pub(crate) retries: Counter,
@@ -93,6 +98,7 @@ impl Metrics {
             help,
             self.deferred_to_leader.clone(),
         );
+        self.keys.register(registry);
         for side in [Side::App, Side::Api] {
             self.in_flight(side);
         }

@@ -1,0 +1,23 @@
+{{- include "trilby.normalizeValues" . -}}
+{{- /* A key with spec.allow can do what a pod in its namespace can do, so this policy requires
+permission to create pods. ValidatingAdmissionPolicy requires Kubernetes 1.30. */}}
+{{- if and (include "trilby.runsSharedInstances" .) (semverCompare ">=1.30-0" .Capabilities.KubeVersion.Version) }}
+{{ include "shared.policyHead" (list . "dapr-api-keys") }}
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [trilby.dev]
+        apiVersions: [v1alpha1]
+        resources: [apikeys]
+        operations: [CREATE, UPDATE]
+  matchConditions:
+    - name: changes-spec
+      expression: request.operation == 'CREATE' || object.spec != oldObject.spec
+  validations:
+    - expression: >-
+        object.spec.?allow.orValue([]).size() == 0
+        || authorizer.group('').resource('pods').namespace(request.namespace).check('create').allowed()
+      message: spec.allow lets the key reach what a pod can reach, which requires permission to create pods in this namespace; remove the field or request that permission
+      reason: Forbidden
+---
+{{ include "shared.policyBinding" (list . "dapr-api-keys") }}
+{{- end }}

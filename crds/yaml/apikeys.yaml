@@ -1,0 +1,195 @@
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  annotations:
+    trilby.dev/version: 1.18.2-trilby.2
+  labels:
+    app.kubernetes.io/part-of: dapr
+  name: apikeys.trilby.dev
+spec:
+  group: trilby.dev
+  names:
+    kind: ApiKey
+    listKind: ApiKeyList
+    plural: apikeys
+    singular: apikey
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .spec.appId
+      name: App
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      type: string
+    - jsonPath: .status.conditions[?(@.status!="True")].reason
+      name: Problem
+      type: string
+    - jsonPath: .status.url
+      name: URL
+      type: string
+    - jsonPath: .status.expiresAt
+      name: Expires
+      type: string
+    - jsonPath: .status.lastUsed
+      name: Last used
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: |-
+          An `ApiKey` lets a client without a sidecar use the Dapr API of an app. Trilby writes the
+          client's environment variables to a Secret with the same name. Delete the `ApiKey` to revoke it.
+        properties:
+          apiVersion:
+            type: string
+          kind:
+            type: string
+          metadata:
+            type: object
+          spec:
+            description: The app, lifetime, limits and permissions of the key.
+            properties:
+              allow:
+                description: |-
+                  Additional permissions. `Urls` allows the invocation of any URL, which includes daprd itself
+                  and so implies the other permissions. `OtherNamespaces` allows the invocation of apps in other
+                  namespaces. `KubernetesSecrets` allows the use of the built-in secret store `kubernetes`.
+                items:
+                  enum:
+                  - Urls
+                  - OtherNamespaces
+                  - KubernetesSecrets
+                  type: string
+                type: array
+                x-kubernetes-list-type: set
+              appId:
+                description: |-
+                  App ID as which the key's clients use Dapr. Trilby creates a shared instance for the app if
+                  there is none. Cannot be changed.
+                maxLength: 253
+                type: string
+                x-kubernetes-validations:
+                - message: 'appId must consist of at most 50 lowercase letters, digits and hyphens, and must start and end with a letter or digit: choose another app ID'
+                  rule: self.size() <= 50 && self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
+              expiresAfter:
+                description: |-
+                  Lifetime of the key, counted from its creation, in hours, minutes and seconds. Defaults to
+                  `2160h` (90 days). Use `never` for a key that does not expire.
+                maxLength: 32
+                type: string
+                x-kubernetes-validations:
+                - message: expiresAfter must be a positive duration in hours, minutes and seconds, such as 720h or 1h30m, or the word never
+                  rule: self == 'never' || self.matches('^([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,6}s)?$') && self.matches('[1-9]')
+              limits:
+                default: {}
+                description: Limits of the key. They apply to each pod of the shared instance separately.
+                properties:
+                  concurrent:
+                    default: 50
+                    description: Maximum number of concurrent requests and streams, from 1 to 1000.
+                    format: int32
+                    maximum: 1000.0
+                    minimum: 0.0
+                    type: integer
+                    x-kubernetes-validations:
+                    - message: 'limits.concurrent 0 would refuse every call: delete the key instead'
+                      rule: self != 0
+                  requestsPerSecond:
+                    default: 100
+                    description: Maximum number of requests per second, from 1 to 100000. A stream counts as one request.
+                    format: int32
+                    maximum: 100000.0
+                    minimum: 0.0
+                    type: integer
+                    x-kubernetes-validations:
+                    - message: 'limits.requestsPerSecond 0 would refuse every call: delete the key instead'
+                      rule: self != 0
+                type: object
+              receive:
+                description: |-
+                  If set, clients with this key may use `trilby connect` to receive the app's invocations,
+                  messages, binding events, jobs and actor calls.
+                properties:
+                  protocol:
+                    default: http
+                    description: Protocol of the receiving process. If the app also has pods, it must match their protocol.
+                    enum:
+                    - http
+                    - h2c
+                    - grpc
+                    type: string
+                type: object
+            required:
+            - appId
+            type: object
+            x-kubernetes-validations:
+            - message: 'appId is immutable: create an ApiKey for the new app ID and delete this one'
+              rule: self.appId == oldSelf.appId
+          status:
+            description: Observed state of the key.
+            properties:
+              conditions:
+                description: |-
+                  Conditions of the key: `Ready` (clients can use the key), `Exposed` (the Gateway routes to the
+                  app; only if a Gateway is configured) and `CanReceive` (only if `spec.receive` is set).
+                items:
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      type: string
+                    observedGeneration:
+                      type: integer
+                    reason:
+                      type: string
+                    status:
+                      enum:
+                      - 'True'
+                      - 'False'
+                      - Unknown
+                      type: string
+                    type:
+                      type: string
+                  required:
+                  - type
+                  - status
+                  - reason
+                  - message
+                  - lastTransitionTime
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              digest:
+                description: |-
+                  SHA-256 digest of the key's token, in hexadecimal. The shared instance accepts the token that
+                  has this digest. Absent until the token is issued.
+                type: string
+              expiresAt:
+                description: Time at which the key expires. Absent if the key never expires.
+                format: date-time
+                type: string
+              lastUsed:
+                description: Start of the last hour in which a client used the key. Absent if the key was never used.
+                format: date-time
+                type: string
+              url:
+                description: URL of the Dapr HTTP API for this key.
+                type: string
+            type: object
+        type: object
+        x-kubernetes-validations:
+        - message: 'an ApiKey needs an app: set spec.appId'
+          rule: has(self.spec)
+        - message: 'names that end in -shared-token are reserved for the Secrets of shared instances: choose another name'
+          rule: '!self.metadata.name.endsWith(''-shared-token'')'
+    served: true
+    storage: true
+    subresources:
+      status: {}

@@ -1,0 +1,56 @@
+// Uses Dapr's JavaScript SDK with its default settings. See ecosystem/gateway/sdks.rs for the output.
+const assert = require("node:assert");
+const { existsSync } = require("node:fs");
+const { setTimeout: sleep } = require("node:timers/promises");
+const { CommunicationProtocolEnum, DaprClient, DaprWorkflowClient, WorkflowRuntime } = require("@dapr/dapr");
+
+const double = async (_context, number) => 2 * number;
+async function* doubling(context, number) {
+  return yield context.callActivity(double, number);
+}
+
+async function state(client) {
+  await client.state.save("statestore", [{ key: "key", value: "value" }]);
+  assert.equal(await client.state.get("statestore", "key"), "value");
+}
+
+async function publish(client) {
+  assert.ifError((await client.pubsub.publish("broker", "javascript", "event")).error);
+}
+
+async function invocation(client) {
+  assert.match(await client.invoker.invoke("back", "hello"), /^back-/);
+}
+
+async function workflow() {
+  const workflows = new DaprWorkflowClient();
+  const instance = await workflows.scheduleNewWorkflow(doubling, 21);
+  assert.equal((await workflows.waitForWorkflowCompletion(instance, true, 45)).serializedOutput, "42");
+}
+
+async function attempt(name, feature) {
+  const timeout = sleep(60_000).then(() => assert.fail("timed out"));
+  try {
+    await Promise.race([feature(), timeout]);
+    console.log(`${name}: ok`);
+  } catch (error) {
+    console.log(`${name}: failed: ${error}`);
+  }
+}
+
+async function main() {
+  await new WorkflowRuntime().registerWorkflow(doubling).registerActivity(double).start();
+  const http = new DaprClient();
+  const grpc = new DaprClient({ communicationProtocol: CommunicationProtocolEnum.GRPC });
+  for (const feature of [state, publish, invocation]) await attempt(feature.name, () => feature(http));
+  for (const feature of [state, publish]) await attempt(`${feature.name} over gRPC`, () => feature(grpc));
+  await attempt("workflow", workflow);
+  console.log("waiting");
+  while (!existsSync(process.argv[2])) await sleep(200);
+  await sleep(10_000);
+  await attempt("workflow after a broken stream", workflow);
+  console.log("done");
+  process.exit(0);
+}
+
+main();

@@ -1,0 +1,137 @@
+//! Tracks the clients that are connected through tunnels, and merges them with the app's pods.
+
+use std::{
+    collections::BTreeMap,
+    net::{IpAddr, Ipv6Addr, SocketAddr},
+};
+
+use trilby_crds::shared_instance::Client;
+
+use crate::endpoint::{Endpoint, State};
+
+/// Maximum number of tunnels per key. All clients that use a kubeconfig count as one key.
+const MAX_TUNNELS_PER_KEY: usize = 10;
+
+/// A tunnel has no socket address, but the pool identifies endpoints by address. Each tunnel
+/// therefore gets an address in the discard prefix `100::/64` (RFC 6666), which no pod can have.
+const DISCARD_PREFIX: u128 = 0x0100 << 112;
+
+/// The open tunnels, oldest first.
+#[derive(Debug, Default)]
+pub struct Tunnels {
+    open: BTreeMap<SocketAddr, Tunnel>,
+    opened: u64,
+}
+
+#[derive(Debug)]
+struct Tunnel {
+    /// The name that the client asked for. `client.name` may have a number appended.
+    requested_name: String,
+    session: String,
+    client: Client,
+}
+
+/// The key already has the maximum number of tunnels.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{MAX_TUNNELS_PER_KEY} clients are already connected with these credentials")]
+pub struct TooManyTunnels;
+
+/// Returns true if `address` identifies a tunnel.
+pub fn is_tunnel(address: SocketAddr) -> bool {
+    matches!(address.ip(), IpAddr::V6(ip) if ip.to_bits() >> 64 == DISCARD_PREFIX >> 64)
+}
+
+// === impl Tunnels ===
+
+impl Tunnels {
+    /// Adds a tunnel, and returns its address and the client's unique name. An earlier tunnel of
+    /// the same session and key is removed, because the client has given up on it.
+    ///
+    /// # Errors
+    /// Fails if the client's key has too many tunnels.
+    pub fn open(
+        &mut self,
+        mut client: Client,
+        session: &str,
+    ) -> Result<(SocketAddr, String), TooManyTunnels> {
+        self.open
+            .retain(|_, tunnel| tunnel.session != session || tunnel.client.key != client.key);
+        let of_key = self.clients().filter(|other| other.key == client.key);
+        if of_key.count() >= MAX_TUNNELS_PER_KEY {
+            return Err(TooManyTunnels);
+        }
+        self.opened += 1;
+        let ip = Ipv6Addr::from_bits(DISCARD_PREFIX | u128::from(self.opened));
+        let (address, name) = (SocketAddr::new(ip.into(), 0), self.unique(&client.name));
+        let tunnel = Tunnel {
+            requested_name: std::mem::replace(&mut client.name, name.clone()),
+            session: session.to_owned(),
+            client,
+        };
+        self.open.insert(address, tunnel);
+        Ok((address, name))
+    }
+
+    fn unique(&self, name: &str) -> String {
+        let numbered = (2..=self.open.len() + 1).map(|number| format!("{name}-{number}"));
+        let mut names = [name.to_owned()].into_iter().chain(numbered);
+        // There are more candidates than tunnels, so one candidate is free.
+        let free = names.find(|name| self.clients().all(|client| client.name != *name));
+        free.unwrap_or_default()
+    }
+
+    /// Removes a tunnel.
+    pub fn close(&mut self, address: SocketAddr) {
+        self.open.remove(&address);
+    }
+
+    /// Returns true if the tunnel has not been closed or replaced.
+    pub fn is_open(&self, address: SocketAddr) -> bool {
+        self.open.contains_key(&address)
+    }
+
+    /// Records whether the client's process accepts connections.
+    pub fn set_ready(&mut self, address: SocketAddr, ready: bool) {
+        if let Some(tunnel) = self.open.get_mut(&address) {
+            tunnel.client.ready = ready;
+        }
+    }
+
+    /// Returns the connected clients, oldest first.
+    pub fn clients(&self) -> impl Iterator<Item = &Client> {
+        self.open.values().map(|tunnel| &tunnel.client)
+    }
+
+    /// Returns true if a ready client receives calls instead of the app's pods.
+    pub fn replaces_pods(&self) -> bool {
+        self.clients()
+            .any(|client| client.ready && client.replaces_pods)
+    }
+
+    /// Returns the endpoints for `pods` and for the tunnels. While a ready client replaces the pods,
+    /// all other endpoints are unready. They stay listed, so that their actors are deactivated.
+    pub fn endpoints(&self, pods: &[Endpoint]) -> Vec<Endpoint> {
+        let is_replaced = self.replaces_pods();
+        let pods = pods.iter().map(|pod| Endpoint {
+            state: match pod.state {
+                State::Ready if is_replaced => State::Unready,
+                state => state,
+            },
+            ..pod.clone()
+        });
+        let tunnels = self.open.iter().map(|(address, tunnel)| {
+            let is_ready = tunnel.client.ready && tunnel.client.replaces_pods == is_replaced;
+            Endpoint {
+                // Actors are assigned by name, and the oldest tunnel with a name wins.
+                name: format!("client/{}", tunnel.requested_name).into(),
+                state: if is_ready {
+                    State::Ready
+                } else {
+                    State::Unready
+                },
+                ..Endpoint::bare(*address)
+            }
+        });
+        pods.chain(tunnels).collect()
+    }
+}

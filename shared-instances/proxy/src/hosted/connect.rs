@@ -1,0 +1,162 @@
+//! Accepts the tunnels of `trilby connect`, and adds them to the app's endpoints.
+
+use std::{sync::Arc, time::Duration};
+
+use http::{Request, Response};
+use hyper::{
+    body::Incoming,
+    client::conn::http2::Builder,
+    upgrade::{self, OnUpgrade},
+};
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use tokio::{
+    io::DuplexStream,
+    sync::watch,
+    time::{sleep, timeout},
+};
+use trilby_crds::shared_instance::Client;
+use trilby_runtime::{BoxError, chain};
+use trilby_tunnel::{ClientState, Hello, Link, Welcome};
+
+use super::{Hosted, HostedApp, call::Rejected, keys::KeyPermit};
+use crate::{body::Body, forwarder::TunnelEndpoint, response::Rejection};
+
+/// Timeout for sending the response that upgrades the connection.
+const UPGRADE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Minimum time between two changes of a client's readiness. Each change updates the endpoints and
+/// repeats daprd's startup requests.
+const READINESS_INTERVAL: Duration = Duration::from_millis(100);
+/// HTTP/2 flow control window of each response from a client, in bytes.
+const STREAM_WINDOW: u32 = 512 << 10;
+
+// === impl Hosted ===
+
+impl Hosted {
+    /// Responds to a request for a tunnel. `permit` is `None` for a client that uses port
+    /// forwarding.
+    pub(super) fn connect(
+        self: &Arc<Self>,
+        mut request: Request<Incoming>,
+        permit: Option<KeyPermit>,
+    ) -> Result<Response<Body>, Rejected> {
+        let invalid = |error| Rejected::new(Rejection::Invalid, error);
+        let hello = Hello::read(request.headers()).map_err(invalid)?;
+        let key = permit.as_ref().map(receiving_key).transpose()?;
+        let welcome = self.welcome(&hello)?;
+        let client = Client {
+            name: hello.name,
+            key,
+            replaces_pods: hello.replace,
+            ready: false,
+        };
+        let endpoint = self.forwarder.open_tunnel(client, &hello.session);
+        let endpoint = endpoint.map_err(|error| Rejected::new(Rejection::Exhausted, error))?;
+        let name = endpoint.name.clone();
+        let response = trilby_tunnel::accept(request.headers(), &Welcome { name, ..welcome });
+        let response = response.map_err(invalid)?;
+        #[expect(
+            clippy::disallowed_methods,
+            reason = "a tunnel must stay open until the process exits, because daprd stops first"
+        )]
+        tokio::spawn(
+            self.clone()
+                .run(upgrade::on(&mut request), endpoint, permit),
+        );
+        Ok(response.map(|()| Body::empty()))
+    }
+
+    /// Returns the response to a client, without the client's name.
+    fn welcome(&self, hello: &Hello) -> Result<Welcome, Rejected> {
+        let pod = self.settings.pod.clone();
+        match &self.settings.app {
+            _ if hello.connected.contains(&pod) => Err(Rejected::new(
+                Rejection::Duplicate,
+                "the client already has a tunnel to this pod",
+            )),
+            HostedApp::Endpoints { protocol, has_pods } => Ok(Welcome {
+                pod,
+                name: String::new(),
+                protocol: (*protocol).to_owned(),
+                app_has_pods: *has_pods,
+            }),
+            HostedApp::Address(address) => Err(Rejected::new(
+                Rejection::Invalid,
+                format_args!(
+                    "calls go to {address}, which is a Knative Service or the app.host of the \
+                     SharedInstance; remove app.host to receive them here"
+                ),
+            )),
+            // The client retries, because a key with `spec.receive` causes this pod to be replaced.
+            HostedApp::None => Err(Rejected::new(
+                Rejection::Unavailable,
+                "the shared instance does not deliver calls yet; it needs an ApiKey whose \
+                 CanReceive condition is true, or an app with dapr.io/app-port",
+            )),
+        }
+    }
+
+    async fn run(
+        self: Arc<Self>,
+        upgrade: OnUpgrade,
+        endpoint: TunnelEndpoint,
+        permit: Option<KeyPermit>,
+    ) {
+        let revoked = permit.as_ref().map(|permit| permit.0.revoked.clone());
+        let key = permit.as_ref().map(|permit| permit.0.grant().name.clone());
+        let (client, key) = (&endpoint.name, key.as_deref());
+        tracing::info!(client, key, "a client opened a tunnel");
+        let revoked = revoked.unwrap_or_default();
+        let reason = match revoked
+            .run_until_cancelled(self.carry(upgrade, &endpoint))
+            .await
+        {
+            Some(Ok(())) => "the client reconnected or stopped serving".to_owned(),
+            Some(Err(error)) => chain(&*error),
+            None => super::metered::REVOKED.to_owned(),
+        };
+        tracing::info!(client, key, reason, "a tunnel closed");
+    }
+
+    async fn carry(&self, upgrade: OnUpgrade, endpoint: &TunnelEndpoint) -> Result<(), BoxError> {
+        let connection = TokioIo::new(timeout(UPGRADE_TIMEOUT, upgrade).await??);
+        let link = Link::accepted(Box::new(connection)).await;
+        let (state, states) = watch::channel(ClientState::default());
+        let (stream, running) = link.start(self.peers.subscribe(), state);
+        tokio::select! {
+            error = running => Err(error.into()),
+            result = deliver(stream, endpoint, states) => result,
+            () = endpoint.replaced() => Ok(()),
+        }
+    }
+}
+
+/// Returns the name of the key, if the key may open tunnels.
+fn receiving_key(permit: &KeyPermit) -> Result<String, Rejected> {
+    let grant = permit.0.grant();
+    let message =
+        "this API key may not receive calls; to allow that, set spec.receive of the ApiKey";
+    let name = grant.receives.then(|| grant.name.to_string());
+    name.ok_or_else(|| Rejected::new(Rejection::Denied, message))
+}
+
+/// Runs the HTTP/2 connection in a tunnel, and follows the client's readiness.
+async fn deliver(
+    stream: DuplexStream,
+    endpoint: &TunnelEndpoint,
+    mut states: watch::Receiver<ClientState>,
+) -> Result<(), BoxError> {
+    let mut builder = Builder::new(TokioExecutor::new());
+    builder.initial_stream_window_size(STREAM_WINDOW);
+    let (sender, connection) = builder.handshake(TokioIo::new(stream)).await?;
+    endpoint.attach(sender);
+    let following = async {
+        while states.changed().await.is_ok() {
+            endpoint.set_ready(states.borrow_and_update().ready);
+            sleep(READINESS_INTERVAL).await;
+        }
+    };
+    tokio::select! {
+        result = connection => Ok(result?),
+        () = following => Ok(()),
+    }
+}

@@ -1,0 +1,264 @@
+//! Follows the app's `ApiKey`s, and authenticates requests.
+//!
+//! The proxy watches the keys itself. A deletion therefore takes effect at once, even while the
+//! controller is down.
+
+use std::{
+    collections::{BTreeMap, HashMap},
+    pin::pin,
+    sync::{Arc, Weak, atomic::AtomicUsize},
+    time::{Duration, Instant},
+};
+
+use futures::{Stream, StreamExt};
+use http::{HeaderMap, HeaderValue};
+use k8s_openapi::jiff::Timestamp;
+use kube::{Api, api::ListParams};
+use parking_lot::{Mutex, RwLock};
+use tokio::{sync::watch, time::sleep};
+use tokio_util::sync::CancellationToken;
+use trilby_crds::api_key::ApiKey;
+use trilby_k8s::{Event, watch_reduced};
+use trilby_model::shared::key::TokenDigest;
+use trilby_proxy_core::{
+    keys::{Budget, Grant},
+    route::TOKEN,
+};
+
+use super::{call::Rejected, metered::Revocable};
+use crate::{
+    body::Body,
+    metrics::{KeyMeter, KeyMetrics},
+    response::Rejection,
+    upstream::Upstream,
+};
+
+/// Longest sleep before an expiry. The wall clock can jump, and timers do not follow it.
+const MAX_SLEEP: Duration = Duration::from_mins(1);
+const HOUR_SECONDS: i64 = 3_600;
+
+/// The rights of the app's issued keys, by the UID of their `ApiKey`.
+type Grants = BTreeMap<String, Grant>;
+
+/// The keys that the proxy accepts.
+#[derive(Debug)]
+pub struct Keys {
+    /// `None` until the keys have been listed.
+    by_digest: RwLock<Option<HashMap<TokenDigest, Arc<Key>>>>,
+    /// The start of the last hour in which each key was used, by UID.
+    last_used: watch::Sender<BTreeMap<String, Timestamp>>,
+    upstream: Upstream,
+    metrics: KeyMetrics,
+}
+
+/// An issued key, and the state of its requests.
+#[derive(Debug)]
+pub(super) struct Key {
+    uid: String,
+    grant: RwLock<Arc<Grant>>,
+    budget: Mutex<Budget>,
+    /// Canceled when the key is deleted, expires or loses a permission.
+    pub(super) revoked: CancellationToken,
+    /// The bodies of the key's requests and responses.
+    bodies: Mutex<Vec<Weak<Revocable>>>,
+    /// Number of bytes that the proxy holds in order to check the key's messages.
+    pub(super) buffered: AtomicUsize,
+    /// Has its own HTTP/2 connection to daprd, so that a slow reader cannot block other keys.
+    pub(super) upstream: Upstream,
+    pub(super) meter: KeyMeter,
+}
+
+/// Counts a request toward its key's concurrency limit until this value is dropped.
+#[derive(Debug)]
+pub(super) struct KeyPermit(pub(super) Arc<Key>);
+
+// === impl Keys ===
+
+impl Keys {
+    pub(super) fn new(upstream: Upstream, metrics: KeyMetrics) -> Arc<Self> {
+        Arc::new(Self {
+            by_digest: RwLock::default(),
+            last_used: watch::Sender::default(),
+            upstream,
+            metrics,
+        })
+    }
+
+    /// Follows the keys of the app `app_id` forever. While the API server is unreachable, the keys
+    /// keep their last known state, and still expire.
+    pub async fn follow(self: Arc<Self>, api: Api<ApiKey>, app_id: String) {
+        let reduce = move |key: ApiKey| {
+            let uid = key.metadata.uid.clone()?;
+            (key.spec.app_id == app_id).then(|| (uid, Grant::of(&key)))
+        };
+        self.apply(watch_reduced(api, "ApiKey", ListParams::default(), reduce))
+            .await;
+    }
+
+    /// Applies changes to the keys until the stream ends, and revokes keys when they expire. Each
+    /// event holds the UID of an `ApiKey`, and its rights if it has any.
+    pub async fn apply(&self, events: impl Stream<Item = Event<(String, Option<Grant>)>>) {
+        let (mut events, mut grants) = (pin!(events), Grants::new());
+        loop {
+            let until_expiry = self.revoke_expired(trilby_runtime::now());
+            let event = tokio::select! {
+                event = events.next() => event,
+                () = sleep(until_expiry.unwrap_or_default()), if until_expiry.is_some() => continue,
+            };
+            match event {
+                Some(Event::Reset(all)) => {
+                    let issued = all
+                        .into_iter()
+                        .filter_map(|(uid, grant)| Some((uid, grant?)));
+                    grants = issued.collect();
+                }
+                Some(Event::Apply((uid, Some(grant)))) => drop(grants.insert(uid, grant)),
+                Some(Event::Apply((uid, None)) | Event::Delete((uid, _))) => {
+                    grants.remove(&uid);
+                }
+                None => return,
+            }
+            self.replace(&grants);
+        }
+    }
+
+    /// Replaces the keys. The streams of a key continue if its new rights cover its old rights.
+    fn replace(&self, grants: &Grants) {
+        let mut by_digest = self.by_digest.write();
+        let mut before = by_digest.take().unwrap_or_default();
+        let mut after = HashMap::with_capacity(grants.len());
+        for (uid, grant) in grants {
+            let continues = |key: &Arc<Key>| key.uid == *uid && key.update(grant);
+            let kept = before.get(&grant.digest).is_some_and(continues);
+            let key = kept.then(|| before.remove(&grant.digest)).flatten();
+            after.insert(grant.digest, key.unwrap_or_else(|| self.key(uid, grant)));
+        }
+        for key in before.into_values() {
+            key.revoke();
+            let name = &key.grant().name;
+            if grants.values().all(|grant| grant.name != *name) {
+                tracing::info!(key = &**name, "revoked an API key");
+                key.meter.remove();
+            }
+        }
+        *by_digest = Some(after);
+        self.last_used.send_if_modified(|used| {
+            used.retain(|uid, _| grants.contains_key(uid));
+            false
+        });
+    }
+
+    fn key(&self, uid: &str, grant: &Grant) -> Arc<Key> {
+        Arc::new(Key {
+            uid: uid.to_owned(),
+            grant: RwLock::new(Arc::new(grant.clone())),
+            budget: Mutex::default(),
+            revoked: CancellationToken::new(),
+            bodies: Mutex::default(),
+            buffered: AtomicUsize::new(0),
+            upstream: self.upstream.with_own_http2(),
+            meter: self.metrics.meter(&grant.name),
+        })
+    }
+
+    /// Closes the streams of expired keys. Returns the time until the next check is due.
+    fn revoke_expired(&self, now: Timestamp) -> Option<Duration> {
+        let by_digest = self.by_digest.read();
+        let mut next = None;
+        for key in by_digest.iter().flat_map(HashMap::values) {
+            match key.grant().expires_at {
+                Some(expiry) if expiry <= now => key.revoke(),
+                Some(expiry) => {
+                    let remaining = expiry.duration_since(now).unsigned_abs();
+                    next = Some(remaining.min(next.unwrap_or(MAX_SLEEP)));
+                }
+                None => {}
+            }
+        }
+        next
+    }
+
+    /// Returns the key whose token is in `headers`, even if the key has expired. The lookup is by
+    /// digest, so its timing reveals nothing about any token.
+    pub(super) fn find(&self, headers: &HeaderMap) -> Result<Arc<Key>, Rejected> {
+        let by_digest = self.by_digest.read();
+        let loading = || Rejected::new(Rejection::Unavailable, "the API keys are not loaded yet");
+        let by_digest = by_digest.as_ref().ok_or_else(loading)?;
+        let token = headers.get(TOKEN).map(HeaderValue::as_bytes);
+        let key = token.and_then(|token| by_digest.get(&TokenDigest::of(token)));
+        let invalid = "the API key is missing or invalid; send it in the dapr-api-token header";
+        key.cloned()
+            .ok_or_else(|| Rejected::new(Rejection::Unauthenticated, invalid))
+    }
+
+    /// Admits a request of a key that has not expired and is within its limits.
+    pub(super) fn begin(&self, key: &Arc<Key>) -> Result<KeyPermit, Rejected> {
+        let (grant, now) = (key.grant(), trilby_runtime::now());
+        if let Some(expiry) = grant.expires_at.filter(|_| grant.is_expired(now)) {
+            let message = format!("the API key expired at {expiry}; create a new key");
+            return Err(Rejected::new(Rejection::Unauthenticated, message));
+        }
+        let admitted = key.budget.lock().begin(grant.limits, Instant::now());
+        admitted.map_err(|limit| Rejected::new(Rejection::Exhausted, limit))?;
+        self.record_use(&key.uid, now);
+        Ok(KeyPermit(key.clone()))
+    }
+
+    fn record_use(&self, uid: &str, now: Timestamp) {
+        let hour = now.as_second() - now.as_second().rem_euclid(HOUR_SECONDS);
+        let hour = Timestamp::from_second(hour).unwrap_or(now);
+        if self.last_used.borrow().get(uid) != Some(&hour) {
+            self.last_used
+                .send_modify(|used| _ = used.insert(uid.to_owned(), hour));
+        }
+    }
+
+    pub(super) fn last_used(&self) -> watch::Receiver<BTreeMap<String, Timestamp>> {
+        self.last_used.subscribe()
+    }
+}
+
+// === impl Key ===
+
+impl Key {
+    pub(super) fn grant(&self) -> Arc<Grant> {
+        self.grant.read().clone()
+    }
+
+    /// Keeps `body` in a place from which a revocation drops it.
+    pub(super) fn revocable(&self, body: Body) -> Arc<Revocable> {
+        let (body, mut bodies) = (Arc::new(Mutex::new(Some(body))), self.bodies.lock());
+        if bodies.len() == bodies.capacity() {
+            bodies.retain(|body| body.strong_count() > 0);
+        }
+        bodies.push(Arc::downgrade(&body));
+        body
+    }
+
+    fn revoke(&self) {
+        self.revoked.cancel();
+        let bodies = std::mem::take(&mut *self.bodies.lock());
+        for body in bodies.iter().filter_map(Weak::upgrade) {
+            *body.lock() = None;
+        }
+    }
+
+    /// Applies new rights. Returns false if the key must be replaced instead, because it has been
+    /// revoked or because the new rights are smaller.
+    fn update(&self, grant: &Grant) -> bool {
+        let mut current = self.grant.write();
+        let continues = grant.covers(&current) && !self.revoked.is_cancelled();
+        if continues && **current != *grant {
+            *current = Arc::new(grant.clone());
+        }
+        continues
+    }
+}
+
+// === impl KeyPermit ===
+
+impl Drop for KeyPermit {
+    fn drop(&mut self) {
+        self.0.budget.lock().end();
+    }
+}

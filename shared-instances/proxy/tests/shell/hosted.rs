@@ -1,0 +1,99 @@
+//! A proxy that serves API keys, for the tests in `keys` and `tunnels`.
+
+use std::{net::SocketAddr, sync::Arc, time::Duration};
+
+use prometheus_client::{encoding::text::encode, registry::Registry};
+use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
+use tokio_stream::wrappers::UnboundedReceiverStream;
+use trilby_crds::api_key::Limits;
+use trilby_k8s::Event;
+use trilby_model::shared::key::TokenDigest;
+use trilby_proxy::{
+    guard::DaprdToken,
+    hosted::{Authorization, Hosted, HostedApp, Settings},
+    metrics::Metrics,
+};
+use trilby_proxy_core::keys::Grant;
+
+use crate::setup::{Forwarding, no_max_age, port};
+
+/// Maximum size of a request body in these tests, in bytes.
+pub(crate) const MAX_BODY: usize = 1_000;
+pub(crate) const HTTP_APP: HostedApp = HostedApp::Endpoints {
+    protocol: "http",
+    has_pods: true,
+};
+
+pub(crate) struct HostedProxy {
+    pub(crate) hosted: Arc<Hosted>,
+    pub(crate) address: SocketAddr,
+    events: UnboundedSender<Event<(String, Option<Grant>)>>,
+    registry: Registry,
+}
+
+/// Returns the rights of a key whose token is the same as its name.
+pub(crate) fn grant(name: &str) -> Grant {
+    Grant {
+        name: name.into(),
+        digest: TokenDigest::of(name.as_bytes()),
+        expires_at: None,
+        limits: Limits {
+            requests_per_second: 100_000,
+            concurrent: 100,
+        },
+        allow: [].into(),
+        receives: true,
+    }
+}
+
+impl HostedProxy {
+    /// Starts the key port of the pod `pod`. It has not loaded its keys yet.
+    pub(crate) fn start(
+        pod: &str,
+        daprd: SocketAddr,
+        app: HostedApp,
+        forwarding: &Forwarding,
+    ) -> Self {
+        let settings = Settings {
+            namespace: "shop".to_owned(),
+            pod: pod.to_owned(),
+            daprd_http: daprd,
+            daprd_grpc: daprd,
+            daprd_token: DaprdToken::default(),
+            max_body: MAX_BODY,
+            connect: Duration::from_secs(1),
+            app,
+        };
+        let (metrics, mut registry) = (Metrics::default(), Registry::default());
+        metrics.register(&mut registry);
+        let hosted = Hosted::new(settings, forwarding.forwarder.clone(), metrics);
+        let (listener, (events, received)) = (port(100), unbounded_channel());
+        let (address, keys) = (listener.address().unwrap(), hosted.keys().clone());
+        tokio::spawn(async move { keys.apply(UnboundedReceiverStream::new(received)).await });
+        tokio::spawn(
+            hosted
+                .clone()
+                .serve(listener, Authorization::Key, None, no_max_age()),
+        );
+        Self {
+            hosted,
+            address,
+            events,
+            registry,
+        }
+    }
+
+    /// Replaces all keys. On the test's single thread, the change applies before the next request.
+    pub(crate) fn set_keys(&self, grants: impl IntoIterator<Item = Grant>) {
+        let all = grants
+            .into_iter()
+            .map(|grant| (grant.name.to_string(), Some(grant)));
+        self.events.send(Event::Reset(all.collect())).unwrap();
+    }
+
+    pub(crate) fn metrics(&self) -> String {
+        let mut text = String::new();
+        encode(&mut text, &self.registry).unwrap();
+        text
+    }
+}

@@ -1,0 +1,87 @@
+//! Writes the Secrets and the status of API keys.
+
+use k8s_openapi::api::core::v1::{ConfigMap, Secret};
+use kube::api::{Patch, PatchParams, PostParams};
+use kube::{Api, Resource, ResourceExt};
+use serde_json::{Map, Value, json};
+use trilby_crds::api_key::ApiKey;
+use trilby_k8s::{is_conflict, is_missing};
+use trilby_shared_instances_core::{FIELD_MANAGER, KeyPlan, SecretState, SecretStep};
+
+use crate::apply::{BLOCKED_RETRY_INTERVAL, entropy};
+use crate::reconcile::{ReconcileError, Reconciler, failed};
+
+impl Reconciler<'_> {
+    /// Writes the key's Secret if the key needs one, and then the key's status.
+    pub(crate) async fn issue(&mut self, plan: &KeyPlan) -> Result<(), ReconcileError> {
+        let secret = if plan.has_secret() && (self.checks_secrets || !plan.is_issued()) {
+            self.write_secret(plan).await?
+        } else {
+            SecretState::NotRead
+        };
+        if secret == SecretState::NameTaken {
+            self.requeue(BLOCKED_RETRY_INTERVAL);
+        }
+        let Some(status) = plan.status(secret, trilby_runtime::now()) else {
+            return Ok(());
+        };
+        // With the UID, the write fails for a newer key of the same name. That key would otherwise
+        // accept the token of the deleted key.
+        let (name, uid) = (plan.key.name_any(), plan.key.uid());
+        let object = json!({
+            "apiVersion": ApiKey::api_version(&()), "kind": ApiKey::kind(&()),
+            "metadata": {"name": name, "uid": uid}, "status": status,
+        });
+        let api: Api<ApiKey> = Api::namespaced(self.context.client.clone(), &self.app.namespace);
+        let params = PatchParams::apply(FIELD_MANAGER).force();
+        match api
+            .patch_status(&name, &params, &Patch::Apply(object))
+            .await
+        {
+            Err(error) if !is_missing(&error) && !is_conflict(&error) => {
+                Err(failed(format!("update the status of ApiKey {name}"), error))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    async fn write_secret(&self, plan: &KeyPlan) -> Result<SecretState, ReconcileError> {
+        let name = plan.key.name_any();
+        let api: Api<Secret> = Api::namespaced(self.context.client.clone(), &self.app.namespace);
+        let existing = api.get_opt(&name).await;
+        let existing = existing.map_err(|error| failed(format!("read Secret {name}"), error))?;
+        let [random] = entropy()?;
+        let (step, state) = plan.secret(existing.as_ref(), &random);
+        let written = match step {
+            SecretStep::Keep => return Ok(state),
+            SecretStep::Create(secret) => api.create(&PostParams::default(), &secret).await,
+            SecretStep::Apply(secret) => {
+                let params = PatchParams::apply(FIELD_MANAGER).force();
+                api.patch(&name, &params, &Patch::Apply(secret)).await
+            }
+        };
+        written.map_err(|error| failed(format!("write Secret {name}"), error))?;
+        tracing::info!(app = %self.app, key = name, "wrote the Secret of an API key");
+        Ok(state)
+    }
+
+    /// Removes the reports of `pods` from the usage `ConfigMap` `name`.
+    pub(crate) async fn remove_reports(
+        &self,
+        name: &str,
+        pods: Vec<String>,
+    ) -> Result<(), ReconcileError> {
+        let data: Map<_, _> = pods.into_iter().map(|pod| (pod, Value::Null)).collect();
+        let api: Api<ConfigMap> = Api::namespaced(self.context.client.clone(), &self.app.namespace);
+        let patch = Patch::Merge(json!({"data": data}));
+        match api
+            .patch_metadata(name, &PatchParams::default(), &patch)
+            .await
+        {
+            Err(error) if !is_missing(&error) => {
+                Err(failed(format!("update ConfigMap {name}"), error))
+            }
+            _ => Ok(()),
+        }
+    }
+}
