@@ -103,7 +103,10 @@ impl LocalApp {
             self.set_ready(is_open);
             match (was_open.replace(is_open), is_open) {
                 (None | Some(true), false) => {
-                    report(format_args!("waiting for port {}", self.port()));
+                    report(format_args!(
+                        "waiting for port {}; no calls are delivered until it is open",
+                        self.port()
+                    ));
                 }
                 (Some(false), true) => report(format_args!("port {} is open", self.port())),
                 _ => {}

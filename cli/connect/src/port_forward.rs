@@ -45,8 +45,8 @@ impl PortForward {
         };
         ensure!(
             !forward.list().await?.is_empty(),
-            "app {app_id} has no shared instance in namespace {namespace}. If the app has \
-             workloads, set trilby.dev/mode to shared-deployment on them. Otherwise, run `trilby \
+            "app {app_id} has no shared instance in namespace {namespace}; `kubectl get shared` lists \
+             the instances. If the app has workloads, set trilby.dev/mode to shared-deployment on them. Otherwise, run `trilby \
              key create NAME --app-id {app_id} --receive http -n {namespace}`"
         );
         Ok(forward)

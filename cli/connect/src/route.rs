@@ -97,7 +97,7 @@ impl Route {
                 let opened = trilby_k8s::open_connection(url)
                     .await
                     .map_err(|error| anyhow!(error));
-                let opened = opened.with_context(|| format!("failed to connect to {url}"))?;
+                let opened = opened.map_err(|error| connect_error(url, error))?;
                 (Box::new(opened), url.clone())
             }
             Kind::PortForward(forward) => {
@@ -107,6 +107,16 @@ impl Route {
         };
         Ok(trilby_tunnel::open(connection, &url, headers, hello).await?)
     }
+}
+
+fn connect_error(url: &Uri, error: anyhow::Error) -> anyhow::Error {
+    let is_untrusted = format!("{error:#}").contains("UnknownIssuer");
+    let remedy = if is_untrusted {
+        " (for a private CA, set SSL_CERT_FILE)"
+    } else {
+        ""
+    };
+    error.context(format!("failed to connect to {url}{remedy}"))
 }
 
 /// Checks that a key belongs to the app that the user named.

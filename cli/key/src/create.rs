@@ -57,9 +57,10 @@ fn is_settled(key: &ApiKey, waited: Duration) -> Result<bool> {
         Some(ready) => &ready.message,
         None => NO_STATUS,
     };
+    let (name, namespace) = (key.name_any(), key.namespace().unwrap_or_default());
     bail!(
-        "API key {} was created, but is not ready: {cause}",
-        key.name_any()
+        "API key {name} was created, but is not ready: {cause}\nTo delete the key, run: trilby key \
+         revoke {name} -n {namespace}"
     )
 }
 

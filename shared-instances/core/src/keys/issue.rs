@@ -172,8 +172,8 @@ impl KeyPlan {
 
     fn name_taken(&self) -> ConditionValue {
         let message = format!(
-            "Secret {} exists and does not belong to this key, so the key is not issued; delete that \
-             Secret, or give the key another name",
+            "Secret {} exists and does not belong to this key, so the key is not issued; delete the \
+             key, and create it with another name",
             self.key.name_any(),
         );
         ConditionValue::new(READY, "False", "NameTaken", message)

@@ -89,8 +89,8 @@ impl Hosted {
             // The client retries, because a key with `spec.receive` causes this pod to be replaced.
             HostedApp::None => Err(Rejected::new(
                 Rejection::Unavailable,
-                "the shared instance does not deliver calls yet; it needs an ApiKey whose \
-                 CanReceive condition is true, or an app with dapr.io/app-port",
+                "the shared instance does not deliver calls yet; create a key for the app with \
+                 `trilby key create --receive http`, or set dapr.io/app-port on the app's pods",
             )),
         }
     }

@@ -186,7 +186,8 @@ impl Keys {
         let by_digest = by_digest.as_ref().ok_or_else(loading)?;
         let token = headers.get(TOKEN).map(HeaderValue::as_bytes);
         let key = token.and_then(|token| by_digest.get(&TokenDigest::of(token)));
-        let invalid = "the API key is missing or invalid; send it in the dapr-api-token header";
+        let invalid =
+            "the API key in the dapr-api-token header is missing or invalid, or was revoked";
         key.cloned()
             .ok_or_else(|| Rejected::new(Rejection::Unauthenticated, invalid))
     }

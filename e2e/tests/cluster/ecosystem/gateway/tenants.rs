@@ -40,7 +40,10 @@ fn tenant_uses_dapr_but_cannot_reach_its_pods() {
                 "this type of Component",
             ),
             (
-                component("secretstores.\u{212a}ubernetes", &json!([])),
+                component(
+                    &"secretstores.kubernetes".replace('k', "\u{212a}"),
+                    &json!([]),
+                ),
                 "this type of Component",
             ),
             (
