@@ -136,10 +136,17 @@ fn advance(request: &WorkflowRequest, token: String) -> WorkflowResponse {
     let is_done =
         |kind: &&EventType| matches!(kind, EventType::TaskCompleted(_) | EventType::TimerFired(_));
     let begun = kinds.clone().filter(is_begun).count();
-    let done = kinds.filter(is_done).count();
+    let done = kinds.clone().filter(is_done).count();
+    // daprd leaves it to the app to end a terminated workflow.
+    let is_terminated = |kind: &EventType| matches!(kind, EventType::ExecutionTerminated(_));
+    let actions = if kinds.clone().any(is_terminated) {
+        vec![action(begun, complete(OrchestrationStatus::Terminated))]
+    } else {
+        (begun..=done).map(|id| step(id, &events)).collect()
+    };
     WorkflowResponse {
         instance_id: request.instance_id.clone(),
-        actions: (begun..=done).map(|id| step(id, &events)).collect(),
+        actions,
         completion_token: token,
         ..WorkflowResponse::default()
     }
@@ -153,16 +160,20 @@ fn step(id: usize, events: &[&HistoryEvent]) -> WorkflowAction {
     let input = started.and_then(|started| started.input.as_deref()?.parse().ok());
     let input: u32 = input.unwrap_or(1);
     let is_chain = started.is_some_and(|started| started.name == "chain");
-    let action = match (is_chain, id) {
+    let kind = match (is_chain, id) {
         (true, _) if id < input as usize => schedule("step"),
         (false, 0) => schedule("begin"),
         (false, 1) => timer(input.into(), events),
         (false, 2) => schedule("end"),
-        _ => complete(),
+        _ => complete(OrchestrationStatus::Completed),
     };
+    action(id, kind)
+}
+
+fn action(id: usize, kind: WorkflowActionType) -> WorkflowAction {
     WorkflowAction {
         id: i32::try_from(id).unwrap_or_default(),
-        workflow_action_type: Some(action),
+        workflow_action_type: Some(kind),
         ..WorkflowAction::default()
     }
 }
@@ -197,9 +208,9 @@ fn is_timer(action: &WorkflowAction) -> bool {
     matches!(kind, Some(WorkflowActionType::CreateTimer(_)))
 }
 
-fn complete() -> WorkflowActionType {
+fn complete(status: OrchestrationStatus) -> WorkflowActionType {
     WorkflowActionType::CompleteWorkflow(CompleteWorkflowAction {
-        workflow_status: OrchestrationStatus::Completed.into(),
+        workflow_status: status.into(),
         ..CompleteWorkflowAction::default()
     })
 }
