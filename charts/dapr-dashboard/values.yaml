@@ -22,6 +22,15 @@ logs:
   # can then read the logs of all apps.
   enabled: false
 
+prometheus:
+  # URL of a Prometheus server that scrapes the sidecars, such as
+  # `http://prometheus-operated.monitoring:9090`. If set, charts and the call graph can show any time
+  # range.
+  url: ""
+  # Name of a Secret with a bearer `token` for `prometheus.url`, a `ca.crt` for a private CA, or
+  # both.
+  secret: ""
+
 portForward:
   # Serve the console without a login on the pod's loopback interface, for `dapr dashboard -k` and
   # `kubectl port-forward`. Any user who can forward a port in the release namespace can then see

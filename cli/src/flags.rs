@@ -22,7 +22,8 @@ pub(crate) enum Command {
     /// Serve a local web console for Dapr on Kubernetes
     ///
     /// Shows findings, apps, resources, the control plane, certificates and logs, with live
-    /// updates. The console is read-only and uses the credentials in your kubeconfig.
+    /// updates. The console uses the credentials in your kubeconfig, and changes no Kubernetes
+    /// objects.
     Console(Box<trilby_console::Flags>),
     /// Plan, show or control the rollout of a new sidecar image
     Rollout(trilby_rollout_cli::Flags),

@@ -5,6 +5,7 @@
 
 mod api_proxy;
 mod apps;
+pub mod console;
 pub mod disks;
 pub mod edits;
 pub mod hosted;

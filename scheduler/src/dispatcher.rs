@@ -16,17 +16,19 @@ use tokio::{
     sync::{
         OwnedSemaphorePermit, Semaphore,
         mpsc::{self, UnboundedReceiver, UnboundedSender},
+        oneshot,
     },
     time::{Instant, sleep},
 };
 use trilby_k8s::PodEvents;
+use trilby_model::job_list::{JobList, JobSearch};
 use trilby_runtime::{chain, now};
 use trilby_scheduler_core::{
     Command, Event, Outcome, Scheduler, StreamId, Subscription, Trigger, Write, engine::Delivery,
     streams::SubscriptionError,
 };
 
-use crate::{events, metrics::Metrics};
+use crate::{events, job_list, metrics::Metrics};
 
 /// Maximum number of unhandled events per event source.
 const MAX_UNHANDLED: usize = 1024;
@@ -52,6 +54,7 @@ pub(crate) struct Events {
 enum Message {
     Event(Event, Option<OwnedSemaphorePermit>),
     Open(StreamId, Subscription, UnboundedSender<Delivered>),
+    List(JobSearch, oneshot::Sender<JobList>),
 }
 
 /// A message for a stream: either a due job and its delivery ID, or the reason why the stream was
@@ -107,6 +110,13 @@ impl Events {
         self.leased_until
             .store(until.as_millisecond(), Ordering::Relaxed);
         self.send_now(Event::Leased { until });
+    }
+
+    /// Returns the jobs that match `search`, or `None` if the process is about to exit.
+    pub(crate) async fn list(&self, search: JobSearch) -> Option<JobList> {
+        let (sender, list) = oneshot::channel();
+        let _ = self.messages.send(Message::List(search, sender));
+        list.await.ok()
     }
 
     /// Opens a stream of the due jobs that match a subscription.
@@ -233,6 +243,11 @@ impl Dispatcher {
     fn handle(&mut self, message: Message) {
         let event = match message {
             Message::Event(event, _room) => event,
+            Message::List(search, sender) => {
+                // The client may have given up.
+                let _ = sender.send(job_list::list(&self.scheduler, &search));
+                return;
+            }
             Message::Open(stream, subscription, deliveries) => {
                 self.streams.insert(stream, deliveries);
                 Event::Opened {

@@ -20,6 +20,10 @@ pub struct Flags {
     /// Address for the gRPC and metrics servers to listen on; all interfaces if empty
     #[arg(long, default_value = "")]
     pub listen_address: String,
+    /// Port on 127.0.0.1 at which the web console can list this replica's jobs by name; disabled if
+    /// not set
+    #[arg(long)]
+    pub job_list_port: Option<u16>,
     /// Address (host:port) to advertise to sidecars instead of the detected address
     #[arg(long)]
     pub override_broadcast_host_port: Option<String>,

@@ -23,6 +23,7 @@ mod etcd;
 mod events;
 mod flags;
 mod group_commit;
+mod job_list;
 mod job_store;
 mod jobs;
 mod limits;

@@ -3,6 +3,8 @@
 
 mod stored;
 
+pub(crate) use stored::state_name;
+
 use jiff::SignedDuration;
 use prometheus_client::{
     encoding::EncodeLabelSet,

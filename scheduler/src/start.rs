@@ -16,6 +16,7 @@ use crate::{
     etcd::{self, Capacity, Client, InProcess, Maintenance, Server},
     flags::Flags,
     group_commit::GroupCommit,
+    job_list,
     job_store::JobStore,
     jobs::Jobs,
     membership::Membership,
@@ -156,6 +157,9 @@ impl Scheduler {
             self.pod_events.clone(),
         );
         self.spawn("dispatcher", dispatcher.run());
+        if let Some(port) = self.flags.job_list_port {
+            job_list::start(&self.process, port, events.clone())?;
+        }
         let group_commit = GroupCommit::new(etcd.clone(), self.pod_events.clone());
         let (writer, job_writer) = Writer::new(
             etcd.clone(),

@@ -13,8 +13,12 @@
 {{- if not (or $portForward .Values.login.tlsSecret) }}
 {{- fail "portForward.enabled=false leaves no way to open the console: set login.tlsSecret" }}
 {{- end }}
+{{- $prometheus := .Values.prometheus | default dict }}
+{{- if and (or $prometheus.url $prometheus.secret) (not (regexMatch "^https?://" ($prometheus.url | default ""))) }}
+{{- fail "to read history from Prometheus, set prometheus.url (http://... or https://...)" }}
+{{- end }}
 {{- $secrets := dict }}
-{{- range $volume, $secret := dict "tls" .Values.login.tlsSecret "oidc" $oidc.secret "report-credentials" $reports.secret "report-tokens" $reports.acceptSecret }}
+{{- range $volume, $secret := dict "tls" .Values.login.tlsSecret "oidc" $oidc.secret "prometheus" $prometheus.secret "report-credentials" $reports.secret "report-tokens" $reports.acceptSecret }}
 {{- if $secret }}{{ $_ := set $secrets $volume $secret }}{{ end }}
 {{- end }}
 apiVersion: apps/v1
@@ -75,6 +79,12 @@ spec:
             - --oidc-redirect-url={{ $oidc.redirectUrl | default (printf "https://%s%s/oidc-callback" .Values.ingress.host (trimSuffix "/" .Values.ingress.path)) }}
             {{- range $name, $value := pick $oidc "issuerUrl" "clientId" "scopes" "usernameClaim" "groupsClaim" "prefix" }}
             - {{ printf "--oidc-%s=%v" (kebabcase $name) $value | quote }}
+            {{- end }}
+            {{- end }}
+            {{- with $prometheus.url }}
+            - --prometheus-url={{ . }}
+            {{- if $prometheus.secret }}
+            - --prometheus-credentials=/prometheus
             {{- end }}
             {{- end }}
             {{- if $reports.url }}

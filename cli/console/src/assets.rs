@@ -6,27 +6,26 @@ use axum::http::StatusCode;
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
 
-const SCRIPT: &str = "text/javascript";
+const SCRIPT: &str = "text/javascript; charset=utf-8";
+const STYLE: &str = "text/css";
+
+macro_rules! asset {
+    ($name:literal, $kind:expr) => {
+        ($name, $kind, include_str!(concat!("../assets/", $name)))
+    };
+}
 
 /// File name, content type and content of each asset.
-const ASSETS: [(&str, &str, &str); 5] = [
-    (
-        "console.css",
-        "text/css",
-        include_str!("../assets/console.css"),
-    ),
-    ("console.js", SCRIPT, include_str!("../assets/console.js")),
-    ("htmx.min.js", SCRIPT, include_str!("../assets/htmx.min.js")),
-    (
-        "hx-sse.min.js",
-        SCRIPT,
-        include_str!("../assets/hx-sse.min.js"),
-    ),
-    (
-        "icon.svg",
-        "image/svg+xml",
-        include_str!("../assets/icon.svg"),
-    ),
+const ASSETS: [(&str, &str, &str); 9] = [
+    asset!("console.css", STYLE),
+    asset!("console.js", SCRIPT),
+    asset!("dagre.min.js", SCRIPT),
+    asset!("htmx.min.js", SCRIPT),
+    asset!("hx-sse.min.js", SCRIPT),
+    asset!("icon.svg", "image/svg+xml"),
+    asset!("pictures.js", SCRIPT),
+    asset!("uPlot.iife.min.js", SCRIPT),
+    asset!("uPlot.min.css", STYLE),
 ];
 
 pub(crate) async fn asset(Path(name): Path<String>) -> Response {

@@ -21,6 +21,7 @@ use trilby_check_core::{FactSource, Facts, ObjectKey, Report, check};
 use trilby_console_core::{AppIndex, ClusterReport, ClusterReports, Rights, View};
 use trilby_k8s::{events, is_missing};
 use trilby_runtime::{Health, LoopMonitor, Target, chain, now};
+use trilby_traffic::{History, Round};
 
 /// Minimum pause between two runs of the checks. This pause also limits how often pages update.
 const MIN_CHECK_PAUSE: Duration = Duration::from_secs(1);
@@ -64,6 +65,7 @@ pub(crate) struct ClusterState {
     pub(crate) facts: Facts,
     pub(crate) report: Report,
     apps: AppIndex,
+    history: History,
     others: ClusterReports,
     /// The sources for which the initial list request is still pending.
     loading: BTreeSet<FactSource>,
@@ -85,6 +87,7 @@ impl Cluster {
                 ..Report::default()
             },
             apps: AppIndex::default(),
+            history: History::default(),
             others: ClusterReports::new(),
             loading: sources.iter().copied().collect(),
             is_checked: false,
@@ -108,6 +111,21 @@ impl Cluster {
     /// Returns a receiver that is notified whenever the content of pages may have changed.
     pub(crate) fn changes(&self) -> watch::Receiver<()> {
         self.checked.subscribe()
+    }
+
+    /// Waits until every initial list request has succeeded or failed.
+    pub(crate) async fn wait_until_loaded(&self) {
+        let mut changes = self.changes();
+        while !self.with(|state| state.is_checked) && changes.changed().await.is_ok() {}
+    }
+
+    /// Adds a round of traffic, and updates the open pages without running the checks.
+    pub(crate) fn add_round(&self, round: Round) {
+        let mut state = self.state.write();
+        state.history.push(now(), round);
+        state.apps = AppIndex::default();
+        drop(state);
+        self.checked.send_replace(());
     }
 
     fn change(&self, change: impl FnOnce(&mut ClusterState)) {
@@ -291,7 +309,9 @@ fn read(source: FactSource, object: &DynamicObject) -> (ObjectKey, Value) {
 
 impl ClusterState {
     pub(crate) fn view<'a>(&'a self, rights: &'a Rights) -> View<'a> {
-        View::new(&self.facts, &self.report, &self.apps, rights).with_clusters(&self.others)
+        View::new(&self.facts, &self.report, &self.apps, rights)
+            .with_clusters(&self.others)
+            .with_history(&self.history)
     }
 
     /// Returns a warning to show on every page if the state is stale or still loading.

@@ -11,7 +11,10 @@ use trilby_check::{PodAccess, clusters};
 use trilby_runtime::{BoxError, Process, Service};
 
 use crate::flags::{Flags, OidcFlags};
-use crate::{ClaimRules, LocalListener, Oidc, Reporter, Settings};
+use crate::{
+    ClaimRules, LocalListener, LoopbackAccess, Oidc, Prometheus, Reporter, Settings,
+    start_without_cluster,
+};
 
 /// Runs the console until the process is asked to shut down, and returns the exit code.
 pub fn run(flags: Flags) -> ExitCode {
@@ -44,15 +47,32 @@ fn in_cluster() -> trilby_runtime::Flags {
 }
 
 async fn start(process: Process, flags: Flags) -> Result<(), BoxError> {
+    let opens_browser = !flags.no_browser;
+    let url = if flags.dev {
+        Some(start_without_cluster(
+            &process,
+            local_listener(&flags),
+            loopback_access(&flags),
+        )?)
+    } else {
+        start_with_cluster(&process, flags).await?
+    };
+    if let Some(url) = url {
+        writeln!(stdout(), "{url}")?;
+        if opens_browser {
+            open_browser(&url);
+        }
+    }
+    Ok(())
+}
+
+async fn start_with_cluster(process: &Process, flags: Flags) -> Result<Option<String>, BoxError> {
+    let (local, loopback) = (local_listener(&flags), loopback_access(&flags));
     let contexts: Vec<String> = flags.context.into_iter().collect();
     let clusters = clusters(flags.kubeconfig.as_deref(), &contexts).await?;
     let cluster = clusters.into_iter().next().context("no cluster")?;
     let reporter = flags.report_to.zip(flags.report_credentials);
-    let local = LocalListener {
-        address: SocketAddr::from((Ipv4Addr::LOCALHOST, flags.port)),
-        // A pod has no other users, and `dapr dashboard -k` opens the root path.
-        secret_path: !flags.in_cluster,
-    };
+    let credentials = flags.prometheus_credentials;
     let settings = Settings {
         name: flags.name.unwrap_or(cluster.name),
         namespace: flags.namespace,
@@ -61,6 +81,10 @@ async fn start(process: Process, flags: Flags) -> Result<(), BoxError> {
         } else {
             PodAccess::Proxy
         },
+        loopback,
+        prometheus: flags
+            .prometheus_url
+            .map(|url| Prometheus { url, credentials }),
         local: (!flags.login_only).then_some(local),
         certificate: flags.tls_certificate.zip(flags.tls_key),
         base_path: flags.base_path,
@@ -69,14 +93,24 @@ async fn start(process: Process, flags: Flags) -> Result<(), BoxError> {
         report_tokens: flags.accept_reports,
     };
     let client = cluster.client.map_err(|cause| anyhow!(cause))?;
-    let Some(url) = crate::start(&process, client, settings).await? else {
-        return Ok(());
-    };
-    writeln!(stdout(), "{url}")?;
-    if !flags.no_browser {
-        open_browser(&url);
+    crate::start(process, client, settings).await
+}
+
+fn local_listener(flags: &Flags) -> LocalListener {
+    LocalListener {
+        address: SocketAddr::from((Ipv4Addr::LOCALHOST, flags.port)),
+        // A pod has no other users, and `dapr dashboard -k` opens the root path.
+        secret_path: !flags.in_cluster,
     }
-    Ok(())
+}
+
+/// In a cluster, the console has the credentials of its service account rather than of its user.
+fn loopback_access(flags: &Flags) -> LoopbackAccess {
+    match (flags.in_cluster, flags.read_only) {
+        (true, _) => LoopbackAccess::None,
+        (false, true) => LoopbackAccess::Read,
+        (false, false) => LoopbackAccess::Write,
+    }
 }
 
 fn oidc(flags: OidcFlags) -> Option<Oidc> {

@@ -10,7 +10,7 @@ use trilby_runtime::BoxError;
 
 /// Returns the trimmed content of the file `name` in `folder`, or `None` if the file does not
 /// exist.
-async fn read(folder: &Path, name: &str) -> Result<Option<String>, BoxError> {
+pub(crate) async fn read(folder: &Path, name: &str) -> Result<Option<String>, BoxError> {
     let file = folder.join(name);
     match fs::read_to_string(&file).await {
         Ok(text) => Ok(Some(text.trim().to_owned())),

@@ -6,6 +6,7 @@ use clap::Args;
 
 /// Command-line flags of `trilby console`.
 #[derive(Debug, Args)]
+#[expect(clippy::struct_excessive_bools, reason = "each field is a flag")]
 pub struct Flags {
     /// Name of the kubeconfig context to use [default: the current context]
     #[arg(long, value_name = "NAME")]
@@ -26,6 +27,21 @@ pub struct Flags {
     /// Do not open the console in a browser
     #[arg(long)]
     pub(crate) no_browser: bool,
+    /// Show the workflows of the sidecars on this host, such as those that use `trilby dev`. With
+    /// this flag, no cluster is required
+    #[arg(long, conflicts_with_all = ["context", "kubeconfig", "namespace", "name", "in_cluster", "tls_certificate", "report_to", "prometheus_url"])]
+    pub(crate) dev: bool,
+    /// Do not offer to terminate or rerun workflows, or to raise events
+    #[arg(long)]
+    pub(crate) read_only: bool,
+    /// URL of a Prometheus server that scrapes the sidecars. Lets charts and the call graph show
+    /// any time range
+    #[arg(long, value_name = "URL", value_parser = web_url)]
+    pub(crate) prometheus_url: Option<String>,
+    /// Directory with the credentials for --prometheus-url: a `token` file with a bearer token, a
+    /// `ca.crt` file for a private CA, or both
+    #[arg(long, value_name = "PATH", requires = "prometheus_url")]
+    pub(crate) prometheus_credentials: Option<PathBuf>,
     /// Run inside the cluster: connect to pods directly instead of through the API server, and
     /// serve /healthz on port 8081 and metrics on port 9090
     #[arg(long)]
@@ -104,4 +120,12 @@ fn https_url(text: &str) -> Result<String, &'static str> {
     is_https
         .then(|| text.to_owned())
         .ok_or("must be an https:// URL, because credentials are sent to it")
+}
+
+fn web_url(text: &str) -> Result<String, &'static str> {
+    let url = text.parse::<http::Uri>();
+    let is_web = url.is_ok_and(|url| matches!(url.scheme_str(), Some("http" | "https")));
+    is_web
+        .then(|| text.to_owned())
+        .ok_or("must be an http:// or https:// URL")
 }

@@ -2,14 +2,16 @@
 //!
 //! ```text
 //! API server --watches--> Cluster: Facts, Report --> pages: HTML, JSON, server-sent events
-//! pods <--requests, for checks and for open pages --+       ^
-//!                                                          routes: authentication
+//! pods <--requests, for checks, rates and pages ----+       ^
+//! Prometheus, loopback ports <--lookups, for pages -+      routes: authentication
 //! ```
 //!
-//! The console is read-only and never modifies the cluster. This crate performs the I/O, and
-//! `trilby-console-core` builds the content of the pages.
+//! The console never modifies Kubernetes objects. Its only changes are the workflow actions of the
+//! user who started it. This crate performs the I/O, `trilby-console-core` builds the content of
+//! the pages, and `trilby-traffic` computes the rates.
 
 mod access;
+mod actions;
 mod assets;
 mod cluster;
 mod command;
@@ -19,11 +21,13 @@ mod error;
 mod flags;
 mod limits;
 mod login;
+mod lookups;
 mod oidc;
 mod pages;
 mod reports;
 mod reviews;
 mod routes;
+mod scraper;
 mod sessions;
 mod tenant;
 
@@ -35,7 +39,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use axum::Router;
+use http::Response;
 use kube::Client;
+use tower::service_fn;
 use trilby_check::{PodAccess, Pods, objects};
 use trilby_check_core::FactSource;
 use trilby_identity::FileCertificate;
@@ -48,14 +54,15 @@ use pages::Console;
 
 pub use command::run;
 pub use flags::Flags;
+pub use lookups::Prometheus;
 pub use oidc::Oidc;
 pub use reports::Reporter;
-pub use trilby_console_core::ClaimRules;
+pub use trilby_console_core::{ClaimRules, LoopbackAccess};
 
 /// Maximum number of connections to the local listener that may be waiting for their client at the
 /// same time.
 const MAX_WAITING: usize = 256;
-/// Maximum size of a request body, in bytes. The only bodies are login forms and cluster reports.
+/// Maximum size of a request body, in bytes. The only bodies are forms and cluster reports.
 const MAX_BODY_BYTES: usize = 64 << 10;
 /// Port of the HTTPS listener that requires a login.
 const LOGIN_PORT: u16 = 8443;
@@ -70,6 +77,10 @@ pub struct Settings {
     pub namespace: Option<String>,
     /// Selects whether pods are reached directly or through the API server's proxy.
     pub pod_access: PodAccess,
+    /// What callers of the local listener can do at the loopback ports of sidecars and schedulers.
+    pub loopback: LoopbackAccess,
+    /// The server from which pages can read the traffic of any range.
+    pub prometheus: Option<Prometheus>,
     /// The listener that requires no login. `None` disables it.
     pub local: Option<LocalListener>,
     /// Paths of the TLS certificate and private key. If set, the login listener on port 8443 is
@@ -112,6 +123,8 @@ pub async fn start(
     let cluster = watch_cluster(process, &client, &settings);
     let mut console = Console::new(cluster, client, settings.pod_access, process.stopping());
     console.oidc = settings.oidc.map(|oidc| Arc::new(Provider::new(oidc)));
+    (console.lookups.access, console.lookups.prometheus) = (settings.loopback, settings.prometheus);
+    console.lookups.is_namespaced = settings.namespace.is_some();
     if let Some(reporter) = settings.reporter {
         process.spawn_until_stopping("reporter", reporter.run(console.cluster.clone()));
     }
@@ -133,6 +146,25 @@ pub async fn start(
         .local
         .map(|local| serve_local(process, console, local));
     local.transpose()
+}
+
+/// Starts a console for the workflows of the sidecars on this host. Returns its URL.
+///
+/// # Errors
+/// Returns an error if the listener cannot bind its address.
+pub fn start_without_cluster(
+    process: &Process,
+    local: LocalListener,
+    loopback: LoopbackAccess,
+) -> Result<String, BoxError> {
+    // The workflow pages of local sidecars send no requests to an API server.
+    let absent =
+        service_fn(async |_| Err::<Response<kube::client::Body>, _>("the console has no cluster"));
+    let client = Client::new(absent, "default");
+    let cluster = Arc::new(Cluster::new("This host", &[], process.health()));
+    let mut console = Console::new(cluster, client, PodAccess::Proxy, process.stopping());
+    (console.has_cluster, console.lookups.access) = (false, loopback);
+    serve_local(process, console, local)
 }
 
 /// Starts the local listener and returns its URL.
@@ -172,7 +204,8 @@ fn watch_cluster(process: &Process, client: &Client, settings: &Settings) -> Arc
         cluster.clone().probe_api_server(client.clone()),
     );
     let pods = Pods::new(client.clone(), settings.pod_access);
-    process.spawn_until_stopping("probes", cluster.clone().probe_pods(pods));
+    process.spawn_until_stopping("probes", cluster.clone().probe_pods(pods.clone()));
+    process.spawn_until_stopping("scraper", scraper::run(cluster.clone(), pods));
     process.spawn_until_stopping("findings", cluster.clone().run_checks());
     let metrics_source = cluster.clone();
     process.append_metrics(move || std::future::ready(metrics_source.metrics()));

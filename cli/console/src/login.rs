@@ -62,6 +62,7 @@ fn login_response(
 ) -> Response {
     let cluster = console.cluster_name();
     let frame = Frame {
+        has_cluster: true,
         path,
         cluster: &cluster,
         username: None,

@@ -7,31 +7,34 @@ use std::time::Duration;
 use async_stream::stream;
 use axum::Extension;
 use axum::body::Body;
-use axum::extract::{RawQuery, State};
+use axum::extract::State;
 use axum::http::header::{ACCEPT, CONTENT_TYPE};
 use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use futures::StreamExt;
+use futures::future::OptionFuture;
 use kube::Client;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
 use trilby_check::{MAX_TOTAL_RESPONSE_BYTES, PodAccess, Pods, max_bytes};
-use trilby_console_core::{Content, Frame, Page, Query, Rights, document, fragment};
+use trilby_console_core::{
+    Content, Features, Frame, LocalSidecar, Page, Query, Rights, View, document, fragment,
+};
 use trilby_net::{Quota, Share};
+use trilby_runtime::now;
 
 use crate::access::Authorizer;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, ClusterState};
 use crate::error::Unavailable;
 use crate::limits::FairLimiter;
+use crate::lookups::{Lookups, MAX_LOOKUP_BYTES, local_sidecars};
 use crate::oidc::Provider;
 use crate::reports::Tokens;
 use crate::sessions::{Session, Sessions, sha256};
 use crate::tenant::Tenant;
 
-/// Refresh interval of open pages that query pods.
-const POD_REFRESH_INTERVAL: Duration = Duration::from_secs(3);
 /// Timeout for all pod requests of one page.
 const POD_REQUESTS_TIMEOUT: Duration = Duration::from_secs(15);
 /// Maximum duration of an update stream. When the stream ends, the browser reconnects immediately
@@ -51,6 +54,9 @@ const JSON: &str = "application/json";
 pub(crate) struct Console {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) report_tokens: Tokens,
+    pub(crate) lookups: Lookups,
+    /// False if the console shows the sidecars on its own host instead of a cluster.
+    pub(crate) has_cluster: bool,
     pods: Pods,
     pod_response_bytes: FairLimiter<Tenant>,
     unread_bytes: Quota<Tenant>,
@@ -71,12 +77,19 @@ pub(crate) enum Caller {
 }
 
 /// A parsed request for a page.
-struct PageRequest {
-    caller: Caller,
+pub(crate) struct PageRequest {
+    pub(crate) caller: Caller,
     path: String,
     /// The requested page, or `None` if the path is unknown.
-    page: Option<Page>,
-    query: Query,
+    pub(crate) page: Option<Page>,
+    pub(crate) query: Query,
+}
+
+/// Everything that determines what one caller sees, apart from the cluster's state.
+pub(crate) struct Viewer {
+    rights: Arc<Rights>,
+    features: Features,
+    local_sidecars: Option<Vec<LocalSidecar>>,
 }
 
 /// Serves any page as HTML, as JSON, or as a stream of server-sent events, depending on the
@@ -85,20 +98,9 @@ pub(crate) async fn page(
     State(console): State<Console>,
     Extension(caller): Extension<Caller>,
     uri: Uri,
-    RawQuery(query): RawQuery,
     headers: HeaderMap,
 ) -> Result<Response, Unavailable> {
-    let page = Page::parse(uri.path());
-    let (path, query) = (
-        uri.path().to_owned(),
-        Query::parse(&query.unwrap_or_default()),
-    );
-    let request = PageRequest {
-        caller,
-        path,
-        page,
-        query,
-    };
+    let request = PageRequest::new(caller, &uri, Query::parse(uri.query().unwrap_or_default()));
     let accept = headers.get(ACCEPT).and_then(|value| value.to_str().ok());
     let accepts = |kind| accept.is_some_and(|accept| accept.contains(kind));
     // Subscribe before building the content, so that no change is missed.
@@ -123,8 +125,8 @@ pub(crate) async fn page(
 }
 
 /// Renders an HTML document with live updates turned off.
-fn plain_document(frame: Frame<'_>, content: &Content, _: &Query) -> String {
-    document(frame, content, &Query::parse("live=off"))
+fn plain_document(frame: Frame<'_>, content: &Content, query: &Query) -> String {
+    document(frame, content, &query.paused())
 }
 
 fn missing() -> Response {
@@ -143,6 +145,19 @@ impl Caller {
     }
 }
 
+// === impl PageRequest ===
+
+impl PageRequest {
+    pub(crate) fn new(caller: Caller, uri: &Uri, query: Query) -> Self {
+        Self {
+            caller,
+            path: uri.path().to_owned(),
+            page: Page::parse(uri.path()),
+            query,
+        }
+    }
+}
+
 // === impl Console ===
 
 impl Console {
@@ -155,6 +170,8 @@ impl Console {
         Self {
             cluster,
             report_tokens: Tokens::default(),
+            lookups: Lookups::new(client.clone()),
+            has_cluster: true,
             pods: Pods::new(client.clone(), pod_access),
             sessions: Sessions::new(client.clone()),
             oidc: None,
@@ -165,27 +182,59 @@ impl Console {
         }
     }
 
-    /// Builds the content of a page for the caller. This is the only place that applies a caller's
-    /// rights to the cluster state.
-    ///
-    /// Returns `None` if the page does not exist or is not visible, or if the session has ended.
-    async fn content(&self, request: &PageRequest) -> Result<Option<Content>, Unavailable> {
-        let Some(page) = request.page.as_ref().filter(|_| self.is_logged_in(request)) else {
-            return Ok(None);
-        };
-        let rights = match &request.caller {
+    /// Looks up what `caller` can see and do.
+    pub(crate) async fn viewer(&self, caller: &Caller) -> Result<Viewer, Unavailable> {
+        let rights = match caller {
             Caller::Local => Arc::new(Rights::all()),
             Caller::LoggedIn(session) => {
                 let namespaces = || self.cluster.with(|state| state.facts.namespaces());
                 self.authorizer.rights(session, namespaces).await?
             }
         };
-        let requests = self.cluster.with(|state| {
-            let view = state.view(&rights);
-            page.requests(view, &request.query)
+        Ok(Viewer {
+            rights,
+            features: self.lookups.features(matches!(caller, Caller::Local)),
+            local_sidecars: if self.has_cluster {
+                None
+            } else {
+                Some(local_sidecars().await)
+            },
+        })
+    }
+
+    /// Calls `read` with the view of `viewer`. This is the only place that applies a caller's
+    /// rights to the cluster state.
+    pub(crate) fn with_view<T>(
+        &self,
+        viewer: &Viewer,
+        read: impl FnOnce(View<'_>, &ClusterState) -> T,
+    ) -> T {
+        self.cluster.with(|state| {
+            let view = state
+                .view(&viewer.rights)
+                .at(now())
+                .with_features(viewer.features);
+            read(
+                view.with_local_sidecars(viewer.local_sidecars.as_deref()),
+                state,
+            )
+        })
+    }
+
+    /// Builds the content of a page for the caller.
+    ///
+    /// Returns `None` if the page does not exist or is not visible, or if the session has ended.
+    async fn content(&self, request: &PageRequest) -> Result<Option<Content>, Unavailable> {
+        let Some(page) = request.page.as_ref().filter(|_| self.is_logged_in(request)) else {
+            return Ok(None);
+        };
+        let (viewer, query) = (self.viewer(&request.caller).await?, &request.query);
+        let (requests, lookup) = self.with_view(&viewer, |view, _| {
+            (page.requests(view, query), page.lookup(view, query))
         });
-        let _memory = match max_bytes(&requests) {
-            // A page that queries no pods must not queue behind the pages that do.
+        let bytes = max_bytes(&requests) + lookup.as_ref().map_or(0, |_| MAX_LOOKUP_BYTES);
+        let _memory = match bytes.min(MAX_TOTAL_RESPONSE_BYTES) {
+            // A page that sends no requests must not queue behind the pages that do.
             0 => None,
             bytes => Some(
                 self.pod_response_bytes
@@ -193,16 +242,32 @@ impl Console {
                     .await?,
             ),
         };
-        let responses = self.pods.collect(requests, POD_REQUESTS_TIMEOUT).await;
-        Ok(self.cluster.with(|state| {
-            let view = state.view(&rights);
-            let content = page.content(view, &request.query, &responses)?;
+        let found = OptionFuture::from(lookup.map(|lookup| self.lookups.find(lookup)));
+        let (responses, found) =
+            tokio::join!(self.pods.collect(requests, POD_REQUESTS_TIMEOUT), found);
+        Ok(self.with_view(&viewer, |view, state| {
+            let content = page.content(view.with_found(found.as_ref()), query, &responses)?;
             Some(
                 content
-                    .with_caveat(rights.missing())
+                    .with_caveat(viewer.rights.missing())
                     .with_caveat(state.caveat()),
             )
         }))
+    }
+
+    /// Returns the requested page with `error` at its top. The page has no live updates, which
+    /// would remove the error.
+    pub(crate) async fn page_with_error(
+        &self,
+        request: &PageRequest,
+        error: String,
+    ) -> Result<Response, Unavailable> {
+        let content = self
+            .content(request)
+            .await?
+            .unwrap_or_else(Content::not_found);
+        let page = self.render(request, &content.with_caveat(Some(error)), plain_document);
+        self.respond(request.caller.tenant(), HTML, page)
     }
 
     /// Counts the size of a rendered page against the tenant's quota of unread bytes. Dropping the
@@ -256,6 +321,7 @@ impl Console {
             path: &request.path,
             cluster: &name,
             username,
+            has_cluster: self.has_cluster,
         };
         renderer(frame, content, &request.query)
     }
@@ -300,8 +366,8 @@ impl Console {
                 if let Some((event, _share)) = update {
                     yield Ok::<_, Infallible>(event);
                 }
-                if request.page.as_ref().is_some_and(Page::queries_pods) {
-                    sleep(POD_REFRESH_INTERVAL).await;
+                if let Some(interval) = request.page.as_ref().and_then(|page| page.refresh_interval(&request.query)) {
+                    sleep(interval).await;
                 } else {
                     let _ = timeout_at(deadline, changes.changed()).await;
                 }

@@ -15,6 +15,7 @@ use axum::routing::{get, post};
 use axum::{Extension, Router};
 use tower::ServiceExt;
 
+use crate::actions;
 use crate::assets::asset;
 use crate::cookies::BasePath;
 use crate::login::{bearer, login, logout, oidc_callback, oidc_login, require_login};
@@ -36,7 +37,7 @@ const HEADERS: [(HeaderName, &str); 5] = [
 /// Returns the routes of the loopback listener. Its clients need no login and can see everything
 /// that the console can read.
 pub(crate) fn local(console: Console) -> Router {
-    let pages = Router::new().fallback(get(page));
+    let pages = Router::new().fallback(get(page).post(actions::apply));
     let pages = pages.layer(Extension(Caller::Local)).with_state(console);
     with_assets(pages).layer(from_fn(require_local_host))
 }

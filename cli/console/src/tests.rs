@@ -1,5 +1,6 @@
 //! Tests of the watches, routes and access control against an in-memory API server.
 
+mod actions;
 mod fairness;
 mod oidc;
 
@@ -28,7 +29,12 @@ const TOKEN_REVIEWS: &str = "/apis/authentication.k8s.io/v1/tokenreviews";
 const ACCESS_REVIEWS: &str = "/apis/authorization.k8s.io/v1/subjectaccessreviews";
 
 /// One path for each kind of page.
-const PAGES: [&str; 19] = [
+const PAGES: [&str; 24] = [
+    "/graph",
+    "/workflows",
+    "/jobs/shop",
+    "/apps/shop/cart/workflows",
+    "/apps/shop/cart/workflows/trip-1",
     "/rollout",
     "/",
     "/apps",

@@ -5,6 +5,7 @@
 
 mod check;
 mod cli;
+mod console;
 mod ecosystem;
 mod jobs;
 mod keys;

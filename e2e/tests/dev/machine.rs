@@ -17,6 +17,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 use trilby_cluster::{Group, output, until};
 use trilby_e2e::Tutorial;
+use trilby_e2e::console::Console;
 use trilby_packaging::{base::Base, bundle};
 
 use crate::programs::{program, tool, tools};
@@ -114,6 +115,12 @@ impl Host {
         let dev = self.start("dev", self.command(&trilby).arg("dev").args(flags));
         dev.wait_for_output("ready in");
         dev
+    }
+
+    /// Starts `trilby console` for the sidecars of this host.
+    pub(crate) fn console(&self) -> Console {
+        let mut trilby = self.command(&self.bundle().join("trilby"));
+        Console::start(trilby.args(["console", "--dev"])).unwrap()
     }
 
     /// Runs a second `trilby dev`, which is expected to exit immediately. Returns whether the

@@ -14,7 +14,7 @@ use std::{net::TcpListener, path::Path, process::id};
 
 use serde_json::{Value, json};
 use trilby_cluster::until;
-use trilby_e2e::Tutorial;
+use trilby_e2e::{Tutorial, console::operate_workflow};
 
 use machine::{DEADLINE, call, call_at, run_isolated, run_isolated_without_init};
 use three::{ThreeHosts, address, post_at};
@@ -80,6 +80,22 @@ fn jobs_reminders_and_workflows_outlive_the_control_plane() {
     assert!(jobs.contains("app/travel/later"), "{jobs}");
     let all = wait_for_event(r#""activity":"end""#);
     assert_eq!(all.matches(r#""activity":"begin""#).count(), 1, "{all}");
+}
+
+#[test]
+fn console_operates_workflows_without_a_cluster() {
+    let Some(host) = run_isolated("console_operates_workflows_without_a_cluster", &SLIM) else {
+        return;
+    };
+    let _dev = host.dev(&["--components"]);
+    let (_app, console) = (host.app("", APP_STARTED), host.console());
+    post(
+        "/v1.0/workflows/dapr/trip/start?instanceID=trip",
+        &json!(3600),
+    );
+    let apps = json!([{"app": "travel", "namespace": "local"}]);
+    assert_eq!(console.get("").unwrap()["apps"], apps);
+    operate_workflow(&console, "apps/local/travel/workflows", "trip").unwrap();
 }
 
 #[test]

@@ -5,6 +5,7 @@
 
 pub mod app_id;
 mod enabled;
+pub mod job_list;
 mod kind;
 pub mod knative;
 pub mod mesh;

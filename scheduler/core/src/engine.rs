@@ -38,7 +38,7 @@ use std::{
 use jiff::Timestamp;
 
 pub use self::entry::{Delivery, JobError, StoredCounter, StoredJob, Trigger, Version};
-pub use self::summary::{JobState, Summary};
+pub use self::summary::{JobState, JobStatus, Summary};
 use self::{
     deferred::Deferred,
     entry::{Entry, State},
@@ -307,6 +307,18 @@ impl Engine {
     /// [`crate::name::consumer`].
     pub fn summaries(&self, now: Timestamp) -> BTreeMap<&str, Summary> {
         summary::summaries(self.jobs.iter().map(|(name, entry)| (&**name, entry)), now)
+    }
+
+    /// Returns the `limit` jobs that are due first among those that match a namespace and a text,
+    /// and the number of further matching jobs.
+    pub fn earliest(
+        &self,
+        search: (&str, &str),
+        limit: usize,
+        now: Timestamp,
+    ) -> (Vec<JobStatus<'_>>, usize) {
+        let jobs = self.jobs.iter().map(|(name, entry)| (&**name, entry));
+        summary::earliest(jobs, search, limit, now)
     }
 
     fn hand_over(&mut self, version: Version) -> Option<Trigger> {

@@ -211,6 +211,17 @@ impl Scheduler {
         self.engine.summaries(now)
     }
 
+    /// Returns the `limit` jobs that are due first among those that match a namespace and a text,
+    /// and the number of further matching jobs.
+    pub fn earliest(
+        &self,
+        search: (&str, &str),
+        limit: usize,
+        now: Timestamp,
+    ) -> (Vec<crate::engine::JobStatus<'_>>, usize) {
+        self.engine.earliest(search, limit, now)
+    }
+
     fn can_fire(&self, now: Timestamp) -> bool {
         now < self.leased_until && self.engine.is_running()
     }

@@ -95,7 +95,7 @@ pub(super) fn type_name(target: Option<TargetType>) -> &'static str {
     }
 }
 
-fn state_name(state: JobState) -> &'static str {
+pub(crate) fn state_name(state: JobState) -> &'static str {
     match state {
         JobState::Scheduled => "scheduled",
         JobState::Retrying => "retrying",

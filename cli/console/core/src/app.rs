@@ -5,13 +5,11 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use jiff::Timestamp;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use trilby_check_core::{Finding, ObjectKey, Pod};
-use trilby_diagnostics::Severity;
 use trilby_model::{Kind, Release};
 use trilby_operator_core::resource::Resource;
 use trilby_sentry_core::rotation::KnownRoots;
 
 use crate::View;
-use crate::content::Tone;
 
 /// Characters to percent-encode in a path segment: all except the unreserved ones of RFC 3986.
 const ESCAPED: AsciiSet = NON_ALPHANUMERIC
@@ -30,7 +28,7 @@ pub(crate) struct App<'a> {
     /// The app's findings, most severe first.
     pub(crate) findings: Vec<&'a Finding>,
     /// True if a resource that the app uses has a critical finding.
-    has_faulty_resource: bool,
+    pub(crate) has_faulty_resource: bool,
 }
 
 /// Identifies an app by namespace and app ID.
@@ -69,8 +67,7 @@ fn gather(view: View<'_>, include: impl Fn(Name<'_>) -> bool) -> BTreeMap<Name<'
         }
     }
     for (key, instance) in view.shared_instances() {
-        let id = instance["spec"]["appId"].as_str().unwrap_or(&key.name);
-        names.insert(key, (&key.namespace, id));
+        names.insert(key, of_instance(key, instance));
     }
     for finding in view.findings() {
         let name = names.get(&finding.object);
@@ -85,6 +82,12 @@ fn gather(view: View<'_>, include: impl Fn(Name<'_>) -> bool) -> BTreeMap<Name<'
             in_namespace.any(|resource| uses(id, &app.configurations, resource));
     }
     apps
+}
+
+/// Returns the app that a shared instance serves.
+pub(crate) fn of_instance<'a>(key: &'a ObjectKey, instance: &'a serde_json::Value) -> Name<'a> {
+    let id = instance["spec"]["appId"].as_str();
+    (&key.namespace, id.unwrap_or(&key.name))
 }
 
 /// Returns true if the sidecars of app `id` can load `resource`. The resource must be in the app's
@@ -104,25 +107,13 @@ pub(crate) fn path(namespace: &str, id: &str) -> String {
 }
 
 /// Percent-encodes a path segment. An app ID can contain any character.
-fn segment(text: &str) -> impl std::fmt::Display {
+pub(crate) fn segment(text: &str) -> impl std::fmt::Display {
     utf8_percent_encode(text, &ESCAPED)
 }
 
 // === impl App ===
 
 impl App<'_> {
-    /// Returns the label and tone that summarize the app's health.
-    pub(crate) fn state(&self) -> (&'static str, Tone) {
-        match self.findings.first().map(|finding| finding.severity) {
-            Some(Severity::Critical) => ("Critical", Tone::Critical),
-            _ if self.pods.is_empty() => ("No pods", Tone::Muted),
-            _ if self.ready() < self.pods.len() => ("Not ready", Tone::Warning),
-            Some(Severity::Warning) => ("Warning", Tone::Warning),
-            _ if self.has_faulty_resource => ("Warning", Tone::Warning),
-            _ => ("OK", Tone::Good),
-        }
-    }
-
     /// Returns the kinds and names of the app's workloads as a comma-separated list.
     pub(crate) fn workload_names(&self) -> String {
         let names = self.workloads.iter();

@@ -7,12 +7,14 @@ use trilby_model::Release;
 use trilby_operator_core::resource::Resource;
 
 use crate::app::{self, App, Name};
-use crate::content::{Cell, Tone};
+use crate::content::Cell;
+use crate::health::Health;
 use crate::{View, pages};
 
 /// Summaries of the apps in all namespaces, computed when the first page needs them.
 ///
-/// The index is never updated. Create a new one for each report.
+/// The index is never updated. Create a new one for each report and each round of
+/// traffic.
 #[derive(Debug, Default)]
 pub struct AppIndex(OnceLock<BTreeMap<String, Vec<AppSummary>>>);
 
@@ -20,8 +22,9 @@ pub struct AppIndex(OnceLock<BTreeMap<String, Vec<AppSummary>>>);
 #[derive(Debug)]
 pub(crate) struct AppSummary {
     pub(crate) id: String,
-    pub(crate) state: (&'static str, Tone),
-    pub(crate) ready_pods: usize,
+    pub(crate) health: Health,
+    /// The reason why the app is not healthy, as the rest of the sentence "The app ...".
+    pub(crate) problem: String,
     pub(crate) releases: Vec<Release>,
     configurations: Vec<String>,
     /// The app's row in the table on the Apps page.
@@ -37,9 +40,11 @@ impl AppIndex {
     pub(crate) fn get(&self, view: View<'_>) -> &BTreeMap<String, Vec<AppSummary>> {
         self.0.get_or_init(|| {
             let mut namespaces = BTreeMap::<_, Vec<_>>::new();
-            for (name, app) in app::all(view) {
+            let all = app::all(view);
+            for (name, app) in &all {
+                let health = Health::of(view, *name, app, |name| all.get(&name).map(App::ready));
                 let apps = namespaces.entry(name.0.to_owned()).or_default();
-                apps.push(AppSummary::of(view, name, &app));
+                apps.push(AppSummary::of(view, *name, app, health));
             }
             namespaces
         })
@@ -49,14 +54,19 @@ impl AppIndex {
 // === impl AppSummary ===
 
 impl AppSummary {
-    pub(crate) fn of(view: View<'_>, name: Name<'_>, app: &App<'_>) -> Self {
+    fn of(
+        view: View<'_>,
+        name: Name<'_>,
+        app: &App<'_>,
+        (health, problem): (Health, String),
+    ) -> Self {
         Self {
             id: name.1.to_owned(),
-            state: app.state(),
-            ready_pods: app.ready(),
+            health,
+            problem,
             releases: app.releases().into_iter().collect(),
             configurations: app.configurations.iter().map(ToString::to_string).collect(),
-            row: pages::app_row(view, name, app),
+            row: pages::app_row(view, name, app, health),
         }
     }
 

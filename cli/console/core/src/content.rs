@@ -3,9 +3,11 @@
 use std::fmt::Display;
 
 use jiff::Timestamp;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 use trilby_check_core::Finding;
 use trilby_diagnostics::Severity;
+
+use crate::chart::Charts;
 
 /// The content of a page, which can be rendered as HTML or JSON.
 #[derive(Debug, Default)]
@@ -16,6 +18,8 @@ pub struct Content {
     /// Fields of the filter form. The form is shown above the page's content. Live updates do not
     /// change the form.
     pub(crate) filter: Vec<FilterField>,
+    /// The confirmation of an action. Live updates do not change the form.
+    pub(crate) form: Option<Form>,
     pub(crate) parts: Vec<Part>,
     /// If true, the page lists every affected object for each finding reason. If false, it lists
     /// only the first few.
@@ -27,7 +31,19 @@ pub struct Content {
 pub(crate) struct FilterField {
     pub(crate) name: String,
     pub(crate) label: String,
-    pub(crate) options: Option<Vec<String>>,
+    /// The label of the empty value, and the other values.
+    pub(crate) options: Option<(&'static str, Vec<String>)>,
+}
+
+/// A form that asks the user to confirm the action in the page's query string.
+#[derive(Debug)]
+pub(crate) struct Form {
+    pub(crate) question: String,
+    /// Names and labels of the text inputs.
+    pub(crate) inputs: &'static [(&'static str, &'static str)],
+    pub(crate) button: &'static str,
+    /// The path of the page, without the action.
+    pub(crate) path: String,
 }
 
 #[derive(Debug)]
@@ -41,6 +57,15 @@ pub(crate) enum Part {
     Note(Tone, String),
     /// A heading and preformatted text, such as YAML.
     Text(&'static str, String),
+    /// The answer to the page's main question, shown prominently.
+    Verdict(Tone, String),
+    Charts(Charts),
+    /// The nodes and edges of a call graph. A table with the same data must follow.
+    Graph(Value),
+    /// Links that look like buttons.
+    Buttons(Vec<Cell>),
+    /// A heading, and parts that are hidden until the user opens the heading.
+    Fold(&'static str, Vec<Part>),
 }
 
 /// A table in which each row has one cell per column.
@@ -77,8 +102,22 @@ pub(crate) struct Cell {
     pub(crate) tone: Tone,
     /// Numeric value for sorting and for JSON output.
     pub(crate) number: Option<i64>,
-    pub(crate) time: Option<Timestamp>,
-    pub(crate) is_code: bool,
+    pub(crate) style: Style,
+}
+
+/// The presentation of a [`Cell`], with the data that the presentation needs.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) enum Style {
+    #[default]
+    Text,
+    Code,
+    /// Code that can be long. Only its beginning is shown until the user opens it.
+    Data,
+    Time(Timestamp),
+    /// A rounded number, with its exact value.
+    Measured(f64),
+    /// A horizontal bar. Its start and its length are percentages of the cell's width.
+    Bar(f64, f64),
 }
 
 /// The status color of a text. The variants are ordered from most to least urgent.
@@ -100,6 +139,42 @@ impl Tone {
             Severity::Critical => Self::Critical,
             Severity::Warning => Self::Warning,
             Severity::Advice => Self::Muted,
+        }
+    }
+
+    /// Returns the CSS class of the tone.
+    pub(crate) const fn class(self) -> &'static str {
+        match self {
+            Self::Critical => "critical",
+            Self::Warning => "warning",
+            Self::Plain => "plain",
+            Self::Good => "good",
+            Self::Muted => "muted",
+        }
+    }
+}
+
+// === impl FilterField ===
+
+impl FilterField {
+    pub(crate) fn text(name: &str, label: &str) -> Self {
+        Self {
+            name: name.to_owned(),
+            label: label.to_owned(),
+            options: None,
+        }
+    }
+
+    /// Creates a drop-down list. `unset` is the label of the empty value.
+    pub(crate) fn choice<'a>(
+        name: &str,
+        label: &str,
+        unset: &'static str,
+        values: impl IntoIterator<Item = &'a str>,
+    ) -> Self {
+        Self {
+            options: Some((unset, values.into_iter().map(str::to_owned).collect())),
+            ..Self::text(name, label)
         }
     }
 }
@@ -127,14 +202,34 @@ impl Cell {
             return Self::default();
         };
         let mut cell = Self::of(relative_time(time, now));
-        (cell.time, cell.number) = (Some(time), Some(time.as_second()));
+        (cell.style, cell.number) = (Style::Time(time), Some(time.as_second()));
         cell
     }
 
     pub(crate) fn code(text: impl Display) -> Self {
-        let mut cell = Self::of(text);
-        cell.is_code = true;
-        cell
+        Self::of(text).style(Style::Code)
+    }
+
+    pub(crate) fn data(text: impl Display) -> Self {
+        Self::of(text).style(Style::Data)
+    }
+
+    /// Creates a cell that shows `value` rounded by `format`, or an empty cell for `None`.
+    pub(crate) fn measured(value: Option<f64>, format: fn(f64) -> String) -> Self {
+        let cell = |value| Self::of(format(value)).style(Style::Measured(value));
+        value.map(cell).unwrap_or_default()
+    }
+
+    /// Creates a bar with a text alternative. `start` and `length` are shares from 0 to 1.
+    pub(crate) fn bar(text: String, start: f64, length: f64) -> Self {
+        // A step without a duration must still be visible.
+        let length = (length * 100.0).max(1.0);
+        Self::of(text).style(Style::Bar((start * 100.0).min(100.0 - length), length))
+    }
+
+    fn style(mut self, style: Style) -> Self {
+        self.style = style;
+        self
     }
 
     pub(crate) fn link(mut self, path: impl Into<Option<String>>) -> Self {
@@ -148,9 +243,10 @@ impl Cell {
     }
 
     fn to_json(&self) -> Value {
-        match (self.time, self.number) {
-            (Some(time), _) => json!(time),
-            (None, Some(number)) => json!(number),
+        match (self.style, self.number) {
+            (Style::Time(time), _) => json!(time),
+            (Style::Measured(value), _) => json!(value),
+            (_, Some(number)) => json!(number),
             _ => json!(self.text),
         }
     }
@@ -259,33 +355,41 @@ impl Content {
     /// Returns the content as JSON. Findings have the format of `trilby check -o json`, and each
     /// table is stored under the key of its caption.
     pub fn to_json(&self) -> Value {
-        let mut object = Map::from_iter([("title".to_owned(), json!(self.title))]);
-        let mut notes = Vec::new();
+        let mut object = json!({"title": self.title, "notes": []});
         for part in &self.parts {
-            match part {
-                Part::Findings(findings) => {
-                    let findings = findings.iter().map(|(finding, _)| finding);
-                    object.insert(
-                        "findings".to_owned(),
-                        findings.map(|finding| json!(finding)).collect(),
-                    );
-                }
-                Part::Summary(values) => {
-                    let values = values
-                        .iter()
-                        .map(|(name, cell)| (key(name), cell.to_json()));
-                    object.insert("summary".to_owned(), Value::Object(values.collect()));
-                }
-                Part::Table(table) => {
-                    object.insert(key(table.caption), table.to_json());
-                }
-                Part::Text(name, text) => {
-                    object.insert(key(name), json!(text));
-                }
-                Part::Note(_, text) => notes.push(text),
-            }
+            part.add_to(&mut object);
         }
-        object.insert("notes".to_owned(), json!(notes));
-        object.into()
+        object
+    }
+}
+
+// === impl Part ===
+
+impl Part {
+    /// Adds the part to the JSON object of a page. Pictures are added as their tables.
+    fn add_to(&self, page: &mut Value) {
+        let mut append = |name: &str, item: Value| match &mut page[name] {
+            Value::Array(items) => items.push(item),
+            other => *other = json!([item]),
+        };
+        match self {
+            Self::Findings(findings) => {
+                for (finding, _) in findings {
+                    append("findings", json!(finding));
+                }
+            }
+            Self::Note(_, text) | Self::Verdict(_, text) => append("notes", json!(text)),
+            Self::Summary(values) => {
+                let values = values
+                    .iter()
+                    .map(|(name, cell)| (key(name), cell.to_json()));
+                page["summary"] = Value::Object(values.collect());
+            }
+            Self::Table(table) => page[key(table.caption)] = table.to_json(),
+            Self::Text(name, text) => page[key(name)] = json!(text),
+            Self::Charts(charts) => Self::Table(charts.table()).add_to(page),
+            Self::Fold(_, parts) => parts.iter().for_each(|part| part.add_to(page)),
+            Self::Graph(_) | Self::Buttons(_) => {}
+        }
     }
 }

@@ -1,9 +1,9 @@
 //! Builds the pages of the web console from cluster facts and findings, as HTML and as JSON.
 //!
 //! ```text
-//! Facts, Report, Rights --> View --+
-//! URL ---------------------------> Page --> Content --> HTML, JSON
-//! pod responses -------------------+
+//! Facts, Report, History, Rights --> View --+
+//! URL ------------------------------------> Page --> Content --> HTML, JSON
+//! pod responses, result of a Lookup --------+
 //! ```
 //!
 //! Pages access cluster data only through a [`View`], which omits everything that the user has no
@@ -13,25 +13,35 @@
 
 mod app;
 mod app_index;
+mod chart;
 mod cluster_report;
 mod content;
+mod format;
+mod graph;
+mod health;
 mod html;
 mod id_token;
 mod listing;
+mod lookup;
 mod mask;
 mod page;
 mod pages;
 mod query;
 mod rights;
 mod view;
+pub mod workflow;
 
 pub use app_index::AppIndex;
 pub use cluster_report::{ClusterReport, ClusterReports};
 pub use content::Content;
 pub use html::{Frame, document, fragment, login};
 pub use id_token::ClaimRules;
+pub use lookup::{Features, Found, LocalSidecar, Lookup, LoopbackAccess, LoopbackPort};
 pub use page::Page;
 pub use query::Query;
 pub use rights::{Permission, Rights};
 pub use trilby_check_core::{PodEndpoint, PodRequest, PodResponse};
 pub use view::View;
+
+/// Maximum number of sidecars whose metrics the console reads per second, on average.
+pub const SCRAPES_PER_SECOND: usize = 20;

@@ -97,21 +97,13 @@ fn sort(table: &Table, rows: &mut [&[Cell]], by: &str) {
 /// Returns the filter fields: a search box, and one drop-down list per column in `columns`. Each
 /// list offers the values in its column.
 fn filter_fields(table: &Table, rows: &[&[Cell]], columns: &[&str]) -> Vec<FilterField> {
-    let text = FilterField {
-        name: SEARCH.to_owned(),
-        label: "Search".to_owned(),
-        options: None,
-    };
+    let text = FilterField::text(SEARCH, "Search");
     let dropdowns = columns.iter().map(|column| {
         let index = table.columns.iter().position(|header| header == column);
         let cells = rows.iter().filter_map(|row| row.get(index?));
         let values: BTreeSet<&str> = cells.map(|cell| cell.text.as_str()).collect();
         let values = values.into_iter().filter(|value| !value.is_empty());
-        FilterField {
-            name: key(column),
-            label: (*column).to_owned(),
-            options: Some(values.map(str::to_owned).collect()),
-        }
+        FilterField::choice(&key(column), column, "All", values)
     });
     [text].into_iter().chain(dropdowns).collect()
 }

@@ -1,6 +1,7 @@
 //! Maps URL paths to pages, and dispatches to the code that builds each page.
 
 use std::borrow::Cow;
+use std::time::Duration;
 
 use percent_encoding::percent_decode_str;
 use trilby_check_core::{ObjectKey, Pod};
@@ -8,8 +9,13 @@ use trilby_diagnostics::Reason;
 use trilby_model::Kind;
 
 use crate::app::{App, Name};
-use crate::content::Part;
-use crate::{Content, Permission, PodEndpoint, PodRequest, PodResponse, Query, View, app, pages};
+use crate::pages::traffic::{self, Scope};
+use crate::pages::{job_list, workflows};
+use crate::workflow::InstanceSearch;
+use crate::{
+    Content, Lookup, LoopbackAccess, LoopbackPort, Permission, PodEndpoint, PodRequest,
+    PodResponse, Query, View, app, pages,
+};
 
 /// Maximum number of pods of an app that are queried to build one page.
 const MAX_PODS: usize = 50;
@@ -17,12 +23,18 @@ const MAX_PODS: usize = 50;
 /// A page of the console.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Page {
-    /// A summary of the cluster's health, with critical and warning findings.
+    /// The health of the apps, their total traffic, and the worst findings.
     Overview,
     /// The list of apps and their health.
     Apps,
     /// One tab of an app's details, identified by namespace and app ID.
     App(Tab, String, String),
+    /// The calls between apps, topics, actors and Components.
+    Graph,
+    /// The list of apps whose workflows can be opened.
+    Workflows,
+    /// A workflow instance, identified by namespace, app ID and instance ID.
+    Workflow(String, String, String),
     /// The list of Dapr resources.
     Resources,
     /// The details of a Dapr resource, identified by kind, namespace and name.
@@ -35,6 +47,8 @@ pub enum Page {
     Actors,
     /// The delivery status of jobs, reminders and workflow steps.
     Jobs,
+    /// The jobs of a namespace by name.
+    JobList(String),
     /// The list of shared instances and their health.
     Shared,
     /// The API keys, and the clients that are connected through tunnels.
@@ -58,28 +72,13 @@ pub enum Tab {
     Summary,
     /// The resources, subscriptions and actor types that the app's sidecars have loaded.
     Runtime,
-    /// Call counts from the metrics of the app's sidecars.
+    /// The rates and peers of the app's calls, and the resources that its sidecars need.
     Calls,
+    /// The app's workflow instances.
+    Workflows,
     /// The container logs of the app's pods.
     Logs,
 }
-
-/// Paths and labels of the entries in the main navigation.
-pub(crate) const MENU: [(&str, &str); 13] = [
-    ("", "Overview"),
-    ("apps", "Apps"),
-    ("resources", "Resources"),
-    ("actors", "Actors"),
-    ("jobs", "Jobs"),
-    ("shared", "Shared instances"),
-    ("keys", "API keys"),
-    ("findings", "Findings"),
-    ("control-plane", "Control plane"),
-    ("trust", "Certificates"),
-    ("upgrade", "Upgrade"),
-    ("rollout", "Sidecar rollout"),
-    ("clusters", "Clusters"),
-];
 
 // === impl Page ===
 
@@ -98,6 +97,13 @@ impl Page {
             ["apps", namespace, id] => app(Tab::Summary, namespace, id),
             ["apps", namespace, id, "runtime"] => app(Tab::Runtime, namespace, id),
             ["apps", namespace, id, "calls"] => app(Tab::Calls, namespace, id),
+            ["apps", namespace, id, "workflows"] => app(Tab::Workflows, namespace, id),
+            ["apps", namespace, id, "workflows", instance] => {
+                Self::Workflow(namespace.into(), id.into(), instance.into())
+            }
+            ["graph"] => Self::Graph,
+            ["workflows"] => Self::Workflows,
+            ["jobs", namespace] => Self::JobList(namespace.into()),
             ["apps", namespace, id, "logs"] => app(Tab::Logs, namespace, id),
             ["resources"] => Self::Resources,
             ["resources", plural, namespace, name] => {
@@ -120,12 +126,57 @@ impl Page {
         })
     }
 
-    /// Returns true if the page needs data from pods, such as metrics, metadata or logs.
-    pub fn queries_pods(&self) -> bool {
+    /// Returns the interval at which an open page must be built again. Returns `None` if the page
+    /// changes only with the cached state of the cluster.
+    pub fn refresh_interval(&self, query: &Query) -> Option<Duration> {
+        let seconds = match self {
+            Self::Overview | Self::Graph | Self::App(Tab::Calls, ..) => {
+                query.optional("range").map(|_| 30)
+            }
+            Self::App(Tab::Workflows, ..) | Self::JobList(_) | Self::Workflows => Some(10),
+            Self::App(Tab::Runtime | Tab::Logs, ..)
+            | Self::Workflow(..)
+            | Self::Actors
+            | Self::Jobs => Some(3),
+            _ => None,
+        };
+        seconds.map(Duration::from_secs)
+    }
+
+    /// Returns the request for data that [`View::with_found`] must provide for this page.
+    pub fn lookup(&self, view: View<'_>, query: &Query) -> Option<Lookup> {
         match self {
-            Self::App(tab, ..) => *tab != Tab::Summary,
-            _ => matches!(self, Self::Actors | Self::Jobs),
+            Self::Overview => traffic::lookup(view, Scope::default(), query),
+            Self::Graph => traffic::lookup(view, Scope::of(query), query),
+            Self::App(Tab::Calls, namespace, app) => {
+                traffic::lookup(view, Scope { namespace, app }, query)
+            }
+            Self::App(Tab::Workflows, namespace, app) => {
+                let sidecar = workflows::sidecar(view, (namespace, app)).ok()?;
+                Some(Lookup::Instances(sidecar, InstanceSearch::of(query)))
+            }
+            Self::Workflow(namespace, app, id) => {
+                let sidecar = workflows::sidecar(view, (namespace, app)).ok()?;
+                Some(Lookup::Instance(sidecar, id.clone()))
+            }
+            Self::JobList(namespace) => job_list::lookup(view, namespace, query),
+            _ => None,
         }
+    }
+
+    /// Returns the sidecar and the ID of the workflow instance that this page shows, if the user
+    /// may change the instance.
+    pub fn writable_instance(&self, view: View<'_>) -> Option<(LoopbackPort, String)> {
+        let is_writable = view.features().loopback == LoopbackAccess::Write;
+        match self.lookup(view, &Query::default())? {
+            Lookup::Instance(sidecar, id) if is_writable => Some((sidecar, id)),
+            _ => None,
+        }
+    }
+
+    /// Returns the URL of a workflow instance's page, relative to the page of another instance.
+    pub fn sibling_instance(id: &str) -> String {
+        format!("./{}", app::segment(id))
     }
 
     /// Returns the requests to send to pods. [`Self::content`] needs the responses to build the
@@ -134,7 +185,7 @@ impl Page {
         match self {
             Self::Actors => pages::actor_requests(view, query),
             Self::Jobs => view.metrics(view.schedulers()).collect(),
-            Self::App(tab, namespace, id) if self.queries_pods() => {
+            Self::App(tab, namespace, id) if !matches!(tab, Tab::Summary | Tab::Calls) => {
                 let app = app::find(view, namespace, id).unwrap_or_default();
                 let pods = app.pods.iter().take(MAX_PODS);
                 pods.flat_map(|(key, pod)| tab.requests(view, key, pod))
@@ -152,18 +203,24 @@ impl Page {
         query: &Query,
         responses: &[PodResponse],
     ) -> Option<Content> {
+        if !view.has_cluster() {
+            return self.local_content(view, query);
+        }
         Some(match self {
-            Self::Overview => pages::overview(view),
+            Self::Overview => pages::overview(view, query),
             Self::Apps => pages::apps(view, query),
             Self::App(tab, namespace, id) => {
                 let app = app::find(view, namespace, id)?;
-                let parts = tab.parts(view, &app, (namespace, id), query, responses);
-                let content = pages::with_tabs(namespace, id, parts);
-                match tab {
-                    Tab::Logs => pages::with_filter(content, responses),
-                    _ => content,
-                }
+                tab.content(view, &app, (namespace, id), query, responses)
             }
+            Self::Graph => pages::graph(view, query),
+            Self::Workflows => workflows::apps(view, query),
+            Self::Workflow(namespace, app, id) => {
+                view.app((namespace, app))?;
+                workflows::instance(view, (namespace, app), id, query)?
+            }
+            Self::JobList(namespace) if !view.allows(Permission::Pods, namespace) => return None,
+            Self::JobList(namespace) => job_list::job_list(view, namespace, query),
             Self::Resources => pages::resources(view, query),
             Self::Resource(kind, namespace, name) => {
                 return pages::resource(view, *kind, namespace, name);
@@ -181,31 +238,71 @@ impl Page {
             Self::Upgrade => pages::upgrade(view),
         })
     }
+
+    /// Builds the content for a console without a cluster, which has only the workflow pages.
+    fn local_content(&self, view: View<'_>, query: &Query) -> Option<Content> {
+        match self {
+            Self::Overview | Self::Workflows => Some(workflows::apps(view, query)),
+            Self::App(Tab::Workflows, namespace, app) => {
+                let parts = workflows::instances(view, (namespace, app), query);
+                let mut content = Content::new(format!("Workflows of {app}"), parts);
+                content.filter = workflows::fields();
+                Some(content)
+            }
+            Self::Workflow(namespace, app, id) => {
+                workflows::instance(view, (namespace, app), id, query)
+            }
+            _ => None,
+        }
+    }
 }
 
 // === impl Tab ===
 
 impl Tab {
-    fn parts(
+    fn content(
         self,
         view: View<'_>,
         app: &App<'_>,
         name: Name<'_>,
         query: &Query,
         responses: &[PodResponse],
-    ) -> Vec<Part> {
+    ) -> Content {
+        let with_tabs = |parts, filter| Content {
+            filter,
+            ..pages::with_tabs(name.0, name.1, parts)
+        };
         match self {
-            Self::Summary => pages::summary(view, name, app),
-            Self::Runtime => pages::runtime(view, name, responses),
-            Self::Calls => pages::calls(view, responses),
-            Self::Logs => pages::logs(view, name, query, responses),
+            Self::Summary => with_tabs(pages::summary(view, name, app), Vec::new()),
+            Self::Runtime => with_tabs(pages::runtime(view, name, responses), Vec::new()),
+            Self::Calls => {
+                let filter = Vec::from_iter(traffic::range_field(view, query));
+                with_tabs(pages::calls(view, name, query), filter)
+            }
+            Self::Workflows => {
+                let mut parts = workflows::instances(view, name, query);
+                parts.extend(workflows::runs(view, responses));
+                let is_searchable = view.features().loopback != LoopbackAccess::None;
+                with_tabs(
+                    parts,
+                    if is_searchable {
+                        workflows::fields()
+                    } else {
+                        Vec::new()
+                    },
+                )
+            }
+            Self::Logs => {
+                let content = with_tabs(pages::logs(view, name, query, responses), Vec::new());
+                pages::with_filter(content, responses)
+            }
         }
     }
 
     /// Returns the requests that this tab sends to one of the app's pods.
     fn requests(self, view: View<'_>, key: &ObjectKey, pod: &Pod) -> Vec<PodRequest> {
         let endpoint = match self {
-            Self::Summary => Vec::new(),
+            Self::Summary | Self::Calls => Vec::new(),
             Self::Logs if !view.allows(Permission::Logs, &key.namespace) => Vec::new(),
             Self::Logs => {
                 let containers = pod.containers.iter();
@@ -215,17 +312,9 @@ impl Tab {
             }
             _ if pod.sidecar().is_none() => Vec::new(),
             Self::Runtime => vec![PodEndpoint::Metadata],
-            Self::Calls => vec![PodEndpoint::Metrics(metrics_port(view, &pod.owner))],
+            Self::Workflows => vec![view.metrics_endpoint(pod)],
         };
         let to_request = |endpoint| PodRequest::new(key, pod, endpoint);
         endpoint.into_iter().map(to_request).collect()
     }
-}
-
-fn metrics_port(view: View<'_>, workload: &ObjectKey) -> Option<u16> {
-    let settings = view.settings(workload);
-    let port = settings
-        .iter()
-        .find(|(name, ..)| name == "dapr.io/metrics-port");
-    port.and_then(|(_, value, _)| value.parse().ok())
 }

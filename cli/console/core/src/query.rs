@@ -16,8 +16,18 @@ impl Query {
         Self(pairs.filter(|(_, value)| !value.is_empty()).collect())
     }
 
+    /// Returns a copy that turns off live updates.
+    #[must_use]
+    pub fn paused(&self) -> Self {
+        Self::parse(&self.with("live", "off")[1..])
+    }
+
     pub(crate) fn get(&self, name: &str) -> &str {
         self.0.get(name).map_or("", String::as_str)
+    }
+
+    pub(crate) fn optional(&self, name: &str) -> Option<&str> {
+        self.0.get(name).map(String::as_str)
     }
 
     /// Returns the query string, including the leading `?`, with one parameter changed. An empty

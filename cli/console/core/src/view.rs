@@ -12,9 +12,14 @@ use trilby_diagnostics::Severity;
 use trilby_model::Kind;
 use trilby_operator_core::resource::Resource;
 use trilby_sentry_core::rotation::KnownRoots;
+use trilby_traffic::{AppName, Edge, History, Traffic};
 
+use crate::app::Name;
 use crate::app_index::AppSummary;
-use crate::{AppIndex, ClusterReport, ClusterReports, Permission, Rights, app};
+use crate::{
+    AppIndex, ClusterReport, ClusterReports, Features, Found, LocalSidecar, Permission,
+    PodEndpoint, Rights, app,
+};
 
 /// The facts and findings of a cluster, filtered by the permissions of one user.
 #[derive(Clone, Copy, Debug)]
@@ -24,6 +29,12 @@ pub struct View<'a> {
     apps: &'a AppIndex,
     rights: &'a Rights,
     others: Option<&'a ClusterReports>,
+    history: Option<&'a History>,
+    now: jiff::Timestamp,
+    features: Features,
+    found: Option<&'a Result<Found, String>>,
+    /// The sidecars on the console's host. Set only if the console has no cluster.
+    local: Option<&'a [LocalSidecar]>,
 }
 
 // === impl View ===
@@ -42,6 +53,11 @@ impl<'a> View<'a> {
             apps,
             rights,
             others: None,
+            history: None,
+            now: facts.time(),
+            features: Features::default(),
+            found: None,
+            local: None,
         }
     }
 
@@ -50,6 +66,121 @@ impl<'a> View<'a> {
     pub fn with_clusters(mut self, others: &'a ClusterReports) -> Self {
         self.others = Some(others);
         self
+    }
+
+    /// Sets the current time. The default is the time of the facts.
+    #[must_use]
+    pub fn at(mut self, now: jiff::Timestamp) -> Self {
+        self.now = now;
+        self
+    }
+
+    /// Adds the recent traffic of all apps.
+    #[must_use]
+    pub fn with_history(mut self, history: &'a History) -> Self {
+        self.history = Some(history);
+        self
+    }
+
+    /// Sets the optional abilities that the console offers to this user.
+    #[must_use]
+    pub fn with_features(mut self, features: Features) -> Self {
+        self.features = features;
+        self
+    }
+
+    /// Adds the result of the page's [`crate::Lookup`], or the message of its error.
+    #[must_use]
+    pub fn with_found(mut self, found: Option<&'a Result<Found, String>>) -> Self {
+        self.found = found;
+        self
+    }
+
+    /// If `sidecars` is set, replaces the cluster with these sidecars on the console's host.
+    #[must_use]
+    pub fn with_local_sidecars(mut self, sidecars: Option<&'a [LocalSidecar]>) -> Self {
+        self.local = sidecars;
+        self
+    }
+
+    pub(crate) fn features(self) -> Features {
+        self.features
+    }
+
+    pub(crate) fn found(self) -> Option<&'a Result<Found, String>> {
+        self.found
+    }
+
+    pub(crate) fn local_sidecars(self) -> Option<&'a [LocalSidecar]> {
+        self.local
+    }
+
+    pub(crate) fn has_cluster(self) -> bool {
+        self.local.is_none()
+    }
+
+    /// Returns the recent totals of the visible apps that `is_selected` accepts. If `has_edges` is
+    /// true, also returns the edges of all visible apps.
+    pub(crate) fn traffic(
+        self,
+        is_selected: impl Fn(&AppName) -> bool,
+        has_edges: bool,
+    ) -> Traffic {
+        let is_visible = |name: &AppName| self.allows(Permission::Pods, &name.namespace);
+        let traffic = self.history.map(|history| Traffic {
+            points: history.points(|name| is_visible(name) && is_selected(name)),
+            edges: history.edges(|name| has_edges && is_visible(name)),
+        });
+        traffic.unwrap_or_default()
+    }
+
+    /// Returns the current edges of an app, if the app is visible.
+    pub(crate) fn edges_of(self, (namespace, id): Name<'_>) -> impl Iterator<Item = Edge> {
+        let history = self
+            .history
+            .filter(|_| self.allows(Permission::Pods, namespace));
+        let name = AppName::new(namespace, id);
+        let edges = history.map(|history| history.edges_of(&name).collect::<Vec<_>>());
+        edges.into_iter().flatten()
+    }
+
+    /// Returns true if none of an app's sidecars had usable metrics in the latest round.
+    pub(crate) fn lacks_rates(self, (namespace, id): Name<'_>) -> bool {
+        let latest = self
+            .history
+            .and_then(|history| history.latest(&AppName::new(namespace, id)));
+        latest.is_some_and(|point| point.missing > 0 && !point.has_data)
+    }
+
+    /// Returns the visible apps whose latest rates omit a sidecar, and the cause for each app.
+    pub(crate) fn traffic_gaps(self) -> impl Iterator<Item = (&'a AppName, &'a str)> {
+        let gaps = self.history.into_iter().flat_map(History::gaps);
+        gaps.filter(move |(name, _)| self.allows(Permission::Pods, &name.namespace))
+    }
+
+    /// Returns a request for the metrics of each visible sidecar that runs, with the sidecar's app.
+    pub fn scrapes(self) -> Vec<(AppName, PodRequest)> {
+        let scrapes = self.pods().filter_map(|(key, pod)| {
+            pod.sidecar()?.running_since?;
+            let app = AppName::new(&key.namespace, pod.app_id.as_deref()?);
+            Some((app, PodRequest::new(key, pod, self.metrics_endpoint(pod))))
+        });
+        scrapes.collect()
+    }
+
+    /// Returns the endpoint at which a pod's sidecar serves its metrics.
+    pub(crate) fn metrics_endpoint(self, pod: &Pod) -> PodEndpoint {
+        PodEndpoint::Metrics(self.port(&pod.owner, "dapr.io/metrics-port"))
+    }
+
+    /// Returns the port that the setting `annotation` selects for a workload, if any.
+    pub(crate) fn port(self, workload: &ObjectKey, annotation: &str) -> Option<u16> {
+        self.facts
+            .settings(workload)
+            .get(annotation)?
+            .0
+            .parse()
+            .ok()
     }
 
     /// Returns this cluster and the clusters that report to it. The list is empty unless the user
@@ -103,7 +234,7 @@ impl<'a> View<'a> {
     }
 
     pub(crate) fn now(self) -> jiff::Timestamp {
-        self.facts.time()
+        self.now
     }
 
     /// Returns the visible namespaces with the summaries of their apps.
@@ -121,6 +252,11 @@ impl<'a> View<'a> {
 
     pub(crate) fn apps(self) -> impl Iterator<Item = &'a AppSummary> {
         self.namespaces().flat_map(|(_, apps)| apps)
+    }
+
+    pub(crate) fn app(self, (namespace, id): Name<'_>) -> Option<&'a AppSummary> {
+        let (_, apps) = self.namespaces().find(|(name, _)| *name == namespace)?;
+        apps.iter().find(|app| app.id == id)
     }
 
     pub(crate) fn pods(self) -> impl Iterator<Item = (&'a ObjectKey, &'a Pod)> {

@@ -123,7 +123,7 @@ async fn tenant_queries_pods_for_one_large_page_at_a_time() {
         .react(|request| review(request).or(Some(Reaction::Silence)));
     let (router, path) = (
         routes::with_login(fixture.console.clone()),
-        "/apps/shop/cart/calls",
+        "/apps/shop/cart/workflows",
     );
     get(&router, "/", &[ANN]).await;
     for _ in 0..300 {

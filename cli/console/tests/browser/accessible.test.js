@@ -1,10 +1,12 @@
 const assert = require("node:assert/strict");
 const test = require("node:test");
-const { address, onEachPage, onPage, violations } = require("./browser.js");
+const { address, onEachPage, onPage, violations, waitForRates } = require("./browser.js");
 
 test("every page passes axe in light and dark mode, and fits a phone screen", () =>
   onPage({}, async (page) => {
+    await waitForRates();
     const pages = await onEachPage(page, address, async (path) => {
+      await page.locator("details").evaluateAll((folds) => folds.forEach((fold) => { fold.open = true; }));
       assert.deepEqual(await violations(page), [], path);
       await page.emulateMedia({ colorScheme: "dark" });
       assert.deepEqual(await violations(page, { runOnly: ["color-contrast"] }), [], `${path} in dark mode`);
@@ -14,6 +16,7 @@ test("every page passes axe in light and dark mode, and fits a phone screen", ()
       assert.equal(width, 320, `${path} scrolls horizontally`);
       await page.setViewportSize({ width: 1280, height: 800 });
     });
+    assert.ok(await page.locator(".brand img").evaluate((logo) => logo.decode().then(() => true)));
     assert.ok(pages >= 15, `only ${pages} pages`);
   }));
 

@@ -57,7 +57,7 @@ async function follow(page, role, name) {
 
 /** Replaces the names of apps, resources and findings with `*`, so pages of one kind compare equal. */
 function kind(path) {
-  return path.replace(/(apps|resources\/[^/]+)\/[^/]+\/[^/]+/, "$1/*").replace(/findings\/.+/, "findings/*");
+  return path.replace(/(apps|resources\/[^/]+)\/[^/]+\/[^/]+/, "$1/*").replace(/(findings|jobs)\/.+/, "$1/*");
 }
 
 /** Crawls the links from `first` and calls `visit` on one page of each kind. Returns the page count. */
@@ -68,7 +68,7 @@ async function onEachPage(page, first, visit) {
     const response = await page.goto(next);
     assert.equal(response.status(), 200, next);
     await visit(new URL(next).pathname);
-    for (const link of await page.locator("a[href]:not([rel~=external])").evaluateAll((links) => links.map((anchor) => anchor.href))) {
+    for (const link of await page.locator("a[href]:not([rel~=external])").evaluateAll((links) => links.map((anchor) => new URL(anchor.getAttribute("href"), document.baseURI).href))) {
       const path = link.split(/[?#]/)[0];
       if (!seen.has(kind(path))) {
         seen.add(kind(path));
@@ -87,4 +87,13 @@ async function violations(page, options = {}) {
   return found.map(({ id, nodes }) => `${id}: ${nodes.map((node) => node.html).join("\n")}`);
 }
 
-module.exports = { address, follow, onEachPage, onPage, violations };
+/** Waits until the console has computed the rates of `rounds` rounds. A round takes ten seconds. */
+async function waitForRates(rounds = 1) {
+  for (;;) {
+    const { history } = await (await fetch(address, { headers: { accept: "application/json" } })).json();
+    if (history.filter((row) => row.callsPerSecond > 0).length >= rounds) return;
+    await new Promise((resolve) => setTimeout(resolve, 500));
+  }
+}
+
+module.exports = { address, follow, onEachPage, onPage, violations, waitForRates };

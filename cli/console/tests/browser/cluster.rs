@@ -193,7 +193,7 @@ fn respond_as_pod(request: &Request, started: Instant) -> Option<Reaction> {
         "log" => Some(Reaction::Text(log(pod, started))),
         "proxy/v1.0/metadata" => Some(Reaction::Respond(200, metadata(namespace, id))),
         "proxy/" if pod.starts_with("placement-0") => Some(Reaction::Text(PLACEMENT.to_owned())),
-        "proxy/" => Some(Reaction::Text(metrics(id))),
+        "proxy/" => Some(Reaction::Text(metrics(id, started.elapsed().as_secs_f64()))),
         _ => None,
     }
 }
@@ -232,13 +232,53 @@ fn metadata(namespace: &str, id: &str) -> Value {
         "scheduler": {"connected_addresses": ["a", "b", "c"]}})
 }
 
-fn metrics(id: &str) -> String {
-    let calls = "dapr_runtime_service_invocation";
-    format!(
-        "{calls}_req_sent_total{{app_id=\"{id}\",dst_app_id=\"search\"}} 4211\n\
-         {calls}_res_recv_total{{app_id=\"{id}\",src_app_id=\"search\",status=\"500\"}} 12\n\
-         {calls}_req_recv_total{{app_id=\"{id}\",src_app_id=\"basket\"}} 88\n\
-         dapr_component_state_count{{app_id=\"{id}\",component=\"sessions\",success=\"true\"}} 9120\n\
-         dapr_runtime_workflow_execution_count{{app_id=\"{id}\",workflow_name=\"Refund\",status=\"success\"}} 31\n"
-    )
+/// Returns the metrics of a sidecar that has run for `seconds`. The rates vary over time. Every call
+/// from `basket` to `payments` fails at the name lookup.
+fn metrics(id: &str, seconds: f64) -> String {
+    let count = |rate: f64| (rate * (seconds + 4.0 * (seconds / 14.0).sin())).floor();
+    let calls = |counter: &str, histogram: &str, labels: &str, rate: f64| {
+        let (count, millis) = (count(rate), count(rate) * 4.0 + seconds * rate);
+        format!(
+            "{counter}{{{labels}}} {count}\n{histogram}_count{{{labels}}} {count}\n\
+             {histogram}_sum{{{labels}}} {millis}\n"
+        )
+    };
+    let invokes = |app: &str, rate| {
+        let name = "dapr_runtime_service_invocation_res_recv";
+        let labels = format!("src_app_id=\"{app}\",status=\"200\"");
+        calls(
+            &format!("{name}_total"),
+            &format!("{name}_latency_ms"),
+            &labels,
+            rate,
+        )
+    };
+    let uses = |kind: &str, labels, rate| {
+        let name = format!("dapr_component_{kind}");
+        calls(
+            &format!("{name}_count"),
+            &format!("{name}_latencies"),
+            labels,
+            rate,
+        )
+    };
+    let topic = r#"component="broker",topic="orders""#;
+    let own = match id {
+        "front" => {
+            invokes("search", 30.0)
+                + &invokes("basket", 12.0)
+                + &uses("state", r#"component="sessions""#, 40.0)
+        }
+        "basket" => {
+            let labels = r#"path="/v1.0/invoke/payments/method/pay",status="500""#;
+            let failures = format!(
+                "dapr_http_server_request_count{{{labels}}} {}\n",
+                count(2.0)
+            );
+            failures + &uses("pubsub_egress", topic, 3.0)
+        }
+        "invoices" => uses("pubsub_ingress", topic, 4.5),
+        _ => String::new(),
+    };
+    own + "dapr_runtime_workflow_execution_count{workflow_name=\"Refund\",status=\"success\"} 31\n"
 }

@@ -18,7 +18,7 @@ use tokio::sync::oneshot;
 use tokio::task::spawn_blocking;
 use tokio::time::Instant;
 use trilby_check::PodAccess;
-use trilby_console::{ClaimRules, LocalListener, Oidc, Settings, start};
+use trilby_console::{ClaimRules, LocalListener, LoopbackAccess, Oidc, Settings, start};
 use trilby_faults::ApiServer;
 use trilby_runtime::{BoxError, Flags, Service, supervise};
 
@@ -33,6 +33,8 @@ async fn console(server: &ApiServer, certificate: Option<(PathBuf, PathBuf)>) ->
         name: "production".to_owned(),
         namespace: None,
         pod_access: PodAccess::Proxy,
+        loopback: LoopbackAccess::Write,
+        prometheus: None,
         local: Some(LocalListener {
             address: SocketAddr::from((Ipv4Addr::LOCALHOST, 0)),
             secret_path: true,
@@ -116,7 +118,8 @@ async fn other_users_of_the_host_cannot_guess_the_url() {
 #[rstest]
 #[tokio::test(flavor = "multi_thread")]
 async fn pages(
-    #[values("accessible", "live", "logs", "picture", "plain", "proxied")] tests: &'static str,
+    #[values("accessible", "live", "logs", "picture", "plain", "proxied", "traffic")]
+    tests: &'static str,
 ) {
     trilby_identity::install_crypto_provider();
     let (server, started, folder) = (ApiServer::new(), Instant::now(), TempDir::new().unwrap());

@@ -3,7 +3,7 @@ const { createHash } = require("node:crypto");
 const { readFileSync, writeFileSync } = require("node:fs");
 const { join } = require("node:path");
 const test = require("node:test");
-const { address, onPage } = require("./browser.js");
+const { address, onPage, waitForRates } = require("./browser.js");
 
 const PICTURE = join(__dirname, "../../../../docs/console.webp");
 // The digest covers the page's HTML and CSS instead of the image, because rendering differs between
@@ -12,10 +12,13 @@ const DIGEST = join(__dirname, "../../../../docs/console.webp.sha256");
 
 test("the screenshot in the README is up to date", () =>
   onPage({ viewport: { width: 1200, height: 760 }, deviceScaleFactor: 1.5 }, async (page, context) => {
+    // The picture needs a longer history than the digest does.
+    await waitForRates(process.env.UPDATE_GENERATED ? 9 : 1);
     await page.goto(address);
+    await page.locator("trilby-chart canvas").first().waitFor();
     const html = await page.locator("body").evaluate((body) => {
       const copy = body.cloneNode(true);
-      copy.querySelectorAll("time").forEach((element) => element.replaceWith("time"));
+      copy.querySelectorAll("time, #charts").forEach((element) => element.replaceWith("time"));
       return copy.innerHTML;
     });
     const styles = await page.request.get(`${address}assets/console.css`);

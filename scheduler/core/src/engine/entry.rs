@@ -228,9 +228,9 @@ impl Entry {
         &name[..self.consumer]
     }
 
-    /// Returns true if a delivery for the job's current scheduled time has failed.
-    pub(super) fn has_failed(&self) -> bool {
-        self.counter.attempts > 0
+    /// Returns the number of failed deliveries for the job's current scheduled time.
+    pub(super) fn attempts(&self) -> u32 {
+        self.counter.attempts
     }
 
     pub(super) fn version(&self, name: &Arc<str>) -> Version {

@@ -1,10 +1,11 @@
-//! Counts the jobs of each app and actor type by delivery state.
+//! Reports the delivery state of jobs, as counts and as lists.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BinaryHeap};
 
 use jiff::{SignedDuration, Timestamp};
 
 use super::entry::{Entry, State};
+use crate::name;
 
 /// Delay after which a due job counts as overdue. If a replica crashes, other replicas take over
 /// its jobs in less time than this.
@@ -32,6 +33,21 @@ pub struct Summary {
     pub due: Timestamp,
 }
 
+/// The delivery state of one job. Jobs are ordered by due time.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct JobStatus<'j> {
+    /// The time of the next delivery, which may be in the past.
+    pub due: Timestamp,
+    /// The prefix of the composed name that identifies the app or actor type.
+    pub consumer: &'j str,
+    /// The rest of the composed name.
+    pub name: &'j str,
+    /// The delivery state.
+    pub state: JobState,
+    /// Number of failed deliveries for the current scheduled time.
+    pub attempts: u32,
+}
+
 // === impl JobState ===
 
 impl JobState {
@@ -39,7 +55,7 @@ impl JobState {
         match entry.state {
             State::Staged => Self::Undeliverable,
             _ if now.duration_since(entry.due) > OVERDUE_AFTER => Self::Overdue,
-            _ if entry.has_failed() => Self::Retrying,
+            _ if entry.attempts() > 0 => Self::Retrying,
             _ => Self::Scheduled,
         }
     }
@@ -61,4 +77,48 @@ pub(super) fn summaries<'j>(
         summary.due = summary.due.min(entry.due);
     }
     all
+}
+
+/// Returns the `limit` jobs of a namespace that are due first, and the number of further jobs. Only
+/// jobs whose composed name contains `text` after the namespace are considered.
+pub(super) fn earliest<'j>(
+    jobs: impl Iterator<Item = (&'j str, &'j Entry)>,
+    (namespace, text): (&str, &str),
+    limit: usize,
+    now: Timestamp,
+) -> (Vec<JobStatus<'j>>, usize) {
+    let prefixes = name::of_namespace(namespace);
+    let matches = |name: &str| {
+        let mut rests = prefixes
+            .iter()
+            .filter_map(|prefix| name.strip_prefix(prefix));
+        rests.any(|rest| rest.contains(text))
+    };
+    let (mut earliest, mut omitted) = (BinaryHeap::new(), 0);
+    for (name, entry) in
+        jobs.filter(|(name, entry)| entry.state != State::Finishing && matches(name))
+    {
+        // Most jobs are due later than all listed jobs.
+        if earliest.len() == limit
+            && earliest
+                .peek()
+                .is_some_and(|last: &JobStatus<'_>| last.due < entry.due)
+        {
+            omitted += 1;
+            continue;
+        }
+        let consumer = entry.consumer(name);
+        earliest.push(JobStatus {
+            due: entry.due,
+            consumer,
+            name: &name[consumer.len()..],
+            state: JobState::of(entry, now),
+            attempts: entry.attempts(),
+        });
+        if earliest.len() > limit {
+            earliest.pop();
+            omitted += 1;
+        }
+    }
+    (earliest.into_sorted_vec(), omitted)
 }

@@ -65,6 +65,26 @@ fn summaries_count_jobs_by_state() {
 }
 
 #[test]
+fn lists_the_matching_jobs_of_a_namespace_that_are_due_first() {
+    let mut replica = Fixture::new();
+    replica.open(subscription("app", &[]));
+    for name in ["a", "b", "c"] {
+        replica.put(name, job("app"));
+    }
+    let (stream, id, _) = replica.sent[0];
+    replica.acknowledge(stream, id, Outcome::Failed);
+    replica.write();
+    let list = |search, limit| {
+        let (jobs, omitted) = replica.scheduler.earliest(search, limit, replica.now);
+        let jobs = jobs.iter().map(|job| (job.name, job.attempts));
+        (jobs.collect::<Vec<_>>(), omitted)
+    };
+    assert_eq!(list(("ns", ""), 2), (vec![("b", 0), ("c", 0)], 1));
+    assert_eq!(list(("ns", "app||a"), 2), (vec![("a", 1)], 0));
+    assert_eq!(list(("n", ""), 2), (Vec::new(), 0));
+}
+
+#[test]
 fn streams_receive_scheduled_jobs_round_robin() {
     let mut replica = Fixture::new();
     let streams = [(); 3].map(|()| replica.open(subscription("app", &[])));

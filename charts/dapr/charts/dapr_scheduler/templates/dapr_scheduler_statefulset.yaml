@@ -68,6 +68,7 @@ spec:
             - --trust-anchors-file=/var/run/secrets/dapr.io/tls/ca.crt
             - --sentry-address={{ include "trilby.sentryAddress" . }}
             - --mode=kubernetes
+            - --job-list-port=50007
             - --etcd-stateful-set=dapr-scheduler-server
             {{- /* Namespaces are cluster-scoped, so a Role cannot let the scheduler watch them. */}}
             {{- if .Values.global.rbac.namespaced }}

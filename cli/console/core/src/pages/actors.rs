@@ -6,7 +6,7 @@ use serde_json::Value;
 use trilby_diagnostics::prometheus::series;
 
 use super::runtime::{MAX_NAME, items, pod_errors, text, truncate};
-use crate::content::{Cell, Content, FilterField, Part, Table, Tone};
+use crate::content::{Cell, Content, Part, Table, Tone};
 use crate::{PodEndpoint, PodRequest, PodResponse, Query, View, app};
 
 /// Maximum number of apps to query. To see the remaining apps, the user must filter by namespace.
@@ -57,15 +57,7 @@ pub(crate) fn actors(view: View<'_>, query: &Query, responses: &[PodResponse]) -
         parts.push(Part::Table(placement(responses)));
     }
     let mut content = Content::new("Actors", parts);
-    content.filter = vec![FilterField {
-        name: NAMESPACE.to_owned(),
-        label: "Namespace".to_owned(),
-        options: Some(
-            view.namespaces()
-                .map(|(namespace, _)| namespace.to_owned())
-                .collect(),
-        ),
-    }];
+    content.filter = vec![super::traffic::namespace_field(view)];
     content
 }
 

@@ -7,15 +7,16 @@ use trilby_check_core::{Finding, ObjectKey, Pod};
 
 use super::{findings_part, urgent};
 use crate::app::{App, Name};
-use crate::app_index::AppSummary;
 use crate::content::{Cell, Content, Part, Table, Tone};
+use crate::health::Health;
 use crate::{View, app, mask};
 
 /// Path suffixes and labels of the tabs.
-const TABS: [(&str, &str); 4] = [
+const TABS: [(&str, &str); 5] = [
     ("", "Summary"),
-    ("/runtime", "Runtime"),
     ("/calls", "Calls"),
+    ("/workflows", "Workflows"),
+    ("/runtime", "Runtime"),
     ("/logs", "Logs"),
 ];
 
@@ -30,9 +31,10 @@ pub(crate) fn with_tabs(namespace: &str, id: &str, parts: Vec<Part>) -> Content 
 }
 
 pub(crate) fn summary(view: View<'_>, name: Name<'_>, app: &App<'_>) -> Vec<Part> {
-    let (state, tone) = app.state();
+    let known = view.app(name);
+    let (health, problem) = known.map_or((Health::NoPods, ""), |app| (app.health, &app.problem));
     let numbers = vec![
-        ("State", Cell::of(state).tone(tone)),
+        ("Health", health.cell()),
         (
             "Ready pods",
             Cell::of(format!("{} of {}", app.ready(), app.pods.len())),
@@ -43,9 +45,15 @@ pub(crate) fn summary(view: View<'_>, name: Name<'_>, app: &App<'_>) -> Vec<Part
             Cell::time(app.roots_expire(), view.now()),
         ),
     ];
-    let mut parts = vec![Part::Summary(numbers)];
-    parts.extend(findings_part(view, findings(view, name, app)));
+    let verdict = || Part::Verdict(health.tone(), format!("The app {problem}."));
+    let mut parts = Vec::from_iter((!problem.is_empty()).then(verdict));
+    parts.push(Part::Summary(numbers));
+    let findings = findings(view, name, app).into_iter();
+    let (urgent, advice): (Vec<_>, Vec<_>) =
+        findings.partition(|finding| Tone::of(finding.severity) < Tone::Plain);
+    parts.extend(findings_part(view, urgent));
     parts.push(Part::Table(pods(view, &app.pods)));
+    parts.extend(findings_part(view, advice).map(|advice| Part::Fold("Advice", vec![advice])));
     parts.push(Part::Table(settings(view, app)));
     parts
 }
@@ -53,10 +61,9 @@ pub(crate) fn summary(view: View<'_>, name: Name<'_>, app: &App<'_>) -> Vec<Part
 /// Returns the app's findings, plus the critical and warning findings of the resources that the app
 /// uses. A faulty resource is the usual cause of an app's problems.
 fn findings<'a>(view: View<'a>, name: Name<'_>, app: &App<'a>) -> Vec<&'a Finding> {
-    let summary = AppSummary::of(view, name, app);
-    let used = view
-        .resources()
-        .filter(|(key, resource)| key.namespace == name.0 && summary.uses(resource));
+    let used = view.resources().filter(|(key, resource)| {
+        key.namespace == name.0 && app::uses(name.1, &app.configurations, resource)
+    });
     let used: BTreeSet<_> = used.map(|(key, _)| key).collect();
     let resource_findings = urgent(view).filter(|finding| used.contains(&finding.object));
     let mut all: Vec<_> = app

@@ -2,13 +2,14 @@
 
 use crate::app::App;
 use crate::content::{Cell, Content, Table, Tone};
+use crate::health::Health;
 use crate::listing::listing_of;
 use crate::{Query, View, app};
 
 const COLUMNS: &[&str] = &[
     "App",
     "Namespace",
-    "State",
+    "Health",
     "Findings",
     "Ready pods",
     "Workload",
@@ -19,7 +20,7 @@ const COLUMNS: &[&str] = &[
 /// Builds the Apps page. By default, the least healthy apps are listed first.
 pub(crate) fn apps(view: View<'_>, query: &Query) -> Content {
     let mut apps: Vec<_> = view.apps().collect();
-    apps.sort_by_key(|app| app.state.1);
+    apps.sort_by_key(|app| app.health);
     let table = Table::new(
         "Apps",
         COLUMNS,
@@ -32,18 +33,22 @@ pub(crate) fn apps(view: View<'_>, query: &Query) -> Content {
         "Apps",
         table,
         rows,
-        &["Namespace", "State", "Sidecar"],
+        &["Namespace", "Health", "Sidecar"],
         query,
     )
 }
 
-pub(crate) fn row(view: View<'_>, (namespace, id): app::Name<'_>, app: &App<'_>) -> Vec<Cell> {
-    let (state, tone) = app.state();
+pub(crate) fn row(
+    view: View<'_>,
+    (namespace, id): app::Name<'_>,
+    app: &App<'_>,
+    health: Health,
+) -> Vec<Cell> {
     let releases: Vec<String> = app.releases().iter().map(ToString::to_string).collect();
     vec![
         Cell::of(id).link(app::path(namespace, id)),
         Cell::of(namespace),
-        Cell::of(state).tone(tone),
+        health.cell(),
         findings(app),
         Cell::of(format!("{}/{}", app.ready(), app.pods.len())),
         Cell::of(app.workload_names()),
@@ -61,9 +66,14 @@ fn findings(app: &App<'_>) -> Cell {
         .filter(|finding| Tone::of(finding.severity) < Tone::Plain);
     let mut names: Vec<&str> = urgent.map(|finding| finding.reason.name()).collect();
     names.dedup();
+    let worst = app.findings.first();
+    let tone = worst
+        .map(|finding| Tone::of(finding.severity))
+        .unwrap_or_default();
     match *names {
+        [] if app.has_faulty_resource => Cell::of("Uses a faulty resource").tone(Tone::Warning),
         [] => Cell::default(),
-        [name] => Cell::of(name),
-        [name, ..] => Cell::of(format!("{name} +{}", names.len() - 1)),
+        [name] => Cell::of(name).tone(tone),
+        [name, ..] => Cell::of(format!("{name} +{}", names.len() - 1)).tone(tone),
     }
 }

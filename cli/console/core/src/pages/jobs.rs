@@ -6,6 +6,7 @@ use jiff::Timestamp;
 use trilby_diagnostics::prometheus::series;
 
 use super::runtime::pod_errors;
+use crate::app::segment;
 use crate::content::{Cell, Content, Part, Table, Tone};
 use crate::listing::listing;
 use crate::{Permission, PodResponse, Query, View};
@@ -20,16 +21,16 @@ const COLUMNS: &[&str] = &[
     "Undeliverable",
     "Next due",
 ];
-/// Values of the `state` label of the `trilby_scheduler_jobs` metric, in column order.
-const STATES: [(&str, Tone); 4] = [
-    ("scheduled", Tone::Plain),
-    ("retrying", Tone::Warning),
-    ("overdue", Tone::Critical),
-    ("undeliverable", Tone::Critical),
+/// The scheduler's name, the label and the tone of each state of a job, in column order.
+pub(super) const STATES: [(&str, &str, Tone); 4] = [
+    ("scheduled", "Scheduled", Tone::Plain),
+    ("retrying", "Retrying", Tone::Warning),
+    ("overdue", "Overdue", Tone::Critical),
+    ("undeliverable", "Undeliverable", Tone::Critical),
 ];
 const LEGEND: &str = "Overdue jobs have been due for more than a minute and the app has not acknowledged them. \
-     Undeliverable jobs are due, but no sidecar that can receive them is connected. To list \
-     individual jobs, run: dapr scheduler list -k";
+     Undeliverable jobs are due, but no sidecar that can receive them is connected. Select \
+     a row to list its jobs by name.";
 
 /// A job target, which consists of three values: the namespace, the app ID or actor type, and the
 /// job kind.
@@ -51,7 +52,9 @@ pub(crate) fn jobs(view: View<'_>, query: &Query, responses: &[PodResponse]) -> 
         .iter()
         .map(|(target, counts)| row(view, *target, counts));
     let errors = scheduler_errors(view, responses);
-    let empty_text = if errors.is_empty() {
+    let empty_text = if !counts.is_empty() {
+        "No app or actor type matches. To search for a job by name, select its app first."
+    } else if errors.is_empty() {
         "No jobs found. This page requires the Trilby scheduler, because Dapr's scheduler does \
          not report job metrics."
     } else {
@@ -87,38 +90,53 @@ fn count(responses: &[PodResponse]) -> BTreeMap<Target<'_>, Counts> {
     for (labels, jobs) in all("trilby_scheduler_jobs") {
         let state = STATES
             .iter()
-            .position(|(state, _)| labels.get("state") == Some(state));
-        let sum = &mut counts.entry(target(&labels)).or_default().jobs[state.unwrap_or_default()];
+            .position(|(state, ..)| labels.get("state") == Some(state));
+        let sum =
+            &mut counts.entry(target_of(&labels)).or_default().jobs[state.unwrap_or_default()];
         *sum = sum.saturating_add(jobs);
     }
     for (labels, second) in all("trilby_scheduler_next_due_timestamp") {
-        let due = &mut counts.entry(target(&labels)).or_default().due;
+        let due = &mut counts.entry(target_of(&labels)).or_default().due;
         *due = Timestamp::from_second(second).into_iter().chain(*due).min();
     }
     counts
 }
 
-/// Derives the job target from metric labels. Workflow steps are reminders for the actor types
-/// `dapr.internal.<namespace>.<app ID>.workflow` and `.activity` (Dapr: `pkg/runtime/wfengine`).
-fn target<'a>(labels: &BTreeMap<&str, &'a str>) -> Target<'a> {
+fn target_of<'a>(labels: &BTreeMap<&str, &'a str>) -> Target<'a> {
     let label = |name| labels.get(name).copied().unwrap_or_default();
-    let (namespace, name) = (label("job_namespace"), label("target"));
+    let (name, kind) = target(label("target"), label("type") != "job");
+    (label("job_namespace"), name, kind)
+}
+
+/// Returns the displayed name and the kind of the jobs of an app ID or actor type. Workflow steps
+/// are reminders for the actor types `dapr.internal.<namespace>.<app ID>.workflow` and `.activity`
+/// (Dapr: `pkg/runtime/wfengine`).
+pub(super) fn target(name: &str, is_reminder: bool) -> (&str, &'static str) {
     let internal = name.strip_prefix("dapr.internal.");
     match internal.and_then(|rest| rest.split('.').nth(1)) {
-        _ if label("type") == "job" => (namespace, name, "Jobs"),
-        Some(app) => (namespace, app, "Workflow steps"),
-        None => (namespace, name, "Reminders"),
+        _ if !is_reminder => (name, "Jobs"),
+        Some(app) => (app, "Workflow steps"),
+        None => (name, "Reminders"),
     }
 }
 
 fn row(view: View<'_>, (namespace, name, kind): Target<'_>, counts: &Counts) -> Vec<Cell> {
     let jobs = counts.jobs.into_iter().zip(STATES);
-    let jobs = jobs.map(|(jobs, (_, tone))| {
+    let jobs = jobs.map(|(jobs, (.., tone))| {
         Cell::number(jobs).tone(if jobs > 0 { tone } else { Tone::Plain })
     });
-    let names = [name, namespace, kind].map(Cell::of).into_iter();
-    names
-        .chain(jobs)
-        .chain([Cell::time(counts.due, view.now())])
-        .collect()
+    let link = format!(
+        "jobs/{}{}",
+        segment(namespace),
+        Query::default().with("q", name)
+    );
+    [
+        Cell::of(name).link(link),
+        Cell::of(namespace),
+        Cell::of(kind),
+    ]
+    .into_iter()
+    .chain(jobs)
+    .chain([Cell::time(counts.due, view.now())])
+    .collect()
 }

@@ -82,14 +82,14 @@ pub(crate) fn with_filter(mut content: Content, responses: &[PodResponse]) -> Co
             _ => None,
         });
     let names: std::collections::BTreeSet<String> = names.collect();
-    let field = |name: &str, label: &str, options| FilterField {
-        name: name.to_owned(),
-        label: label.to_owned(),
-        options,
-    };
     content.filter = vec![
-        field("q", "Search", None),
-        field("container", "Container", Some(names.into_iter().collect())),
+        FilterField::text("q", "Search"),
+        FilterField::choice(
+            "container",
+            "Container",
+            "All",
+            names.iter().map(|name| &**name),
+        ),
     ];
     content
 }

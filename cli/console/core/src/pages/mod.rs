@@ -7,6 +7,8 @@ mod calls;
 mod clusters;
 mod control_plane;
 mod findings;
+mod graph;
+pub(crate) mod job_list;
 mod jobs;
 mod keys;
 mod logs;
@@ -15,8 +17,10 @@ mod resources;
 mod rollout;
 mod runtime;
 mod shared;
+pub(crate) mod traffic;
 mod trust;
 mod upgrade;
+pub(crate) mod workflows;
 
 use trilby_check_core::Finding;
 use trilby_diagnostics::Severity;
@@ -31,13 +35,14 @@ pub(crate) use calls::calls;
 pub(crate) use clusters::clusters;
 pub(crate) use control_plane::control_plane;
 pub(crate) use findings::{finding, findings};
+pub(crate) use graph::graph;
 pub(crate) use jobs::jobs;
 pub(crate) use keys::keys;
 pub(crate) use logs::{logs, with_filter};
 pub(crate) use overview::overview;
 pub(crate) use resources::{resource, resources};
 pub(crate) use rollout::rollout;
-pub(crate) use runtime::runtime;
+pub(crate) use runtime::{MAX_NAME, runtime, truncate};
 pub(crate) use shared::shared;
 pub(crate) use trust::trust;
 pub(crate) use upgrade::upgrade;
@@ -68,6 +73,14 @@ fn gaps(view: View<'_>) -> impl Iterator<Item = Part> {
         let text = format!("Failed to read {source}: {cause}. Not checked: {names}");
         Part::Note(Tone::Warning, text)
     })
+}
+
+/// Returns the text that replaces `data` in a console that runs with its own service account.
+fn needs_own_credentials(data: &str) -> String {
+    format!(
+        "To see {data}, run trilby console on your workstation. It reads them with your own \
+         permission to forward ports."
+    )
 }
 
 /// Formats the number of findings per severity, such as `1 critical, 2 warnings`.

@@ -1,59 +1,143 @@
 //! The Overview page: a summary of the cluster's health.
 
 use trilby_check_core::Finding;
-use trilby_diagnostics::Reason;
+use trilby_diagnostics::{Reason, Severity};
 use trilby_model::Release;
 
 use super::control_plane::services;
+use super::traffic::{self, Scope};
 use super::{findings_part, gaps, severity_counts, urgent};
-use crate::View;
-use crate::content::{Cell, Content, Part, Tone};
+use crate::app_index::AppSummary;
+use crate::content::{Cell, Content, Part, Table, Tone};
+use crate::health::Health;
+use crate::{Query, View, app};
 
-pub(crate) fn overview(view: View<'_>) -> Content {
-    let urgent: Vec<_> = urgent(view).collect();
-    let mut parts = state(view, &urgent);
+/// Maximum number of unhealthy apps that the page lists.
+const MAX_PROBLEMS: usize = 5;
+/// Maximum number of critical findings that are not folded away.
+const MAX_FINDINGS: usize = 3;
+
+pub(crate) fn overview(view: View<'_>, query: &Query) -> Content {
+    let services = services(view);
+    let mut parts = health(view, &services);
+    let (traffic, notes) = traffic::traffic(view, Scope::default(), query, false);
+    parts.push(traffic::started(&traffic));
+    parts.extend(notes);
     parts.push(numbers(view));
-    parts.extend(gaps(view));
-    parts.extend(findings_part(view, urgent));
-    parts.push(Part::Table(services(view)));
-    Content::new("Overview", parts)
+    parts.extend(findings(view));
+    parts.push(Part::Fold("Control plane", vec![Part::Table(services)]));
+    let mut content = Content::new("Overview", parts);
+    content.filter.extend(traffic::range_field(view, query));
+    content
 }
 
-fn state(view: View<'_>, urgent: &[&Finding]) -> Vec<Part> {
-    let found = urgent
-        .first()
-        .map(|worst| Part::Note(Tone::of(worst.severity), severity_counts(urgent)));
-    let notes: Vec<_> = found.into_iter().chain(not_ready(view)).collect();
-    if !notes.is_empty() {
-        notes
-    } else if view.is_complete() {
-        vec![Part::Note(Tone::Good, "No issues found.".to_owned())]
-    } else {
-        let text = "No findings in the available data. The results may be incomplete.";
-        vec![Part::Note(Tone::Muted, text.to_owned())]
+/// Returns the verdict on the apps and the control plane, and the worst of the unhealthy apps.
+fn health(view: View<'_>, services: &Table) -> Vec<Part> {
+    let mut unhealthy: Vec<_> = view
+        .namespaces()
+        .flat_map(|(namespace, apps)| apps.iter().map(move |app| (namespace, app)))
+        .filter(|(_, app)| app.health < Health::NoData)
+        .collect();
+    unhealthy.sort_by_key(|(_, app)| app.health);
+    let mut parts = vec![verdict(view, &unhealthy)];
+    for row in &services.rows {
+        if let Some(state) = row.iter().find(|cell| cell.tone < Tone::Plain) {
+            let (name, word) = (&row[0].text, state.text.to_lowercase());
+            let text = format!("The control plane service {name} is {word}.");
+            parts.push(Part::Verdict(state.tone, text));
+        }
+    }
+    let rows = unhealthy.iter().take(MAX_PROBLEMS).map(|(namespace, app)| {
+        vec![
+            Cell::of(&app.id).link(app::path(namespace, &app.id)),
+            app.health.cell(),
+            Cell::of(namespace),
+            Cell::of(format!("The app {}.", app.problem)),
+        ]
+    });
+    let table = Table::new(
+        "Unhealthy apps",
+        &["App", "Health", "Namespace", "Problem"],
+        "",
+        rows,
+    );
+    parts.extend((!unhealthy.is_empty()).then_some(Part::Table(table)));
+    if unhealthy.len() > MAX_PROBLEMS {
+        let label = format!("Show all {} unhealthy apps", unhealthy.len());
+        parts.push(Part::Buttons(vec![Cell::of(label).link("apps".to_owned())]));
+    }
+    parts
+}
+
+/// Returns the verdict on the apps. `unhealthy` must start with the worst app.
+fn verdict(view: View<'_>, unhealthy: &[(&str, &AppSummary)]) -> Part {
+    let running = view
+        .apps()
+        .filter(|app| app.health != Health::NoPods)
+        .count();
+    let unknown = view
+        .apps()
+        .filter(|app| app.health == Health::NoData)
+        .count();
+    match unhealthy {
+        [] if running == 0 && !view.gaps().is_empty() => {
+            let text = "Some objects could not be read, and no running app was found. If you have \
+                access to only one namespace, start the console with --namespace.";
+            Part::Verdict(Tone::Warning, text.to_owned())
+        }
+        [] if running == 0 => Part::Verdict(Tone::Muted, "No apps are running.".to_owned()),
+        [] if unknown > 0 => {
+            let text = format!(
+                "All pods are ready, but the calls of {unknown} of {running} apps are unknown."
+            );
+            Part::Verdict(Tone::Muted, text)
+        }
+        [] => Part::Verdict(Tone::Good, "All running apps are healthy.".to_owned()),
+        [(namespace, app)] => {
+            let text = format!("App {namespace}/{} {}.", app.id, app.problem);
+            Part::Verdict(app.health.tone(), text)
+        }
+        [(_, worst), ..] => {
+            let text = format!(
+                "{} of {running} running apps are unhealthy.",
+                unhealthy.len()
+            );
+            Part::Verdict(worst.health.tone(), text)
+        }
     }
 }
 
-/// Returns a warning about apps that have no ready pod, unless a critical finding already reports
-/// the problem. The checks delay that finding to give the pods time to start.
-fn not_ready(view: View<'_>) -> Option<Part> {
-    let mut down = view.namespaces().flat_map(|(namespace, apps)| {
-        let down = apps
-            .iter()
-            .filter(|app| app.ready_pods == 0 && app.state.1 == Tone::Warning);
-        down.map(move |app| (namespace, &app.id))
-    });
-    let (namespace, id) = down.next()?;
-    let text = match down.count() {
-        0 => format!("App {namespace}/{id} has no ready pods."),
-        more => format!("App {namespace}/{id} and {more} more have no ready pods."),
+/// Returns the number of findings, the worst findings, and a fold with the others.
+fn findings(view: View<'_>) -> Vec<Part> {
+    let urgent: Vec<&Finding> = urgent(view).collect();
+    let (tone, text) = match urgent.first() {
+        Some(worst) => (
+            Tone::of(worst.severity),
+            format!("Findings: {}", severity_counts(&urgent)),
+        ),
+        None if view.is_complete() => (
+            Tone::Good,
+            "No issues found in the configuration.".to_owned(),
+        ),
+        None => (
+            Tone::Muted,
+            "No findings in the available data. The results may be incomplete.".to_owned(),
+        ),
     };
-    Some(Part::Note(Tone::Warning, text))
+    let critical = urgent
+        .iter()
+        .filter(|finding| finding.severity == Severity::Critical);
+    let (worst, others) = urgent.split_at(critical.count().min(MAX_FINDINGS));
+    let mut parts = vec![Part::Note(tone, text)];
+    parts.extend(gaps(view));
+    parts.extend(findings_part(view, worst.iter().copied()));
+    let others = findings_part(view, others.iter().copied());
+    parts.extend(others.map(|others| Part::Fold("More findings", vec![others])));
+    parts
 }
 
 /// Builds the row of key figures for the cluster.
 fn numbers(view: View<'_>) -> Part {
-    let failing = view.apps().filter(|app| app.state.1 == Tone::Critical);
     let outdated = view
         .findings()
         .filter(|finding| finding.reason == Reason::SidecarOutdated);
@@ -68,10 +152,6 @@ fn numbers(view: View<'_>) -> Part {
     let link = |path: &str| Some(path.to_owned());
     Part::Summary(vec![
         ("Apps", Cell::number(view.apps().count()).link(link("apps"))),
-        (
-            "Failing apps",
-            Cell::number(failing.count()).link(link("apps?state=Critical")),
-        ),
         (
             "Newest sidecar",
             Cell::of(sidecars.map_or_else(|| "none".to_owned(), Release::to_string)),

@@ -86,15 +86,15 @@ pub(crate) fn resource(view: View<'_>, kind: Kind, namespace: &str, name: &str) 
         .filter(|finding| finding.objects().any(|object| object == key));
     let mut parts: Vec<Part> = findings_part(view, findings).into_iter().collect();
     let rows = users(&apps, resource).map(|app| {
-        let (id, (state, tone)) = (&app.id, app.state);
+        let id = &app.id;
         vec![
             Cell::of(id).link(app::path(namespace, id)),
-            Cell::of(state).tone(tone),
+            app.health.cell(),
         ]
     });
     parts.push(Part::Table(Table::new(
         "Apps with access",
-        &["App", "State"],
+        &["App", "Health"],
         "No app in this namespace is in the scope of this resource or refers to it.",
         rows,
     )));

@@ -21,7 +21,7 @@ const LISTS: [(Kind, &str); 5] = [
 ];
 
 /// Maximum number of characters shown for a name that a pod reported.
-pub(super) const MAX_NAME: usize = 253;
+pub(crate) const MAX_NAME: usize = 253;
 
 /// The name of a pod and the metadata response of its sidecar.
 type SidecarMetadata<'a> = (&'a str, Value);
@@ -73,7 +73,7 @@ pub(super) fn pod_errors(view: View<'_>, responses: &[PodResponse]) -> Vec<Part>
 
 /// Truncates untrusted text that is longer than `max` characters, and marks the cut with an
 /// ellipsis.
-pub(super) fn truncate(text: &str, max: usize) -> Cow<'_, str> {
+pub(crate) fn truncate(text: &str, max: usize) -> Cow<'_, str> {
     match text.char_indices().nth(max) {
         Some((end, _)) => format!("{}…", &text[..end]).into(),
         None => text.into(),

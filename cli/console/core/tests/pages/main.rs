@@ -7,8 +7,10 @@
     dead_code,
     reason = "only the tests of the checks use the whole fixture"
 )]
-#[path = "../../../check/core/tests/checks/cluster.rs"]
+#[path = "../../../../check/core/tests/checks/cluster.rs"]
 mod cluster;
+mod traffic;
+mod workflows;
 
 use std::collections::BTreeMap;
 
@@ -16,12 +18,19 @@ use rstest::rstest;
 use serde_json::{Value, json};
 use trilby_check_core::{Facts, Report, check};
 use trilby_console_core::{
-    AppIndex, Frame, Page, Permission, PodResponse, Query, Rights, View, document, fragment,
+    AppIndex, Features, Found, Frame, Page, Permission, PodResponse, Query, Rights, View, document,
+    fragment,
 };
+use trilby_traffic::History;
 
 use cluster::Cluster;
 
-const PAGES: [&str; 19] = [
+const PAGES: [&str; 24] = [
+    "/graph",
+    "/workflows",
+    "/jobs/shop",
+    "/apps/shop/checkout/workflows",
+    "/apps/shop/checkout/workflows/trip-1",
     "/rollout",
     "/",
     "/apps",
@@ -71,6 +80,10 @@ struct Console {
     report: Report,
     apps: AppIndex,
     rights: Rights,
+    history: History,
+    features: Features,
+    /// The result of every lookup.
+    found: Option<Result<Found, String>>,
 }
 
 impl Console {
@@ -82,7 +95,17 @@ impl Console {
             report,
             apps: AppIndex::default(),
             rights,
+            history: History::default(),
+            features: Features::default(),
+            found: None,
         }
+    }
+
+    fn view(&self) -> View<'_> {
+        View::new(&self.facts, &self.report, &self.apps, &self.rights)
+            .with_history(&self.history)
+            .with_features(self.features)
+            .with_found(self.found.as_ref())
     }
 
     /// Returns the page as HTML and as JSON, or `None` if the page is not found. `respond`
@@ -94,7 +117,7 @@ impl Console {
     ) -> Option<(String, Value)> {
         let (path, query) = address.split_once('?').unwrap_or((address, ""));
         let (page, query) = (Page::parse(path)?, Query::parse(query));
-        let view = View::new(&self.facts, &self.report, &self.apps, &self.rights);
+        let view = self.view();
         let requests = page.requests(view, &query).into_iter();
         let responses: Vec<PodResponse> = requests
             .map(|request| PodResponse {
@@ -107,6 +130,7 @@ impl Console {
             path,
             cluster: "prod",
             username: None,
+            has_cluster: true,
         };
         let html = document(frame, &content, &query);
         assert!(
@@ -242,8 +266,8 @@ fn most_severe_findings_are_listed_first() {
     assert_eq!(json["findings"][0]["reason"], "SidecarCrashing");
     let first = console.get_with_pods_down("/apps").unwrap().1["apps"][0].clone();
     assert_eq!(
-        (&first["app"], &first["state"]),
-        (&json!("bank-ledger"), &json!("Critical"))
+        (&first["app"], &first["health"]),
+        (&json!("bank-ledger"), &json!("Down"))
     );
 }
 
@@ -253,7 +277,7 @@ fn most_severe_findings_are_listed_first() {
 #[case("?q=IDLE", 1)]
 #[case("?q=deployment+idle", 1)]
 #[case("?q=nothing", 0)]
-#[case("?state=OK&sort=-app", 1)]
+#[case("?health=Healthy&sort=-app", 1)]
 #[case("?page=99", 3)]
 fn query_string_filters_lists(#[case] query: &str, #[case] rows: usize) {
     let mut cluster = two_teams();
@@ -310,20 +334,20 @@ fn app_page_shows_findings_of_its_resources(#[case] scope: &str, #[case] is_show
 }
 
 #[test]
-fn app_state_is_warning_if_its_resource_is_critical() {
+fn apps_page_marks_an_app_whose_resource_is_critical() {
     let mut cluster = Cluster::healthy();
     let state = |cluster: &Cluster| {
         let (_, page) = Console::new(cluster, Rights::all())
             .get_with_pods_down("/apps")
             .unwrap();
-        page["apps"][0]["state"].clone()
+        page["apps"][0]["findings"].clone()
     };
-    assert_eq!(state(&cluster), "OK");
+    assert_eq!(state(&cluster), "");
     cluster.patch(
         "Component shop/broker",
         &json!({"auth": {"secretStore": "vault"}}),
     );
-    assert_eq!(state(&cluster), "Warning");
+    assert_eq!(state(&cluster), "Uses a faulty resource");
 }
 
 /// Checks that the Runtime tab also lists resources that the sidecar did not load. If a resource
@@ -354,38 +378,6 @@ fn runtime_tab_lists_resources_that_sidecar_did_not_load() {
 }
 
 #[test]
-fn calls_tab_names_only_visible_apps() {
-    let sample = |name: &str, label: &str, app: &str, value: u32| {
-        format!(
-            "dapr_runtime_service_invocation_{name}_total{{app_id=\"checkout\",{label}=\"{app}\",status=\"500\"}} {value}\n"
-        )
-    };
-    let text = sample("req_sent", "dst_app_id", "bank-ledger", 7)
-        + &sample("res_recv", "src_app_id", "bank-ledger", 2);
-    for (rights, name) in [
-        (Rights::all(), "bank-ledger"),
-        (shop_rights(), "other apps"),
-    ] {
-        let console = Console::new(&two_teams(), rights);
-        let (_, json) = console
-            .get("/apps/shop/checkout/calls", |_| Ok(text.clone()))
-            .unwrap();
-        assert_eq!(
-            json["outboundCalls"],
-            json!([{"app": name, "calls": 7, "failed": 2}])
-        );
-    }
-}
-
-#[test]
-fn component_operation_is_counted_once() {
-    let text = "dapr_component_state_count{component=\"a\"} 3\ndapr_component_state_latencies_count{component=\"a\"} 3\n";
-    let console = Console::new(&two_teams(), Rights::all());
-    let page = console.get("/apps/shop/checkout/calls", |_| Ok(text.to_owned()));
-    assert_eq!(page.unwrap().1["components"][0]["operations"], 3);
-}
-
-#[test]
 fn logs_of_all_containers_are_sorted_by_time() {
     let console = Console::new(&two_teams(), Rights::all());
     let log = |request: &trilby_console_core::PodRequest| match &request.endpoint {
@@ -410,9 +402,9 @@ fn logs_of_all_containers_are_sorted_by_time() {
 }
 
 #[rstest]
-#[case::many_components("/apps/shop/checkout/calls",
-    (0..20_000).map(|name| format!("dapr_component_state_count{{component=\"{name}\"}} 1\n")).collect::<Vec<_>>().concat())]
-#[case::long_workflow_name("/apps/shop/checkout/calls",
+#[case::many_workflows("/apps/shop/checkout/workflows",
+    (0..20_000).map(|name| format!("dapr_runtime_workflow_execution_count{{workflow_name=\"{name}\"}} 1\n")).collect::<Vec<_>>().concat())]
+#[case::long_workflow_name("/apps/shop/checkout/workflows",
     format!("dapr_runtime_workflow_execution_count{{workflow_name=\"{}\"}} 1", "<".repeat(100_000)))]
 #[case::long_log_line("/apps/shop/checkout/logs", format!("2026-01-01T00:00:00Z {}", "<".repeat(100_000)))]
 #[case::long_app_id("/actors",
@@ -677,7 +669,7 @@ fn overview_reports_unready_app_before_it_has_a_finding() {
     let (html, _) = Console::new(&cluster, Rights::all())
         .get_with_pods_down("/")
         .unwrap();
-    assert!(html.contains("No issues found"), "{html}");
+    assert!(html.contains("All running apps are healthy"), "{html}");
     let mut pod = cluster.get("Pod shop/checkout-5d4-x");
     pod["spec"]["containers"][0]["ports"] = json!([{"containerPort": 81}]);
     pod["metadata"]["annotations"]["dapr.io/app-port"] = "80".into();
@@ -699,7 +691,7 @@ fn overview_reports_unready_app_before_it_has_a_finding() {
             .get_with_pods_down("/")
             .unwrap();
         assert!(
-            html.contains(expected) && !html.contains("No issues found"),
+            html.contains(expected) && !html.contains("are healthy"),
             "{html}"
         );
     }

@@ -1,7 +1,9 @@
 //! Benchmarks the console on a large cluster while several of its web pages are open. Dapr has no
 //! equivalent to compare with.
 
-use std::{fs, path::Path, time::Duration};
+mod sidecars;
+
+use std::{fs, path::Path, sync::Arc, time::Duration};
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
@@ -38,8 +40,8 @@ use crate::{
 const APPS: usize = 5_000;
 /// Number of pods per app.
 const PODS_PER_APP: usize = 3;
-/// Number of console pages that are open at the same time. Each page shows a different part of the
-/// app list.
+/// Number of console pages that are open at the same time. They are overviews, call graphs and
+/// different parts of the app list.
 const PAGES: usize = 20;
 /// Number of sequential page requests in the latency measurement.
 const REQUESTS: usize = 100;
@@ -47,6 +49,7 @@ const REQUESTS: usize = 100;
 /// how soon each new app appears on the page.
 const CHANGES: u32 = 10;
 const CONCURRENCY: usize = 64;
+const RATES_DEADLINE: Duration = Duration::from_mins(35);
 const NAMESPACE: &str = "default";
 
 /// Populates an API server, starts the console, and prints its latency and resource usage.
@@ -59,8 +62,9 @@ pub(crate) async fn run(workspace: &Path, idle_time: Duration) -> Result<()> {
     Progress.note(&format!(
         "creating {APPS} apps with {PODS_PER_APP} pods each"
     ));
-    create_apps(&server, &client).await?;
-    let console = Console::start(workspace, folder.path(), server.kubeconfig()).await?;
+    let mut tasks = JoinSet::new();
+    create_apps(&server, &client, sidecars::start(&mut tasks)?).await?;
+    let console = Arc::new(Console::start(workspace, folder.path(), server.kubeconfig()).await?);
     let started_at = Instant::now();
     console.wait_until_synced().await?;
     print_row(
@@ -69,11 +73,25 @@ pub(crate) async fn run(workspace: &Path, idle_time: Duration) -> Result<()> {
         "s",
     );
     console.memory("RSS after the initial sync")?;
-    console.measure_requests().await?;
-    let mut viewers = JoinSet::new();
-    for page in 1..=PAGES {
-        let mut changes = console.stream(&format!("/apps?page={page}")).await?;
-        viewers.spawn(async move { while changes.frame().await.is_some() {} });
+    for number in 1..=PAGES {
+        let page = ["/", "/graph", "/apps"][number % 3];
+        let page = format!("{page}?page={number}");
+        let console = console.clone();
+        // The console ends a stream after a few minutes, and a browser then opens it again.
+        tasks.spawn(async move {
+            while let Ok(mut changes) = console.stream(&page).await {
+                while let Some(Ok(_)) = changes.frame().await {}
+            }
+        });
+    }
+    Progress.note("waiting for two readings of every sidecar, which takes 25 minutes");
+    console.wait_for_rates().await?;
+    for (name, page) in [
+        ("100 rows", "/apps"),
+        ("the overview", "/"),
+        ("the call graph", "/graph"),
+    ] {
+        console.measure_requests(name, page).await?;
     }
     sleep(idle_time).await;
     let before = usage::cpu(console.running.pid())?;
@@ -91,7 +109,7 @@ fn print_row(measure: &str, value: f64, unit: &str) {
 
 /// Creates the Deployment, Service and pods of each app, including the pod status that a kubelet
 /// would report.
-async fn create_apps(server: &ApiServer, client: &Client) -> Result<()> {
+async fn create_apps(server: &ApiServer, client: &Client, metrics_port: u16) -> Result<()> {
     let account = json!({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "default", "namespace": NAMESPACE}});
     server.create("ServiceAccount for pods", &account.to_string())?;
     let apps = Api::<Deployment>::namespaced(client.clone(), NAMESPACE);
@@ -99,7 +117,10 @@ async fn create_apps(server: &ApiServer, client: &Client) -> Result<()> {
     let services = Api::<Service>::namespaced(client.clone(), NAMESPACE);
     let creations = (0..APPS).map(async |number| {
         let id = format!("app-{number}");
-        create(&apps, deployment(&id)).await?;
+        let mut deployment = deployment(&id);
+        deployment["spec"]["template"]["metadata"]["annotations"]["dapr.io/metrics-port"] =
+            metrics_port.to_string().into();
+        create(&apps, deployment).await?;
         create(&services, service(&id)).await?;
         for pod in 0..PODS_PER_APP {
             let name = format!("{id}-5d4c8-{pod}");
@@ -172,7 +193,10 @@ struct Console {
 
 impl Console {
     async fn start(workspace: &Path, folder: &Path, kubeconfig: &Path) -> Result<Self> {
-        let arguments = ["console", "--no-browser"].map(str::to_owned).into_iter();
+        // The API server does not proxy to loopback addresses, so the console connects directly.
+        let arguments = ["console", "--no-browser", "--in-cluster"]
+            .map(str::to_owned)
+            .into_iter();
         let more = [
             "--port=0".to_owned(),
             format!("--kubeconfig={}", kubeconfig.display()),
@@ -235,6 +259,27 @@ impl Console {
         poll::until("the console completes its initial sync", pause, probe).await
     }
 
+    /// Waits until the call graph has calls.
+    async fn wait_for_rates(&self) -> Result<()> {
+        let deadline = Instant::now() + RATES_DEADLINE;
+        loop {
+            let page = self
+                .get("/graph", "application/json")
+                .await?
+                .collect()
+                .await?;
+            let page: Value = serde_json::from_slice(&page.to_bytes())?;
+            if page["calls"][0].is_object() {
+                return Ok(());
+            }
+            ensure!(
+                Instant::now() < deadline,
+                "the call graph has no calls: {page}"
+            );
+            sleep(Duration::from_secs(5)).await;
+        }
+    }
+
     fn memory(&self, measure: &str) -> Result<()> {
         #[expect(
             clippy::cast_precision_loss,
@@ -245,18 +290,18 @@ impl Console {
         Ok(())
     }
 
-    /// Measures the latency of sequential requests for filtered pages of the app list.
-    async fn measure_requests(&self) -> Result<()> {
+    /// Measures the latency of sequential requests for a page. Lists are filtered and sorted.
+    async fn measure_requests(&self, name: &str, path: &str) -> Result<()> {
         let mut times = Vec::new();
         for number in 0..REQUESTS {
             let started_at = Instant::now();
-            let page = format!("/apps?q={}&sort=-app", number % 10);
+            let page = format!("{path}?q={}&sort=-app", number % 10);
             self.get(&page, "text/html").await?.collect().await?;
             times.push(started_at.elapsed());
         }
         let slowest = times.iter().copied().max().unwrap_or_default();
         for (measure, time) in [("median", median(times)), ("slowest", slowest)] {
-            let measure = format!("latency of a page of 100 rows, {measure}");
+            let measure = format!("latency of {name}, {measure}");
             print_row(&measure, time.as_secs_f64() * 1000.0, "ms");
         }
         Ok(())

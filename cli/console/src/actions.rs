@@ -1,0 +1,41 @@
+//! Applies the workflow actions that a user has confirmed. They are the only changes that the
+//! console makes.
+
+use axum::Extension;
+use axum::extract::State;
+use axum::http::{StatusCode, Uri};
+use axum::response::{IntoResponse, Redirect, Response};
+use trilby_console_core::workflow::Action;
+use trilby_console_core::{Page, Query};
+
+use crate::error::Unavailable;
+use crate::pages::{Caller, Console, PageRequest};
+
+/// Applies the action in `form` to the instance that the URL names, and redirects to the result. If
+/// the action fails, the response is the confirmation form with the cause.
+pub(crate) async fn apply(
+    State(console): State<Console>,
+    Extension(caller): Extension<Caller>,
+    uri: Uri,
+    form: String,
+) -> Result<Response, Unavailable> {
+    let request = PageRequest::new(caller, &uri, Query::parse(&form));
+    let viewer = console.viewer(&request.caller).await?;
+    let target = console.with_view(&viewer, |view, _| {
+        request.page.as_ref()?.writable_instance(view)
+    });
+    let Some((port, id)) = target else {
+        let text = "This console cannot change the instance. It is read-only, or the app has no ready sidecar.\n";
+        return Ok((StatusCode::FORBIDDEN, text).into_response());
+    };
+    let (status, cause) = match Action::parse(&request.query) {
+        Err(cause) => (StatusCode::BAD_REQUEST, cause.to_owned()),
+        Ok(action) => match console.lookups.apply(port, id, action).await {
+            Ok(next) => return Ok(Redirect::to(&Page::sibling_instance(&next)).into_response()),
+            Err(cause) => (StatusCode::BAD_GATEWAY, cause),
+        },
+    };
+    let page =
+        console.page_with_error(&request, format!("Failed to change the instance: {cause}."));
+    Ok((status, page.await?).into_response())
+}
