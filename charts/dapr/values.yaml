@@ -128,10 +128,23 @@ global:
     enabled: true
     # Port on which each control plane service serves metrics.
     port: 9090
-    # Create Prometheus Operator PodMonitors for the control plane and for shared instances. Set
-    # `labels` to match the PodMonitor selector of your Prometheus, and `interval` to override its
-    # scrape interval. Alerts are enabled separately, with the `alerts` value of each service.
-    podMonitor: {enabled: false, labels: {}, interval: ""}
+    podMonitor:
+      # Create Prometheus Operator PodMonitors for the control plane, sidecars and shared instances.
+      # Alerts are enabled separately, with `appAlerts` and the `alerts` value of each service.
+      enabled: false
+      # Labels for the PodMonitors. They must match the PodMonitor selector of your Prometheus.
+      labels: {}
+      # Scrape interval, such as `30s`. If empty, the interval of your Prometheus applies.
+      interval: ""
+      # Also scrape daprd, in sidecars and in shared instances.
+      sidecars: true
+      # Maximum number of samples in one scrape of a daprd or a proxy. Prometheus discards a scrape
+      # that exceeds the limit. 0 disables the limit.
+      sampleLimit: 20000
+    # Create a PrometheusRule (Prometheus Operator) that alerts when sidecars or the shared instances
+    # controller are down, or when calls, Components or message deliveries fail. Set `labels` to
+    # match the rule selector of your Prometheus.
+    appAlerts: {enabled: false, labels: {}}
   grafana:
     # Create one ConfigMap for each of the chart's Grafana dashboards. Set `labels` to the labels
     # that Grafana's dashboard sidecar watches.
@@ -322,8 +335,8 @@ dapr_sentry:
     # that have the `trilby.dev/restart-window` annotation. The rollout controller does this, and
     # `global.sidecarRollouts.enabled` includes it. Requires Kubernetes 1.30.
     restarts: false
-  # Create a PrometheusRule (Prometheus Operator) that alerts when certificates are about to expire
-  # or signing fails. Set `labels` to match the rule selector of your Prometheus.
+  # Create a PrometheusRule (Prometheus Operator) that alerts when sentry is down, certificates are
+  # about to expire or signing fails. Set `labels` to match the rule selector of your Prometheus.
   alerts: {enabled: false, labels: {}}
   jwt:
     # Issue JWT SVIDs (SPIFFE identity tokens) in addition to X.509 certificates.
@@ -419,9 +432,9 @@ dapr_operator:
   # Let the operator upgrade the CRDs to the versions in this release. Helm creates CRDs but never
   # upgrades them.
   crdUpdates: {enabled: true}
-  # Create a PrometheusRule (Prometheus Operator) that alerts when the operator and another
-  # controller keep overwriting the same Service. Set `labels` to match the rule selector of your
-  # Prometheus.
+  # Create a PrometheusRule (Prometheus Operator) that alerts when the operator is down, or when it
+  # and another controller keep overwriting the same Service. Set `labels` to match the rule
+  # selector of your Prometheus.
   alerts: {enabled: false, labels: {}}
   # Ports of the operator's gRPC API. `port` is the Service port, and `targetPort` is the port that
   # the operator listens on.
@@ -559,8 +572,8 @@ dapr_rollouts:
   logLevel: info
   # Image of the rollout controller. A name without a slash uses `global.registry` and `global.tag`.
   image: {name: rollouts}
-  # Create a PrometheusRule (Prometheus Operator) that alerts when a rollout halts. `labels` are added
-  # to the rule.
+  # Create a PrometheusRule (Prometheus Operator) that alerts when the controller is down or a
+  # rollout halts. `labels` are added to the rule.
   alerts: {enabled: false, labels: {}}
   # Annotations for the service account of the rollout controller.
   serviceAccountAnnotations: {}
@@ -632,9 +645,9 @@ dapr_placement:
   metadataEnabled: false
   # Name of a Secret whose `token` key holds the bearer token for the `/placement/state` endpoint.
   metadataTokenSecret: ""
-  # Create a PrometheusRule (Prometheus Operator) that alerts when placement has no leader or a
-  # placement table nears its size limit. Set `labels` to match the rule selector of your
-  # Prometheus.
+  # Create a PrometheusRule (Prometheus Operator) that alerts when placement is down or has no
+  # leader, or when a placement table nears its size limit. Set `labels` to match the rule selector
+  # of your Prometheus.
   alerts: {enabled: false, labels: {}}
   # Sets `fsGroup` in the security context of the placement pods. Set it to `null` to let the
   # platform assign one, as OpenShift does.
@@ -779,8 +792,9 @@ dapr_scheduler:
   statefulsetAnnotations: {}
   # Annotations for the scheduler's two Services.
   service: {annotations: {}}
-  # Create a PrometheusRule (Prometheus Operator) that alerts when the scheduler has no quorum or
-  # jobs are not delivered. Set `labels` to match the rule selector of your Prometheus.
+  # Create a PrometheusRule (Prometheus Operator) that alerts when the scheduler is down or has no
+  # quorum, its store is almost full, or jobs are not delivered. Set `labels` to match the rule
+  # selector of your Prometheus.
   alerts: {enabled: false, labels: {}}
   # Timing and thresholds of the scheduler's liveness probe.
   livenessProbe: {initialDelaySeconds: 10, periodSeconds: 5, failureThreshold: 3}
@@ -881,8 +895,9 @@ dapr_sidecar_injector:
   hostNetwork: false
   # Port of the injector's health endpoints.
   healthzPort: 8080
-  # Create a PrometheusRule (Prometheus Operator) that alerts when pods that request a sidecar do
-  # not get one. Set `labels` to match the rule selector of your Prometheus.
+  # Create a PrometheusRule (Prometheus Operator) that alerts when the injector is down, or when
+  # pods that request a sidecar do not get one. Set `labels` to match the rule selector of your
+  # Prometheus.
   alerts: {enabled: false, labels: {}}
   # Extra environment variables for the injector container, as a map of names to values.
   extraEnvVars: {}

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use anyhow::Result;
 use clap::{Args, ValueEnum};
-use trilby_cluster::{Group, Progress, Tools};
+use trilby_cluster::{Group, Progress, Tools, prometheus};
 
 use crate::{cluster::while_running, helpers::run_command, test::cluster_nextest};
 
@@ -19,7 +19,7 @@ pub(crate) struct Ecosystem {
     keep_cluster: bool,
 }
 
-#[derive(Clone, Copy, Debug, ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, ValueEnum)]
 enum Program {
     /// Knative Serving, with Traefik as its ingress
     Knative,
@@ -33,6 +33,8 @@ enum Program {
     Consul,
     /// Helm 3 and Helm 4, with Trilby as a subchart
     Helm,
+    /// Prometheus, with the chart's scrape settings, dashboards and alerts
+    Prometheus,
 }
 
 impl Program {
@@ -45,6 +47,7 @@ impl Program {
             Self::CertManager => ("cert_manager", &[Group::CertManager]),
             Self::Consul => ("consul", &[Group::Cli]),
             Self::Helm => ("helm", &[]),
+            Self::Prometheus => ("prometheus", &[]),
         }
     }
 }
@@ -58,6 +61,9 @@ pub(crate) fn run(workspace: &Path, args: &Ecosystem) -> Result<()> {
     let (modules, groups): (Vec<_>, Vec<_>) =
         selected.iter().map(|program| program.tests()).unzip();
     Tools::ensure(workspace, &groups.concat(), Progress)?;
+    if selected.contains(&Program::Prometheus) {
+        prometheus::ensure(Progress)?;
+    }
     while_running(workspace, args.keep_cluster, || {
         let mut nextest = cluster_nextest(workspace, "ecosystem", 1)?;
         nextest.args(

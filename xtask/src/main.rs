@@ -51,7 +51,7 @@ enum Command {
     Cluster(cluster::Command),
     /// Run Dapr's integration suite or its end-to-end suites against Trilby
     Conformance(conformance::Conformance),
-    /// Test Trilby with Knative, KEDA, cert-manager, Consul and Helm 3
+    /// Test Trilby with Knative, KEDA, cert-manager, Consul, Helm 3 and Prometheus
     Ecosystem(ecosystem::Ecosystem),
     /// Benchmark Trilby against Dapr: startup time, memory, CPU and behavior under load
     Bench(bench::Bench),

@@ -8,7 +8,7 @@ use std::{
 
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
-use trilby_cluster::{Cluster, Group, Lock, Progress, Tools, browser};
+use trilby_cluster::{Cluster, Group, Lock, Progress, Tools, browser, prometheus};
 
 use crate::{
     build::{self, Profile},
@@ -239,6 +239,7 @@ fn tests(workspace: &Path) -> Result<()> {
 
 fn api_server_tools(workspace: &Path) -> Result<()> {
     Tools::ensure(workspace, &[Group::Kubernetes], Progress)?;
+    prometheus::ensure(Progress)?;
     browser::ensure(workspace, Progress)
 }
 

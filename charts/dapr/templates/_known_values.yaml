@@ -495,11 +495,16 @@ global:
     watchdogCanPatchPodLabels: ["boolean",false]
   priorityClassName: ["other",""]
   prometheus:
+    appAlerts:
+      enabled: ["boolean",false]
+      labels: ["object",{}]
     enabled: ["boolean",true]
     podMonitor:
       enabled: ["boolean",false]
       interval: ["other",""]
       labels: ["object",{}]
+      sampleLimit: ["integer",20000]
+      sidecars: ["boolean",true]
     port: ["integer",9090]
   rbac:
     namespaced: ["boolean",false]

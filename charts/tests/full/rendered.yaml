@@ -1853,6 +1853,7 @@ spec:
             - --trust-anchors-file=/var/run/secrets/dapr.io/tls/ca.crt
             - --sentry-address=dapr-sentry.dapr-system.svc.cluster.local:443
             - --mode=kubernetes
+            - --job-list-port=50007
             - --etcd-stateful-set=dapr-scheduler-server
             - --workers=2048
             - --group-commit=false
@@ -2065,6 +2066,14 @@ spec:
   groups:
     - name: dapr-sentry
       rules:
+        - alert: DaprServiceDown
+          expr: absent(up{namespace="dapr-system", app="dapr-sentry"} == 1)
+          for: 3m
+          labels: {severity: critical, namespace: "dapr-system", app: dapr-sentry}
+          annotations:
+            summary: No replica of dapr-sentry is reachable
+            description: Prometheus cannot scrape any pod of the service. Check the status, Events and logs of its pods.
+            runbook_url: https://trilby-dev.github.io/trilby/reference/alerts.html#daprservicedown
         - alert: DaprCaExpiring
           expr: min(trilby_sentry_chain_expiry_timestamp) - time() < 7 * 86400
           for: 5m
@@ -2072,6 +2081,7 @@ spec:
           annotations:
             summary: The Dapr CA expires within 7 days
             description: Sentry cannot issue certificates after the CA expires. Check the Events of the dapr-trust-bundle ConfigMap, and see docs/concepts/certificates.md.
+            runbook_url: https://trilby-dev.github.io/trilby/reference/alerts.html#daprcaexpiring
         - alert: DaprSidecarTrustAnchorsExpiring
           expr: max by (within) (trilby_sentry_sidecars_with_expiring_trust_anchors{within=~"Within7Days|Expired"}) > 0
           for: 5m
@@ -2079,6 +2089,7 @@ spec:
           annotations:
             summary: "{{ $value }} sidecars trust only expiring or expired root certificates ({{ $labels.within }})"
             description: Restart the affected pods. They have the condition trilby.dev/TrustAnchorsExpiring.
+            runbook_url: https://trilby-dev.github.io/trilby/reference/alerts.html#daprsidecartrustanchorsexpiring
         - alert: DaprSigningFailing
           expr: sum by (reason) (rate(dapr_sentry_cert_sign_failure_total[5m])) > 0
           for: 10m
@@ -2086,6 +2097,7 @@ spec:
           annotations:
             summary: "Sentry is failing to issue certificates ({{ $labels.reason }})"
             description: New sidecars may fail to start. Check sentry's log to see which clients are affected.
+            runbook_url: https://trilby-dev.github.io/trilby/reference/alerts.html#daprsigningfailing
 ---
 # Source: dapr/charts/dapr_rbac/templates/webhook_policy.yaml
 apiVersion: admissionregistration.k8s.io/v1

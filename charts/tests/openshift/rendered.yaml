@@ -1558,6 +1558,7 @@ spec:
             - --trust-anchors-file=/var/run/secrets/dapr.io/tls/ca.crt
             - --sentry-address=dapr-sentry.dapr-system.svc.cluster.local:443
             - --mode=kubernetes
+            - --job-list-port=50007
             - --etcd-stateful-set=dapr-scheduler-server
             - --workers=2048
           env:

@@ -25,6 +25,7 @@ mod parallel;
 mod paths;
 mod pki;
 mod ports;
+pub mod prometheus;
 mod shims;
 mod sweep;
 mod tools;

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "tests may panic")]
 
+mod alerts;
 mod compatibility;
 mod dashboard;
 mod dry_run;

@@ -39,9 +39,8 @@ fn shared(code: &str) -> BTreeSet<String> {
 }
 
 fn is_metric(word: &str) -> bool {
-    ["dapr_", "trilby_", "process_"]
-        .iter()
-        .any(|start| word.starts_with(start))
+    let prefixes = ["dapr_", "trilby_", "process_", "etcd_"];
+    (word == "up" || prefixes.iter().any(|start| word.starts_with(start)))
         && word.chars().all(|c| c.is_ascii_lowercase() || c == '_')
 }
 
@@ -96,16 +95,20 @@ fn all_listed() -> BTreeSet<String> {
         "scheduler",
         "proxy",
         "rollouts",
+        "etcd",
+        "daprd",
+        "Prometheus",
     ];
     let all = sections.into_iter().flat_map(listed);
     all.map(|(name, _)| name).collect()
 }
 
-/// Returns the metric names in a Prometheus query.
+/// Returns the metric names in a Prometheus query. Histograms are named without `_bucket`.
+/// `process_status` looks like a metric, but is a label of daprd's pub/sub metrics.
 fn metrics_of(expression: &str) -> BTreeSet<String> {
     let args = expression.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
-    args.filter(|word| is_metric(word))
-        .map(str::to_owned)
+    args.filter(|word| is_metric(word) && *word != "process_status")
+        .map(|word| word.strip_suffix("_bucket").unwrap_or(word).to_owned())
         .collect()
 }
 
@@ -127,19 +130,10 @@ fn dashboards_use_only_documented_metrics() {
 
 #[test]
 fn alert_rules_use_only_documented_metrics() {
-    let objects = objects(&[
-        "dapr_operator.alerts.enabled=true",
-        "dapr_placement.alerts.enabled=true",
-        "dapr_scheduler.alerts.enabled=true",
-        "dapr_sentry.alerts.enabled=true",
-        "dapr_sidecar_injector.alerts.enabled=true",
-    ]);
-    let rules = of_kind(&objects, "PrometheusRule");
-    assert_eq!(rules.len(), 5);
+    let rules = crate::alerts::rules(&[]);
+    assert!(!rules.is_empty());
     for rule in rules {
-        for alert in rule["spec"]["groups"][0]["rules"].as_array().unwrap() {
-            assert_metrics_exist(Path::new("rule"), alert["expr"].as_str().unwrap());
-        }
+        assert_metrics_exist(Path::new("rule"), rule["expr"].as_str().unwrap());
     }
 }
 
@@ -150,16 +144,11 @@ fn assert_metrics_exist(place: &Path, expression: &str) {
     assert!(unknown.is_empty(), "{}: {unknown:?}", place.display());
 }
 
-/// Metrics that Dapr's dashboard uses but Trilby does not export. These are Go runtime metrics and
-/// the process start time.
-const NOT_EXPORTED: [&str; 3] = [
-    "go_goroutines",
-    "go_memstats_alloc_bytes",
-    "process_start_time_seconds",
-];
+/// Go runtime metrics that Dapr's dashboard uses but Trilby does not export.
+const NOT_EXPORTED: [&str; 2] = ["go_goroutines", "go_memstats_alloc_bytes"];
 
 /// Checks that each `PodMonitor` refers to port names that exist on the pods. The test covers
-/// control plane pods and shared instance pods.
+/// control plane pods, shared instance pods and sidecars.
 #[rstest]
 #[case::everywhere(&[], serde_json::json!({"any": true}))]
 #[case::in_one_namespace(
@@ -176,10 +165,30 @@ fn pod_monitors_scrape_existing_ports(#[case] values: &[&str], #[case] instances
     let ports = monitors
         .iter()
         .map(|monitor| &monitor["spec"]["podMetricsEndpoints"][0]["port"]);
-    assert_eq!(ports.collect::<Vec<_>>(), ["metrics", "proxy-metrics"]);
+    assert_eq!(
+        ports.collect::<Vec<_>>(),
+        ["metrics", "proxy-metrics", "dapr-metrics"]
+    );
     let proxy_template = code("lib/sidecar/src/shared/template/proxy.rs");
     assert!(proxy_template.contains("\"proxy-metrics\""));
-    assert_eq!(monitors[1]["spec"]["namespaceSelector"], instances);
+    assert!(code("lib/sidecar/src/sidecar/mod.rs").contains("\"dapr-metrics\""));
+    for monitor in &monitors[1..] {
+        assert_eq!(monitor["spec"]["namespaceSelector"], instances);
+        assert_eq!(monitor["spec"]["sampleLimit"], 20_000);
+    }
+}
+
+#[rstest]
+#[case::disabled("global.prometheus.podMonitor.sidecars=false")]
+#[case::revision("global.revision=next")]
+fn sidecars_are_not_scraped(#[case] value: &str) {
+    let objects = objects(&["global.prometheus.podMonitor.enabled=true", value]);
+    let monitors = of_kind(&objects, "PodMonitor");
+    let names: Vec<_> = monitors
+        .iter()
+        .map(|monitor| &monitor["metadata"]["name"])
+        .collect();
+    assert_eq!(names, ["dapr-control-plane"]);
 }
 
 /// Checks that Dapr's Grafana dashboard for the control plane also works with Trilby's metrics.
@@ -238,8 +247,9 @@ const REASON_FILES: [&str; 27] = [
     "shared-instances/core/src/status.rs",
 ];
 /// Strings in [`REASON_FILES`] that look like Event or condition reasons, but are not reasons.
-const NOT_REASONS: [&str; 9] = [
+const NOT_REASONS: [&str; 10] = [
     "ClusterFirst",
+    "ResolvedRefs",
     "KUBECONFIG",
     "ContainersReady",
     "CronJob",

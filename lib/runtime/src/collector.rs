@@ -2,6 +2,7 @@
 
 use std::{
     fs,
+    str::FromStr,
     sync::atomic::{AtomicI64, Ordering},
 };
 
@@ -38,7 +39,7 @@ pub(crate) struct ProcessCollector;
 
 /// Number of clock ticks per second (`USER_HZ`). Linux reports CPU times in `/proc` in ticks of a
 /// hundredth of a second.
-const TICKS_PER_SECOND: f64 = 100.0;
+const TICKS_PER_SECOND: u8 = 100;
 
 impl Collector for ProcessCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), std::fmt::Error> {
@@ -54,6 +55,10 @@ impl Collector for ProcessCollector {
                 "Number of open file descriptors.",
                 descriptors,
             )?;
+        }
+        if let Some(seconds) = start_time_seconds() {
+            let help = "Start time of the process since the Unix epoch in seconds.";
+            gauge(&mut encoder, "process_start_time_seconds", help, seconds)?;
         }
         if let Ok(runtime) = tokio::runtime::Handle::try_current() {
             let tasks = runtime.metrics().num_alive_tasks();
@@ -111,12 +116,30 @@ fn open_descriptors() -> Option<i64> {
     i64::try_from(fs::read_dir("/proc/self/fd").ok()?.count()).ok()
 }
 
+/// Returns a field of `/proc/self/stat`. `number` is the field's number in `proc_pid_stat(5)`, and
+/// must be at least 3.
+fn stat_field<T: FromStr>(stat: &str, number: usize) -> Option<T> {
+    // The program name is in parentheses and may contain spaces, so count the fields after it.
+    let mut fields = stat.rsplit_once(')')?.1.split_whitespace();
+    fields.nth(number - 3)?.parse().ok()
+}
+
 fn cpu_seconds() -> Option<f64> {
     let stat = fs::read_to_string("/proc/self/stat").ok()?;
-    // The program name is in parentheses and may contain spaces, so count the fields after it.
-    let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
-    let ticks = |index: usize| fields.get(index)?.parse::<f64>().ok();
-    Some((ticks(11)? + ticks(12)?) / TICKS_PER_SECOND)
+    let ticks = stat_field::<f64>(&stat, 14)? + stat_field::<f64>(&stat, 15)?;
+    Some(ticks / f64::from(TICKS_PER_SECOND))
+}
+
+/// Returns the start time of this process, in whole seconds since the Unix epoch.
+fn start_time_seconds() -> Option<i64> {
+    let system = fs::read_to_string("/proc/stat").ok()?;
+    let boot_time = system
+        .lines()
+        .find_map(|line| line.strip_prefix("btime "))?;
+    let boot_time: i64 = boot_time.trim().parse().ok()?;
+    let stat = fs::read_to_string("/proc/self/stat").ok()?;
+    let ticks_since_boot: i64 = stat_field(&stat, 22)?;
+    Some(boot_time + ticks_since_boot / i64::from(TICKS_PER_SECOND))
 }
 
 #[cfg(test)]
@@ -126,5 +149,12 @@ mod tests {
         assert!(super::resident_bytes().unwrap() > 100_000);
         assert!(super::open_descriptors().unwrap() > 2);
         assert!(super::cpu_seconds().unwrap() >= 0.0);
+    }
+
+    #[test]
+    fn start_time_is_in_the_recent_past() {
+        let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs();
+        let age = i64::try_from(now).unwrap() - super::start_time_seconds().unwrap();
+        assert!((0..600).contains(&age), "{age}");
     }
 }

@@ -5,6 +5,7 @@ mod gateway;
 mod helm;
 mod keda;
 mod knative;
+mod prometheus;
 
 use std::{
     path::{Path, PathBuf},

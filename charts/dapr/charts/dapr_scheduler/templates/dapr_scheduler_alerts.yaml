@@ -5,6 +5,7 @@ spec:
   groups:
     - name: dapr-scheduler-server
       rules:
+        {{- include "trilby.serviceDownAlert" (dict "root" . "app" "dapr-scheduler-server") | nindent 8 }}
         - alert: DaprSchedulerHasNoQuorum
           expr: sum(etcd_server_has_leader and on (instance) dapr_scheduler_sidecars_connected) < {{ div (include "scheduler.replicas" .) 2 | add1 }} or absent(dapr_scheduler_sidecars_connected)
           for: 1m
@@ -12,6 +13,7 @@ spec:
           annotations:
             summary: The Dapr scheduler has no quorum and cannot deliver jobs
             description: Jobs, reminders and workflows are blocked. Check that a majority of the scheduler pods is ready, and look for etcd errors in their logs.
+            {{ include "trilby.runbook" "DaprSchedulerHasNoQuorum" }}
         - alert: DaprJobsNotDelivered
           expr: sum by (job_namespace, target) (trilby_scheduler_jobs{state=~"overdue|undeliverable"}) > 0
           for: 10m
@@ -19,4 +21,28 @@ spec:
           annotations:
             summary: {{ `"{{ $value }} jobs or reminders of {{ $labels.job_namespace }}/{{ $labels.target }} are not being delivered"` }}
             description: The app responds too slowly, or none of its sidecars is connected to the scheduler. If the app was removed permanently, delete its jobs.
+            {{ include "trilby.runbook" "DaprJobsNotDelivered" }}
+        {{- $store := printf `{namespace=%q, app="dapr-scheduler-server"}` .Release.Namespace }}
+        # The scheduler rejects jobs at 80% of etcd's quota or at 40% of the volume. No metric has the
+        # size of the volume, so the rule uses the requested size.
+        - alert: DaprSchedulerStoreFilling
+          expr: |-
+            max by (namespace, pod) (
+              etcd_mvcc_db_total_size_in_use_in_bytes{{ $store }}
+              / clamp_max(0.8 * etcd_server_quota_backend_bytes{{ $store }}, 0.4 * {{ include "scheduler.volumeBytes" . }})
+            ) > 0.8
+          for: 10m
+          labels: {severity: warning}
+          annotations:
+            summary: {{ `"The job store of {{ $labels.pod }} is at {{ $value | humanizePercentage }} of its limit"` }}
+            description: At the limit, the scheduler rejects new jobs, reminders and workflows. Delete jobs, enlarge the volume or increase the quota.
+            {{ include "trilby.runbook" "DaprSchedulerStoreFilling" }}
+{{- end }}
+
+{{- /* Returns the requested size of a replica's volume in bytes, as a PromQL expression. */}}
+{{- define "scheduler.volumeBytes" -}}
+{{- $size := toString .Values.cluster.storageSize }}
+{{- $unit := regexFind "[kKMGTPE]i?$" $size }}
+{{- $powers := dict "k" 1 "K" 1 "M" 2 "G" 3 "T" 4 "P" 5 "E" 6 }}
+{{- trimSuffix $unit $size }} * {{ ternary 1024 1000 (hasSuffix "i" $unit) }} ^ {{ get $powers (trimSuffix "i" $unit) | default 0 }}
 {{- end }}

@@ -5,6 +5,7 @@ spec:
   groups:
     - name: dapr-sidecar-injector
       rules:
+        {{- include "trilby.serviceDownAlert" (dict "root" . "app" "dapr-sidecar-injector") | nindent 8 }}
         - alert: DaprPodsWithoutSidecar
           expr: sum by (reason) (increase(dapr_injector_sidecar_injection_failed_total[10m])) > 0
           for: 5m
@@ -12,4 +13,5 @@ spec:
           annotations:
             summary: {{ `"Pods that requested a Dapr sidecar did not get one ({{ $labels.reason }})"` }}
             description: To find the cause, look for a FailedCreate or SidecarSkipped Event on the owners of the pods.
+            {{ include "trilby.runbook" "DaprPodsWithoutSidecar" }}
 {{- end }}
