@@ -9,7 +9,7 @@ use trilby_check::Pods;
 use trilby_check_core::PodRequest;
 use trilby_console_core::{Rights, SCRAPES_PER_SECOND};
 use trilby_runtime::now;
-use trilby_traffic::{AppName, Collector, Scrape};
+use trilby_traffic::{AppName, Collector, MAX_SCRAPE_DURATION, Scrape};
 
 use crate::cluster::Cluster;
 
@@ -19,8 +19,8 @@ const INTERVAL: Duration = Duration::from_secs(INTERVAL_SECONDS as u64);
 const BATCH: usize = SCRAPES_PER_SECOND * INTERVAL_SECONDS as usize;
 /// Maximum number of concurrent scrapes. Each one can hold a response of several MiB.
 const CONCURRENCY: usize = 8;
-/// Timeout of one scrape. A slower response would not give a usable rate.
-const TIMEOUT: Duration = Duration::from_secs(2);
+/// Timeout of one scrape. The collector recognizes a slow sidecar by this duration.
+const TIMEOUT: Duration = MAX_SCRAPE_DURATION.unsigned_abs();
 
 /// Adds a round to the history of `cluster` after every pass over the sidecars. Runs until it is
 /// canceled.

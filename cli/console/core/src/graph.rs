@@ -14,7 +14,7 @@ pub(crate) const MAX_ARROWS: usize = 30;
 /// Label of the node for all apps that the user cannot see.
 const OTHERS: &str = "other apps";
 
-pub(crate) const COLUMNS: &[&str] = &[
+const COLUMNS: &[&str] = &[
     "From",
     "To",
     "Kind",
@@ -54,10 +54,9 @@ pub(crate) fn peer_name(peer: &Peer) -> &str {
 
 /// Returns the arrows of `edges`: first those that fail, and then the busiest.
 pub(crate) fn arrows<'a>(view: View<'a>, edges: &'a [Edge]) -> Vec<Arrow<'a>> {
-    let apps = view.namespaces().flat_map(|(namespace, apps)| {
-        apps.iter()
-            .map(move |app| ((&*app.id, namespace), app.health))
-    });
+    let apps = view
+        .namespaced_apps()
+        .map(|(namespace, app)| ((&*app.id, namespace), app.health));
     let apps: Apps<'_> = apps.collect();
     let arrows = edges.iter().filter_map(|edge| Arrow::of(view, &apps, edge));
     let mut arrows: Vec<_> = arrows.collect();

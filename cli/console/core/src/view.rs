@@ -139,8 +139,7 @@ impl<'a> View<'a> {
         let history = self
             .history
             .filter(|_| self.allows(Permission::Pods, namespace));
-        let name = AppName::new(namespace, id);
-        let edges = history.map(|history| history.edges_of(&name).collect::<Vec<_>>());
+        let edges = history.map(|history| history.edges_of(AppName::new(namespace, id)));
         edges.into_iter().flatten()
     }
 
@@ -252,6 +251,12 @@ impl<'a> View<'a> {
 
     pub(crate) fn apps(self) -> impl Iterator<Item = &'a AppSummary> {
         self.namespaces().flat_map(|(_, apps)| apps)
+    }
+
+    /// Returns the visible apps, each with its namespace.
+    pub(crate) fn namespaced_apps(self) -> impl Iterator<Item = (&'a str, &'a AppSummary)> {
+        self.namespaces()
+            .flat_map(|(namespace, apps)| apps.iter().map(move |app| (namespace, app)))
     }
 
     pub(crate) fn app(self, (namespace, id): Name<'_>) -> Option<&'a AppSummary> {

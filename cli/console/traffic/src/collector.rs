@@ -17,7 +17,7 @@ const MAX_PEERS: usize = 200;
 const RETRIES_PER_ROUND: usize = 4;
 const SLOW: &str = "the sidecar responded too slowly";
 /// Maximum duration of a scrape. The time of a slower reading is too uncertain for a rate.
-const MAX_SCRAPE_DURATION: SignedDuration = SignedDuration::from_secs(2);
+pub const MAX_SCRAPE_DURATION: SignedDuration = SignedDuration::from_secs(2);
 
 /// The outcome of a request for a sidecar's metrics.
 #[derive(Debug)]

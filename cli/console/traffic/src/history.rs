@@ -73,13 +73,15 @@ impl History {
     /// Returns the current edges of the selected apps.
     pub fn edges(&self, is_selected: impl Fn(&AppName) -> bool) -> Vec<Edge> {
         let selected = self.apps.keys().filter(|name| is_selected(name));
-        selected.flat_map(|name| self.edges_of(name)).collect()
+        selected
+            .flat_map(|name| self.edges_of(name.clone()))
+            .collect()
     }
 
     /// Returns the current edges of one app. An app without a usable sidecar has no edges.
-    pub fn edges_of(&self, name: &AppName) -> impl Iterator<Item = Edge> {
-        let edges = self.apps.get(name).map(AppHistory::average_edges);
-        edges.into_iter().flatten().map(|(peer, rates)| Edge {
+    pub fn edges_of(&self, name: AppName) -> impl Iterator<Item = Edge> {
+        let edges = self.apps.get(&name).map(AppHistory::average_edges);
+        edges.into_iter().flatten().map(move |(peer, rates)| Edge {
             app: name.clone(),
             peer,
             rates,

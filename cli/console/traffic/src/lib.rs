@@ -21,7 +21,7 @@ mod reading;
 mod sizing;
 mod traffic;
 
-pub use collector::{Collector, Round, Scrape};
+pub use collector::{Collector, MAX_SCRAPE_DURATION, Round, Scrape};
 pub use history::History;
 pub use prometheus::{PrometheusQuery, Range, Selector};
 pub use sizing::Sizing;

@@ -34,8 +34,7 @@ pub(crate) fn overview(view: View<'_>, query: &Query) -> Content {
 /// Returns the verdict on the apps and the control plane, and the worst of the unhealthy apps.
 fn health(view: View<'_>, services: &Table) -> Vec<Part> {
     let mut unhealthy: Vec<_> = view
-        .namespaces()
-        .flat_map(|(namespace, apps)| apps.iter().map(move |app| (namespace, app)))
+        .namespaced_apps()
         .filter(|(_, app)| app.health < Health::NoData)
         .collect();
     unhealthy.sort_by_key(|(_, app)| app.health);

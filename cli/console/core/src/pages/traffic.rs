@@ -10,8 +10,8 @@ use crate::{Found, Lookup, Query, View};
 
 /// The ranges that the filter form offers. The URL accepts any range.
 const RANGES: [&str; 5] = ["1h", "6h", "24h", "7d", "30d"];
-/// The console scrapes this number of sidecars in ten seconds.
-const SIDECARS_PER_ROUND: usize = crate::SCRAPES_PER_SECOND * 10;
+/// With more pods than this, a round of scrapes takes over 30 seconds, and the page says so.
+const MAX_PODS_WITHOUT_NOTE: usize = crate::SCRAPES_PER_SECOND * 30;
 
 /// The apps whose totals a page shows. An empty field selects all apps.
 #[derive(Clone, Copy, Debug, Default)]
@@ -91,15 +91,17 @@ fn notes(view: View<'_>, scope: Scope<'_>) -> Vec<Part> {
         };
         Part::Note(Tone::Muted, text)
     });
-    let is_slow = view.is_cluster_wide() && view.pods().nth(SIDECARS_PER_ROUND * 3).is_some();
-    let slow = is_slow.then(|| {
-        let minutes = view.pods().count().div_ceil(crate::SCRAPES_PER_SECOND * 60);
-        let text = format!(
-            "In a cluster of this size, live rates are averages over about {minutes} min. For \
+    let pods = view.is_cluster_wide().then(|| view.pods().count());
+    let slow = pods
+        .filter(|pods| *pods > MAX_PODS_WITHOUT_NOTE)
+        .map(|pods| {
+            let minutes = pods.div_ceil(crate::SCRAPES_PER_SECOND * 60);
+            let text = format!(
+                "In a cluster of this size, live rates are averages over about {minutes} min. For \
              finer rates, start the console with --namespace or --prometheus-url."
-        );
-        Part::Note(Tone::Muted, text)
-    });
+            );
+            Part::Note(Tone::Muted, text)
+        });
     gap.into_iter().chain(slow).collect()
 }
 

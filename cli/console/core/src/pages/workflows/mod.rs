@@ -17,15 +17,15 @@ pub(crate) use instances::{fields, instances};
 pub(crate) use runs::runs;
 
 /// The namespace under which sidecars on the console's host are listed.
-pub(crate) const LOCAL: &str = "local";
+const LOCAL: &str = "local";
 
 /// Builds the list of apps whose workflows the user can open.
 pub(crate) fn apps(view: View<'_>, query: &Query) -> Content {
     let local = view.local_sidecars().into_iter().flatten();
     let local = local.map(|sidecar| (LOCAL, &*sidecar.app_id));
     let in_cluster = view
-        .namespaces()
-        .flat_map(|(namespace, apps)| apps.iter().map(move |app| (namespace, &*app.id)));
+        .namespaced_apps()
+        .map(|(namespace, app)| (namespace, &*app.id));
     let rows = local.chain(in_cluster).map(|(namespace, id)| {
         vec![
             Cell::of(id).link(path((namespace, id))),
