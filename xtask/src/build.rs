@@ -17,27 +17,15 @@ const UNIFIED_FEATURES: [&str; 3] = ["--locked", "--workspace", "--examples"];
 /// A Cargo profile.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Profile {
-    /// The development profile, which compiles in half the time of the release profile. The demo
-    /// uses this profile on its first run.
+    /// The profile of the demo and of all tests, which compiles fastest.
     Dev,
-    /// The profile that is shipped, tested and benchmarked.
+    /// The profile that is shipped and benchmarked.
     Release,
 }
 
 // === impl Profile ===
 
 impl Profile {
-    /// Returns the profile that builds fastest. That is `Release` if a release build already
-    /// exists, and `Dev` otherwise.
-    pub(crate) fn quickest(workspace: &Path) -> Self {
-        let is_compiled = Self::Release.folder(workspace).join(PROGRAMS[0]).exists();
-        if is_compiled {
-            Self::Release
-        } else {
-            Self::Dev
-        }
-    }
-
     /// Returns the directory of the profile's binaries.
     pub(crate) fn folder(self, workspace: &Path) -> PathBuf {
         workspace.join(match self {
@@ -79,8 +67,6 @@ pub(crate) fn programs(
 
 /// Runs a Cargo command and shows its progress. `label` describes the binaries in messages.
 pub(crate) fn compile(cargo: &mut Command, label: &str, progress: Progress) -> Result<()> {
-    // Incremental compilation makes the first build 10% slower.
-    cargo.env("CARGO_INCREMENTAL", "0");
     // Force Cargo's progress bar, which is off without a terminal, to read the counts from it.
     cargo.env("CARGO_TERM_PROGRESS_WHEN", "always");
     cargo.env("CARGO_TERM_PROGRESS_WIDTH", "80");

@@ -72,16 +72,7 @@ pub(crate) fn prepare(workspace: &Path, profile: Profile, nodes: u8) -> Result<(
     let cluster = Cluster::new(workspace)?;
     cluster.check()?;
     let base = base(workspace)?;
-    let mut groups = vec![Group::Kubernetes, Group::Daprd];
-    let etcd = match profile {
-        // Reuse the cluster's etcd. It may have been downloaded, which saves over a minute of
-        // compiling.
-        Profile::Dev => "etcd",
-        Profile::Release => {
-            groups.push(Group::Etcd);
-            "scheduler/etcd"
-        }
-    };
+    let groups = [Group::Kubernetes, Group::Daprd, Group::Etcd];
     let tools = concurrently(
         || {
             let tools = Tools::ensure(workspace, &groups, Progress)?;
@@ -91,8 +82,8 @@ pub(crate) fn prepare(workspace: &Path, profile: Profile, nodes: u8) -> Result<(
         || build::services(workspace, profile, Progress),
     )?;
     let tag = build::tag(workspace, profile)?;
-    let (programs, etcd) = (profile.folder(workspace), tools.path(etcd));
-    let mut needed = base.program_images(&programs, &etcd, LOCAL, &tag)?;
+    let etcd = tools.path("scheduler/etcd");
+    let mut needed = base.program_images(&profile.folder(workspace), &etcd, LOCAL, &tag)?;
     let daprd = images::daprd(&tools)?;
     let name = daprd.name.clone();
     needed.extend([daprd, images::redis()?]);
@@ -124,7 +115,7 @@ pub(crate) fn concurrently<T>(
 }
 
 fn local(workspace: &Path) -> Result<()> {
-    let profile = Profile::quickest(workspace);
+    let profile = Profile::Dev;
     let (cluster, images) = prepare(workspace, profile, 1)?;
     let daprd = Tools::ensure(workspace, &[Group::Daprd], Progress)?;
     cluster.load(&[images::next_daprd(&daprd)?], Progress)?;
@@ -161,7 +152,7 @@ impl Environment<'_> {
         // The demo builds the CLI only for the local cluster. On other clusters, an upgraded release would count as the user's own.
         if self.kube.is_local() {
             let title = "a local process receives a call";
-            let programs = Profile::quickest(self.workspace).folder(self.workspace);
+            let programs = Profile::Dev.folder(self.workspace);
             results.push((
                 title,
                 Progress.step(title, || hosted::demonstrate(&programs, &apps)),

@@ -19,7 +19,7 @@ const REMEDY: &str = "run `cargo xtask generate` and commit the result";
 pub(crate) fn run(workspace: &Path) -> Result<()> {
     let mut cargo = Command::new("cargo");
     cargo.current_dir(workspace).env("UPDATE_GENERATED", "1");
-    cargo.args(["test", "--release", "--locked", "--workspace"]);
+    cargo.args(["test", "--locked", "--workspace"]);
     output(cargo.args(["--test", "yaml", "--test", "generated"]))?;
     let (copy, files) = (workspace.join(COPY), files(&workspace.join(SOURCE))?);
     for stale in names(&copy)?

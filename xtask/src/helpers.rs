@@ -153,11 +153,7 @@ fn on_path(name: &str) -> Option<PathBuf> {
 pub(crate) fn nextest(workspace: &Path, profile: &str) -> Result<Command> {
     let mut nextest = NEXTEST.command(workspace)?;
     nextest.args(["nextest", "run", "--workspace", "--locked"]);
-    nextest.args(["--cargo-profile", "release", "--profile", profile]);
-    // Keep the user's own wrapper, such as a compilation cache.
-    if env::var_os("RUSTC_WRAPPER").is_none() {
-        nextest.env("RUSTC_WRAPPER", workspace.join("xtask/rustc-for-tests"));
-    }
+    nextest.args(["--profile", profile]);
     Ok(nextest)
 }
 

@@ -182,14 +182,7 @@ fn format(workspace: &Path) -> Result<()> {
 }
 
 fn lints(workspace: &Path) -> Result<()> {
-    let args = [
-        "clippy",
-        "--release",
-        "--locked",
-        "--workspace",
-        "--all-targets",
-        "--",
-    ];
+    let args = ["clippy", "--locked", "--workspace", "--all-targets", "--"];
     let mut clippy = cargo(workspace, &args);
     run_command(
         clippy.args(["--deny", "warnings"]),
@@ -223,7 +216,7 @@ fn build_all(workspace: &Path) -> Result<()> {
         api_server_tools(workspace)
     };
     demo::concurrently(others, || {
-        build::services(workspace, Profile::Release, Progress)?;
+        build::services(workspace, Profile::Dev, Progress)?;
         let mut nextest = helpers::nextest(workspace, "default")?;
         run_command(nextest.arg("--no-run"), "fix the compiler errors above")
     })
@@ -232,7 +225,7 @@ fn build_all(workspace: &Path) -> Result<()> {
 /// Runs the unit, property and process tests. The binaries are built first, because building them
 /// inside a process test would make that test time out.
 fn tests(workspace: &Path) -> Result<()> {
-    build::services(workspace, Profile::Release, Progress)?;
+    build::services(workspace, Profile::Dev, Progress)?;
     Tools::ensure(workspace, &PROCESS_TOOLS, Progress)?;
     nextest(workspace, "default")
 }
@@ -257,7 +250,7 @@ fn cluster_tests(workspace: &Path, profile: &str, nodes: u8) -> Result<()> {
 
 /// Starts the local cluster, and returns the command that runs the tests of a nextest profile on it.
 pub(crate) fn cluster_nextest(workspace: &Path, profile: &str, nodes: u8) -> Result<Command> {
-    let (cluster, images) = demo::prepare(workspace, Profile::Release, nodes)?;
+    let (cluster, images) = demo::prepare(workspace, Profile::Dev, nodes)?;
     let mut nextest = helpers::nextest(workspace, profile)?;
     nextest
         .env("TRILBY_TAG", images.tag)

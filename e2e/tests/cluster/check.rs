@@ -53,7 +53,7 @@ fn install_console(install: &Install<'_>) {
 /// Runs `trilby check` on the namespace and returns the findings with a severity above "advice".
 /// Asserts that the command was able to read all the data that it needs.
 pub(crate) fn finding_names(apps: &Apps<'_>) -> BTreeSet<String> {
-    let mut check = Command::new(workspace().join("target/release/trilby"));
+    let mut check = Command::new(workspace().join("target/debug/trilby"));
     check.args(["check", "-ojson", "--namespace", apps.kube.namespace()]);
     check.env("KUBECONFIG", local_cluster().kubeconfig());
     let report: Value = serde_json::from_slice(&check.output().unwrap().stdout).unwrap();

@@ -62,7 +62,7 @@ fn read(name: &str, install: &Install<'_>, apps: &Apps<'_>) -> Tutorial {
 fn run(tutorial: &Tutorial, install: &Install<'_>) {
     let workspace = install.workspace;
     disks::provision(install.kube, workspace).unwrap();
-    let tools = [".cache/bin", "target/release"].map(|folder| workspace.join(folder));
+    let tools = [".cache/bin", "target/debug"].map(|folder| workspace.join(folder));
     let path = env::var_os("PATH").unwrap();
     let path = env::join_paths(tools.into_iter().chain(env::split_paths(&path))).unwrap();
     let result = tutorial.run(|bash: &mut Command| {

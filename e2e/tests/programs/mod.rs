@@ -24,7 +24,7 @@ pub(crate) fn program(name: &str) -> PathBuf {
     let program = program.map(|folder| folder.join(name)).unwrap();
     assert!(
         program.exists(),
-        "{name} is missing; build it with `cargo xtask images`"
+        "{name} is missing; build it with `cargo build`"
     );
     program
 }

@@ -11,8 +11,7 @@ use trilby_e2e::{Apps, hosted::Cli};
 
 use crate::stage::{without_apps, workspace};
 
-pub(crate) static PROGRAMS: LazyLock<PathBuf> =
-    LazyLock::new(|| workspace().join("target/release"));
+pub(crate) static PROGRAMS: LazyLock<PathBuf> = LazyLock::new(|| workspace().join("target/debug"));
 
 pub(crate) fn cli<'a>(apps: &Apps<'a>) -> Cli<'a> {
     Cli {

@@ -75,7 +75,7 @@ fn wait_for_phase(apps: &Apps<'_>, phase: &str) -> Value {
 
 /// Runs `trilby rollout`, and returns its output.
 fn cli(apps: &Apps<'_>, args: &[&str]) -> anyhow::Result<String> {
-    let mut trilby = Command::new(workspace().join("target/release/trilby"));
+    let mut trilby = Command::new(workspace().join("target/debug/trilby"));
     trilby.arg("rollout").args(args);
     output(trilby.args(["--namespace", apps.kube.control_plane().namespace()]))
 }

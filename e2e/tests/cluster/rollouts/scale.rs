@@ -114,7 +114,7 @@ fn workload(namespace: &str, name: &str) -> [Value; 3] {
 
 fn start_controller(api: &ApiServer) -> Controller {
     let [healthz, metrics] = free_ports().unwrap();
-    let mut command = Command::new(workspace().join("target/release/rollouts"));
+    let mut command = Command::new(workspace().join("target/debug/rollouts"));
     command.env("DAPR_UNSAFE_SKIP_CONTAINER_UID_GID_CHECK", "true");
     command.args([
         "--namespace=default",

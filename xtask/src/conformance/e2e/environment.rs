@@ -77,7 +77,7 @@ impl Environment {
         apps: impl Iterator<Item = (&'a str, PathBuf)>,
     ) -> Result<Self> {
         debian::ensure(&[("/usr/lib/postgresql", "postgresql")], Progress)?;
-        let (cluster, images) = demo::prepare(workspace, Profile::Release, 1)?;
+        let (cluster, images) = demo::prepare(workspace, Profile::Dev, 1)?;
         let kube = Kube::local(&cluster).in_namespace(NAMESPACES[0]);
         let install = Install {
             kube: &kube,
@@ -146,7 +146,7 @@ fn app_images<'a>(
     workspace: &Path,
     apps: impl Iterator<Item = (&'a str, PathBuf)>,
 ) -> Result<Vec<Image>> {
-    let test_app = Profile::Release.folder(workspace).join("testapp");
+    let test_app = Profile::Dev.folder(workspace).join("testapp");
     let image = |name: &str, program: &Path| images::from_host(&format!("e2e-{name}"), program);
     let replacements = REPLACED_APPS.into_iter().map(|(name, args)| {
         let mut image = image(name, &test_app)?;
