@@ -176,6 +176,11 @@ global:
     # Actor placement Service in the release namespace, as `name:port`. Required if
     # `global.actors.serviceName` is not `placement`.
     serviceAddress: ""
+    # Time for which actors stay assigned to an unreachable sidecar, such as `2m`. This keeps an
+    # actor from running twice during a network partition, but the actors of a failed node are
+    # unavailable for that long. `0s` moves the actors immediately, as Dapr does. See
+    # docs/guides/high-availability.md.
+    unreachableHostTimeout: 0s
   reminders:
     # Name of a custom service that sidecars use for actor reminders. If empty, sidecars use their
     # default.
@@ -632,11 +637,6 @@ dapr_placement:
   # Pause after each update of the placement table, so that sidecars that join or leave in the
   # meantime are batched into one update. `0s` disables the pause.
   disseminateCoalesceWindow: 0s
-  # Time for which actors stay assigned to an unreachable sidecar, unless placement can confirm that
-  # the sidecar has exited. A longer time lowers the risk that an actor runs twice. A shorter time
-  # recovers the actors of a failed node sooner. `0s` moves the actors immediately, as Dapr does.
-  # See docs/guides/high-availability.md.
-  unreachableHostTimeout: 2m
   # Number of virtual nodes per actor host in the consistent hash ring.
   replicationFactor: 100
   # Serve `/placement/state` on placement's health port. The endpoint lists which sidecars host
@@ -713,24 +713,16 @@ dapr_scheduler:
   # Maximum size of the scheduler's etcd database, such as `8Gi`. The default is effectively
   # unlimited.
   etcdSpaceQuota: 9.2E
-  # Maximum total size of the jobs and reminders in one namespace, such as `4Gi`. If empty, the
-  # limit is `1Gi`. 0 removes the limit.
-  namespaceSpaceQuota: ""
-  # Maximum total size of the jobs larger than 64 KiB in one namespace. If empty, the limit is
-  # `64Mi`. 0 removes the limit.
-  namespaceLargeJobQuota: ""
-  # Maximum bytes per second that one namespace can write to the scheduler. If empty, the limit is
-  # `2Mi`. 0 removes the limit.
-  namespaceWriteRate: ""
-  # Maximum bytes per second that one namespace can read by getting or listing jobs. If empty, the
-  # limit is `16Mi`. 0 removes the limit.
-  namespaceReadRate: ""
-  # Maximum total size of the responses that a scheduler replica buffers for one namespace. If
-  # empty, the limit is `32Mi`. 0 removes the limit.
-  namespaceResponseQuota: ""
-  # Maximum total size of the jobs that a scheduler replica has sent to one namespace and that are
-  # not yet acknowledged. If empty, the limit is `64Mi`. 0 removes the limit.
-  namespaceInFlightQuota: ""
+  tenantLimits:
+    # Enforce the limits below, for clusters whose namespaces do not trust each other. If false, the
+    # scheduler only reports each namespace's usage. See docs/reference/scheduler-limits.md.
+    enabled: false
+    # Total size of the jobs and reminders in one namespace above which new work is rejected.
+    # Running workflows can use twice as much. 0 removes the limit.
+    spaceQuota: 1Gi
+    # Bytes per second that one namespace can write to the scheduler, not counting the first KiB of
+    # each job. 0 removes the limit.
+    writeRate: 2Mi
   # Auto-compaction mode of etcd: `revision` or `periodic`.
   etcdCompactionMode: revision
   # Amount of history that etcd keeps when it compacts: a number of revisions in `revision` mode, or
@@ -775,9 +767,6 @@ dapr_scheduler:
   # Approximate number of triggered jobs whose progress each scheduler replica writes to etcd
   # concurrently.
   workers: 2048
-  # Store concurrently created jobs in one etcd transaction. Set this to false before you switch
-  # back to Dapr's scheduler. See docs/guides/scheduler-operations.md.
-  groupCommit: true
   # Address (`host:port`) that the scheduler advertises to sidecars instead of its detected address.
   # Use it for sidecars that connect from outside the cluster.
   overrideBroadcastHostPort: ""

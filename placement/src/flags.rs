@@ -68,8 +68,9 @@ pub struct Flags {
     /// Calls to these actors can fail during this time. Afterward, the actors move. If the sidecar
     /// is still running, they can then be active on two sidecars at once. The actors move earlier
     /// if the sidecar reconnects, its port refuses connections, or its pod is deleted. If the value
-    /// is 0, the actors move immediately, as in Dapr.
-    #[arg(long, default_value = "2m")]
+    /// is 0, the actors move immediately, as in Dapr. Set the same value on the scheduler, so that
+    /// it retries the reminders of these actors for long enough.
+    #[arg(long, default_value = "0s")]
     unreachable_host_timeout: GoDuration,
     /// Trust domain of the control plane
     #[arg(long, default_value = "localhost")]

@@ -1,6 +1,8 @@
 //! The task that owns the in-memory jobs and the sidecar streams. The task passes events to the
 //! state machine in `trilby-scheduler-core` and executes the resulting commands.
 
+mod mailbox;
+
 use std::{
     collections::HashMap,
     convert::Infallible,
@@ -11,7 +13,7 @@ use std::{
     time::Duration,
 };
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use tokio::{
     sync::{
         OwnedSemaphorePermit, Semaphore,
@@ -24,17 +26,18 @@ use trilby_k8s::PodEvents;
 use trilby_model::job_list::{JobList, JobSearch};
 use trilby_runtime::{chain, now};
 use trilby_scheduler_core::{
-    Command, Event, Outcome, Scheduler, StreamId, Subscription, Trigger, Write, engine::Delivery,
+    Command, Event, Outcome, Scheduler, StreamId, Subscription, Write, engine::Delivery,
     streams::SubscriptionError,
 };
 
+use self::mailbox::{Delivered, Mailbox};
 use crate::{events, job_list, metrics::Metrics};
 
 /// Maximum number of unhandled events per event source.
 const MAX_UNHANDLED: usize = 1024;
 /// Maximum number of messages to handle before checking for due jobs again.
 const BATCH_SIZE: usize = 256;
-/// Base interval at which all jobs are counted for the metrics. The interval grows by
+/// Base interval at which jobs are counted and obsolete deliveries are swept. It grows by
 /// [`COUNT_INTERVAL_PER_JOB`] for each job, so that counting takes about 0.1% of the time.
 const COUNT_INTERVAL: Duration = Duration::from_secs(2);
 const COUNT_INTERVAL_PER_JOB: Duration = Duration::from_micros(200);
@@ -53,20 +56,16 @@ pub(crate) struct Events {
 #[derive(Debug)]
 enum Message {
     Event(Event, Option<OwnedSemaphorePermit>),
-    Open(StreamId, Subscription, UnboundedSender<Delivered>),
+    Open(StreamId, Subscription, Arc<Mailbox>),
     List(JobSearch, oneshot::Sender<JobList>),
 }
-
-/// A message for a stream: either a due job and its delivery ID, or the reason why the stream was
-/// rejected. The sidecar uses the ID to acknowledge the job.
-type Delivered = Result<(u64, Trigger), SubscriptionError>;
 
 /// A stream of due jobs for one sidecar. Dropping it closes the stream.
 #[derive(Debug)]
 pub(crate) struct JobStream {
     id: StreamId,
     events: Events,
-    deliveries: UnboundedReceiver<Delivered>,
+    deliveries: Arc<Mailbox>,
 }
 
 /// The task that tracks jobs and streams and delivers each job when it is due.
@@ -74,7 +73,7 @@ pub(crate) struct JobStream {
 pub(crate) struct Dispatcher {
     scheduler: Scheduler,
     messages: UnboundedReceiver<Message>,
-    streams: HashMap<StreamId, UnboundedSender<Delivered>>,
+    streams: HashMap<StreamId, Arc<Mailbox>>,
     writes: UnboundedSender<Write>,
     metrics: Metrics,
     pod_events: PodEvents,
@@ -122,8 +121,10 @@ impl Events {
     /// Opens a stream of the due jobs that match a subscription.
     pub(crate) fn open(&self, subscription: Subscription) -> JobStream {
         let id = StreamId(self.streams.fetch_add(1, Ordering::Relaxed));
-        let (sender, deliveries) = mpsc::unbounded_channel();
-        let _ = self.messages.send(Message::Open(id, subscription, sender));
+        let deliveries = Arc::<Mailbox>::default();
+        let _ = self
+            .messages
+            .send(Message::Open(id, subscription, Arc::clone(&deliveries)));
         JobStream {
             id,
             events: self.source(),
@@ -135,20 +136,20 @@ impl Events {
 // === impl JobStream ===
 
 impl JobStream {
-    /// Returns the next job and its delivery ID, or `None` if the process is about to exit.
-    /// This method is cancel safe.
+    /// Returns the next job and its delivery ID. This method is cancel safe.
     ///
     /// A job stays queued while the sidecar is not reading the stream. A queued job is skipped if
     /// it has been deleted or overwritten, or if another replica may now own it.
     ///
     /// # Errors
     /// Returns an error if the dispatcher rejects the subscription.
-    pub(crate) async fn next(&mut self) -> Result<Option<(u64, Delivery)>, SubscriptionError> {
-        while let Some((id, trigger)) = self.deliveries.recv().await.transpose()? {
+    pub(crate) async fn next(&mut self) -> Result<(u64, Delivery), SubscriptionError> {
+        loop {
+            let (id, trigger) = self.deliveries.pop().await?;
             let leased_until = self.events.leased_until.load(Ordering::Relaxed);
             let is_leased = now().as_millisecond() < leased_until;
             if is_leased && let Some(delivery) = trigger.delivery() {
-                return Ok(Some((id, delivery)));
+                return Ok((id, delivery));
             }
             self.events.send_now(Event::Acknowledged {
                 stream: self.id,
@@ -156,7 +157,6 @@ impl JobStream {
                 outcome: Outcome::Undeliverable,
             });
         }
-        Ok(None)
     }
 
     /// Reports the outcome of a delivery to the dispatcher.
@@ -183,7 +183,7 @@ impl Dispatcher {
     /// Returns a new dispatcher, a handle for sending it events, and a receiver for the writes that
     /// it requests. The dispatcher does nothing until [`Self::run`] is called.
     pub(crate) fn new(
-        in_flight_quota: u64,
+        reminder_retry_time: SignedDuration,
         metrics: Metrics,
         pod_events: PodEvents,
     ) -> (Self, Events, UnboundedReceiver<Write>) {
@@ -196,7 +196,7 @@ impl Dispatcher {
             leased_until: Arc::default(),
         };
         let dispatcher = Self {
-            scheduler: Scheduler::new(in_flight_quota),
+            scheduler: Scheduler::new(reminder_retry_time),
             messages,
             streams: HashMap::new(),
             writes,
@@ -223,10 +223,29 @@ impl Dispatcher {
             let commands = self.scheduler.fire_due(now());
             self.execute(commands);
             if next_count <= Instant::now() {
+                self.sweep();
                 next_count =
                     Instant::now() + COUNT_INTERVAL + COUNT_INTERVAL_PER_JOB * self.count();
             }
         }
+    }
+
+    /// Frees the deliveries of overwritten and deleted jobs. Otherwise, they would accumulate on a
+    /// stream that its sidecar does not read or acknowledge.
+    fn sweep(&mut self) {
+        let mut commands = self.scheduler.sweep(now());
+        for (&stream, mailbox) in &self.streams {
+            for id in mailbox.remove_obsolete() {
+                let outcome = Outcome::Undeliverable;
+                let event = Event::Acknowledged {
+                    stream,
+                    id,
+                    outcome,
+                };
+                commands.extend(self.scheduler.handle(now(), event));
+            }
+        }
+        self.execute(commands);
     }
 
     /// Updates the job count metrics and returns the total number of jobs.
@@ -290,11 +309,9 @@ impl Dispatcher {
         }
     }
 
-    /// Queues a job or an error for a stream. A dropped receiver is harmless: the stream is about
-    /// to be closed, and its unacknowledged jobs will be redelivered.
     fn deliver(&self, stream: StreamId, delivered: Delivered) {
-        if let Some(deliveries) = self.streams.get(&stream) {
-            let _ = deliveries.send(delivered);
+        if let Some(mailbox) = self.streams.get(&stream) {
+            mailbox.push(delivered);
         }
     }
 }

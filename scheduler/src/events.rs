@@ -38,12 +38,6 @@ pub(crate) fn namespace_jobs_deleted(events: &PodEvents, namespace: &str, jobs: 
     events.normal("Delete", "NamespaceJobsDeleted", note);
 }
 
-pub(crate) fn group_commit_disabled(events: &PodEvents, rewritten_jobs: usize) {
-    tracing::info!(rewritten_jobs, "disabled group commit");
-    let note = "each job has its own revision; Dapr's scheduler can take over the volumes";
-    events.normal("Store", "GroupCommitDisabled", note);
-}
-
 pub(crate) fn job_invalid(events: &PodEvents, name: &str, error: &str) {
     tracing::error!(name, error, "failed to schedule a stored job; skipping it");
     let note = format!("job {name} will never fire: {error}; delete it or schedule it again");

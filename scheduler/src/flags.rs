@@ -1,12 +1,16 @@
 //! Command-line flags of the scheduler, compatible with those of Dapr's scheduler.
 
-use std::{env, path::PathBuf};
+use std::{env, path::PathBuf, time::Duration};
 
 use anyhow::{Result, ensure};
 use clap::{ArgAction, Args, Parser, ValueEnum};
+use jiff::SignedDuration;
 use trilby_config::{GoDuration, Quantity, args::boolean};
 
 use crate::LimitFlags;
+
+/// Time that placement may need to detect an unreachable host and to disseminate a table without it.
+const HOST_DETECTION_TIME: Duration = Duration::from_secs(30);
 
 /// Store jobs and actor reminders and deliver them to sidecars when they are due
 #[derive(Parser, Clone, Debug)]
@@ -65,11 +69,10 @@ pub struct Flags {
     /// Approximate number of jobs whose progress is written to the store concurrently
     #[arg(long, default_value_t = 2048)]
     pub workers: u32,
-    /// Store concurrently scheduled jobs in one transaction; disable this before rolling back to
-    /// Dapr's scheduler
-    #[arg(long, default_value_t = true, action = ArgAction::Set, num_args = 0..=1,
-          require_equals = true, default_missing_value = "true", value_parser = boolean)]
-    pub group_commit: bool,
+    /// Placement's --unreachable-host-timeout; failing actor reminders are retried until an
+    /// unreachable host has lost its actors
+    #[arg(long, default_value = "0s")]
+    unreachable_host_timeout: GoDuration,
     /// Per-namespace limits
     #[command(flatten)]
     pub limits: LimitFlags,
@@ -222,6 +225,17 @@ impl Flags {
         let namespace = env::var("NAMESPACE").ok();
         let namespace = namespace.filter(|namespace| !namespace.is_empty());
         namespace.unwrap_or_else(|| "default".to_owned())
+    }
+
+    /// Returns how long a failing actor reminder is retried after the retries of its failure policy
+    /// are used up.
+    pub(crate) fn reminder_retry_time(&self) -> SignedDuration {
+        let timeout = self.unreachable_host_timeout.as_std();
+        let timeout = timeout.filter(|timeout| !timeout.is_zero());
+        timeout.map_or(SignedDuration::ZERO, |timeout| {
+            let time = timeout.saturating_add(HOST_DETECTION_TIME);
+            time.try_into().unwrap_or(SignedDuration::MAX)
+        })
     }
 
     /// Returns the address of the sentry service.

@@ -3,11 +3,17 @@
 //! A transaction that times out is sent again. However, the first attempt may have been applied, or
 //! may still be applied later. Every transaction here is therefore conditional on a revision, so
 //! that no attempt can undo a later write by another client.
+//!
+//! Each job is written in its own transaction, because Dapr's scheduler identifies a job by its
+//! revision (docs/adr/0018).
 
 use bytes::Bytes;
+use tokio::time::sleep;
 use tonic::Status;
 use trilby_proto::etcd::{KeyValue, RequestOp, TxnRequest, compare::TargetUnion};
 use trilby_scheduler_core::{
+    Priority,
+    commit_queue::FINISH_DELAY,
     name::{COUNTERS, JOBS},
     usage::LARGE_JOB,
 };
@@ -15,14 +21,10 @@ use trilby_scheduler_core::{
 use crate::{
     etcd::{
         Capacity, Client, Pages,
-        request::{
-            creation, delete, expect, first_key, get, is_created, nested, put, unmodified_since,
-        },
+        request::{delete, expect, first_key, get, nested, put, unmodified_since},
     },
-    group_commit::has_rewritten_since,
     jobs::counter_key,
     migration::Migration,
-    writer::{Commit, JobWriter},
 };
 
 /// Maximum number of jobs deleted per transaction. An external etcd allows 128 operations by
@@ -36,7 +38,6 @@ const MAX_CONFLICTS: usize = 5;
 #[derive(Clone, Debug)]
 pub(crate) struct JobStore {
     etcd: Client,
-    writer: JobWriter,
     /// Set if this replica runs an etcd member.
     capacity: Option<Capacity>,
     /// The migration of jobs from an in-process store to etcd, if one is configured.
@@ -48,13 +49,11 @@ pub(crate) struct JobStore {
 impl JobStore {
     pub(crate) fn new(
         etcd: Client,
-        writer: JobWriter,
         capacity: Option<Capacity>,
         migration: Option<Migration>,
     ) -> Self {
         Self {
             etcd,
-            writer,
             capacity,
             migration,
         }
@@ -81,13 +80,17 @@ impl JobStore {
         &self,
         name: &str,
         record: Vec<u8>,
-        commit: Commit,
+        priority: Priority,
     ) -> Result<bool, Status> {
-        self.admit(&record).await?;
+        self.admit(&record, priority).await?;
         let record = Bytes::from(record);
-        let transaction = creation(format!("{JOBS}{name}").into(), record.clone(), 0);
-        let (response, _) = self.writer.transact(name, transaction, commit).await?;
-        Ok(is_created(response, &record))
+        let create = || self.etcd.create(format!("{JOBS}{name}"), record.clone(), 0);
+        if create().await? {
+            return Ok(true);
+        }
+        // The existing job may have finished, with its deletion still waiting for a transaction.
+        sleep(2 * FINISH_DELAY).await;
+        create().await
     }
 
     /// Stores a job. If the job replaces an existing job, also deletes the old job's counter.
@@ -95,16 +98,16 @@ impl JobStore {
         &self,
         name: &str,
         record: Vec<u8>,
-        commit: Commit,
+        priority: Priority,
     ) -> Result<(), Status> {
-        self.admit(&record).await?;
-        self.replace(name, Some(record.into()), commit).await
+        self.admit(&record, priority).await?;
+        self.replace(name, Some(record.into())).await
     }
 
     /// Deletes a job and its counter, if they exist.
     pub(crate) async fn delete(&self, name: &str) -> Result<(), Status> {
         self.wait_for_migration().await?;
-        self.replace(name, None, Commit::Grouped).await
+        self.replace(name, None).await
     }
 
     /// Deletes the jobs whose names start with `prefix`, and returns the number of deleted jobs.
@@ -130,11 +133,6 @@ impl JobStore {
                 self.etcd.apply(operations).await?;
             }
         }
-        if has_rewritten_since(&self.etcd, up_to.unwrap_or_default()).await? {
-            return Err(Status::unavailable(
-                "some jobs were not deleted because group commit is being disabled; retry later",
-            ));
-        }
         Ok(deleted)
     }
 
@@ -142,12 +140,7 @@ impl JobStore {
     ///
     /// The first attempt is conditional on the last revision that this replica has seen. That
     /// revision is usually recent enough, so no extra read is needed.
-    async fn replace(
-        &self,
-        name: &str,
-        record: Option<Bytes>,
-        commit: Commit,
-    ) -> Result<(), Status> {
+    async fn replace(&self, name: &str, record: Option<Bytes>) -> Result<(), Status> {
         // A conflict would send a large record through Raft twice, so read the current revision
         // first.
         let mut is_current = record
@@ -159,8 +152,12 @@ impl JobStore {
             self.etcd.last_seen_revision()
         };
         for _ in 0..MAX_CONFLICTS {
-            let transaction = replacement(name, record.clone(), revision);
-            let (response, is_in_doubt) = self.writer.transact(name, transaction, commit).await?;
+            let mut is_in_doubt = false;
+            let transaction = || replacement(name, record.clone(), revision);
+            let response = self
+                .etcd
+                .transact_fenced(transaction, &mut is_in_doubt)
+                .await?;
             let next_revision = response.header.unwrap_or_default().revision;
             let Some(found) = first_key(response) else {
                 return Ok(());
@@ -170,8 +167,7 @@ impl JobStore {
             }
             // Another write that happened during this call can be treated as the later one, unless
             // it required that the job did not exist.
-            let is_superseded = is_current && (record.is_none() || found.version > 1);
-            if is_superseded && !has_rewritten_since(&self.etcd, revision).await? {
+            if is_current && (record.is_none() || found.version > 1) {
                 return Ok(());
             }
             if is_in_doubt {
@@ -184,9 +180,9 @@ impl JobStore {
         )))
     }
 
-    async fn admit(&self, record: &[u8]) -> Result<(), Status> {
+    async fn admit(&self, record: &[u8], priority: Priority) -> Result<(), Status> {
         match &self.capacity {
-            Some(capacity) => capacity.admit(record.len()).await,
+            Some(capacity) => capacity.admit(record.len(), priority).await,
             None => Ok(()),
         }
     }
@@ -232,7 +228,7 @@ mod tests {
     use rstest::rstest;
 
     use super::*;
-    use crate::{etcd::with_test_store, writer::tests::Fixture};
+    use crate::etcd::with_test_store;
 
     #[rstest]
     #[case::overwrite(Some("first"))]
@@ -242,12 +238,12 @@ mod tests {
         #[case] record: Option<&'static str>,
     ) {
         with_test_store(async |etcd| {
-            let store = Fixture::start(&etcd).await.store;
+            let store = JobStore::new(etcd.clone(), None, None);
             let revision = store.revision().await.unwrap();
             let transaction = replacement("a", record.map(Bytes::from), revision);
             assert!(etcd.transact(transaction.clone()).await.unwrap().succeeded);
             store
-                .overwrite("a", "second".into(), Commit::Alone)
+                .overwrite("a", "second".into(), Priority::NewWork)
                 .await
                 .unwrap();
 

@@ -2,14 +2,14 @@
 //! they are due.
 //!
 //! ```text
-//!  sidecar ── RPCs ──► [api] ── schedule, delete ──► [writer] ── groups ──► etcd
-//!     ▲                 │ ▲                             ▲                    │
-//!     │            acks │ │ due jobs           progress │                    │ watch
-//!     │                 ▼ │                             │                    ▼
-//!     │           [dispatcher]: the core's state ───────┘                  [jobs]
-//!     │                 ▲                                                    │ ▲
-//!     │                 └──────────── jobs and their counters ───────────────┘ │
-//!     └── the replicas ◄── [membership]: which replica owns which jobs ────────┘
+//!  sidecar ── RPCs ──► [api] ─────── schedule, delete ─────────────────────► etcd
+//!     ▲                 │ ▲                                                 ▲ │
+//!     │            acks │ │ due jobs                   [writer] ── batches ─┘ │ watch
+//!     │                 ▼ │                             ▲ progress            ▼
+//!     │           [dispatcher]: the core's state ───────┘                   [jobs]
+//!     │                 ▲                                                     │ ▲
+//!     │                 └──────────── jobs and their counters ────────────────┘ │
+//!     └── the replicas ◄── [membership]: which replica owns which jobs ─────────┘
 //! ```
 //!
 //! The scheduling logic is in `trilby-scheduler-core`; this crate does the I/O. The dispatcher
@@ -22,7 +22,6 @@ mod dispatcher;
 mod etcd;
 mod events;
 mod flags;
-mod group_commit;
 mod job_list;
 mod job_store;
 mod jobs;

@@ -1,90 +1,91 @@
 //! The limits that keep one namespace from affecting another.
 
-use clap::Args;
-use trilby_config::Quantity;
-use trilby_scheduler_core::usage::Space;
+use clap::{ArgAction, Args};
+use trilby_config::{Quantity, args::boolean};
 
-const MIB: u64 = 1024 * 1024;
+const KIB: usize = 1024;
+const MIB: usize = 1024 * KIB;
+const GIB: usize = 1024 * MIB;
 
 /// Flags for the per-namespace limits.
 #[derive(Args, Clone, Debug)]
-#[expect(
-    clippy::struct_field_names,
-    reason = "the fields are the names of flags"
-)]
 pub struct LimitFlags {
-    /// Limit the total size of a namespace's jobs, in bytes
+    /// Enforce the limits of each namespace; if false, the scheduler only reports the usage
+    #[arg(long, default_value_t = false, action = ArgAction::Set, num_args = 0..=1,
+          require_equals = true, default_missing_value = "true", value_parser = boolean)]
+    tenant_limits: bool,
+    /// Total size of a namespace's jobs, in bytes, above which --tenant-limits rejects new work
     #[arg(long, default_value = "1Gi")]
     namespace_space_quota: Quantity,
-    /// Limit the total size of a namespace's jobs that are larger than 64 KiB, in bytes [default:
-    /// 64Mi with mTLS, otherwise unlimited]
-    #[arg(long)]
-    namespace_large_job_quota: Option<Quantity>,
-    /// Limit the bytes per second that a namespace writes, not counting the first KiB of each job
-    /// [default: 2Mi with mTLS, otherwise unlimited]
-    #[arg(long)]
-    namespace_write_rate: Option<Quantity>,
-    /// Limit the bytes per second that a namespace reads with get and list requests [default: 16Mi
-    /// with mTLS, otherwise unlimited]
-    #[arg(long)]
-    namespace_read_rate: Option<Quantity>,
-    /// Limit the total size of the responses that a replica buffers for a namespace, in bytes
-    /// [default: 32Mi with mTLS, otherwise unlimited]
-    #[arg(long)]
-    namespace_response_quota: Option<Quantity>,
-    /// Limit the total size of the unacknowledged jobs that a replica has sent to a namespace, in
-    /// bytes
-    #[arg(long, default_value = "64Mi")]
-    namespace_in_flight_quota: Quantity,
+    /// Bytes per second that a namespace may write with --tenant-limits, not counting the first KiB
+    /// of each job
+    #[arg(long, default_value = "2Mi")]
+    namespace_write_rate: Quantity,
 }
 
-/// The effective limits, in bytes or bytes per second. `u64::MAX` means unlimited.
+/// The limits of each namespace.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Limits {
-    pub(crate) space: Space,
-    /// Write rate per namespace, summed over all replicas.
+    /// If false, `space` and `write_rate` are only reported.
+    pub(crate) are_enforced: bool,
+    /// Total size of the jobs in bytes, or `u64::MAX` for no limit.
+    pub(crate) space: u64,
+    /// Bytes per second, summed over all replicas, or `u64::MAX` for no limit.
     pub(crate) write_rate: u64,
-    /// Read rate per namespace, summed over all replicas.
-    pub(crate) read_rate: u64,
-    pub(crate) responses: u64,
-    pub(crate) in_flight: u64,
+    pub(crate) memory: MemoryBounds,
+}
+
+/// Bounds on the memory that requests can use, in bytes. The bounds apply even if the limits are not
+/// enforced, but are then far above what sidecars use.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct MemoryBounds {
+    /// Total size of a namespace's requests in progress.
+    pub(crate) requests: usize,
+    /// Total size of the subscriptions of a namespace's streams.
+    pub(crate) subscriptions: usize,
+    /// Average size of etcd's Raft log entries ([`trilby_scheduler_core::maintenance::padding`]).
+    pub(crate) log_entry: usize,
 }
 
 // === impl LimitFlags ===
 
 impl LimitFlags {
     /// Returns the command-line arguments that set these limits.
-    pub fn arguments(&self) -> impl Iterator<Item = String> {
-        let flags = [
-            ("space-quota", Some(self.namespace_space_quota)),
-            ("large-job-quota", self.namespace_large_job_quota),
-            ("write-rate", self.namespace_write_rate),
-            ("read-rate", self.namespace_read_rate),
-            ("response-quota", self.namespace_response_quota),
-            ("in-flight-quota", Some(self.namespace_in_flight_quota)),
-        ];
-        let argument =
-            |(name, value): (_, Option<_>)| Some(format!("--namespace-{name}={}", value?));
-        flags.into_iter().filter_map(argument)
+    pub fn arguments(&self) -> [String; 3] {
+        [
+            format!("--tenant-limits={}", self.tenant_limits),
+            format!("--namespace-space-quota={}", self.namespace_space_quota),
+            format!("--namespace-write-rate={}", self.namespace_write_rate),
+        ]
     }
 
-    /// Returns the effective limits. Without mTLS, the limits that only isolate tenants are off by
-    /// default, because a client can claim any namespace. Their flags can still enable them.
-    pub(crate) fn limits(&self, has_mtls: bool) -> Limits {
-        let or_default = |flag: Option<Quantity>, mib: u64| {
-            flag.map_or(if has_mtls { mib * MIB } else { u64::MAX }, bytes)
-        };
+    pub(crate) fn limits(&self) -> Limits {
         Limits {
-            space: Space {
-                total: bytes(self.namespace_space_quota),
-                large: or_default(self.namespace_large_job_quota, 64),
+            are_enforced: self.tenant_limits,
+            space: bytes(self.namespace_space_quota),
+            write_rate: bytes(self.namespace_write_rate),
+            memory: if self.tenant_limits {
+                MemoryBounds::TIGHT
+            } else {
+                MemoryBounds::LOOSE
             },
-            write_rate: or_default(self.namespace_write_rate, 2),
-            read_rate: or_default(self.namespace_read_rate, 16),
-            responses: or_default(self.namespace_response_quota, 32),
-            in_flight: bytes(self.namespace_in_flight_quota),
         }
     }
+}
+
+// === impl MemoryBounds ===
+
+impl MemoryBounds {
+    const LOOSE: Self = Self {
+        requests: 2 * GIB,
+        subscriptions: GIB,
+        log_entry: 128 * KIB,
+    };
+    const TIGHT: Self = Self {
+        requests: 64 * MIB,
+        subscriptions: 64 * MIB,
+        log_entry: 8 * KIB,
+    };
 }
 
 /// Converts a flag value to bytes. Returns `u64::MAX` (unlimited) if the value is not positive or
@@ -96,7 +97,7 @@ fn bytes(quantity: Quantity) -> u64 {
 
 /// Formats a number of bytes in the syntax that the flags accept, such as `2Mi`.
 pub(crate) fn quantity(bytes: u64) -> String {
-    let units = [("Gi", 1024 * MIB), ("Mi", MIB), ("Ki", 1024)];
+    let units = [("Gi", GIB as u64), ("Mi", MIB as u64), ("Ki", KIB as u64)];
     let unit = units
         .into_iter()
         .find(|(_, size)| bytes.is_multiple_of(*size));

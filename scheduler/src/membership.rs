@@ -8,7 +8,7 @@ use std::{convert::Infallible, time::Duration};
 use prost::DecodeError;
 use tokio::{
     sync::watch,
-    time::{Instant, sleep, timeout},
+    time::{Instant, sleep},
 };
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
@@ -27,7 +27,6 @@ use crate::{
         request::{expect, put_despite_alarm},
     },
     events,
-    group_commit::GroupCommit,
 };
 
 /// Minimum and maximum backoff between attempts to join, for example while etcd is unreachable.
@@ -39,12 +38,6 @@ const RETRY_INTERVALS: [Duration; 2] = [Duration::from_millis(100), Duration::fr
 const TAKEOVER_DELAY: Duration = Duration::from_secs(2);
 /// Interval between checks for stalled tasks in this process.
 const LIVENESS_INTERVAL: Duration = Duration::from_secs(2);
-/// Timeout for the shutdown check that decides whether jobs with a shared revision must be
-/// rewritten. etcd may already have lost its quorum at that point.
-const EXIT_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
-/// Timeout for giving each job its own revision during a shutdown. The whole shutdown may take at
-/// most 20 s.
-const EXIT_REWRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The task that maintains this replica's membership in the scheduler cluster.
 #[derive(Debug)]
@@ -53,12 +46,8 @@ pub(crate) struct Membership {
     /// True if this replica ID is known to be unique among running processes. This is the case if
     /// this process runs the replica's store.
     is_unique: bool,
-    allows_group_commit: bool,
-    /// True if the store is etcd, so that Dapr's scheduler could take over the data.
-    has_etcd: bool,
     address: String,
     etcd: Client,
-    group_commit: GroupCommit,
     events: Events,
     quorum: watch::Sender<Option<Quorum>>,
     health: Health,
@@ -92,7 +81,6 @@ impl Membership {
         flags: &Flags,
         address: String,
         etcd: Client,
-        group_commit: GroupCommit,
         events: &Events,
         health: Health,
         pod_events: PodEvents,
@@ -100,11 +88,8 @@ impl Membership {
         Self {
             id: flags.id.clone(),
             is_unique: flags.etcd.etcd_embed,
-            allows_group_commit: flags.group_commit,
-            has_etcd: !flags.etcd.etcd_in_process,
             address,
             etcd,
-            group_commit,
             events: events.source(),
             quorum: watch::Sender::new(None),
             health,
@@ -167,80 +152,23 @@ impl Membership {
     }
 
     async fn participate(&self, lease: i64, stopping: &CancellationToken) -> Result<(), Failure> {
-        let replica = Replica::new(&self.id, rand::random(), self.address.clone())
-            .with_group_commit(self.allows_group_commit);
+        let replica = Replica::new(&self.id, rand::random(), self.address.clone());
         let running = stopping.run_until_cancelled(self.run_membership(&replica, lease));
-        if let Some(Err(failure)) = running.await {
-            return Err(failure);
-        }
-        self.stop_firing();
-        if self.has_etcd {
-            self.separate_before_exit(&replica).await;
-        }
-        Ok(())
-    }
-
-    /// Gives each job its own revision, so that Dapr's scheduler can use the store. Does nothing if
-    /// a remaining replica can do this later.
-    async fn separate_before_exit(&self, replica: &Replica) {
-        let is_needed = timeout(EXIT_CHECK_TIMEOUT, async {
-            let (keys, _) = leadership_keys(&self.etcd).await?;
-            let must_separate = replica.must_separate_before_exit(&keys);
-            Ok::<_, Status>(must_separate && !self.group_commit.is_off().await?)
-        });
-        if !matches!(is_needed.await, Ok(Ok(true))) {
-            return;
-        }
-        let separated = timeout(EXIT_REWRITE_TIMEOUT, self.group_commit.separate());
-        if !matches!(separated.await, Ok(Ok(()))) {
-            tracing::warn!(
-                "failed to rewrite all jobs that share a revision before the shutdown; start \
-                 Trilby with --group-commit=false before you use Dapr's scheduler on this data"
-            );
-        }
+        running.await.transpose().map(drop)
     }
 
     async fn run_membership(&self, replica: &Replica, lease: i64) -> Result<Infallible, Failure> {
         if self.is_unique {
             self.revoke_predecessor(replica).await?;
         }
-        let (mut keys, mut revision) = leadership_keys(&self.etcd).await?;
+        let (mut keys, revision) = leadership_keys(&self.etcd).await?;
         let mut changes = Watch::open(&self.etcd, LEADERSHIP, revision).await?;
         loop {
-            if self.react(replica, lease, &keys, revision).await? {
-                changes.next().await?;
-            }
-            (keys, revision) = leadership_keys(&self.etcd).await?;
+            self.take_step(replica, lease, replica.next_step(&keys)?)
+                .await?;
+            changes.next().await?;
+            (keys, _) = leadership_keys(&self.etcd).await?;
         }
-    }
-
-    /// Performs the next action of the membership protocol, based on the leadership keys at one
-    /// revision. Returns true if nothing is left to do until the keys change.
-    async fn react(
-        &self,
-        replica: &Replica,
-        lease: i64,
-        keys: &[LeadershipKey],
-        revision: i64,
-    ) -> Result<bool, Failure> {
-        let (step, may_group) = (replica.next_step(keys)?, replica.may_group_commit(keys));
-        if !may_group {
-            self.group_commit.disable();
-            // A Dapr scheduler replica must not load the jobs while they share revisions.
-            if let Some(veto) = replica.veto(keys)
-                && !self.group_commit.is_off().await?
-            {
-                self.take_step(replica, lease, veto).await?;
-                self.group_commit.separate().await?;
-                return Ok(false);
-            }
-        }
-        let has_quorum = matches!(step, Step::Quorum(_));
-        self.take_step(replica, lease, step).await?;
-        if may_group && has_quorum {
-            return Ok(self.group_commit.enable(revision).await?);
-        }
-        Ok(true)
     }
 
     /// Revokes the lease of a crashed process that had the same ID. Otherwise this replica would
@@ -277,7 +205,7 @@ impl Membership {
         let key = replica.key().to_owned();
         match step {
             Step::Join(value) => {
-                self.etcd.create(key, value, lease).await?;
+                self.etcd.create(key, value.into(), lease).await?;
             }
             Step::Update { previous, value } => {
                 let transaction = TxnRequest {
@@ -313,62 +241,28 @@ async fn leadership_keys(etcd: &Client) -> Result<(Vec<LeadershipKey>, i64), Sta
 
 #[cfg(test)]
 mod tests {
-    use tokio::time::{advance, pause, resume};
+    use jiff::SignedDuration;
+    use tokio::time::{advance, pause, resume, timeout};
     use trilby_runtime::LoopMonitor;
-    use trilby_scheduler_core::name::JOBS;
 
     use super::*;
-    use crate::{
-        dispatcher::Dispatcher,
-        etcd::with_test_store,
-        metrics::Metrics,
-        writer::tests::{Fixture, revisions},
-    };
+    use crate::{dispatcher::Dispatcher, etcd::with_test_store, metrics::Metrics};
 
     fn membership(etcd: &Client, health: &Health) -> Membership {
         let flags: Flags = trilby_config::args::parse_from(["scheduler".into()]).unwrap();
-        let (_, events, _) = Dispatcher::new(0, Metrics::default(), PodEvents::default());
+        let (_, events, _) = Dispatcher::new(
+            SignedDuration::ZERO,
+            Metrics::default(),
+            PodEvents::default(),
+        );
         Membership::new(
             &flags,
             "localhost:50006".to_owned(),
             etcd.clone(),
-            GroupCommit::new(etcd.clone(), PodEvents::default()),
             &events,
             health.clone(),
             PodEvents::default(),
         )
-    }
-
-    #[tokio::test]
-    async fn dapr_replica_gets_a_quorum_only_when_no_jobs_share_a_revision() {
-        with_test_store(async |etcd| {
-            let membership = membership(&etcd, &Health::default());
-            let (mut quorum, stopping) = (membership.quorum(), CancellationToken::new());
-            let test = async {
-                quorum.wait_for(Option::is_some).await.unwrap();
-                Fixture::start(&etcd).await.create(&["a", "b", "c"]).await;
-                assert_eq!(revisions(&etcd).await, 1);
-
-                let dapr = Replica::new("dapr", 1, "localhost:50007".to_owned());
-                let (keys, _) = leadership_keys(&etcd).await.unwrap();
-                let Ok(Step::Join(value)) = dapr.next_step(&keys) else {
-                    unreachable!("the first step of a new replica is to join");
-                };
-                etcd.create(dapr.key().into(), value, 0).await.unwrap();
-                let agreed =
-                    |quorum: &Option<Quorum>| quorum.iter().any(|current| current.hosts.len() == 2);
-                quorum.wait_for(agreed).await.unwrap();
-                let agreement = etcd.snapshot(LEADERSHIP).await.unwrap().0;
-                let agreed_at = agreement.iter().map(|key| key.mod_revision).max().unwrap();
-                let jobs = etcd.snapshot(JOBS).await.unwrap().0;
-                assert_eq!(revisions(&etcd).await, 3);
-                assert!(jobs.iter().all(|job| job.mod_revision < agreed_at));
-                stopping.cancel();
-            };
-            let both = Box::pin(async { tokio::join!(membership.run(stopping.clone()), test) });
-            timeout(Duration::from_mins(1), both).await.unwrap();
-        })
-        .await;
     }
 
     #[tokio::test]

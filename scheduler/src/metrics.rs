@@ -1,8 +1,10 @@
 //! Prometheus metrics, with the names and semantics of Dapr's
 //! `pkg/scheduler/monitoring/metrics.go`.
 
+mod namespaces;
 mod stored;
 
+pub(crate) use namespaces::NamespaceUsage;
 pub(crate) use stored::state_name;
 
 use jiff::SignedDuration;
@@ -36,6 +38,7 @@ pub(crate) struct Metrics {
     deleted: Family<ByTarget, Counter>,
     bulk_deleted: Counter,
     invalid: Counter,
+    written: Family<ByNamespace, Counter>,
     errors: Family<ByReason, Counter>,
     latency: Latency,
     in_flight: Family<ByGate, Gauge>,
@@ -44,6 +47,7 @@ pub(crate) struct Metrics {
     /// Limits the number of distinct values of the `concurrency_key` label. The values contain
     /// actor type names, and apps can choose these names freely.
     gates: LabelValues,
+    namespaces: LabelValues,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -59,6 +63,11 @@ struct ByReason {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct ByGate {
     concurrency_key: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct ByNamespace {
+    job_namespace: String,
 }
 
 #[derive(Clone, Debug)]
@@ -89,6 +98,12 @@ impl Metrics {
         registry.register_collector(Box::new(self.stored.clone()));
         let help = "Number of times a stored job was skipped because it cannot be scheduled";
         registry.register("trilby_scheduler_invalid_jobs", help, self.invalid.clone());
+        let help = "Total size of the jobs that a namespace has scheduled through this replica";
+        registry.register(
+            "trilby_scheduler_namespace_written_bytes",
+            help,
+            self.written.clone(),
+        );
         let to = registry;
         add(
             to,
@@ -165,6 +180,13 @@ impl Metrics {
             &self.not_created
         };
         family.get_or_create(&label(target)).inc();
+    }
+
+    pub(crate) fn written(&self, namespace: &str, bytes: usize) {
+        let job_namespace = self.namespaces.of(namespace.to_owned());
+        self.written
+            .get_or_create(&ByNamespace { job_namespace })
+            .inc_by(bytes as u64);
     }
 
     pub(crate) fn deleted(&self, target: Option<TargetType>) {

@@ -15,6 +15,7 @@ use std::{
 };
 
 use anyhow::Result;
+use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -126,7 +127,7 @@ async fn move_stores(root: &Path, etcd: &Client) -> Result<()> {
 async fn move_store(directory: &Path, etcd: &Client) -> Result<()> {
     let moved = Lease::scope(etcd, |lease| async move {
         let announcement = format!("{ANNOUNCEMENTS}{lease}");
-        etcd.create(announcement, Vec::new(), lease).await?;
+        etcd.create(announcement, Bytes::new(), lease).await?;
         let moved = with_store(
             directory,
             |source| async move { move_jobs(&source, etcd).await },

@@ -111,12 +111,10 @@ mod tests {
     use rstest::rstest;
     use serde_json::json;
     use trilby_k8s::testing::scripted_api;
+    use trilby_scheduler_core::Priority;
 
     use super::*;
-    use crate::{
-        etcd::with_test_store,
-        writer::{Commit, tests::Fixture},
-    };
+    use crate::etcd::with_test_store;
 
     const OLD: &str = "app||staging||shop||old";
     const NEW: &str = "actorreminder||staging||cart||1||new";
@@ -130,8 +128,11 @@ mod tests {
         #[case] survives: bool,
     ) {
         with_test_store(async |etcd| {
-            let store = Fixture::start(&etcd).await.store;
-            store.create(OLD, Vec::new(), Commit::Alone).await.unwrap();
+            let store = JobStore::new(etcd, None, None);
+            store
+                .create(OLD, Vec::new(), Priority::NewWork)
+                .await
+                .unwrap();
             let server = scripted_api(move |_, _| (code, json!({"code": code, "metadata": {}})));
             clean_up(
                 &Api::all(server.client()),
@@ -148,10 +149,13 @@ mod tests {
     #[tokio::test]
     async fn a_job_stored_after_the_namespace_was_found_absent_survives() {
         with_test_store(async |etcd| {
-            let store = Fixture::start(&etcd).await.store;
-            store.create(OLD, Vec::new(), Commit::Alone).await.unwrap();
+            let store = JobStore::new(etcd, None, None);
+            store
+                .create(OLD, Vec::new(), Priority::NewWork)
+                .await
+                .unwrap();
             let absent_then_created = async {
-                store.create(NEW, Vec::new(), Commit::Alone).await?;
+                store.create(NEW, Vec::new(), Priority::NewWork).await?;
                 Ok(false)
             };
             delete_jobs(&store, "staging", absent_then_created)

@@ -14,12 +14,16 @@ use trilby_proto::{
     replicas::v1::replicas_server::ReplicasServer, scheduler::v1::scheduler_server::SchedulerServer,
 };
 
-use crate::{api::Api, flags::Flags, replicas::ReplicasApi, security::Security};
+use crate::{
+    api::{Api, QUEUE_TIMEOUT},
+    flags::Flags,
+    replicas::ReplicasApi,
+    security::Security,
+};
 
-/// Maximum number of in-flight calls per app, across all of the app's replicas. Further calls wait.
-/// Each sidecar keeps three streams open, and makes one call for each reminder that it is creating.
-const MAX_CALLS: usize = 10_000;
-const CALL_TIMEOUT: Duration = Duration::from_secs(30);
+/// Maximum number of in-flight calls per app and method. Further calls wait. Each sidecar keeps up
+/// to three `WatchJobs` streams open, and makes one call for each reminder that it is creating.
+const MAX_CALLS: usize = 60_000;
 /// Interval between keepalive pings, as in Dapr. It is short so that the jobs of a dead sidecar are
 /// quickly redelivered to another sidecar.
 const PING_INTERVAL: Duration = Duration::from_secs(3);
@@ -49,14 +53,16 @@ pub(crate) async fn listen(flags: &Flags, security: Option<&Security>) -> Result
 }
 
 /// Serves requests until `stopping` is canceled, then drains the connections for up to five
-/// seconds.
+/// seconds. The requests in progress of each namespace may take `request_bytes`.
 pub(crate) async fn serve(
     listener: Listener,
     api: Api,
     replicas: Option<ReplicasServer<ReplicasApi>>,
+    request_bytes: usize,
     stopping: CancellationToken,
 ) -> Result<()> {
-    let server = trilby_net::grpc(CallLimit::new(MAX_CALLS, CALL_TIMEOUT))
+    let limit = CallLimit::new(MAX_CALLS, QUEUE_TIMEOUT).with_request_bytes(request_bytes);
+    let server = trilby_net::grpc(limit)
         .http2_keepalive_interval(Some(PING_INTERVAL))
         .http2_keepalive_timeout(Some(PING_TIMEOUT))
         .initial_stream_window_size(STREAM_WINDOW)

@@ -15,12 +15,11 @@ use crate::{
     dispatcher::{Dispatcher, Events},
     etcd::{self, Capacity, Client, InProcess, Maintenance, Server},
     flags::Flags,
-    group_commit::GroupCommit,
     job_list,
     job_store::JobStore,
     jobs::Jobs,
     membership::Membership,
-    metrics::Metrics,
+    metrics::{Metrics, NamespaceUsage},
     migration::Migration,
     namespaces,
     peer_certificate::PeerCertificate,
@@ -150,9 +149,8 @@ impl Scheduler {
         let (security, client) = (self.security.as_ref(), self.client.as_ref());
         let topology = Topology::new(&self.process, &self.flags, security, client)?;
         let etcd = self.start_etcd(&stops, topology.clone()).await?;
-        let limits = self.flags.limits.limits(self.security.is_some());
         let (dispatcher, events, progress) = Dispatcher::new(
-            limits.in_flight,
+            self.flags.reminder_retry_time(),
             self.metrics.clone(),
             self.pod_events.clone(),
         );
@@ -160,24 +158,13 @@ impl Scheduler {
         if let Some(port) = self.flags.job_list_port {
             job_list::start(&self.process, port, events.clone())?;
         }
-        let group_commit = GroupCommit::new(etcd.clone(), self.pod_events.clone());
-        let (writer, job_writer) = Writer::new(
-            etcd.clone(),
-            group_commit.clone(),
-            &events,
-            self.flags.workers,
-        );
+        let writer = Writer::new(etcd.clone(), &events, self.flags.workers);
         self.write(writer, progress, &stops);
-        let store = JobStore::new(
-            etcd.clone(),
-            job_writer,
-            self.maintain(&etcd),
-            self.migrate(&etcd),
-        );
+        let store = JobStore::new(etcd.clone(), self.maintain(&etcd), self.migrate(&etcd));
 
-        let jobs = self.join(&etcd, group_commit, &events, &stops);
+        let jobs = self.join(&etcd, &events, &stops);
         let hosts = jobs.hosts();
-        let budgets = Budgets::new(limits, jobs.usage(), jobs.hosts(), self.pod_events.clone());
+        let budgets = self.budgets(&jobs);
         let left = stops.left.clone();
         self.process.spawn::<Infallible>("jobs", async move {
             jobs.run(left).await;
@@ -189,7 +176,13 @@ impl Scheduler {
             topology.map(|topology| ReplicasApi::server(etcd.clone(), topology, &self.flags));
         let has_tls = self.security.is_some();
         let api = Api::new(store, budgets, events, hosts, has_tls, metrics, stopping);
-        let served = server::serve(listener, api, replicas, stops.left);
+        let served = server::serve(
+            listener,
+            api,
+            replicas,
+            self.flags.limits.limits().memory.requests,
+            stops.left,
+        );
         self.process.spawn("server", served);
         serving.ready();
         Ok(())
@@ -239,7 +232,7 @@ impl Scheduler {
 
     /// Starts the maintenance of this replica's etcd member, if it runs one.
     fn maintain(&self, etcd: &Client) -> Option<Capacity> {
-        let flags = Some(&self.flags.etcd).filter(|flags| flags.has_members())?;
+        let flags = Some(&self.flags).filter(|flags| flags.etcd.has_members())?;
         let has_space = self.process.health().target("scheduler-etcd-space");
         let maintenance = Maintenance::new(etcd.clone(), flags, has_space, self.pod_events.clone());
         let capacity = maintenance.capacity();
@@ -256,18 +249,11 @@ impl Scheduler {
 
     /// Joins the other replicas, and returns the task that watches this replica's share of the
     /// jobs.
-    fn join(
-        &self,
-        etcd: &Client,
-        group_commit: GroupCommit,
-        events: &Events,
-        stops: &ShutdownTokens,
-    ) -> Jobs {
+    fn join(&self, etcd: &Client, events: &Events, stops: &ShutdownTokens) -> Jobs {
         let membership = Membership::new(
             &self.flags,
             self.address.clone(),
             etcd.clone(),
-            group_commit,
             events,
             self.process.health().clone(),
             self.pod_events.clone(),
@@ -282,6 +268,25 @@ impl Scheduler {
         let membership = run_membership(membership, stops.clone(), delay);
         self.process.spawn("membership", membership);
         jobs
+    }
+
+    /// Returns the admission state for requests, and starts to report each namespace's usage.
+    fn budgets(&self, jobs: &Jobs) -> Budgets {
+        let limits = self.flags.limits.limits();
+        let collector = NamespaceUsage {
+            usage: jobs.usage(),
+            quota: limits.space,
+        };
+        self.process
+            .metrics(|registry| registry.register_collector(Box::new(collector)));
+        let has_mtls = self.security.is_some();
+        Budgets::new(
+            limits,
+            has_mtls,
+            jobs.usage(),
+            jobs.hosts(),
+            self.pod_events.clone(),
+        )
     }
 
     fn follow_namespaces(&self, store: &JobStore) {

@@ -112,7 +112,6 @@ dapr_placement:
   statefulsetAnnotations: ["object",{}]
   tolerations: ["array",[]]
   topologySpreadConstraints: ["array",[]]
-  unreachableHostTimeout: ["other","2m"]
 dapr_rbac:
   component: ["other","rbac"]
   global: ["other",null]
@@ -197,7 +196,6 @@ dapr_scheduler:
   etcdSpaceQuota: ["other","9.2E"]
   extraEnvVars: ["object",{}]
   global: ["other",null]
-  groupCommit: ["boolean",true]
   image:
     name: ["other","scheduler"]
   livenessProbe:
@@ -208,12 +206,6 @@ dapr_scheduler:
     terminationGracePeriodSeconds: ["integer",null]
     timeoutSeconds: ["integer",null]
   logLevel: ["other","info"]
-  namespaceInFlightQuota: ["other",""]
-  namespaceLargeJobQuota: ["other",""]
-  namespaceReadRate: ["other",""]
-  namespaceResponseQuota: ["other",""]
-  namespaceSpaceQuota: ["other",""]
-  namespaceWriteRate: ["other",""]
   nodeSelector: ["object",{}]
   overrideBroadcastHostPort: ["other",""]
   ports:
@@ -236,6 +228,10 @@ dapr_scheduler:
   service:
     annotations: ["object",{}]
   statefulsetAnnotations: ["object",{}]
+  tenantLimits:
+    enabled: ["boolean",false]
+    spaceQuota: ["other","1Gi"]
+    writeRate: ["other","2Mi"]
   tolerations: ["array",[]]
   topologySpreadConstraints: ["array",[]]
   workers: ["integer",2048]
@@ -422,6 +418,7 @@ global:
     enabled: ["boolean",true]
     serviceAddress: ["other",""]
     serviceName: ["other","placement"]
+    unreachableHostTimeout: ["other","0s"]
   argoRolloutServiceReconciler:
     enabled: ["boolean",false]
   daprControlPlaneArch: ["other",""]

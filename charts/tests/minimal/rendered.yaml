@@ -967,6 +967,9 @@ spec:
             - --etcd-experimental-bootstrap-defrag-threshold-megabytes=100
             - --etcd-initial-election-tick-advance=false
             - --etcd-metrics=basic
+            - --tenant-limits=false
+            - --namespace-space-quota=1Gi
+            - --namespace-write-rate=2Mi
             - --tls-enabled
             - --trust-domain=cluster.local
             - --trust-anchors-file=/var/run/secrets/dapr.io/tls/ca.crt
@@ -975,6 +978,7 @@ spec:
             - --job-list-port=50007
             - --etcd-stateful-set=dapr-scheduler-server
             - --workers=2048
+            - --unreachable-host-timeout=0s
           env:
             - name: SCHEDULER_ID
               valueFrom:

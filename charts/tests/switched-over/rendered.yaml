@@ -1365,7 +1365,7 @@ spec:
             - --keepalive-timeout=3s
             - --disseminate-timeout=8s
             - --disseminate-coalesce-window=0s
-            - --unreachable-host-timeout=2m
+            - --unreachable-host-timeout=0s
             - --shutdown-delay-duration=6s
             - --enable-metrics
             - --metrics-port
@@ -1554,6 +1554,9 @@ spec:
             - --etcd-experimental-bootstrap-defrag-threshold-megabytes=100
             - --etcd-initial-election-tick-advance=false
             - --etcd-metrics=basic
+            - --tenant-limits=false
+            - --namespace-space-quota=1Gi
+            - --namespace-write-rate=2Mi
             - --tls-enabled
             - --trust-domain=example.internal
             - --trust-anchors-file=/var/run/secrets/dapr.io/tls/ca.crt
@@ -1562,6 +1565,7 @@ spec:
             - --job-list-port=50007
             - --etcd-stateful-set=dapr-scheduler-server
             - --workers=2048
+            - --unreachable-host-timeout=0s
           env:
             - name: SCHEDULER_ID
               valueFrom:

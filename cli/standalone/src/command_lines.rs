@@ -49,7 +49,7 @@ pub(crate) struct Settings<'s> {
     pub(crate) certificates: Option<Certificates<'s>>,
     /// The hosts of a multi-host control plane. `None` for a single host.
     pub(crate) peers: Option<&'s Peers>,
-    /// Overrides placement's default of `--unreachable-host-timeout`.
+    /// The `--unreachable-host-timeout` of placement and the scheduler.
     pub(crate) unreachable_host_timeout: Option<GoDuration>,
     /// Overrides the scheduler's limits for each namespace.
     pub(crate) limits: Option<&'s LimitFlags>,
@@ -113,8 +113,7 @@ impl Settings<'_> {
                 "--step-down".into(),
             ],
         });
-        let timeout = self.unreachable_host_timeout;
-        line.extend(timeout.map(|timeout| flag("--unreachable-host-timeout", timeout.to_string())));
+        line.extend(self.hold_flag());
         line.extend([
             flag("--log-outputs", "stderr"),
             flag("--log-level", self.log_level),
@@ -154,7 +153,13 @@ impl Settings<'_> {
         });
         let limits = self.limits.into_iter().flat_map(LimitFlags::arguments);
         line.extend(limits.map(OsString::from));
+        line.extend(self.hold_flag());
         line
+    }
+
+    fn hold_flag(&self) -> Option<OsString> {
+        let timeout = self.unreachable_host_timeout?;
+        Some(flag("--unreachable-host-timeout", timeout.to_string()))
     }
 
     fn sentry(&self, certificates: &Certificates<'_>) -> Vec<OsString> {

@@ -105,7 +105,7 @@ struct Config {
     /// Name of this host in `peers` [default: the hostname]
     #[arg(long)]
     name: Option<String>,
-    /// Maximum time for which actors stay assigned to an unreachable sidecar [default: 2m]
+    /// Maximum time for which actors stay assigned to an unreachable sidecar [default: 0s]
     #[arg(long)]
     unreachable_host_timeout: Option<GoDuration>,
     /// Trust domain of the control plane

@@ -143,11 +143,11 @@ tests:
           - exp_labels: {severity: warning, job_namespace: shop, target: cart}
             exp_annotations: {summary: "2 jobs or reminders of shop/cart are not being delivered"}
 
-  - name: one store nears 40% of the 16 GiB volume, and another nears 80% of its quota
+  - name: one store nears the limit of the 16 GiB volume, and another nears 80% of its quota
     interval: 1m
     input_series:
       - series: 'etcd_mvcc_db_total_size_in_use_in_bytes{namespace="dapr-system", app="dapr-scheduler-server", pod="a"}'
-        values: 5400000000x15 6012954215x15
+        values: 10600000000x15 11650098791x15
       - series: 'etcd_server_quota_backend_bytes{namespace="dapr-system", app="dapr-scheduler-server", pod="a"}'
         values: 9.2e18x31
       - series: 'etcd_mvcc_db_total_size_in_use_in_bytes{namespace="dapr-system", app="dapr-scheduler-server", pod="b"}'
@@ -163,6 +163,21 @@ tests:
             exp_annotations: {summary: "The job store of a is at 87.5% of its limit"}
           - exp_labels: {severity: warning, namespace: dapr-system, pod: b}
             exp_annotations: {summary: "The job store of b is at 90% of its limit"}
+
+  - name: the jobs of a namespace near its quota
+    interval: 1m
+    input_series:
+      - series: 'trilby_scheduler_namespace_used_bytes{namespace="dapr-system", app="dapr-scheduler-server", job_namespace="shop"}'
+        values: 790x15 900x15
+      - series: 'trilby_scheduler_namespace_quota_bytes{namespace="dapr-system", app="dapr-scheduler-server"}'
+        values: 1000x31
+    alert_rule_test:
+      - {alertname: DaprNamespaceJobsNearQuota, eval_time: 15m, exp_alerts: []}
+      - alertname: DaprNamespaceJobsNearQuota
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: warning, job_namespace: shop}
+            exp_annotations: {summary: "The jobs of namespace shop take 90% of its quota"}
 
   - name: the CA has seven days and ten minutes left
     interval: 1m

@@ -212,6 +212,15 @@ reasons! {
          reminders and workflows are lost",
         "export the jobs, uninstall the release, delete old PVCs, and reinstall with \
          `dapr_scheduler.cluster.inMemoryStorage=false`; see docs/guides/scheduler-operations.md";
+    TenantLimitsDisabled Advice
+        "many namespaces share the scheduler, and one of them can fill its store or delay the jobs \
+         of the others",
+        "if the namespaces do not trust each other, check their usage and set the Helm value \
+         `dapr_scheduler.tenantLimits.enabled=true`";
+    ActorsMayRunTwice Advice
+        "an actor can run in two pods if its sidecar is cut off from placement, as with Dapr",
+        "set the Helm value `global.actors.unreachableHostTimeout=2m` if your actors must never run \
+         twice. The actors of a failed node are then unavailable for that long";
     SchedulerVolumeSmall Warning
         "a scheduler volume is smaller than the recommended 16Gi. When the volume is full, the \
          scheduler rejects new jobs. Before 1.17.7, Dapr's chart requested only 1Gi",

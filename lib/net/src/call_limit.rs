@@ -2,6 +2,7 @@
 
 use std::{
     fmt,
+    hash::{BuildHasher, BuildHasherDefault, DefaultHasher},
     sync::Arc,
     task::{Context, Poll},
     time::Duration,
@@ -21,15 +22,20 @@ use crate::{
     message_limit::{MessageLimit, Taken},
 };
 
-/// A tower layer that limits each caller's in-flight calls, counted across all of the caller's
-/// connections. A caller is identified by its SPIFFE ID. A caller without a certificate is
-/// identified by its source address. The layer also limits the memory used by each namespace's
-/// large requests.
+/// Default limit on the memory for the requests of one namespace, in bytes.
+const REQUEST_BYTES: usize = 64 * 1024 * 1024;
+
+/// A tower layer that limits each caller's in-flight calls to each method, counted across all of
+/// the caller's connections. Methods are counted separately, so that long-lived streams cannot block
+/// other calls.
+///
+/// A caller is identified by its SPIFFE ID. A caller without a certificate is identified by its
+/// source address. The layer also limits the memory used by each namespace's large requests.
 #[derive(Clone, Debug)]
 pub struct CallLimit {
     max_calls: usize,
     wait: Duration,
-    calls: Quota<Caller>,
+    calls: Quota<CallerAndMethod>,
     messages: MessageLimit,
 }
 
@@ -39,6 +45,9 @@ pub struct LimitedCalls<S> {
     server: S,
     limit: CallLimit,
 }
+
+/// A caller, and a hash of the method's path. The client chooses the path, which can be long.
+type CallerAndMethod = (Caller, u64);
 
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 enum Caller {
@@ -57,21 +66,35 @@ pub fn holding<T>(message: T, held: impl Send + Sync + 'static) -> tonic::Respon
 // === impl CallLimit ===
 
 impl CallLimit {
-    /// Creates a limit of `max_calls` in-flight calls per caller. An additional call waits up to
-    /// `wait` for another call to finish. If none finishes in time, the waiting call is rejected
-    /// with `RESOURCE_EXHAUSTED`.
+    /// Creates a limit of `max_calls` in-flight calls per caller and method. An additional call
+    /// waits up to `wait` for another call to finish. If none finishes in time, the waiting call is
+    /// rejected with `RESOURCE_EXHAUSTED`.
     pub fn new(max_calls: usize, wait: Duration) -> Self {
         Self {
             max_calls,
             wait,
             calls: Quota::new(max_calls),
-            messages: MessageLimit::new(),
+            messages: MessageLimit::new(REQUEST_BYTES),
         }
     }
 
-    async fn begin(&self, peer: &Peer) -> Result<(Share<Caller>, Option<Call>), Status> {
+    /// Sets the limit on the memory for the requests of one namespace. The default is 64 MiB.
+    #[must_use]
+    pub fn with_request_bytes(self, bytes: usize) -> Self {
+        Self {
+            messages: MessageLimit::new(bytes),
+            ..self
+        }
+    }
+
+    async fn begin(
+        &self,
+        peer: &Peer,
+        method: &str,
+    ) -> Result<(Share<CallerAndMethod>, Option<Call>), Status> {
         let caller = Caller::from(peer);
-        let share = timeout(self.wait, self.calls.take(caller.clone())).await;
+        let method = BuildHasherDefault::<DefaultHasher>::new().hash_one(method);
+        let share = timeout(self.wait, self.calls.take((caller.clone(), method))).await;
         let share = share.map_err(|_| {
             Status::resource_exhausted(format!(
                 "{caller} has reached its limit of {} in-flight calls across all connections; \
@@ -118,7 +141,8 @@ where
             let Some(peer) = request.extensions().get::<Peer>().cloned() else {
                 return server.call(request).await;
             };
-            let call = match limit.begin(&peer).await {
+            let uri = request.uri().clone();
+            let call = match limit.begin(&peer, uri.path()).await {
                 Ok(call) => call,
                 Err(status) => return Ok(status.into_http()),
             };
@@ -172,6 +196,15 @@ mod tests {
     /// Makes a call on a new connection from the address `10.0.0.<last>`. The server responds with
     /// one message.
     async fn call(limit: &CallLimit, id: Option<&str>, last: u8) -> Response<Body> {
+        call_method(limit, "/Service/Watch", id, last).await
+    }
+
+    async fn call_method(
+        limit: &CallLimit,
+        path: &str,
+        id: Option<&str>,
+        last: u8,
+    ) -> Response<Body> {
         let server = service_fn(async |_: Request<Body>| {
             Ok::<_, Infallible>(Response::new(Body::new(Full::from("message"))))
         });
@@ -179,7 +212,7 @@ mod tests {
             ([10, 0, 0, last], 1).into(),
             id.map(|id| id.parse().unwrap()),
         );
-        let mut request = Request::new(Body::empty());
+        let mut request = Request::post(path).body(Body::empty()).unwrap();
         request.extensions_mut().insert(peer);
         limit.layer(server).oneshot(request).await.unwrap()
     }
@@ -206,6 +239,13 @@ mod tests {
         assert!(rejection(&other).is_none());
         drop(in_flight);
         assert!(rejection(&call(&limit, SHOP, 3).await).is_none());
+    }
+
+    #[tokio::test]
+    async fn open_streams_do_not_block_other_methods() {
+        let limit = CallLimit::new(1, Duration::ZERO);
+        let _stream = call(&limit, None, 1).await;
+        assert!(rejection(&call_method(&limit, "/Service/List", None, 1).await).is_none());
     }
 
     #[tokio::test]

@@ -14,9 +14,6 @@ use trilby_identity_core::Workload;
 use crate::Peer;
 use crate::{Quota, Share, SourceAddress};
 
-/// Maximum memory for the requests of one namespace, in KiB. For clients without a certificate, the
-/// limit applies to each source address instead.
-const MAX_KIB: usize = 64 * 1024;
 /// Size of the initial buffer that every call gets, in KiB. This buffer does not count toward the
 /// memory limit.
 const FREE_KIB: usize = 8;
@@ -42,8 +39,10 @@ struct Lengths {
 // === impl MessageLimit ===
 
 impl MessageLimit {
-    pub(crate) fn new() -> Self {
-        Self(Quota::new(MAX_KIB))
+    /// Creates a limit of `bytes` for the requests of each namespace. For clients without a
+    /// certificate, the limit applies to each source address instead.
+    pub(crate) fn new(bytes: usize) -> Self {
+        Self(Quota::new(bytes / 1024))
     }
 
     /// Wraps a request body to enforce the memory quota. Reading the body fails if a message's
@@ -58,7 +57,7 @@ impl MessageLimit {
             let frame = frame?;
             let largest = frame.data_ref().map_or(0, |data| lengths.largest(data)) / 1024;
             // A message that exceeds the whole quota is left for the decoder to reject.
-            if (kib + 1..=MAX_KIB).contains(&largest) {
+            if (kib + 1..=self.0.limit()).contains(&largest) {
                 taken.lock().push(self.take(&peer, largest - kib)?);
                 kib = largest;
             }
@@ -75,7 +74,7 @@ impl MessageLimit {
         self.0.try_take_many(owner.clone(), kib).ok_or_else(|| {
             Status::unavailable(format!(
                 "{owner} has reached its limit of {} MiB of in-flight requests; retry later",
-                MAX_KIB / 1024
+                self.0.limit() / 1024
             ))
         })
     }

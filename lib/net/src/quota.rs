@@ -41,6 +41,11 @@ impl<K: Clone + Eq + Hash> Quota<K> {
         }
     }
 
+    /// Returns the number of permits that each key may hold.
+    pub fn limit(&self) -> usize {
+        self.limit
+    }
+
     /// Takes `count` permits for `key` without waiting. Returns `None` if fewer are available.
     pub fn try_take_many(&self, key: K, count: usize) -> Option<Share<K>> {
         let mut share = self.share(key);

@@ -12,9 +12,9 @@ use trilby_runtime::Target;
 
 use super::Api;
 
-/// Maximum number of in-flight calls per app. A sidecar has one stream for each of the seven
-/// resource kinds. An app with 1,000 replicas may have 2,000 sidecars during a rollout.
-const MAX_CALLS_PER_APP: usize = 16_000;
+/// Maximum number of in-flight calls per app and method. A sidecar has one stream for each of seven
+/// methods, so an app can have this many sidecars, with 140,000 streams.
+const MAX_CALLS_PER_APP: usize = 20_000;
 
 /// Maximum size of a request, in bytes. Requests contain only names.
 const MAX_REQUEST_BYTES: usize = 16 * 1024;

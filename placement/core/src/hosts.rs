@@ -55,21 +55,16 @@ impl Hosts {
             Some(current) => current.differs(&host),
         };
         if changed {
-            self.remove(stream);
+            let previous = self.take(stream);
             self.insert(stream, host);
+            previous.inspect(|host| self.prune(host));
         }
         changed
     }
 
     /// Removes the host of a stream. Returns true if the stream had one.
     pub(crate) fn remove(&mut self, stream: StreamId) -> bool {
-        let Some(host) = self.by_stream.remove(&stream) else {
-            return false;
-        };
-        self.table
-            .remove(stream, &host, host_state(&self.terminating, &host));
-        self.revision += 1;
-        true
+        self.take(stream).inspect(|host| self.prune(host)).is_some()
     }
 
     /// Sets the addresses of pods that are being deleted. Returns true if this changes the table
@@ -91,18 +86,31 @@ impl Hosts {
         self.table.content() != before
     }
 
-    /// Makes the table list exactly the hosts in `ring` for this actor type, until [`Self::thaw`]
-    /// is called.
-    pub(crate) fn freeze(&mut self, actor_type: &str, ring: &[Arc<Address>]) {
-        self.table.freeze(actor_type, ring);
+    /// Keeps a host in the ring of an actor type. See [`Table::hold`].
+    pub(crate) fn hold(&mut self, actor_type: &str, name: &str, ring: &[Arc<Address>]) {
+        self.table.hold(actor_type, name, ring);
         self.revision += 1;
     }
 
-    /// Undoes [`Self::freeze`], so that the table lists the connected hosts of the actor type
-    /// again.
-    pub(crate) fn thaw(&mut self, actor_type: &str) {
-        self.table.thaw(actor_type);
+    /// Undoes [`Self::hold`]. The host stays in the ring only if it is connected.
+    pub(crate) fn release(&mut self, actor_type: &str, name: &str) {
+        self.table.release(actor_type, name);
+        self.table.prune(actor_type, name);
         self.revision += 1;
+    }
+
+    fn take(&mut self, stream: StreamId) -> Option<Host> {
+        let host = self.by_stream.remove(&stream)?;
+        self.table
+            .remove(stream, &host, host_state(&self.terminating, &host));
+        self.revision += 1;
+        Some(host)
+    }
+
+    fn prune(&mut self, host: &Host) {
+        for actor_type in &host.entities {
+            self.table.prune(actor_type, &host.name);
+        }
     }
 
     fn insert(&mut self, stream: StreamId, host: Host) {

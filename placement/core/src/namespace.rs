@@ -24,8 +24,8 @@
 //!   actors therefore move while the host can still respond to calls.
 //! - Each change increments the version, even if several changes share a round. The version
 //!   therefore equals the number of changes, regardless of timing.
-//! - A host is *held* if it may be unaware that its stream has closed. The hash rings of its actor
-//!   types then stay unchanged. The hold ends when the host is known to have stopped its actors, or
+//! - A host is *held* if it may be unaware that its stream has closed. No host joins the rings of its
+//!   actor types. The hold ends when the host is known to have stopped its actors, or
 //!   after a timeout.
 //! - With several replicas, a table is replicated before its UNLOCK is sent. The next leader
 //!   therefore knows the table, and can hold the hosts that do not reconnect.

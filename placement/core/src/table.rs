@@ -8,10 +8,12 @@ use std::{
 
 use crate::{address::Address, host::Host, rings::Rings, stream::StreamId};
 
+const NO_STREAM: StreamId = StreamId(0);
+
 /// The hosts of each actor type, ordered by name and updated incrementally.
 ///
-/// Terminating hosts are omitted unless a type has no other hosts. A frozen type keeps a fixed list
-/// of hosts, regardless of which hosts are connected.
+/// Terminating hosts are omitted unless a type has no other hosts. A type with a held host is
+/// *frozen*: hosts can leave its list, but no host can join it.
 #[derive(Debug, Default)]
 pub struct Table {
     types: BTreeMap<String, TypeHosts>,
@@ -33,7 +35,16 @@ pub(crate) enum HostState {
 struct TypeHosts {
     active: Row,
     terminating: Row,
-    frozen: Option<Row>,
+    frozen: Option<Frozen>,
+}
+
+/// The hosts of an actor type while some of them are held.
+#[derive(Debug, Default)]
+struct Frozen {
+    /// The hosts that are sent to sidecars, all keyed by [`NO_STREAM`].
+    row: Row,
+    /// The names of the held hosts. Never empty.
+    held: BTreeSet<Arc<str>>,
 }
 
 /// A set of hosts, keyed by name and stream.
@@ -85,24 +96,48 @@ impl Table {
         }
     }
 
-    /// Makes the table list exactly the hosts in `ring` for this actor type, until [`Self::thaw`]
-    /// is called.
-    pub(crate) fn freeze(&mut self, entity: &str, ring: &[Arc<Address>]) {
-        let mut row = Row::default();
-        for address in ring {
-            row.insert(
-                entity,
-                &(address.name.as_str().into(), StreamId(0)),
-                address,
-            );
-        }
-        self.change(entity, |hosts| hosts.frozen = Some(row));
+    /// Keeps the host `name` in the list of an actor type until [`Self::release`] is called, and
+    /// freezes the type. `ring` is the list that the host knows.
+    pub(crate) fn hold(&mut self, entity: &str, name: &str, ring: &[Arc<Address>]) {
+        self.change(entity, |hosts| {
+            let is_first = hosts.frozen.is_none();
+            let is_added = |address: &&Arc<Address>| {
+                address.name == name || (is_first && hosts.is_connected(&address.name))
+            };
+            let added: Vec<_> = ring.iter().filter(is_added).collect();
+            let frozen = hosts.frozen.get_or_insert_default();
+            frozen.held.insert(name.into());
+            for address in added {
+                let key = (address.name.as_str().into(), NO_STREAM);
+                frozen.row.insert(entity, &key, address);
+            }
+        });
     }
 
-    /// Undoes [`Self::freeze`], so that the table lists the connected hosts of the actor type
-    /// again.
-    pub(crate) fn thaw(&mut self, entity: &str) {
-        self.change(entity, |hosts| hosts.frozen = None);
+    /// Undoes [`Self::hold`]. After the last release, the table lists the connected hosts again.
+    pub(crate) fn release(&mut self, entity: &str, name: &str) {
+        self.change(entity, |hosts| {
+            hosts.frozen.take_if(|frozen| {
+                frozen.held.remove(name);
+                frozen.held.is_empty()
+            });
+        });
+    }
+
+    /// Removes the host `name` from a frozen actor type, unless the host is connected or held.
+    ///
+    /// Removing a host from a consistent hash ring moves only the actors of that host. A held host
+    /// therefore keeps all actors that it believes to own.
+    pub(crate) fn prune(&mut self, entity: &str, name: &str) {
+        self.change(entity, |hosts| {
+            let is_connected = hosts.is_connected(name);
+            if let Some(frozen) = &mut hosts.frozen
+                && !is_connected
+                && !frozen.held.contains(name)
+            {
+                frozen.row.remove(entity, &(name.into(), NO_STREAM));
+            }
+        });
     }
 
     /// Applies `change` to the hosts of an actor type and updates the content hash.
@@ -133,10 +168,16 @@ impl TypeHosts {
         }
     }
 
+    fn is_connected(&self, name: &str) -> bool {
+        let name = Arc::from(name);
+        let rows = [&self.active, &self.terminating];
+        rows.iter().any(|row| row.get(&name).is_some())
+    }
+
     /// Returns the hosts that are sent to sidecars.
     fn published(&self) -> &Row {
         if let Some(frozen) = &self.frozen {
-            frozen
+            &frozen.row
         } else if self.active.hosts.is_empty() {
             &self.terminating
         } else {
@@ -170,11 +211,16 @@ impl Row {
         self.content = self.content.wrapping_sub(before).wrapping_add(after);
     }
 
+    /// Returns the address that the newest stream of the host with this name has reported.
+    fn get(&self, name: &Arc<str>) -> Option<&Arc<Address>> {
+        let of_name = (Arc::clone(name), NO_STREAM)..=(Arc::clone(name), StreamId(u64::MAX));
+        let (_, address) = self.hosts.range(of_name).next_back()?;
+        Some(address)
+    }
+
     /// Returns the hash of the entry for the host with this name, or 0 if there is no such host.
     fn digest(&self, entity: &str, name: &Arc<str>) -> u64 {
-        let of_name = (Arc::clone(name), StreamId(0))..=(Arc::clone(name), StreamId(u64::MAX));
-        let newest = self.hosts.range(of_name).next_back();
-        newest.map_or(0, |(_, address)| {
+        self.get(name).map_or(0, |address| {
             let mut hasher = DefaultHasher::new();
             (entity, address).hash(&mut hasher);
             hasher.finish()

@@ -1,16 +1,15 @@
 //! Tracks the jobs of one replica: which are due, which wait for a stream, and which need a write.
 //!
 //! A job is in exactly one state at a time. A *tick* is one scheduled firing of a job. A job is
-//! *staged* if it is due but no stream accepts it. A job is *deferred* if its app, actor type or
-//! namespace has too many unacknowledged bytes (a full *window*).
+//! *staged* if it is due but no stream accepts it.
 //!
 //! ```text
 //!            due                    ack                   written
 //!   queued ───────► in flight ─────────────► writing ──────────────► queued, or gone
-//!     ▲              │  │ ▲
-//!     │    no stream │  │ │ the window has room
-//!     └──── staged ◄─┘  ▼ │
-//!  a stream opens     deferred
+//!     ▲              │
+//!     │    no stream │
+//!     └──── staged ◄─┘
+//!  a stream opens
 //! ```
 //!
 //! As a result, the deliveries of a job never overlap, and a job has at most one write in flight.
@@ -25,7 +24,6 @@
 //! the jobs that the replica no longer owns. An in-flight job that the replica still owns keeps
 //! waiting for its acknowledgment. Dapr's scheduler would deliver such a job again.
 
-mod deferred;
 mod entry;
 mod summary;
 
@@ -35,15 +33,12 @@ use std::{
     sync::Arc,
 };
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 
 pub use self::entry::{Delivery, JobError, StoredCounter, StoredJob, Trigger, Version};
+use self::entry::{Entry, State};
 pub use self::summary::{JobState, JobStatus, Summary};
-use self::{
-    deferred::Deferred,
-    entry::{Entry, State},
-};
-use crate::{job::Outcome, membership::Partition, record::Counter};
+use crate::{job::Outcome, membership::Partition, name, record::Counter};
 
 /// A change to one job that must be stored atomically.
 ///
@@ -99,7 +94,7 @@ pub struct Engine {
     queue: BTreeSet<(Timestamp, Version)>,
     /// Names of the due jobs that no stream accepts.
     staged: BTreeSet<Arc<str>>,
-    deferred: Deferred,
+    reminder_retry_time: SignedDuration,
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -113,6 +108,15 @@ enum Phase {
 // === impl Engine ===
 
 impl Engine {
+    /// Creates an engine without jobs. A failing actor reminder is retried for
+    /// `reminder_retry_time` after the retries of its failure policy are used up.
+    pub fn new(reminder_retry_time: SignedDuration) -> Self {
+        Self {
+            reminder_retry_time,
+            ..Self::default()
+        }
+    }
+
     /// Stops firing jobs. Call this as soon as another replica might own this replica's jobs.
     pub fn stop(&mut self) {
         self.phase = Phase::Stopped;
@@ -174,10 +178,6 @@ impl Engine {
             match entry.state {
                 State::Queued => drop(self.queue.remove(&(entry.due, entry.version(&name)))),
                 State::Staged => drop(self.staged.remove(&name)),
-                State::Deferred => {
-                    let job = (entry.due, entry.version(&name));
-                    self.deferred.remove(entry.consumer(&name), &job);
-                }
                 _ => {}
             }
         }
@@ -187,40 +187,10 @@ impl Engine {
     pub fn next_due(&mut self, now: Timestamp) -> Option<Trigger> {
         self.deadline().filter(|due| *due <= now)?;
         let (_, version) = self.queue.pop_first()?;
-        self.hand_over(version)
-    }
-
-    /// Postpones the delivery of a job that was just marked as in flight. The job waits until
-    /// [`Engine::next_deferred`] returns it.
-    pub fn defer(&mut self, trigger: &Trigger) {
-        if let Some(entry) = self.jobs.get_mut(&trigger.version.name) {
-            entry.state = State::Deferred;
-            let job = (entry.due, trigger.version.clone());
-            self.deferred.insert(trigger.consumer(), job);
-        }
-    }
-
-    /// Returns true if any job is deferred.
-    pub fn has_deferred(&self) -> bool {
-        !self.deferred.is_empty()
-    }
-
-    /// Returns a deferred job of `namespace`, and marks the job as in flight. Skips the jobs of an
-    /// app or actor type if `has_room` returns false for it.
-    pub fn next_deferred(
-        &mut self,
-        now: Timestamp,
-        namespace: &str,
-        has_room: impl Fn(&str) -> bool,
-    ) -> Option<Trigger> {
-        loop {
-            let (due, version) = self.deferred.pop(namespace, &has_room)?;
-            if due <= now {
-                return self.hand_over(version);
-            }
-            // The clock was set back while the job was deferred.
-            self.enqueue(&version.name);
-        }
+        let entry = self.jobs.get_mut(&version.name)?;
+        self.deliveries += 1;
+        entry.state = State::InFlight(self.deliveries);
+        Some(entry.trigger(version, self.deliveries))
     }
 
     /// Returns true if all jobs of this replica are loaded and no other replica can own them.
@@ -255,7 +225,12 @@ impl Engine {
     ) -> Option<Write> {
         let entry = self.jobs.get_mut(&trigger.version.name);
         let entry = entry.filter(|entry| entry.has_delivered(trigger))?;
-        let change = entry.resolve(now, outcome);
+        let extra_retry_time = if name::is_app(trigger.consumer()) {
+            SignedDuration::ZERO
+        } else {
+            self.reminder_retry_time
+        };
+        let change = entry.resolve(now, outcome, extra_retry_time);
         if entry.state == State::Staged {
             self.staged.insert(trigger.version.name.clone());
         }
@@ -319,13 +294,6 @@ impl Engine {
     ) -> (Vec<JobStatus<'_>>, usize) {
         let jobs = self.jobs.iter().map(|(name, entry)| (&**name, entry));
         summary::earliest(jobs, search, limit, now)
-    }
-
-    fn hand_over(&mut self, version: Version) -> Option<Trigger> {
-        let entry = self.jobs.get_mut(&version.name)?;
-        self.deliveries += 1;
-        entry.state = State::InFlight(self.deliveries);
-        Some(entry.trigger(version, self.deliveries))
     }
 
     fn enqueue(&mut self, name: &Arc<str>) {

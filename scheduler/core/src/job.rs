@@ -13,6 +13,9 @@ use crate::{
     schedule::{Schedule, ScheduleError},
 };
 
+/// Minimum interval between the retries that follow those of the job's failure policy.
+const EXTRA_RETRY_INTERVAL: SignedDuration = SignedDuration::from_secs(5);
+
 /// The result of a delivery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
@@ -90,21 +93,39 @@ impl Ticks {
     ///
     /// Returns the time of the retry. If no retries are left, returns the job's next scheduled
     /// time, or `None` if the job is finished.
-    pub fn fail(&self, counter: &mut Counter, failed_at: Timestamp) -> Option<Timestamp> {
+    ///
+    /// If the failure policy allows retries, they continue for at least `extra_retry_time` after
+    /// the policy's last retry.
+    pub fn fail(
+        &self,
+        counter: &mut Counter,
+        failed_at: Timestamp,
+        extra_retry_time: SignedDuration,
+    ) -> Option<Timestamp> {
         counter.attempts = counter.attempts.saturating_add(1);
-        match self.retries {
-            Some(Constant {
-                interval,
-                max_retries,
-            }) if max_retries.is_none_or(|max| counter.attempts <= max) => {
-                let interval = interval.unwrap_or_default();
-                let interval = SignedDuration::from_secs(interval.seconds.max(0))
-                    .saturating_add(SignedDuration::from_nanos(interval.nanos.max(0).into()));
-                Some(failed_at.checked_add(interval).unwrap_or(Timestamp::MAX))
-            }
-            _ => self.succeed(counter),
+        let delay = |retries| retry_delay(retries, counter.attempts, extra_retry_time);
+        match self.retries.and_then(delay) {
+            Some(delay) => Some(failed_at.checked_add(delay).unwrap_or(Timestamp::MAX)),
+            None => self.succeed(counter),
         }
     }
+}
+
+/// Returns the delay before the next retry, or `None` if no retry is left after `attempts` failures.
+fn retry_delay(
+    retries: Constant,
+    attempts: u32,
+    extra_retry_time: SignedDuration,
+) -> Option<SignedDuration> {
+    let interval = retries.interval.unwrap_or_default();
+    let interval = SignedDuration::from_secs(interval.seconds.max(0))
+        .saturating_add(SignedDuration::from_nanos(interval.nanos.max(0).into()));
+    let Some(max_retries) = retries.max_retries.filter(|max| attempts > *max) else {
+        return Some(interval);
+    };
+    let interval = interval.max(EXTRA_RETRY_INTERVAL);
+    let extra_retries = i32::try_from(attempts - max_retries - 1).ok()?;
+    (interval.saturating_mul(extra_retries) < extra_retry_time).then_some(interval)
 }
 
 #[cfg(test)]
@@ -174,6 +195,10 @@ mod tests {
 
     /// Returns up to seven delivery times of a job, in seconds. Assumes that every delivery fails.
     fn attempts(spec: Spec, policy: Policy) -> Vec<i64> {
+        attempts_with_extra_time(spec, policy, SignedDuration::ZERO)
+    }
+
+    fn attempts_with_extra_time(spec: Spec, policy: Policy, extra: SignedDuration) -> Vec<i64> {
         let failure_policy = Some(FailurePolicy {
             policy: Some(policy),
         });
@@ -185,7 +210,7 @@ mod tests {
         let mut found = Vec::new();
         while let Some(at) = due.filter(|_| found.len() < 7) {
             found.push(at.as_second());
-            due = ticks.fail(&mut counter, at);
+            due = ticks.fail(&mut counter, at, extra);
         }
         found
     }
@@ -209,6 +234,16 @@ mod tests {
     }
 
     #[rstest]
+    #[case::short_interval(retries(Some(1), Some(2)), &[10, 11, 12, 17, 22, 27])]
+    #[case::long_interval(retries(Some(60), Some(1)), &[10, 70, 130])]
+    #[case::drop(Policy::Drop(crate::record::Drop {}), &[10])]
+    fn retries_continue_for_the_extra_time(#[case] policy: Policy, #[case] expected: &[i64]) {
+        let extra = SignedDuration::from_secs(12);
+        let once = spec("", "10s", "", 0);
+        assert_eq!(attempts_with_extra_time(once, policy, extra), expected);
+    }
+
+    #[rstest]
     fn extreme_retry_intervals_do_not_overflow(
         #[values(i64::MIN, 0, i64::MAX)] seconds: i64,
         #[values(i32::MIN, i32::MAX)] nanos: i32,
@@ -225,7 +260,10 @@ mod tests {
     fn resumes_from_the_stored_counter() {
         let ticks = ticks(spec("@every 10s", "", "", 0));
         let mut counter = Counter::default();
-        assert_eq!(ticks.fail(&mut counter, at(10)), Some(at(11)));
+        assert_eq!(
+            ticks.fail(&mut counter, at(10), SignedDuration::ZERO),
+            Some(at(11))
+        );
         assert_eq!((counter.attempts, ticks.next(&counter)), (1, Some(at(10))));
         assert_eq!(ticks.succeed(&mut counter), Some(at(20)));
         assert_eq!((counter.attempts, counter.count), (0, 1));

@@ -3,14 +3,16 @@
 //! etcd's own compactor counts revisions and runs only every five minutes. A few thousand large
 //! writes can fill a disk in that time. This module therefore counts bytes instead of revisions.
 
+use crate::Priority;
+
 const MIB: u64 = 1024 * 1024;
 /// Minimum growth of the used space that triggers a compaction, in bytes.
 const MIN_COMPACTION_BYTES: u64 = 16 * MIB;
 /// Minimum number of reclaimable bytes that triggers a defragmentation, unless the etcd member is
 /// nearly full. Defragmentation pauses the member.
 const MIN_DEFRAGMENTATION_BYTES: u64 = 256 * MIB;
-/// Maximum number of job bytes per Raft log entry, on average. See [`padding`].
-pub(crate) const BYTES_PER_LOG_ENTRY: usize = 8 * 1024;
+/// The space that etcd's write-ahead log needs on the volume, in bytes.
+const LOG_BYTES: u64 = 512 * MIB;
 
 /// One measurement of the local etcd member.
 #[derive(Clone, Copy, Debug, Default)]
@@ -70,19 +72,27 @@ pub struct Estimate {
 // === impl Limits ===
 
 impl Limits {
-    /// Returns the used space at which new jobs are rejected, in bytes.
+    /// Returns the used space at which jobs of this priority are rejected, in bytes.
     ///
-    /// The soft limit keeps etcd below the threshold of its `NOSPACE` alarm. During that alarm etcd
-    /// grants no leases, and a replica needs a lease to start firing jobs. The soft limit also
-    /// leaves room on the volume for the write-ahead log and for the database copy made during
-    /// defragmentation.
-    pub fn soft_limit(self) -> u64 {
-        (self.quota / 5 * 4).min(self.volume / 5 * 2)
+    /// The soft limits keep etcd from filling its volume, and from raising its `NOSPACE` alarm.
+    /// During that alarm etcd grants no leases, and a replica needs a lease to start firing jobs.
+    pub fn soft_limit(self, priority: Priority) -> u64 {
+        let percent = match priority {
+            Priority::NewWork => 80,
+            Priority::WorkflowStep => 85,
+            Priority::WorkflowEvent => 90,
+        };
+        self.quota.min(self.database_space()) / 100 * percent
     }
 
-    /// Returns true if the etcd member is too full to accept new jobs.
+    /// Returns true if the etcd member is too full to accept new work.
     pub fn is_full(self, sample: Sample) -> bool {
-        sample.has_alarm || sample.used >= self.soft_limit()
+        sample.has_alarm || sample.used >= self.soft_limit(Priority::NewWork)
+    }
+
+    /// Returns the part of the volume that the write-ahead log leaves to the database.
+    fn database_space(self) -> u64 {
+        self.volume - LOG_BYTES.min(self.volume / 2)
     }
 
     fn is_near_quota(self, file_size: u64) -> bool {
@@ -114,7 +124,8 @@ impl Planner {
         self.baseline = self.baseline.min(sample.used);
         // A compaction scans all live keys, so a larger store is compacted less often.
         let threshold = MIN_COMPACTION_BYTES.max(self.baseline / 8);
-        let has_grown = sample.used - self.baseline >= threshold.min(limits.soft_limit() / 8);
+        let has_grown =
+            sample.used - self.baseline >= threshold.min(limits.soft_limit(Priority::NewWork) / 8);
         if revision <= self.compacted_revision || !(has_grown || limits.is_full(sample)) {
             return None;
         }
@@ -130,7 +141,9 @@ fn needs_defragmentation(sample: Sample, limits: Limits) -> bool {
     let avoids_alarm = limits.is_near_quota(sample.file_size)
         && !limits.is_near_quota(sample.used)
         && free >= limits.quota / 20;
-    is_mostly_free || avoids_alarm
+    // etcd writes a copy of the live data before it removes the old file.
+    let has_room_for_copy = sample.file_size + sample.used <= limits.database_space();
+    has_room_for_copy && (is_mostly_free || avoids_alarm)
 }
 
 // === impl Estimate ===
@@ -154,13 +167,14 @@ impl Estimate {
     }
 }
 
-/// Returns the number of empty Raft log entries to append after a write of `bytes`.
+/// Returns the number of empty Raft log entries to append after a write of `bytes`, so that the
+/// entries hold at most `bytes_per_entry` on average.
 ///
 /// etcd keeps the latest 5,000 entries and all entries since its last snapshot, regardless of their
 /// size. These entries use both memory and space in the write-ahead log. The empty entries turn
 /// etcd's limit on the number of entries into a limit on bytes.
-pub fn padding(bytes: usize) -> usize {
-    bytes.saturating_sub(1) / BYTES_PER_LOG_ENTRY
+pub fn padding(bytes: usize, bytes_per_entry: usize) -> usize {
+    bytes.saturating_sub(1) / bytes_per_entry
 }
 
 #[cfg(test)]
@@ -225,9 +239,20 @@ mod tests {
     fn the_volume_limits_a_store_without_a_quota() {
         let limits = Limits {
             quota: u64::MAX,
-            volume: 1000,
+            volume: LOG_BYTES + 1000 * MIB,
         };
-        assert_eq!(limits.soft_limit(), 400);
+        assert_eq!(limits.soft_limit(Priority::NewWork), 800 * MIB);
+        assert_eq!(limits.soft_limit(Priority::WorkflowEvent), 900 * MIB);
+    }
+
+    #[test]
+    fn does_not_defragment_if_the_copy_would_fill_the_volume() {
+        let limits = Limits {
+            quota: u64::MAX,
+            volume: LOG_BYTES + 1000 * MIB,
+        };
+        assert!(!needs_defragmentation(sample(1, 800, 300, false), limits));
+        assert!(needs_defragmentation(sample(1, 800, 200, false), limits));
     }
 
     #[test]

@@ -18,7 +18,6 @@ pub struct Replica {
     key: String,
     uid: u64,
     address: String,
-    group_commit: bool,
 }
 
 /// A leadership key as it was read from the store.
@@ -113,38 +112,7 @@ impl Replica {
     /// generate a random `uid` for each process.
     pub fn new(id: &str, uid: u64, address: String) -> Self {
         let key = format!("{}{id}", name::LEADERSHIP);
-        Self {
-            key,
-            uid,
-            address,
-            group_commit: false,
-        }
-    }
-
-    /// Sets whether this replica allows jobs to share a revision. By default it does not.
-    #[must_use]
-    pub fn with_group_commit(self, group_commit: bool) -> Self {
-        Self {
-            group_commit,
-            ..self
-        }
-    }
-
-    /// Returns true if this replica and all replicas in `keys` allow jobs to share a revision.
-    pub fn may_group_commit(&self, keys: &[LeadershipKey]) -> bool {
-        let allows = |key: &LeadershipKey| {
-            Leadership::decode(&*key.value).is_ok_and(|replica| replica.group_commit)
-        };
-        self.group_commit && keys.iter().all(allows)
-    }
-
-    /// Returns true if this replica must give each job its own revision before it exits.
-    ///
-    /// Dapr's scheduler must never see jobs that share a revision. Another replica can do the
-    /// rewrite instead, but only if all replicas in `keys` allow group commit. The last replica
-    /// must always do the rewrite itself.
-    pub fn must_separate_before_exit(&self, keys: &[LeadershipKey]) -> bool {
-        !self.may_group_commit(keys) || keys.iter().all(|found| found.key == self.key)
+        Self { key, uid, address }
     }
 
     /// Returns this replica's leadership key.
@@ -180,20 +148,6 @@ impl Replica {
         self.quorum(keys).map(Step::Quorum)
     }
 
-    /// Returns an action that blocks a quorum by writing a replica count of zero. Zero never
-    /// matches the number of leadership keys. The block lasts until this replica performs its next
-    /// regular [`Step`].
-    ///
-    /// Returns `None` if this replica has not joined.
-    pub fn veto(&self, keys: &[LeadershipKey]) -> Option<Step> {
-        let own = keys.iter().find(|found| found.key == self.key)?;
-        let is_own = Leadership::decode(&*own.value).is_ok_and(|found| found.uid == self.uid);
-        is_own.then(|| Step::Update {
-            previous: own.value.clone(),
-            value: self.value(0),
-        })
-    }
-
     fn value(&self, total: usize) -> Vec<u8> {
         let host = Host {
             address: self.address.clone(),
@@ -202,7 +156,6 @@ impl Replica {
             total: total as u64,
             uid: self.uid,
             replica_data: Any::from_msg(&host).ok(),
-            group_commit: self.group_commit,
         };
         leadership.encode_to_vec()
     }
@@ -305,34 +258,6 @@ mod tests {
         put(&mut keys, &two, value);
         assert_eq!(two.next_step(&keys), Ok(Step::Wait));
         assert!(matches!(one.next_step(&keys), Ok(Step::Update { .. })));
-    }
-
-    #[test]
-    fn a_veto_holds_even_if_the_number_of_replicas_returns_to_the_old_total() {
-        let (mut keys, [one, two, three]) = (Vec::new(), [replica(0), replica(1), replica(2)]);
-        settle(&mut keys, &[one.clone(), two.clone()]);
-        assert_eq!(three.veto(&keys), None);
-        let Some(Step::Update { value, .. }) = one.veto(&keys) else {
-            panic!("expected a member to be able to veto");
-        };
-        put(&mut keys, &one, value);
-        keys.retain(|found| found.key != two.key);
-        put(&mut keys, &three, three.value(2));
-        assert_eq!(three.next_step(&keys), Ok(Step::Wait));
-        assert_eq!(settle(&mut keys, &[one, three]).len(), 2);
-    }
-
-    #[test]
-    fn shared_revisions_may_remain_only_if_the_other_replicas_allow_group_commit() {
-        let [one, two] = [0, 1].map(|id| replica(id).with_group_commit(true));
-        let must_separate = |replicas: &[Replica]| {
-            let mut keys = Vec::new();
-            settle(&mut keys, replicas);
-            one.must_separate_before_exit(&keys)
-        };
-        assert!(must_separate(std::slice::from_ref(&one)));
-        assert!(!must_separate(&[one.clone(), two.clone()]));
-        assert!(must_separate(&[one.clone(), two.clone(), replica(2)]));
     }
 
     /// Checks that a second process with the same replica ID waits. A replica that restarts after a

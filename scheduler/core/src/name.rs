@@ -15,6 +15,9 @@ pub const COUNTERS: &str = "dapr/counters/";
 /// Prefix of the etcd keys that store [`crate::record::Leadership`] records. The rest of the key is
 /// the replica's ID.
 pub const LEADERSHIP: &str = "dapr/leadership/";
+/// Prefix of the actor types that daprd uses for workflows. Each type continues with
+/// `<namespace>.<app ID>.`.
+pub const WORKFLOW_TYPE_PREFIX: &str = "dapr.internal.";
 /// Maximum length of a composed name, in bytes.
 pub const MAX_LENGTH: usize = 512;
 
@@ -131,6 +134,12 @@ pub(crate) fn is_app(consumer: &str) -> bool {
     consumer.starts_with("app||")
 }
 
+/// Returns true if the name prefix `consumer` identifies one of daprd's actor types for workflows.
+pub(crate) fn is_workflow(consumer: &str) -> bool {
+    let (_, target) = namespace_and_target(consumer);
+    !is_app(consumer) && target.starts_with(WORKFLOW_TYPE_PREFIX)
+}
+
 /// Returns the name prefix shared by all jobs of an app.
 pub(crate) fn app(namespace: &str, app_id: &str) -> String {
     format!("app||{namespace}||{app_id}||")
@@ -149,7 +158,7 @@ fn target_prefix(metadata: &JobMetadata) -> Result<String, NameError> {
     })
 }
 
-fn target(metadata: &JobMetadata) -> Result<&Target, NameError> {
+pub(crate) fn target(metadata: &JobMetadata) -> Result<&Target, NameError> {
     let target = metadata
         .target
         .as_ref()

@@ -152,10 +152,6 @@ pub struct Leadership {
     /// The encoded [`Host`].
     #[prost(message, optional, tag = "3")]
     pub replica_data: Option<Any>,
-    /// Whether the replica allows jobs to share a revision. Dapr's scheduler ignores this field and
-    /// never sets it.
-    #[prost(bool, tag = "1000")]
-    pub group_commit: bool,
 }
 
 /// The gRPC address of a replica. Matches `dapr.proto.scheduler.v1.Host`.

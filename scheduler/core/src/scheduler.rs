@@ -1,7 +1,7 @@
 //! The state machine of one scheduler replica. It connects the replica's jobs to the sidecars'
 //! streams.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -10,7 +10,6 @@ use crate::{
     job::Outcome,
     membership::Quorum,
     streams::{GateMetric, Output, StreamId, Streams, Subscription, SubscriptionError, TargetType},
-    windows::{self, Windows},
 };
 
 /// Maximum number of queued jobs to fire before other events are handled. The limit prevents
@@ -123,10 +122,6 @@ pub enum Command {
 pub struct Scheduler {
     engine: Engine,
     streams: Streams,
-    windows: Windows,
-    /// Namespaces whose deferred jobs may now be sent, because the namespace has fewer
-    /// unacknowledged bytes than before.
-    refunded: BTreeSet<String>,
     leased_until: Timestamp,
     commands: Vec<Command>,
 }
@@ -134,14 +129,12 @@ pub struct Scheduler {
 // === impl Scheduler ===
 
 impl Scheduler {
-    /// Creates the state machine of a replica. Each namespace may have about `in_flight_quota`
-    /// bytes of unacknowledged jobs. Due jobs beyond that quota wait, and do not count as failed.
-    pub fn new(in_flight_quota: u64) -> Self {
+    /// Creates the state machine of a replica. A failing actor reminder is retried for
+    /// `reminder_retry_time` after the retries of its failure policy are used up.
+    pub fn new(reminder_retry_time: SignedDuration) -> Self {
         Self {
-            engine: Engine::default(),
+            engine: Engine::new(reminder_retry_time),
             streams: Streams::default(),
-            windows: Windows::new(in_flight_quota),
-            refunded: BTreeSet::new(),
             leased_until: Timestamp::default(),
             commands: Vec::new(),
         }
@@ -184,7 +177,6 @@ impl Scheduler {
     /// is zero several times in a row. Additional calls are harmless.
     pub fn fire_due(&mut self, now: Timestamp) -> Vec<Command> {
         if self.can_fire(now) {
-            self.fire_deferred(now);
             self.fire_queued(now);
         }
         self.settle(now);
@@ -193,11 +185,17 @@ impl Scheduler {
 
     /// Returns how long the caller may wait for an event before it calls [`Scheduler::fire_due`].
     pub fn wait(&self, now: Timestamp) -> std::time::Duration {
-        let deferred = (!self.refunded.is_empty()).then_some(now);
-        let due = deferred.or(self.engine.deadline());
-        let due = due.filter(|_| self.can_fire(now));
+        let due = self.engine.deadline().filter(|_| self.can_fire(now));
         let wait = due.map_or(MAX_WAIT, |due| now.duration_until(due).min(MAX_WAIT));
         wait.try_into().unwrap_or_default()
+    }
+
+    /// Forgets the deliveries of jobs that were overwritten or deleted in the meantime. Call this
+    /// every few seconds, because a sidecar may never acknowledge such a delivery.
+    pub fn sweep(&mut self, now: Timestamp) -> Vec<Command> {
+        self.streams.sweep(now);
+        self.settle(now);
+        std::mem::take(&mut self.commands)
     }
 
     /// Returns the number of open streams.
@@ -226,35 +224,11 @@ impl Scheduler {
         now < self.leased_until && self.engine.is_running()
     }
 
-    fn fire_deferred(&mut self, now: Timestamp) {
-        for namespace in std::mem::take(&mut self.refunded) {
-            while self.windows.namespace_has_room(&namespace) {
-                let has_room = |consumer: &str| self.windows.consumer_has_room(consumer);
-                let Some(trigger) = self.engine.next_deferred(now, &namespace, has_room) else {
-                    break;
-                };
-                self.fire(now, trigger);
-            }
-        }
-    }
-
     fn fire_queued(&mut self, now: Timestamp) {
-        for _ in 0..MAX_FIRED_PER_BATCH {
-            match self.engine.next_due(now) {
-                Some(trigger) if self.windows.admits(&trigger) => self.fire(now, trigger),
-                Some(trigger) => self.engine.defer(&trigger),
-                None => break,
-            }
+        let due = std::iter::from_fn(|| self.engine.next_due(now));
+        for trigger in due.take(MAX_FIRED_PER_BATCH) {
+            self.streams.deliver(now, trigger);
         }
-    }
-
-    fn fire(&mut self, now: Timestamp, mut trigger: Trigger) {
-        // A backlog behind one concurrency limit must not fill the window of the whole actor type.
-        if self.streams.is_throttled(&trigger) {
-            trigger.exempt_payload();
-        }
-        self.windows.charge(&trigger);
-        self.streams.deliver(now, trigger);
     }
 
     fn put(&mut self, job: StoredJob) {
@@ -323,10 +297,6 @@ impl Scheduler {
         outcome: Outcome,
         latency: SignedDuration,
     ) {
-        self.windows.refund(trigger);
-        if self.engine.has_deferred() {
-            self.refunded.insert(windows::namespace(trigger).to_owned());
-        }
         let write = self.engine.resolve(now, trigger, outcome);
         self.commands.extend(write.map(Command::Write));
         if outcome == Outcome::Undeliverable && self.streams.is_served(trigger.consumer()) {

@@ -21,6 +21,10 @@ use self::{
 };
 use crate::{engine::Trigger, job::Outcome, membership::Partition};
 
+/// Number of obsolete deliveries that a stream may keep in flight. A deleted reminder can still be
+/// running, so its delivery keeps counting toward the concurrency limits.
+const MAX_OBSOLETE: usize = 1_000;
+
 /// Identifies a stream. The caller assigns the IDs and never reuses one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StreamId(pub u64);
@@ -137,12 +141,6 @@ impl Streams {
         self.routes.contains_key(consumer)
     }
 
-    /// Returns true if a concurrency limit would make this job wait.
-    pub fn is_throttled(&self, trigger: &Trigger) -> bool {
-        let gates = self.gates.get(trigger.consumer());
-        gates.is_some_and(|gates| !gates.are_open(&trigger.concurrency_key(), self.share))
-    }
-
     /// Removes and returns the outputs produced since the last call.
     pub fn take_outputs(&mut self) -> Vec<Output> {
         std::mem::take(&mut self.outputs)
@@ -207,6 +205,25 @@ impl Streams {
         let consumers: BTreeSet<_> = closed.consumers.into_iter().chain(limited).collect();
         for consumer in consumers {
             self.send_waiting(now, &consumer);
+        }
+    }
+
+    /// Forgets the waiting jobs that are obsolete. Also forgets the oldest obsolete deliveries of a
+    /// stream that has more than [`MAX_OBSOLETE`] of them.
+    pub(crate) fn sweep(&mut self, now: Timestamp) {
+        for consumer in self.gates.keys().cloned().collect::<Vec<_>>() {
+            if let Some(gates) = self.gates.get_mut(&consumer) {
+                gates.retain_waiting(|handover| !handover.trigger.is_obsolete());
+            }
+            self.report(&consumer);
+        }
+        let surplus = self.open.iter().flat_map(|(stream, open)| {
+            let newest_first = open.in_flight.iter().rev();
+            let obsolete = newest_first.filter(|(_, (handover, _))| handover.trigger.is_obsolete());
+            obsolete.skip(MAX_OBSOLETE).map(|(id, _)| (*stream, *id))
+        });
+        for (stream, id) in surplus.collect::<Vec<_>>() {
+            self.acknowledge(now, stream, id, Outcome::Undeliverable);
         }
     }
 

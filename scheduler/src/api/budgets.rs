@@ -1,4 +1,4 @@
-//! Applies the [`Limits`] of each namespace to requests.
+//! Admits requests: applies the [`Limits`] of each namespace, and bounds the requests in progress.
 
 use std::{sync::Arc, time::Duration};
 
@@ -7,7 +7,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tonic::Status;
 use trilby_k8s::PodEvents;
 use trilby_net::{Quota, Share};
-use trilby_scheduler_core::{RateLimiter, Usage, name::namespace_and_target, usage::Exceeded};
+use trilby_scheduler_core::{Priority, RateLimiter, Usage, name::namespace_and_target};
 
 use crate::{
     events,
@@ -15,15 +15,15 @@ use crate::{
     limits::{Limits, quantity},
 };
 
-const KIB: usize = 1024;
-/// Number of bytes per job that do not count toward the rate limits. Rate limits therefore never
-/// delay reminders and workflow steps that have no large payload.
-const FREE_BYTES: usize = KIB;
-/// Maximum time for which a rate limit delays a request. A request that would have to wait longer
+/// Number of bytes per job that do not count toward the write rate. The rate therefore never delays
+/// reminders and workflow steps that have no large payload.
+const FREE_BYTES: usize = 1024;
+/// Maximum time for which the write rate delays a request. New work that would have to wait longer
 /// is rejected.
 const MAX_DELAY: Duration = Duration::from_secs(5);
-/// Maximum time that a request waits behind other requests from the same namespace.
-const QUEUE_TIMEOUT: Duration = Duration::from_secs(30);
+/// Maximum time that a request waits behind other requests from the same namespace. Dapr's
+/// scheduler has no such timeout, so it is longer than clients wait.
+pub(crate) const QUEUE_TIMEOUT: Duration = Duration::from_mins(5);
 /// Delay before a rejection is returned, so that a client that retries immediately uses little CPU.
 const REJECTION_DELAY: Duration = Duration::from_secs(1);
 /// Minimum interval between log lines about rejected requests.
@@ -36,11 +36,14 @@ const BULK_WEIGHT: usize = 8;
 /// Maximum number of unfinished list requests per namespace. A request is unfinished until the
 /// client has read the response.
 const MAX_LISTS: usize = 4;
+/// Size above which a list is large, in bytes. A namespace has one large list in progress at a
+/// time, whatever its size.
+pub(super) const LARGE_LIST_BYTES: usize = 4 * 1024 * 1024;
 /// Maximum number of unfinished get requests per namespace. A request is unfinished until the
 /// client has read the response.
 const MAX_GETS: usize = 16;
 /// Number of keys per page for a list or bulk delete, unless the key range contains large jobs.
-const PAGE_KEYS: usize = 100;
+const PAGE_KEYS: usize = 1000;
 /// Threshold for the total size of the large jobs in a key range, in bytes. Above it, the page size
 /// drops to [`LARGE_PAGE_KEYS`].
 const MAX_LARGE_PAGE_BYTES: u64 = 4 * 1024 * 1024;
@@ -49,29 +52,23 @@ const LARGE_PAGE_KEYS: usize = 2;
 /// A reserved part of a namespace's budget. Dropping the permit releases the reservation.
 pub(super) type Permit = Share<String>;
 
-/// The quotas and rate limits that this replica enforces for each namespace.
+/// The admission state of this replica, for each namespace.
 #[derive(Debug)]
 pub(crate) struct Budgets {
     limits: Limits,
+    has_mtls: bool,
     usage: Arc<Mutex<Usage>>,
     hosts: Hosts,
     pod_events: PodEvents,
     /// The earliest time at which the next rejected request may be logged.
     next_log: Mutex<Instant>,
-    write_rate: Rate,
-    read_rate: Rate,
+    /// The start of the clock of `write_rate`.
+    epoch: Instant,
+    write_rate: Mutex<RateLimiter>,
     writes: Quota<String>,
     lists: Quota<String>,
+    large_lists: Quota<String>,
     gets: Quota<String>,
-    response_kib: Quota<String>,
-}
-
-#[derive(Debug)]
-struct Rate {
-    flag: &'static str,
-    bytes_per_second: u64,
-    epoch: Instant,
-    limiter: Mutex<RateLimiter>,
 }
 
 /// The error for a request that exceeds a namespace limit.
@@ -83,38 +80,50 @@ pub(super) struct Rejection(Status);
 impl Budgets {
     pub(crate) fn new(
         limits: Limits,
+        has_mtls: bool,
         usage: Arc<Mutex<Usage>>,
         hosts: Hosts,
         pod_events: PodEvents,
     ) -> Self {
-        let response_kib = u32::try_from(limits.responses / KIB as u64).unwrap_or(u32::MAX);
         Self {
             limits,
+            has_mtls,
             usage,
             hosts,
             pod_events,
             next_log: Mutex::new(Instant::now()),
-            write_rate: Rate::new("namespace-write-rate", limits.write_rate),
-            read_rate: Rate::new("namespace-read-rate", limits.read_rate),
+            epoch: Instant::now(),
+            write_rate: Mutex::default(),
             writes: Quota::new(MAX_WRITES),
             lists: Quota::new(MAX_LISTS),
+            large_lists: Quota::new(1),
             gets: Quota::new(MAX_GETS),
-            response_kib: Quota::new(response_kib as usize),
         }
+    }
+
+    pub(super) fn limits(&self) -> Limits {
+        self.limits
     }
 
     /// Waits until the namespace may write a job of `size` bytes. `name` is the job's composed
     /// name.
-    pub(super) async fn schedule(&self, name: &str, size: usize) -> Result<Permit, Rejection> {
-        self.check_space(name, size)?;
-        let charged = size.saturating_sub(FREE_BYTES);
-        if charged > 0 {
-            self.throttle(&self.write_rate, namespace(name), charged)
-                .await?;
-            // Other jobs may have been stored during the delay.
-            self.check_space(name, size)?;
+    pub(super) async fn schedule(
+        &self,
+        name: &str,
+        size: usize,
+        priority: Priority,
+    ) -> Result<Permit, Rejection> {
+        let (namespace, _) = namespace_and_target(name);
+        if self.limits.are_enforced {
+            self.check_space(name, size, priority)?;
+            let delay = self.charge_write(namespace, size, priority)?;
+            if !delay.is_zero() {
+                sleep(delay).await;
+                // Other jobs may have been stored during the delay.
+                self.check_space(name, size, priority)?;
+            }
         }
-        queue(&self.writes, namespace(name), 1).await
+        queue(&self.writes, namespace, 1).await
     }
 
     /// Waits until a job can be deleted. No quota or rate limit applies to deletes.
@@ -127,45 +136,20 @@ impl Budgets {
         queue(&self.writes, namespace, BULK_WEIGHT).await
     }
 
-    /// Waits until a job can be read. The permits must be held until the response is sent.
-    pub(super) async fn get(&self, name: &str) -> Result<[Permit; 2], Rejection> {
-        let charged = self.usage.lock().size(name).saturating_sub(FREE_BYTES);
-        if charged > 0 {
-            self.throttle(&self.read_rate, namespace(name), charged)
-                .await?;
-        }
-        Ok([
-            queue(&self.response_kib, namespace(name), charged / KIB).await?,
-            queue(&self.gets, namespace(name), 1).await?,
-        ])
+    /// Waits until a job can be read. The permit must be held until the response is sent.
+    pub(super) async fn get(&self, namespace: &str) -> Result<Permit, Rejection> {
+        queue(&self.gets, self.reader(namespace), 1).await
     }
 
-    /// Waits until the namespace may start a list request. The permit must be held until the
-    /// response is sent.
+    /// Waits until a list request may start. The permit must be held until the response is sent.
     pub(super) async fn list(&self, namespace: &str) -> Result<Permit, Rejection> {
-        let permit = queue(&self.lists, namespace, 1).await?;
-        // A page is charged only after it is read, so check the rate limit before the first page.
-        self.throttle(&self.read_rate, namespace, 0).await?;
-        Ok(permit)
+        queue(&self.lists, self.reader(namespace), 1).await
     }
 
-    /// Charges one page of a list response to the namespace. The permit must be held until the
+    /// Waits until a list may grow beyond [`LARGE_LIST_BYTES`]. The permit must be held until the
     /// response is sent.
-    pub(super) async fn page(&self, namespace: &str, bytes: usize) -> Result<Permit, Rejection> {
-        // A list request must not wait for more memory while it holds some, or two requests could
-        // deadlock.
-        let permit = self
-            .response_kib
-            .try_take_many(namespace.to_owned(), bytes / KIB);
-        self.throttle(&self.read_rate, namespace, bytes).await?;
-        permit.ok_or_else(|| {
-            Rejection::quota(namespace, "namespace-response-quota", self.limits.responses)
-        })
-    }
-
-    /// Returns the number of stored jobs in all namespaces.
-    pub(super) fn stored_jobs(&self) -> usize {
-        self.usage.lock().job_count()
+    pub(super) async fn large_list(&self, namespace: &str) -> Result<Permit, Rejection> {
+        queue(&self.large_lists, self.reader(namespace), 1).await
     }
 
     /// Returns the number of jobs per page for reading the jobs with this prefix. The number keeps
@@ -195,68 +179,47 @@ impl Budgets {
         is_due
     }
 
-    fn check_space(&self, name: &str, size: usize) -> Result<(), Rejection> {
-        let quota = self.limits.space;
-        let checked = self.usage.lock().check(name, size, quota);
-        checked.map_err(|exceeded| match exceeded {
-            Exceeded::Total => {
-                Rejection::quota(namespace(name), "namespace-space-quota", quota.total)
-            }
-            Exceeded::Large => {
-                Rejection::quota(namespace(name), "namespace-large-job-quota", quota.large)
-            }
-        })
+    /// Returns the key under which a namespace's responses are counted. Without mTLS, a client can
+    /// claim any number of namespaces, so all of them share one key.
+    fn reader<'n>(&self, namespace: &'n str) -> &'n str {
+        if self.has_mtls { namespace } else { "*" }
     }
 
-    async fn throttle(&self, rate: &Rate, namespace: &str, bytes: usize) -> Result<(), Rejection> {
+    fn check_space(&self, name: &str, size: usize, priority: Priority) -> Result<(), Rejection> {
+        let quota = self.limits.space;
+        if self.usage.lock().fits(name, size, priority, quota) {
+            return Ok(());
+        }
+        let (namespace, _) = namespace_and_target(name);
+        let message = limit_message(namespace, "namespace-space-quota", quota);
+        Err(Rejection(Status::resource_exhausted(message)))
+    }
+
+    /// Charges a job to the namespace's write rate, and returns how long the request must wait. The
+    /// jobs of running workflows are delayed, but never rejected.
+    fn charge_write(
+        &self,
+        namespace: &str,
+        size: usize,
+        priority: Priority,
+    ) -> Result<Duration, Rejection> {
+        let bytes = size.saturating_sub(FREE_BYTES);
+        if bytes == 0 {
+            return Ok(Duration::ZERO);
+        }
         // daprd spreads its calls evenly, so each replica enforces an equal share of the rate.
         let replicas = self.hosts.borrow().as_ref().map_or(1, Vec::len).max(1);
-        let delay = rate.reserve(namespace, bytes.saturating_mul(replicas))?;
-        if !delay.is_zero() {
-            sleep(delay).await;
-        }
-        Ok(())
-    }
-}
-
-// === impl Rate ===
-
-impl Rate {
-    fn new(flag: &'static str, bytes_per_second: u64) -> Self {
-        Self {
-            flag,
-            bytes_per_second,
-            epoch: Instant::now(),
-            limiter: Mutex::default(),
-        }
-    }
-
-    /// Charges `bytes` to the namespace and returns how long the request must wait.
-    fn reserve(&self, namespace: &str, bytes: usize) -> Result<Duration, Rejection> {
-        let (mut limiter, now) = (self.limiter.lock(), self.epoch.elapsed());
+        let rate = self.limits.write_rate;
+        let now = self.epoch.elapsed();
+        let mut limiter = self.write_rate.lock();
         let delay = limiter.delay(namespace, now);
-        if delay > MAX_DELAY {
-            return Err(Rejection::rate(namespace, self.flag, self.bytes_per_second));
+        if delay <= MAX_DELAY {
+            limiter.charge(namespace, (bytes * replicas) as u64, rate, now);
+        } else if priority == Priority::NewWork {
+            let message = limit_message(namespace, "namespace-write-rate", rate);
+            return Err(Rejection(Status::unavailable(message)));
         }
-        limiter.charge(namespace, bytes as u64, self.bytes_per_second, now);
-        Ok(delay)
-    }
-}
-
-// === impl Rejection ===
-
-impl Rejection {
-    fn quota(namespace: &str, flag: &str, limit: u64) -> Self {
-        Self(Status::resource_exhausted(limit_message(
-            namespace, flag, limit,
-        )))
-    }
-
-    /// Creates the rejection for an exceeded rate limit. It has the code `UNAVAILABLE`, because
-    /// daprd retries workflow reminders after that code but not after `RESOURCE_EXHAUSTED`
-    /// (`pkg/actors/targets/workflow/common/retry.go`).
-    fn rate(namespace: &str, flag: &str, limit: u64) -> Self {
-        Self(Status::unavailable(limit_message(namespace, flag, limit)))
+        Ok(delay.min(MAX_DELAY))
     }
 }
 
@@ -277,37 +240,55 @@ async fn queue(quota: &Quota<String>, namespace: &str, weight: usize) -> Result<
     })
 }
 
-fn namespace(name: &str) -> &str {
-    namespace_and_target(name).0
-}
-
 #[cfg(test)]
 mod tests {
+    use futures::{FutureExt, future::join_all};
+    use rstest::rstest;
     use tokio::sync::watch;
     use tonic::Code;
+    use trilby_scheduler_core::Priority::{NewWork, WorkflowStep};
 
     use super::*;
     use crate::Flags;
 
-    const MIB: usize = 1024 * KIB;
+    const LARGE: usize = 3 * 1024 * 1024;
+    const JOB: &str = "app||evil||a||job";
 
-    /// Returns the default budgets of one replica, in a cluster that has three replicas and uses
-    /// mTLS.
-    fn budgets() -> Budgets {
-        let flags: Flags = trilby_config::args::parse_from(["scheduler".into()]).unwrap();
+    /// Returns the budgets of one of three replicas.
+    fn budgets(argument: &str, has_mtls: bool) -> Budgets {
+        let arguments = ["scheduler", argument].map(Into::into);
+        let flags: Flags = trilby_config::args::parse_from(arguments).unwrap();
         let (_, hosts) = watch::channel(Some(vec![String::new(); 3]));
-        let limits = flags.limits.limits(true);
-        Budgets::new(limits, Arc::default(), hosts, PodEvents::default())
+        let limits = flags.limits.limits();
+        Budgets::new(
+            limits,
+            has_mtls,
+            Arc::default(),
+            hosts,
+            PodEvents::default(),
+        )
+    }
+
+    fn enforced() -> Budgets {
+        budgets("--tenant-limits", true)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn limits_neither_delay_nor_reject_by_default() {
+        let budgets = budgets("--namespace-space-quota=1Ki", true);
+        for _ in 0..1_000 {
+            let admitted = tokio::task::unconstrained(budgets.schedule(JOB, LARGE, NewWork));
+            admitted.now_or_never().unwrap().unwrap();
+        }
     }
 
     #[tokio::test(start_paused = true)]
     async fn overwrites_are_limited_to_the_write_rate() {
-        let (budgets, start, mut written) = (budgets(), Instant::now(), 0);
+        let budgets = enforced();
+        let start = Instant::now();
+        let mut written = 0;
         while start.elapsed() < Duration::from_mins(5) {
-            let _permit = budgets
-                .schedule("app||evil||a||job", 3 * MIB)
-                .await
-                .unwrap();
+            budgets.schedule(JOB, LARGE, NewWork).await.unwrap();
             written += 3;
         }
         assert!((200..215).contains(&written), "{written} MiB in 300 s");
@@ -315,24 +296,17 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn rate_limit_delays_neither_small_jobs_nor_other_namespaces() {
-        let budgets = budgets();
-        let flood = (0..100).map(|_| budgets.schedule("app||evil||a||job", 3 * MIB));
-        let mut flood = futures::future::join_all(flood).await;
+        let budgets = enforced();
+        let mut flood = join_all((0..100).map(|_| budgets.schedule(JOB, LARGE, NewWork))).await;
         let Rejection(status) = flood.pop().unwrap().unwrap_err();
-        assert_eq!(
-            status.code(),
-            Code::Unavailable,
-            "workflows retry only on UNAVAILABLE"
-        );
+        assert_eq!(status.code(), Code::Unavailable);
         assert!(status.message().ends_with("--namespace-write-rate=2Mi"));
 
         let start = Instant::now();
-        budgets
-            .schedule("app||good||a||job", 3 * MIB)
-            .await
-            .unwrap();
+        let other_namespace = budgets.schedule("app||good||a||job", LARGE, NewWork);
+        other_namespace.await.unwrap();
         for _ in 0..100_000 {
-            budgets.schedule("app||evil||a||step", KIB).await.unwrap();
+            budgets.schedule(JOB, FREE_BYTES, NewWork).await.unwrap();
         }
         assert_eq!(
             Instant::now(),
@@ -342,25 +316,24 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn rejects_list_when_namespace_exceeds_read_rate() {
-        let budgets = budgets();
-        budgets.read_rate.reserve("evil", 1000 * MIB).unwrap();
-        budgets.list("evil").await.unwrap_err();
-        budgets.list("good").await.unwrap();
+    async fn rate_limit_rejects_no_activity() {
+        let budgets = enforced();
+        let activities = (0..100).map(|_| budgets.schedule(JOB, LARGE, WorkflowStep));
+        assert!(join_all(activities).await.iter().all(Result::is_ok));
     }
 
-    #[tokio::test(start_paused = true)]
-    async fn unread_list_responses_are_limited_by_the_response_quota() {
-        let budgets = budgets();
-        let unread = budgets.page("evil", 30 * MIB).await.unwrap();
-        let Rejection(status) = budgets.page("evil", 3 * MIB).await.unwrap_err();
-        assert!(
-            status
-                .message()
-                .ends_with("--namespace-response-quota=32Mi")
-        );
-        budgets.page("good", 3 * MIB).await.unwrap();
+    #[rstest]
+    #[case::with_mtls(true)]
+    #[case::without_mtls(false)]
+    #[tokio::test]
+    async fn an_unread_large_list_delays_only_the_next_large_list(#[case] has_mtls: bool) {
+        let budgets = budgets("--tenant-limits=false", has_mtls);
+        let may_start = |namespace| budgets.large_list(namespace).now_or_never().is_some();
+        let unread = budgets.large_list("evil").await.unwrap();
+        assert!(!may_start("evil"));
+        assert_eq!(may_start("other"), has_mtls);
+        budgets.list("evil").await.unwrap();
         drop(unread);
-        budgets.page("evil", 3 * MIB).await.unwrap();
+        assert!(may_start("evil"));
     }
 }

@@ -4,10 +4,7 @@ use tonic::{Extensions, Status};
 use trilby_identity_core::{SpiffeId, Workload};
 use trilby_net::Peer;
 use trilby_proto::scheduler::v1::{JobMetadata, job_target_metadata::Type};
-use trilby_scheduler_core::Subscription;
-
-/// Prefix of the names of workflow actor types. Each name continues with `<namespace>.<app ID>.`.
-const INTERNAL_ACTOR_PREFIX: &str = "dapr.internal.";
+use trilby_scheduler_core::{Subscription, name::WORKFLOW_TYPE_PREFIX};
 
 /// The identity of a caller, taken from its client certificate.
 #[derive(Clone, Debug)]
@@ -75,7 +72,7 @@ impl Caller {
         let is_result = new_name.is_some_and(|name| name.starts_with("activity-result-"))
             && actor
                 .r#type
-                .starts_with(&format!("{INTERNAL_ACTOR_PREFIX}{namespace}."))
+                .starts_with(&format!("{WORKFLOW_TYPE_PREFIX}{namespace}."))
             && actor.r#type.ends_with(".workflow")
             && !actor.r#type.contains('|');
         if is_result {
@@ -95,7 +92,7 @@ impl Caller {
     }
 
     fn authorize_actor_type(&self, actor_type: &str) -> Result<(), Status> {
-        let (Self::App(own), Some(owner)) = (self, actor_type.strip_prefix(INTERNAL_ACTOR_PREFIX))
+        let (Self::App(own), Some(owner)) = (self, actor_type.strip_prefix(WORKFLOW_TYPE_PREFIX))
         else {
             return Ok(());
         };

@@ -26,14 +26,14 @@ use trilby_proto::scheduler::v1::{
     scheduler_server::Scheduler,
 };
 use trilby_scheduler_core::{
-    commit_queue::may_share_revision,
+    Priority,
     name::{self, JOBS},
     record,
     streams::TargetType,
 };
 
 use self::{
-    budgets::Rejection,
+    budgets::{LARGE_LIST_BYTES, Rejection},
     caller::Caller,
     messages::{convert, job, named_job, spec, target, unknown},
     watch_jobs::Watcher,
@@ -43,10 +43,9 @@ use crate::{
     job_store::JobStore,
     jobs::{Hosts, size},
     metrics::{Metrics, SidecarError},
-    writer::Commit,
 };
 
-pub(crate) use self::budgets::Budgets;
+pub(crate) use self::budgets::{Budgets, QUEUE_TIMEOUT};
 
 /// How long a replica waits for a quorum before it redirects sidecars to other replicas. Reaching a
 /// quorum at startup or after a failover normally takes less time.
@@ -97,12 +96,13 @@ impl Api {
         metrics: Metrics,
         stopping: CancellationToken,
     ) -> Self {
+        let subscription_bytes = budgets.limits().memory.subscriptions;
         Self {
             store,
             budgets: Arc::new(budgets),
             hosts,
             has_tls,
-            watcher: Watcher::new(events, metrics, stopping),
+            watcher: Watcher::new(events, metrics, stopping, subscription_bytes),
         }
     }
 
@@ -182,32 +182,28 @@ impl Api {
         let now = Timestamp::now();
         let job =
             record::Job::new(spec(requested, metadata)?, now, rand::random()).map_err(unknown)?;
-        let commit = if may_share_revision(&job, now, self.budgets.stored_jobs()) {
-            Commit::Grouped
-        } else {
-            Commit::Alone
-        };
+        let priority = Priority::of(metadata, &request.name);
         let record = job.encode_to_vec();
         drop(job);
-        let _permit = self
-            .budgets
-            .schedule(&composed, size(&composed, &record))
-            .await?;
+        let size = size(&composed, &record);
+        let _permit = self.budgets.schedule(&composed, size, priority).await?;
         if request.overwrite {
-            self.store.overwrite(&composed, record, commit).await?;
-        } else if !self.store.create(&composed, record, commit).await? {
+            self.store.overwrite(&composed, record, priority).await?;
+        } else if !self.store.create(&composed, record, priority).await? {
             return Err(Status::already_exists(format!("job already exists: '{composed}'")).into());
         }
+        self.watcher.metrics.written(&metadata.namespace, size);
         Ok(())
     }
 
     async fn get(&self, composed: &str, name: &str) -> Result<Response<GetJobResponse>, Failure> {
-        let permits = self.budgets.get(composed).await?;
+        let (namespace, _) = name::namespace_and_target(composed);
+        let permit = self.budgets.get(namespace).await?;
         let found = self.store.get(composed).await?;
         let found = found.ok_or_else(|| Status::not_found(format!("job not found: {name}")))?;
         let record = record::Job::decode(found).map_err(unknown)?;
         let job = job(record.spec.unwrap_or_default()).map_err(unknown)?;
-        Ok(holding(GetJobResponse { job: Some(job) }, permits))
+        Ok(holding(GetJobResponse { job: Some(job) }, permit))
     }
 
     async fn list(
@@ -215,19 +211,23 @@ impl Api {
         namespace: &str,
         prefix: &str,
     ) -> Result<Response<ListJobsResponse>, Failure> {
-        let mut permits = vec![self.budgets.list(namespace).await?];
+        let permit = self.budgets.list(namespace).await?;
+        let mut large_permit = None;
         let mut pages = self.store.list(prefix, self.budgets.page_keys(prefix));
         let mut jobs = Vec::new();
+        let mut bytes = 0;
         while let Some(page) = pages.next().await? {
-            let bytes = page.keys.iter().map(Message::encoded_len).sum();
-            permits.push(self.budgets.page(namespace, bytes).await?);
+            bytes += page.keys.iter().map(Message::encoded_len).sum::<usize>();
+            if bytes > LARGE_LIST_BYTES && large_permit.is_none() {
+                large_permit = Some(self.budgets.large_list(namespace).await?);
+            }
             for found in page.keys {
                 let key = str::from_utf8(&found.key).map_err(unknown)?;
                 let composed = key.strip_prefix(JOBS).unwrap_or_default();
                 jobs.push(named_job(composed, &found.value).map_err(unknown)?);
             }
         }
-        Ok(holding(ListJobsResponse { jobs }, permits))
+        Ok(holding(ListJobsResponse { jobs }, (permit, large_permit)))
     }
 
     /// Deletes all jobs whose composed names start with `prefix`.

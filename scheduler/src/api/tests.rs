@@ -20,8 +20,6 @@ use crate::{
     Flags,
     dispatcher::Dispatcher,
     etcd::{Client, Credentials},
-    group_commit::GroupCommit,
-    writer::Writer,
 };
 
 const CALLER_ID: &str = "spiffe://elsewhere/ns/default/app";
@@ -75,18 +73,26 @@ fn request(rpc: &str, namespace: String, app_id: String) -> Vec<u8> {
 /// Returns an API whose etcd is unreachable.
 fn api(hosts: &watch::Sender<Option<Vec<String>>>) -> Api {
     let metrics = Metrics::default();
-    let (_dispatcher, events, _writes) = Dispatcher::new(0, metrics.clone(), PodEvents::default());
+    let (_dispatcher, events, _writes) = Dispatcher::new(
+        jiff::SignedDuration::ZERO,
+        metrics.clone(),
+        PodEvents::default(),
+    );
     let etcd = Client::new(&["127.0.0.1:1".to_owned()], Credentials::default(), None).unwrap();
-    let group_commit = GroupCommit::new(etcd.clone(), PodEvents::default());
-    let (_, writer) = Writer::new(etcd.clone(), group_commit, &events, 1);
     let stopping = CancellationToken::new();
-    let arguments = ["scheduler", "--namespace-space-quota=1Ki"].map(Into::into);
+    let arguments = [
+        "scheduler",
+        "--tenant-limits",
+        "--namespace-space-quota=1Ki",
+    ]
+    .map(Into::into);
     let flags: Flags = trilby_config::args::parse_from(arguments).unwrap();
-    let limits = flags.limits.limits(true);
+    let limits = flags.limits.limits();
     Api::new(
-        JobStore::new(etcd, writer, None, None),
+        JobStore::new(etcd, None, None),
         Budgets::new(
             limits,
+            true,
             Arc::default(),
             hosts.subscribe(),
             PodEvents::default(),

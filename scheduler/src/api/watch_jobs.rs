@@ -22,8 +22,6 @@ use crate::{
 };
 
 const KIB: usize = 1024;
-/// Maximum combined size of the subscriptions of all streams in one namespace, in KiB.
-const MAX_SUBSCRIPTIONS_KIB: usize = 32 * KIB;
 /// Memory overhead of each actor type or concurrency limit, in bytes. The name is counted
 /// separately.
 const ENTRY_BYTES: usize = 128;
@@ -40,12 +38,18 @@ pub(super) struct Watcher {
 // === impl Watcher ===
 
 impl Watcher {
-    pub(super) fn new(events: Events, metrics: Metrics, stopping: CancellationToken) -> Self {
+    /// Creates the state. The subscriptions of each namespace may take `subscription_bytes`.
+    pub(super) fn new(
+        events: Events,
+        metrics: Metrics,
+        stopping: CancellationToken,
+        subscription_bytes: usize,
+    ) -> Self {
         Self {
             events,
             metrics,
             stopping,
-            subscriptions: Quota::new(MAX_SUBSCRIPTIONS_KIB),
+            subscriptions: Quota::new(subscription_bytes / KIB),
         }
     }
 
@@ -81,7 +85,7 @@ impl Watcher {
                     acknowledge(jobs, request?).await?;
                 }
                 job = jobs.next() => {
-                    let (id, job) = job.map_err(unknown)?.ok_or_else(closing)?;
+                    let (id, job) = job.map_err(unknown)?;
                     return delivery(id, job).map_err(unknown);
                 }
             }
@@ -112,7 +116,7 @@ impl Watcher {
                 "the actor types that sidecars in namespace {} subscribe to exceed the limit of \
                  {} MiB",
                 subscription.namespace,
-                MAX_SUBSCRIPTIONS_KIB / KIB
+                self.subscriptions.limit() / KIB
             ))
         })?;
         Ok((self.events.open(subscription), share))

@@ -6,10 +6,13 @@ use parking_lot::Mutex;
 use tokio::{sync::mpsc, time::Instant};
 use tonic::Status;
 use trilby_proto::etcd::StatusRequest;
-use trilby_scheduler_core::maintenance::{Estimate, Limits, Sample, padding};
+use trilby_scheduler_core::{
+    Priority,
+    maintenance::{Estimate, Limits, Sample, padding},
+};
 
 use super::Client;
-use crate::flags::EtcdFlags;
+use crate::flags::Flags;
 
 /// The quota that etcd applies if none is configured, in bytes (`DefaultQuotaBytes`).
 const DEFAULT_QUOTA: u64 = 2 * 1024 * 1024 * 1024;
@@ -24,6 +27,7 @@ pub(crate) struct Capacity {
     /// store appears full. The mutex is held while the measurement runs.
     remeasured: Arc<tokio::sync::Mutex<Instant>>,
     padding: mpsc::Sender<()>,
+    bytes_per_log_entry: usize,
 }
 
 #[derive(Debug)]
@@ -37,8 +41,12 @@ struct State {
 impl Capacity {
     /// Creates the capacity tracker. The tracker requests empty Raft log entries through `padding`,
     /// with one message per entry.
-    pub(super) fn new(etcd: Client, flags: &EtcdFlags, padding: mpsc::Sender<()>) -> Self {
-        let quota = flags.etcd_space_quota.units().filter(|quota| *quota > 0);
+    pub(super) fn new(etcd: Client, flags: &Flags, padding: mpsc::Sender<()>) -> Self {
+        let quota = flags
+            .etcd
+            .etcd_space_quota
+            .units()
+            .filter(|quota| *quota > 0);
         let limits = Limits {
             quota: quota.map_or(DEFAULT_QUOTA, i64::unsigned_abs),
             volume: u64::MAX,
@@ -46,10 +54,11 @@ impl Capacity {
         let estimate = Estimate::default();
         Self {
             etcd,
-            data_dir: flags.etcd_data_dir.clone(),
+            data_dir: flags.etcd.etcd_data_dir.clone(),
             state: Arc::new(Mutex::new(State { limits, estimate })),
             remeasured: Arc::new(Instant::now().into()),
             padding,
+            bytes_per_log_entry: flags.limits.limits().memory.log_entry,
         }
     }
 
@@ -57,16 +66,16 @@ impl Capacity {
     /// empty Raft log entries as padding. Waits if too many of those entries are still pending.
     ///
     /// # Errors
-    /// Returns `RESOURCE_EXHAUSTED` if the member has reached its soft limit.
-    pub(crate) async fn admit(&self, bytes: usize) -> Result<(), Status> {
-        if self.is_full() {
+    /// Returns `RESOURCE_EXHAUSTED` if the member has reached the soft limit for `priority`.
+    pub(crate) async fn admit(&self, bytes: usize, priority: Priority) -> Result<(), Status> {
+        if self.is_full(priority) {
             self.remeasure().await;
-            if self.is_full() {
+            if self.is_full(priority) {
                 return Err(Status::resource_exhausted(self.explanation()));
             }
         }
         self.state.lock().estimate.admit(bytes as u64);
-        for _ in 0..padding(bytes) {
+        for _ in 0..padding(bytes, self.bytes_per_log_entry) {
             // The queue is closed only while the process exits.
             let _ = self.padding.send(()).await;
         }
@@ -76,11 +85,11 @@ impl Capacity {
     /// Returns the error message for a full store. The message starts with etcd's own error text,
     /// because clients look for that text.
     pub(super) fn explanation(&self) -> String {
-        let limit = self.state.lock().limits.soft_limit() / (1024 * 1024);
+        let limit = self.state.lock().limits.soft_limit(Priority::NewWork) / (1024 * 1024);
         format!(
             "etcdserver: mvcc: database space exceeded: the scheduler rejects new jobs above \
-             {limit} MiB, which is the lower of 80% of --etcd-space-quota and 40% of the volume; \
-             delete jobs, or increase the quota or the volume"
+             {limit} MiB, which is 80% of --etcd-space-quota or of the volume's space for the \
+             database; delete jobs, or increase the quota or the volume"
         )
     }
 
@@ -106,9 +115,9 @@ impl Capacity {
         Ok((sample, state.limits))
     }
 
-    fn is_full(&self) -> bool {
+    fn is_full(&self, priority: Priority) -> bool {
         let state = self.state.lock();
-        state.estimate.used() >= state.limits.soft_limit()
+        state.estimate.used() >= state.limits.soft_limit(priority)
     }
 
     /// Measures the member immediately to detect freed space. Concurrent callers share one

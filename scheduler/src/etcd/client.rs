@@ -2,7 +2,6 @@
 
 use std::{
     error::Error as _,
-    mem,
     sync::{
         Arc,
         atomic::{AtomicI64, Ordering},
@@ -129,10 +128,9 @@ impl Client {
     pub(crate) async fn create(
         &self,
         key: String,
-        value: Vec<u8>,
+        value: Bytes,
         lease: i64,
     ) -> Result<bool, Status> {
-        let value = Bytes::from(value);
         let transaction = creation(key.into(), value.clone(), lease);
         let response = self
             .transact_fenced(|| transaction.clone(), &mut false)
@@ -211,8 +209,7 @@ impl Client {
     /// returned `Ok`. `transaction` is called once per attempt.
     ///
     /// Sets `is_in_doubt` if an attempt gets no response, because etcd may have applied that
-    /// attempt. If `is_in_doubt` is already set, this call also invalidates the attempts of earlier
-    /// calls.
+    /// attempt.
     ///
     /// # Errors
     /// Returns an error if etcd rejects the transaction. Returns `UNAVAILABLE` if every attempt
@@ -222,11 +219,9 @@ impl Client {
         mut transaction: impl FnMut() -> TxnRequest,
         is_in_doubt: &mut bool,
     ) -> Result<TxnResponse, Status> {
-        let mut follows_timeout = *is_in_doubt;
         for _ in 0..MAX_FENCED_ATTEMPTS {
             let mut attempt = Attempt::default();
             let response = self.send(|is_resend| {
-                let is_resend = mem::take(&mut follows_timeout) || is_resend;
                 *is_in_doubt |= is_resend;
                 let mut transaction = transaction();
                 attempt = Attempt::new(&mut transaction, self.last_seen_revision(), is_resend);

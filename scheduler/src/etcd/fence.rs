@@ -8,7 +8,7 @@
 //! Modifying that key is called *raising* the fence. The fence is raised on every resend and
 //! whenever the set of replicas changes.
 
-use trilby_proto::etcd::{Compare, RequestOp, TxnRequest, TxnResponse, response_op::Response};
+use trilby_proto::etcd::{RequestOp, TxnRequest, TxnResponse, response_op::Response};
 
 use super::request::{get, put_despite_alarm, unmodified_since};
 
@@ -18,11 +18,6 @@ const KEY: &str = "trilby/fence";
 /// so the operation invalidates all earlier write attempts.
 pub(crate) fn raise() -> RequestOp {
     put_despite_alarm(KEY, "", 0)
-}
-
-/// Returns the condition that the fence key was not modified after `revision`.
-pub(crate) fn not_raised_since(revision: i64) -> Compare {
-    unmodified_since(KEY, revision)
 }
 
 /// The state of one attempt of a transaction that is conditional on the fence key. The state is
@@ -47,7 +42,7 @@ impl Attempt {
             success: transaction.success.len(),
             failure: transaction.failure.len(),
         };
-        transaction.compare.push(not_raised_since(revision));
+        transaction.compare.push(unmodified_since(KEY, revision));
         transaction.failure.push(get(KEY));
         if is_resend {
             transaction.success.push(raise());

@@ -15,7 +15,7 @@ use super::{
     defragment::defragment,
     request::{delete, put_despite_alarm},
 };
-use crate::{events, flags::EtcdFlags};
+use crate::{events, flags::Flags};
 
 /// Interval between measurements of the member's size.
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -60,7 +60,7 @@ impl Maintenance {
     /// accepts new jobs.
     pub(crate) fn new(
         etcd: Client,
-        flags: &EtcdFlags,
+        flags: &Flags,
         has_space: Target,
         pod_events: PodEvents,
     ) -> Self {

@@ -84,12 +84,6 @@ fn operation(request: Request) -> RequestOp {
     }
 }
 
-/// Returns true if the success branch of a transaction writes a key.
-pub(crate) fn has_put(transaction: &TxnRequest) -> bool {
-    let mut operations = transaction.success.iter();
-    operations.any(|operation| matches!(operation.request, Some(Request::RequestPut(_))))
-}
-
 /// Returns a transaction that writes a key unless it exists. A `lease` of 0 means no lease.
 pub(crate) fn creation(key: Bytes, value: Bytes, lease: i64) -> TxnRequest {
     TxnRequest {

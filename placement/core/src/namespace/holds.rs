@@ -2,8 +2,8 @@
 //! (docs/adr/0014).
 //!
 //! A sidecar uses its last table until it notices that its stream has closed. Noticing this can
-//! take hours. While such a host is held, the hash rings of its actor types stay as the host last
-//! saw them. All sidecars therefore agree on the owner of each actor.
+//! take hours. While such a host is held, it stays in the hash rings of its actor types, and no
+//! host joins these rings. No other sidecar can therefore own one of its actors.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -17,9 +17,6 @@ const MAX_ADDRESS_BYTES: usize = 253 + 6;
 #[derive(Debug, Default)]
 pub(super) struct Holds {
     by_name: BTreeMap<String, Hold>,
-    /// The number of held (unreachable) hosts of each actor type. The table keeps a fixed host list
-    /// for these types.
-    per_type: BTreeMap<Arc<str>, usize>,
 }
 
 #[derive(Debug)]
@@ -86,12 +83,8 @@ impl Namespace {
             return false;
         }
         for actor_type in &types {
-            let count = self.holds.per_type.entry(Arc::clone(actor_type));
-            let count = count.or_default();
-            *count += 1;
-            if *count == 1 {
-                self.hosts.freeze(actor_type, self.settled.ring(actor_type));
-            }
+            self.hosts
+                .hold(actor_type, name, self.settled.ring(actor_type));
         }
         let expires = now.saturating_add(timeout);
         let hold = Hold { types, expires };
@@ -100,7 +93,7 @@ impl Namespace {
     }
 
     /// Stops reserving actors for an unreachable host. Does nothing if no actors are reserved for
-    /// the host. The hash ring of an actor type can change again once all unreachable hosts of that
+    /// the host. Hosts can join the ring of an actor type again once all unreachable hosts of that
     /// type are released.
     pub(super) fn release(&mut self, name: &str, cause: Release) {
         let Some((name, hold)) = self.holds.by_name.remove_entry(name) else {
@@ -108,12 +101,7 @@ impl Namespace {
         };
         let before = self.hosts.table().content();
         for actor_type in hold.types {
-            let others = self.holds.per_type.remove(&actor_type).unwrap_or(1) - 1;
-            if others == 0 {
-                self.hosts.thaw(&actor_type);
-            } else {
-                self.holds.per_type.insert(actor_type, others);
-            }
+            self.hosts.release(&actor_type, &name);
         }
         self.changes += u64::from(self.hosts.table().content() != before);
         self.commands.push(Command::Release { name, cause });

@@ -192,8 +192,10 @@ impl Namespace {
                 self.reset_sidecar(stream);
             }
             self.members.insert(stream, &host);
-            self.release(&host.name, Release::Reconnected);
+            // The report comes first, so that the host stays in the rings that are still frozen.
+            let name = host.name.clone();
             self.changes += u64::from(self.hosts.report(stream, host));
+            self.release(&name, Release::Reconnected);
         }
         new_streams
     }

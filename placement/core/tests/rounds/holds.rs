@@ -66,6 +66,40 @@ fn the_rings_of_a_held_host_do_not_change_but_other_rings_do() {
     );
 }
 
+fn three_hosts() -> Script {
+    let mut script = two_hosts(SETTINGS);
+    connect(&mut script, 3, 3, &["a"]);
+    script.complete(&[1, 2, 3], 3);
+    script
+}
+
+#[test]
+fn a_host_that_exits_during_a_hold_leaves_the_ring() {
+    let mut script = three_hosts();
+    lose(&mut script, 2);
+    script.close(3);
+    assert_eq!(ring(&script, "a"), [1, 2]);
+}
+
+#[test]
+fn overlapping_holds_each_end_at_their_own_timeout() {
+    let mut script = three_hosts();
+    lose(&mut script, 2);
+    script.after(HOLD_TIMEOUT / 2);
+    lose(&mut script, 3);
+    script.after(HOLD_TIMEOUT / 2);
+    assert_eq!(ring(&script, "a"), [1, 3]);
+}
+
+#[test]
+fn a_host_that_reconnects_during_another_hold_keeps_its_actors() {
+    let mut script = three_hosts();
+    lose(&mut script, 2);
+    lose(&mut script, 3);
+    connect(&mut script, 4, 3, &["a"]);
+    assert_eq!(ring(&script, "a"), [1, 2, 3]);
+}
+
 #[test]
 fn removes_held_host_that_is_confirmed_gone() {
     let mut script = with_second_held();

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Weak};
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use prost::{DecodeError, Message};
 use prost_types::Any;
 
@@ -43,7 +43,8 @@ pub struct StoredCounter {
 #[derive(Debug)]
 struct Record(Box<[u8]>);
 
-/// One version of a job. Several jobs may have the same revision, if one transaction wrote them.
+/// One version of a job. Several jobs may have the same revision, if `dapr scheduler import` wrote
+/// them.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Version {
     /// The modification revision of the job's key.
@@ -66,7 +67,6 @@ pub struct Trigger {
     /// scheduled time.
     delivery: u64,
     consumer: usize,
-    size: usize,
     record: Weak<Record>,
 }
 
@@ -118,7 +118,6 @@ pub(super) struct Entry {
 pub(super) enum State {
     Queued,
     Staged,
-    Deferred,
     /// The job was handed to the streams and has no outcome yet. Contains the sequence number of
     /// the delivery.
     InFlight(u64),
@@ -135,14 +134,9 @@ impl Trigger {
         &self.version.name[..self.consumer]
     }
 
-    /// Returns the size that counts toward the limits on unacknowledged jobs, in bytes.
-    pub(crate) fn size(&self) -> usize {
-        self.size
-    }
-
-    /// Stops counting the payload toward the limits on unacknowledged bytes.
-    pub(crate) fn exempt_payload(&mut self) {
-        self.size = 0;
+    /// Returns true if the job has been overwritten, deleted or moved to another replica.
+    pub fn is_obsolete(&self) -> bool {
+        self.record.strong_count() == 0
     }
 
     /// Returns the job's concurrency key, which selects a named concurrency limit.
@@ -258,19 +252,25 @@ impl Entry {
             due: self.due,
             delivery,
             consumer: self.consumer,
-            size: self.record.0.len(),
             record: Arc::downgrade(&self.record),
         }
     }
 
     /// Records the outcome of a delivery. Returns the change to write, or `None` if the job must
     /// wait for a stream.
-    pub(super) fn resolve(&mut self, now: Timestamp, outcome: Outcome) -> Option<Change> {
+    pub(super) fn resolve(
+        &mut self,
+        now: Timestamp,
+        outcome: Outcome,
+        extra_retry_time: SignedDuration,
+    ) -> Option<Change> {
         let next = match (outcome, self.ticks()) {
             (Outcome::Success, Some(ticks)) => ticks.succeed(&mut self.counter),
             // If the interval started at the due time, a late job would use all of its retries back
             // to back.
-            (Outcome::Failed, Some(ticks)) => ticks.fail(&mut self.counter, self.due.max(now)),
+            (Outcome::Failed, Some(ticks)) => {
+                ticks.fail(&mut self.counter, self.due.max(now), extra_retry_time)
+            }
             (Outcome::Undeliverable, _) | (_, None) => {
                 self.state = State::Staged;
                 return None;

@@ -18,7 +18,8 @@ pub enum JobState {
     Scheduled,
     /// A delivery of the job failed and is being retried.
     Retrying,
-    /// The job has been due for more than a minute and is not acknowledged.
+    /// The job has been due for more than a minute and is not acknowledged. A workflow step that
+    /// was handed to the streams is never overdue.
     Overdue,
     /// The job is due, but no connected sidecar accepts it.
     Undeliverable,
@@ -51,9 +52,14 @@ pub struct JobStatus<'j> {
 // === impl JobState ===
 
 impl JobState {
-    fn of(entry: &Entry, now: Timestamp) -> Self {
+    fn of(entry: &Entry, consumer: &str, now: Timestamp) -> Self {
         match entry.state {
             State::Staged => Self::Undeliverable,
+            // daprd makes each step due at the start of its workflow, and acknowledges an activity
+            // only when it has finished.
+            State::InFlight(_) if entry.attempts() == 0 && name::is_workflow(consumer) => {
+                Self::Scheduled
+            }
             _ if now.duration_since(entry.due) > OVERDUE_AFTER => Self::Overdue,
             _ if entry.attempts() > 0 => Self::Retrying,
             _ => Self::Scheduled,
@@ -69,11 +75,15 @@ pub(super) fn summaries<'j>(
 ) -> BTreeMap<&'j str, Summary> {
     let mut all = BTreeMap::new();
     for (name, entry) in jobs.filter(|(_, entry)| entry.state != State::Finishing) {
-        let summary = all.entry(entry.consumer(name)).or_insert(Summary {
+        let consumer = entry.consumer(name);
+        let summary = all.entry(consumer).or_insert(Summary {
             jobs: BTreeMap::new(),
             due: entry.due,
         });
-        *summary.jobs.entry(JobState::of(entry, now)).or_default() += 1;
+        *summary
+            .jobs
+            .entry(JobState::of(entry, consumer, now))
+            .or_default() += 1;
         summary.due = summary.due.min(entry.due);
     }
     all
@@ -112,7 +122,7 @@ pub(super) fn earliest<'j>(
             due: entry.due,
             consumer,
             name: &name[consumer.len()..],
-            state: JobState::of(entry, now),
+            state: JobState::of(entry, consumer, now),
             attempts: entry.attempts(),
         });
         if earliest.len() > limit {

@@ -113,7 +113,7 @@ impl<T> Gates<T> {
     }
 
     /// Returns true if neither the actor type nor `key` has reached its concurrency limit.
-    pub(super) fn are_open(&self, key: &Key, share: Partition) -> bool {
+    fn are_open(&self, key: &Key, share: Partition) -> bool {
         self.is_open(&None, share) && self.is_open(key, share)
     }
 
@@ -125,8 +125,7 @@ impl<T> Gates<T> {
         }
     }
 
-    /// Queues a reminder until the concurrency limits allow its delivery. The queue cannot grow
-    /// indefinitely, because each actor type has a limit on unacknowledged bytes.
+    /// Queues a reminder until the concurrency limits allow its delivery.
     pub(super) fn wait(&mut self, key: Key, reminder: T) {
         // Keys without their own gate share one queue, so that `next` has fewer queues to scan.
         let key = self.by_key.contains_key(&key).then_some(key).flatten();
@@ -147,6 +146,20 @@ impl<T> Gates<T> {
         let key = first?.0.clone();
         let permit = self.enter(&key, share)?;
         Some((self.pop(&key)?, permit))
+    }
+
+    /// Removes the waiting reminders for which `keep` returns false.
+    pub(super) fn retain_waiting(&mut self, keep: impl Fn(&T) -> bool) {
+        let mut changed = Vec::new();
+        self.waiting.retain(|key, queue| {
+            let before = queue.len();
+            queue.retain(|(_, reminder)| keep(reminder));
+            changed.extend((queue.len() < before).then(|| key.clone()));
+            !queue.is_empty()
+        });
+        for key in changed {
+            self.report_waiting(&key);
+        }
     }
 
     /// Removes and returns one waiting reminder, regardless of the concurrency limits.

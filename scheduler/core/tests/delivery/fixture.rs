@@ -90,12 +90,12 @@ pub(crate) fn limited(limits: &[(Option<&str>, u32)]) -> Subscription {
 
 impl Fixture {
     pub(crate) fn new() -> Self {
-        Self::with_in_flight_quota(u64::MAX)
+        Self::with_reminder_retry_time(SignedDuration::ZERO)
     }
 
-    pub(crate) fn with_in_flight_quota(bytes: u64) -> Self {
+    pub(crate) fn with_reminder_retry_time(time: SignedDuration) -> Self {
         let mut fixture = Self {
-            scheduler: Scheduler::new(bytes),
+            scheduler: Scheduler::new(time),
             now: "2026-01-01T00:00:00Z".parse().unwrap(),
             revision: 0,
             streams: 0,
@@ -169,6 +169,11 @@ impl Fixture {
         let commands = self.scheduler.handle(self.now, event);
         self.execute(commands);
         self.wait(0);
+    }
+
+    pub(crate) fn sweep(&mut self) {
+        let commands = self.scheduler.sweep(self.now);
+        self.execute(commands);
     }
 
     pub(crate) fn wait(&mut self, seconds: i64) {

@@ -1,23 +1,12 @@
-//! Tests for an app or actor type that does not acknowledge its jobs. The scheduler must limit the
-//! memory for those jobs, and must not delay other apps or actor types.
+//! Tests for an app or actor type that acknowledges its jobs late or never, or that fails them.
 
-use prost_types::Any;
-use trilby_scheduler_core::{Event, JobMetadata, Outcome, Spec, Subscription};
+use jiff::SignedDuration;
+use rstest::rstest;
+use trilby_scheduler_core::{
+    Event, JobMetadata, Outcome, Spec, engine::JobState, streams::GateMetric,
+};
 
 use crate::fixture::{Fixture, job, limited, reminder, subscription};
-
-const PAYLOAD: usize = 1_000;
-/// An in-flight quota that allows three jobs of [`PAYLOAD`] bytes per app or actor type, and eleven
-/// per namespace.
-const QUOTA: u64 = 12_000;
-
-fn with_payload((metadata, spec): (JobMetadata, Spec)) -> (JobMetadata, Spec) {
-    let payload = Some(Any {
-        type_url: String::new(),
-        value: vec![0; PAYLOAD],
-    });
-    (metadata, Spec { payload, ..spec })
-}
 
 fn names(replica: &mut Fixture) -> Vec<String> {
     replica.names().into_iter().map(|(_, name)| name).collect()
@@ -37,71 +26,77 @@ fn an_unacknowledged_job_does_not_keep_its_payload_after_it_changes() {
 }
 
 #[test]
-fn a_full_window_defers_jobs_until_an_acknowledgment() {
-    let mut replica = Fixture::with_in_flight_quota(QUOTA);
-    let stream = replica.open(subscription("app", &[]));
-    let put = |number: u32| replica.put(&number.to_string(), with_payload(job("app")));
-    let stored: Vec<_> = (0..6).map(put).collect();
-    assert_eq!(names(&mut replica), ["0", "1", "2"]);
-    let name = stored[3].name.clone();
-    replica.handle(Event::Deleted { name });
-    replica.acknowledge(stream, 1, Outcome::Success);
-    assert_eq!(names(&mut replica), ["4"]);
+fn obsolete_deliveries_that_are_never_acknowledged_are_forgotten() {
+    let mut replica = Fixture::new();
     replica.open(subscription("app", &[]));
-    replica.handle(Event::Closed { stream });
-    assert_eq!(names(&mut replica).len(), 3, "the window is free again");
+    replica.put("running", job("app"));
+    for _ in 0..3_001 {
+        replica.put("overwritten", job("app"));
+    }
+    replica.sent.clear();
+    replica.sweep();
+    assert_eq!(replica.outcomes.len(), 2_000);
+    assert_eq!(names(&mut replica), [""; 0], "no job is delivered again");
 }
 
 #[test]
-fn a_namespace_with_a_full_window_delays_no_other() {
-    let mut replica = Fixture::with_in_flight_quota(QUOTA);
-    for app in ["a", "b", "c", "d", "e"] {
-        replica.open(subscription(app, &[]));
-        for number in 0..10 {
-            replica.put(&number.to_string(), with_payload(job(app)));
-        }
-    }
-    assert_eq!(names(&mut replica).len(), 11);
-
-    let (mut metadata, mut spec) = job("app");
-    metadata.namespace = "other".into();
-    spec.metadata = Any::from_msg(&metadata).ok();
-    replica.open(Subscription {
-        namespace: "other".into(),
-        ..subscription("app", &[])
-    });
-    replica.put("punctual", (metadata, spec));
-    assert_eq!(names(&mut replica), ["punctual"]);
+fn a_deleted_reminder_that_still_runs_counts_toward_its_concurrency_limit() {
+    let mut replica = Fixture::new();
+    let stream = replica.open(limited(&[(None, 1)]));
+    let name = replica.put("deleted", reminder("type", None)).name;
+    replica.put("waiting", reminder("type", None));
+    replica.handle(Event::Deleted { name });
+    replica.sweep();
+    assert_eq!(names(&mut replica), ["deleted"]);
+    replica.acknowledge(stream, 1, Outcome::Success);
+    assert_eq!(names(&mut replica), ["waiting"]);
 }
 
 #[test]
 fn overwrites_behind_a_closed_gate_fail_no_reminder() {
-    let mut replica = Fixture::with_in_flight_quota(QUOTA);
+    let mut replica = Fixture::new();
     let stream = replica.open(limited(&[(None, 1)]));
     replica.put("slow", reminder("type", None));
     for _ in 0..1_000 {
         replica.put("overwritten", reminder("type", None));
     }
+    replica.sweep();
+    assert_eq!(
+        replica.gates.last(),
+        Some(&GateMetric::Waiting("type".into(), 1))
+    );
     assert_eq!(names(&mut replica), ["slow"]);
     replica.acknowledge(stream, 1, Outcome::Success);
     assert_eq!(names(&mut replica), ["overwritten"]);
-    let outcomes = &replica.outcomes;
-    assert!(outcomes.len() < 20, "{} versions were kept", outcomes.len());
-    assert!(
-        outcomes
-            .iter()
-            .all(|(_, outcome)| *outcome != Outcome::Failed)
-    );
+    assert_eq!(replica.outcomes.len(), 1);
 }
 
-#[test]
-fn payloads_behind_a_closed_gate_delay_no_other_concurrency_key() {
-    let mut replica = Fixture::with_in_flight_quota(QUOTA);
-    replica.open(limited(&[(Some("slow"), 1)]));
-    for number in 0..5 {
-        let slow = with_payload(reminder("type", Some("slow")));
-        replica.put(&number.to_string(), slow);
+#[rstest]
+#[case::activity("dapr.internal.ns.app.activity", JobState::Scheduled)]
+#[case::reminder("cart", JobState::Overdue)]
+fn a_long_activity_is_not_overdue(#[case] actor_type: &str, #[case] expected: JobState) {
+    let mut replica = Fixture::new();
+    replica.open(subscription("app", &[actor_type]));
+    replica.put("running", reminder(actor_type, None));
+    replica.wait(120);
+    let (jobs, _) = replica.scheduler.earliest(("ns", ""), 1, replica.now);
+    assert_eq!(jobs[0].state, expected);
+}
+
+#[rstest]
+#[case::reminder(reminder("type", None), 4 + 24)]
+#[case::job(job("app"), 4)]
+fn only_reminders_are_retried_while_their_host_may_be_held(
+    #[case] failing: (JobMetadata, Spec),
+    #[case] expected_attempts: usize,
+) {
+    let mut replica = Fixture::with_reminder_retry_time(SignedDuration::from_mins(2));
+    replica.open(subscription("app", &["type"]));
+    replica.put("failing", failing);
+    while let Some((stream, id, _)) = replica.sent.pop() {
+        replica.acknowledge(stream, id, Outcome::Failed);
+        replica.write();
+        replica.wait(5);
     }
-    replica.put("unlimited", reminder("type", Some("other")));
-    assert_eq!(names(&mut replica), ["0", "unlimited"]);
+    assert_eq!(replica.outcomes.len(), expected_attempts);
 }

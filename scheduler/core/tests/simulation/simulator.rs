@@ -21,9 +21,6 @@ pub(crate) const CLIENTS: usize = 3;
 const HEALED: Millis = 20_000;
 /// Deadline by which all jobs must have finished.
 const END: Millis = 90_000;
-/// The in-flight quota, in bytes. It allows only two jobs per app or actor type, so jobs often have
-/// to wait.
-const IN_FLIGHT_QUOTA: u64 = 1_024;
 
 pub(crate) struct Simulation {
     random: u64,
@@ -102,7 +99,7 @@ impl SimulatedReplica {
             frozen_until: 0,
             partitioned_until: 0,
             skew: 0,
-            scheduler: Scheduler::new(IN_FLIGHT_QUOTA),
+            scheduler: Scheduler::new(jiff::SignedDuration::ZERO),
             replica: Replica::new(&id.to_string(), uid, format!("host-{id}")),
             quorum: None,
             loads: 0,

@@ -53,7 +53,7 @@ spec:
             - --keepalive-timeout={{ .Values.keepAliveTimeout }}
             - --disseminate-timeout={{ .Values.disseminateTimeout }}
             - --disseminate-coalesce-window={{ .Values.disseminateCoalesceWindow }}
-            {{- with .Values.unreachableHostTimeout }}
+            {{- with .Values.global.actors.unreachableHostTimeout }}
             - --unreachable-host-timeout={{ . }}
             {{- end }}
             {{- /* Delay shutdown until the pod is marked not ready and all nodes have seen that. */}}

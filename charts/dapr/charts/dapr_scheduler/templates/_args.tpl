@@ -65,13 +65,11 @@ than an argument, which every user who can read pods can see. */}}
 - --etcd-metrics={{ .etcdMetrics }}
 {{- end }}
 
-{{- /* Renders the arguments for the per-namespace limits. An empty value keeps the scheduler's
-default, and 0 removes the limit. */}}
+{{- /* Renders the arguments for the per-namespace limits. */}}
 {{- define "scheduler.limitArgs" -}}
-{{- range $limit := list "SpaceQuota" "LargeJobQuota" "WriteRate" "ReadRate" "ResponseQuota" "InFlightQuota" }}
-{{- $value := index $ (print "namespace" $limit) }}
-{{- if not (or (kindIs "invalid" $value) (eq (toString $value) "")) }}
+- --tenant-limits={{ .tenantLimits.enabled }}
+{{- range $limit := list "spaceQuota" "writeRate" }}
+{{- $value := get $.tenantLimits $limit }}
 - --namespace-{{ kebabcase $limit }}={{ kindIs "string" $value | ternary $value (int64 $value) }}
-{{- end }}
 {{- end }}
 {{- end }}

@@ -23,13 +23,14 @@ spec:
             description: The app responds too slowly, or none of its sidecars is connected to the scheduler. If the app was removed permanently, delete its jobs.
             {{ include "trilby.runbook" "DaprJobsNotDelivered" }}
         {{- $store := printf `{namespace=%q, app="dapr-scheduler-server"}` .Release.Namespace }}
-        # The scheduler rejects jobs at 80% of etcd's quota or at 40% of the volume. No metric has the
-        # size of the volume, so the rule uses the requested size.
+        {{- $volume := include "scheduler.volumeBytes" . }}
+        # The scheduler rejects jobs at 80% of etcd's quota, or of the volume without the space for
+        # the write-ahead log. No metric has the size of the volume, so the rule uses the requested size.
         - alert: DaprSchedulerStoreFilling
           expr: |-
             max by (namespace, pod) (
               etcd_mvcc_db_total_size_in_use_in_bytes{{ $store }}
-              / clamp_max(0.8 * etcd_server_quota_backend_bytes{{ $store }}, 0.4 * {{ include "scheduler.volumeBytes" . }})
+              / (0.8 * clamp_max(etcd_server_quota_backend_bytes{{ $store }}, scalar(clamp_min(vector({{ $volume }} - 2 ^ 29), {{ $volume }} / 2))))
             ) > 0.8
           for: 10m
           labels: {severity: warning}
@@ -37,6 +38,18 @@ spec:
             summary: {{ `"The job store of {{ $labels.pod }} is at {{ $value | humanizePercentage }} of its limit"` }}
             description: At the limit, the scheduler rejects new jobs, reminders and workflows. Delete jobs, enlarge the volume or increase the quota.
             {{ include "trilby.runbook" "DaprSchedulerStoreFilling" }}
+        - alert: DaprNamespaceJobsNearQuota
+          expr: |-
+            max by (job_namespace) (
+              trilby_scheduler_namespace_used_bytes{{ $store }}
+              / ignoring (job_namespace) group_left trilby_scheduler_namespace_quota_bytes{{ $store }}
+            ) > 0.8
+          for: 10m
+          labels: {severity: warning}
+          annotations:
+            summary: {{ `"The jobs of namespace {{ $labels.job_namespace }} take {{ $value | humanizePercentage }} of its quota"` }}
+            description: If tenant limits are enabled, the scheduler rejects the namespace's new jobs, reminders and workflows at the quota. Delete jobs or increase the quota.
+            {{ include "trilby.runbook" "DaprNamespaceJobsNearQuota" }}
 {{- end }}
 
 {{- /* Returns the requested size of a replica's volume in bytes, as a PromQL expression. */}}

@@ -75,8 +75,8 @@ spec:
             - --follow-namespaces=false
             {{- end }}
             - --workers={{ .Values.workers | int64 }}
-            {{- if eq (toString .Values.groupCommit) "false" }}
-            - --group-commit=false
+            {{- with .Values.global.actors.unreachableHostTimeout }}
+            - --unreachable-host-timeout={{ . }}
             {{- end }}
             {{- with .Values.overrideBroadcastHostPort }}
             - --override-broadcast-host-port={{ . }}

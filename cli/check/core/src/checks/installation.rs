@@ -55,9 +55,15 @@ pub(super) fn missing(facts: &Facts, findings: &mut Findings) {
     }
 }
 
-pub(super) fn scheduler(facts: &Facts, findings: &mut Findings) {
+/// Returns a Component that stores actor state, if there is one.
+pub(super) fn actor_store(facts: &Facts) -> Option<&ObjectKey> {
     let mut resources = facts.resources.iter();
-    let Some((store, _)) = resources.find(|(_, resource)| is_actor_store(resource)) else {
+    let (key, _) = resources.find(|(_, resource)| is_actor_store(resource))?;
+    Some(key)
+}
+
+pub(super) fn scheduler(facts: &Facts, findings: &mut Findings) {
+    let Some(store) = actor_store(facts) else {
         return;
     };
     for services in control_planes(facts).into_values() {

@@ -4,6 +4,7 @@
 mod availability;
 mod conflicts;
 mod installation;
+mod isolation;
 mod keys;
 mod mesh;
 mod observability;
@@ -92,6 +93,9 @@ rules! {
     availability::volume_sizes finds [SchedulerVolumeSmall] checks [SchedulerClaims] needs [];
     availability::storage_classes finds [StorageClassNotFound, SchedulerVolumeNotExpandable]
         checks [SchedulerClaims] needs [StorageClasses, StatefulSets];
+
+    isolation::tenant_limits finds [TenantLimitsDisabled] checks [StatefulSets] needs [];
+    isolation::actor_holds finds [ActorsMayRunTwice] checks [StatefulSets, Resources(Component)] needs [];
 
     trust::ca_expiry finds [CaExpiring] checks [TrustBundles] needs [];
     trust::anchors finds [TrustAnchorsExpiring] checks [Pods] needs [];

@@ -424,6 +424,40 @@ fn reports_namespace_served_by_two_control_planes() {
 }
 
 #[test]
+fn recommends_tenant_limits_for_many_namespaces() {
+    let mut cluster = Cluster::healthy();
+    for number in 0..10 {
+        let mut app = cluster.get(APP);
+        let namespace = format!("team-{number}");
+        app["metadata"] = json!({"name": "app", "namespace": namespace, "uid": namespace});
+        cluster.patch(&format!("Deployment {namespace}/app"), &app);
+    }
+    assert!(cluster.names().contains("TenantLimitsDisabled"));
+    cluster.edit(SCHEDULER, |scheduler| {
+        scheduler["spec"]["template"]["spec"]["containers"][0]["args"] =
+            json!(["--tenant-limits=true"]);
+    });
+    assert!(!cluster.names().contains("TenantLimitsDisabled"));
+}
+
+#[test]
+fn recommends_holds_for_actors() {
+    let mut cluster = Cluster::healthy();
+    cluster.patch(BROKER, &json!({"spec": {"type": "state.redis"}}));
+    cluster.patch(BROKER, &metadata("actorStateStore", "true"));
+    cluster.patch(PLACEMENT, &placement(&["--unreachable-host-timeout=0s"]));
+    assert!(
+        !cluster.names().contains("ActorsMayRunTwice"),
+        "Dapr has no such flag"
+    );
+    let labels = json!({"app.kubernetes.io/version": "1.18.2-trilby.2"});
+    cluster.patch(PLACEMENT, &json!({"metadata": {"labels": labels}}));
+    assert!(cluster.names().contains("ActorsMayRunTwice"));
+    cluster.patch(PLACEMENT, &placement(&["--unreachable-host-timeout=2m"]));
+    assert!(!cluster.names().contains("ActorsMayRunTwice"));
+}
+
+#[test]
 fn reports_single_replica_with_many_apps() {
     let mut cluster = Cluster::healthy();
     for number in 0..21 {
