@@ -3,6 +3,7 @@
 #
 # `group` and `measure` name a row of the report. A row with a `label` also appears in the chart.
 - {group: 1 replica, measure: workflows, min: 1.1, label: Workflows per second}
+- {group: 1 replica, measure: 200 KiB workflows, min: 1.0, label: Workflows per second with inputs of 200 KiB}
 - {group: 1 replica, measure: control plane CPU per workflow, max: 0.6, label: Control plane CPU per workflow}
 - {group: 1 replica, measure: latency of a ten-step workflow, max: 1.05, label: Latency of a ten-step workflow}
 - {group: 1 replica, measure: reminders, min: 1.0, label: Reminders per second}

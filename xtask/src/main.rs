@@ -15,6 +15,7 @@ mod graph;
 mod helpers;
 mod images;
 mod packages;
+mod parity;
 mod quick;
 mod release;
 mod slowest;
@@ -51,6 +52,8 @@ enum Command {
     Cluster(cluster::Command),
     /// Run Dapr's integration suite or its end-to-end suites against Trilby
     Conformance(conformance::Conformance),
+    /// Run the same scenarios on Dapr's and Trilby's control plane, and fail where Trilby is worse
+    Parity(parity::Parity),
     /// Test Trilby with Knative, KEDA, cert-manager, Consul, Helm 3 and Prometheus
     Ecosystem(ecosystem::Ecosystem),
     /// Benchmark Trilby against Dapr: startup time, memory, CPU and behavior under load
@@ -95,6 +98,7 @@ fn run() -> Result<()> {
         Command::Packages(args) => packages::run(&workspace, &args),
         Command::Cluster(command) => cluster::run(&workspace, &command),
         Command::Conformance(args) => conformance::run(&workspace, &args),
+        Command::Parity(args) => parity::run(&workspace, &args),
         Command::Ecosystem(args) => ecosystem::run(&workspace, &args),
         Command::Bench(args) => bench::run(&workspace, &args),
         Command::Compare => bench::compare(&workspace),

@@ -14,7 +14,7 @@ use crate::{
     build::{self, Profile},
     conformance, demo, docs, generate, graph,
     helpers::{self, run_command},
-    quick, slowest,
+    parity, quick, slowest,
 };
 
 /// Arguments of `cargo xtask test`.
@@ -66,6 +66,7 @@ const QUICK_CHECKS: [Check; 4] = [
 const CLUSTER_CHECK: Check = ("cluster tests", |workspace| {
     cluster_tests(workspace, "cluster", 1)
 });
+const PARITY_CHECK: Check = ("parity with Dapr", parity::quick);
 const DAPR_E2E_CHECK: Check = (
     "Dapr's short suites on the cluster",
     conformance::e2e::short,
@@ -79,7 +80,7 @@ const TWO_NODE_CHECK: Check = ("two-node cluster tests", |workspace| {
 
 /// External binaries for the process tests. These tests run the binaries alongside Trilby's
 /// services.
-const PROCESS_TOOLS: [Group; 4] = [Group::Daprd, Group::DaprPlacement, Group::Etcd, Group::Cli];
+const PROCESS_TOOLS: [Group; 4] = [Group::Daprd, Group::DaprServices, Group::Etcd, Group::Cli];
 
 // === impl Test ===
 
@@ -92,10 +93,16 @@ impl Test {
             } => CHECKS.to_vec(),
             Self { long: true, .. } => [
                 &CHECKS[..],
-                &[CLUSTER_CHECK, DAPR_E2E_CHECK, LONG_CHECK, TWO_NODE_CHECK],
+                &[
+                    PARITY_CHECK,
+                    CLUSTER_CHECK,
+                    DAPR_E2E_CHECK,
+                    LONG_CHECK,
+                    TWO_NODE_CHECK,
+                ],
             ]
             .concat(),
-            _ => [&CHECKS[..], &[CLUSTER_CHECK, DAPR_E2E_CHECK]].concat(),
+            _ => [&CHECKS[..], &[PARITY_CHECK, CLUSTER_CHECK, DAPR_E2E_CHECK]].concat(),
         };
         let names: Vec<_> = checks.iter().map(|(name, _)| *name).collect();
         checks.retain(|(name, _)| {

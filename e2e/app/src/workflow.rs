@@ -1,6 +1,8 @@
-//! Two workflows, selected by name.
+//! Three workflows, selected by name.
 //!
 //! - `chain` runs activities in sequence. Its input is the number of activities.
+//! - `document` runs two activities with a timer of 0 s between them. Each activity gets the
+//!   workflow's input.
 //! - Any other name runs the activity `begin`, waits for a timer, and runs the activity `end`. Its
 //!   input is the timer's duration in seconds.
 //!
@@ -157,14 +159,16 @@ fn step(id: usize, events: &[&HistoryEvent]) -> WorkflowAction {
         Some(EventType::ExecutionStarted(started)) => Some(started),
         _ => None,
     });
-    let input = started.and_then(|started| started.input.as_deref()?.parse().ok());
-    let input: u32 = input.unwrap_or(1);
-    let is_chain = started.is_some_and(|started| started.name == "chain");
-    let kind = match (is_chain, id) {
-        (true, _) if id < input as usize => schedule("step"),
-        (false, 0) => schedule("begin"),
-        (false, 1) => timer(input.into(), events),
-        (false, 2) => schedule("end"),
+    let text = started.and_then(|started| started.input.as_ref());
+    let number: u32 = text.and_then(|text| text.parse().ok()).unwrap_or(1);
+    let name = started.map_or("", |started| &started.name);
+    let activity_input = text.filter(|_| name == "document");
+    let kind = match (name == "chain", id) {
+        (true, _) if id < number as usize => schedule("step", None),
+        (false, 0) => schedule("begin", activity_input),
+        (false, 1) if activity_input.is_some() => timer(0, events),
+        (false, 1) => timer(number.into(), events),
+        (false, 2) => schedule("end", activity_input),
         _ => complete(OrchestrationStatus::Completed),
     };
     action(id, kind)
@@ -178,9 +182,10 @@ fn action(id: usize, kind: WorkflowActionType) -> WorkflowAction {
     }
 }
 
-fn schedule(activity: &str) -> WorkflowActionType {
+fn schedule(activity: &str, input: Option<&String>) -> WorkflowActionType {
     WorkflowActionType::ScheduleTask(ScheduleTaskAction {
         name: activity.to_owned(),
+        input: input.cloned(),
         ..ScheduleTaskAction::default()
     })
 }

@@ -64,6 +64,7 @@ async fn compare<const N: usize>(
             let deployment = deploy(workspace, control_plane).await?;
             let mut figures = workflows::run(&deployment, DURATION).await?;
             figures.extend(reminders::run(&deployment, DURATION).await?);
+            figures.extend(workflows::run_large(&deployment, DURATION).await?);
             results.push(figures);
         }
     }

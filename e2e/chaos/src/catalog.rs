@@ -60,6 +60,15 @@ pub(crate) enum Attack {
 }
 
 impl Attack {
+    /// Returns the namespace of the attack's app. A full quota would stop the other attacks, so it is
+    /// filled in a second namespace.
+    pub(crate) fn namespace(self) -> &'static str {
+        match self {
+            Self::FillQuota | Self::UnreadLists => "hostile-full",
+            _ => "hostile",
+        }
+    }
+
     /// Returns the app ID with which the attack authenticates.
     pub(crate) fn app_id(self) -> &'static str {
         match self {

@@ -8,6 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use rand::{Rng, SeedableRng, rngs::StdRng, seq::SliceRandom};
 use tokio::time::{Instant, sleep};
+use trilby_testbed::{Node, Testbed, eventually, port};
 
 use self::kind::Roles;
 use crate::{
@@ -15,8 +16,6 @@ use crate::{
     check::check,
     flags::{Flags, name, or_all},
     history::{Event, History},
-    node::{Node, port},
-    testbed::{Testbed, eventually},
     workload::{Workload, etcd},
 };
 
@@ -31,14 +30,14 @@ const STABLE_TIME: Duration = Duration::from_secs(10);
 /// The state that all steps of a fault test share.
 struct Run<'r> {
     flags: &'r Flags,
-    testbed: &'r Testbed<'r>,
+    testbed: &'r Testbed,
     history: &'r History,
     workload: Workload,
     random: StdRng,
 }
 
 /// Runs the fault test. Returns true if the history has no violations.
-pub(crate) async fn run(flags: &Flags, testbed: &Testbed<'_>, history: &History) -> Result<bool> {
+pub(crate) async fn run(flags: &Flags, testbed: &Testbed, history: &History) -> Result<bool> {
     let seed = flags.seed.unwrap_or_else(|| rand::random::<u32>().into());
     println!("seed: {seed}");
     let mut run = Run {
@@ -56,7 +55,7 @@ pub(crate) async fn run(flags: &Flags, testbed: &Testbed<'_>, history: &History)
     Ok(report.violations.is_empty())
 }
 
-async fn start(testbed: &Testbed<'_>, history: &History) -> Result<Workload> {
+async fn start(testbed: &Testbed, history: &History) -> Result<Workload> {
     for scheduler in Node::SCHEDULERS {
         fault::mount_small_volume(&testbed.volume(scheduler))?;
     }
@@ -173,7 +172,7 @@ impl Run<'_> {
     }
 
     async fn check_working(&self) -> Result<()> {
-        self.testbed.check_ready().await?;
+        self.testbed.check_ready(&self.testbed.nodes()).await?;
         for scheduler in Node::SCHEDULERS {
             let joined = etcd::check_membership(scheduler).await;
             joined.with_context(|| format!("{scheduler} has not rejoined"))?;

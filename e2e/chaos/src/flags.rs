@@ -4,8 +4,24 @@ use std::{path::PathBuf, time::Duration};
 
 use anyhow::{Context, Result};
 use clap::Parser;
+use trilby_testbed::{Node, Setup};
 
 use crate::catalog::{Attack, Kind};
+
+/// The actor state store. daprd does not host actors without one.
+const STATE_STORE: &str = "\
+apiVersion: dapr.io/v1alpha1
+kind: Component
+metadata: {name: statestore}
+spec:
+  type: state.in-memory
+  version: v1
+  metadata: [{name: actorStateStore, value: 'true'}]
+";
+/// The flag of placement and the scheduler that keeps an actor from running twice.
+const HOLD_FLAG: &str = "--unreachable-host-timeout=2m";
+/// The scheduler's flags for the hostile-tenant run. The small quota fills within seconds.
+const LIMIT_FLAGS: [&str; 2] = ["--tenant-limits", "--namespace-space-quota=64Mi"];
 
 /// Inject faults into real replicas, or run a hostile tenant, and check the recorded history
 #[derive(Debug, Parser)]
@@ -35,22 +51,47 @@ pub(crate) struct Flags {
     pub(crate) attacks: Vec<Attack>,
     /// Test the sentry, scheduler and placement programs in this directory
     #[arg(long, value_name = "DIR", default_value = "target/release")]
-    pub(crate) programs: PathBuf,
+    programs: PathBuf,
     /// Use the daprd and scheduler/etcd binaries in this directory
     #[arg(long, value_name = "DIR", default_value = ".cache/bin")]
-    pub(crate) tools: PathBuf,
+    tools: PathBuf,
     /// Write logs and the history to this directory, replacing the files of the previous run
     #[arg(long, value_name = "DIR", default_value = "target/chaos")]
     pub(crate) output: PathBuf,
     /// Pass an additional flag to each scheduler; can be repeated
     #[arg(long, value_name = "FLAG", allow_hyphen_values = true)]
-    pub(crate) scheduler_flag: Vec<String>,
+    scheduler_flag: Vec<String>,
     /// Pass an additional flag to each placement replica; can be repeated
     #[arg(long, value_name = "FLAG", allow_hyphen_values = true)]
-    pub(crate) placement_flag: Vec<String>,
+    placement_flag: Vec<String>,
 }
 
 impl Flags {
+    /// Returns the settings of the testbed for the selected test.
+    pub(crate) fn setup(&self) -> Setup {
+        let mut setup = Setup {
+            programs: self.programs.clone(),
+            tools: self.tools.clone(),
+            output: self.output.clone(),
+            state_store: STATE_STORE.into(),
+            ..Setup::default()
+        };
+        if self.hostile_tenant {
+            setup.scheduler_flags = LIMIT_FLAGS.map(Into::into).into();
+        } else {
+            setup.placements = Node::PLACEMENTS.into();
+            setup.placement_flags.push(HOLD_FLAG.into());
+            setup.scheduler_flags.push(HOLD_FLAG.into());
+        }
+        setup
+            .scheduler_flags
+            .extend_from_slice(&self.scheduler_flag);
+        setup
+            .placement_flags
+            .extend_from_slice(&self.placement_flag);
+        setup
+    }
+
     /// Returns how long the test keeps injecting faults or running attacks.
     pub(crate) fn duration(&self) -> Result<Duration> {
         let default = if self.hostile_tenant { 5.0 } else { 20.0 };

@@ -11,8 +11,7 @@ use std::{
 use anyhow::{Context, Result};
 use jiff::Timestamp;
 use parking_lot::Mutex;
-
-use crate::node::Node;
+use trilby_testbed::Node;
 
 /// An observation and its time, measured from the start of the run.
 pub(crate) type Entry = (Duration, Event);
@@ -24,7 +23,7 @@ pub(crate) enum Event {
     Requested { job: String, ticks: Ticks },
     /// The sidecar confirmed that the job is stored.
     Acknowledged { job: String },
-    /// A sidecar delivered a job to its app.
+    /// A sidecar delivered a job or a reminder to its app.
     Delivered { job: String, sidecar: Node },
     /// An etcd member reported a job's stored count of completed runs.
     Counted {

@@ -11,14 +11,13 @@ use std::{thread, time::Duration};
 use anyhow::{Context, Result};
 use tokio::{runtime, sync::oneshot, time::sleep};
 use tokio_util::sync::CancellationToken;
+use trilby_testbed::{Node, Testbed};
 
 use self::{client::Tally, growth::Growth};
 use crate::{
     check::Report,
     flags::{Flags, or_all},
     history::History,
-    node::Node,
-    testbed::Testbed,
     workload::Workload,
 };
 
@@ -31,7 +30,7 @@ const WARM_UP: Duration = Duration::from_secs(5);
 
 /// Runs the hostile-tenant test. Returns true if the attacks did not push the victim's workload or
 /// the scheduler replicas beyond any limit.
-pub(crate) async fn run(flags: &Flags, testbed: &Testbed<'_>, history: &History) -> Result<bool> {
+pub(crate) async fn run(flags: &Flags, testbed: &Testbed, history: &History) -> Result<bool> {
     let victim = [Node::Sidecar(0)];
     testbed.start(&[Node::Sentry]).await?;
     testbed.start(&Node::SCHEDULERS).await?;

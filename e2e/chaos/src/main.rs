@@ -14,41 +14,34 @@ mod faults;
 mod flags;
 mod history;
 mod hostile;
-mod http;
-mod node;
-mod sandbox;
-mod testbed;
 mod workload;
 
-use std::process::ExitCode;
+use std::{convert::Infallible, process::ExitCode, time::Duration};
 
-use anyhow::{Result, bail};
+use anyhow::Result;
 use clap::Parser;
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::time::sleep;
+use trilby_testbed::{Testbed, sandboxed};
 
-use crate::{flags::Flags, history::History, testbed::Testbed};
+use crate::{
+    flags::Flags,
+    history::{Event, History},
+};
+
+/// Interval at which exited processes are restarted.
+const RESTART_INTERVAL: Duration = Duration::from_secs(1);
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<ExitCode> {
     trilby_identity::install_crypto_provider();
-    let flags = Flags::parse();
-    sandbox::enter()?;
-    // Process 1 of a PID namespace ignores signals for which it has no handler.
-    let mut interrupt = signal(SignalKind::interrupt())?;
-    let mut terminate = signal(SignalKind::terminate())?;
-    let passed = tokio::select! {
-        passed = run(&flags) => passed?,
-        _ = interrupt.recv() => bail!("interrupted"),
-        _ = terminate.recv() => bail!("terminated"),
-    };
-    println!("{}", if passed { "PASSED" } else { "FAILED" });
-    Ok(ExitCode::from(u8::from(!passed)))
+    sandboxed(run(&Flags::parse())).await
 }
 
 /// Runs the selected test and saves its history. Returns true if the test passed.
 async fn run(flags: &Flags) -> Result<bool> {
     println!("logs and history: {}", flags.output.display());
-    let (testbed, history) = (Testbed::create(flags)?, History::new()?);
+    let testbed = Testbed::create(flags.setup())?;
+    let history = History::new()?;
     let test = async {
         if flags.hostile_tenant {
             hostile::run(flags, &testbed, &history).await
@@ -57,10 +50,19 @@ async fn run(flags: &Flags) -> Result<bool> {
         }
     };
     let passed = tokio::select! {
-        Err(error) = testbed.supervise(&history) => Err(error),
+        Err(error) = supervise(&testbed, &history) => Err(error),
         Err(error) = workload::serve_apps(&history) => Err(error),
         passed = test => passed,
     };
     history.save(&flags.output.join("history.txt"))?;
     passed
+}
+
+async fn supervise(testbed: &Testbed, history: &History) -> Result<Infallible> {
+    loop {
+        sleep(RESTART_INTERVAL).await;
+        for node in testbed.restart_exited()? {
+            history.announce(Event::Exited { node });
+        }
+    }
 }

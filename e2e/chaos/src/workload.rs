@@ -7,16 +7,14 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use futures::future::join_all;
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::{task::JoinSet, time::sleep};
+use trilby_testbed::{Http, Node, eventually, port};
 
 pub(crate) use self::apps::serve_apps;
 use crate::{
     check::{self, Report},
     history::{Event, History, Ticks},
-    http::Http,
-    node::{Node, port},
-    testbed::{ACTOR_TYPE, eventually},
 };
 
 /// Number of repeating jobs. Jobs are assigned to scheduler replicas at random. With 24 jobs, the
@@ -24,15 +22,18 @@ use crate::{
 const REPEATING_JOBS: u64 = 24;
 /// Each sidecar schedules a burst of one-shot jobs at this interval.
 const ONE_SHOT_INTERVAL: Duration = Duration::from_secs(1);
-/// The number of one-shot jobs that a sidecar schedules concurrently. The number is large enough
-/// that each of the three scheduler replicas commits several jobs in one transaction. daprd spreads
-/// the requests over the replicas.
+/// The number of one-shot jobs that a sidecar schedules concurrently. daprd spreads the requests
+/// over the three scheduler replicas.
 const BURST: usize = 9;
 /// The delays until one-shot jobs are due, in seconds. Successive jobs cycle through these values.
 /// A job with a delay of 0 may be delivered before its scheduling request returns. A job with a
 /// longer delay must survive being moved to another replica.
 const ONE_SHOT_DELAYS: [u64; 4] = [0, 1, 5, 15];
+/// The actor type that all sidecars host.
+const ACTOR_TYPE: &str = "cart";
 const ACTORS: usize = 12;
+/// Each sidecar registers a reminder at this interval.
+const REMINDER_INTERVAL: Duration = Duration::from_millis(500);
 /// Each sidecar calls each actor at this interval.
 const CALL_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -61,7 +62,7 @@ impl Workload {
         period: Duration,
     ) -> Result<Self> {
         let client = Client {
-            http: Http::new(),
+            http: Http::default(),
             history: history.clone(),
         };
         let (mut callers, mut watches) = (JoinSet::new(), JoinSet::new());
@@ -80,10 +81,12 @@ impl Workload {
         })
     }
 
-    /// Starts calling every actor through every sidecar. Each pair of actor and sidecar has its own
-    /// task, so that a blocked call does not delay other calls.
+    /// Starts calling every actor and registering reminders through every sidecar. Each pair of
+    /// actor and sidecar has its own task, so that a blocked call does not delay other calls.
     pub(crate) fn start_actor_calls(&mut self) {
         for sidecar in Node::SIDECARS {
+            self.callers
+                .spawn(self.client.clone().register_reminders(sidecar));
             for actor in 0..ACTORS {
                 let client = self.client.clone();
                 self.callers.spawn(client.keep_calling(sidecar, actor));
@@ -167,11 +170,34 @@ impl Client {
             // The default policy drops a tick after three failed retries, which is not a loss.
             "failurePolicy": {"constant": {"interval": "1s"}},
         });
+        self.submit(&url, &request, job, ticks).await
+    }
+
+    /// Keeps registering one-shot reminders. They have the default failure policy, as the reminders
+    /// of most apps do.
+    async fn register_reminders(self, sidecar: Node) {
+        for (index, delay) in ONE_SHOT_DELAYS.into_iter().cycle().enumerate() {
+            let name = format!("reminder-{sidecar}-{index}");
+            let actor = index % ACTORS;
+            let path = format!("/v1.0/actors/{ACTOR_TYPE}/actor-{actor}/reminders/{name}");
+            let ticks = Ticks {
+                first: self.history.now() + Duration::from_secs(delay),
+                period: None,
+            };
+            let request = json!({"dueTime": format!("{delay}s")});
+            let url = sidecar.url(port::SIDECAR_HTTP, &path);
+            // The history shows a failure as a request without an acknowledgment.
+            let _ = self.submit(&url, &request, name, ticks).await;
+            sleep(REMINDER_INTERVAL).await;
+        }
+    }
+
+    async fn submit(&self, url: &str, request: &Value, job: String, ticks: Ticks) -> Result<()> {
         self.history.record(Event::Requested {
             job: job.clone(),
             ticks,
         });
-        self.http.post(&url, &request).await?;
+        self.http.post(url, request).await?;
         self.history.record(Event::Acknowledged { job });
         Ok(())
     }

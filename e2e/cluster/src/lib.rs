@@ -26,6 +26,7 @@ mod paths;
 mod pki;
 mod ports;
 pub mod prometheus;
+pub mod python;
 mod shims;
 mod sweep;
 mod tools;

@@ -45,9 +45,9 @@ pub enum Group {
     /// Dapr's control plane, as a baseline for benchmarks. Each binary is installed as
     /// `original/NAME`.
     Originals,
-    /// Only Dapr's placement service, installed as `dapr-placement`. It runs next to Trilby's
-    /// placement service. This build is not intended for benchmarks.
-    DaprPlacement,
+    /// Dapr's sentry, placement and scheduler, installed as `unoptimized/NAME`. They compile faster
+    /// than [`Group::Originals`], and are not intended for benchmarks.
+    DaprServices,
     /// Two binaries: Dapr's integration suite (`dapr-integration`) and a sidecar
     /// (`original/daprd`). The sidecar includes the components that the suite loads.
     Suite,
@@ -85,7 +85,7 @@ impl Group {
             Self::Helm => &build::HELM,
             Self::Daprd => &build::DAPRD,
             Self::Originals => &build::ORIGINALS,
-            Self::DaprPlacement => &build::DAPR_PLACEMENT,
+            Self::DaprServices => &build::DAPR_SERVICES,
             Self::Suite => &build::SUITE,
             Self::SuiteDaprd => &build::SUITE[1..],
             Self::Cli => &build::CLI,

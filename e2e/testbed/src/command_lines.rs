@@ -1,41 +1,37 @@
 //! The command line of each node. mTLS is enabled, and the other settings match the Helm chart.
 
-use std::{fs, path::Path, process::Command};
+use std::{fs, process::Command};
 
 use anyhow::{Context, Result};
 
-use super::Testbed;
-use crate::node::{Node, port};
+use crate::{
+    Testbed,
+    node::{Node, port},
+};
 
-pub(crate) const CONTROL_PLANE_NAMESPACE: &str = "dapr-system";
-pub(crate) const TRUST_DOMAIN: &str = "cluster.local";
-/// The actor type that all sidecars host.
-pub(crate) const ACTOR_TYPE: &str = "cart";
+/// The namespace of the control plane.
+pub const CONTROL_PLANE_NAMESPACE: &str = "dapr-system";
+/// The trust domain of the control plane.
+pub const TRUST_DOMAIN: &str = "cluster.local";
 /// The prefix that etcd keys add to the names of the sidecars' jobs.
-pub(crate) const JOB_PREFIX: &str = "app||shop||checkout||";
+pub const JOB_PREFIX: &str = "app||shop||checkout||";
 
 const APP_NAMESPACE: &str = "shop";
 const APP_ID: &str = "checkout";
-/// The actor state store. daprd does not host actors without one.
-const STATE_STORE: &str = "\
-apiVersion: dapr.io/v1alpha1
-kind: Component
-metadata: {name: statestore}
-spec:
-  type: state.in-memory
-  version: v1
-  metadata: [{name: actorStateStore, value: 'true'}]
-";
 
 /// Writes the files that the command lines refer to.
-pub(super) fn write_configuration(work: &Path) -> Result<()> {
+pub(crate) fn write_configuration(testbed: &Testbed) -> Result<()> {
+    let work = &testbed.work;
     fs::write(work.join("sentry.yaml"), "")?;
     fs::create_dir(work.join("resources"))?;
-    Ok(fs::write(work.join("resources/store.yaml"), STATE_STORE)?)
+    Ok(fs::write(
+        work.join("resources/store.yaml"),
+        &testbed.setup.state_store,
+    )?)
 }
 
 /// Creates the node's volume, and returns the command that runs the node in its network namespace.
-pub(super) fn command(node: Node, testbed: &Testbed) -> Result<Command> {
+pub(crate) fn command(node: Node, testbed: &Testbed) -> Result<Command> {
     fs::create_dir_all(testbed.volume(node))?;
     let (program, arguments) = match node {
         Node::Sentry => ("./sentry", sentry(testbed)),
@@ -61,44 +57,41 @@ pub(super) fn command(node: Node, testbed: &Testbed) -> Result<Command> {
 /// identity that a client requests.
 fn sentry(testbed: &Testbed) -> Vec<String> {
     let credentials = testbed.volume(Node::Sentry);
-    let schedulers = list(Node::SCHEDULERS, |node| node.ip().to_string());
     vec![
         "--config=sentry.yaml".into(),
         format!("--issuer-credentials={}", credentials.display()),
         format!("--trust-domain={TRUST_DOMAIN}"),
-        format!("--schedulers={schedulers}"),
     ]
 }
 
 fn scheduler(node: Node, testbed: &Testbed) -> Vec<String> {
-    let peers = list(Node::SCHEDULERS, |peer| {
-        format!("{peer}=https://{}", peer.address(2380))
+    let peers = list(&Node::SCHEDULERS, |peer| {
+        format!("{}=https://{}:2380", id(peer), dns_name(peer))
     });
     let own = vec![
         format!("--etcd-initial-cluster={peers}"),
         format!("--etcd-data-dir={}", testbed.volume(node).display()),
         format!("--identity-directory-write={node}-tls"),
-        "--etcd-compaction-retention=10000".into(),
         // The test watches the stored counters.
         "--etcd-client-listen-address=0.0.0.0".into(),
     ];
-    let extra = testbed.flags.scheduler_flag.clone();
+    let extra = testbed.setup.scheduler_flags.clone();
     [replica(node, testbed), own, extra].concat()
 }
 
 fn placement(node: Node, testbed: &Testbed) -> Vec<String> {
-    let peers = list(Node::PLACEMENTS, |peer| {
-        format!("{peer}={}", peer.address(8201))
+    let peers = list(&testbed.setup.placements, |peer| {
+        format!("{}={}", id(peer), peer.address(8201))
     });
     let own = vec![format!("--initial-cluster={peers}")];
-    let extra = testbed.flags.placement_flag.clone();
+    let extra = testbed.setup.placement_flags.clone();
     [replica(node, testbed), own, extra].concat()
 }
 
 /// Returns the flags that the scheduler and placement share.
 fn replica(node: Node, testbed: &Testbed) -> Vec<String> {
     vec![
-        format!("--id={node}"),
+        format!("--id={}", id(node)),
         "--tls-enabled".into(),
         format!("--trust-domain={TRUST_DOMAIN}"),
         format!("--trust-anchors-file={}", testbed.trust_anchors().display()),
@@ -107,8 +100,10 @@ fn replica(node: Node, testbed: &Testbed) -> Vec<String> {
 }
 
 fn sidecar(node: Node, testbed: &Testbed) -> Vec<String> {
-    let schedulers = list(Node::SCHEDULERS, |node| node.address(port::SCHEDULER));
-    let placements = list(Node::PLACEMENTS, |node| node.address(port::PLACEMENT));
+    let schedulers = list(&Node::SCHEDULERS, |node| node.address(port::SCHEDULER));
+    let placements = list(&testbed.setup.placements, |node| {
+        node.address(port::PLACEMENT)
+    });
     let mut flags = vec![
         format!("--app-id={APP_ID}"),
         format!("--app-channel-address={}", node.gateway()),
@@ -124,12 +119,27 @@ fn sidecar(node: Node, testbed: &Testbed) -> Vec<String> {
         format!("--control-plane-trust-domain={TRUST_DOMAIN}"),
         format!("--scheduler-host-address={schedulers}"),
     ];
-    if !testbed.flags.hostile_tenant {
+    if !placements.is_empty() {
         flags.push(format!("--placement-host-address={placements}"));
     }
     flags
 }
 
-fn list(nodes: [Node; 3], entry: impl Fn(Node) -> String) -> String {
-    nodes.map(entry).join(",")
+/// Returns the ID of a replica. Dapr's scheduler derives its DNS name from its ID.
+fn id(node: Node) -> String {
+    match node {
+        Node::Scheduler(index) => format!("dapr-scheduler-server-{index}"),
+        _ => node.to_string(),
+    }
+}
+
+/// Returns the DNS name that the pod of a scheduler would have.
+pub(crate) fn dns_name(scheduler: Node) -> String {
+    let id = id(scheduler);
+    format!("{id}.dapr-scheduler-server.{CONTROL_PLANE_NAMESPACE}.svc.{TRUST_DOMAIN}")
+}
+
+fn list(nodes: &[Node], entry: impl Fn(Node) -> String) -> String {
+    let entries: Vec<_> = nodes.iter().copied().map(entry).collect();
+    entries.join(",")
 }

@@ -13,27 +13,39 @@ use hyper_util::{
 use serde_json::Value;
 use tokio::time::timeout;
 
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long an idle connection stays in the pool. This time is shorter than daprd's idle timeout of
 /// 10 s.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A client whose requests fail unless the response has a 2xx status.
 #[derive(Clone, Debug)]
-pub(crate) struct Http(Client<HttpConnector, Full<Bytes>>);
+pub struct Http {
+    client: Client<HttpConnector, Full<Bytes>>,
+    timeout: Duration,
+}
+
+impl Default for Http {
+    fn default() -> Self {
+        Self::with_timeout(Duration::from_secs(10))
+    }
+}
 
 impl Http {
-    pub(crate) fn new() -> Self {
+    /// Creates a client whose requests fail after `timeout`.
+    pub fn with_timeout(timeout: Duration) -> Self {
         let mut builder = Client::builder(TokioExecutor::new());
         builder.pool_timer(TokioTimer::new());
-        Self(builder.pool_idle_timeout(IDLE_TIMEOUT).build_http())
+        let client = builder.pool_idle_timeout(IDLE_TIMEOUT).build_http();
+        Self { client, timeout }
     }
 
-    pub(crate) async fn get(&self, url: &str) -> Result<String> {
+    /// Sends a GET request and returns the response body.
+    pub async fn get(&self, url: &str) -> Result<String> {
         self.send(Method::GET, url, String::new()).await
     }
 
-    pub(crate) async fn post(&self, url: &str, body: &Value) -> Result<String> {
+    /// Posts JSON and returns the response body.
+    pub async fn post(&self, url: &str, body: &Value) -> Result<String> {
         self.send(Method::POST, url, body.to_string()).await
     }
 
@@ -41,14 +53,14 @@ impl Http {
         let request = Request::builder().method(method).uri(url);
         let request = request.header(CONTENT_TYPE, "application/json");
         let exchange = async {
-            let response = self.0.request(request.body(body.into())?).await?;
+            let response = self.client.request(request.body(body.into())?).await?;
             let status = response.status();
             let body = response.into_body().collect().await?.to_bytes();
             let body = String::from_utf8_lossy(&body).into_owned();
             ensure!(status.is_success(), "{status}: {}", body.trim());
             Ok(body)
         };
-        let response = timeout(REQUEST_TIMEOUT, exchange).await;
+        let response = timeout(self.timeout, exchange).await;
         let response = response.unwrap_or_else(|elapsed| Err(elapsed.into()));
         response.with_context(|| format!("failed to call {url}"))
     }

@@ -7,10 +7,14 @@ use std::{
 };
 
 use anyhow::{Context, Result};
+use rustix::{
+    io::Errno,
+    process::{Pid, Signal, kill_process},
+};
 
 /// A process that can be restarted with the same command. Dropping this value kills the process.
 #[derive(Debug)]
-pub(crate) struct Member {
+pub struct Member {
     command: Command,
     /// The running process, or `None` between [`Member::kill`] and [`Member::restart`].
     child: Option<Child>,
@@ -18,7 +22,7 @@ pub(crate) struct Member {
 
 impl Member {
     /// Starts the process. After a restart, the process appends to the same log file.
-    pub(super) fn start(mut command: Command, log: &Path) -> Result<Self> {
+    pub fn start(mut command: Command, log: &Path) -> Result<Self> {
         let file = File::options().create(true).append(true).open(log);
         let file = file.with_context(|| format!("failed to create {}", log.display()))?;
         command.stdin(Stdio::null());
@@ -31,12 +35,13 @@ impl Member {
         Ok(member)
     }
 
-    pub(crate) fn pid(&self) -> Result<u32> {
+    /// Returns the process ID. Fails if the process was killed.
+    pub fn pid(&self) -> Result<u32> {
         Ok(self.child.as_ref().context("the process was killed")?.id())
     }
 
     /// Sends SIGKILL. The process stays down until [`Member::restart`].
-    pub(crate) fn kill(&mut self) -> Result<()> {
+    pub fn kill(&mut self) -> Result<()> {
         if let Some(mut child) = self.child.take() {
             child.kill()?;
             child.wait()?;
@@ -44,13 +49,16 @@ impl Member {
         Ok(())
     }
 
-    pub(crate) fn restart(&mut self) -> Result<()> {
-        self.child = Some(self.command.spawn().context("failed to run ip")?);
+    /// Starts the process again after [`Member::kill`].
+    pub fn restart(&mut self) -> Result<()> {
+        let child = self.command.spawn();
+        let program = self.command.get_program().display();
+        self.child = Some(child.with_context(|| format!("failed to run {program}"))?);
         Ok(())
     }
 
     /// Restarts the process if it has exited by itself. Returns true if it was restarted.
-    pub(super) fn restart_if_exited(&mut self) -> Result<bool> {
+    pub(crate) fn restart_if_exited(&mut self) -> Result<bool> {
         let status = self.child.as_mut().map(Child::try_wait).transpose()?;
         let has_exited = status.flatten().is_some();
         if has_exited {
@@ -64,5 +72,15 @@ impl Drop for Member {
     fn drop(&mut self) {
         // If the kill fails, the kernel kills the process when the test exits.
         let _ = self.kill();
+    }
+}
+
+/// Sends a signal to a process. A missing process is not an error, because a watchdog may already
+/// have killed the process while it was frozen.
+pub fn signal(pid: u32, signal: Signal) -> Result<()> {
+    let pid = Pid::from_raw(pid.cast_signed()).context("invalid process ID")?;
+    match kill_process(pid, signal) {
+        Ok(()) | Err(Errno::SRCH) => Ok(()),
+        Err(error) => Err(error).context("failed to send a signal"),
     }
 }

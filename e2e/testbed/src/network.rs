@@ -9,19 +9,30 @@ use std::{fs, process::Command};
 use anyhow::{Context, Result};
 use trilby_cluster::output;
 
-use crate::node::Node;
+use crate::{command_lines::dns_name, node::Node};
 
 /// Configures the current network namespace as a router.
-pub(super) fn create_router() -> Result<()> {
+pub(crate) fn create_router() -> Result<()> {
     // `ip netns` stores namespace names under /run, so hide the host's /run with a tmpfs.
     output(Command::new("mount").args(["-t", "tmpfs", "tmpfs", "/run"]))?;
     fs::write("/proc/sys/net/ipv4/ip_forward", "1").context("failed to enable IP forwarding")?;
-    ip("link set lo up")
+    ip("link set lo up")?;
+    name_schedulers()
+}
+
+/// Gives the schedulers the DNS names of their pods. Dapr's etcd accepts only peers with these names.
+fn name_schedulers() -> Result<()> {
+    let entries = Node::SCHEDULERS.map(|node| format!("{} {}\n", node.ip(), dns_name(node)));
+    fs::write(
+        "/run/hosts",
+        format!("127.0.0.1 localhost\n{}", entries.concat()),
+    )?;
+    output(Command::new("mount").args(["--bind", "/run/hosts", "/etc/hosts"])).map(drop)
 }
 
 /// Creates a network namespace for a node and connects the namespace to the router. The namespace
 /// has the node's name.
-pub(super) fn attach(node: Node) -> Result<()> {
+pub(crate) fn attach(node: Node) -> Result<()> {
     let (address, gateway) = (node.ip(), node.gateway());
     let commands = [
         format!("netns add {node}"),
@@ -33,16 +44,26 @@ pub(super) fn attach(node: Node) -> Result<()> {
         format!("-n {node} link set dev eth0 up"),
         format!("-n {node} route add default via {gateway}"),
     ];
-    commands.iter().try_for_each(|command| ip(command))
+    commands.iter().try_for_each(|command| ip(command))?;
+    // Otherwise, an outgoing connection can take the port of a service that is starting.
+    let reserve = "echo 50001-50006 >/proc/sys/net/ipv4/ip_local_reserved_ports";
+    output(Command::new("ip").args(["netns", "exec", &node.to_string(), "sh", "-c", reserve]))
+        .map(drop)
+}
+
+/// Reverts [`attach`].
+pub(crate) fn detach(node: Node) -> Result<()> {
+    ip(&format!("link delete dev {node}"))?;
+    ip(&format!("netns delete {node}"))
 }
 
 /// Silently drops all packets between two nodes, in both directions.
-pub(crate) fn cut(one: Node, other: Node) -> Result<()> {
+pub fn cut(one: Node, other: Node) -> Result<()> {
     blackhole("add", one, other)
 }
 
 /// Reverts [`cut`].
-pub(crate) fn restore(one: Node, other: Node) -> Result<()> {
+pub fn restore(one: Node, other: Node) -> Result<()> {
     blackhole("delete", one, other)
 }
 

@@ -3,32 +3,46 @@
 use std::{fmt, net::Ipv4Addr};
 
 /// The ports of the services. All nodes use the same ports, because each node has its own address.
-pub(crate) mod port {
-    pub(crate) const SENTRY: u16 = 50001;
-    pub(crate) const PLACEMENT: u16 = 50005;
-    pub(crate) const SCHEDULER: u16 = 50006;
-    pub(crate) const ETCD: u16 = 2379;
-    pub(crate) const SIDECAR_HTTP: u16 = 3500;
-    pub(crate) const HEALTH: u16 = 8080;
-    pub(crate) const METRICS: u16 = 9090;
+pub mod port {
+    /// Sentry's gRPC port.
+    pub const SENTRY: u16 = 50001;
+    /// Placement's gRPC port.
+    pub const PLACEMENT: u16 = 50005;
+    /// The scheduler's gRPC port.
+    pub const SCHEDULER: u16 = 50006;
+    /// etcd's client port.
+    pub const ETCD: u16 = 2379;
+    /// daprd's HTTP API.
+    pub const SIDECAR_HTTP: u16 = 3500;
+    /// daprd's gRPC API.
+    pub const SIDECAR_GRPC: u16 = 50001;
+    /// The health endpoint of a control plane service.
+    pub const HEALTH: u16 = 8080;
+    /// The metrics endpoint of a control plane service.
+    pub const METRICS: u16 = 9090;
 }
 
 /// A simulated host that runs one process. The number in a variant is the replica's index, from 0
 /// to 2.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Node {
+pub enum Node {
+    /// The CA.
     Sentry,
+    /// A scheduler replica with its etcd.
     Scheduler(u8),
+    /// A placement replica.
     Placement(u8),
+    /// A daprd. All sidecars belong to one app.
     Sidecar(u8),
 }
 
 impl Node {
-    pub(crate) const SCHEDULERS: [Self; 3] =
-        [Self::Scheduler(0), Self::Scheduler(1), Self::Scheduler(2)];
-    pub(crate) const PLACEMENTS: [Self; 3] =
-        [Self::Placement(0), Self::Placement(1), Self::Placement(2)];
-    pub(crate) const SIDECARS: [Self; 3] = [Self::Sidecar(0), Self::Sidecar(1), Self::Sidecar(2)];
+    /// All scheduler replicas.
+    pub const SCHEDULERS: [Self; 3] = [Self::Scheduler(0), Self::Scheduler(1), Self::Scheduler(2)];
+    /// All placement replicas.
+    pub const PLACEMENTS: [Self; 3] = [Self::Placement(0), Self::Placement(1), Self::Placement(2)];
+    /// All sidecars.
+    pub const SIDECARS: [Self; 3] = [Self::Sidecar(0), Self::Sidecar(1), Self::Sidecar(2)];
 
     /// Returns the third byte of the node's IPv4 subnet. Each node has its own subnet, which
     /// connects the node to the router.
@@ -41,27 +55,29 @@ impl Node {
         }
     }
 
-    pub(crate) fn ip(self) -> Ipv4Addr {
+    /// Returns the node's address.
+    pub fn ip(self) -> Ipv4Addr {
         Ipv4Addr::new(10, 77, self.subnet(), 2)
     }
 
     /// Returns the router's address in the node's subnet. For a sidecar node, the sidecar's app
     /// also listens on this address.
-    pub(crate) fn gateway(self) -> Ipv4Addr {
+    pub fn gateway(self) -> Ipv4Addr {
         Ipv4Addr::new(10, 77, self.subnet(), 1)
     }
 
     /// Returns the port on which the app of this sidecar listens.
-    pub(crate) fn app_port(self) -> u16 {
+    pub fn app_port(self) -> u16 {
         3000 + u16::from(self.subnet())
     }
 
     /// Returns `host:port`.
-    pub(crate) fn address(self, port: u16) -> String {
+    pub fn address(self, port: u16) -> String {
         format!("{}:{port}", self.ip())
     }
 
-    pub(crate) fn url(self, port: u16, path: &str) -> String {
+    /// Returns an HTTP URL on this node.
+    pub fn url(self, port: u16, path: &str) -> String {
         format!("http://{}{path}", self.address(port))
     }
 

@@ -1,12 +1,7 @@
 //! The processes under test, each in its own network namespace.
 
-mod command_lines;
-mod member;
-pub(crate) mod network;
-
 use std::{
     collections::BTreeMap,
-    convert::Infallible,
     fs,
     path::{Path, PathBuf},
     time::Duration,
@@ -17,83 +12,102 @@ use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use tokio::time::{Instant, sleep};
 use trilby_cluster::usage;
 
-use crate::{
-    flags::Flags,
-    history::{Event, History},
-    http::Http,
-    node::Node,
-};
+use crate::{command_lines, http::Http, member::Member, network, node::Node};
 
-pub(crate) use self::{
-    command_lines::{ACTOR_TYPE, CONTROL_PLANE_NAMESPACE, JOB_PREFIX, TRUST_DOMAIN},
-    member::Member,
-};
-
-/// Interval at which exited processes are restarted.
-const RESTART_INTERVAL: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Timeout for a startup or a recovery. The timeout is longer than any retry backoff in daprd or
 /// the control plane services.
-pub(crate) const DEADLINE: Duration = Duration::from_mins(2);
+pub const DEADLINE: Duration = Duration::from_mins(2);
+
+/// The programs and settings of a [`Testbed`].
+#[derive(Clone, Debug, Default)]
+pub struct Setup {
+    /// The directory of the `sentry`, `scheduler` and `placement` binaries.
+    pub programs: PathBuf,
+    /// The directory of the `daprd` and `scheduler/etcd` binaries.
+    pub tools: PathBuf,
+    /// The directory for logs and data. The files of the previous run are replaced.
+    pub output: PathBuf,
+    /// Additional flags for each scheduler.
+    pub scheduler_flags: Vec<String>,
+    /// Additional flags for each placement replica.
+    pub placement_flags: Vec<String>,
+    /// The placement replicas. If there are none, the sidecars run without actors.
+    pub placements: Vec<Node>,
+    /// The manifest of the sidecars' actor state store.
+    pub state_store: String,
+}
 
 /// The running processes and their files. Dropping this value stops the processes and removes all
 /// files except the logs.
 #[derive(Debug)]
-pub(crate) struct Testbed<'f> {
-    flags: &'f Flags,
+pub struct Testbed {
+    pub(crate) setup: Setup,
     /// The directory that holds the copies of the programs, the credentials and the data.
-    work: PathBuf,
+    pub(crate) work: PathBuf,
     logs: PathBuf,
     members: Mutex<BTreeMap<Node, Member>>,
-    pub(crate) http: Http,
+    /// A client for the nodes' HTTP endpoints.
+    pub http: Http,
 }
 
-impl<'f> Testbed<'f> {
-    /// Prepares the files and the router, without starting any node.
-    pub(crate) fn create(flags: &'f Flags) -> Result<Self> {
+impl Testbed {
+    /// Prepares the files, without starting any node.
+    pub fn create(setup: Setup) -> Result<Self> {
         let testbed = Self {
-            flags,
-            work: empty_directory(&flags.output.join("work"))?,
-            logs: empty_directory(&flags.output.join("logs"))?,
+            work: empty_directory(&setup.output.join("work"))?,
+            logs: empty_directory(&setup.output.join("logs"))?,
+            setup,
             members: Mutex::default(),
-            http: Http::new(),
+            http: Http::default(),
         };
-        network::create_router()?;
-        command_lines::write_configuration(&testbed.work)?;
-        testbed.copy_programs()?;
+        command_lines::write_configuration(&testbed)?;
+        let Setup {
+            programs, tools, ..
+        } = &testbed.setup;
+        for name in ["sentry", "scheduler", "placement"] {
+            testbed.install(&programs.join(name))?;
+        }
+        // The scheduler looks for etcd in its own directory.
+        for name in ["daprd", "scheduler/etcd"] {
+            testbed.install(&tools.join(name))?;
+        }
         Ok(testbed)
     }
 
-    /// Copies the programs under test. Without the copies, a concurrent build could replace a
-    /// binary between two restarts. etcd is copied into the scheduler's directory, because the
-    /// scheduler looks for etcd there.
-    fn copy_programs(&self) -> Result<()> {
-        let services = ["sentry", "scheduler", "placement"];
-        let services = services.map(|name| self.flags.programs.join(name));
-        let tools = ["daprd", "scheduler/etcd"].map(|name| self.flags.tools.join(name));
-        for program in services.iter().chain(&tools) {
-            let copy = self.work.join(program.file_name().unwrap_or_default());
-            fs::copy(program, copy)
-                .with_context(|| format!("failed to copy {}", program.display()))?;
-        }
-        Ok(())
+    /// Copies a program into the testbed, where it is used from the next start of a node on. Without
+    /// the copy, a concurrent build could replace a binary between two restarts.
+    pub fn install(&self, program: &Path) -> Result<()> {
+        let temporary = self.work.join("program");
+        fs::copy(program, &temporary)
+            .with_context(|| format!("failed to copy {}", program.display()))?;
+        let installed = self.work.join(program.file_name().unwrap_or_default());
+        Ok(fs::rename(temporary, installed)?)
+    }
+
+    /// Returns the path of the log file with this name.
+    pub fn log(&self, name: &str) -> PathBuf {
+        self.logs.join(format!("{name}.log"))
     }
 
     /// Starts the nodes and waits until they are ready.
-    pub(crate) async fn start(&self, nodes: &[Node]) -> Result<()> {
+    pub async fn start(&self, nodes: &[Node]) -> Result<()> {
         for &node in nodes {
             network::attach(node)?;
             let command = command_lines::command(node, self)?;
-            let log = self.logs.join(format!("{node}.log"));
-            let member = Member::start(command, &log)?;
+            let member = Member::start(command, &self.log(&node.to_string()))?;
             self.members.lock().insert(node, member);
         }
-        eventually(async || self.check_ready().await).await
+        eventually(async || self.check_ready(nodes).await).await
     }
 
-    /// Fails unless every node passes its readiness probe.
-    pub(crate) async fn check_ready(&self) -> Result<()> {
-        let nodes: Vec<Node> = self.members.lock().keys().copied().collect();
+    /// Returns the nodes that were started.
+    pub fn nodes(&self) -> Vec<Node> {
+        self.members.lock().keys().copied().collect()
+    }
+
+    /// Fails unless each of the nodes passes its readiness probe.
+    pub async fn check_ready(&self, nodes: &[Node]) -> Result<()> {
         for node in nodes {
             let ready = self.http.get(&node.readiness_url()).await;
             ready.with_context(|| format!("{node} is not ready"))?;
@@ -101,21 +115,20 @@ impl<'f> Testbed<'f> {
         Ok(())
     }
 
-    /// Restarts processes that exit, as a kubelet does.
-    pub(crate) async fn supervise(&self, history: &History) -> Result<Infallible> {
-        loop {
-            sleep(RESTART_INTERVAL).await;
-            for (&node, member) in self.members.lock().iter_mut() {
-                if member.restart_if_exited()? {
-                    history.announce(Event::Exited { node });
-                }
+    /// Restarts the processes that have exited, as a kubelet does. Returns their nodes.
+    pub fn restart_exited(&self) -> Result<Vec<Node>> {
+        let mut restarted = Vec::new();
+        for (&node, member) in self.members.lock().iter_mut() {
+            if member.restart_if_exited()? {
+                restarted.push(node);
             }
         }
+        Ok(restarted)
     }
 
     /// Returns exclusive access to a node's process, as a mutex guard. Fails if the node was not
     /// started.
-    pub(crate) fn member(&self, node: Node) -> Result<MappedMutexGuard<'_, Member>> {
+    pub fn member(&self, node: Node) -> Result<MappedMutexGuard<'_, Member>> {
         let member = MutexGuard::try_map(self.members.lock(), |members| members.get_mut(&node));
         member
             .ok()
@@ -123,7 +136,7 @@ impl<'f> Testbed<'f> {
     }
 
     /// Returns the process ID of the etcd that this scheduler node started.
-    pub(crate) fn etcd_pid(&self, node: Node) -> Result<u32> {
+    pub fn etcd_pid(&self, node: Node) -> Result<u32> {
         let family = usage::family(self.member(node)?.pid()?)?;
         let is_etcd = |pid: &u32| {
             fs::read_to_string(format!("/proc/{pid}/comm")).is_ok_and(|name| name.trim() == "etcd")
@@ -133,19 +146,23 @@ impl<'f> Testbed<'f> {
     }
 
     /// Returns the directory in which a node stores its data.
-    pub(crate) fn volume(&self, node: Node) -> PathBuf {
+    pub fn volume(&self, node: Node) -> PathBuf {
         self.work.join(format!("{node}-data"))
     }
 
     /// Returns the path of the trust anchors file, which sentry writes when it starts.
-    pub(crate) fn trust_anchors(&self) -> PathBuf {
+    pub fn trust_anchors(&self) -> PathBuf {
         self.volume(Node::Sentry).join("ca.crt")
     }
 }
 
-impl Drop for Testbed<'_> {
+impl Drop for Testbed {
     fn drop(&mut self) {
-        self.members.lock().clear();
+        for (node, member) in std::mem::take(self.members.get_mut()) {
+            drop(member);
+            // If this fails, the next testbed reports that the node exists.
+            let _ = network::detach(node);
+        }
         for node in Node::SCHEDULERS {
             // Fails if the volume is a plain directory.
             let _ = rustix::mount::unmount(self.volume(node), rustix::mount::UnmountFlags::DETACH);
@@ -157,7 +174,7 @@ impl Drop for Testbed<'_> {
 
 /// Repeats `check` until it succeeds. If [`DEADLINE`] passes first, returns the last error of
 /// `check`.
-pub(crate) async fn eventually<T>(mut check: impl AsyncFnMut() -> Result<T>) -> Result<T> {
+pub async fn eventually<T>(mut check: impl AsyncFnMut() -> Result<T>) -> Result<T> {
     let deadline = Instant::now() + DEADLINE;
     loop {
         match check().await {

@@ -311,7 +311,7 @@ impl Implementation {
     fn program(self) -> PathBuf {
         match self {
             Self::Trilby => program("placement"),
-            Self::Dapr => tool(Group::DaprPlacement, "dapr-placement"),
+            Self::Dapr => tool(Group::DaprServices, "unoptimized/placement"),
         }
     }
 }

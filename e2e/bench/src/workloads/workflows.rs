@@ -12,6 +12,8 @@ use crate::{
     poll,
 };
 
+/// Size of the input of a large workflow and of each of its activities, in bytes.
+const LARGE_INPUT: usize = 200 * 1024;
 const WARM_UP: Duration = Duration::from_secs(1);
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -20,7 +22,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 struct Client<'s> {
     sidecar: &'s Sidecar,
     name: &'static str,
-    input: &'static str,
+    input: &'s str,
 }
 
 /// Waits until daprd is able to run workflows. Then warms up the caches of all processes.
@@ -42,6 +44,18 @@ pub(super) async fn run(deployment: &Deployment, duration: Duration) -> Result<V
     let median = quantile(&latencies, 50);
     figures.push(Figure::millis("latency of a ten-step workflow", median));
     Ok(figures)
+}
+
+/// Measures the throughput of workflows whose activities have large inputs.
+pub(super) async fn run_large(deployment: &Deployment, duration: Duration) -> Result<Vec<Figure>> {
+    let input = format!("\"{}\"", "x".repeat(LARGE_INPUT));
+    let client = Client {
+        sidecar: &deployment.sidecar,
+        name: "document",
+        input: &input,
+    };
+    let load = async { Ok(call_all(&mut [client; CLIENTS], duration).await?.len()) };
+    deployment.measure("200 KiB workflow", load).await
 }
 
 // === impl Client ===

@@ -7,8 +7,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use trilby_testbed::Node;
+
 use super::{Report, Rule};
-use crate::{history::Event, node::Node};
+use crate::history::Event;
 
 /// The state of all actors.
 #[derive(Debug, Default)]

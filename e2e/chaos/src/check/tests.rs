@@ -1,10 +1,9 @@
 use std::time::Duration;
 
+use trilby_testbed::Node;
+
 use super::{Report, Rule, check};
-use crate::{
-    history::{Event, Ticks},
-    node::Node,
-};
+use crate::history::{Event, Ticks};
 
 /// Runs the checker on `events`. Each event is paired with its time in seconds.
 fn report(events: impl IntoIterator<Item = (u64, Event)>) -> Report {

@@ -9,19 +9,13 @@ use std::{
     time::Duration,
 };
 
-use anyhow::{Context, Result, ensure};
-use rustix::{
-    io::Errno,
-    process::{Pid, Signal, kill_process},
-};
+use anyhow::{Result, ensure};
+use rustix::process::Signal;
 use tokio::time::{Instant, sleep};
 use trilby_cluster::output;
+use trilby_testbed::{Node, Testbed, network, signal};
 
-use crate::{
-    history::{Event, History},
-    node::Node,
-    testbed::{Testbed, network},
-};
+use crate::history::{Event, History};
 
 /// The size of a scheduler's volume. The volume is stored in memory, so filling it uses this much
 /// of the host's memory.
@@ -47,7 +41,7 @@ impl Fault {
     pub(super) async fn hold(
         &self,
         duration: Duration,
-        testbed: &Testbed<'_>,
+        testbed: &Testbed,
         history: &History,
     ) -> Result<()> {
         match *self {
@@ -102,7 +96,7 @@ async fn freeze(pid: u32, duration: Duration) -> Result<()> {
     signal(pid, Signal::CONT)
 }
 
-async fn keep_killing_etcd(testbed: &Testbed<'_>, node: Node, duration: Duration) -> Result<()> {
+async fn keep_killing_etcd(testbed: &Testbed, node: Node, duration: Duration) -> Result<()> {
     let end = Instant::now() + duration;
     signal(testbed.etcd_pid(node)?, Signal::KILL)?;
     while Instant::now() < end {
@@ -112,16 +106,6 @@ async fn keep_killing_etcd(testbed: &Testbed<'_>, node: Node, duration: Duration
         }
     }
     Ok(())
-}
-
-/// Sends a signal to a process. A missing process is not an error, because a watchdog may already
-/// have killed the process while it was frozen.
-fn signal(pid: u32, signal: Signal) -> Result<()> {
-    let pid = Pid::from_raw(pid.cast_signed()).context("invalid process ID")?;
-    match kill_process(pid, signal) {
-        Ok(()) | Err(Errno::SRCH) => Ok(()),
-        Err(error) => Err(error).context("failed to send a signal"),
-    }
 }
 
 /// Keeps the volume full for `duration` by refilling it every second. Refilling is necessary

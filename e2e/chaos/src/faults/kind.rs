@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
+use trilby_testbed::Node;
+
 use super::fault::Fault;
-use crate::{catalog::Kind, node::Node};
+use crate::catalog::Kind;
 
 /// Default duration of a scheduler fault. A scheduler kills an unresponsive etcd after 60 s, and
 /// the fault lasts longer than that.

@@ -6,9 +6,10 @@ use anyhow::Result;
 use futures::future::join_all;
 use tokio::time::sleep;
 use trilby_proto::scheduler::v1::Job;
+use trilby_testbed::Node;
 
 use super::client::{Client, Consumer, Tally};
-use crate::{catalog::Attack, node::Node};
+use crate::catalog::Attack;
 
 // Payload sizes, in bytes.
 const LARGE: usize = 3 << 20;

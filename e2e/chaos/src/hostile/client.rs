@@ -16,9 +16,10 @@ use trilby_proto::scheduler::v1::{
     WatchJobsRequestInitial, WatchJobsRequestResult, job_target_metadata::Type,
     scheduler_client::SchedulerClient, watch_jobs_request::WatchJobRequestType,
 };
+use trilby_testbed::Node;
 
-use super::credentials::{self, NAMESPACE};
-use crate::{catalog::Attack, flags::name, node::Node};
+use super::credentials;
+use crate::{catalog::Attack, flags::name};
 
 /// Pause after a failed call. Without the pause, the attackers would saturate the CPU of a small
 /// host. The test would then measure the kernel's CPU scheduling instead of the scheduler service.
@@ -61,7 +62,7 @@ impl Client {
         anchors: &Path,
         tally: &Tally,
     ) -> Result<Self> {
-        let channel = credentials::connect(attack.app_id(), replica, anchors).await?;
+        let channel = credentials::connect(attack, replica, anchors).await?;
         tally.0.lock().entry(attack).or_default();
         Ok(Self {
             attack,
@@ -138,7 +139,7 @@ impl Client {
         };
         send(WatchJobRequestType::Initial(WatchJobsRequestInitial {
             app_id: self.attack.app_id().into(),
-            namespace: NAMESPACE.into(),
+            namespace: self.attack.namespace().into(),
             ..WatchJobsRequestInitial::default()
         }));
         let mut scheduler = self.scheduler();
@@ -183,7 +184,7 @@ impl Client {
     fn metadata(&self) -> JobMetadata {
         JobMetadata {
             app_id: self.attack.app_id().into(),
-            namespace: NAMESPACE.into(),
+            namespace: self.attack.namespace().into(),
             target: Some(JobTargetMetadata {
                 r#type: Some(Type::Job(TargetJob {})),
             }),

@@ -9,19 +9,14 @@ use tonic::transport::Channel;
 use trilby_identity::{Identity, Svid, TrustAnchors, tls};
 use trilby_identity_core::{SpiffeId, TrustBundle};
 use trilby_proto::sentry::v1::{SignCertificateRequest, ca_client::CaClient};
+use trilby_testbed::{CONTROL_PLANE_NAMESPACE, DEADLINE, Node, TRUST_DOMAIN, port};
 
-use crate::{
-    node::{Node, port},
-    testbed::{CONTROL_PLANE_NAMESPACE, DEADLINE, TRUST_DOMAIN},
-};
+use crate::catalog::Attack;
 
-/// The namespace of the hostile tenant.
-pub(super) const NAMESPACE: &str = "hostile";
-
-/// Connects to a scheduler replica as an app in [`NAMESPACE`], using a newly issued certificate.
-pub(super) async fn connect(app_id: &str, replica: Node, anchors: &Path) -> Result<Channel> {
+/// Connects to a scheduler replica as the attack's app, using a newly issued certificate.
+pub(super) async fn connect(attack: Attack, replica: Node, anchors: &Path) -> Result<Channel> {
     let anchors = TrustAnchors::fixed(TrustBundle::from_pem(fs::read(anchors)?)?)?;
-    let identity = timeout(DEADLINE, identity(app_id, &anchors)).await?;
+    let identity = timeout(DEADLINE, identity(attack, &anchors)).await?;
     let identity = identity.context("failed to get a certificate from sentry")?;
     let tls = tls::client(Some(&identity), &anchors, service("dapr-scheduler")?)?;
     let channel =
@@ -31,12 +26,12 @@ pub(super) async fn connect(app_id: &str, replica: Node, anchors: &Path) -> Resu
 
 /// Requests an app's certificate from sentry. This function cannot use `trilby_identity::Provider`,
 /// because that type expects sentry to be in the app's own namespace.
-async fn identity(app_id: &str, anchors: &TrustAnchors) -> Result<Identity> {
+async fn identity(attack: Attack, anchors: &TrustAnchors) -> Result<Identity> {
     let key = KeyPair::generate()?;
     let csr = CertificateParams::default().serialize_request(&key)?;
     let request = SignCertificateRequest {
-        id: app_id.into(),
-        namespace: NAMESPACE.into(),
+        id: attack.app_id().into(),
+        namespace: attack.namespace().into(),
         trust_domain: TRUST_DOMAIN.into(),
         certificate_signing_request: csr.pem()?.into_bytes(),
         ..SignCertificateRequest::default()

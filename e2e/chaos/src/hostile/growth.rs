@@ -6,8 +6,9 @@ use std::{fmt, fs, os::unix::fs::MetadataExt, path::Path, time::Duration};
 use anyhow::Result;
 use tokio::time::{Instant, interval};
 use trilby_cluster::usage;
+use trilby_testbed::{Node, Testbed};
 
-use crate::{check::check, history::History, node::Node, testbed::Testbed};
+use crate::{check::check, history::History};
 
 const MAX_MEMORY_MIB: u64 = 400;
 const MAX_DISK_MIB: u64 = 1024;
@@ -58,7 +59,7 @@ impl Growth {
     /// Samples the usage for `duration`, or until a replica grows by more than [`ABORT_MIB`].
     pub(super) async fn follow(
         &mut self,
-        testbed: &Testbed<'_>,
+        testbed: &Testbed,
         history: &History,
         duration: Duration,
     ) {

@@ -13,11 +13,11 @@ use axum::{
 use bytes::Bytes;
 use serde_json::json;
 use tokio::net::TcpListener;
+use trilby_testbed::Node;
 
 use crate::{
     history::{Event, History},
-    node::Node,
-    testbed::ACTOR_TYPE,
+    workload::ACTOR_TYPE,
 };
 
 #[derive(Clone)]
@@ -44,6 +44,7 @@ fn router(app: App) -> Router {
         .route("/dapr/config", get(Json(json!({"entities": [ACTOR_TYPE]}))))
         .route("/job/{name}", post(deliver))
         .route(&format!("{actor}/method/visit"), put(call))
+        .route(&format!("{actor}/method/remind/{{name}}"), put(remind))
         .route(&actor, delete(deactivate))
         .with_state(app)
 }
@@ -53,6 +54,12 @@ fn router(app: App) -> Router {
 
 async fn deliver(State(app): State<App>, Path(job): Path<String>, _body: Bytes) {
     let sidecar = app.sidecar;
+    app.history.record(Event::Delivered { job, sidecar });
+}
+
+async fn remind(State(app): State<App>, Path((actor, job)): Path<(String, String)>, _body: Bytes) {
+    let sidecar = app.sidecar;
+    app.history.record(Event::Called { actor, sidecar });
     app.history.record(Event::Delivered { job, sidecar });
 }
 

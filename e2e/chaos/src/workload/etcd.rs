@@ -12,12 +12,9 @@ use trilby_proto::etcd::{
     KeyValue, RangeRequest, WatchCreateRequest, WatchRequest, event::EventType,
     kv_client::KvClient, watch_client::WatchClient, watch_request::RequestUnion,
 };
+use trilby_testbed::{JOB_PREFIX, Node, port};
 
-use crate::{
-    history::{Event, History},
-    node::{Node, port},
-    testbed::JOB_PREFIX,
-};
+use crate::history::{Event, History};
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);

@@ -124,12 +124,16 @@ pub(super) const ORIGINALS: [Build; 1] = [Build {
     ..MODULE
 }];
 
-/// Dapr's placement. It is built with the same flags as the sidecar, so that shared packages are
+/// Dapr's services for tests. They are built with the same flags as the sidecar, so that shared packages are
 /// compiled only once.
-pub(super) const DAPR_PLACEMENT: [Build; 1] = [Build {
+pub(super) const DAPR_SERVICES: [Build; 1] = [Build {
     module: "dapr",
     flags: &[QUICK, DAPR],
-    programs: &[("dapr-placement", "github.com/dapr/dapr/cmd/placement")],
+    programs: programs!(
+        "unoptimized",
+        "github.com/dapr/dapr/cmd",
+        ["placement", "scheduler", "sentry"]
+    ),
     ..MODULE
 }];
 

@@ -1,0 +1,59 @@
+//! Runs the same scenarios on Dapr's and on Trilby's control plane (docs/testing/parity.md).
+//!
+//! ```text
+//! for each scenario, for each control plane:
+//!   Run: a testbed, Redis and Python apps --> the apps' journal --> Outcome
+//! ```
+//!
+//! The suite fails if Trilby loses, repeats, refuses or delays more than Dapr.
+
+mod flags;
+mod outcome;
+mod run;
+mod scenarios;
+
+use std::process::ExitCode;
+
+use anyhow::{Context, Result};
+use clap::Parser;
+use trilby_testbed::sandboxed;
+
+use crate::{
+    flags::Flags,
+    outcome::Outcome,
+    run::{ControlPlane, Run},
+    scenarios::Scenario,
+};
+
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> Result<ExitCode> {
+    sandboxed(compare_all(&Flags::parse())).await
+}
+
+/// Prints a Markdown table with one row per scenario. Returns true if no row is worse than Dapr.
+async fn compare_all(flags: &Flags) -> Result<bool> {
+    println!("| Scenario | Dapr | Trilby | Result |\n|---|---|---|---|");
+    let mut passed = true;
+    for &scenario in flags.scenarios() {
+        let dapr = play(flags, scenario, ControlPlane::Dapr).await?;
+        let trilby = play(flags, scenario, ControlPlane::Trilby).await?;
+        let mut allowance = scenario.allowance();
+        allowance.is_timed &= !flags.quick;
+        let is_worse = trilby.is_worse_than(&dapr, allowance);
+        let result = if is_worse { "WORSE" } else { "ok" };
+        println!("| `{scenario}` | {dapr} | {trilby} | {result} |");
+        passed &= !is_worse;
+    }
+    Ok(passed)
+}
+
+async fn play(flags: &Flags, scenario: Scenario, control_plane: ControlPlane) -> Result<Outcome> {
+    let outcome = async {
+        let mut run = Run::start(flags, scenario, control_plane).await?;
+        scenario.play(&mut run).await
+    };
+    outcome.await.with_context(|| {
+        let logs = flags.output.display();
+        format!("failed to run {scenario} on {control_plane:?}; the logs are in {logs}")
+    })
+}

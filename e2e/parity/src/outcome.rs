@@ -1,0 +1,122 @@
+//! Evaluates the apps' journal, and compares the outcomes of two control planes.
+
+use std::{
+    collections::{HashMap, HashSet},
+    fmt,
+    time::Duration,
+};
+
+/// Trilby may take this many times as long as Dapr, plus [`NOISE`], before it counts as slower. Two
+/// runs of the same control plane can differ by this much.
+const NOISE_FACTOR: f64 = 1.25;
+const NOISE: Duration = Duration::from_secs(1);
+
+/// What the apps observed in one scenario.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Outcome {
+    /// Number of distinct jobs, reminders and activities that ran.
+    pub(crate) ran: usize,
+    /// Number of accepted jobs, reminders and workflows that have not completed.
+    pub(crate) lost: usize,
+    /// Number of executions after the first.
+    repeated: usize,
+    /// Number of executions with the data of other work.
+    corrupt: usize,
+    /// Number of requests that failed.
+    refused: usize,
+    /// Time until the measured work had completed, or until the scenario gave up.
+    pub(crate) duration: Duration,
+}
+
+/// The differences from Dapr that a scenario accepts.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Allowance {
+    /// Additional repeats. A crash repeats whatever was in flight, which varies between runs.
+    pub(crate) repeats: usize,
+    /// True if requests may be refused, because the scenario enables a limit.
+    pub(crate) may_refuse: bool,
+    /// True if the durations are compared.
+    pub(crate) is_timed: bool,
+}
+
+impl Outcome {
+    /// Evaluates a journal. `e2e/parity/app/main.py` describes its lines.
+    pub(crate) fn of(journal: &str) -> Self {
+        let mut outcome = Self::default();
+        let mut expected = HashSet::new();
+        let mut executions = HashMap::<_, usize>::new();
+        for (event, key) in journal.lines().filter_map(|line| line.split_once(' ')) {
+            match event {
+                "expected" => expected.extend([key]),
+                "ran" => *executions.entry(key).or_default() += 1,
+                "refused" => outcome.refused += 1,
+                _ => outcome.corrupt += 1,
+            }
+        }
+        expected.retain(|key| !executions.contains_key(key));
+        Self {
+            ran: executions.len(),
+            lost: expected.len(),
+            repeated: executions.values().map(|count| count - 1).sum(),
+            ..outcome
+        }
+    }
+
+    /// Returns true if this outcome is worse than `dapr` by more than the allowance.
+    pub(crate) fn is_worse_than(&self, dapr: &Self, allowance: Allowance) -> bool {
+        let is_slower = self.duration > dapr.duration.mul_f64(NOISE_FACTOR) + NOISE;
+        let has_done_less = self.refused > dapr.refused || self.ran < dapr.ran;
+        self.lost > dapr.lost
+            || self.corrupt > dapr.corrupt
+            || self.repeated > dapr.repeated + allowance.repeats
+            || (has_done_less && !allowance.may_refuse)
+            || (is_slower && allowance.is_timed)
+    }
+}
+
+impl fmt::Display for Outcome {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} ran, {:.1} s", self.ran, self.duration.as_secs_f64())?;
+        let faults = [
+            (self.lost, "lost"),
+            (self.corrupt, "with other data"),
+            (self.repeated, "repeated"),
+            (self.refused, "refused"),
+        ];
+        for (count, fault) in faults.into_iter().filter(|(count, _)| *count > 0) {
+            write!(f, ", {count} {fault}")?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const HEALTHY: &str = "expected a\nran a\nran b\nexpected b\n";
+
+    #[test]
+    fn each_kind_of_fault_is_worse() {
+        let dapr = Outcome::of(HEALTHY);
+        assert!(!dapr.is_worse_than(&dapr, Allowance::default()));
+        for fault in ["expected c", "ran a", "refused c", "corrupt a"] {
+            let trilby = Outcome::of(&format!("{HEALTHY}{fault}\n"));
+            assert!(trilby.is_worse_than(&dapr, Allowance::default()), "{fault}");
+        }
+    }
+
+    #[test]
+    fn a_delay_is_worse_only_beyond_the_noise() {
+        let lasting = |seconds| Outcome {
+            duration: Duration::from_secs(seconds),
+            ..Outcome::default()
+        };
+        let allowance = Allowance {
+            is_timed: true,
+            ..Allowance::default()
+        };
+        assert!(!lasting(11).is_worse_than(&lasting(8), allowance));
+        assert!(lasting(12).is_worse_than(&lasting(8), allowance));
+    }
+}

@@ -1,0 +1,63 @@
+//! Scenarios in which a process crashes or freezes.
+
+use std::time::Duration;
+
+use anyhow::Result;
+use rustix::process::Signal;
+use serde_json::json;
+use tokio::time::sleep;
+use trilby_testbed::{Node, signal};
+
+use crate::{outcome::Outcome, run::Run};
+
+/// Kills all schedulers while they hold jobs, and starts Dapr's scheduler on their volumes.
+pub(super) async fn crash_and_rollback(run: &mut Run) -> Result<Outcome> {
+    let batch = json!({"name": "job", "count": 200, "due_seconds": 15, "spread_seconds": 2});
+    run.submit("jobs", batch).await?;
+    for scheduler in Node::SCHEDULERS {
+        run.testbed.member(scheduler)?.kill()?;
+    }
+    run.testbed.install(&run.dapr.join("scheduler"))?;
+    // A replica's etcd exits shortly after the replica, and holds its ports until then.
+    sleep(Duration::from_secs(1)).await;
+    for scheduler in Node::SCHEDULERS {
+        run.testbed.member(scheduler)?.restart()?;
+    }
+    run.finish().await
+}
+
+/// Kills and restarts one scheduler while workflows are running.
+pub(super) async fn scheduler_crash(run: &mut Run) -> Result<Outcome> {
+    let batch = json!({"name": "timed", "count": 100, "steps": 3, "due_seconds": 1});
+    run.submit("workflows", batch).await?;
+    run.wait_until(|outcome| outcome.ran >= 150).await?;
+    run.testbed.member(Node::Scheduler(1))?.kill()?;
+    sleep(Duration::from_secs(1)).await;
+    run.testbed.member(Node::Scheduler(1))?.restart()?;
+    run.finish().await
+}
+
+/// Freezes one of two hosts and replaces the other, before their reminders are due.
+pub(super) async fn frozen_host(run: &mut Run) -> Result<Outcome> {
+    run.add_host(Node::Sidecar(1)).await?;
+    run.reset_clock();
+    let batch = json!({"name": "alarm", "count": 40, "due_seconds": 25});
+    run.submit("reminders", batch).await?;
+    signal(run.testbed.member(Node::Sidecar(1))?.pid()?, Signal::STOP)?;
+    // Placement notices the frozen host within 5 s.
+    sleep(Duration::from_secs(8)).await;
+    run.add_host(Node::Sidecar(2)).await?;
+    signal(run.testbed.member(Node::Sidecar(0))?.pid()?, Signal::TERM)?;
+    run.finish().await
+}
+
+/// Kills one of two hosts while reminders become due.
+pub(super) async fn killed_host(run: &mut Run) -> Result<Outcome> {
+    run.add_host(Node::Sidecar(1)).await?;
+    run.reset_clock();
+    let batch = json!({"name": "alarm", "count": 200, "due_seconds": 5, "spread_seconds": 10});
+    run.submit("reminders", batch).await?;
+    run.wait_until(|outcome| outcome.ran >= 50).await?;
+    run.testbed.member(Node::Sidecar(1))?.kill()?;
+    run.finish().await
+}

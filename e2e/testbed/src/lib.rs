@@ -1,0 +1,24 @@
+//! Runs a control plane and sidecars with mTLS, each in its own network namespace.
+//!
+//! The command lines work with both Trilby's and Dapr's binaries. The fault test and the parity
+//! suite use this testbed. Both need root, but no Kubernetes.
+
+#![expect(
+    clippy::missing_errors_doc,
+    reason = "any error fails the test, so callers do not distinguish errors"
+)]
+
+mod command_lines;
+mod http;
+mod member;
+pub mod network;
+mod node;
+mod sandbox;
+mod testbed;
+
+pub use command_lines::{CONTROL_PLANE_NAMESPACE, JOB_PREFIX, TRUST_DOMAIN};
+pub use http::Http;
+pub use member::{Member, signal};
+pub use node::{Node, port};
+pub use sandbox::sandboxed;
+pub use testbed::{DEADLINE, Setup, Testbed, eventually};

@@ -1,0 +1,67 @@
+//! `cargo xtask parity`: runs the same scenarios on Dapr's and Trilby's control plane
+//! (docs/testing/parity.md).
+
+use std::{path::Path, process::Command};
+
+use anyhow::Result;
+use clap::Args;
+use trilby_cluster::{Group, Progress, Tools, debian, python};
+
+use crate::{
+    build::{self, Profile},
+    cluster::while_running,
+    helpers::run_command,
+    test::cluster_nextest,
+};
+
+const REMEDY: &str = "see the rows marked WORSE";
+
+/// Arguments of `cargo xtask parity`.
+#[derive(Debug, Args)]
+pub(crate) struct Parity {
+    /// Run only these scenarios without Kubernetes [default: all scenarios]
+    scenarios: Vec<String>,
+    /// Run only the scenarios about pods, on the local cluster
+    #[arg(long, conflicts_with = "scenarios")]
+    pods: bool,
+}
+
+/// Runs the selected scenarios.
+pub(crate) fn run(workspace: &Path, args: &Parity) -> Result<()> {
+    let mut result = Ok(());
+    if !args.pods {
+        let mut parity = command(workspace, Profile::Release, Group::Originals)?;
+        result = run_command(parity.args(&args.scenarios), REMEDY);
+    }
+    if args.scenarios.is_empty() {
+        Tools::ensure(workspace, &[Group::Originals], Progress)?;
+        while_running(workspace, false, || {
+            run_command(&mut cluster_nextest(workspace, "parity", 1)?, REMEDY)
+        })?;
+    }
+    result
+}
+
+/// Runs the short selection of scenarios with the binaries of the other tests.
+pub(crate) fn quick(workspace: &Path) -> Result<()> {
+    let mut parity = command(workspace, Profile::Dev, Group::DaprServices)?;
+    parity.args(["--quick", "--dapr=.cache/bin/unoptimized"]);
+    run_command(&mut parity, REMEDY)
+}
+
+/// Installs what the suite needs, and returns the command that runs it.
+fn command(workspace: &Path, profile: Profile, dapr: Group) -> Result<Command> {
+    let packages = [
+        ("/usr/sbin/ip", "iproute2"),
+        ("/usr/bin/redis-server", "redis-server"),
+    ];
+    debian::ensure(&packages, Progress)?;
+    python::ensure(workspace, "parity", "e2e/parity/app/requirements.txt")?;
+    Tools::ensure(workspace, &[Group::Daprd, Group::Etcd, dapr], Progress)?;
+    let programs = ["parity", "placement", "scheduler", "sentry"];
+    build::programs(workspace, profile, "the parity suite", &programs, Progress)?;
+    let folder = profile.folder(workspace);
+    let mut parity = Command::new(folder.join("parity"));
+    parity.current_dir(workspace).arg("--trilby").arg(folder);
+    Ok(parity)
+}
