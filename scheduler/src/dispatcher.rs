@@ -26,7 +26,7 @@ use trilby_k8s::PodEvents;
 use trilby_model::job_list::{JobList, JobSearch};
 use trilby_runtime::{chain, now};
 use trilby_scheduler_core::{
-    Command, Event, Outcome, Scheduler, StreamId, Subscription, Write, engine::Delivery,
+    Command, Event, Outcome, Scheduler, StreamId, Subscription, Trigger, Write, engine::Delivery,
     streams::SubscriptionError,
 };
 
@@ -136,27 +136,31 @@ impl Events {
 // === impl JobStream ===
 
 impl JobStream {
-    /// Returns the next job and its delivery ID. This method is cancel safe.
-    ///
-    /// A job stays queued while the sidecar is not reading the stream. A queued job is skipped if
-    /// it has been deleted or overwritten, or if another replica may now own it.
+    /// Returns the next due job and its delivery ID. This method is cancel safe.
     ///
     /// # Errors
     /// Returns an error if the dispatcher rejects the subscription.
-    pub(crate) async fn next(&mut self) -> Result<(u64, Delivery), SubscriptionError> {
-        loop {
-            let (id, trigger) = self.deliveries.pop().await?;
-            let leased_until = self.events.leased_until.load(Ordering::Relaxed);
-            let is_leased = now().as_millisecond() < leased_until;
-            if is_leased && let Some(delivery) = trigger.delivery() {
-                return Ok((id, delivery));
-            }
+    pub(crate) async fn next(&self) -> Result<(u64, Trigger), SubscriptionError> {
+        self.deliveries.pop().await
+    }
+
+    /// Returns the message for a job from [`Self::next`]. Call this only when the message can be
+    /// sent.
+    ///
+    /// Returns `None` and completes the delivery if the job has been deleted or overwritten in the
+    /// meantime, or if another replica may now own it.
+    pub(crate) fn claim(&self, id: u64, trigger: &Trigger) -> Option<Delivery> {
+        let leased_until = self.events.leased_until.load(Ordering::Relaxed);
+        let is_leased = now().as_millisecond() < leased_until;
+        let delivery = is_leased.then(|| trigger.delivery()).flatten();
+        if delivery.is_none() {
             self.events.send_now(Event::Acknowledged {
                 stream: self.id,
                 id,
                 outcome: Outcome::Undeliverable,
             });
         }
+        delivery
     }
 
     /// Reports the outcome of a delivery to the dispatcher.

@@ -233,7 +233,10 @@ impl Flags {
         let timeout = self.unreachable_host_timeout.as_std();
         let timeout = timeout.filter(|timeout| !timeout.is_zero());
         timeout.map_or(SignedDuration::ZERO, |timeout| {
-            let time = timeout.saturating_add(HOST_DETECTION_TIME);
+            // Overlapping holds keep an actor type frozen for up to two timeouts.
+            let time = timeout
+                .saturating_mul(2)
+                .saturating_add(HOST_DETECTION_TIME);
             time.try_into().unwrap_or(SignedDuration::MAX)
         })
     }

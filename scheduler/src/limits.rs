@@ -43,6 +43,8 @@ pub(crate) struct MemoryBounds {
     pub(crate) requests: usize,
     /// Total size of the subscriptions of a namespace's streams.
     pub(crate) subscriptions: usize,
+    /// Total size of the jobs that are being written to a namespace's streams.
+    pub(crate) deliveries: usize,
     /// Average size of etcd's Raft log entries ([`trilby_scheduler_core::maintenance::padding`]).
     pub(crate) log_entry: usize,
 }
@@ -79,11 +81,13 @@ impl MemoryBounds {
     const LOOSE: Self = Self {
         requests: 2 * GIB,
         subscriptions: GIB,
+        deliveries: 256 * MIB,
         log_entry: 128 * KIB,
     };
     const TIGHT: Self = Self {
         requests: 64 * MIB,
         subscriptions: 64 * MIB,
+        deliveries: 32 * MIB,
         log_entry: 8 * KIB,
     };
 }

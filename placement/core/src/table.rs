@@ -79,6 +79,13 @@ impl Table {
         self.content
     }
 
+    /// Returns true if a host of the actor type is held.
+    pub(crate) fn is_frozen(&self, entity: &str) -> bool {
+        self.types
+            .get(entity)
+            .is_some_and(|hosts| hosts.frozen.is_some())
+    }
+
     pub(crate) fn insert(&mut self, stream: StreamId, host: &Host, state: HostState) {
         let address = Arc::new(Address::of(host));
         let key = (Arc::from(host.name.as_str()), stream);

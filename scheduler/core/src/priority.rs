@@ -40,12 +40,17 @@ impl Priority {
     }
 }
 
-/// Returns true if an instance ID has the form that the SDKs generate for a child workflow: the
-/// parent's ID, a colon and a hexadecimal number of at least four digits.
+/// Returns true if an instance ID has a form that the SDKs generate for a child workflow.
+///
+/// The SDKs for Go, Python and JavaScript append a colon and at least four hexadecimal digits to the
+/// parent's ID. Those for Java and .NET derive a UUID of version 5 from it.
 fn is_child(instance_id: &str) -> bool {
-    instance_id.rsplit_once(':').is_some_and(|(_, number)| {
-        number.len() >= 4 && number.bytes().all(|digit| digit.is_ascii_hexdigit())
-    })
+    let is_hex = |text: &str| text.bytes().all(|digit| digit.is_ascii_hexdigit());
+    if let Some((_, number)) = instance_id.rsplit_once(':') {
+        return number.len() >= 4 && is_hex(number);
+    }
+    let digits = instance_id.replace('-', "");
+    digits.len() == 32 && is_hex(&digits) && digits.as_bytes()[12] == b'5'
 }
 
 #[cfg(test)]
@@ -62,6 +67,18 @@ mod tests {
     #[case("cart", "1", "new-event-a", Priority::NewWork)]
     #[case(WORKFLOW, "order:7", "start-a", Priority::NewWork)]
     #[case(WORKFLOW, "order:000a", "start-a", Priority::WorkflowStep)]
+    #[case(
+        WORKFLOW,
+        "886313e1-3b8a-5372-9b90-0c9aee199e5d",
+        "start-a",
+        Priority::WorkflowStep
+    )]
+    #[case(
+        WORKFLOW,
+        "886313e1-3b8a-4372-9b90-0c9aee199e5d",
+        "start-a",
+        Priority::NewWork
+    )]
     #[case(ACTIVITY, "order::1::1", "run-activity", Priority::WorkflowStep)]
     #[case(WORKFLOW, "order", "new-event-a", Priority::WorkflowEvent)]
     #[case(WORKFLOW, "order", "timer-1", Priority::WorkflowEvent)]

@@ -47,12 +47,14 @@ impl Usage {
         namespaces.map(|(namespace, bytes)| (&**namespace, *bytes))
     }
 
-    /// Returns the bytes of the large jobs whose names start with a prefix.
-    pub fn large_bytes(&self, prefix: &str) -> u64 {
+    /// Returns an upper bound on the size of any job whose name starts with a prefix, in bytes.
+    pub fn largest(&self, prefix: &str) -> u64 {
         let from = (Bound::Included(prefix), Bound::Unbounded);
         let jobs = self.large_jobs.range::<str, _>(from);
         let matching = jobs.take_while(|(name, _)| name.starts_with(prefix));
-        matching.map(|(_, size)| size).sum()
+        matching
+            .map(|(_, size)| *size)
+            .fold(LARGE_JOB as u64, u64::max)
     }
 
     /// Returns true if a job of `size` bytes fits into its namespace, which has a `quota` in bytes.
@@ -132,12 +134,12 @@ mod tests {
     }
 
     #[test]
-    fn sums_the_large_jobs_of_a_prefix() {
+    fn bounds_the_size_of_the_jobs_with_a_prefix() {
         let mut usage = Usage::default();
         usage.put(EXISTING, LARGE_JOB + 1);
-        assert_eq!(usage.large_bytes("app||shop||cart||"), LARGE_JOB as u64 + 1);
-        assert_eq!(usage.large_bytes("app||shop||bank||"), 0);
+        assert_eq!(usage.largest("app||shop||cart||"), LARGE_JOB as u64 + 1);
+        assert_eq!(usage.largest("app||shop||bank||"), LARGE_JOB as u64);
         usage.put(EXISTING, LARGE_JOB);
-        assert_eq!(usage.large_bytes("app||shop||cart||"), 0);
+        assert_eq!(usage.largest("app||shop||cart||"), LARGE_JOB as u64);
     }
 }

@@ -42,12 +42,8 @@ pub(super) const LARGE_LIST_BYTES: usize = 4 * 1024 * 1024;
 /// Maximum number of unfinished get requests per namespace. A request is unfinished until the
 /// client has read the response.
 const MAX_GETS: usize = 16;
-/// Number of keys per page for a list or bulk delete, unless the key range contains large jobs.
-const PAGE_KEYS: usize = 1000;
-/// Threshold for the total size of the large jobs in a key range, in bytes. Above it, the page size
-/// drops to [`LARGE_PAGE_KEYS`].
-const MAX_LARGE_PAGE_BYTES: u64 = 4 * 1024 * 1024;
-const LARGE_PAGE_KEYS: usize = 2;
+/// Maximum size of one page of a list or bulk delete, in bytes.
+const MAX_PAGE_BYTES: u64 = 32 * 1024 * 1024;
 
 /// A reserved part of a namespace's budget. Dropping the permit releases the reservation.
 pub(super) type Permit = Share<String>;
@@ -73,7 +69,7 @@ pub(crate) struct Budgets {
 
 /// The error for a request that exceeds a namespace limit.
 #[derive(Debug)]
-pub(super) struct Rejection(Status);
+pub(super) struct Rejection(pub(super) Status);
 
 // === impl Budgets ===
 
@@ -138,28 +134,24 @@ impl Budgets {
 
     /// Waits until a job can be read. The permit must be held until the response is sent.
     pub(super) async fn get(&self, namespace: &str) -> Result<Permit, Rejection> {
-        queue(&self.gets, self.reader(namespace), 1).await
+        queue(&self.gets, tenant(namespace, self.has_mtls), 1).await
     }
 
     /// Waits until a list request may start. The permit must be held until the response is sent.
     pub(super) async fn list(&self, namespace: &str) -> Result<Permit, Rejection> {
-        queue(&self.lists, self.reader(namespace), 1).await
+        queue(&self.lists, tenant(namespace, self.has_mtls), 1).await
     }
 
-    /// Waits until a list may grow beyond [`LARGE_LIST_BYTES`]. The permit must be held until the
+    /// Waits until a list may exceed [`LARGE_LIST_BYTES`]. The permit must be held until the
     /// response is sent.
     pub(super) async fn large_list(&self, namespace: &str) -> Result<Permit, Rejection> {
-        queue(&self.large_lists, self.reader(namespace), 1).await
+        queue(&self.large_lists, tenant(namespace, self.has_mtls), 1).await
     }
 
-    /// Returns the number of jobs per page for reading the jobs with this prefix. The number keeps
-    /// each page below about 10 MiB.
+    /// Returns the number of jobs per page for reading the jobs with this prefix.
     pub(super) fn page_keys(&self, prefix: &str) -> usize {
-        if self.usage.lock().large_bytes(prefix) > MAX_LARGE_PAGE_BYTES {
-            LARGE_PAGE_KEYS
-        } else {
-            PAGE_KEYS
-        }
+        let keys = MAX_PAGE_BYTES / self.usage.lock().largest(prefix);
+        keys.try_into().unwrap_or(usize::MAX)
     }
 
     /// Logs and publishes a rejection, waits for [`REJECTION_DELAY`], and returns the status for
@@ -177,12 +169,6 @@ impl Budgets {
             *next_log = now + LOG_INTERVAL;
         }
         is_due
-    }
-
-    /// Returns the key under which a namespace's responses are counted. Without mTLS, a client can
-    /// claim any number of namespaces, so all of them share one key.
-    fn reader<'n>(&self, namespace: &'n str) -> &'n str {
-        if self.has_mtls { namespace } else { "*" }
     }
 
     fn check_space(&self, name: &str, size: usize, priority: Priority) -> Result<(), Rejection> {
@@ -223,6 +209,12 @@ impl Budgets {
     }
 }
 
+/// Returns the key under which the memory of a namespace is counted. Without mTLS, a client can claim
+/// any number of namespaces, so all of them share one key.
+pub(super) fn tenant(namespace: &str, has_mtls: bool) -> &str {
+    if has_mtls { namespace } else { "*" }
+}
+
 fn limit_message(namespace: &str, flag: &str, limit: u64) -> String {
     let limit = quantity(limit);
     format!(
@@ -230,7 +222,11 @@ fn limit_message(namespace: &str, flag: &str, limit: u64) -> String {
     )
 }
 
-async fn queue(quota: &Quota<String>, namespace: &str, weight: usize) -> Result<Permit, Rejection> {
+pub(super) async fn queue(
+    quota: &Quota<String>,
+    namespace: &str,
+    weight: usize,
+) -> Result<Permit, Rejection> {
     let permit = timeout(QUEUE_TIMEOUT, quota.take_many(namespace.to_owned(), weight)).await;
     permit.map_err(|_| {
         Rejection(Status::unavailable(format!(

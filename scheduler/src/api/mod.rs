@@ -21,9 +21,9 @@ use trilby_net::holding;
 use trilby_proto::scheduler::v1::{
     DeleteByMetadataRequest, DeleteByMetadataResponse, DeleteByNamePrefixRequest,
     DeleteByNamePrefixResponse, DeleteJobRequest, DeleteJobResponse, GetJobRequest, GetJobResponse,
-    Host, JobMetadata, ListJobsRequest, ListJobsResponse, ScheduleJobRequest, ScheduleJobResponse,
-    WatchHostsRequest, WatchHostsResponse, WatchJobsRequest, WatchJobsResponse,
-    scheduler_server::Scheduler,
+    Host, JobMetadata, ListJobsRequest, ListJobsResponse, NamedJob, ScheduleJobRequest,
+    ScheduleJobResponse, WatchHostsRequest, WatchHostsResponse, WatchJobsRequest,
+    WatchJobsResponse, scheduler_server::Scheduler,
 };
 use trilby_scheduler_core::{
     Priority,
@@ -96,13 +96,13 @@ impl Api {
         metrics: Metrics,
         stopping: CancellationToken,
     ) -> Self {
-        let subscription_bytes = budgets.limits().memory.subscriptions;
+        let memory = budgets.limits().memory;
         Self {
             store,
             budgets: Arc::new(budgets),
             hosts,
             has_tls,
-            watcher: Watcher::new(events, metrics, stopping, subscription_bytes),
+            watcher: Watcher::new(events, metrics, stopping, memory),
         }
     }
 
@@ -212,14 +212,33 @@ impl Api {
         prefix: &str,
     ) -> Result<Response<ListJobsResponse>, Failure> {
         let permit = self.budgets.list(namespace).await?;
-        let mut large_permit = None;
+        if let Some(jobs) = self.read_list(prefix, LARGE_LIST_BYTES).await? {
+            return Ok(holding(ListJobsResponse { jobs }, permit));
+        }
+        // A large list holds nothing while it waits, so that it delays no small list.
+        drop(permit);
+        let permit = self.budgets.large_list(namespace).await?;
+        let jobs = self
+            .read_list(prefix, usize::MAX)
+            .await?
+            .unwrap_or_default();
+        Ok(holding(ListJobsResponse { jobs }, permit))
+    }
+
+    /// Returns the jobs whose composed names start with `prefix`, or `None` if they take more than
+    /// `max_bytes`.
+    async fn read_list(
+        &self,
+        prefix: &str,
+        max_bytes: usize,
+    ) -> Result<Option<Vec<NamedJob>>, Status> {
         let mut pages = self.store.list(prefix, self.budgets.page_keys(prefix));
         let mut jobs = Vec::new();
         let mut bytes = 0;
         while let Some(page) = pages.next().await? {
             bytes += page.keys.iter().map(Message::encoded_len).sum::<usize>();
-            if bytes > LARGE_LIST_BYTES && large_permit.is_none() {
-                large_permit = Some(self.budgets.large_list(namespace).await?);
+            if bytes > max_bytes {
+                return Ok(None);
             }
             for found in page.keys {
                 let key = str::from_utf8(&found.key).map_err(unknown)?;
@@ -227,7 +246,7 @@ impl Api {
                 jobs.push(named_job(composed, &found.value).map_err(unknown)?);
             }
         }
-        Ok(holding(ListJobsResponse { jobs }, (permit, large_permit)))
+        Ok(Some(jobs))
     }
 
     /// Deletes all jobs whose composed names start with `prefix`.

@@ -203,6 +203,23 @@ async fn rejects_stream_for_the_workflows_of_another_app(
     assert_eq!(status.code(), Code::PermissionDenied);
 }
 
+#[tokio::test]
+async fn rejects_subscription_that_repeats_a_long_namespace_for_many_types() {
+    let namespace = "n".repeat(1_000);
+    let id = format!("spiffe://elsewhere/ns/{namespace}/app");
+    let initial = WatchJobsRequestInitial {
+        namespace,
+        app_id: "app".into(),
+        actor_types: (0..100_000).map(|number| number.to_string()).collect(),
+        ..Default::default()
+    };
+    let request = WatchJobsRequest {
+        watch_job_request_type: Some(WatchJobRequestType::Initial(initial)),
+    };
+    let status = call("WatchJobs", Some(&id), &request.encode_to_vec()).await;
+    assert_eq!(status.code(), Code::ResourceExhausted);
+}
+
 #[rstest]
 #[case(Type::Job(TargetJob {}), true, false)]
 #[case(Type::Job(TargetJob {}), false, true)]

@@ -5,7 +5,7 @@ use futures::Stream;
 use prost::Message;
 use tokio_util::sync::CancellationToken;
 use tonic::{Status, Streaming};
-use trilby_net::{Quota, Share};
+use trilby_net::Quota;
 use trilby_proto::scheduler::v1::{
     WatchJobsRequest, WatchJobsRequestResult, WatchJobsRequestResultStatus, WatchJobsResponse,
     watch_jobs_request::WatchJobRequestType,
@@ -13,17 +13,19 @@ use trilby_proto::scheduler::v1::{
 use trilby_scheduler_core::Outcome;
 
 use super::{
+    budgets::{Permit, Rejection, queue, tenant},
     caller::Caller,
     messages::{delivery, subscription, unknown},
 };
 use crate::{
     dispatcher::{Events, JobStream},
+    limits::MemoryBounds,
     metrics::{Metrics, SidecarError},
 };
 
 const KIB: usize = 1024;
-/// Memory overhead of each actor type or concurrency limit, in bytes. The name is counted
-/// separately.
+/// Memory overhead of each actor type or concurrency limit, in bytes. Its name and namespace
+/// are counted separately.
 const ENTRY_BYTES: usize = 128;
 
 /// State shared by all `WatchJobs` streams.
@@ -32,24 +34,34 @@ pub(super) struct Watcher {
     events: Events,
     pub(super) metrics: Metrics,
     pub(super) stopping: CancellationToken,
+    /// The size of each tenant's subscriptions, in KiB.
     subscriptions: Quota<String>,
+    /// The size of the jobs that are being written to each tenant's streams, in KiB.
+    deliveries: Quota<String>,
+}
+
+/// An open stream.
+struct Session {
+    jobs: JobStream,
+    tenant: String,
+    _subscription: Permit,
 }
 
 // === impl Watcher ===
 
 impl Watcher {
-    /// Creates the state. The subscriptions of each namespace may take `subscription_bytes`.
     pub(super) fn new(
         events: Events,
         metrics: Metrics,
         stopping: CancellationToken,
-        subscription_bytes: usize,
+        memory: MemoryBounds,
     ) -> Self {
         Self {
             events,
             metrics,
             stopping,
-            subscriptions: Quota::new(subscription_bytes / KIB),
+            subscriptions: Quota::new(memory.subscriptions / KIB),
+            deliveries: Quota::new(memory.deliveries / KIB),
         }
     }
 
@@ -63,10 +75,13 @@ impl Watcher {
         try_stream! {
             let stopping = self.stopping.clone();
             let opened = stopping.run_until_cancelled(self.open(&caller, &mut requests)).await;
-            let (mut jobs, _share) = opened.ok_or_else(closing)??;
+            let session = opened.ok_or_else(closing)??;
             loop {
-                let next = stopping.run_until_cancelled(self.next(&mut jobs, &mut requests)).await;
-                yield next.ok_or_else(closing)??;
+                let next = stopping.run_until_cancelled(self.next(&session, &mut requests)).await;
+                // The server asks for the next job only when the sidecar has read this one. The
+                // permit therefore covers the time in which the job is buffered.
+                let (job, _permit) = next.ok_or_else(closing)??;
+                yield job;
             }
         }
     }
@@ -74,20 +89,24 @@ impl Watcher {
     /// Waits for the next due job, and processes the sidecar's acknowledgments in the meantime.
     async fn next(
         &self,
-        jobs: &mut JobStream,
+        session: &Session,
         requests: &mut Streaming<WatchJobsRequest>,
-    ) -> Result<WatchJobsResponse, Status> {
+    ) -> Result<(WatchJobsResponse, Permit), Status> {
+        let Session { jobs, tenant, .. } = session;
         loop {
-            tokio::select! {
+            let (id, trigger) = tokio::select! {
                 biased;
                 request = requests.message() => {
                     let request = request.inspect_err(|_| self.metrics.error(SidecarError::Receive));
                     acknowledge(jobs, request?).await?;
+                    continue;
                 }
-                job = jobs.next() => {
-                    let (id, job) = job.map_err(unknown)?;
-                    return delivery(id, job).map_err(unknown);
-                }
+                job = jobs.next() => job.map_err(unknown)?,
+            };
+            let permit = queue(&self.deliveries, tenant, trigger.size() / KIB).await;
+            let permit = permit.map_err(|Rejection(status)| status)?;
+            if let Some(job) = jobs.claim(id, &trigger) {
+                return Ok((delivery(id, job).map_err(unknown)?, permit));
             }
         }
     }
@@ -96,7 +115,7 @@ impl Watcher {
         &self,
         caller: &Caller,
         requests: &mut Streaming<WatchJobsRequest>,
-    ) -> Result<(JobStream, Share<String>), Status> {
+    ) -> Result<Session, Status> {
         let first = requests
             .message()
             .await?
@@ -105,21 +124,27 @@ impl Watcher {
             return Err(unknown("initial request is required on stream connection"));
         };
         let entries = initial.actor_types.len() + initial.concurrency_limits.len();
-        let size = (initial.encoded_len() + entries * ENTRY_BYTES).div_ceil(KIB);
+        let size = initial.encoded_len() + entries * (ENTRY_BYTES + initial.namespace.len());
         let subscription = subscription(initial);
         let authorized = caller.authorize_stream(&subscription);
         authorized.inspect_err(|_| self.metrics.error(SidecarError::Authorization))?;
-        let namespace = subscription.namespace.clone();
-        let share = self.subscriptions.try_take_many(namespace, size);
-        let share = share.ok_or_else(|| {
+        let has_mtls = !matches!(caller, Caller::Plain);
+        let tenant = tenant(&subscription.namespace, has_mtls).to_owned();
+        let permit = self
+            .subscriptions
+            .try_take_many(tenant.clone(), size.div_ceil(KIB));
+        let permit = permit.ok_or_else(|| {
             Status::resource_exhausted(format!(
-                "the actor types that sidecars in namespace {} subscribe to exceed the limit of \
-                 {} MiB",
-                subscription.namespace,
+                "the actor types that sidecars in namespace {tenant} subscribe to exceed the limit \
+                 of {} MiB",
                 self.subscriptions.limit() / KIB
             ))
         })?;
-        Ok((self.events.open(subscription), share))
+        Ok(Session {
+            jobs: self.events.open(subscription),
+            tenant,
+            _subscription: permit,
+        })
     }
 }
 

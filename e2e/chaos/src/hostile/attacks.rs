@@ -20,6 +20,8 @@ const TOMORROW: &str = "24h";
 /// Number of concurrent list requests per scheduler replica in the `UnreadLists` attack. That
 /// attack never reads the responses.
 const UNREAD_LISTS: usize = 4;
+/// Number of streams per scheduler replica that the `NeverAck` attack never reads.
+const UNREAD_STREAMS: usize = 100;
 const FLOOD_WRITERS: usize = 16;
 const BULK_WRITERS: usize = 4;
 const BULK_DELETE_INTERVAL: Duration = Duration::from_secs(15);
@@ -95,10 +97,14 @@ impl Attack {
     }
 
     async fn consume(self, client: &Client) {
-        let consumers: &[Consumer] = match self {
-            Self::Schedules | Self::Flood => &[Consumer::Acknowledges],
-            Self::NeverAck => &[Consumer::OnlyReads, Consumer::NeverReads],
-            _ => &[],
+        let consumers = match self {
+            Self::Schedules | Self::Flood => vec![Consumer::Acknowledges],
+            Self::NeverAck => [
+                &[Consumer::OnlyReads][..],
+                &[Consumer::NeverReads; UNREAD_STREAMS],
+            ]
+            .concat(),
+            _ => Vec::new(),
         };
         let consume = async |index: usize, _| client.consume(consumers[index]).await;
         repeat(consumers.len(), consume).await;

@@ -13,10 +13,16 @@ use crate::stream::StreamId;
 /// The maximum length of `host:port` in bytes: a DNS name, a colon and five digits.
 const MAX_ADDRESS_BYTES: usize = 253 + 6;
 
+/// An actor type stays frozen for at most this many timeouts, however many holds overlap. The
+/// scheduler retries reminders for as long.
+const MAX_TIMEOUTS: u32 = 2;
+
 /// The held hosts of a namespace: hosts that are unreachable but keep their actors.
 #[derive(Debug, Default)]
 pub(super) struct Holds {
     by_name: BTreeMap<String, Hold>,
+    /// The time at which all holds of each frozen actor type end at the latest.
+    thaw_times: BTreeMap<Arc<str>, Now>,
 }
 
 #[derive(Debug)]
@@ -82,11 +88,14 @@ impl Namespace {
         if types.is_empty() {
             return false;
         }
+        let mut expires = now.saturating_add(timeout);
+        let latest = now.saturating_add(timeout.saturating_mul(MAX_TIMEOUTS));
         for actor_type in &types {
             self.hosts
                 .hold(actor_type, name, self.settled.ring(actor_type));
+            let thaw_time = self.holds.thaw_times.entry(Arc::clone(actor_type));
+            expires = expires.min(*thaw_time.or_insert(latest));
         }
-        let expires = now.saturating_add(timeout);
         let hold = Hold { types, expires };
         self.holds.by_name.insert(name.into(), hold);
         true
@@ -102,6 +111,9 @@ impl Namespace {
         let before = self.hosts.table().content();
         for actor_type in hold.types {
             self.hosts.release(&actor_type, &name);
+            if !self.hosts.table().is_frozen(&actor_type) {
+                self.holds.thaw_times.remove(&actor_type);
+            }
         }
         self.changes += u64::from(self.hosts.table().content() != before);
         self.commands.push(Command::Release { name, cause });

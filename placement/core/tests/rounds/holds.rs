@@ -92,6 +92,16 @@ fn overlapping_holds_each_end_at_their_own_timeout() {
 }
 
 #[test]
+fn a_chain_of_holds_ends_after_two_timeouts() {
+    let mut script = three_hosts();
+    for stream in 1..=3 {
+        lose(&mut script, stream);
+        script.after(HOLD_TIMEOUT * 2 / 3 + TIME_STEP);
+    }
+    assert!(!script.namespace.awaits_hosts());
+}
+
+#[test]
 fn a_host_that_reconnects_during_another_hold_keeps_its_actors() {
     let mut script = three_hosts();
     lose(&mut script, 2);

@@ -139,6 +139,11 @@ impl Trigger {
         self.record.strong_count() == 0
     }
 
+    /// Returns the size of the job's record in bytes, or 0 if the job is obsolete.
+    pub fn size(&self) -> usize {
+        self.record.upgrade().map_or(0, |record| record.0.len())
+    }
+
     /// Returns the job's concurrency key, which selects a named concurrency limit.
     pub(crate) fn concurrency_key(&self) -> Option<String> {
         let key = metadata(&self.spec()?).ok()?.concurrency_key;
