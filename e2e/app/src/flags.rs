@@ -68,6 +68,9 @@ pub(crate) struct Flags {
     /// Wait this many milliseconds before recording and acknowledging an event
     #[arg(long, env, default_value_t = 0)]
     pub(crate) event_delay_ms: u64,
+    /// Wait this many milliseconds after SIGTERM before exiting, like an app that saves its work
+    #[arg(long, env, default_value_t = 0)]
+    pub(crate) stop_delay_ms: u64,
     /// Name that `/hello` returns. In a pod, the default is the pod's name
     #[arg(long, env, default_value = "testapp")]
     pub(crate) hostname: String,

@@ -17,6 +17,7 @@ use flags::{Flags, Protocol};
 use sidecar::Sidecar;
 use std::net::{Ipv6Addr, SocketAddr};
 use std::sync::Arc;
+use std::time::Duration;
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> anyhow::Result<()> {
@@ -36,11 +37,12 @@ async fn main() -> anyhow::Result<()> {
 }
 
 async fn serve(app: Arc<App>, flags: &Flags) -> anyhow::Result<()> {
-    let http = http::serve(app.clone(), address(flags.http_port()), stopped());
+    let stop_delay = Duration::from_millis(flags.stop_delay_ms);
+    let http = http::serve(app.clone(), address(flags.http_port()), stopped(stop_delay));
     match flags.protocol {
         Protocol::Http => http.await,
         Protocol::Grpc => {
-            let grpc = callback::serve(app, address(flags.app_port), stopped());
+            let grpc = callback::serve(app, address(flags.app_port), stopped(stop_delay));
             tokio::try_join!(http, grpc).map(drop)
         }
     }
@@ -68,12 +70,13 @@ fn address(port: u16) -> SocketAddr {
     (Ipv6Addr::UNSPECIFIED, port).into()
 }
 
-/// Waits for SIGTERM. The handler is required, because PID 1 in a container receives SIGTERM only
-/// if it has a handler.
-async fn stopped() {
+/// Waits for SIGTERM, and then for `delay`. The handler is required, because PID 1 in a container
+/// receives SIGTERM only if it has a handler.
+async fn stopped(delay: Duration) {
     use tokio::signal::unix::{SignalKind, signal};
     match signal(SignalKind::terminate()) {
         Ok(mut terminate) => drop(terminate.recv().await),
         Err(error) => eprintln!("failed to install the SIGTERM handler: {error}"),
     }
+    tokio::time::sleep(delay).await;
 }

@@ -15,6 +15,7 @@ mod load;
 mod mesh;
 mod no_bare_pod;
 mod packets;
+mod parity;
 mod placement;
 mod resources;
 mod revisions;

@@ -50,6 +50,7 @@ pub(crate) struct Releases<'a> {
     install: &'a Install<'a>,
     pub(crate) dapr_chart: PathBuf,
     ha: bool,
+    values: &'static [&'static str],
 }
 
 // === impl Releases ===
@@ -65,6 +66,15 @@ impl<'a> Releases<'a> {
             install,
             dapr_chart,
             ha,
+            values: &VALUES,
+        }
+    }
+
+    /// Omits the example values, so that only the images differ from each chart's defaults.
+    pub(crate) fn with_default_values(self) -> Self {
+        Self {
+            values: &[],
+            ..self
         }
     }
 
@@ -81,8 +91,17 @@ impl<'a> Releases<'a> {
 
     /// Installs Dapr's chart and the apps, as on a new cluster.
     pub(crate) fn reinstall_with_dapr(&self, apps: &Apps<'_>) {
+        self.reinstall(Implementation::Dapr, apps);
+        if self.ha {
+            self.keep_the_last_pod_from_leading();
+        }
+        apps.up().unwrap();
+    }
+
+    /// Deletes the apps, and installs a chart as on a new cluster.
+    pub(crate) fn reinstall(&self, implementation: Implementation, apps: &Apps<'_>) {
         self.remove(apps);
-        self.upgrade(Implementation::Dapr, &[]);
+        self.upgrade(implementation, &[]);
         // Pods that are created before the webhook has its CA bundle would silently get no sidecar.
         until(
             "the webhook has a CA bundle",
@@ -99,10 +118,6 @@ impl<'a> Releases<'a> {
             },
         )
         .unwrap();
-        if self.ha {
-            self.keep_the_last_pod_from_leading();
-        }
-        apps.up().unwrap();
     }
 
     /// Ensures that placement pod 2 is not the leader. A switch to Trilby stops pod 2 before any
@@ -173,7 +188,7 @@ impl<'a> Releases<'a> {
             format!("global.ha.enabled={}", self.ha),
             format!("dapr_sidecar_injector.image.name={daprd}"),
         ];
-        let values = VALUES.iter().chain(values);
+        let values = self.values.iter().chain(values);
         let values = values.map(ToString::to_string);
         let values = values.chain(both);
         for value in values.chain(own) {
