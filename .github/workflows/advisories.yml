@@ -35,7 +35,7 @@ jobs:
           cache: false
       - run: go install golang.org/x/vuln/cmd/govulncheck@v1.11.0
       - name: Check etcd, which is compiled from source
-        working-directory: e2e/tools/dapr
+        working-directory: e2e/tools/etcd
         run: govulncheck go.etcd.io/etcd/server/v3
       - name: Check daprd, which is Dapr's official binary
         if: ${{ !cancelled() }}

@@ -179,13 +179,13 @@ pub(super) const CLI: [Build; 1] = [Build {
     ..MODULE
 }];
 
-/// The build of etcd for Trilby's scheduler. Dapr's scheduler embeds the same etcd version, so the
-/// two schedulers can read each other's data.
+/// The build of etcd for Trilby's scheduler. Dapr's scheduler embeds the same minor version of
+/// etcd, so the two schedulers can read each other's data.
 ///
 /// This etcd ships with Trilby and is always compiled from source. The official binary is not used,
 /// because its Go version and libraries date from the time of its release.
 pub(super) const ETCD: [Build; 1] = [Build {
-    module: "dapr",
+    module: "etcd",
     programs: &[("scheduler/etcd", "go.etcd.io/etcd/server/v3")],
     ..MODULE
 }];

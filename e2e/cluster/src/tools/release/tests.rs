@@ -1,5 +1,5 @@
 use super::*;
-use crate::tools::build::{Build, DAPRD, HELM, KUBERNETES};
+use crate::tools::build::{Build, CLUSTER, DAPRD, HELM};
 use sha2::{Digest, Sha256};
 use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
@@ -137,7 +137,7 @@ fn release_versions_match_go_modules() {
     let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let list = fs::read(workspace.join(LIST)).unwrap();
     let list: Vec<Release> = serde_json::from_slice(&list).unwrap();
-    let builds = || KUBERNETES.iter().chain(&DAPRD);
+    let builds = || [&CLUSTER, &DAPRD[0]].into_iter();
     for release in &list {
         let program = builds().find(|build| build.programs().any(|program| release.has(&program)));
         let module = workspace.join("e2e/tools").join(program.unwrap().module);
