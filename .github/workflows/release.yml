@@ -70,8 +70,21 @@ jobs:
           path: dist
           if-no-files-found: error
 
+  # The tests run an older daprd, so they do not notice a default image that was never published.
+  sidecar-image:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - name: Check that the chart's default sidecar image exists
+        run: |
+          image=$(yq --exit-status .dapr_sidecar_injector.image.name charts/dapr/values.yaml)
+          docker manifest inspect "$image"
+
   publish:
-    needs: [test, cli, sbom]
+    needs: [test, cli, sbom, sidecar-image]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions:
