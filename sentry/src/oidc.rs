@@ -18,6 +18,8 @@ use crate::authority::Authority;
 /// Interval between checks for certificate files that do not exist yet.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
+const CACHEABLE: &str = "public, max-age=3600";
+
 const FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
 
 /// Paths of the OIDC server's TLS certificate and key.
@@ -105,7 +107,7 @@ pub fn routes(oidc: Oidc, authority: Arc<Authority>) -> Router {
             path: request.uri().path(),
             is_get: request.method() == Method::GET,
         });
-        respond(response, &authority)
+        respond(response, &oidc, &authority)
     })
 }
 
@@ -115,11 +117,14 @@ fn text<'h>(headers: &'h HeaderMap, name: &HeaderName) -> Option<&'h str> {
     headers.get(name).map(|value| value.to_str().unwrap_or("?"))
 }
 
-fn respond(response: oidc::Response, authority: &Authority) -> Response {
+fn respond(response: oidc::Response, oidc: &Oidc, authority: &Authority) -> Response {
     let rejection = match response {
-        oidc::Response::Discovery(document) => return json(document),
+        oidc::Response::Discovery(document) if oidc.is_discovery_cacheable() => {
+            return json(document, CACHEABLE);
+        }
+        oidc::Response::Discovery(document) => return json(document, "no-store"),
         oidc::Response::KeySet => match &authority.current().tokens {
-            Some(signer) => return json(signer.key_set().to_owned()),
+            Some(signer) => return json(signer.key_set().to_owned(), CACHEABLE),
             None => (StatusCode::NOT_FOUND, ""),
         },
         oidc::Response::NotFound => (StatusCode::NOT_FOUND, ""),
@@ -131,8 +136,8 @@ fn respond(response: oidc::Response, authority: &Authority) -> Response {
     rejection.into_response()
 }
 
-fn json(text: String) -> Response {
+fn json(text: String, cache_control: &'static str) -> Response {
     let json = (CONTENT_TYPE, "application/json");
-    let headers = [json, (CACHE_CONTROL, "public, max-age=3600")];
+    let headers = [json, (CACHE_CONTROL, cache_control)];
     (headers, text).into_response()
 }

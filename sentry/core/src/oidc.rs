@@ -108,6 +108,16 @@ impl Oidc {
         }
     }
 
+    /// Returns true if caches may store the discovery document. Unless both of its URLs are
+    /// configured, the document can contain a host or port that a client chose.
+    pub fn is_discovery_cacheable(&self) -> bool {
+        let has_issuer = self
+            .issuer
+            .as_ref()
+            .is_some_and(|issuer| !issuer.is_empty());
+        has_issuer && self.key_set_uri.is_some()
+    }
+
     /// Returns true if the request's host is allowed. `X-Forwarded-Host`, which a reverse proxy
     /// sets, takes precedence over `Host`.
     fn allows(&self, request: &Request<'_>) -> bool {

@@ -6,6 +6,7 @@ use axum::{Router, body::Body, response::Response};
 use http::{Method, Request};
 use http_body_util::BodyExt as _;
 use rcgen::generate_simple_self_signed;
+use rstest::rstest;
 use rustls::pki_types::ServerName;
 use serde_json::Value;
 use tempfile::TempDir;
@@ -47,8 +48,35 @@ async fn send(routes: &Router, method: Method, path: &str, host: &str) -> Respon
 async fn json(response: Response) -> Value {
     let headers = response.headers();
     assert_eq!(headers["content-type"], "application/json");
-    assert_eq!(headers["cache-control"], "public, max-age=3600");
     serde_json::from_slice(&response.into_body().collect().await.unwrap().to_bytes()).unwrap()
+}
+
+#[rstest]
+#[case::nothing_configured(None, None, "no-store")]
+#[case::only_issuer(Some("https://i"), None, "no-store")]
+#[case::only_keys(None, Some("https://k"), "no-store")]
+#[case::empty_issuer(Some(""), Some("https://k"), "no-store")]
+#[case::both(Some("https://i"), Some("https://k"), "public, max-age=3600")]
+#[tokio::test]
+async fn discovery_is_cacheable_only_if_its_urls_are_configured(
+    #[case] issuer: Option<&str>,
+    #[case] key_set_uri: Option<&str>,
+    #[case] expected: &str,
+) {
+    let folder = TempDir::new().unwrap();
+    let oidc = Oidc {
+        issuer: issuer.map(str::to_owned),
+        key_set_uri: key_set_uri.map(str::to_owned),
+        ..oidc()
+    };
+    let routes = routes(oidc, authority(&folder).await);
+    for (path, expected) in [
+        ("/auth/.well-known/openid-configuration", expected),
+        ("/auth/jwks.json", "public, max-age=3600"),
+    ] {
+        let response = send(&routes, Method::GET, path, "localhost").await;
+        assert_eq!(response.headers()["cache-control"], expected, "{path}");
+    }
 }
 
 #[tokio::test]
